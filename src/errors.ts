@@ -1,7 +1,6 @@
 /**
- * The error catalogue. Every error of the library has a stable `code`, the `key` (lock name) it is about, where there is one, and the
- * `cause`. Errors are recognised across copies of the package (two versions in one tree, a bundle beside the original) by a shared symbol:
- * use {@link isLockError} rather than `instanceof` where that may matter.
+ * All errors of the library. Each has a stable `code`, and the `key` (name) of its lock if there is one. {@link isLockError} also
+ * recognizes errors of another copy of the package, by a shared symbol; `instanceof` does not.
  */
 
 import { types } from 'node:util'
@@ -17,30 +16,30 @@ export const ERROR_CODES = [
   'LOCK_ONCE_FAILED',
   'LOCK_DEADLOCK',
 ] as const
-/** Says which error it is, also in a log, or where an error of another copy of this library arrives. */
+/** Says which error it is. The codes never change. */
 export type LockErrorCode = (typeof ERROR_CODES)[number]
 
 const MARK = Symbol.for('halocksmith.error')
 
-/** What an error may have beside its message. */
+/** Details of an error. */
 export interface LockErrorDetails {
-  /** The lock's name. Default: the error is about none. */
+  /** The lock's name. Default: the error is not about a lock. */
   key?: string | undefined
   /** The error that led to this one. Default: none. */
   cause?: unknown
 }
 
-/** What an error may have that is about a lock which others have. */
+/** Details of an error about a lock that others hold. */
 export interface HoldersDetails extends LockErrorDetails {
-  /** Who has it, as `query` tells it. Default: nobody could be asked. */
+  /** The holders, as in `query`. Default: they are not known. */
   holders?: readonly object[] | undefined
 }
 
 /** The base of all errors of this library. */
 export abstract class LockError extends Error {
-  /** Which error it is. It stays the same where words are improved. */
+  /** Says which error it is. It never changes, while messages may. */
   abstract readonly code: LockErrorCode
-  /** The lock's name, where the error is about one; of several names, those joined with commas. */
+  /** The lock's name, if the error is about a lock. Several names are joined with commas. */
   readonly key: string | undefined
 
   constructor(message: string, details: LockErrorDetails = {}) {
@@ -48,13 +47,16 @@ export abstract class LockError extends Error {
     this.key = details.key
   }
 
-  /** The mark by which {@link isLockError} knows an error of any copy of this library. */
+  /** {@link isLockError} recognizes errors by this. */
   get [MARK](): LockErrorCode {
     return this.code
   }
 }
 
-/** The lock was busy for all of `waitMs`. Asking again later may succeed. Its `holders` are declared with {@link LockInfo}, for nothing is below this file. */
+/**
+ * The lock was busy for all of `waitMs`. A later attempt may succeed. `holders` says who had it; `locks/lock-info.ts` declares it, because
+ * that has its type.
+ */
 export class LockTimeoutError extends LockError {
   /** The class's name, as stack traces have it. */
   override readonly name = 'LockTimeoutError'
@@ -67,7 +69,7 @@ export class LockTimeoutError extends LockError {
   }
 }
 
-/** The server could not be reached, refused, or did not answer within the wait. Says nothing about who holds the lock. */
+/** The server refused, or could not be reached within the wait. Whether the lock is free is not known. */
 export class LockUnavailableError extends LockError {
   /** The class's name, as stack traces have it. */
   override readonly name = 'LockUnavailableError'
@@ -75,7 +77,7 @@ export class LockUnavailableError extends LockError {
   readonly code = 'LOCK_UNAVAILABLE'
 }
 
-/** The lock is, or may be about to be, no longer ours. The reason of a held lock's aborted `signal`. */
+/** The lock is lost, or may be in a moment. It is the reason with which a held lock's `signal` aborts. */
 export class LockLostError extends LockError {
   /** The class's name, as stack traces have it. */
   override readonly name = 'LockLostError'
@@ -83,7 +85,7 @@ export class LockLostError extends LockError {
   readonly code = 'LOCK_LOST'
 }
 
-/** The name is in use with another limit, or its place in the server holds data that is not ours. Nothing was changed. */
+/** The name is in use with a limit that can't be combined with this one, or its key has data of another program. Nothing was changed. */
 export class LockConflictError extends LockError {
   /** The class's name, as stack traces have it. */
   override readonly name = 'LockConflictError'
@@ -91,7 +93,7 @@ export class LockConflictError extends LockError {
   readonly code = 'LOCK_CONFLICT'
 }
 
-/** The locksmith was closed: claims that waited end with it, and new ones are refused. */
+/** The locksmith was closed. Waiting claims reject with this error, and so do new ones. */
 export class LockClosedError extends LockError {
   /** The class's name, as stack traces have it. */
   override readonly name = 'LockClosedError'
@@ -100,8 +102,8 @@ export class LockClosedError extends LockError {
 }
 
 /**
- * Somebody else ran what this call of `once` wanted to run, and it failed there: `cause` is that error, with its name, message, code and status.
- * Or it succeeded, and its result could not be sent here. Nothing was run by this call.
+ * Another call of `once` ran the function for this one, and it failed: `cause` has the name, message, code and status of that error. Or it
+ * succeeded, but its result could not be sent. This call ran nothing.
  */
 export class LockOnceFailedError extends LockError {
   /** The class's name, as stack traces have it. */
@@ -110,15 +112,15 @@ export class LockOnceFailedError extends LockError {
   readonly code = 'LOCK_ONCE_FAILED'
 }
 
-/** What an error has that is about claims which wait for each other. */
+/** Details of an error about claims that wait for each other. */
 export interface DeadlockDetails extends LockErrorDetails {
-  /** The locks that they hold, as `query` tells them. */
+  /** The locks that they hold, as in `query`. */
   circle?: readonly object[] | undefined
 }
 
 /**
- * The claim, made inside a section that holds another lock, and one or more others waited for each other in a circle. It was ended so that the others can go
- * on. Its `circle` is declared with {@link LockInfo}.
+ * The claim was made while another lock was held, and waited in a circle with other such claims. It was ended so that the others can go on.
+ * `circle` has the locks that they hold; `locks/lock-info.ts` declares it.
  */
 export class LockDeadlockError extends LockError {
   /** The class's name, as stack traces have it. */
@@ -132,7 +134,7 @@ export class LockDeadlockError extends LockError {
   }
 }
 
-/** An argument or option is wrong: the message shows its value, unless that may hold a password, the bound and the reason. No command was sent. */
+/** An argument or option is wrong. The message has the bound, the reason, and the value unless that may contain a password. Nothing was sent. */
 export class LockOptionError extends LockError {
   /** The class's name, as stack traces have it. */
   override readonly name = 'LockOptionError'
@@ -151,24 +153,24 @@ export class LockOptionError extends LockError {
   }
 }
 
-/** Whether a value is an error of this library, of whatever copy of it; with a code: whether it is that one. */
+/** Whether a value is an error of this library, or of another copy of it. @param code only an error with this code */
 export function isLockError(value: unknown, code?: LockErrorCode): value is LockError {
   if (typeof value !== 'object' || value === null) return false
   try {
     return MARK in value && (code === undefined || (value as LockError).code === code)
   } catch {
-    // A proxy: whoever asks has caught something, and is not to catch something else.
+    // A proxy may throw. The caller is handling an error, and must not get another one.
     return false
   }
 }
 
-/** Given instead of a value that may hold a secret. */
+/** Pass this in place of a value that may contain a password. */
 export const HIDDEN = Symbol('hidden')
 
-/** However long a text is that somebody gave, an error has no more of it. */
+/** How many characters of a caller's text a message shows. */
 const MOST_SHOWN = 80
 
-/** A name is short enough to be shown; a key of the v2 API may have any length. */
+/** Keys up to this length are shown whole. Only those of the v2 API can be longer. */
 const LONGEST_SHOWN_KEY = 512
 
 function withShortKey(message: string, key = ''): string {
@@ -180,20 +182,20 @@ function short(text: string): string {
   return text.length > MOST_SHOWN ? `${text.slice(0, MOST_SHOWN)}…` : text
 }
 
-/** Somebody may have put a URL where none belongs. Not by a pattern: that takes the square of the length where there is no `@`. */
+/** Removes user and password, if the text is a URL. A regular expression would take quadratic time if there is no `@`. */
 function withoutLogin(text: string): string {
   const from = text.indexOf('//')
   const to = text.lastIndexOf('@')
   return from === -1 || to < from ? text : `${text.slice(0, from)}//***${text.slice(to)}`
 }
 
-/** A value as a person would want to see it in an error: short, unambiguous, and never calling the caller's code. */
+/** A value for a message, short and unambiguous. Must not run the caller's code, such as `toString()`. */
 function show(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(short(withoutLogin(value)))
   if (value === HIDDEN) return 'a text that is not shown: it may hold a password'
   if (typeof value === 'bigint') return `${value}n`
   if (typeof value === 'function') return 'a function'
-  // What a proxy says of itself is the caller's code, and of one that was revoked nothing can be asked.
+  // Anything else asked of a proxy would run the caller's code, or throw if it was revoked.
   if (types.isProxy(value)) return 'a proxy'
   if (Array.isArray(value)) return `an array of ${value.length}`
   if (typeof value === 'object' && value !== null) return 'an object'

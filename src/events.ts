@@ -1,7 +1,4 @@
-/**
- * What can be observed without touching a lock: channels of node:diagnostics_channel. Publishing costs nothing while nobody
- * subscribes.
- */
+/** Events, on channels of node:diagnostics_channel. They cost nothing while nobody subscribes. */
 
 import { type Channel, channel, subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { LockOptionError } from './errors.js'
@@ -20,8 +17,8 @@ interface OfLock extends OfClaim {
 }
 
 /**
- * The channels, and the message that each carries. All subscribers get the same object and must not change it. Its `id` tells claims apart: it is the
- * `clientId` that `query` shows, a dot, and a number. Several names that are acquired as one lock have a message each.
+ * The channels, each with its message. All subscribers get the same object, which they must not change. Its `id` identifies the claim: the
+ * `clientId` of `query`, a dot, and a number. If several names are acquired as one lock, there is a message for each.
  */
 export interface LockEvents {
   /** A claim did not get its lock at once, and waits. */
@@ -34,18 +31,18 @@ export interface LockEvents {
   /** A claim ended without its lock. */
   'halocksmith:ungranted': OfClaim & {
     /**
-     * `timeout`: the lock was busy for all of `waitMs`; `busy`: the same, of a single attempt; `result`: `once` got the result of another's run;
-     * `aborted`: its signal aborted; `failed`: anything else, such as a server that can't be reached.
+     * `timeout`: the lock was busy for all of `waitMs`. `busy`: it was busy at a single attempt. `result`: `once` got the result of another call.
+     * `aborted`: the signal aborted. `failed`: anything else, such as a server that can't be reached.
      */
     reason: 'timeout' | 'busy' | 'result' | 'aborted' | 'failed'
     /** How long the claim waited, in ms. */
     waitedMs: number
-    /** If it was `aborted`, the signal's reason; if it `failed`, why; else undefined. */
+    /** For `aborted`, the signal's reason; for `failed`, the error; else undefined. */
     error: unknown
   }
   /** A lock was released, or its release found that it had been lost. */
   'halocksmith:released': OfLock & {
-    /** False: the lock had been lost before, or that can't be ruled out. */
+    /** False: the lock was lost before, or may have been. */
     released: boolean
   }
   /** A renewal failed, or this machine may have been paused. The lock will be lost unless a later renewal succeeds. */
@@ -60,23 +57,23 @@ export interface LockEvents {
     /** The {@link LockLostError} that is the reason of the lock's signal. */
     error: Error
   }
-  /** A lock was renewed, as happens at a third of its lease. Not when the program extends it. */
+  /** A lock was renewed automatically. There is no message when the program extends it. */
   'halocksmith:renewed': OfLock & {
     /** How long the server took to answer, in ms. */
     tookMs: number
   }
   /**
-   * A lock is not kept any more, and was neither released nor lost: its release failed, the program forgot it, or it was passed on by `serialize()`. It ends
-   * with its lease, unless whoever has it now renews that.
+   * This process no longer renews a lock that was neither released nor lost: its release failed, the program forgot it, or it was passed on
+   * by `serialize()`. It ends with its lease, unless a new owner renews it.
    */
   'halocksmith:dropped': OfLock
   /** Something that an operator should know. */
   'halocksmith:warning': {
     /** The lock's name; empty if the warning is about no single lock. */
     name: string
-    /** Says which warning it is, and does not change between versions. */
+    /** Says which warning it is. The codes never change. */
     code: string
-    /** The warning, for people. */
+    /** The text of the warning. */
     message: string
   }
 }
@@ -89,15 +86,15 @@ const channels = Object.fromEntries(EVENTS.map((event) => [`halocksmith:${event}
   [K in LockEventName]: Channel
 }
 
-/** Whether anybody listens: lets a hot path skip making the message. */
+/** Whether anybody subscribes. If not, a hot path need not make the message. */
 export function isObserved(event: LockEventName): boolean {
   return channels[event].hasSubscribers
 }
 
 /**
- * Tells whoever listens.
+ * Publishes a message.
  *
- * @param message with the claim's own id, which is a secret: subscribers, who may write what they get into a log, see another in its place
+ * @param message with the claim's real id. That is secret, so subscribers, who may log it, get the id that may be shown
  */
 export function publish<K extends LockEventName>(event: K, message: LockEvents[K]): void {
   if (!channels[event].hasSubscribers) return
@@ -105,13 +102,15 @@ export function publish<K extends LockEventName>(event: K, message: LockEvents[K
 }
 
 /**
- * Calls `listener` with each message of one of the channels, until the function that is returned is called. It is called at once, while whatever it is told
- * of goes on: what it throws is an uncaught exception, as with every subscriber of a `node:diagnostics_channel`.
+ * Calls `listener` with each message of a channel. The function that is returned ends that. Like all subscribers of
+ * `node:diagnostics_channel`, it is called synchronously, and what it throws is an uncaught exception.
+ *
+ * @throws LockOptionError there is no such channel, or `listener` is no function
  */
 export function onLockEvent<K extends LockEventName>(event: K, listener: (message: LockEvents[K]) => void): () => void {
   if (!Object.hasOwn(channels, event)) throw new LockOptionError('event', event, `must be one of ${Object.keys(channels).join(', ')}`)
   if (typeof listener !== 'function') throw new LockOptionError('listener', listener, 'must be a function')
-  // One of its own, so that each call is ended by its own function.
+  // A new function each time, so that a listener can be added twice and each call ends only itself.
   const own = (message: unknown) => listener(message as LockEvents[K])
   subscribe(event, own)
   return () => void unsubscribe(event, own)

@@ -1,10 +1,10 @@
 /**
- * Distributed locks on Redis or Valkey: mutex, semaphore and read-write lock.
+ * Distributed locks in a file, PostgreSQL, Redis or Valkey: mutex, semaphore and read-write lock.
  *
- * `require('halocksmith')` is the factory of halocksmith 2 with every other export as a property; `import` has both forms.
+ * `require('halocksmith')` is the factory of the v2 API, with all other exports as properties. `import` has it as the default export too.
  */
 
-// At once, for it keeps Node's timers as they are now; most else is loaded when it is first used.
+// Loaded at once, because it keeps Node's timers as they are now. Most other files are loaded when they are first used.
 import './util/node.js'
 import type { NodeAddress } from './store/redis/options/servers.js'
 import { type HalocksmithOptions, type LockFunction, makeLockFunction } from './v2/lock-function.js'
@@ -38,7 +38,11 @@ export type { NodeAddress } from './store/redis/options/servers.js'
 export type { LockStore } from './store/store.js'
 export { HALocksmith, type HalocksmithOptions, type LockCallback, type LockFunction, type Release } from './v2/lock-function.js'
 
-/** The lock function of halocksmith 2: `lock([key], (err, release) => …)`, or a promise without the callback. See {@link LockFunction}. */
+/**
+ * Makes a lock function of the v2 API: `lock([key], (err, release) => …)`, which returns a promise if there is no callback. See {@link LockFunction}.
+ *
+ * @throws LockOptionError an option is wrong
+ */
 export default function halocksmith(options?: HalocksmithOptions | string | number | readonly NodeAddress[]): LockFunction {
   return makeLockFunction(options)
 }

@@ -1,4 +1,4 @@
-/** `halocksmith/memory`: the store that needs no server, for tests and for programs that are one process; and the contract of all stores. */
+/** `halocksmith/memory`: a store for one process, such as a test. It also exports `halocksmith/store`. */
 
 export * from './store/index.js'
 export { MemoryStore, type MemoryStoreOptions } from './store/memory/memory-store.js'

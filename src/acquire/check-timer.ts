@@ -1,25 +1,28 @@
-/** When the server is asked again for the claims that wait for a name, although nothing was heard. */
+/** Says when to ask the server again for waiting claims, in case a message was lost. */
 
 import type { Clock } from '../util/clock.js'
 import type { HeapEntry } from '../util/deadline-heap.js'
 import { DeadlineTimer } from '../util/deadline-timer.js'
 
-/** Spread over processes, so that a lease's end does not bring all of them at once. */
+/** A random delay up to this, so that not all processes ask at once when a lease ends. */
 const LEASE_END_JITTER_MS = 20
 
-/** A claim that could not be asked for is asked for again after this time, doubled at each failure, up to the regular check. */
+/** After a failed request, ask again after this time. It doubles with each failure, up to the time of the regular check. */
 const FIRST_RETRY_MS = 100
 
-/** However short the leases, waiters ask no more often than this. */
+/** Waiting claims ask no more often than this, however short the leases are. */
 const SHORTEST_CHECK_MS = 50
 
-/** Checks of all names of a process fall on multiples of this time, so that they travel together. */
+/** Checks fall on multiples of this time, so that those of several names travel together. */
 const TOGETHER_MS = 50
 
-/** With more names than this, each is checked half as often: a message that was lost would be found in time all the same (see `claimWindowMs`). */
+/**
+ * With more names than this, each is checked half as often. That is still often enough to find a grant whose message was lost: see
+ * `claimWindowMs`.
+ */
 const MANY_NAMES = 10_000
 
-/** All names of a process have one timer between them, so that what is due at the same time travels together. */
+/** The timer for all names of a locksmith, so that checks that are due at the same time travel together. */
 export class Checks extends DeadlineTimer<CheckTimer> {
   constructor(clock: Clock) {
     super(clock, () => {
@@ -29,6 +32,7 @@ export class Checks extends DeadlineTimer<CheckTimer> {
   }
 }
 
+/** The next check of one name. */
 export class CheckTimer implements HeapEntry {
   dueMs = 0
   heapIndex = -1
@@ -37,20 +41,20 @@ export class CheckTimer implements HeapEntry {
 
   constructor(
     private readonly checks: Checks,
-    /** Asks for all that wait; or, at a lease's end, for one of them, whichever. */
+    /** Asks for all claims that wait; or, at the end of a lease, for any one of them. */
     private readonly ask: (whom: 'all' | 'one') => void,
   ) {}
 
-  /** The holders' next lease ends then: asking once moves the queue on. */
+  /** The next lease of the holders ends at this time. Then one request is enough to move the queue on. */
   expectLeaseEnd(atMs: number): void {
     this.leaseEndsAtMs = atMs + 1 + Math.random() * LEASE_END_JITTER_MS
     this.arm()
   }
 
-  /** All are asked for again after about this time, unless it is due sooner already; the early part of the range is random. */
+  /** Asks for all claims after this time at most, and up to 20 % sooner, at random. Does nothing if a check is due before. */
   checkWithin(delayMs: number): void {
     const atMs = this.checks.clock.now() + delayMs * (0.8 + 0.2 * Math.random())
-    // Down, so that none comes too late; of short times this would take too much.
+    // Rounded down, so that no check comes too late. Short times are not rounded, because that would change them too much.
     const together = delayMs < 20 * TOGETHER_MS ? atMs : Math.floor(atMs / TOGETHER_MS) * TOGETHER_MS
     this.checkAtMs = Math.min(this.checkAtMs, together)
     this.arm()
@@ -58,11 +62,11 @@ export class CheckTimer implements HeapEntry {
 
   checkRegularly(everyMs: number, leaseMs: number): void {
     const regularMs = this.checks.size > MANY_NAMES ? 2 * everyMs : everyMs
-    // Whoever gets the lock next may die with it: with short leases, the end of theirs must be heard of in time.
+    // The next holder may die with the lock. Its lease may be as short as this claim's, and its end must be noticed in time.
     this.checkWithin(Math.min(regularMs, Math.max(SHORTEST_CHECK_MS, leaseMs / 2)))
   }
 
-  /** After so many failures in a row, and one. */
+  /** Asks again after a failed request. @param failures how many have failed in a row before that */
   retry(everyMs: number, failures: number): void {
     this.checkWithin(Math.min(everyMs, FIRST_RETRY_MS * 2 ** Math.min(failures, 10)))
   }
@@ -71,7 +75,7 @@ export class CheckTimer implements HeapEntry {
     this.checks.remove(this)
   }
 
-  /** It is due. */
+  /** Called when the check is due. */
   fire(nowMs: number): void {
     this.checks.remove(this)
     const isCheck = nowMs >= this.checkAtMs

@@ -1,45 +1,45 @@
-/** What a claimant asks for, for how long, and what it gets. */
+/** A claim: what it asks for, how long it waits, and what it gets. */
 
 import type { Tenure } from '../lease/tenure.js'
 import type { ClaimRequest } from '../store/store.js'
 import type { ClaimId } from '../util/claim-id.js'
 import type { Context } from '../util/context.js'
 
-/** What a claimant asks for; the rest of a {@link ClaimRequest} belongs to the waiting. */
+/** What a claim asks for. The other fields of a {@link ClaimRequest} concern its place in the queue. */
 export type Claim = Omit<ClaimRequest, 'id' | 'ticket' | 'queue'> & {
-  /** The lock is handed off neither to it nor from it. */
+  /** The lock is handed off neither to this claim nor from it. */
   readonly inOrder?: boolean | undefined
 }
 
-/** How long, and until what else, to wait. */
+/** How long a claim waits. */
 export interface Patience {
-  /** 0: exactly one attempt. Infinity: no limit. */
+  /** In ms. 0: exactly one attempt. Infinity: no limit. */
   readonly waitMs: number
   readonly signal?: AbortSignal | undefined
-  /** Told once, when the claim has to wait. */
+  /** Called once, when the claim has to wait. */
   readonly onWaiting?: (() => void) | undefined
-  /** It waits for its turn for as long as that takes: nobody need be told. Absent: false. */
+  /** A long wait is normal, so that no warning is needed. Absent: false. */
   readonly isByDesign?: boolean | undefined
 }
 
-/** A claim that was granted: what it holds the lock under, and its own token. */
+/** What a granted claim gets. */
 export interface Granted {
-  /** The claim's own id, by which it can be followed. */
+  /** The claim's own id, for events. */
   readonly claimId: string | ClaimId
   readonly tenure: Tenure
   readonly fencingToken: number
-  /** When it was made and granted, and in whose name. */
+  /** When the claim was made and granted, and the async context of the acquire. */
   readonly startedAtMs: number
   readonly grantedAtMs: number
   readonly context: Context
 }
 
-/** A claim that wanted the outcome of somebody else's section, and has it. */
+/** What a claim of `once` gets if another caller has run the function: the outcome. */
 export interface Known {
   readonly known: string
 }
 
-/** Whether a lock that was granted to one of them can go on to the other: for the server they ask for the same, and for as long. */
+/** Whether a lock that was granted to one claim can be handed off to the other: both ask the server for the same, and for the same time. */
 export function isSame(a: Omit<Claim, 'name' | 'info' | 'priority'>, b: Claim): boolean {
   if (a.inOrder || b.inOrder) return false
   const alike =

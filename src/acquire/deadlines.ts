@@ -1,13 +1,16 @@
-/** When the wait of a claim is over. */
+/** Ends the wait of claims when their `waitMs` is over. */
 
 import type { LockStore } from '../store/store.js'
 import { type Clock, STALL_MS } from '../util/clock.js'
 import type { PendingClaim } from './name-queue.js'
 import { unavailable } from './refusals.js'
 
-/** A shorter wait than this would never outlast the setting up of the first connection, and say of a good server that it can't be reached. */
+/**
+ * How long claims wait for the server's very first answer, at least. With a shorter `waitMs`, the first connection could not be made in
+ * time, and the error would say that a good server can't be reached.
+ */
 const FIRST_ANSWER_MS = 250
-/** Meanwhile the shortest waits are looked at this often. */
+/** Until then, claims with a shorter `waitMs` are checked this often. */
 const LOOK_MS = 25
 
 export class Deadlines {
@@ -16,7 +19,7 @@ export class Deadlines {
   constructor(
     private readonly store: Pick<LockStore, 'hasAnswered' | 'problem'>,
     private readonly clock: Clock,
-    /** Told when it is; `refusal`: the lock was not busy, but could not be asked for. */
+    /** Called when the wait is over. `refusal`: the lock was not busy, but the server could not be asked. */
     private readonly over: (pending: PendingClaim, refusal: Error | undefined) => void,
   ) {}
 
@@ -28,13 +31,13 @@ export class Deadlines {
       const { answered, problem } = pending.queue ?? {}
       const moreMs = this.store.hasAnswered || problem !== undefined ? 0 : (this.firstAnswerByMs as number) - nowMs
       if (moreMs > 0) this.arm(pending, Math.min(moreMs, Math.max(pending.patience.waitMs, LOOK_MS)))
-      // The event loop was blocked: the first answer may be there and not read yet. It is in one more turn.
+      // The event loop was blocked, so the first answer may have arrived and not been read yet. Wait for one more turn.
       else if (!isLast && answered !== true && nowMs > dueMs + STALL_MS) this.arm(pending, 0, true)
       else this.over(pending, this.refusalOf(pending))
     })
   }
 
-  /** Down and busy are different answers: busy is what the server said last, and it could be reached since. */
+  /** The error if the server could not be asked. Undefined: it said that the lock is busy, and no request has failed since. */
   private refusalOf({ claim, queue }: PendingClaim): Error | undefined {
     const { answered, problem } = queue ?? {}
     return answered === true && problem === undefined ? undefined : unavailable(claim.name, this.store.problem ?? problem)

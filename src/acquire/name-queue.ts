@@ -10,44 +10,44 @@ import { type LineEntry, WaitingLine } from '../util/waiting-line.js'
 import { type Checks, CheckTimer } from './check-timer.js'
 import { type Claim, type Granted, isSame, type Known, type Patience } from './claim.js'
 
-/** The server hears of a crowd after this time. */
+/** If many more claims wait, the server is told after this time. */
 const TELL_CLAIMS_MS = 1_000
 
 export class NameQueue {
   readonly line = new WaitingLine<PendingClaim>()
-  /** What the server is asked for, all of it again from time to time. */
+  /** What the server is asked for. */
   readonly seats = new Set<Seat>()
-  /** How many of them have a place in its queue, or ask for one. */
+  /** How many seats have a place in the server's queue, or ask for one. */
   places = 0
-  /** The one of them whose claim was handed the lock and that nobody has taken over yet: kept for one turn of the event loop. */
+  /** A seat whose claim was handed the lock, and that no other claim needs. Kept for one turn of the event loop, in case one comes. */
   free: Seat | undefined
   private timer: CheckTimer | undefined
-  /** The server has answered for one of these claims. */
+  /** The server has answered a request for this name. */
   answered = false
   /** Why the last request failed; undefined after an answer. */
   problem: StoreFailure | undefined
-  /** A request for one of these seats failed, and may not have been made again yet. */
+  /** A request for one of the seats has failed, and was perhaps not repeated yet. */
   private hasFailed = false
-  /** The server said that one of these must wait: asking for those behind it too would only fill its queue. */
+  /** The server has told one of these claims to wait. To ask for those behind it would only make the server's queue longer. */
   full = false
-  /** Since when claims of other processes wait; Infinity: none do; undefined: not known. */
+  /** Since when claims of other processes wait. Infinity: none do. Undefined: not known. */
   crowdedSinceMs: number | undefined
-  /** The ticket that a newcomer would have got at the last reply, and a moment not after that. */
+  /** The ticket that a new claim would have got at the last reply, and a moment no later than that. */
   tickets: { readonly newTicket: number; readonly atMs: number } | undefined
-  /** So many claims the server was told of at the last request for the first seat. */
+  /** How many claims the server was told of at the last request for the first seat. */
   private toldClaims = 1
-  /** The limit that the first counted claim here named. */
+  /** The limit of the first semaphore or reader claim. */
   private limit: number | undefined
 
   constructor(
     readonly name: string,
     private readonly checks: Checks,
-    /** Whether the claims have one place in the server's queue between them. */
+    /** Whether the claims share one place in the server's queue. */
     private readonly shared: boolean,
     private readonly ask: (seat: Seat) => void,
   ) {}
 
-  /** Made when it is first needed: most claims get their lock at once. */
+  /** Made at its first use, because most claims get their lock at once. */
   get check(): CheckTimer {
     this.timer ??= new CheckTimer(this.checks, (whom) => {
       for (const seat of this.seats) {
@@ -58,24 +58,24 @@ export class NameQueue {
     return this.timer
   }
 
-  /** Nobody waits any more. */
+  /** To be called when nobody waits any more. */
   close(): void {
     this.timer?.stop()
   }
 
   add(pending: PendingClaim): void {
     this.line.add(pending)
-    // So that whoever looks for the most wanted lock finds it. Nothing is asked for that alone while the number stays about the same.
+    // `query` shows how many claims wait. Tell the server soon only if their number has doubled since it was last told.
     if (this.full && this.unseated >= 2 * this.toldClaims) this.check.checkWithin(TELL_CLAIMS_MS)
     if (pending.claim.mode === 'counted') this.limit ??= pending.claim.limit
   }
 
-  /** Those that the server is not asked for. */
+  /** How many claims have no seat. */
   private get unseated(): number {
     return this.line.size - this.seats.size
   }
 
-  /** For how many claims a seat is asked for: the first also for those that have none. */
+  /** How many claims a seat stands for. The first one also stands for all claims without a seat. */
   tellClaims(seat: Seat): number {
     const [first] = this.seats
     if (seat !== first) return 1
@@ -93,17 +93,18 @@ export class NameQueue {
   }
 
   /**
-   * How the server should be asked for a claim that has no seat yet: with a place in its queue, as a mere attempt, or not at all while those
-   * before it wait. First come, first served holds in here, so that only what could be granted beside the first is asked for.
+   * How to ask the server for a claim that has no seat yet: for the lock or a place in the queue, for the lock only, or not yet. Claims are
+   * served in the order in which they came, so only those that could be granted together with the first are asked for.
    */
   due(pending: PendingClaim): 'place' | 'attempt' | undefined {
     const { claim, before } = pending
     if (this.line.first === pending) return 'place'
-    // Whoever waits when a section ends hears of its outcome, also behind claims of this process that want the lock; one hears it for all.
+    // A claim of `once` needs a place to learn the outcome when the section ends, even behind claims that want the lock. One place is
+    // enough for all of them.
     if (claim.orOutcome === true) return before?.claim.orOutcome === true ? undefined : 'place'
     if (!this.shared || claim.inOrder) return 'place'
     if (claim.mode !== 'counted') return undefined
-    // Each is admitted by its own limit.
+    // The server admits each claim by its own limit.
     if (claim.limit !== this.limit) return 'place'
     if (this.full || before?.seat === undefined || !isSame(before.claim, claim)) return undefined
     const hasRoom = claim.limit === 0 || (this.seats.size + 1) * claim.permits <= claim.limit
@@ -111,8 +112,8 @@ export class NameQueue {
   }
 
   /**
-   * The ticket that a claim would have if it had been asked for when it came, or one a little later; 0: it is to have a new one. Readers that waited here for
-   * the first of them enter with it, and not behind a writer elsewhere who came after them.
+   * The ticket that a claim would have got if the server had been asked when the claim came, or a slightly later one. 0: it gets a new one.
+   * So readers that waited here behind another reader enter together with it, and not behind a writer of another process that came later.
    */
   ticketOf({ claim, startedAtMs, announced }: PendingClaim): number {
     if (this.tickets === undefined || !announced || claim.mode !== 'counted' || claim.limit !== 0) return 0
@@ -120,42 +121,42 @@ export class NameQueue {
     return newTicket + Math.ceil((startedAtMs - atMs) * 1_000)
   }
 
-  /** A request for one of the seats failed. */
+  /** A request for one of the seats has failed. */
   noteFailure(problem: StoreFailure): void {
     this.problem = problem
     this.hasFailed = true
   }
 
-  /** Before a claim that must not pass the others is asked for: those that the server may not know of are asked for again. */
+  /** Repeats failed requests. Called before the server is asked for a claim that must not overtake the others. */
   askForFailed(): void {
     if (!this.hasFailed) return
     this.hasFailed = false
     for (const seat of this.seats) if (seat.failures > 0) this.ask(seat)
   }
 
-  /** News of who else waits. */
+  /** The server has said whether claims of other processes wait. */
   setCrowded(crowded: boolean): void {
     if (!crowded) this.crowdedSinceMs = Number.POSITIVE_INFINITY
     else this.crowdedSinceMs = Math.min(this.crowdedSinceMs ?? Number.POSITIVE_INFINITY, this.checks.clock.now())
   }
 }
 
-/** One acquire of this process that has not been decided yet. */
+/** A claim of this process that has not been decided yet. */
 export class PendingClaim implements LineEntry<PendingClaim> {
   before: PendingClaim | undefined
   behind: PendingClaim | undefined
-  /** What was asked of the server for this claim; undefined while those before it in the line wait for the same. */
+  /** What the server is asked for this claim. Undefined while a claim before it in the line wants the same. */
   seat: Seat | undefined
-  /** The line in which it stands; undefined for a single attempt. */
+  /** The queue in which it waits. Undefined for a single attempt. */
   queue: NameQueue | undefined
   settled = false
-  /** It has been told that it waits. */
+  /** The caller was told that the claim waits. */
   announced = false
   deadline: Timer | undefined
   readonly startedAtMs: number
-  /** What the server is to show of the claimant; more than the claim says where it waits for long. */
+  /** The text about the claimant that the server gets. It says more if the claim waits for long. */
   shownInfo: string
-  /** Who leaves the line lets this one go on, which is then done in its own name. */
+  /** The async context of the caller. Another claim may let this one go on, and its events still belong to this context. */
   readonly context = contextNow()
   stopListening: (() => void) | undefined
 
@@ -172,7 +173,7 @@ export class PendingClaim implements LineEntry<PendingClaim> {
   }
 
   get id(): string {
-    // From now on the text alone is kept.
+    // Replaces the object by its text, which is made only once.
     this.claimId = String(this.claimId)
     return this.claimId
   }
@@ -181,13 +182,13 @@ export class PendingClaim implements LineEntry<PendingClaim> {
     return this.claim.priority
   }
 
-  /** Decides the claim: it holds the lock. */
+  /** Decides the claim: it gets the lock. */
   grant(tenure: Tenure, fencingToken: number, grantedAtMs: number): void {
     const { claimId, startedAtMs, context } = this
     this.settleWith({ claimId, tenure, fencingToken, startedAtMs, grantedAtMs, context })
   }
 
-  /** Decides the claim without a lock: null for busy until the end of the wait; or it has what it wanted to know. */
+  /** Decides the claim without a lock. Null: the lock was busy until the end of the wait. Otherwise it gets an outcome. */
   resolve(found: Known | null): void {
     this.tellUngranted(found !== null ? 'result' : this.patience.waitMs === 0 ? 'busy' : 'timeout')
     this.settleWith(found)
@@ -207,7 +208,7 @@ export class PendingClaim implements LineEntry<PendingClaim> {
     within(this.context, () => publish('halocksmith:ungranted', message))
   }
 
-  /** Tells, once, that it waits. */
+  /** Tells the caller once that the claim waits. */
   announce(): void {
     if (this.announced || this.settled) return
     this.announced = true
@@ -221,34 +222,34 @@ export class PendingClaim implements LineEntry<PendingClaim> {
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
 /**
- * What was asked of the server for a claim: an id, which the server knows as a waiter or as nothing yet. Many claims of this process that
- * want the same have one seat between them, and it belongs to the first of them; when that one is decided, the next takes the seat over,
- * with its place in the server's queue.
+ * One request to the server, with its own id. If the claim has to wait, the seat has a place in the server's queue. Claims of this process
+ * that want the same lock share a seat. It belongs to the first of them, and when that one is decided, the next takes it over with its
+ * place.
  */
 export class Seat {
-  /** What the store is asked for; the same object each time. */
+  /** What the store is asked for: the same object each time. */
   readonly request: Mutable<ClaimRequest>
   /** A request is under way. */
   asking = false
-  /** When the last one was made; undefined: none was given to the store. */
+  /** When the last request was sent. Undefined: none was. */
   askedAtMs: number | undefined
-  /** Something changed while it was: its answer may be older than that. */
+  /** Something has changed while a request was under way, and its answer may be older than that. */
   askAgain = false
-  /** A request was never answered and may reach the server yet. */
+  /** A request was never answered, and may still reach the server. */
   stray = false
-  /** What it was granted. */
+  /** The grant. */
   tenure: Tenure | undefined
-  /** Granted, given up or refused: nothing more is asked under this id. */
+  /** The seat was granted, given up or refused. The server is not asked again under this id. */
   over = false
-  /** Others were heard to wait since the last request: its answer may be older than that. */
+  /** Since the last request, a message has said that others wait. The answer may be older than that. */
   crowded = false
-  /** Requests that failed since the last answer. */
+  /** How many requests have failed since the last answer. */
   failures = 0
-  /** What the last request showed of the claimant. */
+  /** The text about the claimant in the last request. */
   shownInfo = ''
 
   constructor(
-    /** Whom a grant is for. */
+    /** The claim that gets the grant. */
     public pending: PendingClaim,
     queue: boolean,
     ticket = 0,
@@ -276,17 +277,17 @@ export class Seat {
     return this.request.id
   }
 
-  /** Its claim was handed the lock, and nobody has taken it over yet. */
+  /** Whether it is kept for the next claim: see {@link NameQueue.free}. */
   get isFree(): boolean {
     return this.pending.queue?.free === this
   }
 
-  /** Whether it can pass on to a claim: for the server they ask for the same, with the same right to go first. */
+  /** Whether a claim can take it over: it wants the same, with the same priority. */
   fits({ claim }: PendingClaim): boolean {
     return this.request.priority === claim.priority && isSame(this.request, claim)
   }
 
-  /** Another claim that wants the same has it from now on. */
+  /** Gives the seat to another claim that wants the same. */
   passTo(pending: PendingClaim): void {
     this.pending = pending
     pending.seat = this

@@ -1,6 +1,6 @@
 /**
- * Claims that wait for a server which can't be reached would wait in silence, for ever if they have no limit. Whoever runs the program is told why it
- * does not go on: once for each cause, until the server answers again.
+ * Warns if claims wait for a server that can't be reached: they may wait for ever, and the program would not say why it does not go on.
+ * Warns once for each cause, until the server answers again.
  */
 
 import type { LockStore } from '../store/store.js'
@@ -8,28 +8,31 @@ import { type Clock, STALL_MS, type Timer } from '../util/clock.js'
 import { warn } from '../warnings.js'
 import type { NameQueue } from './name-queue.js'
 
-/** Shorter outages, such as a restart of the server, are nobody's business. */
+/** No warning for shorter outages, such as a restart of the server. */
 const PATIENCE_MS = 2_000
-/** Of that, only such steps count at whose end the event loop was on time: the answer may have been there before, and nobody to read it. */
+/**
+ * The time is counted in steps of this length. A step does not count if the event loop was late at its end: then the answer may have
+ * arrived, and not been read yet.
+ */
 const STEP_MS = 250
-/** A cause may have something in it that is never the same twice. */
+/** How many causes are told. Some texts differ each time. */
 const MOST_CAUSES = 10
 
 export class Outage {
   private readonly told = new Set<string>()
   private timer: Timer | undefined
-  /** For how long claims have waited like that. */
+  /** How long the outage has lasted. */
   private lastedMs = 0
   private closed = false
 
   constructor(
     private readonly store: Pick<LockStore, 'hasAnswered' | 'problem' | 'load'>,
     private readonly clock: Clock,
-    /** Those of all names for which claims wait. */
+    /** The queues of all names for which claims wait. */
     private readonly queues: () => readonly NameQueue[],
   ) {}
 
-  /** A claim waits that no server has answered. Cheap to call again. */
+  /** To be called when a claim waits and the server has not answered. Calling it again costs nothing. */
   watch(): void {
     if (this.timer !== undefined || this.closed) return
     const dueMs = this.clock.now() + STEP_MS
@@ -46,7 +49,7 @@ export class Outage {
   }
 
   private look(stepMs: number): void {
-    // A server that has answered others is merely about to answer these: if it does not, there will be a problem.
+    // If the server has answered other claims, it will soon answer these too, or the request will fail.
     const isSilent = !this.store.hasAnswered
     const stranded = this.queues().filter(
       ({ line, answered, problem }) => line.first !== undefined && (problem !== undefined || (isSilent && !answered)),

@@ -1,4 +1,4 @@
-/** What a claim that is not granted is told. */
+/** The errors of claims that are not granted. */
 
 import { LockClosedError, LockConflictError, LockOptionError, LockUnavailableError } from '../errors.js'
 import { OptionFailure, StoreFailure } from '../store/store.js'
@@ -8,14 +8,14 @@ export function closed(name: string): LockClosedError {
   return new LockClosedError(`the locksmith was closed; ${JSON.stringify(name)} was not acquired`, { key: name })
 }
 
-/** `problem`: why the last request failed; undefined: none was answered. */
+/** @param problem why the last request failed. Undefined: there was no answer yet */
 export function unavailable(name: string, problem: StoreFailure | undefined): LockUnavailableError | LockOptionError {
   if (problem instanceof OptionFailure) return new LockOptionError(problem.option, problem.value, problem.reason)
   const message = `the lock ${JSON.stringify(name)} could not be asked for: ${problem?.message ?? 'no answer'}`
   return new LockUnavailableError(message, { key: name, cause: problem })
 }
 
-/** The claim's id was taken back before. */
+/** The server refuses the claim's id, because it was withdrawn before. */
 export function withdrawn(name: string): Error {
   return unavailable(name, new StoreFailure('refused', 'the request was withdrawn'))
 }
@@ -27,7 +27,7 @@ export function otherLimit({ name, limit: asked }: Claim, limit: number): LockCo
   return new LockConflictError(`the name ${JSON.stringify(name)} is in use ${now}; it was asked for ${wanted}`, { key: name })
 }
 
-/** Other data are in the name's place. */
+/** Other data is where the lock should be. */
 export function otherData(name: string, failure: StoreFailure): LockConflictError {
   return new LockConflictError(failure.message, { key: name, cause: failure })
 }

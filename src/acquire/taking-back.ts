@@ -1,4 +1,4 @@
-/** Takes back what the server may have of claims that were given up: a place in its queue, a grant that was under way. */
+/** Withdraws claims that were given up: the server may still have a place in the queue for them, or a grant. */
 
 import { letGo } from '../store/let-go.js'
 import type { ClaimReply, LockStore, ReleaseOptions } from '../store/store.js'
@@ -6,13 +6,13 @@ import type { Clock } from '../util/clock.js'
 import { RecentMap } from '../util/recent-map.js'
 import type { Seat } from './name-queue.js'
 
-/** Names of claims that were given up, for grants that reach them late: more than this many are forgotten. */
+/** How many given-up claims are remembered, in case a grant arrives late. */
 const REMEMBERED = 1_000
 
 export class TakingBack {
   private readonly names = new RecentMap<string, string>(REMEMBERED)
   private readonly underWay = new Set<Promise<unknown>>()
-  /** Attempts whose claim was decided otherwise: their answers are waited for, and grants go back. */
+  /** Single attempts that nobody wants any more. If the answer is a grant, it goes back. */
   private readonly unwanted = new Set<Seat>()
 
   constructor(
@@ -25,33 +25,33 @@ export class TakingBack {
     return this.underWay.size + this.unwanted.size
   }
 
-  /** The claim that had this seat was decided without it, and no other takes it over. */
+  /** Gives up a seat that no claim needs any more. */
   leave(seat: Seat): void {
-    // A mere attempt leaves nothing behind unless it succeeds. Withdrawn at once, it would: the mark of an id that may yet come.
+    // A single attempt leaves nothing on the server unless it succeeds. So wait for its answer: a withdrawal now would leave a mark for the id.
     if (seat.asking && seat.askedAtMs !== undefined && !seat.request.queue) this.unwanted.add(seat)
     else this.withdraw(seat)
   }
 
-  /** A request for a seat was answered. */
+  /** The server has answered a request for a seat. */
   answered(seat: Seat, status: ClaimReply['status']): void {
     const isLeft = this.unwanted.delete(seat) && status === 'granted'
     if (isLeft || (seat.stray && status === 'busy')) this.withdraw(seat)
   }
 
-  /** Of a seat that nobody wants any more. */
+  /** Takes back whatever the server has for a seat. */
   withdraw({ askedAtMs, stray, request: { name, id, ttlMs } }: Seat): void {
     if (askedAtMs === undefined) return
     this.names.set(id, name)
     const withinMs = Math.max(ttlMs, this.store.claimWindowMs)
     this.release(name, id, withinMs, { withdraw: true })
-    // A request that was never answered may come later still. The first withdrawal takes the place or the grant away; only one that finds
-    // nothing leaves a mark.
+    // An unanswered request may still reach the server after this. The first withdrawal removes a place or a grant. Only a withdrawal that
+    // finds nothing leaves the mark that refuses a late request.
     if (stray) this.release(name, id, withinMs, { withdraw: true })
   }
 
   /**
-   * A request failed after its claim had been decided, and may reach the server yet. What is held will be released with that in mind; what was let
-   * go of already is withdrawn anew, as what did so before may have found a place or a grant, and left no mark.
+   * A request has failed after its claim was decided, and may still reach the server. If the lock is held, its release will take care of
+   * that. Otherwise the claim is withdrawn again, because the withdrawal before may have found a place or a grant, and left no mark.
    */
   failed(seat: Seat): void {
     if (this.unwanted.delete(seat)) return this.withdraw(seat)
@@ -61,14 +61,14 @@ export class TakingBack {
     else this.withdraw(seat)
   }
 
-  /** A grant was pushed to a claim that nobody here has; it may be one of these. */
+  /** A grant was pushed to an unknown claim. If it is one that was given up, gives the lock back. */
   onGranted(id: string): void {
     const name = this.names.get(id)
-    // A plain release: what may come later has been withdrawn already, and a second withdrawal that finds nothing would leave a mark.
+    // Only a release: the claim has been withdrawn already, and another withdrawal might leave a mark for nothing.
     if (name !== undefined) this.release(name, id, this.store.claimWindowMs)
   }
 
-  /** Nobody will hear answers any more. Resolves when all that is under way now has come to its end. */
+  /** Withdraws all single attempts, and resolves when nothing is under way any more. */
   async finish(): Promise<void> {
     for (const seat of this.unwanted) this.withdraw(seat)
     this.unwanted.clear()
@@ -77,7 +77,7 @@ export class TakingBack {
 
   private release(name: string, id: string, withinMs: number, options?: ReleaseOptions): void {
     const done = letGo(this.store, this.clock, name, id, this.clock.now() + withinMs, options)
-      // The server refuses: what it has of this claim ends by itself, after its lease or for want of a sign of life.
+      // If the server refuses, a grant ends with its lease, and a place in the queue when the claim does not ask again.
       .catch(() => undefined)
       .finally(() => this.underWay.delete(done))
     this.underWay.add(done)

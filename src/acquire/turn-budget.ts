@@ -1,6 +1,6 @@
 /**
- * Lets other work have its turn. A lock that goes from claim to claim inside a process does so without any event, and could do so for ever:
- * timers would not fire and messages would not be read. After a few steps in one turn of the event loop the rest waits for the next.
+ * Lets other work of the process go on. A lock could be handed off from claim to claim for ever, within one turn of the event loop: no
+ * timer would fire, and no message would be read. So after a few steps the rest waits for the next turn.
  */
 
 import { setImmediate } from '../util/node.js'
@@ -17,7 +17,7 @@ export class TurnBudget {
     this.flush()
   }
 
-  /** Takes a step now, or in the next turn when this one has had its share. */
+  /** Takes a step now, or in the next turn if this one has had enough. */
   spend(nowMs: number, step: () => void): void {
     if (this.steps === 0) {
       this.sinceMs = nowMs
@@ -28,7 +28,7 @@ export class TurnBudget {
     else this.later.push(step)
   }
 
-  /** Takes now what was to wait for the next turn. */
+  /** Takes now all steps that wait for the next turn. */
   flush(): void {
     const due = this.later
     this.later = []

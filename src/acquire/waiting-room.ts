@@ -1,8 +1,9 @@
 /**
- * The only waiting loop. Claims wait in a line for each name; for the first of a line the server is asked, once; then it is woken by a pushed
- * grant, or by the claim of this process that held the lock before it (`handOver`). Nothing depends on either: the server is asked again,
- * with the same id, when the holders' leases end, every few seconds, and whenever it comes back.
- * Every claim is decided: granted, busy until the end of its wait, failed, or aborted. What is given up is taken back in the background.
+ * Where all claims wait. Each name has a line, and the server is asked for the first claim in it. That claim is woken by a message from the
+ * server, or by the claim of this process that held the lock before it (`handOver`). Messages may be lost, so the server is asked again
+ * when the holders' leases end, every few seconds, and when a connection returns.
+ *
+ * Every claim is decided in the end: granted, busy until the end of its wait, failed, or aborted.
  */
 
 import type { Tenure } from '../lease/tenure.js'
@@ -34,7 +35,7 @@ export class WaitingRoom {
   private readonly asking: Asking
   private readonly deadlines: Deadlines
   private readonly checks: Checks
-  /** A claim that waits keeps the process alive: a script that ends before its turn would leave its work undone, and say nothing. */
+  /** A waiting claim keeps the process alive. Otherwise a script could end without having done its work, and say nothing. */
   private readonly keepAlive = new KeepAlive(systemClock, anchor())
   private closed = false
   private count = 0
@@ -44,11 +45,11 @@ export class WaitingRoom {
     private readonly session: string,
     private readonly clock: Clock,
     private readonly limits: HandOverLimits,
-    /** Resolves when this session hears its grants; must be cheap to call again. */
+    /** Resolves when messages arrive for this session. Undefined: they do already. */
     whenListening: () => Promise<void> | undefined,
-    /** Told from time to time of a claim that has waited for a while. */
+    /** Called from time to time for a claim that has waited for a while. */
     waitsLong: (pending: PendingClaim) => void = () => {},
-    /** What a claim says of itself when so many are asked for by it. */
+    /** Adds to a claimant's text how many claims share its seat. */
     withClaims: (info: string, claims: number) => string = (info) => info,
   ) {
     this.takingBack = new TakingBack(store, clock)
@@ -69,7 +70,7 @@ export class WaitingRoom {
     )
   }
 
-  /** Waits for a claim to be granted; null: it was busy until the end of the wait. */
+  /** Waits until a claim is granted. Null: the lock was busy until the end of the wait. */
   enter(claim: Claim, patience: Patience): Promise<Granted | Known | null> {
     return new Promise((resolve, reject) => {
       if (this.closed) return reject(refusals.closed(claim.name))
@@ -89,13 +90,13 @@ export class WaitingRoom {
   }
 
   /**
-   * The holder leaves. True: the lock is the next claim's of this process, under the same tenure. False: it is the server's to grant, because
-   * nobody here may have it, or others had to wait long enough.
+   * Called when a holder releases the lock. True: the next claim of this process has it now, under the same tenure. False: it has to go
+   * back to the server, because no claim here may have it, or others have waited long enough.
    */
   handOver(name: string, tenure: Tenure, nowMs = this.clock.now()): boolean {
     const queue = this.byName.get(name)
     const heir = queue?.line.first
-    // Before the release, which would grant it.
+    // Give up the kept seat before the release, which would otherwise grant it.
     if (queue?.free !== undefined) this.giveFree(queue, queue.free)
     if (queue === undefined || heir === undefined || !isSame(tenure.asked, heir.claim)) return false
     const fencingToken = tenure.handOff(nowMs, heir.priority, queue.crowdedSinceMs, this.limits, this.store.claimWindowMs)
@@ -107,23 +108,26 @@ export class WaitingRoom {
     return true
   }
 
-  /** Nobody waits, and nothing is being asked. */
+  /** Whether no claim waits, and no request is under way. */
   get isIdle(): boolean {
     return this.byName.size + this.byId.size + this.takingBack.size === 0
   }
 
-  /** Claims that wait behind others of this process, so that the server knows nothing of them yet: all, or those on one name. In their order for each. */
+  /**
+   * The claims that wait behind others of this process, so that the server does not know them: all, or those for one name. In order for
+   * each name.
+   */
   unseated(name?: string): PendingClaim[] {
     const queues = name === undefined ? this.byName.values() : [this.byName.get(name)].filter((queue) => queue !== undefined)
     return queues.flatMap(({ line }) => [...line].filter(({ seat }) => seat === undefined))
   }
 
-  /** What a claim says of itself, under the id that the server knows; undefined: it is not of this process. */
+  /** The text about the claimant for a waiter that the server knows by this id. Undefined: it is not of this locksmith. */
   infoOf(id: string): string | undefined {
     return this.byId.get(id)?.pending.shownInfo
   }
 
-  /** Asks the server for a claim that waits, also if it was not asked for yet because others of this process are before it. */
+  /** Asks the server for a waiting claim, even if other claims of this process are before it. */
   askFor(pending: PendingClaim): void {
     if (pending.settled) return
     if (pending.seat === undefined) this.seat(pending, true)
@@ -135,14 +139,14 @@ export class WaitingRoom {
     this.giveUp(pending, () => pending.reject(reason))
   }
 
-  /** A pushed grant. */
+  /** The server has sent a grant. */
   onGranted(id: string, grant: Grant): void {
     const seat = this.byId.get(id)
     if (seat !== undefined) this.asking.grant(seat, grant, true)
     else this.takingBack.onGranted(id)
   }
 
-  /** Asks for this claim if it is undecided. False: the news may be about a grant that has just arrived, or is about to. */
+  /** The server has sent word of a change. Asks again if the claim is undecided. False: the message may be about a lock that was just granted. */
   onChanged(id: string): boolean {
     const seat = this.byId.get(id)
     if (seat === undefined) return false
@@ -151,7 +155,7 @@ export class WaitingRoom {
     return isNews
   }
 
-  /** This claim's process is not the only one that waits. */
+  /** The server has sent word that other processes wait for the same name. */
   onOthersWait(id: string): void {
     const seat = this.byId.get(id)
     if (seat === undefined) return
@@ -159,7 +163,7 @@ export class WaitingRoom {
     seat.pending.queue?.setCrowded(true)
   }
 
-  /** Messages may have been missed: everything is asked for again. */
+  /** The connection is back, and messages may have been missed: asks again for all claims. */
   onRestored(): void {
     for (const id of this.byId.keys()) this.onChanged(id)
   }
@@ -169,15 +173,15 @@ export class WaitingRoom {
     for (const queue of this.byName.values()) queue.problem ??= problem
   }
 
-  /** Refuses new claims, rejects those that wait, and resolves when they have been taken back. */
+  /** Refuses new claims and rejects those that wait. Resolves when the server has none of them any more. */
   async close(): Promise<void> {
     this.closed = true
-    // Whoever was handed a lock has it now, to give it back.
+    // Claims that were handed a lock get it now, and give it back.
     this.budget.flush()
     for (const queue of this.byName.values()) {
       const { line, free } = queue
       if (free !== undefined) this.giveFree(queue, free)
-      // From the back, so that nobody inherits a seat.
+      // Begin with the last, so that no claim takes over a seat.
       for (const pending of [...line].reverse()) this.giveUp(pending, () => pending.reject(refusals.closed(pending.claim.name)))
     }
     for (const { pending } of this.byId.values()) this.giveUp(pending, () => pending.reject(refusals.closed(pending.claim.name)))
@@ -187,18 +191,23 @@ export class WaitingRoom {
     await this.takingBack.finish()
   }
 
-  /** Gives a claim without a seat one if it is due. */
+  /** Gives a claim a seat if the server should be asked for it now. */
   private admit(pending: PendingClaim, queue: NameQueue): void {
     const due = queue.due(pending)
     if (due !== undefined) this.seat(pending, due === 'place')
   }
 
   private admitLater(pending: PendingClaim, queue: NameQueue): void {
-    // Mostly it has taken over that of the one before it.
+    // In most cases it has taken over the seat of the claim before it.
     if (pending.seat === undefined) within(pending.context, () => this.admit(pending, queue))
   }
 
-  /** Somebody left the line: whoever is first now asks, and behind a counted claim that was let in so do those that want the same. */
+  /**
+   * Called when a claim has left the line: asks the server for the new first one.
+   *
+   * @param hasRoom asks for the claims behind it too, because a semaphore or readers may let in more
+   * @param heir another claim to ask for, see {@link heirOf}
+   */
   private advance(queue: NameQueue, hasRoom = false, heir?: PendingClaim): void {
     const { first } = queue.line
     if (first === undefined) {
@@ -228,7 +237,7 @@ export class WaitingRoom {
       this.pass(free, pending)
       return pending.announce()
     }
-    // Also before a mere attempt, which is in no queue.
+    // Needed for a single attempt too, which has no queue itself.
     if (pending.claim.inOrder) this.byName.get(pending.claim.name)?.askForFailed()
     const seat = new Seat(pending, place, queue?.ticketOf(pending))
     pending.seat = seat
@@ -257,7 +266,7 @@ export class WaitingRoom {
     }
   }
 
-  /** All at once: let go one by one, each would make the next one the first, and that would ask the server. */
+  /** Gives an outcome to all claims that wait for it. Settles them before their seats go, or the server would be asked for each next one. */
   private tellKnown({ line }: NameQueue, outcome: string, except?: PendingClaim): void {
     const known = { known: outcome }
     const seats: Seat[] = []
@@ -269,7 +278,7 @@ export class WaitingRoom {
     for (const seat of seats) this.leave(seat)
   }
 
-  /** An attempt beside those that wait came to nothing. */
+  /** The server had no room for a claim beside the first one. So it waits without a seat. */
   private standBack(seat: Seat, queue: NameQueue): void {
     const { pending } = seat
     this.forget(seat)
@@ -279,7 +288,7 @@ export class WaitingRoom {
     this.admit(pending, queue)
   }
 
-  /** Decides a claim that may stand in the server's queue, or be granted there at this moment. */
+  /** Decides a claim that is given up. The server may have a place in the queue for it, or may grant it at this moment. */
   private giveUp(pending: PendingClaim, decide: () => void): void {
     if (pending.settled) return
     const { seat, queue } = pending
@@ -290,8 +299,11 @@ export class WaitingRoom {
   }
 
   /**
-   * The claim that had this seat was decided without it: the next that wants the same takes it over, or it is taken back. `handedOn`: of two
-   * claims that take turns, the one that has just left is about to come back. For the rest of this turn the seat is kept for it.
+   * The claim of this seat was decided otherwise. The next claim that wants the same takes the seat over; without one, the seat is given
+   * up.
+   *
+   * @param handedOn the claim was handed the lock. Then the seat is kept for the rest of this turn, because of two claims that take turns
+   * the other comes back soon
    */
   private vacate(seat: Seat, queue: NameQueue | undefined, handedOn = false, next = queue?.line.first): void {
     if (seat.request.queue && queue !== undefined) {
@@ -308,11 +320,11 @@ export class WaitingRoom {
   private pass(seat: Seat, next: PendingClaim): void {
     const { shownInfo, claim } = seat.pending
     seat.passTo(next)
-    // What was told of the wait is not true of this one.
+    // The text that the server has is about the other claim.
     if (shownInfo !== claim.info) this.asking.askAnew(seat)
   }
 
-  /** Nobody came for a seat that was kept. */
+  /** Gives up a seat that was kept for the next claim. */
   private giveFree(queue: NameQueue, seat: Seat): void {
     if (queue.free !== seat) return
     queue.free = undefined
@@ -325,7 +337,7 @@ export class WaitingRoom {
     this.takingBack.leave(seat)
   }
 
-  /** The server decided what was asked for in this seat. */
+  /** The server has decided the claim of this seat. */
   private end(seat: Seat, decide: () => void, hasRoom = false): void {
     const { pending } = seat
     const heir = heirOf(pending)
@@ -359,7 +371,7 @@ export class WaitingRoom {
   }
 }
 
-/** Of those who stand together and want the same outcome one asks for all: this one when that leaves, also if others go before them. */
+/** Of claims that wait for the same outcome, one asks for all. Returns the one that asks after this claim has left, or undefined. */
 function heirOf({ claim, behind }: PendingClaim): PendingClaim | undefined {
   return claim.orOutcome === true && behind?.claim.orOutcome === true ? behind : undefined
 }

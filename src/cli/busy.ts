@@ -1,4 +1,4 @@
-/** What is said of a lock that others have. */
+/** Messages about a lock that others have. */
 
 import { hostname } from 'node:os'
 import type { LockInfo } from '../locks/lock-info.js'
@@ -9,7 +9,7 @@ import type { Outcome } from './outcome.js'
 import type { ClaimPlan } from './plan.js'
 import { isTerminal, say } from './terminal.js'
 
-/** For whoever did not get it. Scripts know the line by how it begins. */
+/** For a call that did not get the lock. Scripts look for how this message begins, so don't change that. */
 export function busy(
   { name, busyCode, waitMs }: ClaimPlan,
   { message, holders = [] }: { message: string; holders?: readonly LockInfo[] },
@@ -20,10 +20,13 @@ export function busy(
   return { code: busyCode, message: holders.length === 0 ? inVain : `${inVain}: ${heldBy(holders, 'it')}` }
 }
 
-/** People see for whom they wait; and in any case one is told who waits for the very command that has called this one. */
+/**
+ * Tells people at a terminal for whom they wait. If that is the command that has made this very call, it says so in any case, because both
+ * may wait for ever.
+ */
 export async function tellWait(locksmith: Locksmith, name: string): Promise<void> {
   const { held } = await locksmith.query({ name }).catch(() => ({ held: [] }))
-  // It may be our turn by now.
+  // We may have got the lock by now.
   if (held.length === 0 || held.some(({ host, pid }) => host === hostname() && pid === process.pid)) return
   const isCaller = held.some(({ fencingToken }) => String(fencingToken) === process.env.HALOCKSMITH_TOKEN)
   if (isCaller)
@@ -31,7 +34,7 @@ export async function tellWait(locksmith: Locksmith, name: string): Promise<void
   else if (isTerminal(2)) say(`waiting for ${JSON.stringify(name)}, which ${heldBy(held)}`)
 }
 
-/** Who has had it for the longest time, and since when: that moment is looked for in logs. */
+/** Names the one who has had the lock longest, and since when, to look for in logs. */
 function heldBy(holders: readonly LockInfo[], what?: string): string {
   const [first, ...others] = [...holders].sort((a, b) => (b.heldMs ?? 0) - (a.heldMs ?? 0)) as [LockInfo, ...LockInfo[]]
   const { heldMs = 0 } = first

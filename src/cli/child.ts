@@ -1,4 +1,4 @@
-/** A command that runs as if it had been started directly, and that does not outlive this process. */
+/** A command that runs as if it had been started directly. But if this process is killed, the command is ended too. */
 
 import { getSystemErrorMap } from 'node:util'
 import { systemClock } from '../util/clock.js'
@@ -13,20 +13,20 @@ import { Remains } from './remains.js'
 import { type Come, Signals } from './signals.js'
 import { type Beginning, type Ending, start } from './starter.js'
 
-/** How a command ended. */
+/** How a command has ended. */
 export interface Ended {
   readonly code: number
-  /** What ended it, if it was a signal. */
+  /** The signal that ended it. Undefined: there was none, or a real-time signal, which has no name. */
   readonly signal: NodeJS.Signals | undefined
-  /** Why it never began. */
+  /** Why it could not be started. */
   readonly failure?: string
 }
 
-/** The Ctrl-C that the command has answered by its exit code may reach us after that. */
+/** If the command ends by Ctrl-C with an exit code of its own, the same signal may reach us up to so much later. */
 const LATE_SIGNAL_MS = 500
 
 export class Child {
-  /** Resolves when the command has ended, and what a signal has left of it. */
+  /** Resolves when the command has ended, and also what a signal has left of it. */
   readonly ended: Promise<Ended>
   /** Resolves to undefined if it could not be started. */
   private begun: Promise<Beginning | undefined> = Promise.resolve(undefined)
@@ -34,17 +34,17 @@ export class Child {
   private readonly guardian: Guardian
   private readonly remains: Remains
   private readonly signals: Signals
-  /** The last signal that only we were sent, and what the command had started by then. */
+  /** The last signal that we passed on, and what the command had started by then. */
   private passedOn: { readonly signal: NodeJS.Signals; readonly started: readonly number[] } | undefined
   private isStopping = false
-  /** What a signal has left of it may go on. */
+  /** Whether the command itself has ended. What a signal has left of it may still run. */
   private hasEnded = false
-  /** It can't be sent signals. */
+  /** Whether the command belongs to another user, so that we can't send it signals. */
   isForeign = false
 
   /**
-   * @param tell told why the command does not end, as often as that is found
-   * @param passed the lock, if it would be free with the end of this process
+   * @param tell called with the reason why the command does not end, each time that one is found
+   * @param passed the lock, if it is in a folder: see `passed-on.ts`
    */
   constructor(
     command: readonly string[],
@@ -53,7 +53,7 @@ export class Child {
     private readonly tell: (reason: string) => void,
     passed?: Passed,
   ) {
-    // Before it begins: this process can be killed at any moment, and a signal that comes now is for the command.
+    // These come before the command, because this process can be killed at any moment, and signals are for the command from now on.
     this.guardian = new Guardian(graceMs, (pid) => this.refuse(pid), passed)
     this.signals = new Signals(command, this.guardian.testimony, (come) => this.passOn(come))
     this.remains = new Remains(
@@ -65,12 +65,15 @@ export class Child {
     this.ended = this.run(command, { ...process.env, ...env, ...this.guardian.env }).then((ended) => this.leave(ended))
   }
 
-  /** The last signal that asked it to end, whoever else got that. */
+  /** The last signal that asked the command to end, whether or not we passed it on. */
   get askedToEnd(): NodeJS.Signals | undefined {
     return this.signals.toEnd
   }
 
-  /** Ends it with all that it has started: politely, and by force after the grace. Resolves when they have ended. */
+  /**
+   * Ends the command and all that it has started: by SIGTERM, and after the grace by SIGKILL. Resolves when they have ended. Without a
+   * guardian, as on Windows, it ends only the command itself.
+   */
   async stop(): Promise<void> {
     this.isStopping = true
     await this.begun
@@ -82,7 +85,7 @@ export class Child {
   }
 
   private async run(command: readonly string[], env: NodeJS.ProcessEnv): Promise<Ended> {
-    // Signals that are there by now have come before it.
+    // Let signals that are already here arrive first, so that they count as sent before the command began.
     const started = new Promise(setImmediate).then(() => start({ command, options: { stdio: inheritedFiles(), env } }))
     this.begun = started.then(async ({ begun }) => {
       const beginning = await begun
@@ -98,9 +101,10 @@ export class Child {
     const begun = await this.begun
     if (begun === undefined) return
     if (this.hasEnded) return this.remains.send(signal, (one) => !wasSent(one))
-    // By whoever ends it now.
+    // Whoever ends the command sends it this signal anyway.
     if (this.isStopping && signal === 'SIGTERM') return
-    // What is sent to a group spares the processes of other users, unless root or the keyboard sends it. Then we are refused too, and say so.
+    // A signal to a group does not reach processes of another user, unless root or the keyboard sent it. So try to pass it on: if that is
+    // refused too, we say so.
     const isSpared = (signal === 'SIGTERM' || signal === 'SIGHUP') && !sendSignal(begun.pid, 0)
     if (atMs > begun.begunMs && wasSent(begun.pid) && !isSpared) {
       this.passedOn = undefined
@@ -122,14 +126,14 @@ export class Child {
   private async end(ended: Ended): Promise<Ended> {
     const { signal } = ended
     this.hasEnded = true
-    // Otherwise the guardian ends whatever is left.
+    // If the command is being stopped, the guardian ends whatever is left.
     if (signal !== undefined && !this.isStopping)
       await this.remains.end(signal, this.passedOn?.signal === signal ? this.passedOn.started : [])
     return ended
   }
 
   private leave(ended: Ended): Ended {
-    // If it is being stopped, the guardian still looks after what it has started, and signals are for us.
+    // While the command is being stopped, the guardian still ends what it has started, and signals are for us.
     if (!this.isStopping) this.guardian.dismiss()
     this.signals.end(this.isStopping ? 0 : LATE_SIGNAL_MS)
     return ended
@@ -144,6 +148,6 @@ function failureOf({ code, errno = 0, message }: NodeJS.ErrnoException): { code:
 
 function endOf({ code, signal, signalNumber }: Exclude<Ending, { failure: unknown }>): Ended {
   if (signal !== null) return endedBy(signal)
-  // One without a name: a real-time signal.
+  // A real-time signal, which has a number but no name.
   return { code: signalNumber === 0 ? (code ?? 0) : EXIT.signal + signalNumber, signal: undefined }
 }

@@ -1,4 +1,4 @@
-/** The commands, as data: what they are called with, and what they do. Each is loaded when it is used. */
+/** The commands as data: how they are called, and what they do. The code of each is loaded when it is used. */
 
 import type { Locksmith } from '../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../options/locksmith.js'
@@ -12,22 +12,22 @@ export interface Command {
   readonly load: () => Promise<Work>
 }
 
-/** What a command does. */
+/** The code of a command. */
 export interface Work {
-  /** Finds out what is wrong with the arguments, before a server is asked. @throws UsageError */
+  /** Checks the arguments before a server is asked. @throws UsageError */
   check(parsed: Parsed): unknown
   start(locksmith: Locksmith, parsed: Parsed, options: LocksmithOptions): Promise<Outcome>
 }
 
 const JSON_OUTPUT: OptionSpec = { type: 'boolean', help: 'print JSON, for programs' }
 
-/** How a lock is asked for. `flock` has the same by the other names. */
+/** How to ask for a lock. `also` has the names that `flock` uses. */
 const CLAIM: Specs = {
   wait: { type: 'string', also: ['w', 'timeout'], value: 'TIME', help: 'wait at most so long (default: no limit)' },
   'no-wait': { type: 'boolean', also: ['n', 'nb', 'nonblock'], help: 'do not wait' },
   'conflict-exit-code': { type: 'string', also: ['E'], value: 'N', help: 'the exit code if the lock is busy (default 1)' },
   shared: { type: 'boolean', also: ['s'], help: 'share the lock with all who say --shared' },
-  // What it is without --shared.
+  // For lines that were written for `flock`: a lock is exclusive anyway.
   exclusive: { type: 'boolean', also: ['x', 'e'] },
   slots: { type: 'string', value: 'N', help: 'let N hold it at a time, if all say so' },
   verbose: { type: 'boolean' },
@@ -132,7 +132,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
   },
 }
 
-/** What the completions ask for. `Object.keys` leaves it out, and so do help and suggestions. */
+/** For the scripts that complete names. Not enumerable, so that help and suggestions leave it out. */
 Object.defineProperty(COMMANDS, '__names', {
   value: {
     usage: '__names SHELL',
@@ -150,7 +150,7 @@ Object.defineProperty(COMMANDS, '__names', {
 
 export const optionsOf = (command: string): Specs => ({ ...COMMANDS[command]?.options, ...SERVER })
 
-/** Behind `--` may stand a name that looks like an option. */
+/** Lets the name of a lock stand behind `--`, because it may look like an option. */
 function byName({ check, start }: Work): Work {
   const all = (parsed: Parsed): Parsed => ({ ...parsed, positionals: [...parsed.positionals, ...(parsed.rest ?? [])], rest: undefined })
   return {

@@ -1,17 +1,17 @@
-/** Scripts by which shells complete commands, options and names of locks. */
+/** Makes the scripts by which shells complete commands, options and names of locks. */
 
 import { COMMANDS, optionsOf } from './commands.js'
 import { UsageError } from './usage.js'
 
-/** One that has no locks to look at. */
+/** This command is not in `COMMANDS`, because it needs no locks. */
 export const COMPLETION = { usage: 'completion bash|zsh|fish', help: 'print completions for a shell' }
 
 const SHELLS = ['bash', 'zsh', 'fish'] as const
 const commands = (): string[] => [...Object.keys(COMMANDS), 'completion', 'help']
-/** Those that are listed, as people type them. */
+/** The options that help lists, as people type them. */
 const optionsFor = (command: string): string[] =>
   Object.entries(optionsOf(command)).flatMap(([option, { help }]) => (help === undefined ? [] : [`--${option}`]))
-/** What stands behind `completion` and `help`. */
+/** The words that may follow `completion` and `help`. */
 const WORDS = (): Record<string, readonly string[]> => ({ completion: SHELLS, help: commands() })
 
 /** @throws UsageError there is no such shell */
@@ -28,7 +28,7 @@ export function scriptFor(shell: string | undefined): string {
   }
 }
 
-/** Names come as words of a shell already: bash puts them into the line as they are. */
+/** `halocksmith __names` has quoted the names already, because bash inserts them as they are. */
 const bash = (): string => `_halocksmith() {
   local word="\${COMP_WORDS[COMP_CWORD]}" command="\${COMP_WORDS[1]}" i words= name
   COMPREPLY=()
@@ -58,7 +58,10 @@ ${Object.entries(WORDS())
 }
 complete -F _halocksmith halocksmith`
 
-/** In a file of its own it is the function itself; read by a shell that has no completions yet, it turns them on. */
+/**
+ * As a file in zsh's `fpath`, this text is the function itself. With `eval`, it defines the function, and turns completions on if they are
+ * off.
+ */
 const zsh = (): string => `#compdef halocksmith
 _halocksmith() {
   local end=\${words[(i)--]}

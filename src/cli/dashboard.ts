@@ -12,12 +12,12 @@ import type { Outcome } from './outcome.js'
 import { UsageError } from './usage.js'
 
 const DEFAULT_PORT = 7420
-/** In the environment: others see arguments. */
+/** The token comes from this variable, because other users can read arguments. */
 const TOKEN = 'HALOCKSMITH_DASHBOARD_TOKEN'
-/** Addresses that only this machine reaches. */
+/** Addresses that only this machine can reach. */
 const LOOPBACK = /^(localhost|127(\.\d+){3}|::1)$/
 
-/** Its port. */
+/** Returns the port. @throws UsageError */
 export function checkDashboard({ values, positionals }: Parsed): number {
   if (positionals.length > 0) throw new UsageError('dashboard takes no name: its page has a search')
   return portOf(values.port as string | undefined)
@@ -34,12 +34,15 @@ export async function dashboard(locksmith: Locksmith, parsed: Parsed): Promise<O
   server.listen(port, host)
   await once(server, 'listening')
   process.stdout.write(`${addressOf(host, (server.address() as AddressInfo).port, token)}\n`)
-  // Until a signal ends the process.
+  // This lasts until a signal ends the process.
   await once(server, 'close')
   return { code: EXIT.done }
 }
 
-/** What the dashboard refuses, by the name under which it was given. The message of a token ends with its type, which says nothing here. */
+/**
+ * Calls the options in errors of the dashboard by the names under which the user gave them. An error about the token ends with its type,
+ * which says nothing here.
+ */
 function named<T>(make: () => T): T {
   try {
     return make()
@@ -62,13 +65,13 @@ const namesOf = (list = ''): string[] =>
     .map((name) => name.trim())
     .filter((name) => name !== '')
 
-/** Where others reach the page, it never goes without one. */
+/** The token for the page. There always is one if other machines can reach the page. */
 function tokenFor(host: string): string | undefined {
   const chosen = process.env[TOKEN] || undefined
   return chosen ?? (LOOPBACK.test(host) ? undefined : randomBytes(24).toString('base64url'))
 }
 
-/** For people to click. Behind a `#` the token is not sent to anybody: the page takes it from there. */
+/** The address, for people to click. Browsers send nobody what stands behind `#`, and the page reads the token there. */
 function addressOf(host: string, port: number, token: string | undefined): string {
   const name = host === '0.0.0.0' || host === '::' ? hostname() : isIPv6(host) ? `[${host}]` : host
   return `http://${name}:${port}/${token === undefined ? '' : `#${new URLSearchParams({ token })}`}`

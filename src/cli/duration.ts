@@ -5,10 +5,10 @@ import { localDate, wallMs } from '../util/node.js'
 import { UsageError } from './usage.js'
 
 const UNITS_MS = [86_400_000, 3_600_000, 60_000, 1_000, 1] as const
-/** A number, or parts from the largest to the smallest unit. */
+/** A number alone, or parts from the largest to the smallest unit. */
 const FORM = /^(?:(N)|(?:(N)d)? *(?:(N)h)? *(?:(N)m)? *(?:(N)s)? *(?:(N)ms)?)$/.source.replaceAll('N', '\\d+(?:\\.\\d*)?|\\.\\d+')
 
-/** @returns milliseconds; a number without a unit is seconds */
+/** Returns milliseconds. A number without a unit means seconds. */
 export function parseDuration(option: string, text: string): number {
   const refuse = (reason: string) => new UsageError(`--${option} ${reason}, and not ${JSON.stringify(text)}`)
   const found = new RegExp(FORM, 'i').exec(text.trim())
@@ -26,7 +26,7 @@ function inRange(ms: number, refuse: (reason: string) => Error): number {
   return Math.round(ms)
 }
 
-/** The time of day of a moment that is so long ago, to be found in logs; before today, the date too. */
+/** The time of day `agoMs` ago, to look for in logs. If that was before today, with the date. */
 export function showMoment(agoMs: number, nowMs = wallMs()): string {
   const [then, now] = [localDate(nowMs - agoMs), localDate(nowMs)]
   const time = then.toTimeString().slice(0, 8)
@@ -35,7 +35,7 @@ export function showMoment(agoMs: number, nowMs = wallMs()): string {
   return `${month} ${day} ${time}`
 }
 
-/** A length of time for people, in at most two units: `1h 5m`, `12s`, `340ms`. */
+/** Shows a length of time to people, in at most two units: `1h 5m`, `12s`, `340ms`. */
 export function showDuration(ms: number): string {
   if (Math.round(ms) < 1_000) return `${Math.max(0, Math.round(ms))}ms`
   const seconds = Math.floor(Math.round(ms) / 1_000)

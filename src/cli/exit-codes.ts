@@ -1,19 +1,19 @@
-/** With which code the command line ends; docs/cli.md has the same table. */
+/** The exit codes of the command line. docs/cli.md has the same table. */
 export const EXIT = {
   done: 0,
-  /** The lock was busy for as long as was to be waited. `--conflict-exit-code` changes it. */
+  /** The lock was busy for the whole wait, or `release` has released nothing. `--conflict-exit-code` replaces it in the first case. */
   busy: 1,
-  /** As `sysexits.h` has it: wrong usage. */
+  /** Wrong usage. This code and those up to `lost` are from `sysexits.h`. */
   usage: 64,
-  /** The server can't be reached, or refuses. */
+  /** The server can't be reached or refuses, or the folder can't be used. */
   unavailable: 69,
-  /** What was asked for can't be written, for example because the disk is full. */
+  /** The output can't be written, for example because the disk is full. */
   output: 74,
-  /** The lock was lost while the command ran; trying again may succeed. */
+  /** The lock was lost, or would have been, so the command was ended or not started. Trying again may succeed. */
   lost: 75,
-  /** As shells have it. */
+  /** The command can't be executed. This code and the next are those of shells. */
   notExecutable: 126,
   notFound: 127,
-  /** And the number of the signal that ended the command. */
+  /** Added to the number of the signal that ended the command. */
   signal: 128,
 } as const

@@ -1,4 +1,4 @@
-/** Ends a command with all that it started, on demand, or when this process has gone: nobody would renew the lock any more. */
+/** Ends a command with all that it has started: on demand, or when this process was killed, because then nobody renews the lock. */
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
@@ -7,12 +7,15 @@ import { PASSED, type Passed } from './passed-on.js'
 import { LOOK_MS } from './processes.js'
 import { NAMES, SAY_SIGNALS, Testimony } from './witness.js'
 
-/** In the environment of the command: whose it is. */
+/** The environment of the command, and so of all that it starts, has this variable. */
 const MARK = 'HALOCKSMITH_RUN'
 
 /**
- * `/proc` tells the children where there is no `pgrep`, as in small containers. Zombies are over, even if nobody collects them. Whoever may not be sent a
- * signal is there, and belongs to somebody else.
+ * Shell functions that find processes:
+ *
+ * - `tree`: these processes and their descendants. Small containers have no `pgrep`, so `/proc` comes first.
+ * - `others`: those of them that belong to other users, and can't be sent signals.
+ * - `alive`: those of them that still run. A zombie has ended, even if nobody collects it.
  */
 const PROCESSES = `
 LC_ALL=C
@@ -35,16 +38,23 @@ alive() {
 }`
 
 /**
- * A shell, because it goes on when this process was killed. It reads from a pipe, which ends with this process: first the command's process id, then
- * `done` when it has ended by itself. Meanwhile it says which signals it gets. Otherwise it sends SIGTERM to the command and its descendants, and SIGKILL to those that are left after the grace. It
- * ends when all have: those that it can't signal are told, and waited for.
- * Their process group would be simpler, but that is also the group of whoever called us.
+ * The guardian is a shell, because it has to go on when this process is killed. It reads lines from a pipe, which ends with this process:
  *
- * It is there before the command. If this process is killed before it could tell the process id, `/proc` shows which process has the mark.
+ * - process ids: watch these
+ * - `done`: the command has ended by itself, so there is nothing to do
+ * - `stop`: end the command now
+ * - an empty line: answer with an empty line, as every witness does
  *
- * The timer ignores the same signals as the shell.
+ * Meanwhile it reports which signals it gets. After `stop`, or at the end of the pipe, it sends SIGTERM to the command and its descendants,
+ * and SIGKILL to those that are left after the grace. It ends when all of them have ended. Those that it can't signal are reported, and
+ * waited for. To signal their process group would be simpler, but whoever called us is in that group too.
  *
- * A lock that would be free with the end of this process is held by a stand-in meanwhile, whose input ends when the command has.
+ * It starts before the command. If this process is killed before it could send the process id, `/proc` shows which processes have the mark.
+ *
+ * The timer for the grace ignores the same signals as the shell, so only SIGKILL ends it.
+ *
+ * If the lock is in a folder, a stand-in holds it meanwhile: `passed-on.ts`. Its input ends when the command has ended. After `stop` none
+ * is needed, because this process still has the lock.
  */
 const SCRIPT = `${PROCESSES}
 trap "" PIPE
@@ -94,26 +104,26 @@ if [ -n "$${PASSED}" ]; then finish "$1" "$2" | "$3" "$4"; else finish "$1" "$2"
 exit 0`
 
 export class Guardian {
-  /** For the environment of the command. */
+  /** For the environment of the command: marks it, and all that it starts. */
   readonly env = { [MARK]: randomUUID() }
-  /** The same as it stands there. */
+  /** The same as a text: `NAME=value`. */
   readonly mark = `${MARK}=${this.env[MARK]}`
-  /** Undefined: there is no shell here. The command runs all the same. */
+  /** Undefined on Windows, which has no shell for this. The command runs all the same. */
   private readonly shell: ChildProcess | undefined
   private readonly gone: Promise<boolean>
-  /** Which signals it got, far from the process group of the command. */
+  /** Which signals the guardian gets. It is outside the process group of the command. */
   readonly testimony = new Testimony()
 
   /**
-   * @param refused told of a process that can't be sent a signal
-   * @param passed the lock, if it would be free with the end of this process
+   * @param refused called with the id of a process that can't be sent a signal
+   * @param passed the lock, if it is in a folder: see `passed-on.ts`
    */
   constructor(graceMs: number, refused: (pid: number) => void = () => {}, passed?: Passed) {
     if (process.platform === 'win32') {
       this.gone = Promise.resolve(false)
       return
     }
-    // Detached: it gets no signal that is meant for the command.
+    // Detached, so that it gets no signal that is sent to the command's group.
     const args = [this.mark, String(Math.ceil(graceMs / 1_000)), process.execPath, join(__dirname, 'stand-in.js')]
     const shell: ChildProcess = spawn('/bin/sh', ['-c', SCRIPT, 'halocksmith', ...args], {
       stdio: ['pipe', 'pipe', 'ignore'],
@@ -128,17 +138,17 @@ export class Guardian {
     this.shell = shell
   }
 
-  /** The command has begun; or it has ended, and these are left of it. */
+  /** Says which processes to end: the command, or what is left of it when it has ended. */
   watch(...pids: readonly number[]): void {
     this.shell?.stdin?.write(`${pids.join(' ')}\n`)
   }
 
-  /** The command has ended by itself, or has not begun. */
+  /** The command has ended by itself, or was never started: ends the guardian. */
   dismiss(): void {
     this.shell?.stdin?.end('done\n')
   }
 
-  /** Ends the command, and resolves when it and its descendants are gone. False: it could not be done. */
+  /** Ends the command. Resolves when it and its descendants have ended, or to false if there is no shell that could do it. */
   stop(): Promise<boolean> {
     this.shell?.ref()
     this.shell?.stdin?.end('stop\n')
@@ -146,7 +156,7 @@ export class Guardian {
   }
 }
 
-/** What this process has started, with all that those have. None: there is no shell to ask. */
+/** All descendants of a process. Empty if there is no shell that could tell. */
 export function descendantsOf(pid: number): number[] {
   const { stdout } = spawnSync('/bin/sh', ['-c', `${PROCESSES}\ntree "$1"`, 'halocksmith', String(pid)], {
     encoding: 'utf8',

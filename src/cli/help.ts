@@ -1,4 +1,4 @@
-/** What `--help` says, made of the list of commands. */
+/** The texts of `--help`, made from the list of commands. */
 
 import { COMMANDS } from './commands.js'
 import { COMPLETION, scriptFor } from './completion.js'
@@ -12,7 +12,7 @@ const EXAMPLES = `  halocksmith run backup -- ./backup.sh                    # o
 /** @throws UsageError there is no such command */
 export function help(command?: string): string {
   if (command === 'completion') return `Usage: halocksmith ${COMPLETION.usage}\n${sentence(COMPLETION.help)}\n\n${SET_UP}`
-  // `help --help` asks for all of it.
+  // `help` and `version` have no help of their own, so they show the list of commands.
   if (command !== undefined && !command.startsWith('-') && !['help', 'version'].includes(command)) return helpOf(command)
   const commands = [...Object.values(COMMANDS), COMPLETION].map(({ usage, help }) => `  ${usage.padEnd(32)} ${help}`)
   return `${EXAMPLES}

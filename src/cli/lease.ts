@@ -1,6 +1,6 @@
 /**
- * The lease of a command's lock. It lasts longer than the command may go on without a renewal: in what is left then, the command is ended, before
- * anybody else can have the lock.
+ * The lease of a command's lock. It lasts longer than the command may go on without a renewal. In the rest of the time the command is
+ * ended, before anybody else can get the lock.
  *
  * ```text
  * renewed ──── --ttl, without an answer ────▶ SIGTERM ──── --grace ────▶ SIGKILL ── margin ──▶ the next holder
@@ -15,32 +15,32 @@ import { type Clock, systemClock } from '../util/clock.js'
 import { anchor } from '../util/keep-alive.js'
 import { renewalDueMs, retryDelayMs } from '../util/validity.js'
 
-/** What `--ttl` and `--grace` come to. */
+/** The times that follow from `--ttl` and `--grace`. */
 export interface LeaseTerms {
-  /** Without a renewal, the command goes on for so long. */
+  /** How long the command goes on without a renewal. */
   readonly ttlMs: number
-  /** What is asked for. */
+  /** The length of the lease that we ask for. */
   readonly leaseMs: number
-  /** When no more than this is left, the command has to be told. */
+  /** When no more than this is left of the lease, the command has to be ended. */
   readonly reserveMs: number
 }
 
-/** To kill what is left after the grace, and until all of it has gone. */
+/** How long it may take to kill what is left after the grace. */
 const KILL_MS = 1_000
-/** Of each lease the library keeps back up to so much, for clocks that differ. */
+/** The longest safety margin that the library keeps of a lease, because clocks differ. */
 const CLOCKS_MS = 1_000
-/** An answer that comes this late still counts. It is taken from the time to kill. */
+/** How long the last renewal may take, even if less is left. This comes out of the time to kill. */
 const LAST_ANSWER_MS = 250
 
 /** @throws LockOptionError `ttlMs` is too short */
 export function leaseTerms(ttlMs: number | undefined, graceMs: number): LeaseTerms {
   const checkedMs = ttlMs === undefined ? ACQUIRE_DEFAULTS.ttlMs : checkTtlMs(ttlMs)
-  // No lease is longer than a year: then it is the grace that doesn't fit into it.
+  // A lease lasts a year at most. If `ttlMs` is close to that, less is left for the grace.
   const leaseMs = Math.min(LONGEST_MS, checkedMs + graceMs + KILL_MS + CLOCKS_MS)
   return { ttlMs: checkedMs, leaseMs, reserveMs: Math.max(0, leaseMs - checkedMs - CLOCKS_MS) }
 }
 
-/** Renews the lock of a command, as often as a lease of `ttlMs` would be. */
+/** Renews the lock of a command, as often as the library renews a lease of `ttlMs`. */
 export class Renewal {
   private isOver = false
   private wake = (): void => {}
@@ -51,7 +51,10 @@ export class Renewal {
     private readonly clock: Clock = systemClock,
   ) {}
 
-  /** Who has waited may first have a short lease: the command begins when it has a whole one. False: the lock was lost before. */
+  /**
+   * Waits until the command may begin. After a wait, the first lease may be short, and has to be renewed first. False: the lock was lost
+   * before that.
+   */
   async begin(): Promise<boolean> {
     const stay = anchor()
     stay(true)
@@ -65,7 +68,10 @@ export class Renewal {
     return !this.isLost
   }
 
-  /** Goes on until `end()`, or until the lock is lost. Resolves to true if the command has to be told before that: no renewal got through. */
+  /**
+   * Renews the lock until `end()` is called or the lock is lost. Resolves to true if no renewal succeeds in time, so that the command has
+   * to be ended.
+   */
   async keep(): Promise<boolean> {
     while (!this.isOver && !this.isLost) {
       const dueInMs = renewalDueMs(this.leftMs, this.terms.ttlMs)
@@ -83,7 +89,10 @@ export class Renewal {
     this.wake()
   }
 
-  /** For how long the command need not be told. Not more than 0 also when this machine may have been paused: the server knows. */
+  /**
+   * How long the command may still go on without a renewal. 0 or less also if this machine may have been paused: then only the server
+   * knows.
+   */
   private get leftMs(): number {
     return this.lock.remainingMs - this.terms.reserveMs
   }
@@ -92,7 +101,7 @@ export class Renewal {
     return this.lock.signal.aborted
   }
 
-  /** False: not within this time. */
+  /** Tries to renew the lease. False: that failed, or took longer than `limitMs`. */
   private async renew(limitMs: number): Promise<boolean> {
     const late = () => new Error('late')
     const renewed = bounded(Math.max(limitMs, LAST_ANSWER_MS), this.clock, this.lock.extend(this.terms.leaseMs), late)
@@ -104,7 +113,7 @@ export class Renewal {
 
   private pause(delayMs: number): Promise<void> {
     return new Promise((resolve) => {
-      // Early, if the machine slept: then little may be left.
+      // True: fire early if the machine has slept, because little of the lease may be left.
       const timer = this.clock.after(delayMs, resolve, true)
       this.wake = () => {
         timer.cancel()

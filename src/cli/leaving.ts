@@ -7,10 +7,13 @@ import { endedBy } from './outcome.js'
 import { LOOK_MS } from './processes.js'
 import { FOR_COMMANDS } from './witness.js'
 
-/** The others of {@link FOR_COMMANDS} ask for something that only a command can do. Without it they mean nothing; Node.js would open a port for one of them. */
+/**
+ * Signals that end this process while no command runs. The others of {@link FOR_COMMANDS} mean something to a command only, and are
+ * ignored. Without a handler, SIGUSR1 would make Node.js open a port for debuggers.
+ */
 const TO_LEAVE: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']
 
-/** By these the kernel ends a process with a core dump. */
+/** Signals by which the kernel ends a process with a core dump. */
 const DUMPING: readonly NodeJS.Signals[] = [
   'SIGQUIT',
   'SIGILL',
@@ -27,12 +30,12 @@ const DUMPING: readonly NodeJS.Signals[] = [
 let leavingBy: NodeJS.Signals | undefined
 let close = async (): Promise<void> => {}
 
-/** The signal that this process is about to end by: nothing may be started any more. */
+/** The signal by which this process is about to end: nothing may be started any more. Undefined: there is none. */
 export const signalToLeave = (): NodeJS.Signals | undefined => leavingBy
 
 /**
- * Whoever waits leaves the queue first, by `closing`; at the second signal there is no time for that. While a command runs, it has handlers of its own. Returns
- * the function that ends this.
+ * Ends this process at a signal. First `closing` takes waiting claims out of the queue; a second signal ends the process at once. While a
+ * command runs, signals are for the command. Returns the function that ends all this.
  */
 export function leaveOnSignals(closing: () => Promise<void>): () => void {
   close = closing
@@ -55,18 +58,18 @@ export function leave(signal: NodeJS.Signals): void {
   void close().finally(() => endBy(signal))
 }
 
-/** Whoever called us sees what ended the command. */
+/** Ends this process by a signal, so that its caller sees what has ended the command. */
 export function endBy(signal: NodeJS.Signals): void {
   process.exitCode = endedBy(signal).code
-  // A dump of this process would take the place of the command's.
+  // A core dump of this process would take the place of the command's.
   if (DUMPING.includes(signal) && !isWithoutDump()) process.exit()
   process.removeAllListeners(signal)
   process.kill(process.pid, signal)
-  // The first process of a container is not ended by its own signals.
+  // The first process of a container survives its own signals.
   setTimeout(() => process.exit(), 100)
 }
 
-/** Whether the kernel makes no dump of this process. False also where that can't be seen to. */
+/** Makes sure that the kernel writes no core dump of this process, if that is possible. False: there may be one. */
 function isWithoutDump(): boolean {
   if (process.platform !== 'linux')
     return spawnSync('/bin/sh', ['-c', 'ulimit -c'], { encoding: 'utf8', timeout: LOOK_MS }).stdout === '0\n'
@@ -76,6 +79,6 @@ function isWithoutDump(): boolean {
   } catch {
     return false
   }
-  // A program that takes dumps gets them with a limit of 0 too, but not with one of 1. Node.js can't set it.
+  // With a limit of 1 byte there is no dump. A limit of 0 is not enough if dumps go to a program. Node.js can't set limits.
   return spawnSync('prlimit', [`--pid=${process.pid}`, '--core=1:'], { stdio: 'ignore', timeout: LOOK_MS }).status === 0
 }

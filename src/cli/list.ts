@@ -10,17 +10,17 @@ import { painter, plain, table, toJson } from './table.js'
 import { type Screen, screen } from './terminal.js'
 import { onlyName, UsageError } from './usage.js'
 
-/** One name with all who have to do with it. */
+/** A name with its holders and waiters. */
 export interface NameView {
   readonly name: string
   readonly held: readonly LockInfo[]
   readonly pending: readonly LockInfo[]
 }
 
-/** Those of one process may have one place in the queue between them. */
+/** How many claims wait. Those of one process may share a place in the queue. */
 export const waitingClaims = (pending: readonly LockInfo[]): number => pending.reduce((sum, { claims = 1 }) => sum + claims, 0)
 
-/** By name; those with most waiters first, if `byWaiters`. */
+/** Groups holders and waiters by name, in alphabetical order. With `byWaiters`, names with most waiters come first. */
 export function viewsOf({ held, pending }: { held: LockInfo[]; pending: LockInfo[] }, byWaiters = false): NameView[] {
   const names = new Map<string, { name: string; held: LockInfo[]; pending: LockInfo[] }>()
   const at = (name: string) => names.get(name) ?? names.set(name, { name, held: [], pending: [] }).get(name)
@@ -36,7 +36,7 @@ export function checkPrefix({ positionals }: Parsed): void {
 
 export const checkName = ({ positionals }: Parsed): string => onlyName('show', positionals)
 
-/** All names, or those that begin with what was given. */
+/** The query for all names, or for those that begin with the argument. */
 export const filterOf = ({ positionals: [prefix = ''] }: Parsed): { prefix?: string } => (prefix === '' ? {} : { prefix })
 
 export async function list(locksmith: Locksmith, parsed: Parsed): Promise<Outcome> {
@@ -87,7 +87,7 @@ export function details({ name, held, pending }: NameView, stream: Screen): stri
   return [paint('bold', plain(name)), paint('dim', head), ...lines]
 }
 
-/** In a file, the lock of a process that renews it has no end of its own. */
+/** In a folder, a lock may last as long as its process lives. */
 const showLease = ({ expiresInMs = 0 }: LockInfo): string =>
   expiresInMs === Number.POSITIVE_INFINITY ? 'while it lives' : showDuration(expiresInMs)
 

@@ -1,4 +1,4 @@
-/** The names of locks that fit what somebody has typed so far. Asked for by the scripts of `halocksmith completion`, while a person waits. */
+/** Completes names of locks. The scripts of `halocksmith completion` call this while somebody is typing. */
 
 import { existsSync, readFileSync } from 'node:fs'
 import { createLocksmith } from '../locksmith/locksmith.js'
@@ -11,19 +11,22 @@ import { serverOptions } from './server.js'
 import { readBashLine, wordInBash } from './shell-words.js'
 import { print } from './terminal.js'
 
-/** Whoever has waited for so long types it himself. */
+/** How long somebody who is typing may have to wait. */
 const PATIENCE_MS = 1_000
-/** More than this nobody reads. */
+/** How many names are offered at most. Nobody reads more. */
 const MOST = 1_000
-/** These take no name. */
+/** Commands that take no name. */
 const NAMELESS = ['dashboard', 'doctor']
 
 /** The options of a command; undefined: there is no such command. */
 type SpecsOf = (command: string) => Specs | undefined
 
 /**
- * What was typed is read from the input, for others see arguments, and a password may be in it: texts with a zero behind each. `fish` and `zsh` give the words up
- * to the cursor, and get names in the same form. `bash` gives what ends words and its line, and gets lines to put there.
+ * Prints the names that fit what was typed. That is read from the input, because it may have a password, and other users can see arguments.
+ * Each text in it ends with a zero byte:
+ *
+ * - `fish` and `zsh` send the words up to the cursor, and get names in the same form.
+ * - `bash` sends the characters that end a word, and the line up to the cursor. It gets lines that it can insert as they are.
  */
 export async function names({ positionals: [shell] }: Parsed, specsOf: SpecsOf): Promise<Outcome> {
   try {
@@ -34,29 +37,29 @@ export async function names({ positionals: [shell] }: Parsed, specsOf: SpecsOf):
     if (line !== undefined && 'quote' in line) for (const name of found) print(wordInBash(name, line))
     else print(found.map((name) => `${name}\0`).join(''), '')
   } catch {
-    // Somebody is in the middle of typing: there is nothing to complete, and nothing to say.
+    // A line that is still being typed may be wrong in any way. So offer nothing, and say nothing.
   }
   return { code: EXIT.done }
 }
 
-/** @param words from the program's name to what is being typed */
+/** @param words from the program's name to the word that is being typed */
 async function namesFor([, command = '', ...words]: readonly string[], specsOf: SpecsOf): Promise<string[]> {
   const prefix = words.pop() ?? ''
   const specs = specsOf(command)
   if (specs === undefined || NAMELESS.includes(command)) return []
   const parsed = parse(words, specs)
-  // It has its name already. An address that is read from the input can't be read twice.
+  // There is a name already. Or the address is `-`: then it is not known before the command runs.
   if (parsed.positionals.length + (parsed.rest ?? []).length > 0 || parsed.values.url === '-') return []
   const options = serverOptions(parsed)
   const folder = folderOf(options.url)
-  // To look would make it.
+  // A query would create the folder.
   if (folder !== undefined && !existsSync(folder)) return []
   const locksmith = createLocksmith(options)
   try {
     const late = new Promise<undefined>((resolve) => void setTimeout(() => resolve(undefined), PATIENCE_MS).unref())
     const found = await Promise.race([locksmith.query(prefix === '' ? {} : { prefix }), late])
     const all = new Set([...(found?.held ?? []), ...(found?.pending ?? [])].map(({ name }) => name))
-    // One that looks like an option can only stand behind `--`.
+    // A name that looks like an option can only stand behind `--`.
     return [...all]
       .filter((name) => parsed.rest !== undefined || !name.startsWith('-'))
       .sort()

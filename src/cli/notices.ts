@@ -1,15 +1,15 @@
-/** The library's warnings, for whoever looks at the command line. */
+/** Prints the library's warnings. */
 
 import { onLockEvent } from '../events.js'
 import { say } from './terminal.js'
 
-/** Of what has been told in other words, or is told by `doctor`: the same at each start would soon be overlooked. */
+/** Warnings that are not printed, by their codes. `doctor` tells of evictions: the same warning at each start would soon be overlooked. */
 const muted = new Set(['EVICTION'])
 
-/** @returns the function that ends it */
+/** Returns the function that stops this. */
 export function tellWarnings(): () => void {
   return onLockEvent('halocksmith:warning', ({ code, message }) => muted.has(code) || say(message))
 }
 
-/** Tells nothing more about this. */
+/** Stops printing warnings with this code. */
 export const mute = (code: string): unknown => muted.add(code)

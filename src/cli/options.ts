@@ -1,4 +1,4 @@
-/** The options of each command, as data: the parser, the help and the completions are made of them. */
+/** Reads options. They are described as data, from which the help and the completions are made too. */
 
 import { parseArgs } from 'node:util'
 import { nearest, UsageError } from './usage.js'
@@ -9,12 +9,12 @@ export interface OptionSpec {
   readonly value?: string
   /** Absent: neither help nor completions list it. */
   readonly help?: string
-  /** Other names, most of them those of `flock`. One letter stands behind a single dash. */
+  /** Other names. Those of one letter follow a single dash. */
   readonly also?: readonly string[]
 }
 export type Specs = Readonly<Record<string, OptionSpec>>
 
-/** Where the locks are. */
+/** Where the locks are: every command has these options. */
 export const SERVER: Specs = {
   url: { type: 'string', value: 'URL', help: 'file:FOLDER, postgres://…, redis://…; -: from input' },
   nodes: { type: 'string', value: 'A,B,…', help: 'servers: replicas, sentinels, a Cluster, or a quorum' },
@@ -27,7 +27,7 @@ export const SERVER: Specs = {
 export interface Parsed {
   readonly values: Readonly<Record<string, string | boolean | undefined>>
   readonly positionals: readonly string[]
-  /** What stands behind `--`; undefined: there is none. */
+  /** The words behind `--`. Undefined: there is no `--`. */
   readonly rest: readonly string[] | undefined
 }
 
@@ -38,13 +38,14 @@ export function parse(args: readonly string[], specs: Specs): Parsed {
   const options = Object.fromEntries(
     [...names].map(([one, name]) => [one, { type: (specs[name] as OptionSpec).type, ...(one.length === 1 && { short: one }) }]),
   )
-  // Not strict: what is wrong is told in words of ours.
+  // Not strict, because our own messages say more.
   const { tokens } = parseArgs({ args: [...own], options, strict: false, tokens: true })
   const values: Record<string, string | boolean | undefined> = {}
   const positionals: string[] = []
   for (const token of tokens) {
     if (token.kind === 'positional') {
-      // No command takes two words. This one begins another command, with options of its own: they belong to what is wrong.
+      // No command takes two words. So this one probably begins the command to run, and `--` is missing. Return the rest unread, for the
+      // message that says so.
       if (positionals.length > 0 && end === -1) return { values, positionals: [...positionals, ...own.slice(token.index)], rest: undefined }
       positionals.push(token.value)
     }

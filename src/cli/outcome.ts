@@ -1,18 +1,18 @@
 import { constants } from 'node:os'
 import { EXIT } from './exit-codes.js'
 
-/** What came of a command, and what to say. */
+/** How a command of `halocksmith` has ended, and what to print. */
 export interface Outcome {
   readonly code: number
-  /** The signal that ended what was run. */
+  /** The signal by which this process has to end, too. */
   readonly signal?: NodeJS.Signals | undefined
   /** For the standard output. */
   readonly output?: string
-  /** For people. */
+  /** For people, on the standard error. */
   readonly message?: string
 }
 
-/** As shells tell it. */
+/** The outcome of what a signal has ended, with the exit code that shells use. */
 export const endedBy = (signal: NodeJS.Signals): { code: number; signal: NodeJS.Signals } => ({
   code: EXIT.signal + constants.signals[signal],
   signal,

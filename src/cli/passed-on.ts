@@ -1,7 +1,9 @@
 /**
- * A lock in a folder ends with the process that has it, but the command of a `halocksmith run` that was killed works on until its guardian has ended it. So the
- * lock is passed on before the command begins: from then on it lives by its lease, as on a server, and this process renews it. Should this process be killed, a
- * stand-in takes the lock over, and releases it when the command has ended.
+ * Keeps a lock in a folder until its command has ended, even if `halocksmith` is killed. Such a lock is free as soon as its process ends,
+ * but the command works on until the guardian has ended it.
+ *
+ * So the lock is passed on before the command begins. From then on it lives by its lease, as on a server, and this process renews it. If
+ * this process is killed, a stand-in takes the lock over, and releases it when the command has ended.
  */
 
 import { pathToFileURL } from 'node:url'
@@ -13,7 +15,7 @@ import { anchor } from '../util/keep-alive.js'
 import { monotonicMs, setTimeout } from '../util/node.js'
 import { say } from './terminal.js'
 
-/** What has it in the environment of the guardian: other users can read arguments. */
+/** The guardian gets the lock in this variable of its environment, because other users can read arguments. */
 export const PASSED = 'HALOCKSMITH_PASSED'
 
 /** Where the lock is. */
@@ -22,16 +24,16 @@ export interface Folder {
   readonly locksmith: Locksmith
 }
 
-/** What the stand-in is told. */
+/** What the stand-in has to know. */
 export interface Passed extends Pick<Folder, 'options'> {
-  /** As `serialize()` has made it. */
+  /** The text that `serialize()` returned. */
   readonly lock: string
 }
 
 const LOOK_EVERY_MS = 10
-/** Nobody who changes the folder holds up others for so long. */
+/** How long to wait until the lock has a lease. Nobody who changes the folder blocks others for so long. */
 const PATIENCE_MS = 5_000
-/** A command that was stopped by Ctrl-Z keeps its lock for so long. */
+/** How long a command that was stopped by Ctrl-Z keeps its lock. */
 const STOPPED_MS = 86_400_000
 
 /** Undefined: these options mean a server. */
@@ -40,14 +42,14 @@ export function folderFor({ url, prefix }: LocksmithOptions, locksmith: Locksmit
   return path === undefined ? undefined : { options: { url: pathToFileURL(path).href, prefix }, locksmith }
 }
 
-/** Resolves when the lock does not depend on the life of this process any more; to undefined if it was lost before that. */
+/** Unties the lock from the life of this process, and resolves when that is done. To undefined: the lock was lost before. */
 export async function passOn(lock: HeldLock, { options, locksmith }: Folder): Promise<Passed | undefined> {
   const untilMs = monotonicMs() + PATIENCE_MS
   const stay = anchor()
   stay(true)
   try {
     while (lock.remainingMs > 0) {
-      // Again, if a renewal was under way that did not know of it.
+      // Again in each round: a renewal that was under way may have tied the lock to this process once more.
       const passed = { options, lock: lock.serialize() }
       if (!(await isEndless(lock, locksmith))) return passed
       if (monotonicMs() > untilMs) throw new Error(`the lock ${JSON.stringify(lock.name)} could not be given a lease`)
@@ -64,13 +66,13 @@ async function isEndless({ name, fencingToken }: HeldLock, locksmith: Locksmith)
   return held.some((one) => one.fencingToken === fencingToken && one.expiresInMs === Number.POSITIVE_INFINITY)
 }
 
-/** Ctrl-Z stops this process as well, which renews nothing then: it takes a long lease first. Returns the function that ends this. */
+/** Ctrl-Z stops this process too, which then renews nothing. So it takes a long lease first. Returns the function that ends this. */
 export function keepWhileStopped(lock: HeldLock): () => void {
   let isOver = false
   const stop = async (): Promise<void> => {
     await lock.extend(STOPPED_MS).catch(() => undefined)
     process.off('SIGTSTP', stop)
-    // Now it does what it does without us: where no shell could let us go on, that is nothing.
+    // Without our handler, this signal stops the process. The kernel ignores it if there is no shell that could continue us.
     process.kill(process.pid, 'SIGTSTP')
     if (!isOver) process.on('SIGTSTP', stop)
   }
@@ -81,7 +83,7 @@ export function keepWhileStopped(lock: HeldLock): () => void {
   }
 }
 
-/** For the end of a section, which leaves alone what was passed on. */
+/** Releases the lock. The end of a section does not, because the lock was passed on. */
 export async function releasePassed(lock: HeldLock): Promise<void> {
   try {
     await lock.release()

@@ -1,4 +1,4 @@
-/** What the arguments of `halocksmith run` and `hold` ask for. */
+/** Reads what the arguments of `halocksmith run` and `hold` ask for. */
 
 import { parseDuration } from './duration.js'
 import { EXIT } from './exit-codes.js'
@@ -6,32 +6,32 @@ import type { Parsed } from './options.js'
 import { nameWord, shellWord } from './shell-words.js'
 import { notEmpty, UsageError } from './usage.js'
 
-/** How a lock is asked for. */
+/** How to ask for the lock. */
 export interface ClaimPlan {
   readonly name: string
   readonly slots: number
-  /** Absent: the library's default. */
+  /** Undefined: the library's default. */
   readonly ttlMs: number | undefined
   readonly graceMs: number
   /** The exit code when the lock is busy. */
   readonly busyCode: number
-  /** Absent: there is no end of waiting. */
+  /** Undefined: no limit. Only `--once` does not wait then. */
   readonly waitMs: number | undefined
 }
 
-/** What the command line asks for. */
+/** What `run` has to do. */
 export interface Plan extends ClaimPlan {
   readonly command: readonly string[]
   readonly mode: 'alone' | 'slots' | 'shared' | 'once' | 'lead'
   readonly keepMs: number
-  /** In place of `keepMs`: the period in which it is to run once. */
+  /** The time between two runs, in place of `keepMs`. Undefined: `keepMs` counts. */
   readonly everyMs: number | undefined
 }
 
-/** A lock for the rest of a script. */
+/** What `hold` has to do. */
 export interface HoldPlan extends ClaimPlan {
   readonly mode: 'alone' | 'slots' | 'shared'
-  /** The process that has the lock as long as it lives. Absent: the one that called. */
+  /** The lock is kept until this process has ended. Undefined: the one that has called `hold`. */
   readonly pid: number | undefined
 }
 
@@ -68,7 +68,7 @@ function nameAndCommand({ values, positionals, rest }: Parsed): { name: string; 
     if (more.length > 0) throw new UsageError('choose one of --command and a command behind --')
     return { name: needed(name), command: [process.env.SHELL || '/bin/sh', '-c', values.command] }
   }
-  // A name that begins with a dash stands behind dashes as well.
+  // A name that begins with a dash stands behind `--` too: `run -- -name -- COMMAND`.
   if (positionals.length === 0 && rest?.[1] === '--') return nameAndCommand({ values, positionals: rest.slice(0, 1), rest: rest.slice(2) })
   const [name, ...more] = positionals
   if (rest === undefined || more.length > 0) {
@@ -86,7 +86,7 @@ function needed(name: string | undefined): string {
 
 function modeOf<M extends (typeof MODES)[number]>(values: Parsed['values'], known: readonly M[]): M | 'alone' {
   const chosen = known.filter((option) => values[option] !== undefined)
-  // All others are exclusive anyway.
+  // `--exclusive` contradicts only these two: all other modes are exclusive anyway.
   const isContrary = values.exclusive && (values.slots ?? values.shared) !== undefined
   const names = isContrary ? [...chosen, 'exclusive'] : chosen
   if (names.length > 1) throw new UsageError(`choose one of ${names.map((name) => `--${name}`).join(' and ')}`)
@@ -99,7 +99,7 @@ function readClaim(name: string, values: Parsed['values']): ClaimPlan {
     name: notEmpty(name),
     slots: wholeNumber(values, 'slots', 1, LARGEST) ?? 1,
     ttlMs: time(values, 'ttl'),
-    // In whole seconds, which are all that the guardian's shell knows.
+    // Rounded up to whole seconds, because the guardian's shell knows no others.
     graceMs: Math.ceil((time(values, 'grace') ?? 10_000) / 1_000) * 1_000,
     busyCode: wholeNumber(values, 'conflict-exit-code', 0, 255) ?? EXIT.busy,
     waitMs: values['no-wait'] ? 0 : time(values, 'wait'),

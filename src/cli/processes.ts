@@ -1,16 +1,16 @@
-/** What the system says of processes. Where there is no `/proc`, that is little. */
+/** What the system knows about processes. Without `/proc`, as on macOS, it tells little. */
 
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { constants } from 'node:os'
 
-/** Where `stat` has how a process has ended, as `wait` tells it. */
+/** The place of the exit status in {@link statOf}, written as `wait` returns it. */
 const EXIT_CODE = 49
 
-/** How long a look at the processes may take. */
+/** How long a program that looks at processes may take. */
 export const LOOK_MS = 1_000
 
-/** Empty: it is gone, or somebody else's, or there is no `/proc`. */
+/** Empty: the process has ended or belongs to another user, or there is no `/proc`. */
 function read(pid: number | 'self', file: string): string {
   try {
     return readFileSync(`/proc/${pid}/${file}`, 'latin1')
@@ -19,21 +19,23 @@ function read(pid: number | 'self', file: string): string {
   }
 }
 
-/** What stands behind the name, which may have any letters: state, parent, group, session, terminal, the group that is in its foreground, and flags. */
+/** The fields of `stat` that follow the name, which may contain anything. They begin with state, parent, group and session. */
 export const statOf = (pid: number | 'self'): readonly string[] => (read(pid, 'stat').split(') ').pop() ?? '').split(' ')
 
-/** Not one that has ended, and whose parent has not asked how. */
+/** Whether a process runs. A zombie does not. */
 export function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0)
   } catch (error) {
-    // It is there, and somebody else's.
+    // With EPERM it exists, and belongs to another user.
     if ((error as NodeJS.ErrnoException).code !== 'EPERM') return false
   }
   return !['Z', 'X'].includes(statOf(pid)[0] as string)
 }
 
-/** Sends a signal, also to one that has gone; 0 is none. False: it is somebody else's, and may not be sent any. */
+/**
+ * Sends a signal; 0 only tries whether that is allowed. False: the process belongs to another user. If it has ended, the result is true.
+ */
 export function sendSignal(pid: number, signal: NodeJS.Signals | 0): boolean {
   try {
     process.kill(pid, signal)
@@ -43,7 +45,9 @@ export function sendSignal(pid: number, signal: NodeJS.Signals | 0): boolean {
   return true
 }
 
-/** The number of the signal by which it has ended, or is ending; 0: by none, or that can't be seen. Undefined: it runs. */
+/**
+ * The number of the signal that has ended a process, or is ending it. 0: there is none, or no `/proc` to tell. Undefined: the process runs.
+ */
 export function endingSignalOf(pid: number): number | undefined {
   const stat = statOf(pid)
   if (stat.length > 1 && !['Z', 'X'].includes(stat[0] as string)) return undefined
@@ -52,7 +56,7 @@ export function endingSignalOf(pid: number): number | undefined {
 
 export const isIgnoring = (pid: number, signal: NodeJS.Signals): boolean => hasIn('SigIgn', pid, signal)
 
-/** Undefined: it is gone. */
+/** The process group. Undefined: the process has ended. */
 export function groupOf(pid: number): number | undefined {
   const [, , group] = statOf(pid)
   if (group !== undefined || process.platform === 'linux') return group === undefined ? undefined : Number(group)
@@ -65,7 +69,7 @@ function hasIn(set: string, pid: number, signal: NodeJS.Signals): boolean {
   return ((BigInt(`0x${mask}`) >> BigInt(constants.signals[signal] - 1)) & 1n) === 1n
 }
 
-/** Those of our session that have this in their environment. None where that can't be seen. */
+/** The processes of our session that have this text in their environment. Empty without `/proc`. */
 export function ofSession(mark: string): number[] {
   const [, , , session] = statOf('self')
   if (session === undefined) return []

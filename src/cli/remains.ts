@@ -1,33 +1,34 @@
 /**
- * What a signal leaves of a command. A shell that is ended by one leaves the program that it was waiting for, and that works on: the lock is that one's as well.
+ * What a signal leaves of a command. If it ends a shell script, the program that the script was waiting for works on. The lock is kept
+ * until that has ended too.
  */
 
 import { monotonicMs, setTimeout } from '../util/node.js'
 import { isAlive, isIgnoring, ofSession, sendSignal } from './processes.js'
 
-/** By these a command is ended from outside, in the middle of what it does. */
+/** Signals by which others end a command in the middle of its work. */
 const ENDING: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGKILL']
 
 const LOOK_EVERY_MS = 100
-/** Whatever takes longer to end is told of. */
+/** What takes longer to end is reported. */
 const SOON_MS = 5_000
 
 export class Remains {
   private pids: readonly number[] = []
 
   constructor(
-    /** What the environment of the command has. */
+    /** A text in the environment of the command, and so of all that it has started. */
     private readonly mark: string,
-    /** Told what is left, each time when that has changed. */
+    /** Called with the processes that are left, each time that they were looked for. */
     private readonly changed: (pids: readonly number[]) => void,
     private readonly refused: (pid: number) => void,
     private readonly tell: (reason: string) => void,
   ) {}
 
   /**
-   * Resolves when nothing is left of a command that this signal has ended.
+   * Waits until nothing is left of a command that this signal has ended.
    *
-   * @param untold what the command had started when it was sent the signal: they get it as well
+   * @param untold what the command had started when the signal was sent to it alone: these processes get it now
    */
   async end(signal: NodeJS.Signals, untold: readonly number[]): Promise<void> {
     if (!ENDING.includes(signal)) return
@@ -43,12 +44,14 @@ export class Remains {
     }
   }
 
-  /** Sends it to those of them that have not got it. */
+  /** Sends the signal to those that are left and have not got it. */
   send(signal: NodeJS.Signals, isUntold: (pid: number) => boolean): void {
     for (const pid of this.pids.filter(isUntold)) if (!sendSignal(pid, signal)) this.refused(pid)
   }
 
-  /** Whoever ignores the signal was left behind on purpose, as with `nohup`; and so was a daemon, which has a session of its own. */
+  /**
+   * Looks for what is left. What ignores the signal was meant to go on, as with `nohup`. So was a daemon, which has a session of its own.
+   */
   private look(signal: NodeJS.Signals, started: readonly number[]): void {
     this.pids = [...new Set([...started, ...ofSession(this.mark)])].filter((pid) => isAlive(pid) && !isIgnoring(pid, signal))
   }

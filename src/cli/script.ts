@@ -1,4 +1,4 @@
-/** The script that a lock is held for: whether it runs, and what it was running when it ended. */
+/** The script for which `halocksmith hold` keeps a lock: whether it runs, and what it was running when it ended. */
 
 import { spawnSync } from 'node:child_process'
 import { readFileSync, readlinkSync } from 'node:fs'
@@ -8,16 +8,20 @@ import { UsageError } from './usage.js'
 const NOTHING = '/dev/null'
 const REMEDY = 'say which process is to have the lock: halocksmith hold --pid $$'
 
-/** The process that has called this one. @throws UsageError it would have the lock for a moment only, or for ever */
+/**
+ * Finds the process that has called this one.
+ *
+ * @throws UsageError that process only starts this command, and would lose the lock at once
+ */
 export function callerOf(args: readonly string[]): number {
   const pid = process.ppid
   const caller = lineOf(pid)
-  // Such as npx, sudo and timeout: the command is the last thing that they do.
+  // npx, sudo and timeout, for example, end when this command ends.
   if (caller.endsWith(` ${args.join(' ')}`)) throw new UsageError(`${caller.split(' ')[0]} has called it, and ends with it: ${REMEDY}`)
   return pid
 }
 
-/** @throws UsageError there is none, or it can't be ended after a loss */
+/** @throws UsageError there is no such process, or it can't be ended if the lock is lost */
 export function checkHolder(pid: number): void {
   if (pid === 1)
     throw new UsageError('process 1 can not be ended if the lock is lost: start the container with --init, or use halocksmith run')
@@ -34,7 +38,9 @@ export class Script {
     this.input = inputOf(pid)
   }
 
-  /** Not another process that has got its number since. */
+  /**
+   * Whether the script still runs. False also if another process has its id by now. Notes the script's child processes for {@link left}.
+   */
   get isRunning(): boolean {
     if (!isAlive(this.pid) || startOf(this.pid) !== this.started) return false
     this.children = read(this.pid, `task/${this.pid}/children`).split(' ').map(Number).filter(Boolean)
@@ -42,8 +48,10 @@ export class Script {
   }
 
   /**
-   * What it was waiting for when it ended: a signal may end a script alone. Shells let programs in the background ignore Ctrl-C, and give them no input: those are
-   * not meant. Where scripts have none either, nobody could tell.
+   * The programs that the script was waiting for when it ended, and that still run: a signal may have ended the script alone.
+   *
+   * Programs in the background don't count. They are known by what shells do to them: they ignore Ctrl-C, and have no input. If the script
+   * has no input either, they can't be told apart, and nothing counts.
    */
   get left(): readonly number[] {
     if (this.input === NOTHING) return []
@@ -69,7 +77,7 @@ function read(pid: number, file: string): string {
   }
 }
 
-/** With what it was called. */
+/** The command line of a process. */
 function lineOf(pid: number): string {
   const line = read(pid, 'cmdline').replace(/\0+$/, '').replaceAll('\0', ' ')
   return line || (spawnSync('ps', ['-o', 'args=', '-p', String(pid)], { encoding: 'utf8', timeout: LOOK_MS }).stdout ?? '').trim()

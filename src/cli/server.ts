@@ -1,4 +1,4 @@
-/** Where the locks are, from options and the environment. */
+/** Finds out where the locks are, from options and the environment. */
 
 import { readSync } from 'node:fs'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../options/locksmith.js'
@@ -11,7 +11,7 @@ const NEW_LINE = 10
 const LONGEST_LINE = 4_096
 const PATIENCE_MS = 10_000
 
-/** @throws UsageError it is wrong, by the name under which it was given */
+/** @throws UsageError an option is wrong. The message has the name under which the user gave it */
 export function serverOptions(parsed: Parsed): LocksmithOptions {
   const options = readOptions(parsed)
   try {
@@ -25,7 +25,7 @@ export function serverOptions(parsed: Parsed): LocksmithOptions {
   }
 }
 
-/** What the library calls by the names of its own options may come from a variable. */
+/** What the user calls an option of the library: it may come from a variable. Undefined: no other name is known. */
 function nameOf(option: string, { values }: Parsed): string | undefined {
   if (option === 'node') return values.nodes === undefined ? '--sentinels' : '--nodes'
   if (option === 'prefix') return '--prefix'
@@ -45,7 +45,7 @@ function readOptions({ values }: Parsed): LocksmithOptions {
   }
   if (nodes !== undefined) return { ...shared, nodes: serversOf('nodes', nodes) }
   const { HALOCKSMITH_URL: ours, REDIS_URL: common } = process.env
-  // One that is empty was meant to say something: without another it is refused.
+  // An empty variable is a mistake. If there is no other address, pass it on, so that it is refused.
   const known = ours || (common ?? ours)
   if (sentinels !== undefined) {
     // The sentinels tell where the primary is, but not how to log in.
@@ -64,12 +64,12 @@ function serversOf(option: string, text: string): string[] {
   const list = text.split(',').map((one) => one.trim())
   const folder = list.find(isFolder)
   if (folder !== undefined) throw new UsageError(`--${option} takes servers, and ${folder} is a folder: write --url ${folder}`)
-  // Without the address, which may have a password.
+  // The message leaves out the address, which may have a password.
   if (list.some(isPostgres)) throw new UsageError(`--${option} takes servers of Redis: write --url for PostgreSQL`)
   return list
 }
 
-/** Byte by byte: what stands behind the line is for the command that is run. */
+/** Reads byte by byte, because the rest of the input is for the command. */
 function firstLineOfInput(): string {
   const bytes: number[] = []
   for (let byte = readByte(); byte !== undefined && byte !== NEW_LINE && bytes.length < LONGEST_LINE; byte = readByte()) bytes.push(byte)
@@ -78,7 +78,7 @@ function firstLineOfInput(): string {
   return line
 }
 
-/** Undefined at the end of the input. */
+/** Undefined: the input has ended. */
 function readByte(): number | undefined {
   const byte = Buffer.alloc(1)
   const untilMs = monotonicMs() + PATIENCE_MS
@@ -86,14 +86,14 @@ function readByte(): number | undefined {
     try {
       return readSync(0, byte) === 1 ? byte[0] : undefined
     } catch (error) {
-      // Whoever gives the input may have set it so that it does not wait.
+      // Another process may have made the input non-blocking. So try again.
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN' || monotonicMs() > untilMs) throw error
       pause()
     }
   }
 }
 
-/** Other people see the arguments of a process; a password may be among them. */
+/** Hides the arguments from other users if there may be a password in them. */
 export function hideArguments(args: readonly string[]): void {
   if (args.some((arg) => arg.includes('@') || /password/i.test(arg))) process.title = `halocksmith ${args[0] ?? ''} …`
 }

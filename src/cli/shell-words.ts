@@ -1,31 +1,34 @@
-/** Texts as people write them in a shell: whatever is in them, they stay one word, and nothing in them is run. */
+/**
+ * Writes texts as words of a shell: whatever is in them, they stay one word, and nothing in them is run. Also reads the words of a line in
+ * bash.
+ */
 
 import { plain } from './table.js'
 
 const HARMLESS = /^[\w@%+=:,./-]+$/
 
-/** For bash and zsh; and for every shell, if it has no control characters. */
+/** Quotes a text for bash and zsh. If it has no control characters, every shell reads it. */
 export function shellWord(text: string): string {
   if (HARMLESS.test(text)) return text
   return hasControls(text) ? escaped(text) : `'${text.replaceAll("'", "'\\''")}'`
 }
 
-/** The same for the name of a lock: one that begins with a dash would be taken for an option. */
+/** The same for the name of a lock. One that begins with a dash would be taken for an option. */
 export const nameWord = (name: string): string => (name.startsWith('-') ? `-- ${shellWord(name)}` : shellWord(name))
 
-/** A line of bash up to the cursor. Completions get it as it was typed, with quotes, and cut at colons. */
+/** A line of bash up to the cursor. We read it ourselves, because bash gives its words with their quotes, and cut at colons. */
 export interface BashLine {
-  /** Without their quotes. The last one is being typed. */
+  /** The words without their quotes. The last one is being typed. */
   readonly words: readonly string[]
-  /** The quote in which the last word stands. */
+  /** The quote that is open at the cursor. Empty: there is none. */
   readonly quote: '"' | "'" | ''
-  /** So much of the last word stays: bash puts in only what stands behind a colon, for example. */
+  /** How many characters of the last word stay. If it has a colon, for example, bash replaces only what stands behind that. */
   readonly keptLength: number
 }
 
 /**
- * @param breaks `COMP_WORDBREAKS`
- * @returns undefined: the last word is more than a text, such as a variable
+ * @param breaks the variable `COMP_WORDBREAKS`
+ * @returns undefined if the last word is more than a text, for example a variable
  */
 export function readBashLine(text: string, breaks: string): BashLine | undefined {
   const words: string[] = []
@@ -53,7 +56,7 @@ export function readBashLine(text: string, breaks: string): BashLine | undefined
   return isText ? { words: [...words, word], quote, keptLength: quote === '' ? keptLength : 0 } : undefined
 }
 
-/** What bash is to put there for a name. */
+/** What bash has to insert for a name. */
 export function wordInBash(name: string, { quote, keptLength }: BashLine): string {
   const rest = name.slice(keptLength)
   if (quote === "'") return rest.replaceAll("'", "'\\''")
@@ -62,5 +65,5 @@ export function wordInBash(name: string, { quote, keptLength }: BashLine): strin
 }
 
 const hasControls = (text: string): boolean => plain(text) !== text
-/** As control characters are shown, bash and zsh also read them. */
+/** The form in which `plain` shows control characters is one that bash and zsh read, too. */
 const escaped = (text: string): string => `$'${plain(text.replace(/[\\']/g, '\\$&'))}'`

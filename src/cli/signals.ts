@@ -1,10 +1,16 @@
 /**
- * The signals for a command. It is to get each one once, as if it had been started without us; but some are sent to us alone (`kill`, Docker), some to the whole
- * process group (the keyboard, a closed terminal, `timeout`), and some to one process after the other (systemd, pm2). We pass on what the command was not sent.
+ * Passes signals on to the command. It has to get each one once, as if it had been started directly. But senders differ:
  *
- * A group of its own for the command would not do: systemd and pm2 reach it there too. And it would have to be given the terminal, which Node.js can't do, and be
- * stopped and continued with us. So there are two witnesses: one in our group, and one outside, which is the guardian of the command. What both get was sent to
- * all; what only the first gets was sent to our group, of which the command is one unless it has left it.
+ * - `kill` and Docker send a signal to this process alone.
+ * - The keyboard, a closed terminal and `timeout` send it to the whole process group.
+ * - systemd and pm2 send it to one process after the other.
+ *
+ * So we pass on what the command was not sent. Two witnesses tell us who was sent a signal: one in our process group, and one outside,
+ * which is the guardian of the command. What both get was sent to all. What only the first gets was sent to our group, to which the command
+ * belongs unless it has left it.
+ *
+ * Why has the command no group of its own? systemd and pm2 would reach it there too. And it would have to be given the terminal, which
+ * Node.js can't do, and be stopped and continued with us.
  */
 
 import { pause } from '../util/bounded.js'
@@ -13,20 +19,22 @@ import { machineMs } from '../util/node.js'
 import { groupOf } from './processes.js'
 import { FOR_COMMANDS, type Testimony, Witness } from './witness.js'
 
-/** Whoever sends a signal to one process after the other has come to the last one by then. */
+/** After this time, a signal that is sent to one process after the other has reached the last one. */
 const ALL_SENT_MS = 100
-/** Some send to us what our group was sent just before: `timeout` does, and npm after Ctrl-C. */
+/**
+ * Some senders, such as `timeout`, and npm after Ctrl-C, send a signal to our group and then to us. Within this time, it is the same one.
+ */
 const REPEATED_MS = 50
 
-/** One that has come, by the machine's clock. */
+/** A signal that has arrived, and when by the machine's clock. */
 export interface Come {
   readonly signal: NodeJS.Signals
   readonly atMs: number
-  /** Whether others have sent it to this process as well, if that was there. */
+  /** Whether it was sent to another process too, if that existed by then. */
   readonly wasSent: (pid: number) => boolean
 }
 
-/** By these a command is asked to end for good. */
+/** Signals that ask a command to end for good. */
 const TO_END: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGQUIT']
 
 export class Signals {
@@ -34,14 +42,12 @@ export class Signals {
   toEnd: NodeJS.Signals | undefined
   private readonly inGroup: Witness | undefined
   private readonly handlers = new Map<NodeJS.Signals, () => void>()
-  /** When the group was sent the last one that was dealt with. */
+  /** When our group got the last signal of each kind that was dealt with. */
   private readonly dealtMs = new Map<NodeJS.Signals, number>()
-  /** One after the other, as they came. */
+  /** Resolves when the last signal was dealt with. The next one waits for that, so that they keep their order. */
   private last: Promise<void> = Promise.resolve()
 
-  /**
-   * @param outside hears of what is sent to processes outside of our group
-   */
+  /** @param outside the reports of the witness outside our process group */
   constructor(
     command: readonly string[],
     private readonly outside: Testimony,
@@ -52,11 +58,11 @@ export class Signals {
       this.handlers.set(signal, handler)
       process.on(signal, handler)
     }
-    // In Windows only the console sends any, and to all of its processes.
+    // On Windows only the console sends signals, and always to all its processes.
     if (process.platform !== 'win32') this.inGroup = new Witness(command)
   }
 
-  /** There is no command any more. Signals that come after this time are for others. */
+  /** The command has ended. Signals that arrive within `laterMs` still count as sent to it. Later ones are for this process. */
   end(laterMs: number): void {
     this.inGroup?.end()
     const listenNoMore = () => {

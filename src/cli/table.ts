@@ -1,18 +1,24 @@
 /** Text in columns, and colours where a person looks. */
 
-/** What other people wrote, such as a name: control characters would move the cursor, or colour the rest of the screen. */
+/**
+ * Makes a text safe to print that others wrote, such as a name. Its control characters could move the cursor, or colour the rest of the
+ * screen.
+ */
 export function plain(text: string): string {
   return text.replace(HARMFUL, escaped)
 }
 
-/** The same for texts that may have several lines, such as a statement to run. All but the first are set in, so that none looks like one of ours. */
+/**
+ * The same for texts that may have several lines, such as a statement to run. All lines but the first are indented, so that none looks like
+ * a message of ours.
+ */
 export function plainLines(text: string, indent = '  '): string {
   return text.trimEnd().split('\n').map(plain).join(`\n${indent}`)
 }
 
 /**
- * For programs, and just as harmless for people: JSON leaves some of these characters as they are. It has no Infinity either: what never ends has no member that
- * says when.
+ * Writes JSON that is safe to print, too: `JSON.stringify` leaves some harmful characters as they are. JSON has no Infinity, so a member
+ * with that value is left out.
  */
 export function toJson(value: unknown): string {
   return JSON.stringify(value, (_, one) => (one === Number.POSITIVE_INFINITY ? undefined : one), 2).replace(HARMFUL, (character) =>
@@ -20,7 +26,7 @@ export function toJson(value: unknown): string {
   )
 }
 
-/** Control characters, those that turn the direction of writing, and those that are not to be seen. */
+/** Control characters, those that change the direction of writing, and invisible ones. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: those are what is looked for
 const HARMFUL = /[\u0000-\u001f\u007f-\u009f\u061c\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g
 const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
@@ -28,13 +34,13 @@ const escaped = (character: string): string => `\\u${character.charCodeAt(0).toS
 export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow'
 const CODES: Record<Style, readonly [number, number]> = { bold: [1, 22], dim: [2, 22], red: [31, 39], green: [32, 39], yellow: [33, 39] }
 
-/** Colours for a terminal, and none where there is no terminal or `NO_COLOR` is set. */
+/** Adds colours for a terminal. There are none without a terminal, or if `NO_COLOR` is set. */
 export function painter(stream: { isTTY?: boolean }): (style: Style, text: string) => string {
   const colours = stream.isTTY === true && !process.env.NO_COLOR && process.env.TERM !== 'dumb'
   return (style, text) => (colours ? `\u001b[${CODES[style][0]}m${text}\u001b[${CODES[style][1]}m` : text)
 }
 
-/** How many columns a text takes: letters of East Asia, and pictures, take two. */
+/** How many columns a text takes. East Asian letters and pictures take two. */
 export function widthOf(text: string): number {
   let width = 0
   for (const character of text) width += /\p{M}|\u200d|\ufe0f/u.test(character) ? 0 : WIDE.test(character) ? 2 : 1
@@ -42,7 +48,7 @@ export function widthOf(text: string): number {
 }
 const WIDE = /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6]|\p{Extended_Pictographic}/u
 
-/** Cut to so many columns. */
+/** Cuts a text to so many columns. */
 export function clip(text: string, columns: number): string {
   if (widthOf(text) <= columns) return text
   let cut = ''
@@ -53,13 +59,13 @@ export function clip(text: string, columns: number): string {
   return `${cut}…`
 }
 
-/** Where lines may be of any length, one text that is longer than this does not move the columns of all others. */
+/** If lines may have any length, no column gets wider than this. So one long text moves only its own line. */
 const WIDEST = 60
 
-/** Lines of a table; the first row is its head. The widest columns give way where the terminal is too narrow. */
+/** The lines of a table. If the terminal is too narrow, the widest columns are cut. */
 export function table(rows: readonly (readonly string[])[], columns = Number.POSITIVE_INFINITY): string[] {
   const widths: number[] = []
-  // One after the other: there may be more rows than a function takes arguments.
+  // Row by row, because there may be more of them than a function takes arguments.
   for (const row of rows) for (const [i, cell] of row.entries()) widths[i] = Math.max(widths[i] ?? 0, widthOf(cell))
   const room = columns - 2 * (widths.length - 1)
   for (let sum = total(widths); sum > room && Math.max(...widths) > 8; sum = total(widths)) {

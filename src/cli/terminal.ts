@@ -1,6 +1,6 @@
 /**
- * Input and output, without the streams of Node: where one of them is a pipe, they would change it for the command too, whose reads and writes then fail
- * instead of waiting.
+ * Input and output without the streams of Node.js. If one of them is a pipe, Node.js makes it non-blocking, for the command as well. The
+ * command's reads and writes would then fail instead of waiting.
  */
 
 import { writeSync } from 'node:fs'
@@ -9,19 +9,19 @@ import { plainLines } from './table.js'
 
 export const isTerminal = (file: number): boolean => isatty(file)
 
-/** What a table is fitted to. */
+/** What a table has to fit into. */
 export interface Screen {
   readonly isTTY: boolean
   readonly columns: number
 }
 
-/** The standard output. Pipes have room for lines of any length, and so has a terminal that does not know its size. */
+/** The standard output. Pipes take lines of any length. So does a terminal that does not know its size. */
 export function screen(): Screen {
   const isTTY = isTerminal(1)
   return { isTTY, columns: (isTTY && process.stdout.columns) || Number.POSITIVE_INFINITY }
 }
 
-/** To the standard output. Whoever has read enough, such as `head`, may leave. */
+/** Prints to the standard output. A reader that has enough, such as `head`, may have closed it. */
 export function print(text: string, end = '\n'): void {
   try {
     write(1, text + end)
@@ -30,7 +30,7 @@ export function print(text: string, end = '\n'): void {
   }
 }
 
-/** To people. There may be none any more. */
+/** Prints a message for people, to the standard error. */
 export function say(text: string): void {
   try {
     write(2, `halocksmith: ${plainLines(text)}\n`)
@@ -45,14 +45,14 @@ function write(file: number, text: string): void {
     try {
       rest = rest.subarray(writeSync(file, rest))
     } catch (error) {
-      // Another process has set it so that it does not wait.
+      // Another process may have made the output non-blocking. So try again.
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error
       pause()
     }
   }
 }
 
-/** For a moment, in which nothing else happens either. */
+/** Blocks this thread for a moment. */
 export function pause(): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10)
 }

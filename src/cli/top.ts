@@ -11,10 +11,10 @@ import { clip, painter, plain, widthOf } from './table.js'
 import { isTerminal, screen } from './terminal.js'
 
 const LOOK_EVERY_MS = 1_000
-/** Another screen, without a cursor, and back. */
+/** Change to the terminal's other screen and hide the cursor, and back. */
 const ENTER = '\u001b[?1049h\u001b[?25l'
 const LEAVE = '\u001b[?25h\u001b[?1049l'
-/** Title, head of the table and last line, with what is empty between them. */
+/** The lines that show no lock: the title, the head of the table, the last line, and an empty one. */
 const AROUND = 4
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
@@ -24,7 +24,7 @@ export async function top(locksmith: Locksmith, parsed: Parsed): Promise<Outcome
     const views = await look()
     return { code: EXIT.done, output: views.length === 0 ? 'no locks' : overview(views, screen()).join('\n') }
   }
-  // Whatever is wrong is told below the prompt, and not on a screen that is gone at once.
+  // Ask before the screen changes, so that an error stays visible below the prompt.
   const views = await look()
   const signal = await new Live(look, views).run()
   return { code: EXIT.done, signal }
@@ -38,12 +38,12 @@ interface Key {
 
 class Live {
   private problem = ''
-  /** Only what has this is shown. */
+  /** Shows only what has this text in its name, or among its holders and waiters. Empty: shows all. */
   private search = ''
   private isTyping = false
-  /** The line with the mark: it stays with its name, wherever that goes. */
+  /** The name that is marked. The mark stays with it when the order changes. */
   private chosen: string | undefined
-  /** The name that is looked at more closely. */
+  /** The name whose holders and waiters are shown. Undefined: the list is shown. */
   private opened: string | undefined
   private end: (signal?: NodeJS.Signals) => void = () => {}
 
@@ -52,7 +52,7 @@ class Live {
     private all: NameView[],
   ) {}
 
-  /** Until somebody presses q; resolves to the signal that ended it, if it was one. */
+  /** Runs until somebody presses q. Resolves to the signal that has ended it, if there was one. */
   async run(): Promise<NodeJS.Signals | undefined> {
     const { stdin, stdout } = process
     let isOver = false
@@ -75,7 +75,7 @@ class Live {
       while (!isOver) {
         draw()
         await Promise.race([ended, new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS).unref())])
-        // A server that does not answer keeps nobody from leaving.
+        // People can leave even if the server does not answer.
         if (!isOver) await Promise.race([ended, this.refresh()])
       }
       return await ended
@@ -94,7 +94,7 @@ class Live {
       this.all = await this.look()
       this.problem = ''
     } catch (error) {
-      // What was seen last stays.
+      // The last answer stays on the screen.
       this.problem = `not up to date: ${(error as Error).message}`
     }
   }
@@ -162,7 +162,7 @@ class Live {
     const { rows, columns } = process.stdout
     // Some terminals do not know their size.
     const height = rows || 24
-    // Behind a letter in the last column some terminals go on in the next line.
+    // After a letter in the last column, some terminals go on in the next line.
     const width = (columns || 80) - 1
     const paint = painter(process.stdout)
     const { views } = this
@@ -177,7 +177,7 @@ class Live {
         : paint('red', clip(plain(this.problem), width))
     const body = this.body(width, height - 3)
     const blank = Array<string>(Math.max(0, height - 3 - body.length)).fill('')
-    // Over what was there, line by line: a screen that is emptied first flickers.
+    // Write over the old lines. To clear the screen first would make it flicker.
     const lines = [paint('bold', clip(title, width)), '', ...body, ...blank, foot].slice(-height)
     process.stdout.write(`\u001b[H${lines.map((line) => `${line}\u001b[K`).join('\r\n')}\u001b[J`)
   }
@@ -191,7 +191,7 @@ class Live {
     const { views } = this
     if (views.length === 0) return [this.search === '' ? 'no locks' : 'nothing is found']
     const place = this.place()
-    // The chosen line is always to be seen.
+    // Scroll so far that the chosen line is visible.
     const from = Math.max(0, place - room + 2)
     const [head = '', ...lines] = overview(views.slice(from, from + room - 1), size)
     const shown = lines.map((line, i) =>

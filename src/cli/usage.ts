@@ -1,28 +1,28 @@
-/** What is wrong with a command line. */
+/** Mistakes in a command line, and what was probably meant. */
 
-/** Shown without a stack, with the exit code for wrong usage. */
+/** A mistake of the user. It is shown without a stack, and the exit code is that for wrong usage. */
 export class UsageError extends Error {}
 
-/** The only argument of a command. @throws UsageError */
+/** Returns the only argument of a command. @throws UsageError there is none, or more than one, or it is empty */
 export function onlyName(command: string, [name, ...more]: readonly string[]): string {
   if (name === undefined || more.length > 0) throw new UsageError(`${command} needs one name: halocksmith ${command} NAME`)
   return notEmpty(name)
 }
 
-/** All scripts with that slip would have one lock together. */
+/** Refuses an empty name. All scripts with this mistake would share one lock. */
 export function notEmpty(name: string): string {
   if (name === '') throw new UsageError('the name is empty: perhaps a variable is not set')
   return name
 }
 
-/** Of the known words the one that was probably meant; undefined: none is near. */
+/** Finds the known word that was probably meant. Undefined: none is similar. */
 export function nearest(word: string, known: readonly string[]): string | undefined {
   const distances = known.map((one) => [distance(word, one), one] as const).sort(([a], [b]) => a - b)
   const [best] = distances
   return best !== undefined && best[0] <= Math.max(2, Math.floor(word.length / 3)) && best[0] < word.length ? best[1] : undefined
 }
 
-/** How many letters must be changed, added or taken away. */
+/** How many letters have to be changed, added or removed to turn one word into the other. */
 function distance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, i) => i)
   for (let i = 1; i <= a.length; i++) {

@@ -10,7 +10,7 @@ import { say } from './terminal.js'
 
 type Start = (locksmith: Locksmith, parsed: Parsed, options: LocksmithOptions) => Promise<Outcome>
 
-/** @returns the function that ends it */
+/** Says how long each lock took. Returns the function that stops this. */
 export function tellGrants(): () => void {
   return onLockEvent('halocksmith:granted', ({ name, waitedMs }) =>
     say(`the lock ${JSON.stringify(name)} was granted after ${showDuration(waitedMs)}`),

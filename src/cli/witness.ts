@@ -1,6 +1,6 @@
 /**
- * Whether a signal that has come to this process was sent to others as well. Nobody tells a program of Node.js who has sent a signal, and the kernel keeps no
- * account of those that a process has taken. So a small process stands beside us that does nothing but say which ones it gets.
+ * Finds out whether a signal that this process got was sent to other processes too. Node.js does not say who has sent a signal, and the
+ * kernel keeps no record. So a small process beside us, a witness, does nothing but report which signals it gets.
  */
 
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
@@ -10,7 +10,7 @@ import { systemClock } from '../util/clock.js'
 import { machineMs } from '../util/node.js'
 import { isTerminal } from './terminal.js'
 
-/** All that mean something to a command. Others are about this process alone, such as those that stop it. */
+/** Signals that mean something to a command. Others concern this process alone, such as those that stop it. */
 export const FOR_COMMANDS: readonly NodeJS.Signals[] = [
   'SIGTERM',
   'SIGINT',
@@ -22,36 +22,38 @@ export const FOR_COMMANDS: readonly NodeJS.Signals[] = [
   'SIGWINCH',
 ]
 
-/** As shells know them. */
+/** The same as shells write them: without `SIG`. */
 export const NAMES = FOR_COMMANDS.map((signal) => signal.slice(3)).join(' ')
 /**
- * For a shell: says the name of each signal that it gets. In some shells a signal ends a `read`, as the end of the input does: `$hit` tells one from the other.
- * An empty line asks, and an empty line is the answer: what came before that has been said by then.
+ * Makes a shell print the name of each signal that it gets. In some shells a signal ends a `read`, and so does the end of the input. `$hit`
+ * is set only after a signal.
+ *
+ * An empty line asks the witness for an empty line. When that comes, it has reported all earlier signals.
  */
 export const SAY_SIGNALS = `for one in ${NAMES}; do trap "hit=1; echo $one" $one; done`
 const SHELL = `${SAY_SIGNALS}; while :; do hit=; if read -r _; then echo; elif [ -z "$hit" ]; then exit; fi; done`
-/** The same for Node.js, which looks at signals last. */
+/** The same for Node.js, which looks at signals last. So it answers a little later. */
 const PROGRAM = `for (const one of '${NAMES}'.split(' ')) process.on('SIG' + one, () => console.log(one))
 process.stdin.on('data', () => setImmediate(() => console.log())).on('end', () => process.exit())`
 
-/** A busy machine lets a process wait for its turn. One that was stopped says nothing. */
+/** How long to wait for an answer if the machine is busy. A process that was stopped never answers. */
 const ANSWER_MS = 2_000
-/** A terminal whose window is drawn larger sends many. */
+/** How many signals are remembered. A terminal sends many while somebody changes the size of its window. */
 const REMEMBERED = 100
-/** The kernel takes no longer arguments. */
+/** How much of the command the title has, because the kernel limits the length of an argument. */
 const LONGEST_TITLE = 10_000
 
-/** What a process says that tells its signals. */
+/** What a process has reported about its signals. */
 export class Testimony {
   private hits: { readonly signal: string; readonly atMs: number }[] = []
   private answers: (() => void)[] = []
   private speaker: ChildProcess | undefined
 
-  /** @param other told of whatever else it says */
+  /** @param other called with every other line that the process prints */
   hear(speaker: ChildProcess, other: (line: string) => void = () => {}): void {
     this.speaker = speaker
     let rest = ''
-    // It may have gone when it is written to.
+    // The process may have ended when we write to it.
     speaker.stdin?.on('error', () => {})
     speaker.stdout?.on('data', (chunk) => {
       const lines = `${rest}${chunk}`.split('\n')
@@ -63,7 +65,7 @@ export class Testimony {
       }
     })
     const end = (signal?: NodeJS.Signals | null) => {
-      // It had no time to say so.
+      // The signal has ended the process before it could report it.
       if (signal) this.note(signal)
       if (this.speaker === speaker) this.speaker = undefined
       for (const answer of this.answers.splice(0)) answer()
@@ -72,7 +74,7 @@ export class Testimony {
     for (const one of [speaker, speaker.stdin, speaker.stdout]) (one as Socket | null)?.unref()
   }
 
-  /** When it got this signal since then, the earliest first. */
+  /** When the process got this signal since `sinceMs`, the earliest time first. */
   async toldOf(signal: NodeJS.Signals, sinceMs: number): Promise<number[]> {
     if (this.speaker !== undefined) {
       const answer = new Promise<void>((resolve) => this.answers.push(resolve))
@@ -87,12 +89,12 @@ export class Testimony {
   }
 }
 
-/** One in our process group: it gets what the group gets. */
+/** A witness in our process group: it gets what is sent to the group. */
 export class Witness extends Testimony {
   private present: ChildProcess | undefined
   private isOver = false
 
-  /** @param command whose name it has as well: `pkill -f` hits both */
+  /** @param command the witness has this among its arguments, so that `pkill -f` finds both */
   constructor(private readonly command: readonly string[]) {
     super()
     this.begin()
@@ -105,18 +107,18 @@ export class Witness extends Testimony {
 
   private begin(): void {
     const options: SpawnOptions = { stdio: ['pipe', 'pipe', 'ignore'] }
-    // Who hides our own arguments hides these.
+    // If our own arguments are hidden, because there may be a password in them, hide these too.
     const title = process.title.startsWith('halocksmith ') ? 'sh' : this.command.join(' ').slice(0, LONGEST_TITLE)
     let one = spawn('/bin/sh', ['-c', SHELL, title], options)
     if (one.pid === undefined) {
       one.once('error', () => {})
-      // As in many containers. Only a terminal sends signals to a group there.
+      // There is no shell, as in many containers. Then only a terminal sends signals to a group.
       if (![0, 1, 2].some(isTerminal)) return
       one = spawn(process.execPath, ['-e', PROGRAM, '--', title], options)
     }
     this.present = one
     this.hear(one)
-    // One that came before it was ready has ended it.
+    // A signal has ended the witness before it was ready, so start another.
     one.once('exit', (_, signal) => {
       if (!this.isOver && signal !== null && signal !== 'SIGKILL') this.begin()
     })

@@ -1,4 +1,4 @@
-/** The handler: finds out what is asked for, and answers. */
+/** The HTTP handler of the dashboard. */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isLockError, type Locksmith } from '../index.js'
@@ -11,7 +11,7 @@ import type { ListReply, NameReply } from './reply.js'
 import { claimsOf, listOf, newestOf } from './views.js'
 import { Watch } from './watch.js'
 
-/** Answers requests for the page and its data. It reads no body, so that it works behind any parser of bodies. */
+/** Answers requests for the page and its data. It reads no request bodies, so it works behind any body parser. */
 export type DashboardHandler = (request: IncomingMessage, response: ServerResponse) => void
 
 interface Reply {
@@ -24,7 +24,7 @@ interface Reply {
 const NOT_OF_THE_PAGE =
   'Only the page itself may release a lock. If this is the page, a proxy changes the header Host. In nginx, set this: proxy_set_header Host $http_host; in Apache: ProxyPreserveHost On. Until then, use the command: halocksmith release NAME'
 
-/** Nothing from elsewhere, nothing inline, and no frame around it in which somebody could be made to click. */
+/** Allow nothing from other sites, no inline scripts, and no frame around the page, in which people could be made to click. */
 const HEADERS = {
   'content-security-policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'",
@@ -36,8 +36,8 @@ const HEADERS = {
 }
 
 /**
- * Makes a handler for `node:http`, and for what is built on it, that shows a page with all locks of the locksmith's server and prefix. It works under any path.
- * The server is asked while somebody looks, about once a second.
+ * Makes a handler for `node:http`, and for frameworks based on it, that shows all locks of the locksmith's server and prefix. It works
+ * under any path. While the page is open, it queries the server about once a second.
  *
  * @throws LockOptionError an option is wrong or unknown, or the first argument is no locksmith
  */
@@ -49,14 +49,14 @@ export function createDashboard(locksmith: Locksmith, options: DashboardOptions 
       .answer(request)
       .catch((error: Error) => json(500, { error: error.message }))
       .then(async ({ status, headers, type = 'text/plain; charset=utf-8', body = '' }) => {
-        // Hono answers HEAD by itself, whatever it is told, and fails if it comes second.
+        // Hono always answers HEAD by itself, and fails if it is not the first.
         if (request.method === 'HEAD') await new Promise((resolve) => setImmediate(resolve))
-        // Whoever asked may be gone, or somebody else may have answered.
+        // The browser may be gone, or a framework may have answered.
         if (response.writableEnded) return
         if (!response.headersSent) response.writeHead(status, { ...HEADERS, 'content-type': type, ...headers })
         response.end(body)
       })
-      // Nobody else would catch it, and the whole program would end.
+      // An unhandled rejection would end the program.
       .catch(() => response.destroy())
   }
 }
@@ -72,7 +72,7 @@ class Dashboard {
   }
 
   async answer(request: IncomingMessage): Promise<Reply> {
-    // Express takes away what the handler is mounted at, and keeps the whole.
+    // Express removes the path at which the handler is mounted from `url`, and keeps the whole in `originalUrl`.
     const { originalUrl = request.url ?? '/' } = request as { originalUrl?: string }
     const [path = '', query = ''] = originalUrl.split(/\?(.*)/s)
     const last = path.slice(path.lastIndexOf('/') + 1)
@@ -83,9 +83,9 @@ class Dashboard {
     if (last === 'locks.json') return this.locks(request, new URLSearchParams(query))
     const file = PAGE.get(last === '' ? 'index.html' : last)
     if (file !== undefined) return { status: 200, type: file.type, body: file.text }
-    // Neither a file nor anything that a header can't have or a browser would take for another site.
+    // No names of files, and no characters that a header can't have or that would lead to another site.
     if (!/^[\w%~+@-]+$/.test(last)) return text(404, 'There is no such page.')
-    // What the page loads stands beside it, below its path. Relative: a proxy may know it by another.
+    // The page needs a slash at the end to find its files. The address is relative, because the path may be another one behind a proxy.
     return text(302, 'The page is there.', { location: `./${last}/` })
   }
 
@@ -93,7 +93,7 @@ class Dashboard {
     if (!hasToken(request, this.settings.token)) return needsToken(request)
     await this.watch.look()
     const { views, problem, history, nextInMs } = this.watch
-    // An empty list would say that nobody holds a lock.
+    // An empty list would look as if nobody held a lock.
     if (views === undefined) return json(503, { error: problem })
     const common = { allowRelease: this.settings.allowRelease, names: views.length, problem, nextInMs }
     const name = query.get('name')
@@ -113,7 +113,7 @@ class Dashboard {
       const { held } = await this.locksmith.query({ name })
       const one = query.get('holder')
       const holder = held.find(({ fencingToken }) => String(fencingToken) === one)
-      // While somebody thought about it, the lock may have gone to another, who has done nothing wrong.
+      // Meanwhile the lock may have gone to another holder, who must not lose it.
       const isOther = one === null ? String(newestOf(held)) !== query.get('newestToken') : holder === undefined
       if (isOther) return json(409, { error: 'Its holder has changed meanwhile.' })
       return json(200, { released: await this.locksmith.forceRelease(name, holder) })
@@ -128,10 +128,10 @@ class Dashboard {
 const text = (status: number, body: string, headers?: Readonly<Record<string, string>>): Reply => {
   return { status, body, ...(headers !== undefined && { headers }) }
 }
-/** JSON has no Infinity: of a lease that has no end, the end is left out. */
+/** JSON has no Infinity, so the end of a lease without one is left out. */
 const finite = (_: string, value: unknown): unknown => (value === Number.POSITIVE_INFINITY ? undefined : value)
 const json = (status: number, body: object): Reply => ({ status, type: 'application/json', body: JSON.stringify(body, finite) })
-/** With 401, browsers forget the password that a proxy has asked for: the page gets another answer than programs. */
+/** The page gets 403, because browsers forget the password for a proxy at a 401. Programs get the usual 401. */
 function needsToken({ headers }: IncomingMessage): Reply {
   const error = 'A token is needed.'
   if (headers[TOKEN_HEADER] !== undefined) return json(403, { error, needsToken: true })

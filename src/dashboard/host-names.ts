@@ -1,6 +1,6 @@
 /**
- * By which name a request came. A page elsewhere can have a name of its own lead here, and would then be the same site to a browser; with an IP address that
- * is not possible.
+ * Checks by which name the browser reached this server. Another site can let its own name lead here (DNS rebinding), and would then be the
+ * same site for the browser. That is not possible with an IP address.
  */
 
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
@@ -8,18 +8,18 @@ import { isIP, isIPv6 } from 'node:net'
 import { URL } from 'node:url'
 
 const LOOPBACK = /^(localhost|127\.[\d.]+|::1|::ffff:127\.[\d.]+|::ffff:7f[\da-f]{2}:[\da-f]{1,4})$/
-/** Headers in which a proxy says what the browser asked for, for it may send another name as `Host`. */
+/** Headers in which proxies pass on the name that the browser asked for, because they may send another one as `Host`. */
 const OF_PROXIES = ['x-forwarded-host', 'x-original-host'] as const
-/** Others that a browser never sends. */
+/** Other headers that only proxies send. */
 const SIGNS_OF_PROXIES = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-proto', 'x-forwarded-port', 'x-forwarded-server', 'x-real-ip']
 
-/** Why a request may not be answered, as it came by a name that is not ours; undefined: it may. */
+/** Why a request must not be answered: it came by a name that is not in `hosts`. Undefined: it may be answered. */
 export function objectionTo(request: IncomingMessage, hosts: readonly string[] | undefined): string | undefined {
   if (hosts === undefined) return undefined
   const asked = askedHosts(request).map(nameOf)
   const forwarded = forwardedHosts(request.headers).map(nameOf)
   const names = [...asked, ...forwarded]
-  // Who listens on this machine alone has no other address.
+  // A server that listens only on this machine can't be reached by other IP addresses.
   const hasAddresses = !LOOPBACK.test(request.socket.localAddress ?? '')
   const isOurs = (name: string) => hosts.includes(name) || LOOPBACK.test(name) || (hasAddresses && isIP(name) !== 0)
   const other = names.find((name) => !isOurs(name))
@@ -32,25 +32,25 @@ export function objectionTo(request: IncomingMessage, hosts: readonly string[] |
 }
 
 /**
- * Whether a request for this machine was one for something else, before a proxy changed it. Browsers say where a request comes from if it goes to this machine
- * or over TLS, and not if it goes to any other name.
+ * Whether a proxy has replaced the name that the browser asked for by one of this machine. Browsers send `Sec-Fetch-Mode` to this machine
+ * and over TLS, but not to other names over plain HTTP.
  */
 function isHidden(headers: IncomingHttpHeaders, forwarded: readonly string[]): boolean {
-  // The one header browsers always send, and programs hardly ever. A script can't send or leave out the other.
+  // Browsers always send the first header, and programs hardly ever do. A script in a page can't set or remove the second.
   if (headers['accept-language'] !== undefined && headers['sec-fetch-mode'] === undefined) return true
   return forwarded.length === 0 && SIGNS_OF_PROXIES.some((name) => headers[name] !== undefined)
 }
 
-/** What the request itself says, in each place where HTTP has it, with its port. */
+/** The hosts, with ports, that the request names, in all places where HTTP allows one. */
 export function askedHosts({ headers, rawHeaders = [], url = '' }: IncomingMessage): string[] {
   const hosts = rawHeaders.filter((_, i) => i % 2 === 1 && rawHeaders[i - 1]?.toLowerCase() === 'host')
-  // Node.js keeps the first of several, and a proxy may go by another.
+  // If there are several, Node keeps the first, but a proxy may have used another.
   const all = hosts.length > 1 ? hosts : [headers.host]
   const target = /^https?:\/\/([^/?#]*)/i.exec(url)?.[1]
   return [...all, headers[':authority'], target].filter((host) => host !== undefined).map(String)
 }
 
-/** What proxies say that they were asked for. So can whoever sends the request. */
+/** The hosts that proxies say the browser asked for. Anybody can send these headers. */
 export function forwardedHosts(headers: IncomingHttpHeaders): string[] {
   const lists = OF_PROXIES.flatMap((name) => String(headers[name] ?? '').split(','))
   const pairs = String(headers.forwarded ?? '').matchAll(/(?:^|[;,])\s*host\s*=\s*("[^"]*"|[^;,]*)/gi)
@@ -58,12 +58,12 @@ export function forwardedHosts(headers: IncomingHttpHeaders): string[] {
   return hosts.filter((host) => host !== '')
 }
 
-/** A host as browsers write it, but without port, brackets and a final dot; empty: it can't be one. */
+/** The name of a host in the form that browsers use, without port, brackets and final dot. Empty: it is no valid host. */
 export function nameOf(host: string): string {
   const [, name] = /^(\[[\da-f:.]+\]|[^\s:/?#@\\[\]]+)(?::\d*)?$/i.exec(isIPv6(host) ? `[${host}]` : host) ?? []
   if (name === undefined) return ''
   const url = `http://${name}`
-  // Some machines have a number as their name, which is no address.
+  // Some machines are named by a number, which is no valid address.
   const written = URL.canParse(url) ? new URL(url).hostname : name.toLowerCase()
   return written.replace(/^\[(.*)\]$/, '$1').replace(/\.$/, '')
 }

@@ -1,4 +1,4 @@
-/** `halocksmith/dashboard`: a page that shows who holds which lock and who waits for it, live, for any HTTP server of Node's. */
+/** `halocksmith/dashboard`: a live page of all locks, with their holders and waiters, for any HTTP server in Node. */
 
 export { createDashboard, type DashboardHandler } from './dashboard.js'
 export type { DashboardOptions } from './options.js'

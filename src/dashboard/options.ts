@@ -1,4 +1,4 @@
-/** What a dashboard is made with. */
+/** Checks the options of a dashboard. */
 
 import { checkBoolean, checkObject, readOf, refuseUnknown } from '../checks.js'
 import { LockOptionError, type Locksmith } from '../index.js'
@@ -6,18 +6,18 @@ import { nameOf } from './host-names.js'
 
 /** Options of `createDashboard`. */
 export interface DashboardOptions {
-  /** Lets people take a lock from its holder, after a question. Default false: the page only reads. */
+  /** Whether people can release locks of others on the page. Default false: they can only look. */
   allowRelease?: boolean | undefined
-  /** Who does not have it sees no locks; at least 16 characters. The page asks for it. Default none: whoever reaches the page sees them all. */
+  /** A password for the page, of at least 16 characters. The page asks for it. Default none: everybody who reaches the page sees all locks. */
   token?: string | undefined
   /**
-   * The names by which browsers reach the page, without ports. Any other is refused, but for `localhost` and IP addresses: somebody may have a name of his
-   * own lead to this server. Default: any name.
+   * The names by which browsers reach the page, without ports. Requests by other names are refused, except `localhost` and IP addresses,
+   * because another site could let its name lead to this server. Default: any name.
    */
   hosts?: readonly string[] | undefined
 }
 
-/** Checked, and copied: what becomes of the caller's object has no effect. */
+/** The checked options, copied so that later changes of the caller's object have no effect. */
 export interface Settings {
   readonly allowRelease: boolean
   readonly token: string | undefined
@@ -49,11 +49,11 @@ export function checkLocksmith(locksmith: Locksmith): void {
 }
 
 function checkToken(token: unknown): string {
-  // Without the value: it is a secret.
+  // The error must not show the token.
   if (typeof token !== 'string' || token.length < SHORTEST_TOKEN) {
     throw new LockOptionError('token', typeof token, `must be a text of at least ${SHORTEST_TOKEN} characters`)
   }
-  // A browser can send no other in a header.
+  // Browsers can't send other characters in a header.
   if (!/^[!-~]+$/.test(token)) throw new LockOptionError('token', typeof token, 'must have letters, digits and signs of ASCII only')
   return token
 }

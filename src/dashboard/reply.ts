@@ -1,4 +1,4 @@
-/** What the handler sends and the page shows. */
+/** The data that the handler sends to the page. */
 
 import type { LockInfo } from '../index.js'
 
@@ -6,38 +6,39 @@ interface Common {
   readonly allowRelease: boolean
   /** How many names there are in all. */
   readonly names: number
-  /** Why the server could not be asked; the rest is what was seen before. */
+  /** Why the last query failed. The data is then that of an earlier one. */
   readonly problem: string | undefined
-  /** When it is worth to ask again. */
+  /** When to ask again: there is nothing new before. */
   readonly nextInMs: number
 }
 
-/** The list, or what was searched in it. */
+/** The names that a search has found, or all. */
 export interface ListReply extends Common {
+  /** How many there are. */
   readonly found: number
-  /** The first of those that were found. */
+  /** The first of them. */
   readonly rows: readonly Row[]
-  /** How many held and how many waited, the oldest first. Where there is a gap, nobody looked. */
+  /** How many claims held and waited, the oldest first. There is a gap where the page was not open. */
   readonly history: readonly Moment[]
 }
 export type Moment = readonly [agoMs: number, held: number, waiting: number]
 
 export interface Row {
   readonly name: string
-  /** Who has held it longest. */
+  /** The one who has held it longest. */
   readonly holder: LockInfo | undefined
   readonly holders: number
   readonly waiting: number
-  /** For how long the one has waited who has done so longest. */
+  /** The longest wait. */
   readonly waitedMs: number
 }
 
-/** One name, with the first of all who have to do with it. */
+/** One name, with its first holders and waiters. */
 export interface NameReply extends Common {
   readonly name: string
   readonly holders: number
   readonly waiting: number
-  /** Of the holder who came last; 0: nobody holds it. A release by force sends it back: it is meant for those who were seen. */
+  /** The token of the latest holder; 0: nobody holds it. A release sends it back, so that it can't hit a holder who was not shown. */
   readonly newestToken: number
   readonly held: readonly LockInfo[]
   readonly pending: readonly LockInfo[]

@@ -1,4 +1,4 @@
-/** What the page shows: names with all who have to do with them, found and sorted here, so that a browser gets little of ten thousand. */
+/** Searches and sorts the names for the page. It happens here, so that a browser gets only a small part of ten thousand names. */
 
 import type { LockInfo } from '../index.js'
 import { forEachInSlices, mapInSlices } from '../util/slices.js'
@@ -10,18 +10,17 @@ export interface NameView {
   readonly held: readonly LockInfo[]
   readonly pending: readonly LockInfo[]
   readonly heldMs: number
-  /** How many claims wait: more than there are places in the queue, where a process has several at one. */
+  /** How many claims wait. There may be fewer in `pending`, because the claims of a process can share a place in the queue. */
   readonly waiting: number
   readonly waitedMs: number
 }
 
-/** More than anybody reads: who looks for one among more can search. */
+/** How much the page shows. To find anything beyond that, people search. */
 const MOST_ROWS = 200
 const MOST_CLAIMS = 500
-/** So many names are sorted at a time. */
+/** How many names are sorted at a time. */
 const MOST_SORTED = 1_000
 
-/** Those of one process may have one place in the queue between them. */
 const waitingClaims = (pending: readonly LockInfo[]): number => pending.reduce((sum, { claims = 1 }) => sum + claims, 0)
 
 export async function viewsOf({ held, pending }: { held: readonly LockInfo[]; pending: readonly LockInfo[] }): Promise<NameView[]> {
@@ -49,7 +48,7 @@ const ORDERS: ReadonlyMap<string, Order> = new Map<string, Order>([
   ['waited', (a, b) => b.waitedMs - a.waitedMs || byName(a, b)],
 ])
 
-/** The first lines of those names that have the searched text in them, or in what is known of a holder or a waiter. */
+/** The first rows of the names that contain the searched text, or whose holders or waiters have it in their data. */
 export async function listOf(views: readonly NameView[], search: string, sort: string): Promise<Pick<ListReply, 'found' | 'rows'>> {
   const wanted = search.trim().toLowerCase()
   const order = ORDERS.get(sort) ?? ORDERS.get('waiting')
@@ -59,7 +58,7 @@ export async function listOf(views: readonly NameView[], search: string, sort: s
     if (wanted !== '' && !has(view, wanted)) return
     found += 1
     first.push(view)
-    // To sort all of them would hold up others.
+    // Sorting all names at once would block the event loop.
     if (first.length === MOST_SORTED) first = first.sort(order).slice(0, MOST_ROWS)
   })
   return { found, rows: first.sort(order).slice(0, MOST_ROWS).map(rowOf) }
@@ -76,7 +75,7 @@ function has({ name, held, pending }: NameView, wanted: string): boolean {
   return isIn(name) || held.some(isOf) || pending.some(isOf)
 }
 
-/** All who have to do with one name, or the first of them. */
+/** The first holders and waiters of a name. */
 export function claimsOf(
   views: readonly NameView[],
   name: string,
@@ -92,6 +91,6 @@ export function claimsOf(
   }
 }
 
-/** The fencing token of the holder who came last; 0: nobody holds it. */
+/** The fencing token of the latest holder; 0: nobody holds it. */
 export const newestOf = (held: readonly LockInfo[]): number =>
   held.reduce((newest, { fencingToken = 0 }) => Math.max(newest, fencingToken), 0)

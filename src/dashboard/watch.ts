@@ -1,4 +1,4 @@
-/** Looks at the server when somebody asks, and not more than once a second, however many do. */
+/** Queries the server when a page asks, but at most once a second, however many pages are open. */
 
 import type { Locksmith } from '../index.js'
 import { monotonicMs } from '../util/node.js'
@@ -6,16 +6,16 @@ import type { Moment } from './reply.js'
 import { type NameView, viewsOf } from './views.js'
 
 const LOOK_EVERY_MS = 1_000
-/** After a look it rests for so many times as long as that took: with very many keys or locks the server has other things to do. */
+/** The pause after a query is at least so many times as long as the query took, so that very many locks do not keep the server busy. */
 const REST = 10
 const LONGEST_REST_MS = 10_000
 /** How far back the chart goes. */
 const HISTORY_MS = 300_000
 
 export class Watch {
-  /** Undefined: nothing was ever seen. */
+  /** The result of the last query that succeeded. Undefined: none has. */
   views: readonly NameView[] | undefined
-  /** Why the last look failed; then `views` has what was seen before. */
+  /** Why the last query failed. */
   problem: string | undefined
   private readonly moments: { atMs: number; held: number; waiting: number }[] = []
   private looking: Promise<void> | undefined
@@ -24,7 +24,7 @@ export class Watch {
 
   constructor(private readonly locksmith: Pick<Locksmith, 'query'>) {}
 
-  /** Resolves when what is known is fresh enough. Does not reject: see `problem`. */
+  /** Resolves when `views` is fresh enough. Never rejects: see `problem`. */
   async look(): Promise<void> {
     if (this.looking === undefined && monotonicMs() < this.nextAtMs) return
     this.looking ??= this.ask().finally(() => {
@@ -33,12 +33,12 @@ export class Watch {
     await this.looking
   }
 
-  /** The next look is a new one: something was changed here. */
+  /** Makes the next call of `look` query the server, because something was changed. */
   expire(): void {
     this.nextAtMs = Number.NEGATIVE_INFINITY
   }
 
-  /** When it is worth to ask again. */
+  /** When `look` will query the server again. */
   get nextInMs(): number {
     return Math.max(0, Math.ceil(this.nextAtMs - monotonicMs()))
   }
@@ -60,7 +60,7 @@ export class Watch {
         views.reduce((sum, { waiting }) => sum + waiting, 0),
       )
       const tookMs = monotonicMs() - startedMs
-      // One that is slow by itself has waited for a connection, or for others.
+      // A single slow query has probably waited for a connection, so the faster of the last two counts.
       const restMs = Math.min(LONGEST_REST_MS, REST * Math.min(tookMs, this.beforeTookMs))
       this.beforeTookMs = tookMs
       this.nextAtMs = startedMs + Math.max(LOOK_EVERY_MS, restMs)

@@ -1,4 +1,4 @@
-/** Sends a script with a token, and says what came of it. */
+/** Sends a script with a token to Redis. */
 
 import { createHash } from 'node:crypto'
 import { LockOptionError, LockUnavailableError } from '../index.js'
@@ -8,27 +8,27 @@ import { borrow } from './borrowed.js'
 import { fenceKey } from './keys.js'
 import { fenced } from './script.js'
 
-/** What came of a script: its reply as the server gave it, or that it was not run because a later holder was there. */
+/** Whether a script ran, with the server's reply. It did not run if a later holder has used one of its keys. */
 export type FencedReply = { applied: true; reply: unknown } | { applied: false }
 
 export interface FencedCall {
   readonly script: string
-  /** Without the client's prefix, as in the caller's other commands. */
+  /** Without the client's key prefix, as in the caller's other commands. */
   readonly keys: readonly string[]
   readonly args: readonly string[]
   readonly token: number
-  /** The script writes nothing that takes memory: it is carried out while the server has none left. Default: false. */
+  /** The script needs no memory, so it also runs when the server's memory is full. Default false. */
   readonly frees?: boolean
 }
 
-/** So long a connection is waited for, and then an answer. */
+/** How long to wait for a connection, and then for an answer. */
 const PATIENCE_MS = 10_000
 const TRY_EVERY_MS = 50
 
-/** Whether a client's library adds its key prefix to scripts' keys as well. */
+/** For each client, whether its library adds the key prefix to the keys of scripts. */
 const prefixing = new WeakMap<object, boolean>()
 
-/** @throws LockUnavailableError, or the server's refusal as a ClientError */
+/** @throws LockUnavailableError the server could not be reached or did not answer; or a ClientError with the server's refusal */
 export function applyFenced(client: object, { script, keys, args, token, frees }: FencedCall): Promise<FencedReply> {
   return borrow(client, async (port) => {
     await connected(port)
@@ -43,7 +43,7 @@ export function applyFenced(client: object, { script, keys, args, token, frees }
   })
 }
 
-/** While a Cluster moves a slot, a key and its fence may be on two nodes for a while. Then nothing is carried out, and the server says so. */
+/** Repeats a call that a Cluster refuses with TRYAGAIN: while a slot moves, a key and its fence may be on two nodes. Nothing was changed then. */
 async function patiently<T>(send: () => Promise<T>): Promise<T> {
   const untilMs = monotonicMs() + PATIENCE_MS
   for (;;) {
@@ -56,10 +56,13 @@ async function patiently<T>(send: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Some hosted servers have switched the command off. An error in the caller's script names its line: that has run, and must not run again. */
+/**
+ * The error of hosted servers that lack EVALSHA. Not that of a caller's script which uses the word: its error has `user_script:`, and it
+ * must not run a second time.
+ */
 const NO_EVALSHA = /^ERR (?!.*\buser_script:).*\bevalsha\b/i
 
-/** By its hash, and as a whole where the server does not know it yet. */
+/** Runs a script by its hash, or by its text if the server does not know it yet. */
 async function run(port: RedisClient, source: string, args: readonly string[], key: string): Promise<unknown> {
   const hash = createHash('sha1').update(source).digest('hex')
   try {
@@ -70,9 +73,9 @@ async function run(port: RedisClient, source: string, args: readonly string[], k
   }
 }
 
-/** Libraries differ in it, and some between the ways to send the same command. So the server is asked, once for each client. */
+/** Finds out by a script, once for each client, because libraries differ, and some do so between two ways to send the same command. */
 async function addsPrefix(client: object, port: RedisClient, key: string): Promise<boolean> {
-  // Bytes that are no text were replaced.
+  // U+FFFD stands for bytes that are no text.
   if (port.keyPrefix?.includes('\uFFFD')) throw new LockOptionError('client', client, 'has a key prefix that is not text')
   const present = prefixing.get(client)
   if (present !== undefined) return present
@@ -86,7 +89,7 @@ function connected(port: RedisClient): Promise<void> | undefined {
   if (port.isUp) return undefined
   let unwatch: (() => void) | undefined
   const up = new Promise<void>((resolve, reject) => {
-    // What is told at once is that the owner has not connected the client, or has closed it. Later it may be one attempt of many.
+    // An error during this call means that the caller has not connected the client, or has closed it. A later one may be one failed attempt of many.
     let isOver = true
     unwatch = port.watch({
       up: resolve,
@@ -104,7 +107,7 @@ function connected(port: RedisClient): Promise<void> | undefined {
     .finally(unwatch)
 }
 
-/** A command's reply. A refusal of the server passes as it is. */
+/** Sends a command. The server's own errors are passed on as they are. */
 function ask(port: RedisClient, args: readonly string[], key: string): Promise<unknown> {
   return within(port.command(args, key), () => `no answer within ${PATIENCE_MS} ms`).catch((error) => {
     if ((error as ClientError).code === 'REPLY') throw error

@@ -1,6 +1,7 @@
 /**
- * A caller's client, used through its adapter for as long as something is asked of it. An adapter listens to the client, and a fence has no end at which it could be
- * closed. So there is one while calls are under way, and for the rest of that turn of the event loop: whoever writes several times uses it again.
+ * Uses a caller's client through an adapter. Adapters listen to events of the client and have to be closed, but a fence is never closed. So
+ * an adapter exists only while calls are under way, and for the rest of that turn of the event loop, so that a series of writes can share
+ * it.
  */
 
 import { type RedisClient, toRedisClient } from '../store/redis/clients/index.js'
@@ -13,12 +14,12 @@ interface Loan {
 
 const loans = new WeakMap<object, Loan>()
 
-/** @throws LockOptionError when it is none that is supported */
+/** @throws LockOptionError it is no client of a supported library */
 export function checkClient(client: unknown): asserts client is object {
   giveBack(client as object, take(client as object))
 }
 
-/** What `use` comes to, with the adapter to a client. */
+/** Calls `use` with the adapter for a client, and returns its result. */
 export async function borrow<T>(client: object, use: (port: RedisClient) => Promise<T>): Promise<T> {
   const loan = take(client)
   try {
@@ -35,7 +36,10 @@ function take(client: object): Loan {
   return loan
 }
 
-/** Takes our listeners off the client when nobody needs them. An adapter that the caller made is the caller's. */
+/**
+ * Closes the adapter, which removes its listeners, when nobody uses it any more. The caller may have passed an adapter as the client; that
+ * stays open.
+ */
 function giveBack(client: object, loan: Loan): void {
   loan.users -= 1
   setImmediate(() => {

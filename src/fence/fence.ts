@@ -1,4 +1,4 @@
-/** What a holder writes with. Each method is one script call, in which the server compares the token and writes. */
+/** Writes to Redis that check a fencing token. Each is one script call, in which the server compares the token and writes. */
 
 import { checkWellFormed, checkWhole, readOf } from '../checks.js'
 import { type HeldLock, LockOptionError } from '../index.js'
@@ -7,28 +7,29 @@ import { checkClient } from './borrowed.js'
 import { forbidsWrites } from './script.js'
 
 /**
- * Writes that are refused as soon as a later holder has written or raised the same key. Where one resolves to false, a later holder was there: stop.
- * Nothing was changed then.
+ * Writes that are refused once a later holder has written or raised the same key. A method that resolves to false has changed nothing,
+ * because there was a later holder: stop your work.
  *
- * All reject with a `LockOptionError` for a wrong argument, with a `LockUnavailableError` when the server can't be reached or does not answer (the write
- * may have been made, and can be sent again), and with the `ClientError` of `halocksmith/clients` for what the server refused.
+ * All methods reject with a `LockOptionError` if an argument is wrong; with a `LockUnavailableError` if the server can't be reached or does
+ * not answer, when the write may have been made and can be repeated; and with a `ClientError` of `halocksmith/clients` if the server
+ * refuses the command.
  */
 export interface Fence {
   /**
-   * Keeps earlier holders out of a key from now on, and writes nothing else. Call it before you read what you will write back: otherwise an earlier holder
-   * can write between the two.
+   * Refuses writes of earlier holders to a key from now on, and changes nothing else. Call it before you read a value that you will write
+   * back, or an earlier holder can write in between.
    */
   raise(key: string): Promise<boolean>
-  /** `SET`: also ends the time to live that the key may have had. */
+  /** `SET`. A time to live of the key ends with it. */
   set(key: string, value: string): Promise<boolean>
   /** `HSET` of one field. */
   hSet(key: string, field: string, value: string): Promise<boolean>
-  /** `DEL`. Earlier holders are kept out for a week longer. */
+  /** `DEL`. Writes of earlier holders are refused for another week. */
   del(key: string): Promise<boolean>
   /**
-   * Runs a Lua script if the token is good for all of its keys, of which there must be one at least. It finds them in `KEYS` and the arguments in `ARGV`, as with
-   * `EVAL`. An error in the script does not undo what it wrote before. Its first line may have flags, as in `#!lua flags=allow-oom`, but for `no-writes`: the fence
-   * itself is a write.
+   * Runs a Lua script, with at least one key, if no later holder has used any of the keys. The script has `KEYS` and `ARGV` as with `EVAL`.
+   * An error in it does not undo its earlier writes. Its first line may have flags, as in `#!lua flags=allow-oom`, except `no-writes`,
+   * because the fence itself writes.
    */
   eval(script: string, keys: string[], args: string[]): Promise<FencedReply>
 }
@@ -42,12 +43,12 @@ const NO_WRITES =
   'has the flag no-writes, with which the server refuses all writes, also that of the fence, which keeps earlier holders out: leave the flag out'
 
 /**
- * Makes a {@link Fence} for a lock that is, or was, held. It does not ask whether the lock still is: a late write is in order as long as no later holder
- * was at the key.
+ * Makes a {@link Fence} for a lock. It does not check whether the lock is still held: a late write does no harm until a later holder has
+ * used the key.
  *
- * @param lock a held lock, or its `fencingToken`, which another process may have been given
- * @param client of any library that `createLocksmith` takes. It is used, and never closed or changed
- * @throws LockOptionError when the lock has no token, or the client is none that is supported
+ * @param lock a held lock, or its `fencingToken`, for another process that works for the holder
+ * @param client of any library that `createLocksmith` accepts. It is never closed
+ * @throws LockOptionError the lock has no token, or the client is of no supported library
  */
 export function fence(lock: HeldLock | number, client: unknown): Fence {
   const token = tokenOf(lock)

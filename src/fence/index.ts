@@ -1,6 +1,6 @@
 /**
- * `halocksmith/fence`: keeps out writes that come too late, also where the earlier holder was paused and does not know that it lost the lock. In Redis
- * they carry the lock's fencing token; in the PostgreSQL that keeps the lock a transaction asks whose it is.
+ * `halocksmith/fence`: refuses late writes of a holder that has lost its lock, even if it was paused and has not noticed. In Redis, writes
+ * carry the lock's fencing token. In PostgreSQL, the transaction checks who has the lock.
  */
 
 export type { FencedReply } from './apply.js'

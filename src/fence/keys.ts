@@ -1,37 +1,37 @@
 /**
- * Where the fence of a key stands: in a key of its own, whose name begins with the other's. On a Cluster both are in one slot, whatever the name is.
+ * Names of fences. The fence of a key is in a key of its own, whose name begins with the first. On a Cluster, both must be in the same
+ * slot, whatever the name is:
  *
- * ```text
- * {shop}:stock   {shop}:stock:halocksmith-fence            the hash tag decides, for both
- * stock          stock:halocksmith-fence:PQVWPR            letters that bring it into the slot of `stock`
+ * ```text {shop}:stock   {shop}:stock:halocksmith-fence            both are in the slot of the hash tag stock
+ * stock:halocksmith-fence:PQVWPR            the letters bring it into the slot of `stock`
  * ```
  *
- * The tag `{stock}` would do for most of the latter, but not for a name that has a brace in it, or a part of one in the client's key prefix.
+ * A tag `{stock}` would be simpler, but fails if the name, or the client's key prefix, has a brace in it.
  */
 
 import { slotOf } from '../store/redis/clients/index.js'
 
 const MARK = ':halocksmith-fence'
 const SLOTS = 16_384
-/** Six letters of eight: more numbers than slots, so that there is one for each. */
+/** Six letters with 3 bits each make 2^18 combinations, so that there is one for each slot. */
 const LETTERS = 6
 const BITS_EACH = 3
 const FIRST_LETTER = 'P'.charCodeAt(0)
 
-/** @param key as the server has it, with the client's prefix */
+/** @param key with the client's key prefix, as on the server */
 export function fenceKey(key: string): string {
   if (hasTag(key)) return key + MARK
   const plain = `${key}${MARK}:${lettersOf(0)}`
   return plain.slice(0, -LETTERS) + lettersOf(move(slotOf(plain) ^ slotOf(key)))
 }
 
-/** Whether a part of the key says in which slot it is, and not the whole: the text between the first brace and the next closing one. */
+/** Whether the key has a hash tag: text between the first opening brace and the next closing one, which alone decides the slot. */
 function hasTag(key: string): boolean {
   const open = key.indexOf('{')
   return open !== -1 && key.indexOf('}', open) > open + 1
 }
 
-/** The number as letters, whose last three bits are its digits. */
+/** Writes a number in letters, with 3 bits in each. */
 function lettersOf(number: number, first = FIRST_LETTER): string {
   const digits = Array.from({ length: LETTERS }, (_, i) => (number >> (i * BITS_EACH)) & 7)
   return String.fromCharCode(...digits.map((digit) => first + digit))
@@ -40,8 +40,8 @@ function lettersOf(number: number, first = FIRST_LETTER): string {
 let moves: Uint32Array | undefined
 
 /**
- * The number whose letters change the slot of a name by so much. A slot is a CRC, and so linear: changed bits at the end of a name change the slot in the
- * same way, whatever the name is, and the change of several bits is that of each of them, one after the other.
+ * The number whose letters change the slot of a name by `change` (XOR). Slots are CRCs, which are linear: changing certain bits at the end
+ * of a name changes its slot in the same way, whatever the name is, and the changes of several bits add up by XOR.
  */
 function move(change: number): number {
   moves ??= findMoves()

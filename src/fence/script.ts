@@ -1,17 +1,18 @@
-/** The script that compares the token and then runs another, all in one step. */
+/** The script that compares the token and then runs the caller's script, all in one call. */
 
-/** Redis says in which line of a script an error was, so what stands before the caller's text is on its first line. */
+/** On the first line of the caller's script, so that the line numbers in its errors stay right. */
 const BEFORE = 'local run = function(KEYS, ARGV, ...) '
 
 /**
- * - KEYS: the caller's, and as many fences behind them, in the same order. ARGV: the token, and the caller's.
- * - Returns `{ 0 }` when one of the fences is higher than the token, or `{ 1, reply }`. An error that the caller's script returns is returned as it is.
+ * - KEYS: the caller's keys, then their fences in the same order. ARGV: the token, then the caller's arguments.
+ * - Returns `{ 0 }` if a fence is higher than the token, else `{ 1, reply }`. An error that the caller's script returns is passed on.
  *
- * The fences are raised before the script runs: an error ends it, and what it wrote until then stays. Each then lasts as long as its key can, and longer.
- * A key without an end may be removed by somebody who knows nothing of the fence, so that this one has an end too.
+ * Fences are raised before the caller's script runs, because its writes stay even if it fails. A fence lasts a week longer than its key, or
+ * a year if the key has no time to live: somebody may delete the key without knowing of the fence.
  *
- * While the server's memory is full, the first write of a script is refused unless it can't grow, as PEXPIRE can't, and then so is none that follows. A script
- * that `frees` begins with that; any other must not, or it could write as much as it likes.
+ * When its memory is full, Redis refuses the first write of a script, unless that is a command such as PEXPIRE which needs no memory. It
+ * then allows all further writes. So a script that needs no memory begins with PEXPIRE. Any other must not, or it could write without
+ * limit.
  */
 const behind = (yearMs: number, weekMs: number, first = ''): string => `
 end
@@ -31,24 +32,24 @@ if type(reply) == 'table' and reply.err then return reply end
 return { 1, reply }`
 
 const DAY_MS = 24 * 3_600_000
-/** No lease may last longer, so no holder can be later. */
+/** No lease may last longer, so no earlier holder is left after this time. */
 const YEAR_MS = 366 * DAY_MS
 const BEHIND = behind(YEAR_MS, 7 * DAY_MS)
 const BEHIND_FREEING = behind(YEAR_MS, 7 * DAY_MS, `redis.call('PEXPIRE', KEYS[count + 1], ${YEAR_MS})\n`)
 
-/** What a script says of itself, such as `#!lua flags=allow-oom,no-writes`. */
+/** The line with a script's flags, such as `#!lua flags=allow-oom,no-writes`. */
 const FIRST_LINE = /^#![^\n]*/
 const NO_WRITES = /\bflags=\S*\bno-writes\b/
 
-/** Whether the server would refuse the fence, for what the script says of itself. */
+/** Whether the script has the flag with which the server would refuse the fence's own writes. */
 export function forbidsWrites(script: string): boolean {
   return NO_WRITES.test(FIRST_LINE.exec(script)?.[0] ?? '')
 }
 
 /**
- * The text that the server runs. What a script says of itself has to stay its first line.
+ * The whole script. The caller's line with flags stays the first one, as the server requires.
  *
- * @param frees whether it writes nothing that takes memory
+ * @param frees the caller's script needs no memory
  */
 export function fenced(script: string, frees = false): string {
   const [firstLine] = FIRST_LINE.exec(script) ?? []

@@ -1,34 +1,34 @@
-/** What people run transactions of PostgreSQL with: how each library is known, and how it runs a statement. None of them is loaded for that. */
+/** Recognizes transactions of the libraries for PostgreSQL, and runs statements in them. No library is loaded for that. */
 
 import { readOf } from '../checks.js'
 import { LockOptionError } from '../index.js'
 
-/** A statement, taken apart where its values belong: there is one text more than there are values. */
+/** A statement, split where its values belong: there is one text more than there are values. */
 export interface Statement {
   readonly texts: readonly string[]
   readonly values: readonly string[]
 }
 
-/** A row, as every library has it unless it was told otherwise. */
+/** A row by column. */
 export type Row = Readonly<Record<string, unknown>>
 
-/** Members of what was given, of which nothing is known. */
+/** The caller's object. */
 type Given = Readonly<Record<string, unknown>>
 type Run = (text: string, values: readonly string[]) => unknown
 
 interface Library {
-  /** Whether it is an object of this library, a transaction or not. */
+  /** Whether the object is of this library, even if it is no transaction. */
   has(given: Given): boolean
-  /** False: what is run on it goes to whatever connection is free. */
+  /** Whether it is a transaction. If not, each statement may use another connection. */
   isTransaction(given: Given): boolean
-  /** What to pass. */
+  /** What to pass instead, for the message. */
   readonly meant: string
   run(given: Given, statement: Statement): unknown
 }
 
 const isMethod = (given: Given, name: string): boolean => typeof given[name] === 'function'
 
-/** With `$1` for the first value. */
+/** The statement with `$1` for the first value, and so on. */
 function numbered({ texts }: Statement): string {
   return texts.reduce((before, text, i) => `${before}$${i}${text}`)
 }
@@ -38,7 +38,7 @@ function call(given: Given, name: string, statement: Statement): unknown {
   return (given as Record<string, Run>)[name]?.(numbered(statement), [...statement.values])
 }
 
-/** The first that has the object: the last has any that can `query`. */
+/** In the order in which they are tried. The last one accepts every object with a method `query`. */
 const LIBRARIES: readonly Library[] = [
   {
     meant: 'the client that `prisma.$transaction(async (tx) => …)` passes',
@@ -57,7 +57,7 @@ const LIBRARIES: readonly Library[] = [
     meant: 'the `tx` that `db.transaction` passes',
     has: (given) => isMethod(given, 'execute') && 'dialect' in given,
     isTransaction: (given) => isMethod(given, 'rollback'),
-    // What its `sql` makes has these two methods. It takes whatever has them, so that the values are bound without its `sql`.
+    // Drizzle accepts any object with getSQL() and toQuery(), like those that its `sql` makes, so that we need not load it.
     run: (given, statement) => {
       const query = { toQuery: () => ({ sql: numbered(statement), params: [...statement.values] }) }
       return (given as { execute(query: object): unknown }).execute({ getSQL: () => query })
@@ -86,15 +86,15 @@ const LIBRARIES: readonly Library[] = [
   },
 ]
 
-/** A transaction, whatever library it is of. */
+/** A transaction of any library. */
 export interface Transaction {
   /** Rejects with the library's own error. */
   run(statement: Statement): Promise<readonly Row[]>
-  /** The error for what turns out to be none. */
+  /** The error for an object that turns out to be no transaction. */
   refusal(): LockOptionError
 }
 
-/** @throws LockOptionError it is none, or of no library that is known */
+/** @throws LockOptionError it is no transaction, or of no known library */
 export function toTransaction(value: unknown): Transaction {
   return readOf('transaction', value, () => {
     const isObject = (typeof value === 'object' && value !== null) || typeof value === 'function'
@@ -108,7 +108,7 @@ export function toTransaction(value: unknown): Transaction {
   })
 }
 
-/** Some libraries return the rows, others an object that has them. */
+/** Some libraries return the rows, others an object with `rows`. */
 function rowsOf(result: unknown): readonly Row[] {
   const rows = Array.isArray(result) ? result : (result as { rows?: unknown } | undefined)?.rows
   if (!Array.isArray(rows)) throw new TypeError('the transaction did not return the rows of the statement')

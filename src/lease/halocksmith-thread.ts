@@ -1,6 +1,6 @@
 /**
- * What `thread.ts` starts: renews leases for the thread that has started it, over connections of its own. A program of its own, which is known by its
- * file's name: beside the program, where that is a bundle.
+ * The program of the thread that `thread.ts` starts. It renews leases for that other thread, over connections of its own. `thread.ts` finds
+ * it by the name of this file, so do not rename it.
  */
 
 import { type MessagePort, workerData } from 'node:worker_threads'
@@ -14,21 +14,21 @@ import { type Listed, Renewer, type Report } from './renewer.js'
 /** What the thread is given. */
 export interface ThreadData {
   readonly source: ThreadSource
-  /** That of the locks' claims. */
+  /** The session of the locks' claims. */
   readonly session: string
   readonly port: MessagePort
-  /** By how much the other thread's clock is before the one that all processes share. */
+  /** How far the other thread's clock is ahead of the machine's clock, in ms. */
   readonly aheadMs: number
-  /** Of halocksmith. */
+  /** The version of halocksmith. */
   readonly version: string
 }
 
 const { source, session, port, aheadMs, version } = workerData as ThreadData
-// Beside a bundle there may be a file of an earlier one.
+// Beside a bundle there may still be the file of an earlier one.
 if (version !== LIBRARY.version) throw new Error(`its program is of version ${LIBRARY.version}, and not of ${version}: bundle it again`)
 const { store } = openStore('servers' in source ? source : resolveStoreOptions(source))
 
-/** The two clocks go alike, also through a sleep of the machine. They only began at different moments. */
+/** How far this thread's clock is behind the other's. That stays the same, even if the machine sleeps. */
 const laterMs = aheadMs - (systemClock.now() - machineMs())
 
 const renewer = new Renewer(store, session, systemClock, (report) => {

@@ -1,4 +1,4 @@
-/** One lock that is held: what we may believe of it at each moment. Time turns into loss here, and nowhere else. */
+/** The state of one held lock. Time turns into loss here, and nowhere else: see `checkDeadline`. */
 
 import { LockLostError } from '../errors.js'
 import { isObserved, type LockEvents, publish } from '../events.js'
@@ -11,39 +11,39 @@ import { AbortController } from '../util/node.js'
 import { whatKeptItBusy } from './standstill.js'
 import type { Tenure } from './tenure.js'
 
-/** `unknown`: a renewal failed, or this machine may have been paused; the lock is still ours for `remainingMs`, which may be 0. */
+/** `unknown`: a renewal failed, or this machine may have been paused. The lock is still ours for `remainingMs`, which may be 0. */
 export type LeaseState = 'held' | 'unknown' | 'lost' | 'released'
 
-/** What the claimant asked for, as far as keeping is concerned. */
+/** What the claim asked for, as far as it matters while the lock is held. */
 export interface LeaseTerms {
   readonly name: string
-  /** By which the claim can be followed. The server knows the lock by the id of its tenure, which may be another claim's. */
+  /** The claim's own id, for events. The server knows the lock by the id of its tenure, which may be that of an earlier claim. */
   readonly claimId: string | ClaimId
-  /** What people see of the claimant. */
+  /** The text about the claimant that `query` shows. */
   readonly info: string
   readonly ttlMs: number
   readonly autoExtend: boolean
-  /** No renewal makes the lease last longer than this after the grant; Infinity: no limit. */
+  /** Renewals never make the lease last longer than this after the grant. Infinity: no limit. */
   readonly maxHoldMs: number
-  /** A release lets the name go no sooner than this after the grant. */
+  /** Nobody else gets the name sooner than this after the grant, even if the lock is released before. */
   readonly minHoldMs: number
-  /** Renewals must be on so many replicas; absent or 0: replicas are not asked. */
+  /** How many replicas must have each renewal. Absent or 0: replicas are not asked. */
   readonly minReplicas?: number | undefined
-  /** A function runs while it is held. */
+  /** Whether a function runs under the lock, as with `using`. */
   readonly isSection?: boolean | undefined
 }
 
-/** What whoever keeps a lease knows of it besides. */
+/** What the keeper adds to a lease. */
 export interface Support {
-  /** Takes in what another thread found out. Absent: there is none. */
+  /** Reads the reports of the renewing thread. Undefined: there is none. */
   readonly hear: (() => void) | undefined
-  /** How a lock could have been kept while the event loop was blocked; empty: not at all. */
+  /** For errors: how to keep locks while the event loop is blocked. Empty: that is not possible. */
   readonly remedy: string
 }
 
 type LeaseEvent = `halocksmith:${'held' | 'unknown' | 'lost' | 'released' | 'renewed' | 'dropped'}`
 
-/** A lock that was handed off with less than this part of its lease is renewed soon. */
+/** If less than this part of the lease is left when a lock is handed off, it is renewed soon. */
 const NEARLY_WHOLE = 0.9
 
 export class Lease implements HeapEntry {
@@ -51,28 +51,28 @@ export class Lease implements HeapEntry {
   heapIndex = -1
   /** The renewal that is under way. */
   renewing: Promise<void> | undefined
-  /** A hint that the lock was taken away came while a renewal was under way, whose answer may be older than the hint. */
+  /** While a renewal was under way, a hint came that the lock was taken away. The renewal's answer may be older than that. */
   hinted = false
   support: Support | undefined
   /**
-   * What the caller has of the lock, and what is done when the lock turns out to be held for longer: until then it is kept from being
-   * collected, which costs nothing, and from then on it is watched for that, which costs.
+   * The object that the caller has, and how to watch whether it is collected. Watching costs time, so it begins at the first renewal. Until then this
+   * reference keeps the object.
    */
   private handle: object | undefined
   private watch: ((handle: object) => void) | undefined
-  /** That of a whole of which the lock is part. */
+  /** The common token of several locks that are held as one. */
   private largerToken: number | undefined
-  /** Whom the server is to show as the holder, where it does not know yet. */
+  /** The holder that the server should show, if it does not know it yet. */
   successor: Successor | undefined
-  /** The lease may be shorter than was asked for, until a renewal succeeds. */
+  /** Until a renewal succeeds, the lease may be shorter than was asked for. */
   private readonly provisional: boolean
   private current: LeaseState = 'held'
   private confirmed = false
   private controller: AbortController | undefined
   private loss: LockLostError | undefined
-  /** The holder was told that it has to end. */
+  /** The reason why the holder was told to stop. */
   private notice: LockLostError | undefined
-  /** Whoever has its text holds it from now on: how it ends is not for this process to decide or to tell. */
+  /** `serialize()` has passed the lock on. This process does not know any more how it ends. */
   isPassedOn = false
   private renewalsLeft: number
 
@@ -82,7 +82,7 @@ export class Lease implements HeapEntry {
     readonly fencingToken: number,
     private readonly clock: Clock,
     readonly grantedAtMs = clock.now(),
-    /** That of the acquire, in which everything about the lock is told, whoever finds it out. */
+    /** The async context of the acquire. All events about the lock are published in it. */
     private context: Context = contextNow(),
   ) {
     const { ttlMs, autoExtend, info } = terms
@@ -98,7 +98,7 @@ export class Lease implements HeapEntry {
     return this.renewalsLeft > 0
   }
 
-  /** One more renewal, which leaves a whole lease to whoever takes it over. */
+  /** Allows one more renewal, so that a whole lease is left to the process that restores the lock. */
   passOn(): void {
     this.isPassedOn = true
     this.renewalsLeft = Math.min(1, this.renewalsLeft)
@@ -106,23 +106,23 @@ export class Lease implements HeapEntry {
     this.tenure.endBy(this.clock.now() + ttlMs, ttlMs)
   }
 
-  /** On what the lock depends, for a store that knows when this process has ended. */
+  /** For a store that notices when a process ends: on which one the lock depends. */
   lifeOf(session: string): Life {
     if (this.isPassedOn) return { session: undefined }
     return { session, keepForMs: this.isExtended ? this.withinHoldMs(Number.POSITIVE_INFINITY) : undefined }
   }
 
-  /** Under which the server knows it. */
+  /** The id by which the server knows the lock. */
   get id(): string {
     return this.tenure.id
   }
 
-  /** The moment from which the lock is not certainly ours any more. */
+  /** From this moment on, the lock may be somebody else's. */
   get deadlineMs(): number {
     return this.tenure.deadlineMs
   }
 
-  /** What the holder sends along with its writes: its own token, or a larger one. */
+  /** The fencing token that the holder sends along with its writes: its own, or the common one of several locks. */
   get usedToken(): number {
     return this.largerToken ?? this.fencingToken
   }
@@ -131,13 +131,13 @@ export class Lease implements HeapEntry {
     return this.stateAt(this.clock.now())
   }
 
-  /** `nowMs`: a reading of the clock of this very moment. */
+  /** @param nowMs the clock's time at this moment */
   stateAt(nowMs: number): LeaseState {
     this.checkDeadline(nowMs)
     return this.current
   }
 
-  /** Made when it is first asked for: most locks are released without. */
+  /** Made at its first use, because most locks are released without one. */
   get signal(): AbortSignal {
     this.checkDeadline()
     this.controller ??= new AbortController()
@@ -152,7 +152,7 @@ export class Lease implements HeapEntry {
     return this.isActive ? Math.max(0, this.deadlineMs - this.latestMs(nowMs)) : 0
   }
 
-  /** Since the server was asked last, the clock may have missed all that seems to be left. */
+  /** Whether the lease may have ended, because the clock may have missed time since the server was last asked. */
   get isDoubtful(): boolean {
     return this.isDoubtfulAt(this.clock.now())
   }
@@ -175,50 +175,50 @@ export class Lease implements HeapEntry {
     return this.current === 'held' || this.current === 'unknown'
   }
 
-  /** Not confirmed yet: the server may keep it for a shorter time than was asked for, such as a claim window. */
+  /** Whether no renewal has succeeded yet, and the server may keep the lock for a shorter time than was asked for, such as a claim window. */
   get isProvisional(): boolean {
     return this.provisional && !this.confirmed
   }
 
-  /** From when on a lease that is provisional has been so. */
+  /** Since when the lease is provisional. */
   get provisionalSinceMs(): number {
     return this.tenure.isProvisional ? this.tenure.startedAtMs : this.grantedAtMs
   }
 
-  /** `watch` is called once, with the handle, at the first renewal. */
+  /** Calls `watch` with the handle at the first renewal. */
   watchLater(handle: object, watch: (handle: object) => void): void {
     this.handle = handle
     this.watch = watch
   }
 
-  /** The lock is held for long: from now on its handle can be collected. */
+  /** The lock is held for long. From now on its handle can be collected. */
   watchNow(): void {
     if (this.handle === undefined) return
     this.watch?.(this.handle)
-    // What a request keeps in its context may lead to the lock: kept from here, neither would ever be collected.
+    // The async context may refer to the lock. If this object kept the context, neither would ever be collected.
     this.context = keptBy(this.handle, this.context)
     this.handle = undefined
     this.watch = undefined
   }
 
-  /** What a renewal that is sent now should ask for. 1 ms changes nothing of a lease that stands, and tells whether it does. */
+  /** How long a lease the next renewal should ask for. 1 ms only asks whether the lock is still held, because a renewal never shortens a lease. */
   renewalTtlMs(): number {
     const { ttlMs } = this.terms
     if (this.tenure.validUntilMs === Number.POSITIVE_INFINITY) return 1
     if (this.isExtended) return this.withinHoldMs(ttlMs)
-    // Of a lease that stands this changes nothing either, and the answer says for how long it does.
+    // This does not make the lease longer either, but the answer says how long it lasts.
     if (this.isDoubtful) return Math.max(1, Math.floor(this.tenure.validUntilMs - this.clock.now()))
     return this.isProvisional ? Math.max(1, Math.floor(ttlMs - (this.clock.now() - this.grantedAtMs))) : 1
   }
 
-  /** As much of a lease as the longest hold allows from now on; at least 1 ms, which changes nothing of a lease that stands. */
+  /** Cuts a lease to what `maxHoldMs` still allows. At least 1 ms, which does not change the present lease. */
   withinHoldMs(leaseMs: number): number {
     return Math.max(1, Math.floor(Math.min(leaseMs, this.grantedAtMs + this.terms.maxHoldMs - this.clock.now())))
   }
 
   /**
-   * The lock is part of a whole with a larger token. The server hears of it at the next renewal, or at the release. Should this process die
-   * before either, the name stays taken for the rest of the lease, in which a server whose clock is behind makes up for it.
+   * Sets the common token of several locks. The server learns of it at the next renewal or at the release. If this process dies before, the
+   * name stays locked until the lease ends, and by then the server's clock has passed that token.
    */
   useToken(fencingToken: number): void {
     if (fencingToken <= this.usedToken) return
@@ -227,7 +227,10 @@ export class Lease implements HeapEntry {
     this.successor = { fencingToken, info: this.terms.info }
   }
 
-  /** The server confirmed the lease. It never shortens one, so an answer that was overtaken changes nothing. */
+  /**
+   * The server has confirmed the lease. Answers may arrive in another order: an older one changes nothing, because renewals never shorten a
+   * lease.
+   */
   confirm(validUntilMs: number, leaseMs: number): void {
     this.tenure.confirm(validUntilMs, leaseMs, (sinceMs) => missedMs(this.clock, sinceMs))
     if (!this.isActive) return
@@ -247,14 +250,14 @@ export class Lease implements HeapEntry {
     this.setUnknown(error)
   }
 
-  /** The same in the middle of a look at the lock. */
+  /** The same without checking the deadline. */
   setUnknown(error: Error): void {
     if (this.current !== 'held') return
     this.current = 'unknown'
     this.tell('halocksmith:unknown', { error })
   }
 
-  /** The lock is still ours, and will be given away soon: tells the signal. */
+  /** Aborts the signal, although the lock is still ours: it will be given away soon. */
   giveNotice(reason: string, cause: unknown): void {
     if (!this.isActive) return
     const { name } = this.terms
@@ -263,13 +266,13 @@ export class Lease implements HeapEntry {
     within(this.context, () => this.controller?.abort(this.notice))
   }
 
-  /** The lock is not ours any more; tells the signal. */
+  /** The lock is not ours any more. Aborts the signal. */
   lose(reason: string, cause?: unknown): void {
     if (this.current === 'lost' || this.current === 'released') return
     this.setLost(reason, cause)
   }
 
-  /** The holder gives the lock up: from now on time changes nothing. */
+  /** The holder releases the lock. From now on, the end of the lease is no loss. */
   markReleased(): void {
     this.current = 'released'
   }
@@ -279,7 +282,7 @@ export class Lease implements HeapEntry {
     if (this.current !== 'lost') this.setLost(reason)
   }
 
-  /** A process that was stopped, or an event loop that was blocked, learns of its loss by looking. */
+  /** Turns time into loss. Called at each look at the lock, because no timer can fire while the process is stopped or the event loop is blocked. */
   private checkDeadline(nowMs = this.clock.now()): void {
     this.support?.hear?.()
     if (!this.isDoubtfulAt(nowMs)) return
@@ -303,7 +306,7 @@ export class Lease implements HeapEntry {
     const { name } = this.terms
     this.loss = new LockLostError(`the lock ${JSON.stringify(name)} was lost: ${reason}`, { key: name, cause })
     within(this.context, () => this.controller?.abort(this.loss))
-    // Most are released by then by whoever has them, and a loss is told there.
+    // Another process has the lock, and tells its loss. Most such locks have been released by then.
     if (this.isPassedOn) this.tell('halocksmith:dropped', {})
     else this.tell('halocksmith:lost', { error: this.loss })
   }

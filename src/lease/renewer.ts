@@ -1,6 +1,6 @@
 /**
- * Renews leases for another thread, whose event loop may be blocked. That one renews them itself, and says so each time: only what it is late with is done
- * here. How each lease stands is for the other thread to decide; it gets the server's answers.
+ * Renews leases for another thread, whose event loop may be blocked. That thread normally renews them itself, and says so each time: only
+ * late renewals are made here. It gets the server's answers, and decides what they mean for the locks.
  */
 
 import type { LockStore, SessionListener } from '../store/store.js'
@@ -10,20 +10,20 @@ import type { HeapEntry } from '../util/deadline-heap.js'
 import { DeadlineTimer } from '../util/deadline-timer.js'
 import { deadlineMs, overdueMs, retryDelayMs } from '../util/validity.js'
 
-/** A lock that is to be kept, or how it stands by now. */
+/** A lock that the other thread holds. */
 export interface Listed {
-  /** Under which the server knows it. */
+  /** The id by which the server knows it. */
   readonly id: string
   readonly name: string
   readonly ttlMs: number
-  /** Until when the lease certainly stands. */
+  /** Until when the lock is certainly held. */
   readonly validUntilMs: number
-  /** The end of the longest hold. */
+  /** When `maxHoldMs` is over. */
   readonly endsMs: number
   readonly minReplicas: number | undefined
 }
 
-/** What came of a renewal. With neither, the server does not have the lock any more. */
+/** The result of a renewal. Neither `renewed` nor `problem`: the server does not have the lock any more. */
 export interface Report {
   readonly id: string
   readonly renewed?: { readonly validUntilMs: number; readonly leaseMs: number; readonly tookMs: number }
@@ -33,11 +33,11 @@ export interface Report {
 
 interface Entry extends HeapEntry {
   listed: Listed
-  /** It has been held for a while: most are released sooner, and need no connection of this thread. */
+  /** It has been held for a while. Most locks are released sooner, and this thread needs no connection for them. */
   isOld: boolean
 }
 
-/** A lock that is held for longer than this, or an eighth of its lease, is one that may need this thread. */
+/** A lock may need this thread when it has been held for so long, or for an eighth of its lease. */
 const OLD_MS = 1_000
 /** Leases that are due within this time of each other are renewed together. */
 const TOGETHER_MS = 10
@@ -49,7 +49,7 @@ export class Renewer {
 
   constructor(
     private readonly store: LockStore,
-    /** That of the locks' claims: what happens to them is told to it. */
+    /** The session of the locks' claims, which gets the store's messages about them. */
     private readonly session: string,
     private readonly clock: Clock,
     private readonly tell: (report: Report) => void,
@@ -57,7 +57,7 @@ export class Renewer {
     this.due = new DeadlineTimer(clock, () => this.tick())
   }
 
-  /** A lock is held from now on, or was renewed by its own thread. */
+  /** The other thread has acquired or renewed a lock. */
   list(listed: Listed): void {
     const known = this.entries.get(listed.id)
     if (known !== undefined) {
@@ -78,7 +78,7 @@ export class Renewer {
     this.due.remove(entry)
   }
 
-  /** Bounded by the number of entries: each one that is due moves to a later time or leaves. */
+  /** Handles all entries that are due. The loop ends, because each of them is due later then, or is removed. */
   private tick(): void {
     const nowMs = this.clock.now()
     for (let entry = this.due.first; entry !== undefined && entry.dueMs <= nowMs + TOGETHER_MS; entry = this.due.first) {
@@ -86,7 +86,7 @@ export class Renewer {
       const isOverdue = overdueMs(validUntilMs, ttlMs) <= nowMs + TOGETHER_MS
       entry.isOld = true
       this.listen()
-      // Its end, also that of the longest hold, comes by itself.
+      // Nothing can be renewed any more: the lease, or `maxHoldMs`, is over.
       if (nowMs >= deadlineMs(validUntilMs, ttlMs) || (isOverdue && endsMs <= validUntilMs + TOGETHER_MS)) {
         this.leave(entry.listed.id)
       } else if (isOverdue) {
@@ -102,7 +102,7 @@ export class Renewer {
     this.due.set(entry, overdueMs(entry.listed.validUntilMs, entry.listed.ttlMs))
   }
 
-  /** Hears at once when a lock is taken away. What happened before is asked for. */
+  /** Subscribes, to learn at once when a lock is taken away. Then asks for all locks, because messages may have been missed before. */
   private listen(): void {
     const lookAtAll = () => {
       for (const entry of this.entries.values()) if (entry.isOld) void this.ask(entry, 1)
@@ -116,7 +116,7 @@ export class Renewer {
       othersWait: () => {},
       restored: lookAtAll,
       disconnected: () => {},
-      // The other thread has a store of the same kind, which says the same.
+      // The other thread has a store with the same options, which gives the same warnings.
       warning: () => {},
     }
     this.listening ??= this.store.listen(this.session, listener).then(lookAtAll, () => {
@@ -124,13 +124,13 @@ export class Renewer {
     })
   }
 
-  /** Asking for 1 ms changes nothing of a lease that stands. */
+  /** Renews a lease. With 1 ms it only asks whether the lock is still held. */
   private async ask(entry: Entry, leaseMs: number): Promise<void> {
     const { id, name, minReplicas } = entry.listed
     const askedAtMs = this.clock.now()
     try {
       const reply = await this.store.renew(name, id, leaseMs, undefined, minReplicas)
-      // It may have been released meanwhile, which the other thread knows.
+      // The other thread may have released the lock meanwhile.
       if (this.entries.get(id) !== entry) return
       if (reply.status === 'lost') {
         this.leave(id)

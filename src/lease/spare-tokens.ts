@@ -1,13 +1,13 @@
 /**
- * The tokens that come with counted grants, for holders that permits are handed off to (see `Grant.canHandOn`). All holders of one name in this
- * locksmith take from the newest grant's, whosever permits they have: so tokens grow from one holder here to the next. Holders elsewhere have
- * other tokens, and it is not known which are larger.
+ * Spare fencing tokens, which come with the grants of semaphores and readers. A holder takes one when permits are handed off to it (see
+ * `Grant.canHandOn`). All holders of one name in this locksmith take from the newest grant, whoever it was for. So tokens grow from holder
+ * to holder here. They have no order with those of other processes.
  */
 
 import { SPARE_TOKENS } from '../store/store.js'
 import { RecentMap } from '../util/recent-map.js'
 
-/** Of names that were used longer ago than so many others nothing is remembered: their next grants begin anew, with larger tokens. */
+/** How many names are remembered. The others begin anew with their next grant, whose tokens are larger. */
 const REMEMBERED = 1_000
 
 export class Spare {
@@ -19,14 +19,14 @@ export class Spare {
     this.last = fencingToken + SPARE_TOKENS
   }
 
-  /** A newer grant brought more. */
+  /** Takes the spare tokens of a newer grant. */
   refill(fencingToken: number): void {
     if (fencingToken < this.next) return
     this.next = fencingToken + 1
     this.last = fencingToken + SPARE_TOKENS
   }
 
-  /** The next one; undefined when they are used up. */
+  /** Takes the next token. Undefined: none is left. */
   take(): number | undefined {
     if (this.next > this.last) return undefined
     this.next += 1
@@ -37,7 +37,7 @@ export class Spare {
 export class SpareTokens {
   private readonly byName = new RecentMap<string, Spare>(REMEMBERED)
 
-  /** Those of a name, one of whose counted claims here was granted just now. */
+  /** Returns the spare tokens of a name, with those of a new grant. */
   granted(name: string, fencingToken: number): Spare {
     const known = this.byName.get(name)
     if (known !== undefined) {

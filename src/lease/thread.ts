@@ -1,6 +1,6 @@
 /**
- * A thread that renews leases while this one is busy: it is told of each lock that is held, and renews what is overdue. What it did is read whenever somebody
- * looks at a lock, so that code which has blocked the event loop sees how its lock stands by now.
+ * Starts a thread that renews leases while this one is busy. It is told of each held lock, and renews those that are overdue. Its reports
+ * are read whenever somebody looks at a lock, so that code that has blocked the event loop gets the right answer.
  */
 
 import { existsSync, readFileSync } from 'node:fs'
@@ -19,16 +19,16 @@ import type { Lease } from './lease.js'
 import type { Listed, Report } from './renewer.js'
 
 const NAME = 'halocksmith-thread'
-/** Without a lock for so long, the thread ends; the next lock starts another. */
+/** Without a lock for so long, the thread ends. The next lock starts another. */
 const IDLE_MS = 60_000
-/** Locks that are released within this time of each other are told of together. */
+/** Locks that are released within this time are reported together. */
 const TOGETHER_MS = 100
-/** So many in a row are replaced when they end by themselves. */
+/** How many threads in a row are replaced after they have failed. */
 const MOST_REPLACED = 3
-/** One that has run for so long begins a new row. */
+/** A thread that has run for so long begins a new row. */
 const STEADY_MS = 60_000
 
-/** Settings of Node by which connections are made. */
+/** Node's options that concern connections. */
 const OF_CONNECTIONS = /^--(dns-result-order=|(no-)?network-family-autoselection|tls-(min|max)-)/
 
 interface Running {
@@ -42,7 +42,7 @@ let warned = false
 export class RenewingThread {
   private running: Running | undefined
   private readonly listed = new ChurningMap<string, Listed>()
-  /** Released a moment ago. The next claim of this process often holds the lock under the same id. */
+  /** Locks that were released a moment ago. Often the next claim of this process holds the lock under the same id. */
   private readonly left = new ChurningSet<string>()
   private ended = 0
   private isOver = false
@@ -56,7 +56,7 @@ export class RenewingThread {
     private readonly clock: Clock,
   ) {}
 
-  /** A lock is held, or was renewed. One that is not to be renewed for ever is left alone from now on. */
+  /** A lock was acquired or renewed. If it is not to be renewed any more, the thread forgets it. */
   list({ id, terms, tenure, isExtended, isPassedOn, grantedAtMs }: Lease): void {
     if (this.isOver) return
     if (!isExtended || isPassedOn) return this.forget([id])
@@ -71,7 +71,7 @@ export class RenewingThread {
     else this.running.port.postMessage(listed)
   }
 
-  /** A lock is kept no more. Nothing goes wrong if the thread hears of that late: no renewal makes a lock again. */
+  /** A lock is not held any more. The thread may learn that late, because a renewal never brings a lock back. */
   leave(id: string): void {
     if (!this.listed.has(id)) return
     this.left.add(id)
@@ -81,7 +81,7 @@ export class RenewingThread {
     })
   }
 
-  /** What the thread did since the last look. */
+  /** What the thread has done since the last call. */
   *reports(): Generator<Report> {
     for (let { running } = this; running !== undefined; ) {
       const found = receiveMessageOnPort(running.port)
@@ -90,7 +90,7 @@ export class RenewingThread {
     }
   }
 
-  /** Resolves when the thread has ended, with its connections. */
+  /** Ends the thread and its connections. */
   async close(): Promise<void> {
     this.isOver = true
     await this.end()
@@ -165,9 +165,9 @@ export class RenewingThread {
   }
 }
 
-/** What the program has loaded before itself, such as instrumentation, is not to run twice. */
+/** Node's options for the thread. Modules that the program preloads, such as instrumentation, should not run twice. */
 function nodeOptions(): { execArgv?: string[]; env?: NodeJS.ProcessEnv } {
-  // There it is what finds modules.
+  // With Yarn's Plug'n'Play, a preloaded module finds all others.
   if (process.versions.pnp !== undefined) return {}
   const all = [...process.execArgv, ...(process.env.NODE_OPTIONS ?? '').split(/\s+/)]
   return { execArgv: all.filter((option) => OF_CONNECTIONS.test(option)), env: { ...process.env, NODE_OPTIONS: '' } }
@@ -183,9 +183,9 @@ function isEqual(one: Listed, other: Listed): boolean {
 }
 
 /**
- * The thread's own program: beside this file; beside the program, where that was bundled; or in the package, if that is installed there.
+ * Finds the thread's program: beside this file, beside a bundled program, or in the installed package.
  *
- * @throws Error none of them is there
+ * @throws Error it is in none of these places
  */
 function findCode(): string {
   const program = resolve(process.argv[1] ?? 'program.js')
@@ -202,7 +202,7 @@ function findCode(): string {
   throw new Error(`its program is not in the bundle. Bundle halocksmith/dist/lease/${NAME}.js too, as ${NAME}.js beside your program`)
 }
 
-/** Where a program finds this file's folder, if it finds just this version. */
+/** This file's folder in the package that `program` would load. Empty: there is none, or it has another version. */
 function installedIn(program: string): string {
   try {
     const found = createRequire(program).resolve('halocksmith/package.json')

@@ -1,24 +1,24 @@
-/** What `guard()` of `halocksmith/fence` asks of a lock: where a transaction sees whether it still is the holder's. */
+/** For `guard()` of `halocksmith/fence`: says which row of the database tells whether a lock is still held. */
 
 import { LockOptionError } from '../errors.js'
 import type { Lease } from '../lease/lease.js'
 import type { GuardRow, LockStore } from '../store/store.js'
 
 /**
- * The method of a lock on one name that tells it. Its name is one that all copies of this library share: a program may have the lock from one of them and
- * `guard()` from another.
+ * The method of a lock that says it. All copies of this library share this symbol, because a program may have the lock from one of them and `guard()`
+ * from another.
  */
 export const GUARDED = Symbol.for('halocksmith.guarded')
 
-/** The lock is its holder's while the row's number is no larger than the token. */
+/** The lock is still held while the row's number is not larger than the token. */
 export interface GuardedName extends GuardRow {
-  /** That of this lock alone, also where it is part of a whole with a larger one: the token of a later holder may be between the two. */
+  /** The token of this name alone. A lock on several names has a larger one, and the token of a later holder could lie between the two. */
   readonly fencingToken: number
 }
 
 /**
  * @returns undefined: the store has no such row
- * @throws LockOptionError the lock is one that several hold at once, and write
+ * @throws LockOptionError the lock is a semaphore with a limit above 1
  */
 export function guardedName({ tenure, terms, fencingToken }: Lease, store: LockStore): GuardedName | undefined {
   const { mode, limit } = tenure.asked

@@ -1,4 +1,7 @@
-/** Who holds and who waits, as people and programs see it. What stands in the server about a claimant was written by anybody: it is checked. */
+/**
+ * What `query` shows of holders and waiters, and the text about a claimant that the server keeps with each claim. Anybody may have written
+ * such a text, so it is checked.
+ */
 
 import type { ClaimRecord, HolderRecord, WaiterRecord } from '../store/store.js'
 import { clientIdOf } from '../util/claim-id.js'
@@ -44,26 +47,27 @@ export interface LockInfo {
 
 declare module '../errors.js' {
   interface LockTimeoutError {
-    /** Who had the lock when the wait was over. Empty where nobody could be asked, or it had just been released. */
+    /** Who had the lock when the wait was over. Empty if the server did not answer, or the lock had just been released. */
     readonly holders: readonly LockInfo[]
   }
   interface LockDeadlockError {
     /**
-     * The locks of the circle with their holders. The first is the lock that was waited for; the holder of each waits for the next one; the last is held by
-     * the section that the claim was made in.
+     * The locks of the circle with their holders. The first is the lock that was waited for; the holder of each waits for the next one; the
+     * last is held by the section that the claim was made in.
      */
     readonly circle: readonly LockInfo[]
   }
 }
 
-/** What is told of something that was skipped because somebody else has the lock. */
+/** The result of `tryUsing` and `tryOnce` when the function was skipped. */
 export interface Skipped {
   /** The function did not run. */
   ran: false
   /** There is no result. */
   value?: undefined
   /**
-   * Who has the lock; empty if it has just been released, or nobody could be asked. Not enumerable: results are compared, and sent to browsers.
+   * Who has the lock. Empty if it has just been released, or the server did not answer. Not enumerable, so that results can be compared, and sent to
+   * browsers without it.
    */
   holders?: readonly LockInfo[]
 }
@@ -72,7 +76,7 @@ export function skipped(holders: readonly LockInfo[]): Skipped {
   return Object.defineProperty({ ran: false }, 'holders', { value: holders }) as Skipped
 }
 
-/** What a locksmith writes about itself into each of its claims. */
+/** What each claim says about its locksmith. */
 export interface Claimant {
   /** The locksmith's `name` option. */
   readonly label: string | undefined
@@ -83,29 +87,29 @@ export interface Claimant {
 }
 
 /**
- * The text that goes into the server with a claim: `[host, pid, label, metadata]` as JSON, without what is missing at its end. Short on
- * purpose: up to 63 bytes Redis keeps it in half the memory.
+ * The text about a claimant: `[host, pid, label, metadata]` as JSON, without missing parts at its end. It is short, because Redis needs half the
+ * memory for texts of up to 63 bytes.
  */
 export function claimantInfo({ host, pid, label }: Claimant, metadata?: Readonly<Record<string, string>>): string {
   if (metadata !== undefined) return JSON.stringify([host, pid, label ?? null, metadata])
   return JSON.stringify(label === undefined ? [host, pid] : [host, pid, label])
 }
 
-/** What a claim tells of itself once it has waited for a while inside a section: others can see from it that they wait for each other. */
+/** What a claim tells about itself when it has waited for a while inside a section. Deadlocks are found by it. */
 export interface Wait {
-  /** When it began, by the clock on the wall. */
+  /** When the wait began, in ms since 1970. */
   readonly sinceMs: number
-  /** The locks that are held around it, by name and shown id. */
+  /** The locks that the sections around the claim hold, with their ids as {@link shownId} shortens them. */
   readonly holds: readonly { readonly name: string; readonly id: string }[]
 }
 
-/** Puts it behind what a claimant's text has: whoever does not know of it leaves it unread. */
+/** Appends it to a claimant's text. Older versions ignore it. */
 export function withWait(info: string, { sinceMs, holds }: Wait): string {
   const [host, pid, label = null, metadata = null] = JSON.parse(info)
   return JSON.stringify([host, pid, label, metadata, [sinceMs, ...holds.flatMap(({ name, id }) => [name, id])]])
 }
 
-/** Puts behind that how many claims wait at one place. */
+/** Appends how many claims wait at one place in the queue. */
 export function withClaims(info: string, claims: number): string {
   const [host, pid, label = null, metadata = null, wait = null] = JSON.parse(info)
   return JSON.stringify([host, pid, label, metadata, wait, claims])

@@ -1,11 +1,14 @@
-/** Several locks that are held as one: acquired in one order everywhere, so that two claims on overlapping names can't block each other. */
+/**
+ * Several locks that are held as one. All processes acquire them in the same order, so that two claims on overlapping names can't block
+ * each other.
+ */
 
 import type { LeaseState } from '../lease/lease.js'
 import { AbortController } from '../util/node.js'
 import type { ClaimedLock, ReleaseOutcome } from './held-lock.js'
 import { joinSerialized } from './serialized.js'
 
-/** The order in which several names are acquired: by code units, without repetition. */
+/** The order in which several names are acquired: by code units, without duplicates. */
 export function acquisitionOrder(names: readonly string[]): string[] {
   return [...new Set(names)].sort()
 }
@@ -26,17 +29,17 @@ export class MultiHeldLock implements ClaimedLock {
     }
   }
 
-  /** The names, joined; see `names` for each. */
+  /** All names, joined by `, `. */
   get name(): string {
     return this.names.join(', ')
   }
 
-  /** The largest of the locks' tokens: larger than that of every earlier claim on the same names. */
+  /** The largest token of the locks. So it is larger than that of every earlier claim on the same names. */
   get fencingToken(): number {
     return Math.max(...this.locks.map((lock) => lock.fencingToken))
   }
 
-  /** The worst of the locks' states: one that is lost makes all of it lost. */
+  /** The worst state of the locks: if one is lost, the whole is. */
   get state(): LeaseState {
     const states = this.locks.map((lock) => lock.state)
     for (const worst of ['lost', 'released', 'unknown'] as const) if (states.includes(worst)) return worst
@@ -59,7 +62,7 @@ export class MultiHeldLock implements ClaimedLock {
     for (const lock of this.locks) await lock.downgrade()
   }
 
-  /** Releases all, the last acquired first; `released` only if every one was. */
+  /** Releases all, the last acquired first. `released` is true only if each of them was released. */
   release(): Promise<ReleaseOutcome> {
     return this.endEach((lock) => lock.release())
   }

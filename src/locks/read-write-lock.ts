@@ -4,7 +4,7 @@ import type { AcquireOptions } from '../options/acquire.js'
 import { type Mutex, makeMutex } from './mutex.js'
 import { type ClaimRunner, makeRecipe, type Shape } from './recipe.js'
 
-/** One permit of no limit. */
+/** A reader: one permit, of which there is no limit. */
 export const READER: Shape = Object.freeze({ mode: 'counted', permits: 1, limit: 0 })
 
 /** A lock with many readers or one writer at a time. First come, first served: readers who come after a waiting writer wait behind it. */

@@ -1,4 +1,7 @@
-/** What all recipes have in common. A recipe describes a lock and holds nothing; every primitive is a claim on permits, so that it is a line of data. */
+/**
+ * What mutex, semaphore and read-write lock have in common. Each is a *recipe*: it describes a lock, and holds nothing itself. They differ
+ * only in the shape of their claims.
+ */
 
 import { checkObject, readOf } from '../checks.js'
 import { LockOptionError } from '../errors.js'
@@ -6,7 +9,7 @@ import type { AcquireOptions } from '../options/acquire.js'
 import type { HeldLock } from './held-lock.js'
 import type { Skipped } from './lock-info.js'
 
-/** What a claim wants: the name to itself, or `permits` of `limit` (0: no limit). */
+/** What a claim wants of a name. */
 export interface Shape {
   /** `exclusive`: the name to itself. `counted`: some of its permits. */
   readonly mode: 'exclusive' | 'counted'
@@ -14,21 +17,24 @@ export interface Shape {
   readonly permits: number
   /** How many permits there are in all; 0: no limit, as for readers and exclusive claims. */
   readonly limit: number
-  /** Wants what somebody else's section came to, if that is known, rather than the lock. Absent: false. */
+  /** For `once`: takes the outcome of somebody else's section instead of the lock, if there is one. Absent: false. */
   readonly orOutcome?: boolean
-  /** First come, first served, also between processes: it has a place of its own in the server's queue, and the lock is not handed off to it. Absent: false. */
+  /**
+   * Keeps the order of arrival between processes: the claim has a place of its own in the server's queue, and the lock is not handed off inside the
+   * process. Absent: false.
+   */
   readonly inOrder?: boolean
-  /** Takes the name from whoever has it, before all who wait. Absent: false. */
+  /** Takes the lock from its holder, and goes before all waiters. Absent: false. */
   readonly steal?: boolean
 }
 
-/** A function that runs while a lock is held. It gets the lock: its `signal` says when to stop, its `fencingToken` goes along with what it writes. */
+/** A function that runs while a lock is held. It gets the lock, whose `signal` says when to stop. Send its `fencingToken` along with each write. */
 export type CriticalSection<T> = (lock: HeldLock) => T | Promise<T>
 
-/** What came of something that is skipped while somebody else does it. */
+/** The result of `tryUsing` and `tryOnce`: that of the function, or that it was skipped. */
 export type Tried<T> = { ran: true; value: T } | Skipped
 
-/** The ways to claim what a recipe describes. Making one sends nothing and holds nothing: a program can make as many of the same name as it likes. */
+/** A lock that can be acquired in several ways. Making one sends nothing, so a program can make as many with the same name as it likes. */
 export interface Recipe<Options extends AcquireOptions = AcquireOptions> {
   /** The name that it locks. */
   readonly name: string
@@ -62,7 +68,11 @@ export interface ClaimRunner {
   ): Promise<Tried<T>>
 }
 
-/** What `using(fn)` and `using(options, fn)` were given. In the other order the options would be passed over without a word. */
+/**
+ * Reads the arguments of `using(fn)` and `using(options, fn)`.
+ *
+ * @throws LockOptionError the function comes first: the options behind it would be ignored
+ */
 export function sectionOf<Options, T>(
   first: Options | CriticalSection<T>,
   second: CriticalSection<T> | undefined,
@@ -72,7 +82,12 @@ export function sectionOf<Options, T>(
   return [undefined, first as CriticalSection<T>]
 }
 
-/** A recipe whose claims are as `claim` says; each call may override the options that the recipe was made with. */
+/**
+ * Makes a recipe.
+ *
+ * @param defaults options for all calls; each call may override them
+ * @param claim makes the shape and the options of a claim from the merged options
+ */
 export function makeRecipe<Options extends AcquireOptions>(
   runner: ClaimRunner,
   name: string,
@@ -86,7 +101,7 @@ export function makeRecipe<Options extends AcquireOptions>(
       checkObject('options', options)
       return claim(defaults === undefined ? options : { ...defaults, ...options })
     })
-  // Wrong options reject, they do not throw: whoever awaits sees one kind of failure.
+  // These are async, so that wrong options reject, as all other failures do.
   return Object.freeze({
     name,
     acquire: async (options?: Options) => runner.acquire(name, ...merge(options)),

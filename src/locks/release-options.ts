@@ -1,9 +1,9 @@
-/** What the server is told with a release, beside whose it is. */
+/** What the store is told with a release, besides the name and the id. */
 
 import type { Tenure } from '../lease/tenure.js'
 import type { ReleaseOptions, SectionOutcome } from '../store/store.js'
 
-/** @returns undefined: nothing. Most releases have none, and make no object for it */
+/** @returns undefined: nothing else, as with most releases, which need no object then */
 export function releaseOptions(
   keepMs: number,
   { hasLaterToken, lastToken, stray }: Tenure,

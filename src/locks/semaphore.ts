@@ -9,7 +9,7 @@ export interface SemaphoreOptions extends AcquireOptions {
   permits?: number | undefined
 }
 
-/** A lock with several holders at a time, which have at most `limit` permits between them. */
+/** A lock with several holders at a time, which have at most `limit` permits in all. */
 export interface Semaphore extends Recipe<SemaphoreOptions> {
   /** How many permits there are, in all processes together. */
   readonly limit: number

@@ -9,16 +9,16 @@ import { checkName } from '../options/names.js'
 export interface SerializedLock extends Pick<LeaseTerms, 'name' | 'ttlMs' | 'autoExtend' | 'minReplicas'> {
   readonly id: string
   readonly fencingToken: number
-  /** What was left of the longest hold; absent: it has no limit. */
+  /** How much of `maxHoldMs` was left. Absent: there is no limit. */
   readonly maxHoldMs?: number
-  /** For how much longer a release kept the name taken; absent: not at all. */
+  /** How much of `minHoldMs` was left. Absent: nothing. */
   readonly minHoldMs?: number
 }
 
-/** Changed when what is written is not understood by older versions. */
+/** To be raised when older versions of this library can't read the text any more. */
 const VERSION = 1
 
-/** @param heldMs for how long it has been held: clocks of two processes have nothing in common, so that what is left is written */
+/** @param heldMs for how long the lock has been held. The text says how much time is left, because the clocks of two processes can't be compared */
 export function serializeLock(terms: LeaseTerms, id: string, fencingToken: number, heldMs: number): string {
   const { name, ttlMs, autoExtend, minReplicas = 0, maxHoldMs, minHoldMs } = terms
   const limits = {
@@ -35,9 +35,9 @@ export function joinSerialized(texts: readonly string[]): string {
   return JSON.stringify({ version: VERSION, locks: texts.flatMap(parseSerialized) })
 }
 
-/** @throws LockOptionError when the text is not what `serialize()` made */
+/** @throws LockOptionError the text is not from `serialize()` */
 export function parseSerialized(text: unknown): SerializedLock[] {
-  // The text is as good as the lock itself, so that it is not shown.
+  // Whoever has the text can use the lock, so errors don't show it.
   const refuse = (reason: string) => new LockOptionError('serialized', typeof text === 'string' ? HIDDEN : text, reason)
   if (typeof text !== 'string') throw refuse('must be the text that serialize() returned')
   let parsed: { version?: unknown; locks?: unknown }

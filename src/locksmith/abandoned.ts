@@ -1,15 +1,15 @@
-/** A locksmith that nobody can reach any more would keep its connection for as long as the process lives. */
+/** Closes locksmiths that the program has lost. Otherwise their connections would stay open for as long as the process lives. */
 
 import { systemClock } from '../util/clock.js'
 
-/** What is behind a locksmith. */
+/** A locksmith, without the object that the program has of it. */
 export interface Abandoned {
-  /** Nothing that it was asked for is still to come, or to be given back. */
+  /** Whether it has no claims, no locks, and nothing under way. */
   isIdle(): boolean
   close(): Promise<unknown>
 }
 
-/** The claims of an abandoned locksmith, and the locks that somebody still has, go on: until then it is looked at this often. */
+/** A lost locksmith may still have claims and locks, and is closed when they have ended. That is checked this often. */
 const LOOK_MS = 5_000
 
 const abandoned = new FinalizationRegistry<Abandoned>(closeWhenIdle)
@@ -19,7 +19,10 @@ function closeWhenIdle(locksmith: Abandoned): void {
   else systemClock.after(LOOK_MS, () => closeWhenIdle(locksmith))
 }
 
-/** Closes a locksmith when `handle`, the only way to it, has been collected: a module that is loaded anew, again and again, makes one each time. */
+/**
+ * Closes a locksmith when `handle`, which is all that the program has of it, has been collected. This matters when a module that makes a
+ * locksmith is loaded again and again.
+ */
 export function closeWhenAbandoned(handle: object, locksmith: Abandoned): void {
   abandoned.register(handle, locksmith)
 }

@@ -1,4 +1,4 @@
-/** What is said of a lock that somebody waits for in vain: who has it, as far as the server tells. */
+/** Describes who has a lock, for the errors and warnings of claims that wait for it in vain. */
 
 import { LockTimeoutError } from '../errors.js'
 import { type Claimant, holderInfo, type LockInfo } from '../locks/lock-info.js'
@@ -7,15 +7,15 @@ import { bounded } from '../util/bounded.js'
 import type { Clock } from '../util/clock.js'
 import { holdsAround } from './surroundings.js'
 
-/** A wait ends when it was asked to: asking who holds the lock may add no more than this. */
+/** How much longer than `waitMs` a claim may take, to ask who holds the lock. */
 const ASKING_MS = 100
-/** More holders than this, of a semaphore's permits, are counted and not listed. */
+/** How many holders of a semaphore are listed. The others are only counted. */
 const LISTED = 3
-/** Whoever claims a lock wrote these texts. */
+/** Labels and host names are cut off after this many characters, because anybody may have written them. */
 const LONGEST_TEXT = 80
 
 export class BusyLocks {
-  /** One answer does for all claims on a name that end together. */
+  /** Claims on one name that give up at the same time share one request. */
   private readonly asking = new Map<string, Promise<readonly HolderRecord[]>>()
 
   constructor(
@@ -25,8 +25,11 @@ export class BusyLocks {
   ) {}
 
   /**
-   * @param key the claim's name; of several names all, joined, of which `name` was busy
-   * @param why the end of the message, where the reason is known
+   * Makes the error of a claim that has waited in vain.
+   *
+   * @param name the name that was busy
+   * @param key all names of the claim, joined
+   * @param why the end of the message. Default: who has the lock
    */
   async timedOut(name: string, waitMs: number, key: string, why?: string): Promise<LockTimeoutError> {
     const around = new Set(holdsAround().map(({ id }) => id))
@@ -40,7 +43,7 @@ export class BusyLocks {
     })
   }
 
-  /** Who has the lock. Empty also where nobody could be asked. */
+  /** Who has the lock. Also empty if the server did not answer. */
   recordsOf(name: string): Promise<readonly HolderRecord[]> {
     const present = this.asking.get(name)
     if (present !== undefined) return present
@@ -56,9 +59,9 @@ export class BusyLocks {
   }
 
   /**
-   * The holders as people read of them; undefined: there are none.
+   * Describes the holders in words. Undefined: there are none.
    *
-   * @param withEnd says also until when they have it
+   * @param withEnd also says until when they have the lock
    */
   whoHas(held: readonly HolderRecord[], withEnd = false): string | undefined {
     if (held.length === 0) return undefined
@@ -71,7 +74,7 @@ export class BusyLocks {
     )
   }
 
-  /** The claimant's process, with its label. */
+  /** Describes the process that has made a claim, with its label. */
   processOf({ label, host = 'an unknown host', pid }: LockInfo): string {
     const process =
       host === this.claimant.host && pid === this.claimant.pid ? 'this very process' : `process ${pid ?? 'unknown'} on ${shown(host)}`

@@ -1,36 +1,37 @@
 /**
- * Looks for claims that wait for each other in a circle. A waiter that is inside a section tells the server which locks are held around it. So from a claim
- * one finds those that may depend on it: who waits for what is held around it, then who waits for what is held around them, and so on. Take away all that
- * somebody else can let in, and then those whom they let in: whoever is left waits for ever.
+ * Looks for claims that wait for each other in a circle. A claim that waits inside a section tells the server which locks the section
+ * holds. So one can find all claims that may depend on a claim: those that wait for these locks, then those that wait for the locks around
+ * them, and so on. Claims that somebody else can let in are removed, then those that depend on them. The claims that are left wait for
+ * ever.
  */
 
 import { holderInfo, type LockInfo, type Wait, waitOf } from '../locks/lock-info.js'
 import type { HolderRecord, StoreFilter, StoreOverview, WaiterRecord } from '../store/store.js'
 import { shownId } from '../util/claim-id.js'
 
-/** No more locks than this are looked at: a circle has two, mostly. */
+/** No more locks than this are looked at. Most circles have two. */
 const MOST_NAMES = 30
 
 export interface Circle {
-  /** The locks in it, with their holders: each waits for the next one, and the last is around the claim that looked. */
+  /** The locks in it, with their holders. Each holder waits for the next lock, and the claim that looked is inside a section with the last one. */
   readonly locks: readonly LockInfo[]
-  /** How many of its claims have waited for a shorter time than the one that looked. */
+  /** How many claims in it have waited for a shorter time than the one that looked. */
   readonly younger: number
-  /** The same only while the same claims wait for the same holders. */
+  /** Changes when other claims wait, or for other holders. */
   readonly key: string
 }
 
-/** A claim that waits, with what it told of that, and who holds the lock. */
+/** A claim that waits, with what it tells about that, and the holders of the lock. */
 interface Waiting {
   readonly record: WaiterRecord
   readonly wait: Wait
   readonly held: readonly HolderRecord[]
 }
 
-/** Claims that wait, and what is held around them. */
+/** Claims that wait, and the locks that the sections around them hold. */
 class Waitings {
   readonly all = new Set<Waiting>()
-  /** The claims by what is held around them. */
+  /** For the id of each of these locks, the claim inside. */
   private readonly around = new Map<string, Waiting>()
 
   add(waiting: Waiting): void {
@@ -38,7 +39,7 @@ class Waitings {
     for (const { id } of waiting.wait.holds) this.around.set(id, waiting)
   }
 
-  /** Leaves those that can't go on, whatever others do. */
+  /** Removes all claims that can go on if others do. */
   keepStuck(): void {
     for (let free = this.free(); free !== undefined; free = this.free()) {
       this.all.delete(free)
@@ -51,8 +52,8 @@ class Waitings {
   }
 
   /**
-   * Those of the holders whose sections wait here, if the claim can't go on without them: one is enough that excludes it, and of a semaphore it takes all that
-   * leave it no room. Undefined: somebody else may let it in.
+   * The holders that keep the claim from going on, and wait themselves: one that excludes it, or all that leave it no room in a semaphore.
+   * Undefined: other holders may let it in.
    */
   blockersOf({ record, held }: Waiting): readonly HolderRecord[] | undefined {
     const ours = held.filter(({ id }) => this.around.has(shownId(id)))
@@ -67,7 +68,12 @@ class Waitings {
   }
 }
 
-/** @param id of the waiter, as the server has it */
+/**
+ * Looks for a circle that a claim is in.
+ *
+ * @param name the lock that the claim waits for
+ * @param id the claim's id in the server
+ */
 export async function findCircle(
   name: string,
   id: string,
@@ -80,11 +86,11 @@ export async function findCircle(
   const own = { record, wait, held }
   const waitings = new Waitings()
   waitings.add(own)
-  // Whoever waits for what is held around it is in no circle with others.
+  // It waits for a lock that its own section holds. That is no circle with others.
   if (waitings.blockersOf(own) !== undefined) return undefined
   const seen = new Set([id])
   const names = new Set<string>()
-  // What is found is put behind what is looked at.
+  // The set grows in this loop, which also visits what is added.
   for (const { wait: its } of waitings.all) {
     for (const hold of its.holds) {
       if (names.has(hold.name)) continue
@@ -101,11 +107,11 @@ export async function findCircle(
   return waitings.all.has(own) ? circleOf(own, waitings) : undefined
 }
 
-/** Those of them that the claim depends on. */
+/** The circle that a claim is in, out of all claims that are stuck. */
 function circleOf(own: Waiting, stuck: Waitings): Circle {
   const claims = new Set([own])
   const holders = new Set<HolderRecord>()
-  // What is found is put behind what is looked at.
+  // The set grows in this loop, which also visits what is added.
   for (const claim of claims) {
     for (const holder of stuck.blockersOf(claim) ?? []) {
       holders.add(holder)

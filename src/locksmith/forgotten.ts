@@ -1,4 +1,4 @@
-/** A held lock that nobody can reach any more can't be released by anybody: it must not be renewed for ever either. */
+/** Stops renewing held locks that the program has lost: nobody could release them, and they would stay locked for ever. */
 
 import type { Keeper } from '../lease/keeper.js'
 import type { Lease } from '../lease/lease.js'
@@ -21,8 +21,8 @@ const registry = new FinalizationRegistry<Kept>(({ lease, keeper }) => {
   warn('FORGOTTEN', message, lease.terms.name)
 })
 
-/** Stops renewing when `handle`, the only way to the lease, has been collected; warns once in a process. */
+/** Stops renewing when `handle`, which is all that the program has of the lock, has been collected. Warns once in a process. */
 export function dropWhenForgotten(handle: object, lease: Lease, keeper: Keeper): void {
-  // Most locks are released before their first renewal: the collector need not hear of those.
+  // Most locks are released before their first renewal, and need no registration, which costs time.
   lease.watchLater(handle, (watched) => registry.register(watched, { lease, keeper }))
 }

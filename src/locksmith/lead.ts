@@ -1,4 +1,4 @@
-/** One leader: a function that runs in one process at a time, and in another as soon as that one stops. */
+/** `lead`: a function that runs in one process at a time, and in another as soon as that one stops. */
 
 import { LockClosedError } from '../errors.js'
 import type { SingleHeldLock } from '../locks/held-lock.js'
@@ -11,18 +11,18 @@ import { AbortController } from '../util/node.js'
 import type { Claims } from './claims.js'
 import { checkSection, runSection } from './section.js'
 
-/** Those of closed locksmiths, after `lead` has resolved without a run for that reason. */
+/** Closed locksmiths of which a call of `lead` has resolved without running. */
 const ended = new WeakSet<Claims>()
 
-/** Resolves when `fn` has ended, or when the locksmith is closed: in a program that stops, nothing went wrong if others led until then. */
+/** Resolves when `fn` has ended. Also when the locksmith is closed: it is no error if a program stops while another process leads. */
 export async function lead(claims: Claims, name: string, given: AcquireOptions | undefined, fn: CriticalSection<void>): Promise<void> {
   checkName(name)
   checkSection(fn)
   const options = resolveAcquireOptions(given, claims.sectionDefaults)
   const leader = claims.sharing(EXCLUSIVE, options, fn)
-  // Whoever calls again is refused as with every other call: a loop around `lead` would never let go of the process.
+  // The next call after that rejects, as all calls of a closed locksmith do: a loop around `lead` would never end otherwise.
   const isRefused = ended.has(claims)
-  // Each round waits for the lock, and another follows only after that was lost.
+  // Each round waits for the lock. Another one follows only if the lock was lost.
   for (;;) {
     const lock = await claims.claimAs(name, EXCLUSIVE, options).catch((error) => {
       if (isRefused || !(error instanceof LockClosedError)) throw error
@@ -32,7 +32,7 @@ export async function lead(claims: Claims, name: string, given: AcquireOptions |
   }
 }
 
-/** Leads until `fn` has ended. True: the lock was lost, and its process is to stand again. */
+/** Leads until `fn` has ended. True: the lock was lost, and `lead` has to wait for it again. */
 async function runTerm(
   claims: Claims,
   lock: SingleHeldLock,
@@ -56,15 +56,15 @@ async function runTerm(
   return wasLost && !signal?.aborted
 }
 
-/** Whether an error says no more than that the leader was told to stop, or that its own claims were refused at the end. */
+/** Whether an error only says that the leader was told to stop, or that its own claims were refused at the end. */
 function saysStopped(error: unknown, { aborted, reason }: AbortSignal): boolean {
   if (error instanceof LockClosedError) return true
   if (!aborted || typeof error !== 'object' || error === null) return false
-  // Node's functions have an error of their own for it, with the reason as its cause; libraries often have one without.
+  // Node's functions throw an AbortError with the reason as its cause; many libraries throw one without a cause.
   return error === reason || (error as Error).cause === reason || (error as Error).name === 'AbortError'
 }
 
-/** A claim that is given up from the start asks for nothing, and is still refused if the locksmith was closed. */
+/** Whether the locksmith was closed. Tries a claim with an aborted signal, which sends nothing. */
 async function isClosed(claims: Claims, name: string): Promise<boolean> {
   const givenUp = new AbortController()
   givenUp.abort()

@@ -1,4 +1,4 @@
-/** Claims that wait for long: whoever runs the program is told who has the lock. */
+/** Warns of claims that wait for long, and says who has the lock. */
 
 import type { PendingClaim } from '../acquire/name-queue.js'
 import type { Lease } from '../lease/lease.js'
@@ -9,13 +9,13 @@ import { warn } from '../warnings.js'
 import { type BusyLocks, NESTED } from './busy.js'
 import { holdsAround } from './surroundings.js'
 
-/** Whoever has waited for so long may be waiting for ever. */
+/** A claim that has waited for so long may wait for ever. */
 const LONG_MS = 5_000
-/** A claim that gives up within this time says the same in its error. */
+/** Claims with a `waitMs` up to this get no warning: their error will say the same. */
 const SHORT_WAIT_MS = 60_000
-/** Programs that wait by design, for a name of its own each time, would fill the log. */
+/** How many names are warned of: programs that wait by design, each time for another name, would fill the log. */
 const MOST_NAMES = 5
-/** Of a process with more locks than this nobody could say which of them belong together. */
+/** In a process that holds more locks than this, nobody could say which of them belong together. */
 const MOST_HELD = 5
 
 export class LongWaits {
@@ -26,11 +26,11 @@ export class LongWaits {
     private readonly busyLocks: Pick<BusyLocks, 'recordsOf' | 'whoHas'>,
     private readonly clock: Pick<Clock, 'now'>,
     private readonly query: (filter: StoreFilter) => Promise<StoreOverview>,
-    /** The locks that are held here. */
+    /** The locks that this locksmith holds. */
     private readonly leases: () => Iterable<Lease>,
   ) {}
 
-  /** A claim waits, and has done so for a while. */
+  /** Called from time to time for a claim that has waited for a while. */
   look(pending: PendingClaim): void {
     const { claim, startedAtMs, context } = pending
     if (this.clock.now() - startedAtMs <= LONG_MS) return
@@ -49,11 +49,11 @@ export class LongWaits {
     return this.told.size < MOST_NAMES && !this.told.has(claim.name)
   }
 
-  /** The first that waits for what is held around it: others are made by the same code, most likely. */
+  /** Warns of a claim that waits for a lock of its own section. Only of the first, because others are most likely from the same code. */
   private async tellNested(pending: PendingClaim, around: ReadonlySet<string>): Promise<void> {
     const { name } = pending.claim
     const held = await this.busyLocks.recordsOf(name)
-    // It may share the lock with the section, and wait for others.
+    // The claim may share the lock with the section, and wait for other holders.
     if (pending.settled || !held.some(({ id }) => around.has(id))) {
       this.toldNested = false
       return
@@ -68,15 +68,15 @@ export class LongWaits {
     const who = this.busyLocks.whoHas(held, true)
     const crossing = who === undefined ? '' : await this.crossing(name, held).catch(() => '')
     if (pending.settled) return void this.told.delete(name)
-    // Nobody could be asked, or it has just been released: the next look may tell.
+    // The server did not answer, or the lock has just been released: the next call may find out.
     if (who === undefined) return void this.told.delete(name)
     const waited = `a claim has waited for the lock ${JSON.stringify(name)} for ${this.secondsOf(pending)} s`
     warn('WAITING', `${waited}. It is held by ${who}${crossing}`, name)
   }
 
   /**
-   * Which claims belong to a lock of `acquire` nobody can know, so that no circle is broken there. But where its holder waits for a lock that is held here,
-   * whoever wrote the program can see if there is one.
+   * Says whether the holder waits for a lock that is held here. With locks of `acquire` nobody can know which claim belongs to which lock,
+   * so such circles are not ended. But the author of the program can see it from this text.
    */
   private async crossing(name: string, held: readonly HolderRecord[]): Promise<string> {
     const names = new Set<string>()

@@ -1,20 +1,23 @@
-/** Text as blanks: readers of JSON pass over them, and so do people. In this way a result, or an error, has more to it than released versions read. */
+/**
+ * Writes a text as blanks. JSON parsers and people pass over blanks, so a result or an error can have more in it without disturbing older
+ * versions of this library.
+ */
 
 import { deflateSync, inflateSync } from 'node:zlib'
 
-/** All blanks that JSON has: two bits each. */
+/** All blanks that JSON allows. Each stands for two bits. */
 export const IN_JSON = ' \t\n\r'
-/** Those that stay in the line: one bit each, for what ends up in somebody's log. */
+/** Blanks without line breaks, for texts that end up in a log. Each stands for one bit. */
 export const IN_WORDS = ' \t'
 
-/** Shorter texts stay as they are, and so the same on every machine: what a compressor makes differs with the processor. */
+/** Shorter texts are not compressed, so that they are the same on every machine: compressors differ with the processor. */
 const COMPRESSED_FROM_BYTES = 1_024
-/** What the text must not begin with: compressed data do. */
+/** The first byte of compressed data. No other text may begin with it. */
 const COMPRESSED = 0x78
-/** A text that is longer is not ours. */
+/** No text of ours is longer. */
 const LONGEST_BYTES = 64 * 1_048_576
 
-/** @param text it begins with a bracket or a brace, as JSON does */
+/** @param text must begin with a bracket or a brace */
 export function toBlanks(text: string, alphabet: string): string {
   const plain = Buffer.from(text)
   const bytes = plain.length < COMPRESSED_FROM_BYTES ? plain : deflateSync(plain)
@@ -27,7 +30,7 @@ export function toBlanks(text: string, alphabet: string): string {
   return Array.from(bytes, (byte) => codes[byte]).join('')
 }
 
-/** Undefined: the blanks are somebody's own. */
+/** Reads a text from blanks. Undefined: these are just blanks. */
 export function fromBlanks(blanks: string, alphabet: string): string | undefined {
   const bits = Math.log2(alphabet.length)
   const each = 8 / bits

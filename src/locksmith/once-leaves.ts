@@ -1,23 +1,23 @@
 /**
- * Single members of a value that JSON changes, and from which the JSON can be made right again: dates, undefined, some numbers, bytes. Large results, such as rows
- * of a database, often differ from their JSON in no more than these.
+ * Lists the members of a value that JSON changes, so that they can be restored afterwards: dates, undefined, some numbers, and bytes. Large
+ * results, such as rows of a database, often need no more than that.
  */
 
 import { types } from 'node:util'
 import { isError } from '../util/node.js'
 import { isMachine, isWritable, NoDataError } from './once-values.js'
 
-/** What it is, and the way to it. */
+/** The type of a member, and the path to it. */
 export type Leaf = readonly [kind: string, ...path: (string | number)[]]
 
 /**
- * @returns undefined: JSON loses more than leaves
- * @throws NoDataError the message says what it is
+ * @returns undefined: JSON changes more than such members
+ * @throws NoDataError the value contains something that is no data
  */
 export function leavesOf(value: unknown): Leaf[] | undefined {
   const leaves: Leaf[] = []
   const path: (string | number)[] = []
-  /** Whether leaves are all that differs. */
+  /** Returns false if JSON changes more than leaves. */
   const visit = (given: unknown, isAsked = false): boolean => {
     const kind = leafKind(given)
     if (kind !== undefined) leaves.push([kind, ...path])
@@ -38,7 +38,7 @@ export function leavesOf(value: unknown): Leaf[] | undefined {
   return visit(value) ? leaves : undefined
 }
 
-/** Makes of what was read from JSON what it was. */
+/** Restores these members in a value that was read from JSON. */
 export function withLeaves(json: unknown, leaves: readonly Leaf[]): unknown {
   type Parent = Record<string | number, unknown>
   const box: Parent = { value: json }
@@ -60,7 +60,7 @@ function leafKind(value: unknown): string | undefined {
   return Buffer.isBuffer(value) ? 'Buffer' : types.isUint8Array(value) ? 'Uint8Array' : undefined
 }
 
-/** JSON has nothing of their content, or not all. */
+/** Whether JSON loses content of this value. */
 function isMore(value: object): boolean {
   return types.isMap(value) || types.isSet(value) || ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value) || isError(value)
 }

@@ -1,12 +1,12 @@
 /**
- * What came of a function in `once`, as the store keeps it for others. The first letter says what follows:
+ * The text in which the store keeps the outcome of `once` for others. The first letter says what follows:
  *
  * - `r` the result as JSON, `u` undefined;
- * - `x` the reason why JSON can't write the result;
+ * - `x` the reason why the result can't be written as JSON;
  * - `e` the message of the error.
  *
- * Blanks at the end say the rest (`once-blanks.ts`): what JSON has changed in the result (`once-leaves.ts`) or the whole of it (`once-values.ts`), or the error's
- * name, code and status. Released versions pass over them.
+ * Blanks at the end have the rest (`once-blanks.ts`): what JSON has changed in the result (`once-leaves.ts`), or the whole result
+ * (`once-values.ts`), or the error's name, code and status. Older versions ignore them.
  */
 
 import { isError } from '../util/node.js'
@@ -14,20 +14,20 @@ import { fromBlanks, IN_JSON, IN_WORDS, toBlanks } from './once-blanks.js'
 import { leavesOf, withLeaves } from './once-leaves.js'
 import { errorFrom, factsOf, NoDataError, readValue, writeValue } from './once-values.js'
 
-/** Longer results are not sent: a server does nothing else while it handles one. */
+/** Longer results are not sent, because a server does nothing else while it handles one. */
 const LONGEST_BYTES = 1_048_576
-/** Behind JSON: there is more to the result than that, and too much to send. */
+/** Behind JSON: the result has more in it, which is too long to send. */
 const INCOMPLETE = ' '
-/** How the reason begins then; also that of released versions. */
+/** How the reason begins if a result is too long, also from older versions. */
 const TOO_LONG = /^it has \d+ bytes/
 
-/** What others have of a run. */
+/** What other callers learn of a run. */
 export type Told =
   | { readonly value: unknown }
   | { readonly error: Error }
-  /** It succeeded, and its result is no data. */
+  /** It succeeded, but its result is no data. */
   | { readonly reason: string }
-  /** It succeeded, and its result was too long to send. */
+  /** It succeeded, but its result was too long to send. */
   | { readonly isTooLong: true }
 
 export interface ResultText {
@@ -51,7 +51,7 @@ export function writeResult(value: unknown): ResultText {
     else if (leaves.length > 0) more = JSON.stringify({ leaves })
   } catch (error) {
     if (error instanceof NoDataError) return problem(error.message)
-    // It may be nested too deeply for that, and not for JSON.
+    // The value may be nested too deeply for this, but not for JSON.
   }
   if (json === undefined && more === undefined) return problem(reason)
   const bytes = Buffer.byteLength(json ?? '')
@@ -92,7 +92,7 @@ function readJson(text: string): Told {
   return { value: more.startsWith('{') ? withLeaves(JSON.parse(json), JSON.parse(more).leaves) : readValue(more) }
 }
 
-/** Words, and what the blanks in their last line say. Those of a released version have none, or some of their own. */
+/** Reads words, and the text in the blanks of their last line. Words from older versions have no such text. */
 function readWords(text: string): [words: string, more?: string] {
   const end = text.lastIndexOf('\n')
   const blanks = text.slice(end + 1)

@@ -1,18 +1,20 @@
 /**
- * Values that JSON can't write, or would change, as JSON: Date, Map, Set, BigInt, bytes, errors, undefined, NaN, and objects that refer to themselves.
+ * Writes values as JSON that JSON itself can't write, or would change: Date, Map, Set, BigInt, bytes, errors, undefined, NaN, and objects
+ * that refer to themselves.
  *
- * The text is a table of all that the value consists of, itself first. A member is named by its place there, so that an object may contain itself. Text, numbers
- * and the like stand for themselves, `{"key": place}` is an object, `[place, …]` an array, and `["Date", …]`, with a word in front, is all the rest.
+ * The text is a table of all parts of the value, beginning with the value itself. Objects name their members by their places in the table,
+ * so an object may contain itself. Texts and numbers stand for themselves, `{"key": place}` is an object, and `[place, …]` an array.
+ * Everything else begins with a word, such as `["Date", …]`.
  */
 
 import { EventEmitter } from 'node:events'
 import { types } from 'node:util'
 import { isError } from '../util/node.js'
 
-/** It is no data: a function, a socket, an answer that was not read. */
+/** The value is no data, but for example a function, a socket, or a response that was not read. */
 export class NoDataError extends Error {}
 
-/** @throws NoDataError the message says what it is */
+/** @throws NoDataError the value is or contains something that is no data */
 export function writeValue(value: unknown): string {
   if (!isWritable(value)) throw new NoDataError(`it is a ${typeof value}`)
   const writer = new Writer()
@@ -24,7 +26,7 @@ export function readValue(text: string): unknown {
   return new Reader(JSON.parse(text) as unknown[]).at(0)
 }
 
-/** What others may know of an error. Those of HTTP clients have the request in them, with its password. */
+/** What others may know of an error. Only these fields, because errors of HTTP clients have the request in them, with its password. */
 export function factsOf(error: unknown): Record<string, unknown> {
   const { name, message, code, status, statusCode } = Object(error) as Record<string, unknown>
   const facts = { name, message: isError(error) ? message : String(error), code, status, statusCode }
@@ -40,7 +42,7 @@ function shortened(value: unknown): unknown {
 
 const ERRORS: Readonly<Record<string, ErrorConstructor>> = { EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError }
 
-/** An error of the same kind, name and words, without a trace: it happened elsewhere. */
+/** Makes an error with the same class, name and message. It has no stack trace, because it happened in another process. */
 export function errorFrom({ message, name, ...rest }: Record<string, unknown>): Error {
   const error = new (ERRORS[String(name)] ?? Error)(String(message ?? ''))
   if (name !== undefined && error.name !== name) Object.defineProperty(error, 'name', { value: name, configurable: true, writable: true })
@@ -48,18 +50,21 @@ export function errorFrom({ message, name, ...rest }: Record<string, unknown>): 
   return Object.assign(error, rest)
 }
 
-/** JSON leaves out the others. */
+/** Whether JSON writes such a value. It leaves out the others. */
 export function isWritable(value: unknown): boolean {
   return typeof value !== 'function' && typeof value !== 'symbol'
 }
 
 function isPlain(value: object): boolean {
   const prototype = Object.getPrototypeOf(value)
-  // An object of another realm, as in Jest, has another Object.prototype; above that there is nothing.
+  // In Jest and other realms, plain objects have another Object.prototype. It has no prototype itself.
   return prototype === null || Object.getPrototypeOf(prototype) === null || Array.isArray(value) || types.isMap(value) || types.isSet(value)
 }
 
-/** Sockets, streams and servers; and, if that is all there is, what Node or a browser made and does not show: a Promise, a Response. */
+/**
+ * Whether an object is no data: a socket, a stream or a server. If it is the whole value, also an object that shows none of its content,
+ * such as a Promise or a Response.
+ */
 export function isMachine(value: object, isAll: boolean): boolean {
   if (isPlain(value) || typeof (value as { toJSON?: unknown }).toJSON === 'function') return false
   if (value instanceof EventEmitter) return true
@@ -70,11 +75,11 @@ export function isMachine(value: object, isAll: boolean): boolean {
 class Writer {
   readonly table: unknown[] = []
   private readonly places = new Map<unknown, number>()
-  /** The objects around the present one, the outermost first. */
+  /** The objects that contain the present one, the outermost first. */
   private readonly around: object[] = []
 
   add(value: unknown): number {
-    // For a Map, 0 and -0 are one.
+    // A Map does not tell 0 from -0.
     const key = Object.is(value, -0) ? this : value
     const known = this.places.get(key)
     if (known !== undefined) {
@@ -126,12 +131,12 @@ class Writer {
     return Object.fromEntries(entries.map(([key, one]) => [key, this.add(one)]))
   }
 
-  /** Where there is no leaving out, JSON writes null. */
+  /** A member of an array, a Map or a Set. JSON writes null for one that it would leave out of an object. */
   private member(value: unknown): number {
     return this.add(isWritable(value) ? value : null)
   }
 
-  /** Plain data may contain itself. What is made of classes and does so is a connection, a client or the like. */
+  /** Plain data may contain itself. An object of a class that does so is a connection, a client or the like. */
   private checkCircle(value: object): void {
     const from = this.around.indexOf(value)
     if (from === -1) return
@@ -188,7 +193,7 @@ class Reader {
     return array
   }
 
-  /** Before its members are made: they may refer to it. */
+  /** Must be called before the members are read, because they may refer to this value. */
   private keep<T>(place: number, value: T): T {
     this.made[place] = value
     return value
@@ -198,7 +203,7 @@ class Reader {
 function bytesFrom(kind: string, text: string): unknown {
   const bytes = Buffer.from(text, 'base64')
   if (kind === 'Buffer') return bytes
-  // On its own: Buffers of this size share their memory with others.
+  // Copied, because small Buffers share their memory with others.
   const { buffer } = new Uint8Array(bytes)
   const Kind = BYTES[kind]
   return Kind === undefined ? buffer : new Kind(buffer)

@@ -1,6 +1,6 @@
 /**
- * Work that many ask for and one does. Who does it holds the lock of that name; when it is done, the store tells the others what came of it, in the
- * same step in which the lock is released: whoever lost the lock before can tell nobody anything.
+ * `once`: many ask for some work, and one does it, under the lock of that name. The store releases the lock and tells the others the
+ * outcome in one step. So somebody who has lost the lock can't tell them anything.
  */
 
 import type { Known } from '../acquire/claim.js'
@@ -15,7 +15,7 @@ import type { Claims } from './claims.js'
 import { readOutcome, writeError, writeResult } from './once-text.js'
 import { checkSection, type Ending, runSection } from './section.js'
 
-/** What the store has of results that are objects. Their callers may change them, and ask to have them forgotten. */
+/** The texts in the store for results that are objects, for `forget(name, seen)`. The caller may have changed the object since. */
 const texts = new WeakMap<object, string>()
 
 const ONCE: Shape = Object.freeze({ ...EXCLUSIVE, orOutcome: true })
@@ -29,7 +29,7 @@ export async function once<T>(claims: Claims, name: string, given: OnceOptions |
   const told = readOutcome(found.known)
   if ('value' in told) return remember(told.value, found.known) as T
   if ('isTooLong' in told) {
-    // Who can't have it makes it, and tells nobody: that it was done is known already.
+    // The result was too long to send. So run `fn` here too, and keep the outcome that the store has.
     const waitMs = Math.max(0, Math.ceil(askedMs + acquire.waitMs - claims.clock.now()))
     const lock = (await claims.claimAs(name, EXCLUSIVE, { ...acquire, waitMs })) as SingleHeldLock
     return runSection(lock, claims.sharing(EXCLUSIVE, acquire, fn), () => lock.release())
@@ -62,16 +62,16 @@ function run<T>(
   fn: CriticalSection<T>,
 ): Promise<T> {
   return runSection(lock, claims.sharing(ONCE, acquire, fn), async (ending) => {
-    // Nothing came of it: one of those who wait runs it, as after a crash.
+    // The function was told to stop. So release the lock without an outcome, and the next caller runs it, as after a crash.
     if ('error' in ending && wasStopped(ending.error, [lock.signal, acquire.signal])) return lock.release()
     return lock.releaseWith({ text: write(lock.name, ending), keepMs: 'error' in ending ? 0 : keepMs(claims.clock.now() - askedMs) })
   })
 }
 
-/** What functions throw that were told to stop: by Node and fetch, by axios and got, and by a locksmith that is being closed. */
+/** The codes of errors that functions throw when they are told to stop: of Node and fetch, of axios and got, and of a closed locksmith. */
 const STOPPED: ReadonlySet<unknown> = new Set(['ABORT_ERR', 'ERR_CANCELED', 'LOCK_CLOSED'])
 
-/** Whether the function gave up because it was to, and not because the work can't be done. */
+/** Whether the function failed only because it was told to stop. */
 function wasStopped(error: unknown, signals: readonly (AbortSignal | undefined)[]): boolean {
   const { name, code } = Object(error) as { name?: unknown; code?: unknown }
   return signals.some((signal) => signal?.aborted) || name === 'AbortError' || STOPPED.has(code)
@@ -92,7 +92,7 @@ function remember(value: unknown, text: string): unknown {
   return value
 }
 
-/** What the store has of a result that `once` gave, or of one that equals it. */
+/** The text in the store for a result of `once`, or for an equal value. */
 export function textOf(seen: unknown): string {
   return texts.get(seen as object) ?? writeResult(seen).text
 }

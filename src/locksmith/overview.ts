@@ -1,4 +1,4 @@
-/** Who holds and who waits: what the server has, and what it has not been told because it is a matter between claims of this process. */
+/** Who holds locks and who waits: what the server knows, and what only this process knows about its own claims. */
 
 import type { PendingClaim } from '../acquire/name-queue.js'
 import type { WaitingRoom } from '../acquire/waiting-room.js'
@@ -17,7 +17,7 @@ export async function overview(
   const { held, pending } = await store.query(filter)
   const nowMs = clock.now()
   const unseated = filter.holdersOnly === true ? [] : room.unseated(filter.name)
-  // Those of this process are listed one by one.
+  // The server knows one waiter for several claims of this process. They are listed one by one here, so show its own text for each.
   const own = await mapInSlices(pending, (record) => {
     const info = room.infoOf(record.id)
     return info === undefined ? record : { ...record, info }
@@ -32,7 +32,7 @@ export async function overview(
   }
 }
 
-/** Puts claims that the server does not know of at the places that they would have in its queue, but for what it does not know either. */
+/** Adds the claims that the server does not know, at the places that they would have in its queue. */
 async function withUnseated(
   known: WaiterRecord[],
   unseated: readonly PendingClaim[],

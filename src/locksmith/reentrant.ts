@@ -1,6 +1,6 @@
 /**
- * Claims that are made inside a section which holds the same lock, and would wait for it for ever: with the option `reentrant` they share its hold, one after
- * the other. Which section that is follows from the async context, and is looked for only where the option is given.
+ * The option `reentrant`. A claim inside a section that holds the same lock would wait for ever. With this option such claims share the
+ * section's lock, one after the other. The async context tells which section a claim is in.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
@@ -15,11 +15,11 @@ import type { Clock, Timer } from '../util/clock.js'
 import { warn } from '../warnings.js'
 import { type Asked, type Turn, Turns } from './turns.js'
 
-/** A section that runs, within others. */
+/** A running section. */
 interface Section {
-  /** Whose lock it is: locksmiths of one process exclude each other. */
+  /** The locksmith's claims. Two locksmiths of one process exclude each other, as always. */
   readonly owner: object
-  /** One for each name. */
+  /** A lock for each name that it holds. */
   readonly parts: readonly Part[]
   readonly shape: Shape
   readonly outer: Section | undefined
@@ -27,36 +27,36 @@ interface Section {
 
 type Part = SingleHeldLock | SharedHold
 
-/** Where a claim shares a hold: in the innermost section around it that has the name. */
+/** Where a claim shares a lock: in the innermost section around it that holds the name. */
 interface Place {
   readonly hold: SingleHeldLock
   readonly turns: Turns
-  /** Those whose claims may have less than is wanted now, up to the section that got the lock. */
+  /** The turns of sections in between that have less of the lock than the claim wants, the innermost first. */
   readonly around: readonly Turn[]
 }
 
-/** A claim as it was made, for the names that no section around it holds, and what is left of its wait. */
+/** A claim, and how to acquire the names that no section around it holds. */
 export interface ClaimInside extends Asked {
   readonly patience: Patience
   readonly clock: Clock
   /** Whether the locksmith was closed. */
   isClosed(): boolean
-  /** Null: busy. */
+  /** Acquires names in the usual way. Null: one of them is busy. */
   claim(names: readonly string[], waitMs: number): Promise<ClaimedLock | null>
-  /** Others beside it had their turn until the end of the wait. */
+  /** Makes the result, or the error, if other claims in the same section had the lock until the end of the wait. */
   busy(name: string): Promise<never> | null
 }
 
 const sections = new AsyncLocalStorage<Section>()
-/** How many share the hold of a lock at present. */
+/** How many claims share a lock at present. */
 const shares = new WeakMap<SingleHeldLock, number>()
-/** The turns of those directly inside the section that got a lock. */
+/** For a lock, the turns of the claims directly inside the section that acquired it. */
 const outermost = new WeakMap<SingleHeldLock, Turns>()
 
-/** Who has waited for its turn for so long may wait for ever: one that it awaits itself, or that awaits it. */
+/** A claim that has waited for its turn for so long may wait for ever: for a call that waits for it too. */
 const LONG_MS = 5_000
 
-/** Makes the lock known to claims inside `work`. */
+/** Runs `work`, so that claims inside it find the lock. */
 export async function within<T>(owner: object, lock: HeldLock, shape: Shape, work: () => T | Promise<T>): Promise<T> {
   const parts = partsOf(lock)
   for (const part of parts) if (!(part instanceof SharedHold)) outermost.set(part, new Turns(shape))
@@ -66,14 +66,14 @@ export async function within<T>(owner: object, lock: HeldLock, shape: Shape, wor
     for (const part of parts) {
       if (part instanceof SharedHold) continue
       outermost.get(part)?.close()
-      // Nobody awaited them: the lock is released all the same, and they have to know.
+      // Calls that nobody awaited still run, but the lock is released now. Their signal tells them.
       if ((shares.get(part) ?? 0) > 0) part.giveNotice('the section that held it has ended', undefined)
     }
   }
 }
 
 /**
- * A claim on these names: what a section around it holds is shared, and the rest claimed.
+ * Acquires names for a claim inside a section: shares those that a section around it holds, and claims the rest.
  *
  * @returns null: one of them is busy
  */
@@ -85,7 +85,7 @@ export async function claimInside(owner: object, names: readonly string[], insid
   const others: string[] = []
   const giveBack = () => Promise.all(shared.map((part) => part.release()))
   try {
-    // First what is shared, in one order: nobody who waits for that has a lock that others wait for.
+    // Shared names come first, in one order. So a claim that waits for one of them holds no lock that others wait for.
     for (const name of acquisitionOrder(names)) {
       const found = await share(owner, name, inside, leftMs())
       if (found === null) {
@@ -115,13 +115,13 @@ async function joined(shared: readonly SharedHold[], claimed: readonly SingleHel
   const parts: Part[] = [...shared, ...claimed]
   if (parts.length === 1) return parts[0] as Part
   const whole = new MultiHeldLock(parts)
-  // As with all that is held as one: whoever has one of the names later must get a larger token still.
+  // All parts get this token, so that later holders of each name get a larger one.
   const { fencingToken } = whole
   for (const part of parts) part.useToken(fencingToken)
   return whole
 }
 
-/** Undefined: no section around the claim holds the name. Null: it is busy. */
+/** Waits until the claim may share the lock. Undefined: no section around it holds the name. Null: it is busy. */
 async function share(owner: object, name: string, inside: ClaimInside, waitMs: number): Promise<SharedHold | undefined | null> {
   const { shape, clock, patience } = inside
   const place = placeFor(owner, name, shape)
@@ -131,12 +131,12 @@ async function share(owner: object, name: string, inside: ClaimInside, waitMs: n
   const onWaiting = () => {
     late = clock.after(LONG_MS, () => tellLate(name))
   }
-  // While the locksmith is being closed, who can go on at once may.
+  // While the locksmith is being closed, only claims that need not wait may go on.
   const isGone = () => isOver(hold) || (hold.signal.aborted && inside.isClosed())
   const wait = { waitMs, signal: patience.signal, onWaiting }
   const turn = await turns.enter(inside, wait, clock, hold.signal, isGone).finally(() => late?.cancel())
   if (turn === null) return null
-  // Another may have it by now, and the server knows who.
+  // The section does not have the lock any more. So claim the name in the usual way.
   if (turn === 'ended') return undefined
   if (isOver(hold)) {
     turn.end()
@@ -153,7 +153,10 @@ async function share(owner: object, name: string, inside: ClaimInside, waitMs: n
   return new SharedHold(hold, turn)
 }
 
-/** A claim that wants more than the section around it has, such as a writer in a reader, needs that much of the section that got the lock. */
+/**
+ * Gives a claim more of the lock than the section around it has, such as a writer inside a reader. That is possible if the sections in
+ * between have nothing else running.
+ */
 function grow(turn: Turn, around: readonly Turn[]): boolean {
   const levels = around.map((section) => [section, section.among[0]] as const)
   if (!levels.every(([section, turns]) => turns?.hasOnly(section))) return false
@@ -170,7 +173,7 @@ function tellLate(name: string): void {
   warn('NESTED', `a claim on ${JSON.stringify(name)} has waited for ${LONG_MS / 1_000} s: ${why}`, name)
 }
 
-/** For claims that can't share a hold: inside a section which holds the name they would wait for it for ever. */
+/** For `once` and `lead`, which can't share a lock. @throws LockOptionError a section around the call holds the name, so it would wait for ever */
 export function refuseInside(owner: object, name: string): void {
   if (placeFor(owner, name, EXCLUSIVE) === undefined) return
   throw new LockOptionError(
@@ -184,7 +187,7 @@ function partsOf(lock: HeldLock): readonly Part[] {
   return (lock instanceof MultiHeldLock ? lock.locks : [lock]) as readonly Part[]
 }
 
-/** Where the claim can share the hold of a section around it. */
+/** Finds the section whose lock a claim can share. @throws LockOptionError the section shares the lock with others, and the claim wants it alone */
 function placeFor(owner: object, name: string, shape: Shape): Place | undefined {
   let innermost: Turns | undefined
   let around: Turn[] = []
@@ -192,14 +195,14 @@ function placeFor(owner: object, name: string, shape: Shape): Place | undefined 
     const part = section.owner === owner ? section.parts.find((one) => one.name === name) : undefined
     if (part === undefined) continue
     if (part instanceof SharedHold) {
-      // What nobody awaited may go on after its section: the next one around it counts then.
+      // Code that nobody awaited may go on after its section has ended. Then the next section around it counts.
       if (part.state === 'released') continue
       innermost ??= part.turn.inside
       if (section.shape.mode !== 'exclusive' && !covers(section.shape, shape)) around.push(part.turn)
       continue
     }
     const turns = outermost.get(part)
-    // What is not held any more can be had like every other lock.
+    // A lock that is not held any more is claimed in the usual way.
     const isHeld = turns !== undefined && !turns.isClosed && !isOver(part)
     if (isHeld && (part.isExclusive || covers(section.shape, shape))) return { hold: part, turns: innermost ?? turns, around }
     innermost = undefined
@@ -220,7 +223,7 @@ function covers(held: Shape, wanted: Shape): boolean {
   return wanted.mode === 'counted' && held.limit === wanted.limit && held.permits >= wanted.permits
 }
 
-/** Part of a hold that ends with the section around it. */
+/** A claim's share of a lock, which the section around it will release. */
 class SharedHold implements ClaimedLock {
   readonly name: string
   readonly names: readonly string[]
@@ -265,7 +268,7 @@ class SharedHold implements ClaimedLock {
     throw new LockOptionError('reentrant', true, 'shares a hold that is not its own: downgrade the lock of the outermost section')
   }
 
-  /** The lock itself is released when the section around it ends. */
+  /** Ends the share. The lock itself is released when the section around it ends. */
   async release(): Promise<ReleaseOutcome> {
     if (this.isReleased) return { released: false, reason: 'already released' }
     const { state } = this.hold
@@ -276,7 +279,7 @@ class SharedHold implements ClaimedLock {
     return state === 'lost' ? { released: false, reason: 'lost' } : { released: true }
   }
 
-  /** It is held together with others, under one token for all. */
+  /** Called when it is held together with other locks: all of them have this token. */
   useToken(fencingToken: number): void {
     this.hold.useToken(fencingToken)
   }

@@ -13,9 +13,9 @@ export function checkSection(fn: unknown): void {
 export type Ending = { readonly value: unknown } | { readonly error: unknown }
 
 /**
- * Runs `fn` and releases the lock, whatever comes of it: a problem at the release never masks an error or a result.
+ * Runs `fn` and then releases the lock. A problem at the release never hides the result or the error of `fn`.
  *
- * @param release default: the lock is left, which releases it unless it was passed on
+ * @param release default: releases the lock, unless `serialize()` has passed it on
  */
 export async function runSection<L extends ClaimedLock, T>(
   lock: L,
@@ -34,14 +34,14 @@ export async function runSection<L extends ClaimedLock, T>(
   return value
 }
 
-/** Says what was wrong with a release; never throws. */
+/** Returns what was wrong with a release, and never throws. */
 async function releaseProblem(
   lock: ClaimedLock,
   release: Promise<ReleaseOutcome>,
 ): Promise<LockLostError | LockUnavailableError | undefined> {
   try {
     const outcome = await release
-    // Who released it inside the critical section has had the answer.
+    // If the section released the lock itself, it has had the answer.
     if (outcome.released || outcome.reason === 'already released') return undefined
     const message = `the lock ${JSON.stringify(lock.name)} had been lost when it was released`
     return new LockLostError(message, { key: lock.name, cause: lock.signal.reason })
@@ -51,12 +51,12 @@ async function releaseProblem(
   }
 }
 
-/** The caller's error stays what it is; the release's problem is put beside it where it takes one. */
+/** Attaches a problem at the release to the caller's error, if that is possible. */
 function attach(error: unknown, problem: Error | undefined): void {
   if (problem === undefined || typeof error !== 'object' || error === null) return
   try {
     Object.defineProperty(error, 'releaseError', { value: problem, configurable: true, writable: true })
   } catch {
-    // It is frozen, or has such a property of its own.
+    // The error is frozen, or has a property with this name.
   }
 }

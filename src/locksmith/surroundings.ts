@@ -1,6 +1,6 @@
 /**
- * Which locks the code holds that makes a claim: those of the sections that it runs in. It follows from the async context, so that a section beside
- * another, such as that of another request, is none of them. A lock of `acquire` has no section.
+ * Which locks are held around a claim: those of the sections that the calling code runs in. The async context tells that, so sections of
+ * other requests do not count. Nor do locks of `acquire`, which have no section.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
@@ -8,16 +8,16 @@ import { type HeldLock, SingleHeldLock } from '../locks/held-lock.js'
 import { MultiHeldLock } from '../locks/multi-held-lock.js'
 import { type Context, within } from '../util/context.js'
 
-/** A lock that is held around a claim, by the id under which the server knows it. */
+/** A lock that is held around a claim. `id`: as the server knows it. */
 export interface Hold {
   readonly name: string
   readonly id: string
 }
 
 interface Section {
-  /** Without those that are shared with a section around: they are that one's. */
+  /** Without locks that it shares with a section around it: they are listed there. */
   readonly locks: readonly SingleHeldLock[]
-  /** The ids of locks that its locksmith still keeps. */
+  /** The server's id of a lock. Undefined: the locksmith does not hold it any more. */
   readonly idOf: (lock: SingleHeldLock) => string | undefined
   outer: Section | undefined
 }
@@ -34,12 +34,12 @@ export function inSection<L extends HeldLock, T>(lock: L, idOf: Section['idOf'],
   )
 }
 
-/** Does something that has these locks until it is done. */
+/** Runs `work`, so that claims in it know that these locks are held around them. */
 export function holding<T>(locks: readonly SingleHeldLock[], idOf: Section['idOf'], work: () => T): T {
   return sections.run({ locks, idOf, outer: withoutEnded(sections.getStore()) }, work)
 }
 
-/** What is held around the code that runs now, or ran in a context that was kept; the innermost first. */
+/** The locks that are held around the code that runs now, the innermost first. @param context of earlier code, to look there instead */
 export function holdsAround(context?: Context): Hold[] {
   const holds: Hold[] = []
   let section = context === undefined ? sections.getStore() : within(context, () => sections.getStore())
@@ -52,7 +52,7 @@ export function holdsAround(context?: Context): Hold[] {
   return holds
 }
 
-/** Work that goes on after its section may begin the next one, and so for ever: what has ended is not kept. */
+/** Removes sections that have ended. Otherwise the list would grow for ever, if code that outlives its section begins another one each time. */
 function withoutEnded(section: Section | undefined): Section | undefined {
   let first = section
   while (first?.locks.every(isOver)) first = first.outer

@@ -1,6 +1,6 @@
 /**
- * Claims that share a hold do not ask the server. They exclude each other all the same: those beside each other take turns here, and only what is nested in
- * one of them runs under its turn.
+ * Claims that share a lock (see `reentrant.ts`) do not ask the server, but they still exclude each other. Claims in the same section take
+ * turns here. A claim nested in one of them shares its turn.
  */
 
 import type { Patience } from '../acquire/claim.js'
@@ -10,20 +10,20 @@ import type { Clock } from '../util/clock.js'
 import { anchor } from '../util/keep-alive.js'
 import { nextMoment } from '../util/moments.js'
 
-/** What asks for a turn. */
+/** A claim that asks for a turn. */
 export interface Asked {
   readonly shape: Shape
-  /** A function runs under it. */
+  /** Whether a function runs under it, and not an `acquire`. */
   readonly isSection: boolean
   /** When it asked: see {@link nextMoment}. */
   readonly at: number
 }
 
-/** Under which a claim holds the lock, with all that is nested in its section. */
+/** The time in which a claim has the lock, together with the claims nested in it. */
 export class Turn {
-  /** Of claims nested in it. */
+  /** The turns of claims nested in it. */
   readonly inside: Turns
-  /** Those that it is one of. */
+  /** The groups that it belongs to. */
   readonly among: Turns[] = []
   private hasEnded = false
 
@@ -35,14 +35,14 @@ export class Turn {
   }
 
   /**
-   * Whether another claim has to wait for it. What asks after an `acquire` was granted may be nested in it, for that has no section to tell: it goes first, or
-   * it would wait for itself.
+   * Whether another claim has to wait for it. An `acquire` has no section that would show which claims are nested in it. So every claim
+   * that comes after its grant counts as nested, because it could otherwise wait for itself.
    */
   excludes({ at }: Asked): boolean {
     return this.asked.isSection || at < this.begunAt
   }
 
-  /** The section has ended. What is nested in it may go on, if nobody awaited that: others have their turn after it. */
+  /** Ends the turn. If nested claims still run because nobody awaited them, others have to wait for them too. */
   end(): void {
     this.hasEnded = true
     this.leaveWhenOver()
@@ -59,15 +59,15 @@ interface Waiting {
   readonly settle: (found: Turn | 'ended') => void
 }
 
-/** The claims beside each other in one section. */
+/** The claims directly inside one section, which take turns. */
 export class Turns {
   private readonly running = new Set<Turn>()
   private readonly line = new Set<Waiting>()
-  /** The section that got the lock has ended. */
+  /** The section that acquired the lock has ended. */
   isClosed = false
 
   constructor(
-    /** What the section has. */
+    /** How much of the lock the section has. */
     private readonly shape: Shape,
     private readonly owner?: Turn,
   ) {}
@@ -77,15 +77,16 @@ export class Turns {
     return ![...this.running].some(({ asked }) => asked.isSection)
   }
 
-  /** Whether nobody has a turn but this one. */
+  /** Whether this is the only turn at present. */
   hasOnly(turn: Turn): boolean {
     return this.running.size === 1 && this.running.has(turn)
   }
 
   /**
-   * Resolves to the claim's turn; to `ended` if the lock is released or lost first; to null if others have their turn until the end of the wait.
+   * Waits for a turn. Resolves to `ended` if the lock is released or lost first, and to null if others have their turns until the end of the wait.
    *
-   * @param held the lock's signal. It also tells those who still have the lock that they have to end: `isOver` says if there is nothing to wait for
+   * @param held the lock's signal
+   * @param isOver whether the lock is gone. The signal alone does not say that: it also aborts when the holder only has to stop
    * @throws the signal's reason, when `signal` aborts first
    */
   enter(
@@ -157,7 +158,7 @@ export class Turns {
     return turn
   }
 
-  /** Who may be nested in another's hold can't wait behind those who wait for that. */
+  /** A claim that may be nested in a turn can't wait behind claims that wait for the end of that turn. */
   private goesFirst(asked: Asked): boolean {
     return this.line.size === 0 || [...this.running].some((turn) => !turn.excludes(asked))
   }

@@ -1,6 +1,6 @@
 /**
- * The Web Locks interface of browsers (https://w3c.github.io/web-locks/), between processes. Its rules of order, abort and steal hold; what it does not know
- * is that a lock can be lost: a request then rejects as one whose lock was stolen.
+ * The Web Locks interface of browsers (https://w3c.github.io/web-locks/), between processes, with its rules for order, abort and steal. The
+ * interface does not know that a lock can be lost. So a request rejects then as if its lock was stolen.
  */
 
 import { isLockError } from '../errors.js'
@@ -25,13 +25,13 @@ export interface WebLockOptions {
   mode?: WebLockMode | undefined
   /** Calls the callback with null if the lock is not free at this moment. Default false. */
   ifAvailable?: boolean | undefined
-  /** Takes the lock from whoever has it, whose request rejects with an AbortError. Default false. */
+  /** Takes the lock from its holder, whose request rejects with an AbortError. Default false. */
   steal?: boolean | undefined
   /** Ends the wait. Default: none. */
   signal?: AbortSignal | undefined
 }
 
-/** The lock that a callback gets. Browsers have `name` and `mode` alone. */
+/** The lock that a callback gets. Browsers have only `name` and `mode`. */
 export interface WebLock {
   /** The name that was requested. */
   readonly name: string
@@ -57,7 +57,8 @@ export interface WebLockInfo {
 export type WebLockCallback<T> = (lock: WebLock | null) => T | PromiseLike<T>
 
 /**
- * What `locks` of a locksmith offers: see https://w3c.github.io/web-locks/. It can be used where the type of `navigator.locks`, `LockManager`, is asked for.
+ * The property `locks` of a locksmith: see https://w3c.github.io/web-locks/. It can be used wherever `LockManager`, the type of
+ * `navigator.locks`, is expected.
  */
 export interface WebLockManager {
   /**
@@ -70,7 +71,7 @@ export interface WebLockManager {
   request<T>(this: void, name: string, callback: WebLockCallback<T>): Promise<Awaited<T>>
   /** The same with options. */
   request<T>(this: void, name: string, options: WebLockOptions, callback: WebLockCallback<T>): Promise<Awaited<T>>
-  /** Who holds and who waits, now. */
+  /** Lists who holds locks and who waits, at this moment. */
   query(this: void): Promise<{ held: WebLockInfo[]; pending: WebLockInfo[] }>
 }
 
@@ -80,10 +81,10 @@ const SHAPES: Record<WebLockMode, Shape> = {
 }
 const STEAL: Shape = Object.freeze({ ...EXCLUSIVE, inOrder: true, steal: true })
 
-/** With the server away, a query waits this long for the requests that were made before it. */
+/** How long a query waits for the requests that were made before it, if the server does not answer them. */
 const PLACING_MS = 2_000
 
-/** What a request was given, as the types of the interface have it. */
+/** The arguments of a request, converted to the types of the interface. */
 interface Request {
   readonly name: string
   readonly mode: WebLockMode
@@ -93,13 +94,13 @@ interface Request {
   readonly callback: WebLockCallback<unknown>
 }
 
-/** @param query who holds and who waits, of all locks of the locksmith */
+/** @param query lists all holders and waiters under the locksmith's prefix */
 export function makeWebLocks(claims: Claims, query: () => Promise<{ held: LockInfo[]; pending: LockInfo[] }>): WebLockManager {
-  /** Requests of which it is not known yet whether they hold the lock or wait for it. */
+  /** Requests that neither hold the lock yet nor are known to wait for it. */
   const unplaced = new Set<Promise<void>>()
   return Object.freeze({
     request: async (...args: unknown[]) => {
-      // Before anything is waited for: the caller's options may change, and its requests are granted in their order.
+      // Before the first await, because the caller may change its options, and requests are granted in the order of the calls.
       const request = readRequest(args)
       refuse(request)
       const placed = placeIn(unplaced)
@@ -114,13 +115,13 @@ export function makeWebLocks(claims: Claims, query: () => Promise<{ held: LockIn
   })
 }
 
-/** The whole of a long name is beside what stands for it in the store. */
+/** Shows a long name in full. The store has a short one in its place, and the full one in the metadata. */
 function infoOf({ name, mode, clientId, metadata }: LockInfo): WebLockInfo {
   const whole = metadata?.name
   return { name: whole !== undefined && storedName(whole) === name ? whole : name, mode, clientId }
 }
 
-/** Adds a promise to a set, which leaves it when the function that is returned is called. */
+/** Adds a promise to a set. The returned function resolves and removes it. */
 function placeIn(unplaced: Set<Promise<void>>): () => void {
   let resolve = () => {}
   const promise = new Promise<void>((settle) => {
@@ -133,12 +134,12 @@ function placeIn(unplaced: Set<Promise<void>>): () => void {
   }
 }
 
-/** In the order, and with the conversions, of Web IDL. */
+/** Reads the arguments in the order, and with the conversions, of Web IDL. @throws TypeError one is wrong */
 function readRequest(args: readonly unknown[]): Request {
   if (args.length < 2) {
     throw new TypeError(`request needs a name and a callback, and got ${args.length} argument${args.length === 1 ? '' : 's'}`)
   }
-  // Not by String(), which takes symbols.
+  // String() would accept symbols.
   const name = `${args[0]}`
   const options = readOptions(args.length === 2 ? undefined : args[1])
   const callback = args.length === 2 ? args[1] : args[2]
@@ -171,7 +172,7 @@ function readMode(given: unknown): WebLockMode {
 function readSignal(given: unknown): AbortSignal | undefined {
   if (given === undefined) return undefined
   const signal = given as AbortSignal | null
-  // Not by its class: test environments have others.
+  // Not checked by its class, because test environments have other classes.
   const isSignal = typeof signal === 'object' && typeof signal?.addEventListener === 'function' && typeof signal.aborted === 'boolean'
   if (!isSignal) throw new TypeError('the signal of a lock request must be an AbortSignal')
   return signal
@@ -187,48 +188,48 @@ function refuse({ name, mode, ifAvailable, steal, signal }: Request): void {
   if (signal?.aborted) throw reasonOf(signal)
 }
 
-/** @param onWaiting told when it has to wait */
+/** @param onWaiting called when the request has to wait */
 async function claim(claims: Claims, request: Request, onWaiting: () => void): Promise<SingleHeldLock | null> {
   const { name, mode, ifAvailable, steal, signal } = request
   const stored = storedName(name)
   const isLong = stored !== name
-  // Two names with such halves would be one in their digests.
+  // The digest of a long name can't tell halves of characters apart: refuse such names.
   if (isLong) checkName(name, 'name', true)
   const options = { ...claims.sectionDefaults, signal, onWaiting, ...(isLong && { metadata: { name } }) }
   const claimed = claims.claimAs(stored, steal ? STEAL : SHAPES[mode], options, ifAvailable || steal)
   const lock = (await (isLong ? claimed.catch((error) => throwAbout(name, error)) : claimed)) as SingleHeldLock | null
-  // A store that somebody else wrote may not know of it.
+  // A store that somebody else wrote may not support `steal`.
   if (lock === null && steal) throw new DOMException("this store can't take a lock from its holder", 'NotSupportedError')
   if (lock === null || !signal?.aborted) return lock
-  // Aborted after the grant, but before the callback could run.
+  // The signal has aborted after the grant, but before the callback could run.
   lock.giveBack().catch(() => undefined)
   throw reasonOf(signal)
 }
 
-/** An error about what stands for a name in the store is about the name. */
+/** Puts the full name into an error, in place of the short one in the store. */
 function throwAbout(name: string, error: unknown): never {
   if (isLockError(error) && error.key !== undefined) Object.assign(error, { key: name })
   throw error
 }
 
-/** Rejects as soon as the lock is gone, also while the callback runs on. */
+/** Runs the callback under the lock. Rejects as soon as the lock is gone, even if the callback still runs. */
 function hold(lock: SingleHeldLock, { name, mode, callback }: Request): Promise<unknown> {
   const { signal, fencingToken } = lock
   return new Promise((resolve, reject) => {
     const tellLoss = () => {
-      // A lock that its locksmith is about to release is still held.
+      // The signal also aborts when the locksmith is being closed, and then the lock is still held.
       if (lock.state === 'lost') reject(lossOf(lock))
     }
     const release = async () => {
       tellLoss()
       signal.removeEventListener('abort', tellLoss)
       const outcome = await lock.release()
-      // The callback ended before it could hear of the theft. Without an answer nothing is known of one, and its result counts.
+      // The lock may have been stolen just before the callback ended. If the server did not answer, nobody knows, and the result counts.
       if (!lock.isUncertain) tellLoss()
       return outcome
     }
     signal.addEventListener('abort', tellLoss)
-    // It may have been stolen before the callback could run, which it does all the same.
+    // The lock may have been stolen before the callback could run. The callback runs all the same.
     tellLoss()
     runSection(lock, () => callback(Object.freeze({ name, mode, signal, fencingToken })), release).then(resolve, reject)
   })

@@ -1,14 +1,13 @@
-/** The locksmith that an application's providers get: each call goes to the one that takes claims at this moment. */
+/** The locksmith that an application injects. It passes each call to the locksmith that accepts claims at that moment: see `shifts.ts`. */
 
 import type { Locksmith } from '../index.js'
 import type { Shifts } from './shifts.js'
 
 type Methods = Readonly<Record<string, (...args: readonly unknown[]) => Promise<never>>>
 
-/** Of each of these locksmiths, how it ends. */
 const all = new WeakMap<object, Shifts>()
 
-/** Undefined for a locksmith that a test has put in its place. */
+/** Undefined: a test has replaced the locksmith by its own. */
 export const shiftsOf = (locksmith: object): Shifts | undefined => all.get(locksmith)
 
 export function appLocksmith(shifts: Shifts): Locksmith {
@@ -16,7 +15,7 @@ export function appLocksmith(shifts: Shifts): Locksmith {
     ((...args: unknown[]) =>
       shifts.ask(args, (locksmith, tracked) => (locksmith as unknown as Methods)[name as string]?.(...tracked) as never)) as Locksmith[Name]
 
-  /** What describes a lock, with functions that claim it. Making it anew sends nothing. */
+  /** A mutex or the like, whose methods make the same one on the present locksmith at each call. Making one sends nothing. */
   const recipe = <Recipe extends object>(make: (locksmith: Locksmith) => Recipe): Recipe => {
     const follow = ([name, value]: [string, unknown]): [string, unknown] => {
       const part = (locksmith: Locksmith) => (make(locksmith) as Record<string, unknown>)[name]

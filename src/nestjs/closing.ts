@@ -1,13 +1,13 @@
 /**
- * Ends the locks of an application with it, in Nest's order:
+ * Closes the locksmith when the application shuts down, in the order of Nest's hooks:
  *
- * 1. `onModuleDestroy`, in which many providers close their connections. What runs under a lock ends before that.
- * 2. `beforeApplicationShutdown`, in which others wait until no more requests are sent to this process. Locks are granted as before.
- * 3. The server takes no more connections, and Nest waits for its last requests.
- * 4. `onApplicationShutdown`, in which the other providers close their connections. The locksmith is closed before that.
+ * 1. `onModuleDestroy`: many providers close their connections. Functions under a lock end before that.
+ * 2. `beforeApplicationShutdown`: providers may wait until no more requests are sent to this process. Locks are granted as before.
+ * 3. The server accepts no more connections, and Nest waits for the last requests.
+ * 4. `onApplicationShutdown`: the other providers close their connections. The locksmith is closed before that.
  *
- * Each hook is called module by module, by their distance from the root: the farthest first in Nest 10, the nearest first since 11, where global modules count
- * as the farthest of all. No place in the tree is always the first, so this module's distance is set to what is.
+ * Nest calls each hook module by module, by their distance from the root: in Nest 10 the farthest first, since Nest 11 the nearest first,
+ * with global modules last. So we set the distance of this module to the value that comes first.
  */
 
 import type { Type } from '@nestjs/common'
@@ -15,10 +15,10 @@ import type { HttpAdapterHost, ModulesContainer } from '@nestjs/core'
 import type { Locksmith } from '../index.js'
 import { shiftsOf } from './app-locksmith.js'
 
-/** Requests that run have so long to end undisturbed, unless `drainMs` says otherwise. */
+/** The default of `drainMs` while an HTTP server runs: how long requests have to end undisturbed. */
 const REQUEST_MS = 2_000
 
-/** A provider for its hooks. Nest waits for each of them, before it goes on to the next module. */
+/** A provider with Nest's hooks. Nest waits for each before it calls those of the next module. */
 export class Closing {
   constructor(
     private readonly locksmith: Locksmith,
@@ -30,7 +30,7 @@ export class Closing {
     const shifts = shiftsOf(this.locksmith)
     const hasRequests = this.host.httpAdapter?.getHttpServer?.()?.listening === true
     if (shifts !== undefined) return shifts.change(this.drainMs ?? (hasRequests ? REQUEST_MS : 0))
-    // A test may have put something else in its place, with only what it needs.
+    // A test may have replaced the locksmith by an object with only the methods that it needs.
     await this.locksmith.close?.({ drainMs: this.drainMs })
   }
 
@@ -39,10 +39,10 @@ export class Closing {
   }
 }
 
-/** Has a module end before all others. Nest sorts them when all providers have been made. */
+/** Makes Nest call the hooks of a module before all others. It sorts them after all providers have been made. */
 export function endFirst(module: Type, modules: ModulesContainer): void {
   const all = [...modules.values()]
-  // Nest's own module, which comes first here, is global.
+  // The first module is Nest's own, which is global. Only since Nest 11 does that give it the largest distance.
   const isNearestFirst = all[0]?.distance === Number.MAX_VALUE
   for (const one of all) {
     if (one.metatype === module) one.distance = isNearestFirst ? -1 : Number.MAX_VALUE

@@ -1,4 +1,4 @@
-/** How a locked method gets at its lock: its arguments are those of its caller. */
+/** Gives a locked method its lock, which can't be an argument because those are the caller's. */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { HeldLock } from '../index.js'
@@ -6,10 +6,10 @@ import type { HeldLock } from '../index.js'
 const locks = new AsyncLocalStorage<HeldLock>()
 
 /**
- * The lock of the `@Locked` method that runs, also in functions that it calls: its `signal` says when to stop. Of several, one within the
- * other, it is the innermost.
+ * The lock of the `@Locked` method that is running, also in functions that it calls. If such methods call each other, it is that of the
+ * innermost. Its `signal` says when to stop.
  *
- * @throws Error no locked method runs
+ * @throws Error no such method is running
  */
 export function currentLock(): HeldLock {
   const lock = locks.getStore()
@@ -17,7 +17,7 @@ export function currentLock(): HeldLock {
   return lock
 }
 
-/** Runs `fn` as the section of a lock. */
+/** Runs `fn` so that {@link currentLock} returns this lock in it. */
 export function withLock<T>(lock: HeldLock, fn: () => T): T {
   return locks.run(lock, fn)
 }

@@ -1,6 +1,6 @@
 /**
- * `halocksmith/nestjs`: a module that gives a NestJS application its locksmith and closes it in time, and a decorator for methods that run
- * while a lock is held.
+ * `halocksmith/nestjs`: a module that provides a locksmith to a NestJS application and closes it at the right time, and a decorator for
+ * methods that run under a lock.
  */
 
 export { currentLock } from './current-lock.js'

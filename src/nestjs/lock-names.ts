@@ -1,22 +1,22 @@
-/** Which locks a call needs: patterns are filled with its arguments. What is missing is an error, and never a part of a name. */
+/** Makes the names of a call's locks from patterns and its arguments. A missing value is an error, so that it never becomes a part of a name. */
 
 import { readOf } from '../checks.js'
 import { LockOptionError } from '../index.js'
 
 /**
- * The name of a lock, or several names; or a function that makes them of the method's arguments. In a text, `{0}` is the first argument, and
- * `{0.id}` a property of it.
+ * One name or several, or a function that makes them from the method's arguments. In a text, `{0}` stands for the first argument and
+ * `{0.id}` for its property `id`.
  */
 export type LockNames<Args extends unknown[] = unknown[]> = string | readonly string[] | ((...args: Args) => string | readonly string[])
 
-/** What a name may hold: its parts by the place of an argument and its properties, such as `0.customer.id`. */
+/** What braces may contain: the index of an argument and names of properties, such as `0.customer.id`. */
 const PATH = /^\d+(\.[\w$-]+)*$/
-/** What JavaScript writes into a text in place of a value that is missing. The short ones may also be part of a word, or of an id. */
+/** What JavaScript writes into a text for a missing value. `null` and `NaN` count only if they are no part of a word or an id. */
 const MISSING = /undefined|\[object \w+\]|(?<![A-Za-z\d])(?:null|NaN)(?![A-Za-z\d])/
 
 type Fill = (args: readonly unknown[]) => string | readonly string[]
 
-/** Checks what a decorator was given, once; the result makes the names for each call. */
+/** Checks the names that a decorator was given. The function that it returns makes the names for a call. */
 export function lockNames(names: LockNames<never[]>): Fill {
   return readOf('names', names, () => toFill(names))
 }
@@ -33,11 +33,11 @@ function toFill(names: LockNames<never[]>): Fill {
 
 function pattern(text: string): (args: readonly unknown[]) => string {
   if (typeof text !== 'string') throw new LockOptionError('name', text, 'must be a string')
-  // Every other part is what stood in braces.
+  // The parts with odd indexes were in braces.
   const parts = text.split(/\{([^{}]*)\}/)
   for (const [i, part] of parts.entries()) {
     if (i % 2 === 0 ? !/[{}]/.test(part) : PATH.test(part)) continue
-    // Names of parameters are gone when the program was minified.
+    // Names of parameters can't work, because a minifier changes them.
     const reason = 'may have only the places of arguments in braces, such as {0} or {0.id}; for anything else, give a function: (id) => `…`'
     throw new LockOptionError('name', text, reason)
   }
@@ -52,7 +52,7 @@ function valueAt(path: string, args: readonly unknown[], text: string): string {
   throw new LockOptionError(`{${path}}`, value, `in the lock's name ${JSON.stringify(text)} must be a text that is not empty, or a number`)
 }
 
-/** A template literal takes whatever it is given. */
+/** Refuses names in which a template literal has put a missing value. */
 function checkMade(made: string | readonly string[]): string | readonly string[] {
   for (const name of Array.isArray(made) ? made : [made]) {
     const missing = typeof name === 'string' && MISSING.exec(name)?.[0]

@@ -1,35 +1,38 @@
-/** The decorator for methods that run while a lock is held. */
+/** The decorator for methods that run under a lock. */
 
 import { type AcquireOptions, type HeldLock, LockOptionError, type Locksmith } from '../index.js'
 import { withLock } from './current-lock.js'
 import { type LockNames, lockNames } from './lock-names.js'
 import { hiddenKey, injectHidden } from './tokens.js'
 
-/** Options of `@Locked`: those of an acquire, and these. */
+/** Options of `@Locked`, besides those of a claim. */
 export interface LockedOptions extends AcquireOptions {
-  /** While somebody else has the lock, the method is not run, and the call resolves to undefined. `waitMs` has no effect then. Default false. */
+  /**
+   * Whether to skip the call if the lock is busy, instead of waiting for it: it then resolves to undefined. `waitMs` has no effect. Default
+   * false.
+   */
   skipIfBusy?: boolean | undefined
-  /** Which locksmith, by its name, if the application has several. Default: the one without a name. */
+  /** The name of the locksmith, if the application has several. Default: the one without a name. */
   locksmith?: string | undefined
 }
 
-/** A method that may be locked. Callers get a promise: what returns a value at once would not keep its type. */
+/** A method that can be locked. It must return a promise or nothing, because callers of a locked method always get a promise. */
 // biome-ignore lint/suspicious/noConfusingVoidType: a method that returns nothing is declared so
 export type LockableMethod = (...args: never[]) => Promise<unknown> | void
 
 /** Works as a decorator of TypeScript's `experimentalDecorators`, which Nest uses, and as a standard one. */
 export interface LockedDecorator {
-  /** A standard one. */
+  /** As a standard decorator. */
   <Method extends LockableMethod>(method: Method, context: ClassMethodDecoratorContext): Method
   /** With `experimentalDecorators`. */
   <Method extends LockableMethod>(target: object, key: string | symbol, descriptor: TypedPropertyDescriptor<Method>): void
 }
 
 /**
- * The method runs while the lock is held: `@Locked('invoice:{0}')` or `@Locked((id) => `invoice:${id}`)`. It finds its lock with `currentLock()`.
- * Calls reject as {@link Locksmith.using} does.
+ * Runs the method under a lock: `@Locked('invoice:{0}')` or `@Locked((id) => `invoice:${id}`)`. In the method, `currentLock()` returns the
+ * lock. Calls reject with the same errors as {@link Locksmith.using}.
  *
- * @throws LockOptionError it can't be used like this
+ * @throws LockOptionError the names or options are wrong, or this is no method of an object
  */
 export function Locked<Args extends unknown[]>(names: LockNames<Args>, options: LockedOptions = {}): LockedDecorator {
   const namesOf = lockNames(names as LockNames<never[]>)
@@ -58,7 +61,7 @@ export function Locked<Args extends unknown[]>(names: LockNames<Args>, options: 
 
 type Method = (this: object, ...args: unknown[]) => unknown
 
-/** What a standard decorator gets, where others get the name of the method. */
+/** Whether the second argument is that of a standard decorator; the others get the method's name. */
 function isContext(place: unknown): place is DecoratorContext {
   return typeof place === 'object' && place !== null
 }
@@ -76,17 +79,17 @@ function locksmithOf(instance: object, key: symbol): Locksmith {
   throw new LockOptionError(`the locksmith of ${instance?.constructor?.name ?? 'a method without its object'}`, locksmith, reason)
 }
 
-/** What reflect-metadata adds to Reflect. Nest loads it. */
+/** What the package reflect-metadata, which Nest loads, adds to Reflect. */
 interface ReflectMetadata {
   getOwnMetadataKeys(target: object): unknown[]
   getOwnMetadata(key: unknown, target: object): unknown
   defineMetadata(key: unknown, value: unknown, target: object): void
 }
 
-/** Other decorators leave notes on the function that they see, such as the path of a route: they go on to the one that takes its place. */
+/** Copies what other decorators have stored on the original function, such as the path of a route. */
 function likeOriginal(original: Method, replacement: Method): Method {
   for (const key of Reflect.ownKeys(original)) {
-    // Not those that every function has to itself.
+    // Every function has these of its own.
     if (key === 'prototype' || key === 'arguments' || key === 'caller') continue
     Object.defineProperty(replacement, key, Object.getOwnPropertyDescriptor(original, key) as PropertyDescriptor)
   }

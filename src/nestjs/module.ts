@@ -1,4 +1,4 @@
-/** The module that a NestJS application imports to have a locksmith. */
+/** The module that a NestJS application imports to get a locksmith. */
 
 import { type DynamicModule, Module, type Provider } from '@nestjs/common'
 import { HttpAdapterHost, ModulesContainer } from '@nestjs/core'
@@ -9,31 +9,31 @@ import type { HalocksmithAsyncOptions, HalocksmithModuleOptions, LocksmithOption
 import { Shifts } from './shifts.js'
 import { getLocksmithToken } from './tokens.js'
 
-/** Providers of the module's own, which nobody else can inject. */
+/** Tokens of internal providers, which are not exported. */
 const OPTIONS = 'halocksmith options'
 const CLOSING = 'halocksmith closing'
 const NUMBER = 'halocksmith number'
 const LONGEST_DRAIN_MS = 365 * 24 * 3_600_000
 
 /**
- * How many modules were made. Nest 10, and later ones with `deep-hash`, take modules with the same text of metadata for one, and functions that make other
- * things can have the same text.
+ * A number for each module. Nest 10, and newer versions with `deep-hash`, treat modules as the same if the text of their metadata is.
+ * Different factories can have the same text.
  */
 let made = 0
 
-/** Gives the application a locksmith, and closes it when the application is closed. */
+/** Provides a locksmith to the application, and closes it when the application shuts down. */
 // biome-ignore lint/complexity/noStaticOnlyClass: this is what a dynamic module is
 export class HalocksmithModule {
-  /** With options that are known when the program is loaded. */
+  /** For options that are known when the program is loaded. */
   static forRoot(options: HalocksmithModuleOptions = {}): DynamicModule {
     const { locksmith, isGlobal } = options
     return HalocksmithModule.forRootAsync({ locksmith, isGlobal, useFactory: () => without(options, ['locksmith', 'isGlobal']) })
   }
 
   /**
-   * With options that other providers make, or know.
+   * For options that depend on other providers.
    *
-   * @throws LockOptionError it says nothing, or more than one thing, of who makes them
+   * @throws LockOptionError there is not exactly one of `useFactory`, `useClass` and `useExisting`
    */
   static forRootAsync(options: HalocksmithAsyncOptions): DynamicModule {
     const token = getLocksmithToken(options.locksmith)
@@ -52,7 +52,7 @@ export class HalocksmithModule {
     }
   }
 }
-// Not as a decorator: this package is compiled without them.
+// Called as a function, because this package is compiled without decorators.
 Module({})(HalocksmithModule)
 
 function optionsProviders({ useFactory, useClass, useExisting, inject = [] }: HalocksmithAsyncOptions): Provider[] {
@@ -70,10 +70,10 @@ function optionsProviders({ useFactory, useClass, useExisting, inject = [] }: Ha
 }
 
 function makeLocksmith(source: LocksmithSource): Locksmith {
-  // Without them it would be the server of this machine.
+  // Without options, locks would silently be on the default server.
   if (source === undefined || source === null) throw new LockOptionError('options', source, 'must be an object, whoever makes them')
   const { drainMs = 0 } = source
-  // When the application ends is too late to find out.
+  // Checked now, because close() would find out only when the application shuts down.
   if (!Number.isInteger(drainMs) || drainMs < 0 || drainMs > LONGEST_DRAIN_MS) {
     throw new LockOptionError('drainMs', drainMs, `must be a whole number from 0 to ${LONGEST_DRAIN_MS}`)
   }
@@ -82,8 +82,8 @@ function makeLocksmith(source: LocksmithSource): Locksmith {
 }
 
 /**
- * The same options without some members. Not by spread syntax, which would lose the getters of a class and what makes a client one: the locks would be on the
- * default server.
+ * Copies the options without some members. Spread syntax would lose getters of a class, and the methods by which a client is recognized, so
+ * that locks would silently be on the default server.
  */
 function without(options: object, names: readonly string[]): object {
   if (typeof options !== 'object' || !names.some((name) => name in options)) return options

@@ -1,16 +1,16 @@
-/** Options of the module, in the forms that Nest's own modules have them. */
+/** Options of the module. They have the same forms as those of Nest's own modules. */
 
 import type { InjectionToken, ModuleMetadata, OptionalFactoryDependency, Type } from '@nestjs/common'
 import type { CloseOptions, LocksmithOptions } from '../index.js'
 
-/** What a factory returns: the options of `createLocksmith`, and how it is closed with the application. */
+/** What a factory returns: the options of `createLocksmith` and of its `close`. */
 export interface LocksmithSource extends LocksmithOptions, CloseOptions {}
 
-/** What says which locksmith it is, and who may inject it. */
+/** Which locksmith it is, and who can inject it. */
 interface Placement {
-  /** Its name, if the application has several: for `@InjectLocksmith('reports')`. Default: none. */
+  /** The name of this locksmith, if the application has several: `@InjectLocksmith('reports')`. Default: none. */
   locksmith?: string | undefined
-  /** Whether all modules can inject it, and not only those that import this one. Default true. */
+  /** Whether all modules can inject the locksmith. If not, only those that import this module can. Default true. */
   isGlobal?: boolean | undefined
 }
 
@@ -27,13 +27,13 @@ export interface LocksmithOptionsFactory {
 export interface HalocksmithAsyncOptions extends Placement {
   /** Modules whose providers the factory needs. Default: none. */
   imports?: ModuleMetadata['imports']
-  /** What `useFactory` gets as its arguments. Default: none. */
+  /** The providers that `useFactory` gets as arguments. Default: none. */
   inject?: (InjectionToken | OptionalFactoryDependency)[]
   /** Makes the options. */
   // biome-ignore lint/suspicious/noExplicitAny: what it gets is as `inject` says, which types can't follow
   useFactory?: (...args: any[]) => LocksmithSource | Promise<LocksmithSource>
-  /** Nest makes an object of this class, which makes the options. */
+  /** A class that makes the options. Nest creates an object of it. */
   useClass?: Type<LocksmithOptionsFactory>
-  /** A provider that is there already makes the options. */
+  /** An existing provider that makes the options. */
   useExisting?: InjectionToken<LocksmithOptionsFactory>
 }

@@ -1,26 +1,27 @@
 /**
- * An application's locks while it ends. Nest asks providers to end before its server does, and requests that come meanwhile need locks. So one locksmith is
- * closed with all that runs under its locks, as providers may close next what that needs, and another has taken its place before: the next shift.
+ * Lets an application use locks while it shuts down. Nest calls `onModuleDestroy` while its server still accepts requests, and these need
+ * locks. After that hook, other providers may close their connections, so all functions under a lock have to end in it. So we close the
+ * locksmith, and a new one (the next shift) takes new claims.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { type CloseOptions, LockClosedError, type Locksmith } from '../index.js'
 import { clearTimeout, monotonicMs, setTimeout } from '../util/node.js'
 
-/** The longest delay that Node's timers keep. */
+/** The longest delay of Node's timers. */
 const LONGEST_TIMEOUT_MS = 2 ** 31 - 1
 
-/** At first, claims that wait are waited for so long: most get their lock within it, and the others go on at the next locksmith. */
+/** How long the first locksmith stays open for claims that wait. Most get their lock in this time; the others go on with the next locksmith. */
 const CLAIM_MS = 2_000
 /**
- * Whoever has waited for longer goes on at no other: Nest waits for requests and for the hooks of providers, and both may wait for a lock. So each locksmith but
- * the first is relieved after this time.
+ * How long a claim may wait during the shutdown, in all. Nest waits for requests and hooks, which may wait for a lock, so that it could
+ * take for ever. Each locksmith but the first is replaced after this time.
  */
 const LONGEST_WAIT_MS = 5_000
-/** What runs under a lock then has at least so long to end undisturbed: it may have begun a moment before. */
+/** How long functions under a lock of a replaced locksmith have at least: they may have just begun. */
 const REQUEST_MS = 2_000
 
-/** A locksmith, and how much is going on under its locks. */
+/** A locksmith, with the number of its waiting claims and running functions. */
 class Shift {
   private waiting = 0
   private running = 0
@@ -28,7 +29,7 @@ class Shift {
 
   constructor(readonly locksmith: Locksmith) {}
 
-  /** A claim waits until the function that is returned is called for the first time. */
+  /** Counts a claim as waiting until the function that is returned is called. */
   wait(): () => void {
     let count = 1
     this.waiting += 1
@@ -49,7 +50,7 @@ class Shift {
     }
   }
 
-  /** Resolves when nothing runs or waits, or the time is over. What waits has `claimMs` at most. */
+  /** Resolves when nothing runs or waits, or after `limitMs`. Waiting claims count only for `claimMs`. */
   async idle(limitMs: number, claimMs: number): Promise<void> {
     if (limitMs === 0) return
     const timers: ReturnType<typeof setTimeout>[] = []
@@ -69,13 +70,13 @@ class Shift {
   }
 }
 
-/** A function that holds a lock. What it leaves behind, such as a timer or a server, is outside when it has ended. */
+/** A function under a lock. Timers or servers that it has started keep its async context, so `isRunning` says when it has ended. */
 interface Section {
   readonly shift: Shift
   isRunning: boolean
 }
 
-/** What a locksmith was asked: arguments that are functions run under its locks. */
+/** Calls a method of a locksmith. Functions among the arguments run under its locks. */
 type Ask<T> = (locksmith: Locksmith, args: readonly unknown[]) => Promise<T>
 
 export class Shifts {
@@ -85,7 +86,7 @@ export class Shifts {
   readonly #first: Shift
   #now: Shift
   #isClosed = false
-  /** As of the first change. */
+  /** That of the first call of {@link change}. */
   #drainMs: number | undefined
   #timer: ReturnType<typeof setTimeout> | undefined
 
@@ -100,10 +101,10 @@ export class Shifts {
     return this.#now.locksmith
   }
 
-  /** Has a claim made by the locksmith of this moment, and by the next one if it was closed before the claim was granted. */
+  /** Makes a claim on the present locksmith. If that is closed before the claim is granted, it goes on with the next one. */
   async ask<T>(args: readonly unknown[], ask: Ask<T>): Promise<T> {
     const around = this.#around.getStore()
-    // A function may need more locks to come to its end, and only its own locksmith knows which it has.
+    // A function may need more locks to finish. Only its own locksmith knows which ones it holds.
     if (around?.isRunning) return ask(around.shift.locksmith, this.#tracked(args, around.shift))
     const sinceMs = monotonicMs()
     for (;;) {
@@ -126,12 +127,12 @@ export class Shifts {
     }
   }
 
-  /** Who leads, or stands by for it, is told once that the application ends, and does not stand again. */
+  /** `lead` always uses the first locksmith, so that it ends when the shutdown begins and does not start again. */
   lead(args: readonly unknown[], ask: Ask<void>): Promise<void> {
     return ask(this.#first.locksmith, this.#tracked(args, this.#first))
   }
 
-  /** Ends what runs, as `close()` does, while others go on claiming locks. */
+  /** Closes the present locksmith, while new claims go to the next one. */
   async change(drainMs: number, claimMs = CLAIM_MS): Promise<void> {
     if (this.#isClosed) return
     this.#drainMs ??= drainMs
@@ -153,18 +154,18 @@ export class Shifts {
     await Promise.all([closed, ...this.#ending])
   }
 
-  /** At a claim: the locksmith that gets it is relieved in time, unless it is the first. */
+  /** Called at each claim during the shutdown: makes sure that the locksmith is replaced after {@link LONGEST_WAIT_MS}. */
   #limit(): void {
     if (this.#isClosed || this.#drainMs === undefined) return
     const drainMs = Math.max(this.#drainMs, REQUEST_MS)
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined
-      // Whoever closes the whole is told of what fails.
+      // `close()` reports failures.
       this.change(drainMs, 0).catch(() => undefined)
     }, LONGEST_WAIT_MS)
   }
 
-  /** The same arguments, with functions that are known to run while they do. */
+  /** Wraps functions among the arguments, so that we know while they run. */
   #tracked(args: readonly unknown[], shift: Shift, begin = (): void => {}): readonly unknown[] {
     return args.map((arg) => {
       if (typeof arg !== 'function') return arg

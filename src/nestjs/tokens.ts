@@ -1,25 +1,30 @@
-/** How a locksmith is asked for: by a token, by a decorator, and by locked methods, for which Nest puts it into their object. */
+/** Injects locksmiths: by token, by decorator, and into objects with locked methods. */
 
 import { Inject } from '@nestjs/common'
 import { LockOptionError } from '../index.js'
 
-/** Injects a locksmith into a parameter of a constructor or a property, or into the locked methods of a class. */
+/** Injects a locksmith into a parameter of a constructor, a property, or the locked methods of a class. */
 export interface InjectLocksmithDecorator {
-  /** On a class: for its locked methods. Only those with standard decorators need it. */
+  /** On a class, for its locked methods. Only needed with standard decorators. */
   // biome-ignore lint/complexity/noBannedTypes: a class is a function of any kind
   (target: Function, context?: ClassDecoratorContext): void
-  /** On a parameter, or on a property. */
+  /** On a parameter or property. */
   (target: object, key: string | symbol | undefined, index?: number): void
 }
 
-/** The token of a locksmith, for `inject: [getLocksmithToken()]` and `overrideProvider()`; by its name if the application has several. */
+/**
+ * The injection token of a locksmith, for `inject: [getLocksmithToken()]` and `overrideProvider()`.
+ *
+ * @param locksmith its name, if the application has several
+ * @throws LockOptionError it is no name
+ */
 export function getLocksmithToken(locksmith?: string): string {
   if (locksmith === undefined) return 'halocksmith'
   if (typeof locksmith === 'string' && locksmith !== '') return `halocksmith:${locksmith}`
   throw new LockOptionError('locksmith', locksmith, 'must be the name of a locksmith')
 }
 
-/** Injects the application's locksmith; by its name if there are several. */
+/** Injects a locksmith. @param locksmith its name, if the application has several */
 export function InjectLocksmith(locksmith?: string): InjectLocksmithDecorator {
   const token = getLocksmithToken(locksmith)
   return (target: object | undefined, key?: unknown, index?: number): void => {
@@ -32,17 +37,17 @@ export function InjectLocksmith(locksmith?: string): InjectLocksmithDecorator {
   }
 }
 
-/** The property in which locked methods find their locksmith. Nest shows its description when there is none to inject. */
+/** The property in which locked methods find their locksmith. Nest shows its description if there is no locksmith. */
 export function hiddenKey(locksmith?: string): symbol {
   return Symbol.for(`${getLocksmithToken(locksmith)}, provided by HalocksmithModule.forRoot()`)
 }
 
-/** Has Nest put the locksmith into each object that it makes of a class: so each application's objects have their own. */
+/** Makes Nest inject the locksmith into each object of a class, so that every application in the process uses its own. */
 export function injectHidden(prototype: object, locksmith?: string): void {
   const key = hiddenKey(locksmith)
   if (key in prototype) return
   Inject(getLocksmithToken(locksmith))(prototype, key)
-  // Who prints, compares or copies the object is not to meet it.
+  // Not enumerable, so that it does not appear when the object is printed, compared or copied.
   Object.defineProperty(prototype, key, {
     configurable: true,
     get: () => undefined,

@@ -1,13 +1,13 @@
-/** What metrics and spans say of a lock. All values are few: each combination of them makes a time series of its own. */
+/** Attributes of metrics and spans. Each must have few different values, because every combination makes its own time series. */
 
 import { type Attributes, diag } from '@opentelemetry/api'
 import { isLockError, type LockEvents } from '../index.js'
 import type { InstrumentLocksOptions } from './options.js'
 
-/** The type of the error of a lock that was lost. */
+/** The error type of a lost lock. */
 export const LOCK_LOST = 'LOCK_LOST'
 export const NAME = 'halocksmith.lock.name'
-/** As OpenTelemetry calls it, of whatever ended with an error. */
+/** OpenTelemetry's own attribute for the type of an error. */
 const ERROR_TYPE = 'error.type'
 
 /** The attributes of a lock with this name. */
@@ -19,7 +19,7 @@ export function attributesBy(nameOf: NonNullable<InstrumentLocksOptions['nameOf'
       const shown: unknown = nameOf(name)
       return typeof shown === 'string' ? { [NAME]: shown } : {}
     } catch (error) {
-      // Thrown from here it would end the process, which can do without a name.
+      // This runs in an event listener, where an error would end the process.
       diag.error('halocksmith: nameOf has thrown', error)
       return {}
     }
@@ -31,7 +31,7 @@ export function withError(attributes: Attributes, type: string | undefined): Att
   return type === undefined ? attributes : { ...attributes, [ERROR_TYPE]: type }
 }
 
-/** Which error a claim ended with, if it was one. Not its message, which has the lock's name in it. */
+/** The type of the error with which a claim ended, if any. Its message would have too many values, because it contains the lock's name. */
 export function errorTypeOf({ reason, error }: LockEvents['halocksmith:ungranted']): string | undefined {
   if (reason === 'timeout') return 'LOCK_TIMEOUT'
   if (reason === 'aborted') return 'aborted'

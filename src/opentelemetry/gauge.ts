@@ -2,14 +2,14 @@ import type { ObservableGauge, ObservableResult } from '@opentelemetry/api'
 import { queueMicrotask } from '../util/node.js'
 
 /**
- * Has an SDK ask for the values of a gauge, until the function that is returned is called, and once more after that: it goes on to show the last ones that it
- * got, and an alert would go on with them.
+ * Lets an SDK read the values of a gauge until the function that is returned is called, and once more after that. An SDK goes on to show
+ * the last values that it has read, so they must be those of the end, or an alert would never stop.
  */
 export function observeGauge(gauge: ObservableGauge, observe: (result: ObservableResult) => void): () => void {
   let stopped = false
   const callback = (result: ObservableResult): void => {
     observe(result)
-    // Not at once: the SDK goes through its list of callbacks.
+    // Later, because the SDK is iterating over its callbacks now.
     if (stopped) queueMicrotask(() => gauge.removeCallback(callback))
   }
   gauge.addCallback(callback)

@@ -7,23 +7,23 @@ import { observeGauge } from './gauge.js'
 import type { Part } from './part.js'
 import { DURATION, HOLD_DURATION, seconds } from './units.js'
 
-/** As many different sets of attributes as an SDK keeps of a metric. */
+/** An SDK keeps so many different sets of attributes for each metric. */
 const MOST_NAMES = 2_000
 
 interface Hold {
   readonly name: string
   readonly attributes: Attributes
   readonly sinceMs: number
-  /** Undefined until the lease has to be renewed: most locks are released before. */
+  /** Undefined until the first renewal. Most locks are released before. */
   renewedAtMs: number | undefined
 }
 
 export interface Holds extends Part {
-  /** By the ids of their claims. */
+  /** By claim id. */
   readonly held: ReadonlyMap<string, Hold>
 }
 
-/** @param before what is held already */
+/** @param before the locks that are held already */
 export function measureHolds(meter: Meter, attributesOf: AttributesOf, before: Holds['held'] = new Map()): Holds {
   const duration = meter.createHistogram('halocksmith.hold.duration', {
     ...HOLD_DURATION,
@@ -37,12 +37,12 @@ export function measureHolds(meter: Meter, attributesOf: AttributesOf, before: H
     const attributes = attributesOf(name)
     held.set(id, { name, attributes, sinceMs, renewedAtMs })
     holders.add(1, attributes)
-    // Prometheus sees no increase in a counter that begins with 1.
+    // A counter must begin with 0, or Prometheus does not see its first increase.
     losses.add(0, attributes)
   }
   const end = (id: string, errorType?: string): void => {
     const hold = held.get(id)
-    // It was granted before this began, or has been lost before its release.
+    // The lock was granted before measuring began, or was lost before its release.
     if (hold === undefined) return
     held.delete(id)
     holders.add(-1, hold.attributes)
@@ -72,13 +72,13 @@ export function measureHolds(meter: Meter, attributesOf: AttributesOf, before: H
   }
 }
 
-/** A histogram has a lock when it is released: one that never is shows here. */
+/** For locks that are never released: the histogram gets a lock only at its release. */
 function observeAge(meter: Meter, held: ReadonlyMap<string, Hold>): () => void {
   const gauge = meter.createObservableGauge('halocksmith.hold.age', {
     unit: 's',
     description: 'For how long the lock that this process has held for longest is held; 0: none is',
   })
-  // An SDK goes on to show the last value of what is not observed any more.
+  // An SDK goes on to show the last value of attributes that are no longer observed, so they are set to 0.
   const shown = new Map<unknown, Attributes>()
   const observe = (result: ObservableResult): void => {
     const nowMs = monotonicMs()
@@ -96,7 +96,7 @@ function observeAge(meter: Meter, held: ReadonlyMap<string, Hold>): () => void {
   return observeGauge(gauge, observe)
 }
 
-/** How the server answers has nothing to do with the names of locks. */
+/** Without names of locks, because these times depend on the server only. */
 function measureRenewals(meter: Meter, held: ReadonlyMap<string, Hold>): Part {
   const duration = meter.createHistogram('halocksmith.renewal.duration', {
     ...DURATION,

@@ -1,5 +1,5 @@
 /**
- * `halocksmith/opentelemetry`: metrics and spans that show how long a program waits for locks, and how long it holds them. Nothing else in the package
+ * `halocksmith/opentelemetry`: metrics and spans that show how long a program waits for locks and holds them. Nothing else in the package
  * loads OpenTelemetry.
  */
 

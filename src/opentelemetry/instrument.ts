@@ -4,8 +4,8 @@ import { join } from './measuring.js'
 import { checkOptions, type InstrumentLocksOptions } from './options.js'
 
 /**
- * Makes metrics and spans of all locks of this process, until the function that is returned is called. However often it is called, each provider gets every
- * lock once. Without a provider of its own it uses the global one, also if that is set later.
+ * Makes metrics and spans of all locks of this process, until the function that is returned is called. If it is called several times, each
+ * provider still gets every lock only once.
  *
  * @throws LockOptionError an option is wrong, or the installed `@opentelemetry/api` is older than 1.3
  */

@@ -1,4 +1,4 @@
-/** The same for programs that have a list of instrumentations. */
+/** `instrumentLocks` as a class, for programs that have a list of instrumentations. */
 
 import type { MeterProvider, TracerProvider } from '@opentelemetry/api'
 import { type Asker, join, SCOPE, VERSION } from './measuring.js'
@@ -6,12 +6,12 @@ import { checkOptions, type InstrumentLocksOptions } from './options.js'
 import { isGlobal } from './providers.js'
 
 /**
- * What `instrumentLocks` does, for `registerInstrumentations` and the `instrumentations` of a `NodeSDK`. It is on when one of them has enabled it.
+ * Does the same as `instrumentLocks`, for `registerInstrumentations` and the `instrumentations` of a `NodeSDK`, which enable it.
  *
  * @throws LockOptionError an option is wrong, or the installed `@opentelemetry/api` is older than 1.3
  */
 export class HalocksmithInstrumentation {
-  /** Which instrumentation it is. */
+  /** The name of this instrumentation. */
   readonly instrumentationName = SCOPE
   /** The version of halocksmith. */
   readonly instrumentationVersion = VERSION
@@ -27,18 +27,18 @@ export class HalocksmithInstrumentation {
     this.asker ??= join(this.options)
   }
 
-  /** Ends it. */
+  /** Stops making metrics and spans. */
   disable(): void {
     this.asker?.leave()
     this.asker = undefined
   }
 
-  /** From now on this one gets the metrics. The global one does so only if no other was given: registrations pass it on to all instrumentations. */
+  /** Sends the metrics to this provider. The global one is ignored if another was given, because registrations pass it to all instrumentations. */
   setMeterProvider(meterProvider: MeterProvider): void {
     if (!isGlobal(meterProvider)) this.change(checkOptions({ meterProvider }))
   }
 
-  /** From now on this one gets the spans. The global one does so only if no other was given. */
+  /** Sends the spans to this provider, as {@link setMeterProvider} does with metrics. */
   setTracerProvider(tracerProvider: TracerProvider): void {
     if (!isGlobal(tracerProvider)) this.change(checkOptions({ tracerProvider }))
   }
@@ -49,7 +49,7 @@ export class HalocksmithInstrumentation {
     this.change(checkOptions(changed))
   }
 
-  /** The options, and whether it is on. */
+  /** The options, and whether it is enabled. */
   getConfig(): InstrumentLocksOptions & { enabled: boolean } {
     return { ...this.options, enabled: this.asker !== undefined }
   }

@@ -1,6 +1,6 @@
 /**
- * What measures all locks of the process. There is one, whoever has asked for it, and from whichever copy of the package: a second one beside it would count
- * each lock twice.
+ * Measures all locks of the process. There is only one such object, shared by all calls and all copies of the package, because a second one
+ * would count every lock twice.
  */
 
 import { type LockEventName, onLockEvent } from '../index.js'
@@ -13,26 +13,25 @@ import { traceLocks } from './spans.js'
 import { measureWaits, type Waits } from './waits.js'
 
 export const SCOPE = 'halocksmith'
-/** That of the package; a test keeps them the same. */
+/** The version in package.json; a test compares them. */
 export const VERSION = '3.0.0'
 
-/** All that a part may listen to. */
+/** All events that a {@link Part} can handle. */
 const EVENTS: readonly LockEventName[] = [
   ...(['halocksmith:waiting', 'halocksmith:granted', 'halocksmith:ungranted', 'halocksmith:released'] as const),
   ...(['halocksmith:renewed', 'halocksmith:unknown', 'halocksmith:lost', 'halocksmith:dropped'] as const),
 ]
 
-/** Somebody who has asked for metrics and spans. */
+/** One call of `instrumentLocks`, or one enabled instrumentation. */
 export interface Asker {
-  /** From now on with other options. */
   change(options: InstrumentLocksOptions): void
   leave(): void
 }
 
-/** By this a copy of the package finds what another has begun. The number is that of the form of both. */
+/** Where copies of the package share the object. Change the number when its methods change. */
 const SHARED = Symbol.for('halocksmith.opentelemetry.1')
 
-/** @throws what a provider throws that was given */
+/** @throws what a provider throws */
 export function join(options: InstrumentLocksOptions): Asker {
   const shared = globalThis as { [SHARED]?: Pick<LockMeasuring, 'join'> | undefined }
   shared[SHARED] ??= new LockMeasuring(() => {
@@ -56,7 +55,7 @@ class LockMeasuring {
     ),
     new Outputs(tracerProviderOf, (provider, attributesOf) => traceLocks(provider.getTracer(SCOPE, VERSION), attributesOf)),
   ]
-  /** All of theirs. */
+  /** The parts of all outputs. */
   private parts: readonly Part[] = []
   private globalMeters: unknown
   private globalTracers: unknown
@@ -101,7 +100,7 @@ class LockMeasuring {
 
   private listen<K extends LockEventName>(event: K): () => void {
     return onLockEvent(event, (message) => {
-      // They are set when the SDK is started, which may be later.
+      // The SDK may set the global providers after this began.
       if (meterProviderOf({}) !== this.globalMeters || tracerProviderOf({}) !== this.globalTracers) this.adjust()
       for (const { on } of this.parts) on[event]?.(message)
     })

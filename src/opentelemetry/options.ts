@@ -1,4 +1,4 @@
-/** Options of the instrumentation. */
+/** Checks the options of the instrumentation. */
 
 import { type MeterProvider, metrics, type TracerProvider } from '@opentelemetry/api'
 import { checkObject, readOf, refuseUnknown } from '../checks.js'
@@ -7,26 +7,26 @@ import { LockOptionError } from '../index.js'
 /** Options of `instrumentLocks` and of a `HalocksmithInstrumentation`. */
 export interface InstrumentLocksOptions {
   /**
-   * What metrics and spans show of a lock's name: `invoice:*` for `invoice:42`. It should return few different texts, for each of them makes time series
-   * of its own; undefined shows nothing. Default: names are not shown.
+   * Returns what metrics and spans show for a lock's name, such as `invoice:*` for `invoice:42`; undefined: nothing. It should return few
+   * different texts, because each makes its own time series. Default: names are not shown.
    */
   nameOf?: ((name: string) => string | undefined) | undefined
-  /** Gets the metrics. Default: the global one, which may be set later. */
+  /** Gets the metrics. Default: the global provider, even if it is set later. */
   meterProvider?: MeterProvider | undefined
-  /** Gets the spans. Default: the global one, which may be set later. */
+  /** Gets the spans. Default: the global provider, even if it is set later. */
   tracerProvider?: TracerProvider | undefined
 }
 
-/** The options, and what each must be, or have as a method. */
+/** The options, each with the method that its value must have. Undefined: the value itself must be a function. */
 const KNOWN: Record<keyof InstrumentLocksOptions, string | undefined> = {
   nameOf: undefined,
   meterProvider: 'getMeter',
   tracerProvider: 'getTracer',
 }
 
-/** A copy of the options, which are the caller's. */
+/** Returns a checked copy of the options. @throws LockOptionError an option is wrong, or `@opentelemetry/api` is too old */
 export function checkOptions(options: unknown): InstrumentLocksOptions {
-  // It is whatever the program has installed.
+  // The program may have installed any version of the API.
   if ((metrics as unknown) === undefined) {
     throw new LockOptionError('@opentelemetry/api', 'one without metrics', 'must be version 1.3 or later: npm install @opentelemetry/api@1')
   }

@@ -1,4 +1,4 @@
-/** What each provider gets: once, however many have asked for it. */
+/** Makes sure that each provider gets metrics or spans only once, however many calls name it. */
 
 import { type AttributesOf, attributesBy } from './attributes.js'
 import type { InstrumentLocksOptions } from './options.js'
@@ -17,19 +17,19 @@ export class Outputs<Provider extends object, P extends Part> {
 
   constructor(
     private readonly providerOf: (options: InstrumentLocksOptions) => Provider,
-    /** @param before what another provider gets already: it knows of the locks that are held */
+    /** @param before the part of another provider, which knows the locks that are held already */
     private readonly begin: (provider: Provider, attributesOf: AttributesOf, before: P | undefined) => P,
   ) {}
 
-  /** In the order in which they began. */
+  /** The parts of all providers, in the order of their beginning. */
   parts(): P[] {
     return Array.from(this.outputs.values(), ({ part }) => part)
   }
 
   /**
-   * Begins and ends what is needed for all these. Where several of them mean one provider, names are shown as the last one says that says so.
+   * Starts and stops parts, so that they fit all these options. If several name the same provider, the last `nameOf` counts.
    *
-   * @returns whether another `nameOf` is without effect
+   * @returns whether another `nameOf` has no effect
    */
   adjust(all: Iterable<InstrumentLocksOptions>): boolean {
     const wanted = new Map<Provider, NameOf>()
@@ -37,7 +37,7 @@ export class Outputs<Provider extends object, P extends Part> {
     for (const options of all) {
       const provider = this.providerOf(options)
       const earlier = wanted.get(provider)
-      // After a hot reload it is another function, with the same text.
+      // Compared by text, because a hot reload makes a new function of the same code.
       const isOther = earlier !== undefined && options.nameOf !== undefined && String(earlier) !== String(options.nameOf)
       isIgnored ||= isOther && !isStandIn(provider)
       wanted.set(provider, options.nameOf ?? earlier)

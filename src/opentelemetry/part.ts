@@ -1,9 +1,8 @@
-/** What metrics and spans are made of: parts that are told of every event, all in the same order. */
-
 import type { LockEventName, LockEvents } from '../index.js'
 
+/** Makes some of the metrics, or the spans, from events. */
 export interface Part {
   readonly on: { readonly [K in LockEventName]?: (message: LockEvents[K]) => void }
-  /** Ends what is open: nobody would hear of its end. */
+  /** Ends open measurements and spans, because no more events will arrive. */
   stop(): void
 }

@@ -1,14 +1,14 @@
-/** Which provider is meant: programs have a global one, which may be set, or replaced, when locks are measured already. */
+/** Finds the provider that is meant. A program has a global one, which may be set or replaced while locks are measured. */
 
 import { type MeterProvider, metrics, type TracerProvider, trace } from '@opentelemetry/api'
 import type { InstrumentLocksOptions } from './options.js'
 
-/** Whether it is one of those that the API itself has, of whichever copy, as long as there is no other. */
+/** Whether it is a stand-in of the API, of any copy, which is used until a real provider is set. */
 export function isStandIn(provider: object | undefined): boolean {
   return /^(Noop|Proxy)(Meter|Tracer)Provider$/.test(provider?.constructor?.name ?? '')
 }
 
-/** Whether it is what `registerInstrumentations` passes on when it was given none. */
+/** Whether `registerInstrumentations` passes this provider if it was given none. */
 export function isGlobal(provider: MeterProvider | TracerProvider): boolean {
   return provider === metrics.getMeterProvider() || provider === trace.getTracerProvider() || isStandIn(provider)
 }
@@ -17,7 +17,7 @@ export function meterProviderOf({ meterProvider }: InstrumentLocksOptions): Mete
   return meterProvider ?? metrics.getMeterProvider()
 }
 
-/** The global one stands for another, which may have been given as well. */
+/** The global provider is a proxy of the real one. If the real one is given too, both must count as the same. */
 export function tracerProviderOf({ tracerProvider = trace.getTracerProvider() }: InstrumentLocksOptions): TracerProvider {
   return (tracerProvider as { getDelegate?: () => TracerProvider }).getDelegate?.() ?? tracerProvider
 }

@@ -1,4 +1,4 @@
-/** Spans of waiting and of holding. Events come in the async context of the acquire: the caller's span is the parent of both. */
+/** Spans for waiting and for holding. Events are published in the caller's async context, so the caller's span is the parent of both. */
 
 import { type HrTime, type Span, SpanStatusCode, type Tracer } from '@opentelemetry/api'
 import { wallMs } from '../util/node.js'
@@ -9,7 +9,7 @@ const OUTCOME = 'halocksmith.wait.outcome'
 const FENCING_TOKEN = 'halocksmith.fencing_token'
 
 export function traceLocks(tracer: Tracer, attributesOf: AttributesOf): Part {
-  /** Made when it is over: a claim that never ends leaves nothing behind. */
+  /** Made only when the wait is over, so that nothing has to be kept for a claim that never ends. */
   const waited = (name: string, waitedMs: number, outcome: string, errorType?: string): void => {
     const attributes = withError({ ...attributesOf(name), [OUTCOME]: outcome }, errorType)
     end(tracer.startSpan('wait for lock', { attributes, startTime: timeOf(wallMs() - waitedMs) }), errorType)
@@ -45,7 +45,7 @@ function end(span: Span, errorType: string | undefined): void {
   span.end()
 }
 
-/** A number could also be one of milliseconds since the process began. */
+/** Not a number of milliseconds, which an SDK may take for the time since the process started. */
 function timeOf(atMs: number): HrTime {
   const wholeSeconds = Math.floor(atMs / 1_000)
   return [wholeSeconds, Math.floor((atMs - wholeSeconds * 1_000) * 1_000_000)]

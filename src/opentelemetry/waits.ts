@@ -1,4 +1,4 @@
-/** Metrics of claims until they have their lock, or end without it. */
+/** Metrics of claims until they get their lock or give up. */
 
 import type { Attributes, Meter } from '@opentelemetry/api'
 import { type AttributesOf, errorTypeOf, withError } from './attributes.js'
@@ -11,11 +11,11 @@ interface Wait {
 }
 
 export interface Waits extends Part {
-  /** By their ids. */
+  /** By claim id. */
   readonly waiting: ReadonlyMap<string, Wait>
 }
 
-/** @param before the claims that wait already */
+/** @param before the claims that are waiting already */
 export function measureWaits(meter: Meter, attributesOf: AttributesOf, before: Waits['waiting'] = new Map()): Waits {
   const duration = meter.createHistogram('halocksmith.wait.duration', {
     ...DURATION,
@@ -52,7 +52,7 @@ export function measureWaits(meter: Meter, attributesOf: AttributesOf, before: W
         leave(id)
         const attributes = attributesOf(name)
         grants.add(1, attributes)
-        // Prometheus sees no increase in a counter that begins with 1.
+        // A counter must begin with 0, or Prometheus does not see its first increase.
         timeouts.add(0, attributes)
         duration.record(seconds(waitedMs), attributes)
       },

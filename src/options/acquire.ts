@@ -1,6 +1,4 @@
-/**
- * Options of a claim, with their defaults and bounds. They are resolved once, into a frozen object; the caller's object is never changed.
- */
+/** Checks the options of a claim, and fills in defaults. The result is a frozen object; the caller's is never changed. */
 
 import { checkBoolean, checkObject, checkWhole, LONGEST_MS, readOf, refuseUnknown } from '../checks.js'
 import { LockOptionError } from '../errors.js'
@@ -9,43 +7,43 @@ import { warnOfShortLease } from './unit-warning.js'
 
 const DEFAULT_TTL_MS = 30_000
 
-/** A shorter lease leaves too little beside its safety margin. */
+/** Of a shorter lease, the safety margin would leave too little. */
 const SHORTEST_TTL_MS = 20
-/** More permits than this can't be counted in a name. */
+/** A store need not be able to count more. */
 const MOST_PERMITS = 2 ** 31 - 1
 const MOST_REPLICAS = 100
 const LARGEST_METADATA_BYTES = 4_096
 
-/** Options of a claim. What is not given is as the recipe says, then as the locksmith does. */
+/** Options of a claim. Those that are not given are taken from the semaphore, if it has them, and then from the locksmith. */
 export interface AcquireOptions {
   /**
-   * The lease, in milliseconds: how long the server keeps the lock for a holder that shows no life. Default 30,000; from 20, up to a year. It is
-   * renewed at a third of it.
+   * The lease in ms: how long the lock stays taken if its holder no longer renews it, for instance after a crash. From 20 to a year;
+   * default 30,000. It is renewed after a third of this time.
    */
   ttlMs?: number | undefined
-  /** How long to wait for a busy lock, in milliseconds. Default Infinity; 0 is exactly one attempt. */
+  /** How long to wait for a busy lock, in ms. Default Infinity. 0: one attempt. */
   waitMs?: number | undefined
-  /** Ends the wait when it aborts: the acquire rejects with its reason. Without effect after the grant. Default: none. */
+  /** Ends the wait when it aborts: the claim rejects with its reason. It has no effect on a lock that is held. Default: none. */
   signal?: AbortSignal | undefined
-  /** Higher goes first, whole numbers from −1,000,000 to 1,000,000. Default 0; equal priorities go by arrival. */
+  /** Higher goes first; equal ones go in the order of their arrival. A whole number from −1,000,000 to 1,000,000. Default 0. */
   priority?: number | undefined
-  /** Renew the lease while the lock is held. Default true. */
+  /** Whether to renew the lease while the lock is held. Default true. */
   autoExtend?: boolean | undefined
-  /** Renewals end so that the lease is over this long after the grant, in milliseconds. Default Infinity; at least 20. */
+  /** How long after the grant the lock is lost at the latest, in ms, because it is no longer renewed. At least 20; default Infinity. */
   maxHoldMs?: number | undefined
-  /** A release lets others in no sooner than this after the grant, in milliseconds; the release itself resolves at once. Default 0. */
+  /** How long after the grant others can get the lock at the earliest, in ms. A release resolves at once all the same. Default 0. */
   minHoldMs?: number | undefined
   /**
-   * So many replicas must have the grant, and each renewal, before it counts; a whole number up to 100. Default 0: replicas are not asked.
-   * With fewer, the acquire fails at once with `LOCK_UNAVAILABLE`, and a held lock's state is `unknown` until they answer or its lease ends.
+   * How many replicas must confirm the grant and each renewal. Up to 100; default 0. With fewer, the claim rejects with `LOCK_UNAVAILABLE`,
+   * and a held lock is `unknown` until enough replicas answer or its lease ends.
    */
   minReplicas?: number | undefined
   /**
-   * Inside a section of `using` or `tryUsing` that holds the same lock, and was made with this option too, share its hold instead of waiting for it: the
-   * fencing token is the same, and the lock is released when the outermost section ends. Default false.
+   * Whether a claim inside a function of `using` or `tryUsing` that holds the same lock shares it, instead of waiting for it. The outer
+   * call needs this option too. Both have the same fencing token, and the lock is released when the outer function ends. Default false.
    */
   reentrant?: boolean | undefined
-  /** Shown to people who look at who holds and who waits; at most 4,096 bytes as JSON. Default: none. */
+  /** Texts that `query` shows with the claim. At most 4,096 bytes as JSON. Default: none. */
   metadata?: Record<string, string> | undefined
 }
 
@@ -60,9 +58,9 @@ export interface ResolvedAcquireOptions {
   readonly minReplicas: number
   readonly reentrant: boolean
   readonly metadata: Readonly<Record<string, string>> | undefined
-  /** A function runs while the lock is held: closing the locksmith lets it come to its end. Not an option. */
+  /** Not an option: a function runs under the lock, and `close()` waits for its end. */
   readonly isSection?: boolean | undefined
-  /** For the v2 API, which has checked its own units, and has keys of any length. Not an option. */
+  /** Not an option: the claim is one of the v2 API, which checks its units itself and has keys of any length. */
   readonly isOfV2?: boolean | undefined
 }
 
@@ -81,14 +79,14 @@ export const ACQUIRE_DEFAULTS: ResolvedAcquireOptions = Object.freeze({
 
 const ACQUIRE_KEYS = new Set(Object.keys(ACQUIRE_DEFAULTS))
 
-/** Checks and completes acquire options; `base` has what the locksmith and the recipe say already. */
+/** @param base what applies where an option is not given */
 export function resolveAcquireOptions(options: AcquireOptions | undefined, base: ResolvedAcquireOptions): ResolvedAcquireOptions {
   return options === undefined ? base : readOf('options', options, () => resolveGiven(options, base))
 }
 
 function resolveGiven(options: AcquireOptions, base: ResolvedAcquireOptions): ResolvedAcquireOptions {
   checkObject('options', options)
-  // A semaphore takes it out of its options; anywhere else it would be ignored without a word.
+  // A semaphore has taken it out of its options. Anywhere else it would be ignored silently.
   if ('permits' in options) throw new LockOptionError('permits', options.permits, 'is an option of a semaphore only')
   refuseUnknown(options, ACQUIRE_KEYS, 'an acquire')
   const { isSection, isOfV2 } = base
@@ -161,7 +159,7 @@ function checkSignal(value: unknown): AbortSignal {
 
 function checkMetadata(value: unknown): Readonly<Record<string, string>> {
   checkObject('metadata', value)
-  // Not by assignment, which loses a key `__proto__`.
+  // Assignment would lose a key `__proto__`.
   const copy = Object.fromEntries(
     Object.entries(value).map(([key, text]) => {
       if (typeof text !== 'string') throw new LockOptionError(`metadata.${key}`, text, 'must be a string')

@@ -1,7 +1,4 @@
-/**
- * Options of a locksmith, with their defaults and bounds, and what they mean together. They are resolved once; nothing behind this reads an
- * option again.
- */
+/** Checks the options of a locksmith, and turns them into settings. No other code reads the options. */
 
 import { checkBoolean, checkObject, checkWhole, LONGEST_MS, readOf, refuseUnknown } from '../checks.js'
 import { HIDDEN, LockOptionError } from '../errors.js'
@@ -12,39 +9,36 @@ import { ACQUIRE_DEFAULTS, checkMinReplicas, checkTtlMs, checkWaitMs, type Resol
 import { resolveRenewInThread, type ThreadSettings } from './renew-in-thread.js'
 import { warnOfShortWait } from './unit-warning.js'
 
-/**
- * Options of `createLocksmith`. All are optional; at most one of `url`, `nodes`, `sentinels`, `client` and `store` says where locks are kept.
- */
+/** Options of `createLocksmith`. At most one of `url`, `nodes`, `sentinels`, `client` and `store` says where locks are kept. */
 export interface LocksmithOptions extends StoreOptions {
-  /** The lease of claims that name none, in milliseconds. Default 30,000. See `AcquireOptions.ttlMs`. */
+  /** The default of {@link AcquireOptions.ttlMs}, in ms. Default 30,000. */
   ttlMs?: number | undefined
-  /** The longest wait of claims that name none, in milliseconds. Default Infinity. See `AcquireOptions.waitMs`. */
+  /** The default of {@link AcquireOptions.waitMs}, in ms. Default Infinity. */
   waitMs?: number | undefined
   /**
-   * So many replicas must have each grant, and each renewal, before it counts: what the primary alone has is gone when it dies. Default 0.
-   * See `AcquireOptions.minReplicas`. The server waits for them on the connection, also a caller's own, for at most a second or a sixth of the
-   * lease, and answers nothing else there meanwhile.
+   * The default of {@link AcquireOptions.minReplicas}: a grant that only the primary has is lost when that dies. Default 0. While the
+   * server waits for its replicas, up to a second or a sixth of the lease, it answers nothing else on the connection, which may be your
+   * `client`.
    */
   minReplicas?: number | undefined
   /**
-   * How often a lock may go from one claim of this process to the next, without asking the server, while claims of other processes wait.
-   * Default 16; 0: never, also while nobody else waits. Then every claim has a place of its own in the server's queue, and first come, first
-   * served holds between processes as well.
+   * How often this process may hand a lock off to its own claims, without asking the server, while claims of other processes wait. Default
+   * 16. 0: never, even if nobody else waits, so that the claims of all processes go in the order of their arrival.
    */
   handOverLimit?: number | undefined
-  /** For how long it may, while claims of other processes wait, in milliseconds: the lock goes on to nobody in here after that. Default 50. */
+  /** For how long this process may hand a lock off to its own claims while claims of other processes wait, in ms. Default 50. */
   handOverMs?: number | undefined
   /**
-   * Leases are renewed from a worker thread too, so that a blocked event loop loses no lock. Default false. Not with `client` and `store`: the thread makes
-   * connections of its own. In a file it is not needed, and does nothing.
+   * Whether to renew leases from a worker thread too, so that a blocked event loop loses no lock. Default false. Not with `client` and
+   * `store`, because the thread makes its own connections. Locks in a file don't need it.
    */
   renewInThread?: boolean | undefined
   /**
-   * Whether claims that wait for each other in a circle are found. Default true. Without it, functions under a lock need no async context, and claims inside them
-   * that wait for that same lock are not told so.
+   * Whether to find claims that wait for each other in a circle. Default true. Without it, functions under a lock need no async context and
+   * run faster, but a claim inside one that waits for the same lock gets no hint.
    */
   detectDeadlocks?: boolean | undefined
-  /** A label for this program, shown to people who look at who holds and who waits; host and process id are added. Default: none. */
+  /** A label for this program, which `query` shows with its host and process id. At most 256 characters. Default: none. */
   name?: string | undefined
 }
 
@@ -54,7 +48,7 @@ export const KNOWN = new Set<string>([
 ])
 const NAMES = { client: 'client', known: KNOWN } as const
 const OF_CLIENT = ['host', 'port', 'username', 'password', 'auth_pass', 'db', 'database', 'tls', 'ssl', 'socket']
-/** Options of the v2 API, and of the client. */
+/** What to write instead of options of the v2 API and of Redis clients. */
 const ELSEWHERE = {
   redisClient: 'client',
   timeout: 'ttlMs, in milliseconds',
@@ -62,27 +56,26 @@ const ELSEWHERE = {
   retryTimeout: 'waitMs, for the whole of the wait',
   ...Object.fromEntries(OF_CLIENT.map((option) => [option, `it as a member of redis: { ${option} }`])),
 }
-/** Of these, 16 and 50 ms gave most of what there is to gain (docs/internals/decisions.md). */
+/** Larger values gain little: see the measurements in docs/internals/decisions.md. */
 const HAND_OVER_LIMIT = 16
 const HAND_OVER_MS = 50
 const MOST_HAND_OVERS = 1_000_000
 
-/** Options that say where locks are, or how to get there. */
+/** Options that say where locks are kept. */
 const PLACES = ['url', 'nodes', 'sentinels', 'client', 'store', 'redis'] as const
 
-/** How often, and for how long, a lock goes from one claim of a process to the next while claims of other processes wait. */
+/** The options `handOverLimit` and `handOverMs`. */
 export interface HandOverLimits {
-  /** 0: never, also while nobody else waits; and each claim has a place of its own in the server's queue. */
+  /** 0: never, even if nobody else waits. Each claim then has its own place in the server's queue. */
   readonly most: number
   readonly forMs: number
 }
 
-/** What the options of a locksmith come to. */
+/** The checked options of a locksmith. */
 export interface LocksmithSettings {
   readonly defaults: ResolvedAcquireOptions
   readonly label: string | undefined
   readonly handOver: HandOverLimits
-  /** Where locks are kept. */
   readonly place: Place
   readonly detectDeadlocks: boolean
   readonly renewInThread: ThreadSettings
@@ -92,7 +85,7 @@ export function resolveLocksmithOptions(options: LocksmithOptions = {}): Locksmi
   return readOf('options', options, () => resolveGiven(placed(options)))
 }
 
-/** The options as they were meant. */
+/** The options, with a client or store that was passed in the wrong place moved to the right one. */
 function placed(given: LocksmithOptions): LocksmithOptions {
   if (typeof given === 'string') throw new LockOptionError('options', HIDDEN, 'must be an object: for an address, write { url: … }')
   if (typeof given === 'number') throw new LockOptionError('options', given, `must be an object: for a port, write { nodes: [${given}] }`)
@@ -127,12 +120,15 @@ function resolveGiven(options: LocksmithOptions): LocksmithSettings {
   return { defaults, label: name, handOver, place, renewInThread, detectDeadlocks: checkBoolean('detectDeadlocks', detectDeadlocks) }
 }
 
-/** Where the command line finds the server, and programs do not: to read it now would part the processes of a fleet in the middle of a deploy. */
+/**
+ * Variables in which the command line finds the server. Programs ignore them, because released versions did: in a deploy, old and new would
+ * use different servers.
+ */
 const ADDRESSES = ['HALOCKSMITH_URL', 'REDIS_URL'] as const
 const DEFAULT_ADDRESS = /^((redis|valkey):\/\/)?(localhost|127\.0\.0\.1)(:6379)?(\/0?)?$/
 let warned = false
 
-/** For those who expect that the address in the environment is used, or have misspelt the variable: `{ url: process.env.REDISURL }`. */
+/** Warns programs that expect the variable to be used, or have misspelt it, as in `{ url: process.env.REDISURL }`. */
 function warnOfUnusedAddress(options: LocksmithOptions): void {
   if (warned || PLACES.some((option) => options[option] !== undefined)) return
   const variable = ADDRESSES.find((name) => process.env[name])

@@ -1,4 +1,4 @@
-/** Names of locks. */
+/** Checks names of locks. */
 
 import { createHash } from 'node:crypto'
 import { checkWellFormed, readOf } from '../checks.js'
@@ -6,7 +6,7 @@ import { LockOptionError } from '../errors.js'
 
 const LONGEST_NAME_BYTES = 512
 
-/** A lock's name: text of at most 512 bytes in UTF-8. */
+/** @throws LockOptionError it is no well-formed text of at most 512 bytes in UTF-8. Names of the v2 API may be longer */
 export function checkName(name: unknown, option = 'name', isOfV2 = false): string {
   if (typeof name !== 'string') throw new LockOptionError(option, name, 'must be a string')
   if (isLongName(name) && !isOfV2) {
@@ -19,13 +19,13 @@ export function checkName(name: unknown, option = 'name', isOfV2 = false): strin
 
 /** Whether a text is longer than a name may be. */
 export function isLongName(text: string): boolean {
-  // Most names are short: three bytes a character is the most that UTF-8 needs of UTF-16.
+  // UTF-8 needs at most three bytes for each UTF-16 unit, so the bytes of short names need not be counted.
   return text.length * 3 > LONGEST_NAME_BYTES && Buffer.byteLength(text) > LONGEST_NAME_BYTES
 }
 
 /**
- * What a lock is called in the store whose name may have any length: a digest in place of a longer one, as for keys of the v2 API. Processes of different
- * versions must agree on it. Its beginning is for people who look at who holds what.
+ * The stored name of a Web Lock or of a key of the v2 API, both of which may have any length: a long one is replaced by its beginning, for
+ * people who read it, and a digest. Processes of different versions must agree on it, so it can't be changed.
  */
 export function storedName(name: string): string {
   if (!isLongName(name)) return name
@@ -33,12 +33,12 @@ export function storedName(name: string): string {
   return `${beginning}…${createHash('sha256').update(name).digest('hex')}`
 }
 
-/** An array of one or more names, or one name. */
+/** Checks one name, or an array of at least one. */
 export function checkNames(names: unknown, isOfV2 = false): string[] {
   return readOf('names', names, () => {
     if (!Array.isArray(names)) return [checkName(names, 'name', isOfV2)]
     if (names.length === 0) throw new LockOptionError('names', names, 'must name at least one lock')
-    // Not by `map`, which passes over holes.
+    // `map` would skip holes in the array.
     return Array.from(names, (name) => checkName(name, 'name', isOfV2))
   })
 }

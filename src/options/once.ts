@@ -1,4 +1,4 @@
-/** Options of `once` and `tryOnce`. */
+/** Checks the options of `once` and `tryOnce`. */
 
 import { checkObject, checkWhole, LONGEST_MS, readOf } from '../checks.js'
 import { LockOptionError } from '../errors.js'
@@ -7,22 +7,22 @@ import { type AcquireOptions, type ResolvedAcquireOptions, resolveAcquireOptions
 /** Options of `once` and `tryOnce`: those of an acquire, and how long a result counts. */
 export interface OnceOptions extends AcquireOptions {
   /**
-   * After the function succeeded, whoever asks for the same name within so many milliseconds gets its result instead of running it again. Default 0:
-   * only those who asked while it ran. It counts from the end of the function: for a job that runs again and again, take `everyMs`.
+   * For how many ms after the end of the function other calls get its result instead of running theirs. Default 0: only calls made while it
+   * ran get it. For a job that runs regularly, use `everyMs`.
    */
   keepMs?: number | undefined
   /**
-   * For a job that several instances start in each period of so many milliseconds: it succeeds once in each, however long it takes. Whoever starts it up to a
-   * tenth of the period too early runs it all the same. In place of `keepMs`.
+   * For a job that several processes start regularly: the interval between its runs, in ms. It succeeds once in each interval, however long
+   * it takes. A start may be up to a tenth of the interval early. Not with `keepMs`.
    */
   everyMs?: number | undefined
 }
 
-/** What is left of a period when the next run may begin: clocks differ, timers are early, and a day in spring has 23 hours. */
+/** How early the next run may start, as a part of the interval: clocks differ, timers fire early, and a day in spring has 23 hours. */
 const EARLY = 0.1
 
 export interface ResolvedOnceOptions {
-  /** How long a result counts, if the function was asked for so long ago. */
+  /** For how long a result counts. @param agoMs how long ago `once` was called */
   keepMs(agoMs: number): number
   readonly acquire: ResolvedAcquireOptions
 }

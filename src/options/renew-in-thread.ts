@@ -1,4 +1,4 @@
-/** The option `renewInThread`: whether a thread can reach the locks by a connection of its own, and what it needs to know for that. */
+/** The option `renewInThread`: checks that a thread can make its own connection, and collects the settings for it. */
 
 import { LockOptionError } from '../errors.js'
 import type { Place, StoreOptions } from '../store/choose.js'
@@ -6,24 +6,23 @@ import { isUrl } from '../store/misplaced.js'
 import type { RedisSettings } from '../store/redis/options/redis-options.js'
 import type { RedisTarget } from '../store/redis/options/servers.js'
 
-/** Where locks are, as data alone. */
+/** Where locks are kept, as data that can be sent to a thread. */
 export type ThreadSource = RedisSettings | Pick<StoreOptions, 'url' | 'postgres' | 'prefix'>
 
-/** What the option comes to. */
 export interface ThreadSettings {
-  /** For those who lost a lock because the event loop was blocked, and whom the option would have helped. Otherwise empty. */
+  /** Added to the error of a lock that was lost while the event loop was blocked, if the option would have helped. Otherwise empty. */
   readonly remedy: string
-  /** Undefined: no thread is wanted, or none is needed. */
+  /** Undefined: no thread is wanted or needed. */
   readonly source: ThreadSource | undefined
 }
 
 const REMEDY = '; the option renewInThread: true keeps locks meanwhile'
-/** When the next attempt to connect is made, and what has no effect on our connections. */
+/** Functions among the options that a thread can do without. */
 const NOT_NEEDED = ['reconnectStrategy', 'onread']
-/** Options are not nested deeper than this, and may lead back to themselves. */
+/** Real options are not nested deeper than this. An object may contain itself. */
 const DEEPEST = 8
 
-/** @throws LockOptionError a thread can't make such a connection */
+/** @throws LockOptionError a thread can't make this connection */
 export function resolveRenewInThread(wanted: unknown, options: StoreOptions, place: Place): ThreadSettings {
   if (wanted !== undefined && typeof wanted !== 'boolean') {
     throw new LockOptionError('renewInThread', wanted, 'must be true or false')
@@ -33,7 +32,7 @@ export function resolveRenewInThread(wanted: unknown, options: StoreOptions, pla
     const reason = `can't be given together with ${made}: the thread makes a connection of its own, and needs url, nodes or sentinels`
     throw new LockOptionError('renewInThread', wanted, reason)
   }
-  // The lock of a living process stands in a file, busy or not.
+  // A lock in a file lasts as long as its process, even if that is busy.
   if (made !== undefined || 'folder' in place) return { remedy: '', source: undefined }
   return wanted ? { remedy: '', source: sourceOf(options, place) } : { remedy: REMEDY, source: undefined }
 }
@@ -43,7 +42,7 @@ function sourceOf({ url, postgres, prefix }: StoreOptions, place: Place): Thread
     return { url: textOf(url), prefix, postgres: postgres && { ...postgres, listenUrl: textOf(postgres.listenUrl) } }
   }
   const { nodes, primary, option } = place.servers
-  // Whoever promotes a replica is the other thread, or another process.
+  // The main thread or another process promotes a replica, if that is needed.
   return { ...place, promoteAfterMs: undefined, servers: { option, nodes: nodes.map(sendable), primary: sendable(primary) } }
 }
 
@@ -54,7 +53,7 @@ function textOf(url: unknown): string | undefined {
 function sendable({ options, describe }: RedisTarget): RedisTarget {
   const { socket, ...others } = options
   if (others.credentialsProvider !== undefined) refuse('credentialsProvider')
-  // Whatever else is no data is for client libraries, and means nothing here.
+  // Other options that are no data are for client libraries, and have no effect on our own connections.
   return { options: { ...dataOf(others), socket: dataOf(socket as object, refuse) }, describe }
 }
 
@@ -76,7 +75,7 @@ function isData(value: unknown, deepest: number): boolean {
   if (typeof value !== 'object' || value === null) return typeof value !== 'function' && typeof value !== 'symbol'
   if (ArrayBuffer.isView(value)) return true
   const prototype = Object.getPrototypeOf(value)
-  // Also of another realm, as tests have them.
+  // Not by comparing with Object.prototype, because tests have objects of another realm.
   const isPlain = Array.isArray(value) || prototype === null || Object.getPrototypeOf(prototype) === null
   return isPlain && deepest > 0 && Object.values(value).every((member) => isData(member, deepest - 1))
 }

@@ -1,6 +1,6 @@
 /**
- * Numbers that were hardly meant in the unit that they are in: seconds where milliseconds belong, and the other way round. They are accepted,
- * because somebody may have a reason; a warning names the unit, once in a process.
+ * Warns, once in a process, of numbers that look like seconds in place of milliseconds, or the other way round. They are accepted, because
+ * there may be a reason for them.
  */
 
 import { warn } from '../warnings.js'
@@ -14,8 +14,8 @@ function warnOnce(option: string, given: number, meaning: string, instead: strin
 }
 
 /**
- * A lease is renewed at a third of it: below 100 ms any pause of the process or the network loses the lock. Tests have reasons for 100 ms and
- * more; but 120 is what halocksmith 2 has by default, in seconds.
+ * With a lease below 100 ms, any short pause of the process or the network loses the lock. 120 is the default of halocksmith 2, in seconds;
+ * other values from 100 ms on are usual in tests.
  */
 export function warnOfShortLease(option: string, ttlMs: number): void {
   if (ttlMs < 100 || ttlMs === 120) {
@@ -24,8 +24,8 @@ export function warnOfShortLease(option: string, ttlMs: number): void {
 }
 
 /**
- * For what all claims have in common: who does not want to wait says 0, and in a few milliseconds hardly anybody releases a lock. A single claim
- * may have a reason, and the error at the end of its wait names the unit.
+ * For the locksmith's own option, which applies to all claims. Hardly any lock is released within 10 ms, and 0 means not to wait. A single
+ * claim may have a reason for it, and the error at the end of its wait names the unit.
  */
 export function warnOfShortWait(option: string, waitMs: number): void {
   if (waitMs > 0 && waitMs <= 10) {
@@ -33,7 +33,10 @@ export function warnOfShortWait(option: string, waitMs: number): void {
   }
 }
 
-/** Long leases are set in whole hours, or days when they are longer than one; milliseconds are whole thousands, and hardly ever either. */
+/**
+ * For the v2 API, in seconds. A long lease is usually a whole number of hours or days. A multiple of 1,000 that is neither is probably
+ * milliseconds.
+ */
 export function warnOfLongLease(option: string, seconds: number): void {
   const usual = seconds > 86_400 ? 86_400 : 3_600
   if (seconds >= 5_000 && seconds % 1_000 === 0 && seconds % usual !== 0) {

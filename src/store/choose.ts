@@ -1,6 +1,4 @@
-/**
- * Which store the options of a locksmith mean. Each kind of server has a folder beside this file, with its own options; what it is chosen by stands here.
- */
+/** Chooses the store that a locksmith's options mean. Each kind of server has a folder beside this file, which checks its own options. */
 
 import { checkObject } from '../checks.js'
 import { LockOptionError } from '../errors.js'
@@ -26,40 +24,38 @@ import type { LockStore } from './store.js'
 
 /** Options that say where locks are kept. */
 export interface StoreOptions extends RedisOptions {
-  /** How locks are kept in PostgreSQL, where `url` or `client` leads there. */
+  /** How locks are kept in PostgreSQL. Only with a `url` or `client` for PostgreSQL. */
   postgres?: PostgresOptions | undefined
-  /** A store, such as a MemoryStore. It is used, and never closed. Default: one that fits the servers. */
+  /** A store that you have made, such as a MemoryStore. The locksmith never closes it. Default: one for `url`, `client`, `nodes` or `sentinels`. */
   store?: LockStore | undefined
 }
 
-/** Their names. */
 export const STORE_OPTIONS = [...REDIS_OPTIONS, 'postgres', 'store'] as const
 /** At most one of these is given. */
 const SOURCES = ['url', 'nodes', 'sentinels', 'client', 'store'] as const
 const ON_A_STORE = 'has no effect on a store that was made already'
 
-/** What locks in a file are made of. */
 interface FileSettings {
   readonly folder: string
   readonly prefix: string
 }
 
-/** What a store is made of; or one that was made already. */
+/** The settings of a store to be made, or a store that the caller has made. */
 export type Place = LockStore | FileSettings | PostgresSettings | RedisSettings
 
 export interface OpenStore {
   readonly store: LockStore
-  /** Whether the store, with its connection, was made here and is to be closed. */
+  /** Whether the store was made here, so that the locksmith has to close it. */
   readonly ownsStore: boolean
 }
 
-/** Knows clients, for those that were given in the place of something else. */
+/** Recognizes clients of all libraries, to find those that were passed in the wrong place. */
 export const recognize: Recognize = (value) => {
   if (isPostgresClient(value)) return 'client'
   return typeof value === 'function' ? undefined : recognizeClient(value)
 }
 
-/** @throws LockOptionError an option is wrong, or at odds with another */
+/** @throws LockOptionError an option is wrong, or can't be combined with another */
 export function resolveStoreOptions(options: StoreOptions): Place {
   const given = SOURCES.filter((source) => options[source] !== undefined)
   if (given.length > 1) throw new LockOptionError(given[1] as string, 'both', `can't be given together with ${given[0]}: choose one`)
@@ -83,7 +79,7 @@ export function openStore(place: Place): OpenStore {
   return { store: 'table' in place ? openPostgres(place) : openRedis(place), ownsStore: true }
 }
 
-/** What names begin with, where no other of Redis' options has a meaning. @throws LockOptionError one was given */
+/** The prefix of names in a store that is not Redis. @throws LockOptionError an option that only Redis has was given */
 function prefixOf(options: StoreOptions, where: string): string {
   for (const option of REDIS_OPTIONS) {
     if (option === 'url' || option === 'client' || option === 'prefix' || options[option] === undefined) continue
@@ -92,7 +88,7 @@ function prefixOf(options: StoreOptions, where: string): string {
   return checkPrefix(options.prefix ?? DEFAULT_PREFIX)
 }
 
-/** A store that was made already knows all that these options say. */
+/** Checks a store that the caller has made. @throws LockOptionError it is none, or an option was given that would have no effect on it */
 function checkStore(store: LockStore, options: StoreOptions): LockStore {
   for (const option of ['protocol', 'pollMs', 'batchLimit', 'prefix', 'redis'] as const) {
     if (options[option] !== undefined) throw new LockOptionError(option, options[option], ON_A_STORE)
@@ -100,7 +96,7 @@ function checkStore(store: LockStore, options: StoreOptions): LockStore {
   checkObject('store', store)
   const missing = missingInStore(store)
   if (missing !== undefined) throw new LockOptionError('store', store, `must be a LockStore: it has no ${missing}()`)
-  // Released versions took these without a word.
+  // Only a warning, because released versions accepted these.
   const ignored = (['sentinelName', 'failover', 'failoverAfterMs'] as const).filter((option) => options[option] !== undefined)
   if (ignored.length > 0) warn('NO_EFFECT', `${ignored.join(', ')}: ${ON_A_STORE}`)
   return store

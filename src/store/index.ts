@@ -1,4 +1,4 @@
-/** `halocksmith/store`: the contract of a store, for whoever writes one. The conformance suite in `halocksmith/testing` checks it. */
+/** `halocksmith/store`: the interface that a store of your own implements. The conformance suite in `halocksmith/testing` checks it. */
 
 export type { Clock, Timer } from '../util/clock.js'
 export type {

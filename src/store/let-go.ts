@@ -1,4 +1,4 @@
-/** Gives back what a claim holds or may hold, against a network that loses requests and replies. */
+/** Releases a claim over a network that may lose requests and replies. */
 
 import { pause } from '../util/bounded.js'
 import type { Clock } from '../util/clock.js'
@@ -7,17 +7,18 @@ import { retryDelayMs } from '../util/validity.js'
 import { warn } from '../warnings.js'
 import { type LockStore, type ReleaseOptions, type ReleaseReply, StoreFailure } from './store.js'
 
-/** `uncertain`: an earlier attempt may have done it although its reply never came. */
 export interface LetGoOutcome {
   readonly status: 'released' | 'absent' | 'unanswered'
+  /** An attempt without a reply came first. It may have released the lock, and `absent` then means success. */
   readonly uncertain: boolean
 }
 
 /**
- * Asks the store to release until it answers, or until `untilMs`, when the lease has ended by itself. Doing it twice does no harm. `isAwaited`: the process
- * stays alive until it is done.
+ * Asks the store to release the claim until it answers. Releasing twice does no harm.
  *
- * @throws StoreFailure when the server refuses: asking again would help nobody
+ * @param untilMs when to give up, because the lease has ended by itself
+ * @param isAwaited the process stays alive until it is done
+ * @throws StoreFailure the server refuses, and would do so again
  */
 export function letGo(
   store: Pick<LockStore, 'release'>,
@@ -28,7 +29,7 @@ export function letGo(
   options?: ReleaseOptions,
   isAwaited = false,
 ): Promise<LetGoOutcome> {
-  // Nearly always once is enough, and then one promise is.
+  // The first attempt nearly always succeeds, so it costs one promise only.
   return store.release(name, id, options).then(certain, (error) => {
     const outcome = releaseAgain(() => store.release(name, id, options), clock, untilMs, error).catch((failure) => {
       if (options?.outcome === undefined) throw failure
@@ -38,7 +39,7 @@ export function letGo(
   })
 }
 
-/** What the server won't have may be the outcome, for its length or for what stands in its place: the lock is released without. */
+/** Releases the lock without the outcome, which may be what the server refused: it can be too long, or its key in use by another program. */
 async function letGoAlone(
   store: Pick<LockStore, 'release'>,
   name: string,
@@ -55,7 +56,7 @@ async function letGoAlone(
   return { status, uncertain: true }
 }
 
-/** Somebody waits for it: a program that ended now would leave undone what it has to do next. */
+/** Keeps the process alive until the promise settles: the program awaits it, and has more to do then. */
 async function keepingAlive<T>(outcome: Promise<T>): Promise<T> {
   const stay = anchor()
   stay(true)
@@ -71,7 +72,7 @@ async function releaseAgain(release: () => Promise<ReleaseReply>, clock: Clock, 
   for (;;) {
     if (!(failure instanceof StoreFailure) || failure.kind !== 'unreachable') throw failure
     const restMs = untilMs - clock.now()
-    // The last attempt may have taken all the time there was: then there is nothing to pause for.
+    // The last attempt may have taken all the time that was left.
     if (restMs > 0) await pause(clock, retryDelayMs(restMs))
     if (clock.now() >= untilMs) return { status: 'unanswered', uncertain: true }
     try {

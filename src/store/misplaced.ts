@@ -1,36 +1,36 @@
 /**
- * Clients and stores in another option's place: as the options themselves, as other lock libraries take them, or under another name. What is read
- * there says nothing, and the locks would be on the default server without a word.
+ * Finds clients and stores that were passed in the wrong place: instead of the options, as other lock libraries take them, or as another option.
+ * Read as options they would say nothing, and the locks would silently be on the default server.
  */
 
 import { HIDDEN, LockOptionError } from '../errors.js'
 
 type Options = Readonly<Record<string, unknown>>
 
-/** What something is that comes from a client library: a client, or why it is none. Undefined: it comes from elsewhere. */
+/** Recognizes objects of client libraries: `client`, or the reason why this one can't be used. Undefined: it is of no such library. */
 export type Recognize = (value: object) => 'client' | { readonly refused: string } | undefined
 
-/** The options of one of the two interfaces. */
+/** The names of options, which differ between the API and the v2 API. */
 export interface Names {
   readonly client: 'client' | 'redisClient'
   readonly known: ReadonlySet<string>
 }
 
-/** Options that say where locks are kept, beside the client. Sentinels keep none. */
+/** Options that say where locks are, besides the client. Not `sentinels`: there are no locks on them. */
 const PLACES = ['url', 'nodes', 'redis', 'store']
-/** Options of a connection, as the client libraries call them. */
+/** Options of a connection in the client libraries. */
 const OF_CONNECTIONS = [
   ...['url', 'host', 'port', 'path', 'socket', 'family', 'connectTimeout', 'tls', 'ssl', 'user', 'username', 'password', 'auth_pass'],
   ...['db', 'database', 'credentialsProvider', 'name', 'connectionName', 'clientInfoTag', 'disableClientInfo', 'RESP', 'readonly'],
   ...['pingInterval', 'commandsQueueMaxLength', 'disableOfflineQueue', 'commandOptions', 'clientSideCache', 'maintNotifications'],
 ]
-/** An object that has one of them as its own says by itself which server is meant. */
+/** Options that name a server. */
 const OF_SERVERS = ['url', 'host', 'path', 'socket', 'nodes', 'sentinels', 'redisClient', 'store']
 const OF_STORES = ['listen', 'acquire', 'renew', 'release', 'query', 'forceRelease']
 
 const MAKER = { refused: 'is a function or a class: pass the client that it makes' }
 
-/** What was given in place of options, as options: a client or a store is the option of that name. */
+/** The options of a caller who may have passed a client or a store instead: that becomes the option of its name. */
 export function asOptions(given: object, names: Names, recognize: Recognize): Options {
   const found = whatIs(given, recognize)
   if (found === undefined) return checkInstance('options', given, names.known)
@@ -39,20 +39,20 @@ export function asOptions(given: object, names: Names, recognize: Recognize): Op
 }
 
 /**
- * The options, with a client or a store where it belongs.
+ * The options, with a client or a store moved to the option where it belongs.
  *
- * @throws LockOptionError it can't be put there, and what to write instead
+ * @throws LockOptionError it can't be moved; the message says what to write instead
  */
 export function inPlace(options: Options, names: Names, recognize: Recognize): Options {
   const places = [...PLACES, names.client]
   for (const option of new Set([...places, ...Object.keys(options)])) {
     const value = options[option]
     const isList = Array.isArray(value)
-    // What is wrong with a client in its own place is told when it is put to use.
     const isPlace = places.includes(option)
     const look = (one: unknown) => {
-      // One library has clients that are functions.
+      // Clients of postgres.js are functions.
       if (typeof one === 'function' && recognize(one) !== 'client') return isPlace ? MAKER : undefined
+      // A client in its own place is checked when it is put to use.
       return whatIs(one, option === names.client ? () => undefined : recognize)
     }
     const found = (isList ? value : [value]).map(look).find(Boolean)
@@ -74,9 +74,9 @@ export function inPlace(options: Options, names: Names, recognize: Recognize): O
 }
 
 /**
- * Options of a connection. Where nothing else names the server, those that their class has as getters count, too.
+ * Checks the options of a connection. If no other option names the server, getters of their class count too.
  *
- * @throws LockOptionError there is something in them that is no option: a client, say
+ * @throws LockOptionError it is no object with such options, or one of them is a client or a store
  */
 export function connectionOptions(redis: object, isServerNamed: boolean, recognize: Recognize): Options {
   const options = checkInstance('redis', redis, OF_CONNECTIONS)
@@ -90,8 +90,8 @@ export function connectionOptions(redis: object, isServerNamed: boolean, recogni
 }
 
 /**
- * An object with members of its own for what its class has as getters: spread syntax passes over them, and an address among them would be the default
- * one. Whoever names a server as the object's own has had that until now.
+ * Copies options that the object's class has as getters. Spread syntax skips them, so that locks would silently be on the default server. Options
+ * that name a server by a property of their own stay as they are, because released versions ignored the getters.
  */
 export function withGetters(options: Options, names: Iterable<string> = OF_CONNECTIONS): Options {
   if (OF_SERVERS.some((name) => Object.hasOwn(options, name) && options[name] !== undefined)) return options
@@ -99,7 +99,7 @@ export function withGetters(options: Options, names: Iterable<string> = OF_CONNE
   return inherited.length === 0 ? options : { ...options, ...Object.fromEntries(inherited.map((name) => [name, options[name]])) }
 }
 
-/** The method that an object lacks to be a store. */
+/** The first method that an object lacks to be a store. Undefined: it is one. */
 export function missingInStore(value: object): string | undefined {
   return OF_STORES.find((method) => typeof (value as Options)[method] !== 'function')
 }
@@ -109,12 +109,12 @@ function nameOf(found: 'client' | 'store', names: Names): string {
 }
 
 function whatIs(value: unknown, recognize: Recognize): 'store' | ReturnType<Recognize> {
-  // Most options are plain data, and need no look at what clients are like.
+  // Most options are plain data, which need not be compared with clients.
   if (typeof value !== 'object' || value === null || !hasMethods(value)) return undefined
   return missingInStore(value) === undefined ? 'store' : recognize(value)
 }
 
-/** An object of a class that has nothing to do with options: of a client library that is not known, say. */
+/** @throws LockOptionError it is an address, or an object of a class without any known option, such as a client of an unknown library */
 function checkInstance(option: string, value: object, known: Iterable<string>): Options {
   if (isUrl(value)) throw new LockOptionError(option, HIDDEN, 'must be an object: an address is the option url')
   if (hasMethods(Object.getPrototypeOf(value)) && ![...known].some((name) => name in value)) {
@@ -124,15 +124,15 @@ function checkInstance(option: string, value: object, known: Iterable<string>): 
   return value as Options
 }
 
-/** Of whichever class: a browser's, which tests have, is another than Node's. */
+/** Not by `instanceof`: in tests URL may be the class of a browser environment and not Node's. */
 export function isUrl(value: unknown): value is { readonly href: string } {
   return Object.prototype.toString.call(value) === '[object URL]'
 }
 
-/** Whether an object, or what it inherits from, is more than data. */
+/** Whether an object has methods, or inherits any. */
 export function hasMethods(value: object | null): boolean {
   for (let from = value; from !== null; from = Object.getPrototypeOf(from)) {
-    // What every object has.
+    // The prototype of all objects.
     if (Object.getPrototypeOf(from) === null && Object.hasOwn(from, 'hasOwnProperty')) return false
     const members = Object.entries(Object.getOwnPropertyDescriptors(from))
     if (members.some(([name, { value: method }]) => name !== 'constructor' && typeof method === 'function')) return true

@@ -1,11 +1,11 @@
-/** The time as fencing tokens and tickets are made from it. `redis/lua/includes/settings.lua` does the same with a server's. */
+/** The time from which fencing tokens and tickets are made. `redis/lua/includes/settings.lua` does the same in Redis. */
 
-/** September 2001: from then on it has 16 digits, by which a queue in Redis is ordered. */
+/** September 2001. From then on the number has 16 digits, and the queue in Redis relies on their number. */
 const EARLIEST_US = 1e15
-/** March 2255. What JavaScript has exactly ends some weeks later: so many tokens are left for names that were used then. */
+/** March 2255. JavaScript's exact integers end some weeks later, so there are tokens left for names that are in use then. */
 const LATEST_US = 9e15
 
-/** A date before or behind these is wrong. Another one passes in its place, as fast, so that tokens go on growing. */
+/** Microseconds since 1970. Dates outside the limits are wrong: a time within them that runs as fast takes their place, so that tokens grow. */
 export function tokenTimeUs(wallMs: number): number {
   const us = Math.floor(wallMs * 1_000)
   if (us >= EARLIEST_US && us < LATEST_US) return us

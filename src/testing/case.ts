@@ -1,9 +1,9 @@
-/** One case of a conformance suite, for whatever test runner there is: `test(one.name, () => one.run())`. */
+/** A case of a conformance suite, for any test runner: `test(one.name, () => one.run())`. */
 export interface ConformanceCase {
-  /** A sentence that says what holds. */
+  /** The rule that it tests. */
   readonly name: string
-  /** Why it can't be run on what is tested; tell it, and don't call `run`. */
+  /** Why the case does not apply here. Show the reason, and don't call `run`. */
   readonly skip?: string
-  /** Resolves when it does hold; rejects with an AssertionError when it does not. */
+  /** Rejects with an AssertionError if the rule is broken. */
   run(): Promise<void>
 }

@@ -1,4 +1,4 @@
-/** What every adapter to a Redis client library has to keep, as cases for any test runner. They want a Redis server of their own. */
+/** Tests for all client adapters, for any test runner. They need a Redis server that nobody else uses. */
 
 import type { RedisClient } from '../store/redis/clients/index.js'
 import type { ConformanceCase } from './case.js'
@@ -10,35 +10,35 @@ import { type Cases, type ClientUnderTest, type Run, until } from './client/scen
 
 export type { ClientUnderTest }
 
-/** What the suite needs to know of the client under test, and to do with its server. */
+/** How the suite uses the client under test and its server. */
 export interface ClientHarness {
-  /** A new adapter on a connected client. Called once or more in every case. */
+  /** Makes an adapter on a new, connected client. Called at least once in every case. */
   make(): Promise<ClientUnderTest>
   /**
-   * One command on a connection of its own, which is none of the adapter's. Cases flush the server's data and end its other connections. On a
-   * Cluster FLUSHALL and CLIENT go to every node (lists one behind the other), PUBLISH tells how many hear on all of them, and everything else
-   * goes to the node that has its first argument.
+   * Sends a command on a separate connection. Cases delete all data of the server and end its other connections. On a Cluster, FLUSHALL and
+   * CLIENT must go to every node, with their lists joined; PUBLISH must return the number of receivers on all nodes; other commands go to
+   * the node of their first argument.
    */
   command(...args: string[]): Promise<unknown>
   /**
-   * Has the owner of the library's client select another database, in whatever way. Absent: there is one database, or the adapter owns the connection. The case
-   * that needs it is left out then.
+   * Makes the owner of the library's client select another database. Absent: there is only one, or the adapter owns the connection. The
+   * case that needs it is skipped then.
    */
   select?(client: ClientUnderTest, database: number): Promise<unknown>
-  /** True where it is a Cluster that the adapter is connected to. */
+  /** Whether the server is a Cluster. Default false. */
   readonly isCluster?: boolean | undefined
-  /** True for libraries that send unanswered commands again after a lost connection. */
+  /** Whether the library sends unanswered commands again after a lost connection. Default false. */
   readonly resends?: boolean | undefined
-  /** True for libraries that tell nobody of a lost connection, so that only a command that fails shows it. */
+  /** Whether the library reports no lost connection, so that only a failed command shows it. Default false. */
   readonly silent?: boolean | undefined
-  /** The reason why a library does not keep the order of commands that are under way at the same time, where it does not. */
+  /** Why the library does not keep the order of commands. Default: it does. */
   readonly unordered?: string | undefined
 }
 
 /**
- * The cases of the contract in `RedisClient`.
+ * All cases for implementations of `RedisClient`.
  *
- * @param wake what the adapter under test says of itself: without it, what needs messages is left out with a reason
+ * @param wake the adapter's property `wake`. If it is `none`, cases that need messages are skipped
  */
 export function clientConformance(harness: ClientHarness, wake: RedisClient['wake']): ConformanceCase[] {
   const all = {
@@ -71,7 +71,7 @@ async function play(harness: ClientHarness, run: Run): Promise<void> {
   await harness.command('FLUSHALL')
   const made = await harness.make()
   const cutAll = async (): Promise<void> => {
-    // A subscriber in RESP3 is of the second kind, although it sends commands too.
+    // With RESP3 a subscribed connection counts as pubsub, even if it also sends commands.
     await harness.command('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes')
     await harness.command('CLIENT', 'KILL', 'TYPE', 'pubsub', 'SKIPME', 'yes')
   }

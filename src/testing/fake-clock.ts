@@ -1,4 +1,4 @@
-/** Time that stands still until a test moves it. */
+/** A clock that stands still until a test moves it. */
 
 import type { Clock, Timer } from '../memory.js'
 import { setImmediate } from '../util/node.js'
@@ -8,16 +8,16 @@ interface FakeTimer extends Timer {
   fire(): void
 }
 
-/** A {@link Clock} that is moved by hand. Timers fire in the order of their time, and only within {@link FakeClock.advance}. */
+/** A {@link Clock} that a test moves by {@link FakeClock.advance}. Timers fire only there, in the order of their time. */
 export class FakeClock implements Clock {
   private readonly timers = new Set<FakeTimer>()
 
   constructor(
-    /** Where time begins, in ms: not at 0, where a forgotten start value would look right. */
+    /** The first time, in ms. Default 1,000,000, because with 0 a missing start value would not be noticed. */
     private nowMs = 1_000_000,
   ) {}
 
-  /** How many timers are set: 0 when everything that began has come to its end. */
+  /** How many timers are set. 0 means that nothing is waiting any more. */
   get pending(): number {
     return this.timers.size
   }
@@ -33,8 +33,8 @@ export class FakeClock implements Clock {
   }
 
   /**
-   * Lets time pass. Each timer that comes due fires at its own moment, and promises that wait for nothing but it are settled before the
-   * next one fires, so that what they set in motion is seen too.
+   * Moves the clock. Each timer that comes due fires at its own time. Promises that depend on it settle before the next timer fires, so
+   * timers that they set can fire too.
    */
   async advance(ms: number): Promise<void> {
     const untilMs = this.nowMs + ms
@@ -49,7 +49,7 @@ export class FakeClock implements Clock {
     await settled()
   }
 
-  /** Of equal ones the first that was set. */
+  /** The next timer; if several are due at the same time, the one that was set first. */
   private nextDue(untilMs: number): FakeTimer | undefined {
     let next: FakeTimer | undefined
     for (const timer of this.timers) {
@@ -59,7 +59,7 @@ export class FakeClock implements Clock {
   }
 }
 
-/** Resolves after every microtask that is due, and those that they cause. */
+/** Resolves after all pending microtasks, and those that they cause. */
 export function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }

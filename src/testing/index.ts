@@ -1,6 +1,6 @@
 /**
- * `halocksmith/testing`: for tests of programs that use locks, a store that fails when it is told to and a clock that is moved by hand;
- * for whoever writes a store or an adapter to a Redis client library, its contract as tests.
+ * `halocksmith/testing`: a store that loses locks and connections when a test says so, and a clock that a test moves. For authors of stores
+ * and client adapters it has conformance tests.
  */
 
 export type { ConformanceCase } from './case.js'

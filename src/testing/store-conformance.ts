@@ -1,6 +1,6 @@
 /**
- * The store contract in tests: what `src/store/store.ts` says in words. Each case gets a store of its own, listens as several sessions, and
- * proves what it says by what another observer sees, never by waiting and hoping.
+ * Tests for all stores of what `src/store/store.ts` says. Each case gets a new store and checks the result as another process would see it.
+ * None relies on a pause being long enough.
  */
 
 import type { ConformanceCase } from './case.js'
@@ -28,7 +28,7 @@ import { trafficCases } from './store/traffic.js'
 
 export type { StoreHarness, StoreUnderTest } from './store/harness.js'
 
-/** Then a lease of 40 ms lasts 1.28 s. */
+/** How much longer leases may become on a slow machine: 40 ms then are 1.28 s. */
 const SLOWEST_PACE = 32
 
 const TOPICS = {
@@ -53,7 +53,7 @@ const TOPICS = {
 }
 
 /**
- * All cases that a store can be held to.
+ * All cases of the suite, for any test runner.
  *
  * ```js
  * for (const { name, skip, run } of storeConformance({ open: () => openMyStore() })) test(name, { skip }, run) // as in node:test
@@ -69,7 +69,7 @@ export function storeConformance(harness: StoreHarness): ConformanceCase[] {
   )
 }
 
-/** Leases that end within a case are short, to save time; where the machine is too slow for that, they last twice as long, and so on. */
+/** Leases that end during a case are short, to save time. If the machine is too slow for that, the case is repeated with leases twice as long. */
 async function runCase(one: StoreCase, harness: StoreHarness, pace = 1): Promise<void> {
   const lab = new Lab(await harness.open(), harness, pace)
   try {
@@ -78,7 +78,7 @@ async function runCase(one: StoreCase, harness: StoreHarness, pace = 1): Promise
   } catch (error) {
     const again = error instanceof TooSlow && pace < SLOWEST_PACE
     if (again) await lab.abandon().catch(() => undefined)
-    // What went wrong is told, not that it can't be tidied up after it.
+    // The first error must not be hidden by one of the clean-up.
     await lab.close().catch(() => undefined)
     if (again) return runCase(one, harness, 2 * pace)
     throw error

@@ -1,4 +1,4 @@
-/** Locks in memory, with the mishaps of a server at a test's command. */
+/** Locks in memory that fail like those on a server, when a test says so. */
 
 import {
   type ClaimReply,
@@ -17,19 +17,18 @@ import {
 import { clearTimeout, setTimeout } from '../util/node.js'
 import { settled } from './fake-clock.js'
 
-/** As long as whoever holds a lock tries to release it. */
+/** How long a release is tried, as on a server. */
 const RELEASE_PATIENCE_MS = 5_000
-/** A release waits no longer for a store whose clock stands still: in real time, because no other passes. */
+/** How long a release waits, in real time, if the store's clock stands still. */
 const STANDSTILL_MS = 1_000
 
 /**
- * A {@link MemoryStore} that loses locks, and can't be reached, when a test says so. What uses it is the real thing: locks are lost, and claims
- * fail, with the errors, events and states that they have with a server.
+ * A {@link MemoryStore} that loses locks and connections when a test says so. The program under test gets the same errors, events and
+ * states as with a server.
  *
- * ```js
- * const store = new TestStore({ clock: new FakeClock() }) // the options are those of MemoryStore; without a clock, time is the process's
- * const locksmith = createLocksmith({ store }) // or halocksmith({ store }), for the callbacks of halocksmith 2
- * const another = createLocksmith({ store }) // what is another process to the first
+ * ```js const store = new TestStore({ clock: new FakeClock() }) // the options are those of MemoryStore; without a clock, time is real
+ * const locksmith = createLocksmith({ store }) // or halocksmith({ store }), for the callbacks of halocksmith 2 const another =
+ * createLocksmith({ store }) // acts like another process
  * ```
  */
 export class TestStore extends MemoryStore {
@@ -38,10 +37,10 @@ export class TestStore extends MemoryStore {
   private connected = true
 
   /**
-   * Takes a lock away from whoever holds it, as when a server has lost its data or an operator used `forceRelease`; who waits for it is next.
-   * Resolves when the holders know: their signals have fired. While the store is disconnected they can't, and learn of it afterwards.
+   * Takes a lock from its holders, as if the server had lost its data or somebody had called `forceRelease`. The next waiter gets it.
+   * Resolves when the holders' signals have fired. If the store is disconnected, that happens after `reconnect()`.
    *
-   * @throws Error when nobody holds it
+   * @throws Error nobody holds the lock
    */
   async loseLock(name: string): Promise<void> {
     if ((await super.forceRelease(name)) === 0) {
@@ -53,8 +52,8 @@ export class TestStore extends MemoryStore {
   }
 
   /**
-   * From now on nobody reaches the store, as when the server is down: claims fail or wait, held locks can't be renewed. Leases go on, and end at
-   * their time. Harmless when it is disconnected already.
+   * Makes the store unreachable, as if the server were down: claims wait or fail, and held locks can't be renewed, so that their leases
+   * end. May be called again.
    */
   async disconnect(): Promise<void> {
     if (!this.connected) return
@@ -63,18 +62,20 @@ export class TestStore extends MemoryStore {
     await settled()
   }
 
-  /** The store is back, with what it had. Resolves when all who hold or wait have asked it again. Harmless when it was not disconnected. */
+  /**
+   * Makes the store reachable again, with all its data. Resolves when holders and waiters have asked it again. May be called again.
+   */
   async reconnect(): Promise<void> {
     if (this.connected) return
     this.connected = true
-    // First of all: what was let go of meanwhile is free for those who ask again.
+    // Releases go first, so that claims which ask again find these locks free.
     for (const release of [...this.releasing]) release()
     for (const session of this.sessions) session.restored()
     await settled()
   }
 
   override async listen(name: string, session: SessionListener): Promise<() => Promise<void>> {
-    // Also while it is disconnected: it hears when that is over. What it would be told meanwhile is lost.
+    // Works while disconnected too, to hear of the reconnection. Messages sent meanwhile are lost.
     const leave = await super.listen(name, {
       granted: (id, grant) => this.connected && session.granted(id, grant),
       changed: (id) => this.connected && session.changed(id),
@@ -125,8 +126,9 @@ export class TestStore extends MemoryStore {
   }
 
   /**
-   * Whoever releases while there is no connection tries again after a pause, and on a clock that stands still no pause would end. So the attempt lasts until
-   * the store is back, and fails when it would be the last: when the lease ends, or patience does.
+   * A release without a connection. A server's would fail and be repeated after a pause, which never ends if the clock stands still. So
+   * this one waits for the reconnection, and fails when the last repetition would: at the end of the lease, or after {@link
+   * RELEASE_PATIENCE_MS}.
    */
   private async releaseLater(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const { held } = await super.query({ name })
@@ -140,11 +142,11 @@ export class TestStore extends MemoryStore {
       const release = () => end(() => resolve(super.release(name, id, options)))
       const timers = [whenStill(this.clock, () => end(() => reject(standstill())))]
       if (lease !== undefined) {
-        // Its holder counts on a hundredth less of it.
+        // The holder keeps a safety margin of 1 %.
         const restMs = Math.min(RELEASE_PATIENCE_MS, lease.expiresInMs * 0.99)
         timers.push(this.clock.after(restMs, () => end(() => reject(unreachable()))))
       }
-      // It may have come back meanwhile.
+      // The store may have been reconnected since.
       if (this.connected) release()
       else this.releasing.add(release)
     })

@@ -1,10 +1,10 @@
-/** Listening to the caller's signals: one listener per signal however many wait on it, for Node warns of an eleventh. */
+/** Listens to callers' signals, with one listener for each signal however many claims use it: Node warns of more than ten. */
 
 import { AbortController } from './node.js'
 
 const waiting = new WeakMap<AbortSignal, Set<() => void>>()
 
-/** Calls `abort` once when the signal aborts. The function that is returned takes it back; harmless afterwards. */
+/** Calls `abort` once when the signal aborts. The function that is returned prevents that, and may always be called. */
 export function whenAborted(signal: AbortSignal, abort: () => void): () => void {
   const present = waiting.get(signal)
   if (present !== undefined) present.add(abort)
@@ -17,7 +17,7 @@ export function whenAborted(signal: AbortSignal, abort: () => void): () => void 
   }
 }
 
-/** Why it aborted. The signals of older browser environments don't say. */
+/** The reason of an aborted signal. Those of older browser environments have none, so they get the usual one. */
 export function reasonOf(signal: AbortSignal): unknown {
   if (signal.reason !== undefined) return signal.reason
   const usual = new AbortController()

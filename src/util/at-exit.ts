@@ -1,17 +1,17 @@
-/** What is left to say when the process ends. Nothing that is begun then goes on, so that it has to be done at once. */
+/** Tasks for the moment at which the process exits. They must be synchronous, because nothing continues after that. */
 
 import { withoutDelay } from './lend-timers.js'
 
 const tasks = new Set<() => void>()
 
-/** Does it should the process end while `active`; harmless to say twice. What is said while the process ends is done after all others. */
+/** Adds a task, or removes it if `active` is false. A task that is added during the exit runs after all others. */
 export function atExit(task: () => void, active: boolean): void {
   if (!active) tasks.delete(task)
   else if (tasks.add(task).size === 1 && !process.listeners('exit').includes(doAll)) process.on('exit', doAll)
 }
 
 function doAll(): void {
-  // Client libraries collect what they write, to write it in a moment.
+  // Client libraries put off writing, and there is no later.
   withoutDelay(() => {
     for (const task of tasks) task()
   })

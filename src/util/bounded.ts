@@ -1,8 +1,8 @@
-/** A step that may take only so long, and a pause. */
+/** A time limit for a promise, and a pause. */
 
 import type { Clock, Timer } from './clock.js'
 
-/** What the promise comes to, if that is within the time; rejects with what `late` returns otherwise. */
+/** Settles like the promise, or rejects with what `late` returns if that takes longer than `limitMs`. */
 export async function bounded<T>(limitMs: number, clock: Clock, promise: Promise<T>, late: () => Error): Promise<T> {
   let timer: Timer | undefined
   const limit = new Promise<never>((_, reject) => {

@@ -1,10 +1,10 @@
 /**
- * A Map and a Set whose entries come and go all the time. V8 links each table that a Map has outgrown to the next one: once one of them is in
- * the old part of the heap, all that follow, with whatever was in them, are copied there too and stay until the next full collection. A new
- * Map now and then ends such a chain; without that, a process with 256 claims under way spent a third of its time on it.
+ * A Map and a Set for entries that come and go all the time. V8 links each outgrown table of a Map to the next one. Once one of them is in
+ * the old part of the heap, all later ones are copied there with their entries, and stay until the next full garbage collection. A new Map
+ * now and then breaks the chain. Without that, a process with 256 claims under way spent a third of its time on it.
  */
 
-/** Before the Map is copied there have been so many removals for each entry in it. */
+/** The Map is copied after so many removals for each entry in it, but not before {@link FEWEST_REMOVALS}. */
 const REMOVALS_PER_ENTRY = 4
 const FEWEST_REMOVALS = 512
 
@@ -36,12 +36,12 @@ export class ChurningMap<K, V> {
     this.removals = 0
   }
 
-  /** Those of this moment. */
+  /** A copy of the present values. */
   values(): V[] {
     return [...this.map.values()]
   }
 
-  /** Those of this moment. */
+  /** A copy of the present keys. */
   keys(): K[] {
     return [...this.map.keys()]
   }
@@ -62,7 +62,7 @@ export class ChurningSet<T> {
     this.map.delete(value)
   }
 
-  /** Those of this moment. */
+  /** A copy of the present values. */
   values(): T[] {
     return this.map.values()
   }

@@ -1,35 +1,39 @@
-/** Time as the store sees it: monotonic, in milliseconds, with timers that never keep a process alive. */
+/** Clocks: monotonic, in milliseconds, with timers that never keep the process alive. */
 
 import { ChurningSet } from './churning.js'
 import { outside } from './context.js'
 import { MachineTime } from './machine-time.js'
 import * as node from './node.js'
 
-/** A timer that was set; `cancel` is harmless after it fired. */
+/** A timer of a {@link Clock}. */
 export interface Timer {
-  /** The timer does not fire any more. Harmless after it has. */
+  /** Stops the timer. May always be called. */
   cancel(): void
 }
 
-/** A source of monotonic time and of timers. The real one is {@link systemClock}; tests inject one that they move by hand. */
+/** Monotonic time, with timers. Tests pass one that they move by hand. */
 export interface Clock {
-  /** Milliseconds since some fixed moment; never steps back; fractions are meaningful. */
+  /** Milliseconds since some fixed moment, with fractions. Never goes back. */
   now(): number
-  /** Calls `fire` once, `delayMs` from now or a little later, however long that is; `early`: or as soon as this clock may have missed time. */
+  /**
+   * Calls `fire` once, `delayMs` from now or a little later. Any delay is possible.
+   *
+   * @param early fire as soon as this clock may have missed time, too
+   */
   after(delayMs: number, fire: () => void, early?: boolean): Timer
   /**
-   * How much more time may have passed since a moment of this clock than it shows, because it stood still, as in a virtual machine that was
-   * paused. What was reckoned from moments before is uncertain by so much. Absent: never.
+   * How many more ms may have passed since `sinceMs` than this clock shows, because it stood still, as in a virtual machine that was
+   * paused. Absent: it never stands still.
    */
   missedMs?(sinceMs: number): number
-  /** The last moment before another one at which the event loop is known to have turned; undefined: it is not known. */
+  /** The last known turn of the event loop before `dueMs`. Undefined: none is known. */
   turnBefore?(dueMs: number): Turn | undefined
 }
 
-/** The event loop turned. */
+/** A turn of the event loop. */
 export interface Turn {
   readonly atMs: number
-  /** For so long has this process computed since. */
+  /** How much CPU time this process has used since, in ms. */
   readonly computedMs: number
 }
 
@@ -38,10 +42,10 @@ export function missedMs(clock: Clock, sinceMs: number): number {
   return clock.missedMs?.(sinceMs) ?? 0
 }
 
-/** A timer that fires this late shows that the event loop was blocked: what came meanwhile may be waiting to be read. */
+/** A timer that fires this late shows that the event loop was blocked, so that replies may have arrived and not been read yet. */
 export const STALL_MS = 20
 
-/** The longest delay that Node's timers keep; beyond it they fire at once. */
+/** The longest delay of Node's timers. With a longer one they fire at once. */
 const LONGEST_TIMEOUT_MS = 2 ** 31 - 1
 
 interface Timers {
@@ -69,7 +73,7 @@ class NodeTimer implements Timer {
     this.timers.clearTimeout(this.handle as never)
   }
 
-  /** The clock has other timers now, or missed time. */
+  /** Sets the timer anew, because the clock has other timers now, or has missed time. */
   rearm(): void {
     this.timers.clearTimeout(this.handle as never)
     this.timers = this.clock.timers
@@ -83,9 +87,9 @@ class NodeTimer implements Timer {
       this.clock.pending.delete(this)
       this.fire()
     }
-    // What it does concerns others than whoever needed it first.
+    // The timer may serve many claims, so it must not run in the async context of the first.
     this.handle = outside(() => this.timers.setTimeout(ring, stepMs))
-    // A lock alone must not keep a process alive: every timer of the library is unref'd, here and nowhere else. Those of a browser can't be.
+    // A held lock must not keep the process alive. Timers of a browser environment have no unref().
     ;(this.handle as { unref?(): unknown }).unref?.()
   }
 }
@@ -107,7 +111,7 @@ abstract class NodeClock implements Clock {
   }
 }
 
-/** How often the time is looked at while something waits for a timer: after a sleep those are late by what the machine slept. */
+/** How often the clocks are compared while a timer is pending. After the machine has slept, timers would be late by the time of its sleep. */
 const LOOK_EVERY_MS = 1_000
 
 class SystemClock extends NodeClock {
@@ -117,7 +121,7 @@ class SystemClock extends NodeClock {
     storeClock.rearm()
   })
   private looking: ReturnType<typeof node.setInterval> | undefined
-  /** The last two looks: one that comes late does not hide from when on the event loop was blocked. */
+  /** The last two. If the event loop was blocked, the latest may be after that, and the one before it is needed. */
   private turns: readonly { readonly atMs: number; readonly cpuMs: number }[] = []
 
   now(): number {
@@ -155,7 +159,7 @@ class SystemClock extends NodeClock {
 
 class ProcessClock extends NodeClock {
   timers: Timers = node
-  /** That of the environment, which may be a browser's: who has put another there since is a test. */
+  /** The global `setTimeout` when this was loaded; it may be a browser environment's. If there is another one later, a test has put it there. */
   private readonly usual = node.real('setTimeout', globalThis.setTimeout)
   private seen = this.usual
 
@@ -165,7 +169,7 @@ class ProcessClock extends NodeClock {
     return performance.now()
   }
 
-  /** What was set on the former ones would not fire any more, or when nobody expects it. */
+  /** Moves pending timers to the new functions, because the old ones may never fire now. */
   private changeTimers(setTimeout: typeof globalThis.setTimeout): void {
     this.seen = setTimeout
     this.timers = setTimeout === this.usual ? node : { setTimeout, clearTimeout: globalThis.clearTimeout }
@@ -173,14 +177,13 @@ class ProcessClock extends NodeClock {
   }
 }
 
-/** `performance.now()` misses whatever the machine sleeps. */
+/** `performance.now()`, and how much of the machine's sleep it has missed. */
 class StoreClock extends ProcessClock {
   missedMs(sinceMs: number): number {
     return systemClock.missedMs(systemClock.now() - (this.now() - sinceMs), true)
   }
 }
 
-/** One of a machine: what stands still for one of its processes does so for all. */
 class MachineClock extends NodeClock {
   readonly timers: Timers = node
 
@@ -189,14 +192,14 @@ class MachineClock extends NodeClock {
   }
 }
 
-/** The same moments in all processes of this machine. */
+/** For locks in a file. It shows the same time in all processes of this machine, and stands still for all of them while the machine sleeps. */
 export const machineClock: Clock = new MachineClock()
 
-/** Time as it really passes, for whatever has to do with a server: whoever sets the wall clock, or has fake timers, does nothing to it. */
+/** For everything that waits for a server: real time, which neither a change of the date nor fake timers affect. */
 export const systemClock = new SystemClock()
 
-/** Time as this process is to see it, for stores without a clock of their own: `performance.now()`, which a test's fake timers move. */
+/** For stores without a clock of their own: `performance.now()`, which a test's fake timers move. */
 export const storeClock: Clock & { rearm(): void } = new StoreClock()
 
-/** The same where nobody outside of this process has to do with it. */
+/** For locks in memory: as {@link storeClock}, but time in which the machine sleeps never counts, because no other process is concerned. */
 export const memoryClock: Clock = new ProcessClock()

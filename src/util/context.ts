@@ -1,43 +1,43 @@
 /**
- * In whose name code runs. Programs keep the id of a request in an AsyncLocalStorage, and whatever a request sets in motion has it: also a
- * connection or a timer that it happens to need first, with all that these bring to others later. So what belongs to no request is done
- * {@link outside} of all, and what belongs to one is done {@link within} the context that was kept when it was asked for.
+ * Async contexts. Programs keep the id of a request in an AsyncLocalStorage, and everything that the request starts has that id: also a
+ * connection or timer that later serves other requests. So shared work runs {@link outside} of all contexts, and a caller's code runs
+ * {@link within} the context in which it was given to us.
  */
 
 import { AsyncResource } from 'node:async_hooks'
 
-/** A context that was kept, or that is there while something else keeps it. */
+/** A context; as a WeakRef, it exists only as long as something else keeps it. */
 export type Context = AsyncResource | WeakRef<AsyncResource> | undefined
 
 const NAME = 'halocksmith'
 const nowhere = emptied(new AsyncResource(NAME))
 const kept = new WeakMap<object, AsyncResource>()
 
-/** Keeps the context of this moment. */
+/** The present context. */
 export function contextNow(): AsyncResource {
   return new AsyncResource(NAME)
 }
 
-/** From now on only `owner` keeps it. */
+/** Lets the context exist as long as `owner` does. */
 export function keptBy(owner: object, context: Context): Context {
   if (!(context instanceof AsyncResource)) return context
   kept.set(owner, context)
   return new WeakRef(context)
 }
 
-/** Does something in a context, or in nobody's name when it is gone. */
+/** Runs `work` in a context, or outside of all if that is gone. */
 export function within<T>(context: Context, work: () => T): T {
   const found = context instanceof AsyncResource ? context : context?.deref()
   return found === undefined ? outside(work) : found.runInAsyncScope(work)
 }
 
-/** Does something in nobody's name. */
+/** Runs `work` outside of all contexts. */
 export function outside<T>(work: () => T): T {
-  // In a context of its own, for `enterWith()` changes the one that it is called in.
+  // In a new resource each time, because `enterWith()` changes the context in which it is called.
   return nowhere.runInAsyncScope(() => new AsyncResource(NAME).runInAsyncScope(work))
 }
 
-/** The same functions, each in nobody's name. */
+/** The same functions, each running outside of all contexts. */
 export function allOutside<T extends object>(functions: T): T {
   const each =
     (fn: (...args: unknown[]) => unknown) =>
@@ -47,8 +47,8 @@ export function allOutside<T extends object>(functions: T): T {
 }
 
 /**
- * Node makes none without the context of the moment, and this module may be loaded by the first request. What a resource has beside its
- * numbers is that context: in one property, or, before Node 24, in one for each storage.
+ * Removes the context from a resource. Node always gives it the present one, and this module may be loaded during the first request. The
+ * context is in the symbol properties that are no numbers: one for each storage, or one for all from Node 24 on.
  */
 function emptied(resource: AsyncResource): AsyncResource {
   for (const key of Object.getOwnPropertySymbols(resource)) {

@@ -1,9 +1,9 @@
-/** A binary heap of things that are due at some time, each of which can be moved or removed without a search. */
+/** A binary heap of entries by the time at which they are due. Entries can be moved and removed without a search. */
 
-/** The heap keeps `dueMs` and `heapIndex` of its entries; nobody else writes them. */
+/** Only the heap writes `dueMs` and `heapIndex`. */
 export interface HeapEntry {
   dueMs: number
-  /** Its place in the heap; -1 while it is in none. */
+  /** Its place in the heap; -1: it is in none. */
   heapIndex: number
 }
 
@@ -14,7 +14,7 @@ export class DeadlineHeap<T extends HeapEntry> {
     return this.entries.length
   }
 
-  /** What is due first. */
+  /** The entry that is due first. */
   get first(): T | undefined {
     return this.entries[0]
   }
@@ -29,7 +29,7 @@ export class DeadlineHeap<T extends HeapEntry> {
     this.sink(this.rise(entry))
   }
 
-  /** Removes an entry; harmless when it is not in the heap. */
+  /** Removes an entry, if it is in the heap. */
   remove(entry: T): void {
     const index = entry.heapIndex
     if (index === -1) return

@@ -1,4 +1,4 @@
-/** One timer for many things that are due at some time: to set and cancel one for each would take longer than most of them last. */
+/** One timer for many entries. A timer for each would cost more than most of them, which last only for a short time. */
 
 import type { Clock, Timer } from './clock.js'
 import { DeadlineHeap, type HeapEntry } from './deadline-heap.js'
@@ -12,7 +12,7 @@ export class DeadlineTimer<T extends HeapEntry> {
 
   constructor(
     readonly clock: Clock,
-    /** Something is due. Whatever is due afterwards as well comes at once. */
+    /** Called when the first entry is due, and again as long as one is. It has to move or remove that entry. */
     private readonly ring: () => void,
     /** See {@link Clock.after}. */
     private readonly early = false,
@@ -22,7 +22,7 @@ export class DeadlineTimer<T extends HeapEntry> {
     return this.heap.size
   }
 
-  /** What is due first. */
+  /** The entry that is due first. */
   get first(): T | undefined {
     return this.heap.first
   }
@@ -33,12 +33,12 @@ export class DeadlineTimer<T extends HeapEntry> {
     if (!this.ringing) this.arm()
   }
 
-  /** Removes an entry; harmless when it is not there. The timer stands, also for nothing. */
+  /** Removes an entry, if it is there. The timer may stay set, because the next entry often needs it. */
   remove(entry: T): void {
     this.heap.remove(entry)
   }
 
-  /** Leaves no timer behind if there is nothing to wait for. */
+  /** Stops the timer if there is no entry. */
   rest(): void {
     if (this.heap.size > 0) return
     this.timer?.cancel()
@@ -46,7 +46,6 @@ export class DeadlineTimer<T extends HeapEntry> {
     this.timerDueMs = Number.POSITIVE_INFINITY
   }
 
-  /** Rings no more. */
   close(): void {
     this.closed = true
     this.timer?.cancel()
@@ -67,7 +66,7 @@ export class DeadlineTimer<T extends HeapEntry> {
     try {
       this.ring()
     } finally {
-      // Whatever went wrong with one of them, the others are due all the same.
+      // Even if `ring` threw, the other entries are still due.
       this.ringing = false
       this.arm()
     }

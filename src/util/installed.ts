@@ -1,10 +1,11 @@
-/** Packages that are used if they are installed, and are no dependency. */
+/** Loads packages that are not dependencies, if the program has installed them. */
 
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 
 /**
- * Looked for when it is needed, and by a name that no bundler follows: beside this package, or beside the program, where that was bundled. `problem`: why there is none.
+ * Looks for the package beside this one, then beside the program, because this code may be in a bundle. Bundlers do not follow such a call.
+ * `problem`: why it was not found.
  */
 export function requireInstalled<Package>(name: string): { readonly found?: Package; readonly problem?: unknown } {
   let problem: unknown

@@ -1,16 +1,16 @@
 /**
- * What keeps the process alive: somebody waits for a lock, or a request is under way. Sockets and timers of the library never do that by themselves, so
- * that a lock which is merely held holds nobody up.
+ * Keeps the process alive while somebody waits for a lock, or a request is under way. A lock that is merely held does not: sockets and
+ * timers of the library never keep the process alive by themselves.
  */
 
 import type { Clock, Timer } from './clock.js'
 import { outside } from './context.js'
 import { clearInterval, setInterval } from './node.js'
 
-/** A process that asks for one thing after the other is held once in this time, and one that is done ends this much later. */
+/** How long the process is kept alive after the last request, so that a series of requests changes it only once. */
 export const LINGER_MS = 10
 
-/** Telling a socket or making a timer takes as long as writing a request: it is done for the first of many, and undone a moment after the last. */
+/** Calls `hold` for the first of many requests, and {@link LINGER_MS} after the last. Each call costs as much as writing a request. */
 export class KeepAlive {
   private busy = false
   private closed = false
@@ -19,20 +19,20 @@ export class KeepAlive {
 
   constructor(
     private readonly clock: Clock,
-    /** Told whether the process is to stay alive. */
+    /** Called when the process has to stay alive (true), and when it may end (false). */
     private readonly hold: (active: boolean) => void,
   ) {}
 
-  /** Whether there is something to wait for. */
+  /** @param busy whether there is something to wait for */
   set(busy: boolean): void {
     if (busy === this.busy || this.closed) return
     this.busy = busy
     if (busy) this.change(true)
-    // One that stands already looks again whether there is something.
+    // A timer that is already set will see whether there is something.
     else this.timer ??= this.clock.after(LINGER_MS, () => this.look())
   }
 
-  /** There will be nothing to wait for any more. */
+  /** Lets the process end, for good. */
   close(): void {
     this.closed = true
     this.timer?.cancel()
@@ -52,10 +52,10 @@ export class KeepAlive {
   }
 }
 
-/** The longest interval that Node's timers know. */
+/** The longest interval of Node's timers. */
 const LONGEST_MS = 2 ** 31 - 1
 
-/** Keeps the process alive while it is told to, where there is no socket that could. */
+/** Returns a function that keeps the process alive from `true` to `false`, where no socket does it. */
 export function anchor(): (active: boolean) => void {
   let handle: NodeJS.Timeout | undefined
   return (active) => {

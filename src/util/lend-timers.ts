@@ -1,6 +1,6 @@
 /**
- * Client libraries take timers from the globals, and node-redis needs one to write a command. Where a test has put others there, what is
- * asked of a library would wait until the test moves them, and for ever when it takes them away: so, while we ask, the globals are Node's.
+ * Gives client libraries Node's own timers while we call them. They use the global ones, which a test may have replaced with fakes.
+ * node-redis needs a timer to write a command, and would wait until the test moves the time, or for ever.
  */
 
 import * as node from './node.js'
@@ -10,13 +10,13 @@ const TIMERS = { setTimeout, clearTimeout, setInterval, clearInterval, setImmedi
 
 let lent = false
 
-/** Asks a client library for something. */
+/** Calls a client library with Node's own timers as globals. */
 export function lendTimers<T>(ask: () => T): T {
   const isNode = globalThis.setImmediate === setImmediate && globalThis.setTimeout === setTimeout && process.nextTick === node.nextTick
   return isNode || lent ? ask() : withTimers(TIMERS, ask)
 }
 
-/** What a library wants to do in a moment it does at once: of a process that ends there is no other moment. */
+/** Calls a client library so that it writes at once and not in the next turn: the process is exiting, and there is none. */
 export function withoutDelay(ask: () => void): void {
   withTimers({ ...TIMERS, setImmediate: (write: (...args: unknown[]) => void, ...args: unknown[]) => write(...args) }, ask)
 }

@@ -1,6 +1,6 @@
-/** A list that anybody in it can leave without a search. */
+/** A list from which an entry can be removed without a search. */
 
-/** The list keeps `before` and `behind` of its entries; nobody else writes them. An entry is in one list at most. */
+/** Only the list writes `before` and `behind`. An entry can be in one list only. */
 export interface Linked<T> {
   before: T | undefined
   behind: T | undefined
@@ -21,7 +21,7 @@ export class LinkedList<T extends Linked<T>> {
     this.last = entry
   }
 
-  /** Takes out an entry that is in the list. */
+  /** Removes an entry, which must be in the list. */
   remove(entry: T): void {
     const { before, behind } = entry
     if (before === undefined) this.first = behind
@@ -32,7 +32,6 @@ export class LinkedList<T extends Linked<T>> {
     entry.behind = undefined
   }
 
-  /** All in order. */
   *[Symbol.iterator](): Generator<T> {
     for (let entry = this.first; entry !== undefined; entry = entry.behind) yield entry
   }

@@ -1,56 +1,57 @@
 /**
- * How time passes on a machine that may sleep. The monotonic clock of Linux stands still meanwhile, and a deadline by it lies in the future
- * again when the machine wakes up. The wall clock goes on, and is compared with it at each look at the time, which costs next to nothing.
- * What makes them differ is one of these:
+ * Monotonic time that also counts the machine's sleep. Linux' monotonic clock stands still during sleep, so that a lease would seem valid
+ * after it. The wall clock goes on, and each reading of the time compares the two, which costs next to nothing. There are three reasons for
+ * a difference:
  *
- * - The machine slept: a third clock says for how long, and so much is added.
- * - A virtual machine was paused, with all clocks in it, and somebody has set its wall clock since.
+ * - The machine slept. The uptime shows for how long, and that is added to the time.
+ * - A virtual machine was paused with all its clocks, and its wall clock was set afterwards.
  * - Somebody has set the wall clock, and no time was missed.
  *
- * No clock tells the last two from each other. So the time goes on as before, and `missedMs` says how much more it may be: whoever has a
- * server asks it.
+ * No clock can tell the last two apart. So nothing is added, and `missedMs` says how much time may have been missed. Holders then ask the
+ * server.
  */
 
 /** The clocks of a machine. */
 export interface MachineClocks {
-  /** Nobody sets it; it may stand still in sleep. */
+  /** Can't be set, and may stand still during sleep. */
   monotonicMs(): number
-  /** People and programs set it. */
+  /** Can be set. */
   wallMs(): number
-  /** Nobody sets it, and it goes on in sleep. NaN: there is none, or the monotonic one does so itself. */
+  /** Can't be set, and goes on during sleep. NaN: there is no such clock, or the monotonic one is like this. */
   uptimeMs(): number
 }
 
-/** Clocks that differ by more than this from what they showed before have not all gone on. Less may be the time between two readings. */
+/** Smaller differences may come from the time between two readings. */
 const TOLERANCE_MS = 50
-/** Readings that took longer than this are not of one moment. */
+/** If reading all clocks took longer than this, they are read again. */
 const ONE_MOMENT_MS = 5
 const MOST_READINGS = 10
-/** So much more is added than the clocks say, for their rounding. */
+/** Added to a sleep, because the uptime is rounded. */
 const ROUNDING_MS = 10
-/** Older gaps than so many count as one. */
+/** How many gaps are kept. Older ones are added up. */
 const MOST_GAPS = 20
 
+/** A time in which clocks stood still. */
 interface Gap {
-  /** When it was found. */
+  /** When it was noticed. */
   readonly atMs: number
-  /** This much was added to the time. */
+  /** The sleep that was added to the time. */
   readonly sleptMs: number
-  /** And this much may have passed besides. */
+  /** How much more time may have passed. */
   readonly doubtfulMs: number
 }
 
 export class MachineTime {
   private readonly gaps: Gap[] = []
   private sleptMs = 0
-  /** By how much the wall clock was before the monotonic one at the last look. */
+  /** How far the wall clock was ahead of the monotonic one at the last reading. */
   private aheadMs: number
-  /** The same of the clock that counts sleep, when the others were last found to disagree. */
+  /** How far the uptime was ahead of it when the last gap was looked for. */
   private asleepMs: number
 
   constructor(
     private readonly clocks: MachineClocks,
-    /** Told when time was missed, in the middle of somebody's look at it. */
+    /** Called when time was missed, from within {@link now}. */
     private readonly missed: () => void,
   ) {
     const { aheadMs, asleepMs } = this.read()
@@ -62,12 +63,12 @@ export class MachineTime {
     const monotonicMs = this.clocks.monotonicMs()
     const aheadMs = this.clocks.wallMs() - monotonicMs
     if (Math.abs(aheadMs - this.aheadMs) > TOLERANCE_MS) return this.catchUp()
-    // What keeps each of them right may make them drift apart.
+    // The clocks drift apart slowly, because each is adjusted in its own way.
     this.aheadMs = aheadMs
     return monotonicMs + this.sleptMs
   }
 
-  /** How much longer ago a moment may be than `now()` says. `withSleep`: for a clock that sleep was not added to. */
+  /** How much more time may have passed since `sinceMs` than {@link now} shows. @param withSleep for a clock to which sleep is not added */
   missedMs(sinceMs: number, withSleep = false): number {
     let sumMs = 0
     for (const { atMs, sleptMs, doubtfulMs } of this.gaps) if (atMs > sinceMs) sumMs += doubtfulMs + (withSleep ? sleptMs : 0)
@@ -99,7 +100,7 @@ export class MachineTime {
     this.gaps.unshift({ atMs: second.atMs, sleptMs, doubtfulMs: first.doubtfulMs + second.doubtfulMs })
   }
 
-  /** All clocks at one moment: whoever is interrupted between two of them reads them again. */
+  /** Reads all clocks at one moment, or again if the process was interrupted in between. */
   private read(): { monotonicMs: number; aheadMs: number; asleepMs: number } {
     for (let readings = 1; ; readings++) {
       const monotonicMs = this.clocks.monotonicMs()

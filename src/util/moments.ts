@@ -1,8 +1,8 @@
-/** Tells in which order things happened, also within one turn of the event loop. */
+/** Numbers that tell in which order things happened, even within one millisecond. */
 
 let last = 0
 
-/** Larger than every earlier one of this process. */
+/** Larger than every earlier number in this process. */
 export function nextMoment(): number {
   last += 1
   return last

@@ -1,6 +1,6 @@
 /**
- * Timers, clocks and classes as Node itself has them, and the only place where the library takes them from. The globals may be others: test
- * runners put timers there that stand still, and environments such as jsdom those of a browser.
+ * Node's own timers, clocks and classes. All code takes them from here, because the globals may be different ones: fake timers of a test,
+ * or those of a browser environment such as jsdom.
  */
 
 import * as os from 'node:os'
@@ -12,12 +12,15 @@ interface Fake {
   readonly clock?: Readonly<Record<string, unknown>>
 }
 
-/** Timers that are fake when this is loaded are so in `node:timers` as well; those of sinon, vitest and Jest have the real ones beside them. */
+/**
+ * The real function behind a fake one. If timers are fake when this file is loaded, `node:timers` has fakes too; sinon, vitest and Jest
+ * keep the real ones there.
+ */
 export function real<T>(name: string, found: T): T {
   return ((found as Fake).clock?.[`_${name}`] as T | undefined) ?? found
 }
 
-// Copied: whoever replaces them later does not change these.
+// Copies, which stay the same if somebody replaces the originals later.
 export const setTimeout = real('setTimeout', timers.setTimeout)
 export const clearTimeout = real('clearTimeout', timers.clearTimeout)
 export const setInterval = real('setInterval', timers.setInterval)
@@ -27,7 +30,7 @@ export const clearImmediate = real('clearImmediate', timers.clearImmediate)
 export const nextTick = real('nextTick', process.nextTick)
 export const queueMicrotask = real('queueMicrotask', globalThis.queueMicrotask)
 
-/** Milliseconds since the process began, by a clock that nobody sets. On Linux it stands still while the machine sleeps. */
+/** Milliseconds since the process started, by a clock that can't be set. On Linux it stands still while the machine sleeps. */
 export const monotonicMs: () => number = performance.now.bind(performance)
 
 const hrtime = real('hrtime', process.hrtime)
@@ -38,25 +41,25 @@ export function machineMs(): number {
   return seconds * 1_000 + nanoseconds / 1_000_000
 }
 
-/** For how long this process has computed, in all its threads. */
+/** The CPU time of this process, in all its threads. */
 export function cpuMs(): number {
   const { user, system } = process.cpuUsage()
   return (user + system) / 1_000
 }
 
-/** Milliseconds since 1970, by a clock that people and programs set. */
+/** Milliseconds since 1970, by a clock that can be set. */
 const RealDate = real('Date', Date)
 export const wallMs: () => number = RealDate.now
 
-/** What the clock on the wall shows at a moment, in the time zone of this machine. */
+/** A time of that clock as a real Date, even if a test has replaced the class. */
 export const localDate = (atMs: number): Date => new RealDate(atMs)
 
-/** A moment of that clock in words, to the second. */
+/** A time of that clock as text, such as `2025-01-31T12:00:00Z`. */
 export function dateOf(atMs: number): string {
   return `${new RealDate(atMs).toISOString().slice(0, 19)}Z`
 }
 
-/** Milliseconds since the machine was started, in steps of 10, by a clock that goes on in sleep. NaN where the monotonic one does so too. */
+/** Milliseconds since the machine was started, rounded to 10, with the time of its sleep. NaN where {@link monotonicMs} counts that too. */
 export function uptimeMs(): number {
   if (process.platform !== 'linux') return Number.NaN
   try {
@@ -66,11 +69,11 @@ export function uptimeMs(): number {
   }
 }
 
-/** Also one of Node's own where the program has other classes, as in Jest. */
+/** Whether a value is an error, also of another realm: in Jest, Node's errors are not of the program's class Error. */
 export function isError(value: unknown): value is Error {
   return value instanceof Error || types.isNativeError(value)
 }
 
-/** Node has no module that exports it. */
+/** Node's class, which no module exports. */
 export const AbortController = (transferableAbortController?.().constructor ??
   globalThis.AbortController) as typeof globalThis.AbortController

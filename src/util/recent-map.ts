@@ -1,4 +1,4 @@
-/** A Map that remembers what was added last: of more entries than it may have, the oldest is forgotten. */
+/** A Map with a limited number of entries. If there are more, the one that was added first is deleted. */
 export class RecentMap<K, V> {
   private readonly map = new Map<K, V>()
 
@@ -12,13 +12,13 @@ export class RecentMap<K, V> {
     return this.map.get(key)
   }
 
-  /** An entry that is there already keeps its age. */
+  /** Setting an existing entry again does not make it newer. */
   set(key: K, value: V): void {
     this.map.set(key, value)
     if (this.map.size > this.most) this.map.delete(this.map.keys().next().value as K)
   }
 
-  /** Whether there was such an entry. */
+  /** Returns whether there was such an entry. */
   delete(key: K): boolean {
     return this.map.delete(key)
   }

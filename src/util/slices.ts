@@ -1,19 +1,22 @@
 /**
- * Work on very many things, in slices between which the rest of the program has its turn: timers fire, leases are renewed, and requests are answered. Without it a
- * look at a hundred thousand names would hold all of them up for as long as it takes.
+ * Works through very many things in slices. In between, the rest of the program can run: timers fire, leases are renewed, requests are
+ * answered. A query of a hundred thousand names would block all that otherwise.
  */
 
 import { monotonicMs, setImmediate } from './node.js'
 
-/** Others wait for little longer than this. */
+/** How long a slice lasts. */
 const SLICE_MS = 3
-/** To look at the clock takes as long as some of the things. */
+/** The clock is read after so many things, because reading it costs as much as some of them. */
 const LOOK_EVERY = 8
 
 /** Resolves in the next turn of the event loop. */
 export const nextTurn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
 
-/** One after the other, also where `work` returns a promise: those of a store that answers at once give nobody else a turn. */
+/**
+ * Calls `work` for one thing after the other, and awaits its promises. That alone would not end the turn: a store may answer without
+ * waiting for anything.
+ */
 export async function forEachInSlices<T>(things: Iterable<T>, work: (thing: T) => unknown): Promise<void> {
   let sinceMs = monotonicMs()
   let done = 0
@@ -34,11 +37,11 @@ export async function mapInSlices<T, U>(things: Iterable<T>, make: (thing: T) =>
   return made
 }
 
-/** For what answers without an event: whoever asked it in a loop would keep the rest of the program waiting for as long as that went on. */
+/** For stores that answer without waiting for an event. A program that calls one in a loop would otherwise block the event loop. */
 export class SharedTurn {
   private sinceMs: number | undefined
 
-  /** Resolves in the next turn of the event loop when this one has been used for long enough; undefined: go on. */
+  /** Resolves in the next turn of the event loop, if this one has lasted long enough. Undefined: go on. */
   over(): Promise<void> | undefined {
     const nowMs = monotonicMs()
     if (this.sinceMs !== undefined) return nowMs - this.sinceMs < SLICE_MS ? undefined : nextTurn()

@@ -1,8 +1,8 @@
-/** Who waits, in the order in which they go: by priority, and by arrival within one. Adding and removing take no search among equals. */
+/** Waiting entries by priority, then by arrival. Adding and removing take no search among entries of the same priority. */
 
 import { type Linked, LinkedList } from './linked-list.js'
 
-/** `before` and `behind` lead to those of the same priority. */
+/** `before` and `behind` are of the same priority. */
 export interface LineEntry<T> extends Linked<T> {
   readonly priority: number
 }
@@ -14,7 +14,7 @@ class Rank<T extends LineEntry<T>> extends LinkedList<T> {
 }
 
 export class WaitingLine<T extends LineEntry<T>> {
-  /** One for each priority that somebody has, the highest first: few, however many wait. */
+  /** One for each priority in use, the highest first. There are few, however many wait. */
   private readonly ranks: Rank<T>[] = []
   private count = 0
 
@@ -22,7 +22,7 @@ export class WaitingLine<T extends LineEntry<T>> {
     return this.count
   }
 
-  /** Who goes first. */
+  /** The next one. */
   get first(): T | undefined {
     return this.ranks[0]?.first
   }
@@ -38,7 +38,7 @@ export class WaitingLine<T extends LineEntry<T>> {
     rank.add(entry)
   }
 
-  /** Takes out an entry that is in the line. */
+  /** Removes an entry, which must be in the line. */
   remove(entry: T): void {
     this.count -= 1
     const place = this.placeOf(entry.priority)
@@ -53,7 +53,6 @@ export class WaitingLine<T extends LineEntry<T>> {
     return place
   }
 
-  /** All in order. */
   *[Symbol.iterator](): Generator<T> {
     for (const rank of this.ranks) yield* rank
   }

@@ -1,4 +1,4 @@
-/** The v2 API: a factory of lock functions with callbacks, leases in seconds that are not renewed, and halocksmith 2's texts of errors. */
+/** The v2 API: makes lock functions with callbacks. Leases are in seconds and are not renewed, and errors have the texts of halocksmith 2. */
 
 import { readOf } from '../checks.js'
 import { LockLostError, LockOptionError, LockTimeoutError } from '../errors.js'
@@ -12,50 +12,50 @@ import { type GivenOptions, resolveOptions, type Settings } from './options.js'
 export type { HalocksmithOptions } from './options.js'
 
 /**
- * Hears what became of a claim: an error, or `null` and the function that lets the lock go. With an error there is no `release`, which is why a
- * callback looks at `err` first; one that declares `release?` works as well.
+ * Gets an error, or `null` and the function that releases the lock. With an error there is no `release`, so look at `err` first. A callback may also
+ * declare `release?`.
  */
 export type LockCallback = (err: Error | null, release: Release) => void
 
 /**
- * Lets the lock go. The callback gets an error when the lock had expired; the promise rejects with it, but never unhandled.
- * Calling it again does nothing, and answers the same.
+ * Releases the lock. If that had expired, the callback gets an error and the promise rejects; you need not handle it. Calling it again does
+ * nothing and has the same result.
  */
 export type Release = ((
   callback?: (err?: Error | null) => void,
-  // A promise that linters let nobody wait for: it is never rejected unhandled.
+  // Not a Promise by name, so that linters let callers ignore it: it is never rejected unhandled.
 ) => Pick<Promise<void>, keyof Promise<void>>) &
   AsyncDisposable & {
-    /** Larger at every grant of the same key: storage that remembers the largest can refuse writes of an earlier holder. */
+    /** Larger than at every earlier grant of the key. A storage that remembers the largest can refuse late writes of earlier holders. */
     fencingToken: number
-    /** Aborts when the lock is lost before it was released; its reason is a LockLostError. */
+    /** Aborts with a LockLostError if the lock is lost before it was released. */
     signal: AbortSignal
   }
 
-/** Locks a key, and waits for it up to `retries × retryTimeout` milliseconds. */
+/** Locks a key. It waits up to `retries × retryTimeout` milliseconds. */
 export interface LockFunction {
-  /** Locks the prefix itself: a lock function that has one thing to lock needs no key. */
+  /** Locks the key `''`, for a program that has only one lock. */
   (callback: LockCallback): void
-  /** Locks `key`, of any length, and tells the callback. Never throws for a lock that can't be had. */
+  /** Locks `key`, of any length. The callback gets all errors but those of wrong arguments. */
   (key: string, callback: LockCallback): void
   /**
    * Without a callback it returns a promise. Default key: `''`.
    *
-   * @throws LockTimeoutError somebody else had the lock for all of the wait
-   * @throws LockUnavailableError the server could not be reached, or refused
-   * @throws LockConflictError other data are in the lock's place
+   * @throws LockTimeoutError the lock was busy for all of the wait
+   * @throws LockUnavailableError the server refused, or could not be reached
+   * @throws LockConflictError the lock's key has data of another program
    * @throws LockClosedError the lock function was closed
    */
   (key?: string): Promise<Release>
-  /** The modern object underneath, with the same connection. */
+  /** The locksmith of the same connection, with all of the newer API. */
   locksmith: Locksmith
-  /** As the locksmith's: rejects who waits, gives those who hold a lock time to release it, and closes the connection that was made here. */
+  /** Closes the locksmith: waiting claims reject, holders get time to release, and the connection is closed unless it is the caller's. */
   close(options?: CloseOptions): Promise<void>
 }
 
 /**
- * Makes a lock function. Accepts what halocksmith 2 did: options, `'host:port'`, a port, an array of nodes, an object with the keys `0`, `1`, … or
- * `{ host, port }`. The options are not changed.
+ * Makes a lock function from everything that halocksmith 2 accepted: options, `'host:port'`, a port, an array of nodes, an object with the
+ * keys `0`, `1`, …, or `{ host, port }`.
  *
  * @throws LockOptionError an option is wrong
  */
@@ -66,7 +66,7 @@ export function makeLockFunction(options?: GivenOptions): LockFunction {
     if (callback === undefined) return acquire(settings, key)
     if (typeof callback !== 'function') throw new LockOptionError('callback', callback, 'must be a function')
     acquire(settings, key).then(
-      // Out of the promise: what a callback throws goes to the process, as with any callback.
+      // Not within the promise, so that an error in the callback is an uncaught exception, as with any callback.
       (release) => setImmediate(callback, null, release),
       (error) => setImmediate(callback as (err: Error) => void, error),
     )
@@ -83,7 +83,7 @@ export class HALocksmith {
   readonly lock: LockFunction
 
   /**
-   * Takes what `halocksmith()` does.
+   * Takes the same options as `halocksmith()`.
    *
    * @throws LockOptionError an option is wrong
    */
@@ -91,7 +91,7 @@ export class HALocksmith {
     this.lock = makeLockFunction(options)
   }
 
-  /** The modern object underneath, with the same connection. */
+  /** As `lock.locksmith`. */
   get locksmith(): Locksmith {
     return this.lock.locksmith
   }
@@ -103,7 +103,7 @@ export class HALocksmith {
 }
 
 async function acquire({ locksmith, ttlMs, waitMs, isShared }: Settings, given: unknown): Promise<Release> {
-  // Other keys than texts are joined to the prefix: numbers above all.
+  // halocksmith 2 accepted other keys than texts too, such as numbers.
   const key = checkName(
     readOf('key', given, () => String(given ?? '')),
     'key',
@@ -116,17 +116,17 @@ async function acquire({ locksmith, ttlMs, waitMs, isShared }: Settings, given: 
     return makeRelease(lock, key)
   } catch (error) {
     if (!(error instanceof LockTimeoutError)) throw aboutKey(error, key)
-    // The words of halocksmith 2, spelling included: programs may look for them.
+    // The text of halocksmith 2, with its spelling, because programs may look for it.
     throw new LockTimeoutError(`maximum retries hit while aquiring lock for: ${key}`, { key, cause: error, holders: error.holders })
   }
 }
 
-/** Makes of a lock with other names than the key one that is held for `ttlMs` from now, and speaks of the key when it is lost. */
+/** For a lock whose name is not the key: makes its errors name the key, and its lease last `ttlMs` from now. */
 async function standFor(key: string, lock: HeldLock, ttlMs: number): Promise<void> {
   const { signal } = lock
   signal.addEventListener('abort', () => aboutKey(signal.reason, key), { once: true })
   if (lock.names.length === 1) return
-  // The lease of the first ran while the second was waited for.
+  // While the claim waited for the second name, some of the first one's lease has passed.
   await lock.extend(ttlMs).catch(async (error) => {
     await lock.release().catch(() => undefined)
     throw error
@@ -137,7 +137,7 @@ function makeRelease(lock: HeldLock, key: string): Release {
   let released: Promise<void> | undefined
   const release = (callback?: (err?: Error | null) => void): Promise<void> => {
     released ??= releaseOnce(lock, key)
-    // Most callers of old look at neither callback nor promise: their process must not end for it.
+    // Old programs often ignore both the callback and the promise. An unhandled rejection would end their process.
     released.catch(() => undefined)
     if (typeof callback === 'function') {
       released.then(

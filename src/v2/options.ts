@@ -1,4 +1,4 @@
-/** Options of the v2 API: every form that halocksmith 2 took, in its units, as a locksmith and the two times of each claim. */
+/** Checks the options of the v2 API, in all forms that halocksmith 2 accepted, and makes a locksmith of them. */
 
 import { checkWhole, LONGEST_MS } from '../checks.js'
 import { HIDDEN, LockOptionError } from '../errors.js'
@@ -15,62 +15,57 @@ import type { LockStore } from '../store/store.js'
 /** Options of the v2 API, `halocksmith(options)`. All are optional. Numbers may be texts, as environment variables are. */
 export interface HalocksmithOptions {
   /**
-   * The servers' addresses, as a locksmith's `nodes`: they are asked what they are. A single one may stand without an array. Default
-   * `['127.0.0.1:6379']`.
+   * The addresses of the servers, as a locksmith's `nodes`. A single one needs no array. Default `['127.0.0.1:6379']`.
    */
   nodes?: readonly NodeAddress[] | undefined
-  /** The sentinels' addresses, in place of `nodes`. Default: none. */
+  /** The addresses of the sentinels, in place of `nodes`. Default: none. */
   sentinels?: readonly NodeAddress[] | undefined
-  /** What the sentinels call the primary; needed where they watch over several. */
+  /** The sentinels' name for the primary. Needed if they watch several. */
   sentinelName?: string | undefined
-  /** Who promotes a replica when the primary is gone: `none`, the default, or `promote`, as a locksmith's option. */
+  /** `promote`: this process promotes a replica when the primary is gone, as with a locksmith. Default `none`. */
   failover?: 'none' | 'promote' | undefined
-  /** How long the primary must have been away for that, in milliseconds. Default 10,000. */
+  /** How long the primary must be gone before that, in ms. Default 10,000. */
   failoverAfterMs?: number | undefined
-  /** What every key begins with. Default `__halocksmith:`. */
+  /** The beginning of every key. Default `__halocksmith:`. */
   prefix?: string | undefined
-  /** The lease in SECONDS, not renewed. Default 120; fractions are allowed. */
+  /** The lease in SECONDS, with fractions. It is not renewed. Default 120. */
   timeout?: number | undefined
-  /** With `retryTimeout`: how long to wait, `retries × retryTimeout`. Default 100; 0 is exactly one attempt. Nothing is polled. */
+  /** A claim waits up to `retries × retryTimeout`. Default 100. 0: one attempt. */
   retries?: number | undefined
-  /** In milliseconds. Default 1000. */
+  /** In ms; see `retries`. Default 1,000. */
   retryTimeout?: number | undefined
   /**
-   * Default `'queue'`. `'setnx'` shares locks with processes of halocksmith 2 while a fleet is upgraded, and polls every `retryTimeout`. See
+   * `'setnx'`: share locks with processes of halocksmith 2 during an upgrade. Waiting claims then ask every `retryTimeout`. Default `'queue'`. See
    * docs/upgrading.md.
    */
   protocol?: 'queue' | 'setnx' | undefined
-  /** A client that the caller made, of any supported library. It is used, and never closed. Default: one is made. */
+  /** Your client, of any supported library. It is never closed. Default: a connection of our own. */
   redisClient?: unknown
-  /**
-   * A store in place of servers, such as a TestStore in tests: whatever else says where and how locks are kept has no effect then. It is used,
-   * and never closed.
-   */
+  /** A store in place of servers, such as a TestStore in tests. It is never closed, and other options about where locks are kept have no effect. */
   store?: LockStore | undefined
   /**
-   * Everything else goes to node-redis' `createClient`, such as `url`, `username`, `password`, `database`, `name` and `socket`. `host`, `port`,
-   * `tls`, `auth_pass` and `db` of other clients are understood.
+   * Options of the connection, as of node-redis' `createClient`: `url`, `username`, `password`, `database`, `name`, `socket`. Also `host`,
+   * `port`, `tls`, `auth_pass` and `db`, as other clients call them.
    */
   [redisOption: string]: unknown
 }
 
-/** Every form in which options are accepted. */
+/** All accepted forms of the options. */
 export type GivenOptions = HalocksmithOptions | string | number | readonly NodeAddress[]
 
-/** What a lock function works with. */
 export interface Settings {
   readonly locksmith: Locksmith
   readonly ttlMs: number
   readonly waitMs: number
-  /** Whether locks are shared with processes of halocksmith 2. */
+  /** Locks are shared with processes of halocksmith 2. */
   readonly isShared: boolean
 }
 
-/** However short `retryTimeout`: without a queue, every waiter asks the server that often. */
+/** The shortest interval between requests of a waiter, even if `retryTimeout` is shorter. It matters with `setnx`, which has no queue. */
 const SHORTEST_POLL_MS = 10
 
 const ELSEWHERE = 'createLocksmith(), which has this option'
-/** Options of a locksmith and of its claims. The client would ignore them. */
+/** Options of the newer API, with what to write instead. The client would ignore them silently. */
 const OF_LOCKSMITHS: Readonly<Record<string, string>> = {
   client: 'redisClient',
   ttlMs: 'timeout, in seconds',
@@ -81,7 +76,7 @@ const OF_LOCKSMITHS: Readonly<Record<string, string>> = {
   ...Object.fromEntries(['autoExtend', 'maxHoldMs', 'minHoldMs', 'priority', 'signal', 'metadata'].map((name) => [name, ELSEWHERE])),
 }
 
-/** Those that have a meaning here; others go to the client. */
+/** The options with a meaning here. Others go to the connection. */
 const NAMES = {
   client: 'redisClient',
   known: new Set([
@@ -90,7 +85,7 @@ const NAMES = {
   ]),
 } as const
 
-/** @throws LockOptionError an option is wrong, or belongs to the other interface */
+/** @throws LockOptionError an option is wrong, or one of the newer API */
 export function resolveOptions(given: GivenOptions | undefined): Settings {
   const normal = normalize(given)
   for (const [option, instead] of Object.entries(OF_LOCKSMITHS)) {
@@ -103,7 +98,7 @@ export function resolveOptions(given: GivenOptions | undefined): Settings {
   const attempts = retries === Number.POSITIVE_INFINITY ? retries : checkWhole('retries', numberOf(retries), 0, LONGEST_MS)
   const betweenMs = checkWhole('retryTimeout', numberOf(retryTimeout), 0, LONGEST_MS)
   warnOfShortWait('retryTimeout', betweenMs)
-  // Not Infinity × 0.
+  // Infinity × 0 would be NaN.
   const waitMs = betweenMs === 0 ? 0 : attempts * betweenMs
   const elsewhere = [redis.url, ...(nodes ?? [])].find((address) => isFolderAddress(address) || isPostgresAddress(address)) as
     | string
@@ -117,7 +112,7 @@ export function resolveOptions(given: GivenOptions | undefined): Settings {
   return { locksmith, ttlMs, waitMs: waitMs > LONGEST_MS ? Number.POSITIVE_INFINITY : waitMs, isShared }
 }
 
-/** Seconds as milliseconds. */
+/** Checks a lease in seconds; returns milliseconds. */
 function readTimeout(timeout: unknown): number {
   if (typeof timeout !== 'number' || !(timeout > 0)) throw new LockOptionError('timeout', timeout, 'must be a number of seconds above 0')
   const ttlMs = checkTtlMs(Math.round(timeout * 1000), 'timeout × 1000', true)
@@ -125,12 +120,12 @@ function readTimeout(timeout: unknown): number {
   return ttlMs
 }
 
-/** The number that a text is, as halocksmith 2 took it from the environment. */
+/** Texts are accepted as numbers, because halocksmith 2 accepted values of environment variables. */
 function numberOf(value: unknown): unknown {
   return typeof value === 'string' && /^\s*\d+(\.\d+)?\s*$/.test(value) ? Number(value) : value
 }
 
-/** Every accepted form of the options as one: a new object with `nodes`. */
+/** Turns all accepted forms of the options into one: a new object with `nodes`. */
 function normalize(given: GivenOptions | undefined): HalocksmithOptions {
   if (given === undefined || given === null) return {}
   if (typeof given === 'string' || typeof given === 'number') return { nodes: [given] }

@@ -1,4 +1,4 @@
-/** `halocksmith doctor`: looks at what an expert would look at. Each finding has its risk and its remedy. */
+/** `halocksmith doctor`: looks for what may go wrong with locks. Each problem comes with its risk and its remedy. */
 
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../../options/locksmith.js'
@@ -18,7 +18,7 @@ import { lookAtDatabase } from './postgres.js'
 import { openServers } from './servers.js'
 import { clockOf, settingsOf } from './settings.js'
 
-/** As `fsck` and its like have it: the worst finding. */
+/** The exit code is that of the worst finding. */
 const CODES = { note: EXIT.done, warning: 1, problem: 2 } as const
 const RIGHTS = 'If a right is missing, grant it: docs/redis.md has the list.'
 const INDENT = ' '.repeat(9)
@@ -33,7 +33,7 @@ export function checkNothing({ positionals }: Parsed): void {
 }
 
 export async function doctor(locksmith: Locksmith, { values }: Parsed, options: LocksmithOptions): Promise<Outcome> {
-  // The command line has no way to pass in a store.
+  // Never a `LockStore`, because the command line has no way to pass one in.
   const place = resolveLocksmithOptions(options).place as Exclude<Place, LockStore>
   const findings = await lookAt(place, locksmith, options)
   const code = Math.max(...findings.map(({ level }) => CODES[level]))

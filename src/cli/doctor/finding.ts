@@ -1,4 +1,4 @@
-/** What `doctor` found. */
+/** What `doctor` has found. */
 
 export interface Finding {
   /** `note`: nothing to do. `warning`: something may go wrong. `problem`: something is wrong now. */
@@ -13,5 +13,7 @@ export interface Finding {
 export const note = (what: string): Finding => ({ level: 'note', what })
 export const warning = (what: string, risk: string, remedy: string): Finding => ({ level: 'warning', what, risk, remedy })
 export const problem = (what: string, risk: string, remedy: string): Finding => ({ level: 'problem', what, risk, remedy })
-/** A right is missing, or the server does not tell. Who is not told of it would take it for right. */
+/**
+ * Something could not be checked: a right is missing, or the server does not tell. Without this warning it would look as if all were well.
+ */
 export const unseen = (what: string, risk: string, remedy: string): Finding => warning(`could not check ${what}`, risk, remedy)

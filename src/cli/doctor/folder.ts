@@ -1,4 +1,4 @@
-/** What an expert would look at in a folder of locks. */
+/** Checks a folder of locks. */
 
 import { readFileSync, realpathSync, statfsSync, statSync } from 'node:fs'
 import { sep } from 'node:path'
@@ -10,7 +10,7 @@ import { abandoned, tryOut } from './locks.js'
 import { speedOf } from './speed.js'
 
 const MEGABYTE = 1_000_000
-/** A change needs some kilobytes; other programs on the disk need more. */
+/** A lock needs some kilobytes, but other programs on the disk need more. */
 const LEAST_FREE_BYTES = 20 * MEGABYTE
 const NOBODY: Users = { alive: 0, killed: 0 }
 const NOT_WOKEN = warning(
@@ -21,10 +21,10 @@ const NOT_WOKEN = warning(
 
 export async function lookAtFolder(locksmith: Locksmith, folder: string, options: LocksmithOptions): Promise<Finding[]> {
   const wasThere = isFolder(folder)
-  // Before there is one of our own, which buries the dead.
+  // Before we lock anything, because that deletes what killed processes have left.
   const users = wasThere ? lookForUsers(folder) : NOBODY
   const tried = await tryOut(locksmith, 'The message says what to do.')
-  // What is wrong with the folder was in the way of the lock as well.
+  // If there is still no folder, the lock has failed, and the finding says why.
   if (!isFolder(folder)) return tried
   const place = [placeOf(folder, wasThere), rightsOf(folder), diskOf(folder)]
   if (tried.some(({ level }) => level === 'problem')) return [...place, ...tried]
@@ -38,7 +38,7 @@ export async function lookAtFolder(locksmith: Locksmith, folder: string, options
   ]
 }
 
-/** Undefined: it can't be read. */
+/** Undefined: the folder can't be read. */
 function lookForUsers(folder: string): Users | undefined {
   try {
     return usersOf(folder)
@@ -64,7 +64,7 @@ function placeOf(folder: string, wasThere: boolean): Finding {
 function rightsOf(folder: string): Finding {
   const { uid, mode } = statSync(folder)
   const own = process.getuid?.()
-  // Windows has other rights, of which Node knows nothing.
+  // Windows has other rights, which Node.js does not show.
   if (own === undefined) return note('its rights are those of Windows')
   return note(`it belongs to ${uid === own ? 'this user' : `user ${uid}`}, and its rights are ${(mode & 0o7777).toString(8)}`)
 }
@@ -78,16 +78,16 @@ function diskOf(folder: string): Finding {
   return warning(what, 'On a full disk nobody gets a lock. What is held stays held.', 'Make room there, or choose another folder.')
 }
 
-/** As Linux calls it. */
+/** The type of the file system, such as `ext4`. Undefined: it is not known, as outside Linux. */
 function fileSystemOf(path: string): string | undefined {
   try {
     const mounts = readFileSync('/proc/self/mounts', 'utf8')
       .split('\n')
       .map((line) => line.split(' '))
-      // Blanks in a path are written as octal numbers.
+      // Spaces in a path are written as octal numbers, such as `\040`.
       .map(([, at = '', type]) => ({ at: at.replace(/\\(\d{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8))), type }))
     const above = mounts.filter(({ at }) => at !== '' && `${path}${sep}`.startsWith(at === sep ? at : at + sep))
-    // Of several at one place, the last is to be seen.
+    // If several are mounted at one place, the last one is visible.
     return above.reduce((best, one) => (one.at.length >= best.at.length ? one : best), { at: '', type: undefined as string | undefined })
       .type
   } catch {

@@ -1,4 +1,4 @@
-/** What an expert would look at in a PostgreSQL that keeps locks. */
+/** Checks a PostgreSQL that keeps locks. */
 
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
@@ -21,7 +21,7 @@ const NOT_WOKEN = warning(
   'Whoever waits enters later.',
   'Look at the load of the server and of this machine.',
 )
-/** A pooler gives out its connections as they become free: two of ours may get two of them for a while. */
+/** How often to look for a pooler. It lends its connections as they become free, so at first our two may get different ones. */
 const LOOKS = 5
 
 const SETTINGS = `SELECT current_setting('server_version') AS version, current_database()::text AS database, pg_is_in_recovery()::text AS replica,
@@ -38,7 +38,7 @@ export async function lookAtDatabase(locksmith: Locksmith, place: PostgresSettin
   stay(true)
   try {
     const first = await open(place, sessions)
-    // What is in the way of it is in the way of a lock as well.
+    // Without a connection the lock fails too, and the finding says why.
     if (first === undefined) return await tryOut(locksmith, REMEDY, PAGE)
     const [settings] = await first.ask(SETTINGS, '')
     const { path } = place.table
@@ -62,7 +62,7 @@ export async function lookAtDatabase(locksmith: Locksmith, place: PostgresSettin
     const tried = await tryOut(locksmith, REMEDY_IF_SILENT, PAGE)
     if (tried.some(({ level }) => level === 'problem')) return [...about, ...tried]
     const [lock, wakeUp] = (await speedOf(locksmith, options, NOT_WOKEN)) as [Finding, Finding]
-    // Where messages do not arrive, that has been told.
+    // If messages do not arrive, there is a warning about that already.
     const speed = tried.some(({ level }) => level === 'warning') ? [lock] : [lock, wakeUp]
     return [...about, ...tried, ...speed, ...(await abandoned(locksmith))]
   } finally {
@@ -81,7 +81,7 @@ async function open({ driver }: PostgresSettings, sessions: Session[]): Promise<
   }
 }
 
-/** @param counted empty: this role may not look */
+/** @param counted the number of replicas. Empty: this role may not see it */
 function replicationOf(settings: Row | undefined, [counted]: readonly Row[]): Finding[] {
   const [commits, standbys] = ['commits', 'standbys'].map((column) => textOf(settings, column))
   const replicas = textOf(counted, 'replicas')
@@ -109,7 +109,7 @@ async function clockOf(session: Session): Promise<Finding[]> {
   return differenceOf('the server', Number(textOf(row, 'now')), beforeMs)
 }
 
-/** Two connections that lead to one process of the server lead through a pooler. */
+/** If two connections lead to the same process of the server, there is a pooler in between. */
 async function poolerOf(first: Session, second: Session | undefined): Promise<Finding[]> {
   for (let i = 0; i < LOOKS && second !== undefined; i++) {
     if ((await processOf(first)) !== (await processOf(second))) continue
@@ -130,7 +130,7 @@ async function processOf(session: Session): Promise<string> {
   return textOf(row, 'pid')
 }
 
-/** Nothing, if there is no table yet: then one is made, or the lock that is tried says what is missing. */
+/** Finds nothing if there is no table yet: then the lock that is tried makes one, or says what is missing. */
 async function rightsOf(session: Session, path: string): Promise<Finding[]> {
   const answer = await session.ask(RIGHTS, path).catch(({ message }: Error) => message)
   if (typeof answer === 'string')

@@ -1,4 +1,4 @@
-/** Finds out what the address is, and connects to the servers that have the locks. */
+/** Finds out what kind of servers the options name, and connects to those that have the locks. */
 
 import { ClientError } from '../../store/redis/clients/client.js'
 import { hostOf } from '../../store/redis/clients/common/cluster-slots.js'
@@ -21,7 +21,7 @@ export interface Server extends NamedNode {
 export interface Opened {
   readonly servers: readonly Server[]
   readonly findings: Finding[]
-  /** Whether it is worth while to try a lock. */
+  /** Whether it is worth trying a lock. */
   readonly canLock: boolean
 }
 
@@ -42,7 +42,7 @@ export async function openServers({ servers, sentinelName }: RedisSettings): Pro
   const silent = asked.filter(({ answer }) => answer instanceof ClientError)
   if (isUndecided(found)) {
     await closeAll(named)
-    // It does not say what it is, and may still have locks.
+    // If the servers refuse nothing but INFO, locks may still work.
     const mayNotAsk = silent.length > 0 && silent.every(({ answer }) => isDenied(answer as ClientError))
     const finding = mayNotAsk
       ? warning(found.reason, 'Its settings can not be looked at.', 'Grant the user +info.')
@@ -91,14 +91,17 @@ export async function openServers({ servers, sentinelName }: RedisSettings): Pro
 
 function connect({ options, describe }: RedisTarget): NamedNode {
   const client = createOwnedClient({ options, describe })
-  // Nobody waits for a lock yet, which would keep the process alive.
+  // Only a waiting claim would keep the process alive, and there is none yet.
   client.keepProcessAlive(true)
   return { client, describe }
 }
 
 const closeAll = (nodes: readonly NamedNode[]): Promise<unknown> => Promise.all(nodes.map(({ client }) => client.close()))
 
-/** All nodes of a Cluster that have slots, or a copy of them. By the command that locks need as well: a user may have no right to another. */
+/**
+ * All nodes of a Cluster that have slots, with their replicas. The command is one that locks need as well, because the user may have no
+ * right to others.
+ */
 async function membersOf({ client, describe }: NamedNode, target: RedisTarget): Promise<NamedNode[]> {
   const ranges = (await client.command(['CLUSTER', 'SLOTS'])) as [
     from: number,

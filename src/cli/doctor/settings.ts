@@ -1,13 +1,13 @@
-/** What the settings and the state of one server mean for locks. */
+/** Checks the settings and the state of one server. */
 
 import { wallMs } from '../../util/node.js'
 import { showDuration } from '../duration.js'
 import { type Finding, note, problem, unseen, warning } from './finding.js'
 import type { Server } from './servers.js'
 
-/** Clocks that differ by more than this make ages look wrong, and tokens of several servers jump. */
+/** Clocks that differ by less are no finding. */
 const CLOCKS_MS = 1_000
-/** Replicas that are behind by more than this lose that much of the latest locks. */
+/** Replicas that are behind by less are no finding. */
 const BEHIND_BYTES = 1_000_000
 const OLDEST_REDIS = 6
 const CLOCKS = 'Locks do not depend on it, but if clocks differ, times in logs and cron jobs do not match.'
@@ -55,7 +55,7 @@ function memoryOf(describe: string, field: Field): Finding[] {
   return [warning(`${describe} has maxmemory-policy ${policy}`, risk, 'Set maxmemory-policy noeviction.')]
 }
 
-/** @param writes what the server says of `appendfsync`: an array, or a map, as the protocol has it; undefined or empty: nothing */
+/** @param writes the server's reply about `appendfsync`: an array or a map, as the protocol has it. Undefined or empty: it did not tell */
 function diskOf(describe: string, field: Field, writes: unknown): Finding[] {
   const [how] = /\b(?:always|everysec|no)\b/.exec(JSON.stringify(writes) ?? '') ?? []
   const isWritten = field('aof_enabled') !== '0'
@@ -93,7 +93,7 @@ export async function clockOf({ client, describe }: Server): Promise<Finding[]> 
 
 /** @param beforeMs this machine's time when the server was asked for its own */
 export function differenceOf(describe: string, serverMs: number, beforeMs: number): Finding[] {
-  // It looked at its clock at some time in between.
+  // The server has looked at its clock at some time since then.
   const differenceMs = serverMs > wallMs() ? serverMs - wallMs() : Math.min(0, serverMs - beforeMs)
   if (Math.abs(differenceMs) < CLOCKS_MS) return []
   const what = `the clock of ${describe} is ${showDuration(Math.abs(differenceMs))} ${differenceMs > 0 ? 'ahead of' : 'behind'} this machine's`

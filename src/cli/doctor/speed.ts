@@ -1,4 +1,4 @@
-/** How long locks take, as whoever asks for them sees it. */
+/** Measures how long locks take. */
 
 import { onLockEvent } from '../../events.js'
 import { createLocksmith, type Locksmith } from '../../locksmith/locksmith.js'
@@ -7,14 +7,14 @@ import { monotonicMs } from '../../util/node.js'
 import { type Finding, note } from './finding.js'
 import { nameToTry } from './locks.js'
 
-/** Whoever is not woken asks once a second or less often: much less than that is a sign that it was. */
+/** A waiter that is not woken asks once a second or less often. If it has the lock much sooner, it was woken. */
 const WOKEN_MS = 500
 const WAIT_MS = 10_000
 
 /**
- * How long it takes to lock, and until somebody else hears of a release: one finding of each.
+ * Measures how long it takes to lock, and how soon a waiter hears of a release. Returns a finding for each.
  *
- * @param notWoken what is found if that takes long
+ * @param notWoken the second finding if that takes long
  */
 export async function speedOf(locksmith: Locksmith, options: LocksmithOptions, notWoken: Finding): Promise<Finding[]> {
   const name = nameToTry()

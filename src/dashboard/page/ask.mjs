@@ -1,4 +1,4 @@
-/** Requests to the handler, with the token if one is needed. It is kept until the tab is closed, and never part of an address that is sent. */
+/** Requests to the handler, with the token if there is one. The tab keeps it until it is closed, and it is never part of an address. */
 
 const KEY = 'halocksmith-token'
 
@@ -8,19 +8,19 @@ export const hasToken = () => sessionStorage.getItem(KEY) !== null
 export const keepToken = (token) => sessionStorage.setItem(KEY, token)
 
 /**
- * @param {string} path relative: the page may be anywhere
+ * @param {string} path relative, because the page may be under any path
  * @param {Record<string, string>} query
  * @param {RequestInit & { headers?: Record<string, string> }} [options]
  */
 export async function ask(path, query, options = {}) {
   const token = sessionStorage.getItem(KEY) ?? ''
-  // The page's own address can have a user and a password for a proxy in it, and then browsers refuse to ask for what is relative to it.
+  // The page's own address may contain a user and password for a proxy. Browsers refuse to fetch addresses relative to that.
   const url = new URL(`${path}?${new URLSearchParams(query)}`, location.origin + location.pathname)
   /** @param {Record<string, string>} header */
   const send = (header) => fetch(url, { ...options, headers: { ...options.headers, ...header } })
-  // Not in `Authorization`, where the browser puts that password. Without a token, too: it says that this page asks.
+  // Not in `Authorization`, where the browser puts that password. Sent even without a token, because it shows that the request is from this page.
   const reply = await send({ 'x-halocksmith-token': token })
   const isOlder = reply.status === 401 && reply.headers.get('www-authenticate') === 'Bearer'
-  // During a deploy an earlier version may answer, which looks for it there.
+  // During a deploy an older version may answer, which expects the token in `Authorization`.
   return isOlder && token !== '' ? send({ authorization: `Bearer ${token}` }) : reply
 }

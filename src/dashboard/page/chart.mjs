@@ -1,10 +1,10 @@
-/** How many held and waited over the last minutes. */
+/** Draws how many claims held and waited in the last minutes. */
 
 import { byId, element } from './text.mjs'
 
 const LONGEST_MS = 300_000
 const SHORTEST_MS = 60_000
-/** Nobody looked in between: a line would claim to know. */
+/** Points that are further apart are not joined, because nothing is known of the time between them. */
 const GAP_MS = 15_000
 const WIDTH = 600
 const HEIGHT = 72
@@ -13,7 +13,7 @@ const SVG = 'http://www.w3.org/2000/svg'
 /** @param {readonly import('../reply.js').Moment[]} history */
 export function drawChart(history) {
   const most = Math.max(1, ...history.map(([, held, waiting]) => Math.max(held, waiting)))
-  // In whole minutes, as long as there is something to show.
+  // As many whole minutes as there is data for.
   const spanMs = Math.min(LONGEST_MS, Math.max(1, Math.ceil((history[0]?.[0] ?? 0) / SHORTEST_MS)) * SHORTEST_MS)
   const svg = document.createElementNS(SVG, 'svg')
   svg.setAttribute('viewBox', `0 0 ${WIDTH} ${HEIGHT}`)
@@ -46,7 +46,7 @@ function lineOf(history, column, most, spanMs) {
     const y = (HEIGHT - 2 - (moment[column] / most) * (HEIGHT - 4)).toFixed(1)
     const isFirst = beforeMs - agoMs > GAP_MS
     beforeMs = agoMs
-    // A line to itself is a dot.
+    // A line without length is drawn as a dot.
     return isFirst ? `M${x} ${y}h0` : `L${x} ${y}`
   })
   return steps.join('')

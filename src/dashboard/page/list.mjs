@@ -25,7 +25,7 @@ export function showList({ rows, found, names, history }, search) {
 }
 
 /**
- * Lines that stay are kept, and so is the focus when they move.
+ * Updates the rows, and keeps those that stay, so that the focus stays too.
  *
  * @param {readonly import('../reply.js').Row[]} rows
  */
@@ -71,7 +71,7 @@ function lineOf({ name, holder, holders, waiting, waitedMs }) {
   const queue = element('td', 'queue', element('span', waiting > 0 ? 'count' : 'zero', waiting.toLocaleString('en')))
   if (waiting > 0) queue.append(element('span', 'small', `for ${duration(waitedMs)}`))
   const line = element('tr', '', element('td', 'name', link), who, since, queue)
-  // See index.html.
+  // index.html says why.
   line.setAttribute('role', 'row')
   for (const cell of line.children) cell.setAttribute('role', 'cell')
   return line

@@ -1,4 +1,4 @@
-/** Asks for what is to be seen, shows it, and asks again while somebody looks. */
+/** Fetches the locks, shows them, and repeats that while the page is visible. */
 
 import { ask, hasToken, keepToken } from './ask.mjs'
 import { focusName, showList } from './list.mjs'
@@ -17,7 +17,7 @@ let name = null
 let isPaused = false
 /** @type {ReturnType<typeof setTimeout> | undefined} */
 let timer
-/** Only the answer to the last question is shown. */
+/** Counts requests, because only the answer to the latest is shown. */
 let questions = 0
 /** @type {import('../reply.js').NameReply | undefined} */
 let shown
@@ -38,7 +38,7 @@ async function refresh() {
 }
 
 /**
- * @param {number | undefined} status undefined: the program that serves this page has gone, or something else answers
+ * @param {number | undefined} status undefined: the program that serves this page does not answer, or not in JSON
  * @param {any} reply
  * @returns {number | undefined} when to ask again
  */
@@ -81,7 +81,7 @@ function showState() {
   byId('state').className = isPaused ? 'state' : isStale ? 'state stale' : 'state live'
 }
 
-/** Behind the `#` stands which name is open, or a token that somebody was sent. */
+/** Reads what is after the `#` of the address: the name to show, or a token in a link that somebody was sent. */
 async function follow() {
   const where = new URLSearchParams(location.hash.slice(1))
   const given = where.get('token')
@@ -98,7 +98,7 @@ async function follow() {
   else if (before !== null) focusName(before)
 }
 
-/** Or not: nothing is asked for nobody. */
+/** Fetches again, unless the page is paused or hidden. */
 function goOn() {
   if (isPaused || document.hidden) clearTimeout(timer)
   else void refresh()

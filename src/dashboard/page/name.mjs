@@ -14,7 +14,7 @@ export function showName({ name, holders, waiting, held, pending, allowRelease }
 }
 
 /**
- * Calls back with the place of a holder that one of the buttons was for.
+ * Calls `act` with the index of a holder when its button is clicked.
  *
  * @param {(place: number) => void} act
  */
@@ -29,7 +29,7 @@ export function whenChosen(act) {
 /**
  * @param {HTMLElement} list
  * @param {readonly import('../../index.js').LockInfo[]} claims
- * @param {boolean} canRelease each of them alone
+ * @param {boolean} canRelease show a button for each of them
  */
 function fill(list, claims, canRelease) {
   while (list.children.length > claims.length) list.lastElementChild?.remove()
@@ -74,7 +74,7 @@ function itemOf(claim, canRelease) {
 }
 
 /**
- * In a file, the lock of a process that renews it has no end of its own.
+ * A lock in a file has no end while its process lives.
  *
  * @param {number | undefined} expiresInMs
  */

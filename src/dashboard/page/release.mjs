@@ -1,17 +1,17 @@
-/** Takes a lock from its holder, after a question. */
+/** Releases a lock of somebody else, after a question. */
 
 import { ask } from './ask.mjs'
 import { byId, counted, duration, placeOf, plain, write } from './text.mjs'
 
 const dialog = /** @type {HTMLDialogElement} */ (byId('sure'))
-/** @type {(isSure: boolean) => void} answers the last question */
+/** @type {(isSure: boolean) => void} settles the promise of the open question */
 let decide = () => {}
 
 /**
- * Asks, and does it. Resolves to what came of it, in words; undefined: nobody was sure.
+ * Asks, and then releases. Resolves to a message with the result; undefined: the question was cancelled.
  *
- * @param {import('../reply.js').NameReply} reply what was to be seen then: if the holder has changed meanwhile, nothing is released
- * @param {import('../../index.js').LockInfo} [one] the only holder that it is taken from
+ * @param {import('../reply.js').NameReply} reply what the page showed: if the holder has changed since, nothing is released
+ * @param {import('../../index.js').LockInfo} [one] release this holder alone
  */
 export async function release({ name, held, holders, newestToken }, one) {
   const holder = one ?? held[0]
@@ -27,7 +27,7 @@ export async function release({ name, held, holders, newestToken }, one) {
  * @param {string} name
  * @param {import('../../index.js').LockInfo} holder
  * @param {number} holders
- * @param {boolean} isOne the others keep it
+ * @param {boolean} isOne other holders keep the lock
  */
 function isSure(name, holder, holders, isOne) {
   write(
@@ -54,5 +54,5 @@ byId('yes').addEventListener('click', () => {
   decide(true)
   dialog.close()
 })
-// The event comes late: whoever is quick has opened it anew.
+// The event comes a little later, when the dialog may be open again for the next question.
 dialog.addEventListener('close', () => dialog.open || decide(false))

@@ -1,7 +1,7 @@
-/** Texts for people, and elements that hold them. What comes from the server is other people's text: it is never markup. */
+/** Makes texts and elements. Texts from the server were written by others, and never become markup. */
 
 /**
- * Characters that nobody sees, or that turn the text around them, as their codes: a name must not look like another.
+ * Shows invisible characters, and those that change the direction of text, as their codes, so that no name looks like another.
  *
  * @param {string} text
  */
@@ -12,7 +12,7 @@ export function plain(text) {
 }
 
 /**
- * A length of time in at most two units: `1 h 5 min`, `12 s`.
+ * A duration in at most two units: `1 h 5 min`, `12 s`.
  *
  * @param {number} ms
  */
@@ -32,7 +32,7 @@ export function duration(ms) {
 }
 
 /**
- * The time of day of a moment that is so long ago, to be found in logs; before today, the date too.
+ * The time of day `agoMs` ago, as it is in logs, with the date if that was not today.
  *
  * @param {number} agoMs
  * @param {Intl.DateTimeFormatOptions} [seconds]
@@ -71,7 +71,7 @@ export function byId(id) {
 }
 
 /**
- * An element with a class, and texts or other elements in it.
+ * Makes an element with a class and content.
  *
  * @param {string} tag
  * @param {string} className
@@ -85,7 +85,7 @@ export function element(tag, className, ...content) {
 }
 
 /**
- * Writes only what has changed: a screen reader or a selection would notice.
+ * Writes a text only if it has changed, because a screen reader would read it again, and a selection would be lost.
  *
  * @param {Element} into
  * @param {string} text
@@ -95,7 +95,7 @@ export function write(into, text) {
 }
 
 /**
- * Makes an element like a new one, and touches only what differs: the focus stays, and so does text that somebody has selected.
+ * Makes an element equal to a new one, and changes only what differs, so that focus and selection stay.
  *
  * @param {Node} old
  * @param {Node} fresh

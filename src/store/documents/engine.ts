@@ -1,90 +1,96 @@
-/** What keeps the texts of a {@link DocumentStore}. It knows names, texts and sessions, and nothing of locks. */
+/** What a {@link DocumentStore} keeps its texts in. An engine knows names, texts and sessions, but nothing of locks. */
 
 import type { LockStore, StoreFailure, StoreFilter } from '../store.js'
 
-/** Something that a session is told. */
 export interface Message {
-  /** Whom it is for. */
+  /** The session that it is for. */
   readonly session: string
   readonly text: string
 }
 
-/** What becomes of a text. */
+/** What a step makes of a text. */
 export interface Change<Result> {
   readonly result: Result
-  /** What is kept from now on; null: nothing; undefined: what was there. */
+  /** The new text; null: delete it; undefined: leave it as it is. */
   readonly text?: string | null | undefined
-  /** The time from which on the text says nothing any more, and may go; Infinity: it stays. */
+  /** When the text may be deleted, because everything in it has expired. Infinity: never. */
   readonly endsMs: number
-  /** All of this is right only if it stands before this time: a lease ends then that was counted on. */
+  /** The change must be written before this time, or not at all: it counted on a lease that ends then. */
   readonly rightUntilMs: number
-  /** The name has changed hands: the first token of those who hold it now. Undefined: whoever held it before still does, or nobody does. */
+  /** The first token of the new holders, if the name has changed hands. Undefined: an earlier holder still has it, or nobody does. */
   readonly newToken: number | undefined
-  /** Sent when the change stands, and only then. */
+  /** To be sent once the change is written. */
   readonly messages: readonly Message[]
 }
 
-/** A text as it is during a change. */
+/** What a step gets to see. */
 export interface Present {
   readonly text: string | undefined
-  /** Milliseconds since 1970 by the engine's clock, which all its users share. */
+  /** Milliseconds since 1970 by the engine's clock, which all processes share. */
   readonly nowMs: number
   isListening(session: string): boolean
-  /** Nobody new may be granted the name at the moment: a transaction is being committed that relies on who holds it. Absent: false. */
+  /** A transaction relies on the present holder, so that nobody else may be granted the name. Absent: false. */
   readonly isGuarded?: boolean
 }
 
-/** Texts as they are at one moment. */
+/** Texts of several names, all read at one moment. */
 export interface Listed extends Omit<Present, 'text'> {
   readonly texts: readonly { readonly name: string; readonly text: string }[]
-  /** Where to go on: there are more. */
+  /** Pass this as `from` to get the next ones. Undefined: there are none. */
   readonly next?: string | undefined
 }
 
-/** The text's beginning, in which a mark can stand. */
+/** The mark that `list` looks for is within so many characters from the beginning of a text. */
 export const MARKED = 40
 
 export interface Listener {
   heard(text: string): void
-  /** Whatever was kept may be gone, and messages missed. */
+  /** The engine can be reached again. Texts may have been lost, and messages missed. */
   restored(): void
   disconnected(error: Error): void
   warning(code: string, message: string): void
 }
 
 export interface Engine {
-  /** Whether it tells when a session has ended with its process. */
+  /** Whether it notices when a process ends. */
   readonly knowsDeath: boolean
-  /** Its time never goes back, whoever sets a clock. */
+  /** Whether its time never goes back, even if a clock is set. */
   readonly isSteady: boolean
-  /** Whether messages arrive. Without them whoever waits asks often. */
+  /** Whether messages arrive. If not, waiters ask often. */
   readonly canWake: boolean
-  /** Why nothing can be changed at the moment, if that is known. */
+  /** Why nothing can be changed at the moment. Undefined: it can, or nothing is known. */
   readonly problem: StoreFailure | undefined
   /**
-   * Carries out `step` on the text of a name, with nobody else in between. `step` may be called again, if it was too late. `firstLine`: it has nothing to do with what
-   * stands behind the first line of the text, which may be left out then, and stays as it is.
+   * Changes the text of a name by `step`, atomically. If another process was faster, `step` is called again with the new text.
+   *
+   * @param firstLine `step` needs only the first line of the text. It may get that alone, and the rest stays as it is
    */
   change<Result>(name: string, step: (present: Present) => Change<Result>, firstLine?: boolean): Promise<Result>
   /**
-   * Texts that have `mark` in their first {@link MARKED} characters, or a second line; others may be among them. So many at a time that nobody waits for long: `from`
-   * is the `next` of the ones before.
+   * Finds the texts that have `mark` in their first {@link MARKED} characters, or a second line; it may return others too. It returns some
+   * at a time, so that nobody is held up for long.
+   *
+   * @param from the `next` of the call before
    */
   list(filter: StoreFilter, mark: string, from?: string): Promise<Listed>
-  /** Until the function is called that this resolves to, others see that somebody listens. */
+  /** Delivers messages for the session, and shows other processes that it listens. The function that it resolves to ends both. */
   listen(session: string, listener: Listener): Promise<() => Promise<void>>
-  /** A time of the engine as a moment of this process's clock, or a little earlier. */
+  /** Converts a time of the engine to one of this process's clock: the same moment, or a little earlier. */
   momentOf(timeMs: number): number
-  /** By how much the time of a change may be behind at most. */
+  /** How far {@link Present.nowMs} may be behind the true time, at most. */
   readonly behindMs: number
-  /** From now on somebody here wants to know when one of these sessions ends with its process. */
+  /** From now on, notice when the process of one of these sessions ends, and call {@link Ended}. */
   watch(sessions: readonly string[]): void
-  /** Looks whether one of these has ended already. */
+  /** Looks now whether the process of one of these sessions has ended. */
   haveEnded(sessions: readonly string[]): Promise<boolean>
   /** See {@link LockStore.guardRow}. */
   readonly guardRow?: LockStore['guardRow']
   close(): Promise<void>
 }
 
-/** Told of sessions that have ended. `isFirst`: nobody else was, as far as is known. */
+/**
+ * Called when the processes of these sessions have ended.
+ *
+ * @param isFirst no other process seems to have noticed yet, so that this one frees their locks
+ */
 export type Ended = (sessions: readonly string[], isFirst: boolean) => Promise<void>

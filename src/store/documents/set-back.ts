@@ -1,12 +1,12 @@
-/** Clocks of servers are set, too. What was to happen in a while still does, in as long a while. */
+/** If the clock of the server is set back, leases and waits still last as long as they were meant to. */
 
 import { NEVER_MS } from '../rules/lease-ends.js'
 import type { NameState } from '../rules/name-state.js'
 
-/** Estimates of the time differ by less. */
+/** Processes estimate the server's time, and differ by less than this. */
 const TOLERANCE_MS = 1_000
 
-/** Brings the moments of a state to a clock that shows less than when it was written. */
+/** Moves all times in a state back by as much as the clock was set back since it was written. */
 export function followClock(state: NameState, writtenMs: number, nowMs: number): void {
   const backMs = writtenMs - nowMs
   if (backMs < TOLERANCE_MS) return

@@ -1,6 +1,6 @@
 /**
- * The state of a name as a text: short, because every change writes it, and reads it with all who wait. Lists without names, in which what is usual stands at the end
- * and is left out. Who waits stands in a second line, which a store may keep by itself: a renewal has nothing to do with it.
+ * The state of a name as a text. It is short, because every change reads and writes it: lists of values without names, with the defaults at
+ * the end left out. Waiters are in a second line, which an engine may store apart, because a renewal does not need it.
  */
 
 import { sessionOf } from '../../util/claim-id.js'
@@ -19,11 +19,13 @@ interface Written {
   readonly last: readonly [token: number, ticket: number, usedMs: number]
 }
 
-/** Stands near the beginning of a text if somebody holds the name, and nowhere else: quotes in other texts have a backslash. */
+/** Is in a text only if somebody holds the name, and then near the beginning. Users' texts can't contain it, because JSON escapes their quotes. */
 export const HELD_MARK = '{"held"'
 
 /**
- * The text of a state that was read from `former`: that one, if nothing has changed. Before it stands when it was written.
+ * Makes a text of a state. It begins with the time at which it was written.
+ *
+ * @param former the text from which the state was read. It is returned if nothing has changed
  */
 export function writeState(state: NameState, nowMs: number, former?: string): string {
   const text = write(state)
@@ -72,7 +74,7 @@ function readHolder([fencingToken, sinceMs, endsMs, isKept, life, ...fields]: Va
   return { claim, ...times, session, ...(isKept === 1 && { isKept: true }) }
 }
 
-/** ticket, sinceMs, seenMs (0: needs no sign of life), and the claim */
+/** ticket, sinceMs, seenMs (0: `isSeen`), and the claim */
 function writeWaiter({ claim, ticket, sinceMs, seenMs, isSeen }: Waiter): Value[] {
   return [ticket, sinceMs, isSeen ? 0 : seenMs, ...writeClaim(claim)]
 }

@@ -5,20 +5,20 @@ import { join, resolve } from 'node:path'
 import { LockOptionError } from '../../errors.js'
 import { isUrl } from '../misplaced.js'
 
-/** Whether it is one, for where the address of a server may stand too. */
+/** Whether a `url` names a folder and not a server. */
 export function isFolderAddress(value: unknown): boolean {
   return /^\s*['"]?file:/i.test(`${isUrl(value) ? value.href : value}`)
 }
 
 /**
- * The folder that an address names, as an absolute path: the working directory may change. Undefined: it is no such address.
+ * The absolute path of the folder that an address names, because the working directory may change later. Undefined: the address has another scheme.
  *
- * @throws LockOptionError it names none
+ * @throws LockOptionError the address names no folder of this machine
  */
 export function folderOf(url: unknown): string | undefined {
   const given = isUrl(url) ? url.href : url
   if (typeof given !== 'string') return undefined
-  // A line of an .env file may leave these there.
+  // Quotes may be left from a line of an .env file.
   const text = given.trim().replace(/^(['"])(.*)\1$/, '$2')
   const [, rest] = /^file:(.*)$/is.exec(text) ?? []
   if (/^(\.{1,2}|~)[/\\]/.test(text)) throw new LockOptionError('url', given, `must begin with file: if it names a folder, as file:${text}`)
@@ -37,7 +37,7 @@ export function folderOf(url: unknown): string | undefined {
   return resolve(path.replace(/^~(?=$|[/\\])/, () => join(homedir())))
 }
 
-/** Only `file:///…` has escapes. A % that begins none is one. */
+/** Decodes the path of `file:///…`. A path with a % that begins no escape is taken as it is. */
 function decoded(path: string): string {
   const isWindows = /^\/[a-z]:/i.test(path)
   const local = isWindows ? path.slice(1) : path

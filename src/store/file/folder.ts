@@ -1,10 +1,10 @@
-/** The folder that the locks are in: whether it will do, and what to do where it won't. */
+/** Creates and checks the folder for locks, and explains what is wrong with it. */
 
 import { accessSync, chmodSync, chownSync, constants, existsSync, mkdirSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { StoreFailure } from '../store.js'
 
-/** File systems of other machines, by their numbers: SQLite's locks can't be relied on there, and nobody would see who lives elsewhere. */
+/** Network file systems, by their type numbers. SQLite's locks are not reliable there, and processes can't see whether those elsewhere are alive. */
 const REMOTE = new Map([
   [0x6969, 'NFS'],
   [0xff534d42, 'SMB'],
@@ -15,10 +15,10 @@ const REMOTE = new Map([
   [0x0bd00bd0, 'Lustre'],
 ])
 
-/** What a container or a virtual machine sees of its host's folders: FUSE and virtiofs, 9P, those of VirtualBox and VMware. */
+/** File systems by which a container or virtual machine sees folders of its host: FUSE and virtiofs, 9P, VirtualBox, VMware. */
 const SHARED = new Set([0x65735546, 0x01021997, 0x786f4256, 0xbacbacbc])
 
-/** `shared`: with another system on the same machine. */
+/** `shared`: another operating system on the same machine may use the folder too. */
 export type FolderKind = 'local' | 'shared'
 
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
@@ -33,7 +33,7 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
   ],
 ]
 
-/** An error of the system or of SQLite, for people. */
+/** Makes an error of the system or of SQLite say what to do. */
 export function explain(folder: string, error: unknown): StoreFailure {
   if (error instanceof StoreFailure) return error
   const told = error instanceof Error ? error.message : String(error)
@@ -44,7 +44,7 @@ export function explain(folder: string, error: unknown): StoreFailure {
   return new StoreFailure(isPassing ? 'unreachable' : 'refused', `locks in ${folder}: ${text}`, error)
 }
 
-/** SQLite does not say what the system did. */
+/** The system's reason why the folder can't be written to, which SQLite does not pass on. */
 function whyNoWriting(folder: string): string | undefined {
   try {
     accessSync(folder, constants.W_OK)
@@ -54,7 +54,7 @@ function whyNoWriting(folder: string): string | undefined {
   }
 }
 
-/** Makes it if it is not there. @throws StoreFailure it is on another machine */
+/** Creates the folder if it is missing. @throws StoreFailure it is a file, or on another machine */
 export function prepareFolder(folder: string): FolderKind {
   const isMade = makeFolder(folder)
   if (!statSync(folder).isDirectory())
@@ -67,12 +67,12 @@ export function prepareFolder(folder: string): FolderKind {
       `locks in ${folder}: it is on another machine, by ${remote}, and processes here can’t exclude others there. Use a local folder, or a server`,
     )
   }
-  // It is often made in a project, where nobody wants it in the repository.
+  // The folder is often in a project, and does not belong in its repository.
   if (isMade) writeFileSync(join(folder, '.gitignore'), '*\n')
   return SHARED.has(type) ? 'shared' : 'local'
 }
 
-/** Returns whether it had to be made. Node's own `recursive` never returns where the system says of a folder that is there that it is not, as in /proc. */
+/** Returns whether it was missing. Node's own option `recursive` hangs where the system denies that an existing folder exists, as in /proc. */
 function makeFolder(folder: string): boolean {
   if (existsSync(folder)) return false
   const parent = dirname(folder)
@@ -80,13 +80,13 @@ function makeFolder(folder: string): boolean {
   try {
     mkdirSync(folder)
   } catch (error) {
-    // Another process was faster.
+    // Another process may have been faster.
     if (!existsSync(folder)) throw error
   }
   return true
 }
 
-/** Whoever may write in the folder may lock there, whoever was first: that is often a job of root. */
+/** Gives a file the rights of its folder, so that whoever may write there can lock, even if root created the file. */
 export function grantAsFolder(folder: string, file: string): void {
   const { mode, uid, gid } = statSync(folder)
   const own = process.getuid?.()
@@ -95,6 +95,6 @@ export function grantAsFolder(folder: string, file: string): void {
     chmodSync(file, mode & 0o666)
     chownSync(file, own === 0 ? uid : own, gid)
   } catch {
-    // Somebody else's group: then only the rights count.
+    // The file can't be given to the folder's group: then only the mode applies.
   }
 }

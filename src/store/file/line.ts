@@ -1,4 +1,4 @@
-/** Changes that could not be made at once, because somebody else was making one. */
+/** Changes that wait because another process is changing the file. */
 
 import { pause } from '../../util/bounded.js'
 import { machineClock } from '../../util/clock.js'
@@ -6,12 +6,12 @@ import { anchor } from '../../util/keep-alive.js'
 import type { StoreFailure } from '../store.js'
 import { BUSY } from './lock-file.js'
 
-/** A change takes some tens of microseconds: whoever waits for longer waits for somebody who stands still in the middle of one. */
+/** When a waiting change fails. A change takes some tens of microseconds, so after this time a process has stopped in the middle of one. */
 const PATIENCE_MS = 2_000
 /** The longest pause between two attempts. */
 const PAUSE_MS = 2
 
-/** Who has stood for so long stands behind somebody who does not move. */
+/** After this time {@link Line.problem} says why changes wait. */
 const LONG_MS = 200
 
 interface Standing {
@@ -21,7 +21,7 @@ interface Standing {
   giveUp(): void
 }
 
-/** They are made in the order in which they were asked for: a release must not come behind the next claim. */
+/** They are made in the order in which they were asked for, so that a release never comes after the next claim. */
 export class Line {
   private readonly standing: Standing[] = []
 
@@ -31,7 +31,7 @@ export class Line {
     return this.standing.length === 0
   }
 
-  /** Why nothing moves on; undefined while it does. */
+  /** Why no change can be made. Undefined: they can. */
   get problem(): StoreFailure | undefined {
     const [first] = this.standing
     return first !== undefined && machineClock.now() - first.sinceMs > LONG_MS ? this.tooLong() : undefined
@@ -59,7 +59,7 @@ export class Line {
   }
 
   private async moveOn(): Promise<void> {
-    // Somebody awaits it, and nothing else may keep this process alive.
+    // The caller awaits the change, and maybe nothing else keeps the process alive.
     const stay = anchor()
     stay(true)
     while (this.standing.length > 0) {

@@ -1,6 +1,6 @@
 /**
- * Whether a process or worker thread still lives, which its own word could not tell: each has a file beside the locks that SQLite keeps locked for it, and the
- * system unlocks that when it ends, however it ends. Containers that share the folder see it as well.
+ * Finds out whether a process or worker thread is still alive. Each keeps a small file locked by SQLite, which the system unlocks when the
+ * process ends, whatever ends it. This also works between containers that share the folder.
  */
 
 import { existsSync, readdirSync, rmSync } from 'node:fs'
@@ -15,30 +15,30 @@ export class Lives {
 
   constructor(
     private readonly folder: string,
-    /** Of this process or thread. */
+    /** The id of this process or thread. */
     readonly id: string,
   ) {}
 
-  /** Nobody may look at the same moment, who would find the file unlocked: it is done in a change. */
+  /** Creates and locks the file. Call it within a change, or another process may find the file before it is locked. */
   begin(): void {
     const file = this.fileOf(this.id)
     this.own?.close()
     this.own = openDatabase(file)
     grantAsFolder(this.folder, file)
-    // Nothing is written, so that there is no journal either.
+    // Nothing is ever written to it, so it needs no journal.
     this.own.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE')
   }
 
-  /** Somebody has cleaned the folder, perhaps. */
+  /** Whether the file still exists: somebody may have cleaned the folder. */
   get isThere(): boolean {
     return existsSync(this.fileOf(this.id))
   }
 
-  /** `unknown`: its file is gone. Whoever ended in order has taken it away, and so may somebody who cleans folders. */
+  /** `unknown`: the file is gone. Either the process has deleted it on exit, or somebody has cleaned the folder. */
   look(id: string): 'alive' | 'ended' | 'unknown' {
     if (id === this.id) return 'alive'
     const file = this.fileOf(id)
-    // To open it would make another.
+    // Opening a missing file would create it.
     if (!existsSync(file)) return 'unknown'
     let life: Database | undefined
     try {
@@ -46,19 +46,19 @@ export class Lives {
       life.exec('PRAGMA busy_timeout = 0; SELECT 1 FROM sqlite_schema')
       return 'ended'
     } catch (error) {
-      // What can't be looked at is taken for alive: a lock that is kept too long does less harm than one that two have.
+      // In doubt it is alive: a lock that is kept too long does less harm than one with two holders.
       return isBusy(error) || existsSync(file) ? 'alive' : 'unknown'
     } finally {
       life?.close()
     }
   }
 
-  /** All that have a file. */
+  /** The ids of all files. */
   list(): string[] {
     return readdirSync(this.folder).flatMap((file) => (file.endsWith(SUFFIX) ? [file.slice(0, -SUFFIX.length)] : []))
   }
 
-  /** Of one that has ended. */
+  /** Deletes the file of a process that has ended. */
   forget(id: string): void {
     rmSync(this.fileOf(id), { force: true })
   }

@@ -1,16 +1,16 @@
-/** Makes the store that `file:…` means. */
+/** Makes the store for `file:…`. */
 
 import { machineClock } from '../../util/clock.js'
 import { DocumentStore, type DocumentStoreTimes } from '../documents/document-store.js'
 import type { LockStore } from '../store.js'
 import { FileEngine } from './file-engine.js'
 
-/** Whoever waits is woken, and told when a process has ended: to ask as well is for what nobody saw. */
+/** Waiters are woken, also when a process ends. Asking every second is for the case that a message is lost. */
 const TIMES: DocumentStoreTimes = { claimWindowMs: 5_000, checkEveryMs: 1_000, waiterLifeMs: 10_000 }
 
 /**
  * @param folder an absolute path
- * @param prefix of the names there: who has another does not see them
+ * @param prefix the beginning of all names in the file; locksmiths with another prefix do not see them
  */
 export function openFolder(folder: string, prefix: string): LockStore {
   return new DocumentStore((ended) => new FileEngine(folder, prefix, ended), machineClock, TIMES)

@@ -1,4 +1,4 @@
-/** SQLite, as Node has it from version 22.13 on, or of the package `better-sqlite3`: both have what is needed under the same names. */
+/** SQLite: Node's own from version 22.13 on, or the package `better-sqlite3`. The methods used here are the same in both. */
 
 import { requireInstalled } from '../../util/installed.js'
 import { StoreFailure } from '../store.js'
@@ -21,13 +21,13 @@ const PACKAGE = 'better-sqlite3'
 
 let open: Open | undefined
 
-/** @throws StoreFailure there is no SQLite here */
+/** @throws StoreFailure neither is available */
 export function openDatabase(file: string): Database {
   open ??= ofNode() ?? ofPackage()
   return open(file)
 }
 
-/** Locked by another process or thread: it may be free in a moment. */
+/** Whether an error means that another process or thread has locked the database. */
 export function isBusy(error: unknown): boolean {
   const { errcode, code, message } = error as { errcode?: number; code?: string; message?: string }
   return errcode === 5 || errcode === 6 || /^SQLITE_(BUSY|LOCKED)/.test(code ?? '') || /database( table)? is locked/.test(message ?? '')
@@ -35,7 +35,7 @@ export function isBusy(error: unknown): boolean {
 
 function ofNode(): Open | undefined {
   const { emitWarning } = process
-  // It says that it is experimental, in the output of whatever somebody runs under a lock.
+  // Node warns that its SQLite is experimental, which would appear in the output of every program that locks.
   process.emitWarning = () => {}
   try {
     const { DatabaseSync } = process.getBuiltinModule('node:sqlite') as unknown as { DatabaseSync: new (file: string) => Database }

@@ -1,11 +1,11 @@
-/** Who stands still in the middle of a change, and holds up all others by that. */
+/** Finds the process that has stopped in the middle of a change, and so holds up all others. */
 
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 
 const FILES = ['locks.db-shm', 'locks.db']
 
-/** What to tell whoever has waited for it in vain. */
+/** The message for a caller who has waited in vain. */
 export function whoChanges(folder: string): string {
   const pid = FILES.map((file) => writerOf(join(folder, file))).find((found) => found !== undefined)
   const who = pid === undefined ? 'another process' : `process ${pid}`
@@ -13,7 +13,7 @@ export function whoChanges(folder: string): string {
   return `${who} is in the middle of a change, and nobody else can make one. If it was stopped, let it go on${how}, or end it`
 }
 
-/** Linux lists all locks of files. */
+/** The process that has locked a file for writing. Only Linux lists such locks. */
 function writerOf(path: string): number | undefined {
   try {
     const { ino } = statSync(path)

@@ -1,4 +1,4 @@
-/** What there is in a folder of locks, for whoever looks after it. */
+/** Facts about a folder of locks, for `halocksmith doctor`. */
 
 import { join } from 'node:path'
 import { Lives } from './lives.js'
@@ -7,7 +7,7 @@ import { openDatabase } from './sqlite.js'
 export interface Users {
   /** How many locksmiths use the folder now. */
   readonly alive: number
-  /** How many were killed, and have left files behind. Whoever locks next takes some of them away. */
+  /** How many were killed and have left files, which later processes delete. */
   readonly killed: number
 }
 
@@ -19,14 +19,14 @@ export function usersOf(folder: string): Users {
 }
 
 export interface DatabaseFacts {
-  /** Its version, and whose it is. */
+  /** The version of SQLite, and which one is used. */
   readonly sqlite: string
   readonly format: number
-  /** Whether processes share memory by files there, as they do on a disk of this machine. */
+  /** Whether processes share memory through the folder, as they do on a local disk. */
   readonly sharesMemory: boolean
 }
 
-/** Of a folder in which somebody has locked already. */
+/** Only for a folder that has a database. */
 export function databaseOf(folder: string): DatabaseFacts {
   const db = openDatabase(join(folder, 'locks.db'))
   try {

@@ -1,7 +1,4 @@
-/**
- * The store in memory: the executable specification of what a lock server does, in one process. The rules are in `../rules/`; here is
- * what they stand on: time, names, and who listens.
- */
+/** Locks in the memory of one process. The rules are in `../rules/`; this file adds the clock, the map of names and the listeners. */
 
 import { checkObject, checkWhole, LONGEST_MS, readOf, refuseUnknown } from '../../checks.js'
 import { LockOptionError } from '../../errors.js'
@@ -33,25 +30,28 @@ import { tokenTimeUs } from '../token-time.js'
 
 /** Options of a {@link MemoryStore}. Times are in ms. */
 export interface MemoryStoreOptions {
-  /** Default: the process's own. Tests inject one that they move by hand; locksmiths on the store go by the same. */
+  /** Default: the clock of the process. Tests pass one that they move by hand; locksmiths on the store use it too. */
   clock?: Clock
-  /** Default 5,000; more than twice `checkEveryMs`, or a waiter whose wake-up was lost would lose its turn. */
+  /**
+   * How long a waiter that was granted the lock has to confirm it. Default 5,000. Choose more than twice `checkEveryMs`, or a waiter whose
+   * wake-up was lost loses its turn.
+   */
   claimWindowMs?: number
-  /** Default 2,000. */
+  /** How often a waiter asks again although nothing happened. Default 2,000. */
   checkEveryMs?: number
-  /** Default 10,000: a waiter without a sign of life for so long is dropped. */
+  /** A waiter that has not asked for this long is dropped. Default 10,000. */
   waiterLifeMs?: number
 }
 
 const OPTIONS: ReadonlySet<string> = new Set(['clock', 'claimWindowMs', 'checkEveryMs', 'waiterLifeMs'])
 
-/** How often names are looked through for those that can be forgotten. There is no timer: it happens at the next use after that time. */
+/** How often unused names are dropped. There is no timer: the first operation after this time does it. */
 const FORGET_EVERY_MS = 60_000
 
 /**
- * Locks in the memory of this process. Everybody who shares a lock must share the store; nothing survives the process.
+ * Locks in the memory of this process. Locksmiths exclude each other only if they use the same store. Nothing survives the process.
  *
- * @throws LockOptionError when an option is unknown, or not a whole number of milliseconds from 1 to a year
+ * @throws LockOptionError an option is unknown, `clock` is no clock, or a time is no whole number of milliseconds from 1 to a year
  */
 export class MemoryStore implements LockStore {
   readonly clock: Clock
@@ -72,7 +72,7 @@ export class MemoryStore implements LockStore {
     this.checkEveryMs = milliseconds('checkEveryMs', options.checkEveryMs, 2_000)
     const waiterLifeMs = milliseconds('waiterLifeMs', options.waiterLifeMs, 10_000)
     const startMs = this.clock.now()
-    // Tokens look like those of a server, and go on growing across a restart of the process; a wall clock that steps has no effect.
+    // Tokens begin at the date, so that they go on growing after a restart. Setting the date later has no effect.
     const startUs = tokenTimeUs(wallMs())
     this.forgetAtMs = startMs + FORGET_EVERY_MS
     this.surroundings = {
@@ -87,7 +87,7 @@ export class MemoryStore implements LockStore {
     }
   }
 
-  /** How many names it remembers: those in use, those with a waiter, and those used in the last hour. */
+  /** How many names are in memory: those held, waited for, or used in the last hour. */
   get size(): number {
     return this.names.size
   }
@@ -96,7 +96,7 @@ export class MemoryStore implements LockStore {
     this.assertOpen()
     this.listeners.set(session, listener)
     return async () => {
-      // Whoever began to listen under the same session since is not ours to end.
+      // Another listener may have taken the session's place since.
       if (this.listeners.get(session) === listener) this.listeners.delete(session)
     }
   }
@@ -166,7 +166,7 @@ export class MemoryStore implements LockStore {
     this.listeners.clear()
   }
 
-  /** The moment at which an operation happens: all of it happens at once. */
+  /** Begins an operation; returns its time. */
   private begin(): number {
     this.assertOpen()
     const nowMs = this.clock.now()
@@ -181,9 +181,9 @@ export class MemoryStore implements LockStore {
     if (this.closed) throw closedFailure()
   }
 
-  /** As over a network: after the operation that caused it is done, and lost if nobody listens by then. */
+  /** As over a network, the message arrives after the operation that caused it, and is lost if nobody listens by then. */
   private tell(id: string, message: (listener: SessionListener) => void): void {
-    // Not by queueMicrotask: Jest's fake timers stop that too, and whoever waits would hear nothing.
+    // Not by queueMicrotask: Jest's fake timers stop it, and waiters would never be woken.
     void Promise.resolve().then(() => {
       const listener = this.listeners.get(sessionOf(id))
       if (listener) message(listener)

@@ -1,15 +1,14 @@
-/** Addresses of PostgreSQL, as people write them. */
+/** Addresses of PostgreSQL. */
 
 import { URL } from 'node:url'
 import { HIDDEN, LockOptionError } from '../../errors.js'
 import { isUrl } from '../misplaced.js'
 
-/** Whether it is an address of PostgreSQL. */
 export function isPostgresAddress(url: unknown): boolean {
   return /^\s*['"]?postgres(ql)?:\/\//i.test(`${isUrl(url) ? url.href : url}`)
 }
 
-/** As people type it: a password may have characters that ought to be escaped. */
+/** The address as a valid URL. People type passwords without escaping them. @throws LockOptionError it is no address of PostgreSQL */
 export function addressOf(option: string, given: unknown): string {
   const text = (isUrl(given) ? given.href : `${given}`).trim().replace(/^(['"])(.*)\1$/, '$2')
   if (!isPostgresAddress(text)) throw new LockOptionError(option, HIDDEN, 'must begin with postgres://')

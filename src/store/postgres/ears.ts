@@ -1,4 +1,4 @@
-/** Messages to the sessions of this process. */
+/** Receives the messages to the sessions of this process, by LISTEN. */
 
 import { pause } from '../../util/bounded.js'
 import { systemClock } from '../../util/clock.js'
@@ -8,7 +8,7 @@ import type { StoreFailure } from '../store.js'
 import { Link } from './link.js'
 import type { Connect, Session } from './session.js'
 
-/** How long a message takes at most, unless a pooler in between keeps it; where the way is long, so many times as long as an answer. */
+/** How long the message may take by which LISTEN is tried: this time, or so many times as long as an answer if that is longer. */
 const MESSAGE_MS = 100
 const ANSWERS = 3
 const FIRST_RETRY_MS = 50
@@ -17,28 +17,27 @@ const SILENT =
   'waiters are not woken and ask every 200 ms: messages of PostgreSQL do not arrive, as through a pooler. Give an address that leads to the server itself as postgres: { listenUrl: … }'
 
 export class Ears {
-  /** The connection on which messages come: the main one, if that leads to the server itself. */
+  /** The connection on which messages arrive: the main one, if that leads to the server itself and not to a pooler. */
   private link: Link | undefined
   private readonly listeners = new Map<string, Listener>()
   private returning = false
   private closed = false
   private trying: Promise<void> | undefined
-  /** Called when the message comes by which that is tried. */
+  /** Called when the message arrives by which LISTEN is tried. */
   private tried: (() => void) | undefined
-  /** Undefined: not known. */
+  /** Whether messages arrive. Undefined: not known yet. */
   isHeard: boolean | undefined
 
   constructor(
     private readonly main: Link,
     private readonly connect: Connect,
-    /** Messages have an address of their own. */
+    /** There is a `listenUrl`. */
     private readonly isApart: boolean,
     private readonly explain: (error: unknown) => StoreFailure,
   ) {}
 
   async listen(session: string, listener: Listener): Promise<void> {
     const stay = anchor()
-    // Somebody waits for it.
     stay(true)
     this.listeners.set(session, listener)
     try {
@@ -63,10 +62,10 @@ export class Ears {
     if (this.link !== this.main) this.link?.close()
   }
 
-  /** A connection stands, perhaps again. */
+  /** Listens on a new connection for all sessions. */
   async opened(session: Session, link = this.link): Promise<void> {
     if (link === undefined || link !== this.link) return
-    // Nothing may be said on it for hours. Servers before version 14 don't know the setting.
+    // Nothing may be sent on it for hours. Servers before version 14 don't know the setting.
     await session.ask('SET idle_session_timeout = 0', '').catch(() => undefined)
     await listenTo(session, [...this.listeners.keys()])
   }
@@ -97,7 +96,7 @@ export class Ears {
     return new Link(this.connect, events, this.explain)
   }
 
-  /** A pooler takes the word LISTEN as well, and then has another connection for whoever said it. */
+  /** Sends a message to this process. A pooler accepts LISTEN, but may use another connection afterwards, so that nothing arrives. */
   private async tryOut(session: string): Promise<void> {
     const came = new Promise<true>((resolve) => {
       this.tried = () => resolve(true)
@@ -108,7 +107,7 @@ export class Ears {
     this.isHeard = await Promise.race([came, pause(systemClock, limitMs).then(() => false)])
   }
 
-  /** @param link by which it came: a pooler gives a message to whoever happens to have the connection then, which proves nothing */
+  /** @param link on which it arrived. Only one on the link for messages proves that LISTEN works: a pooler may deliver it to any connection */
   heard(channel: string, text: string, link = this.link): void {
     if (text === '') {
       if (link === this.link) this.tried?.()
@@ -121,7 +120,7 @@ export class Ears {
     if (!this.returning) void this.goBack()
   }
 
-  /** Until it stands again, or nobody listens any more. */
+  /** Reconnects, until that succeeds or nobody listens any more. */
   private async goBack(): Promise<void> {
     this.returning = true
     for (let delayMs = FIRST_RETRY_MS; !this.closed && this.listeners.size > 0; delayMs = Math.min(2 * delayMs, LONGEST_RETRY_MS)) {
@@ -145,7 +144,7 @@ async function listenTo(connection: Session, sessions: readonly string[]): Promi
 
 const PREFIX = 'halocksmith_'
 
-/** Sessions are secret, and so are their channels: PostgreSQL tells nobody who listens to what. */
+/** The name of a session's channel. It is secret like the session, because PostgreSQL does not show who listens to which channel. */
 export function channelOf(session: string): string {
   return PREFIX + session
 }

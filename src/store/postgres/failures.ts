@@ -1,15 +1,15 @@
-/** What PostgreSQL and the way to it answer, for people: what is wrong, and what to do. */
+/** Makes errors of PostgreSQL and of the connection say what is wrong and what to do. */
 
 import { StoreFailure, type StoreFailureKind } from '../store.js'
 import type { Table } from './table.js'
 
-/** Said by a replica. */
+/** SQLSTATE of a write on a replica. */
 const READ_ONLY = '25006'
 
-/** What is wrong with the way to the server, and will be so the next time: certificates, and files that are not there. */
+/** Errors of a connection that will occur again: of certificates, and of missing files. */
 const SETTLED = /SSL|TLS|certificate|self.signed|CERT|ENOENT.*open/i
 
-/** By SQLSTATE, or its first two digits. `unreachable`: it may be right in a moment, and is asked again. */
+/** By SQLSTATE, or by its first two characters. `unreachable` errors may pass, so the request is repeated. */
 const CAUSES: Readonly<Record<string, readonly [StoreFailureKind, string]>> = {
   [READ_ONLY]: ['unreachable', 'the address leads to a replica, which can only be read. Give that of the primary'],
   '28': ['refused', 'the server does not accept this user or password'],
@@ -23,13 +23,13 @@ const CAUSES: Readonly<Record<string, readonly [StoreFailureKind, string]>> = {
   '57014': ['unreachable', 'the server broke off a statement'],
 }
 
-/** The same change may go through at once: others were faster. */
+/** Whether others were faster (serialization failure, deadlock), so that the same change may now succeed. */
 export function isConflict(error: unknown): boolean {
   const { replyCode } = error as Partial<StoreFailure>
   return replyCode === '40001' || replyCode === '40P01'
 }
 
-/** @param where the server, for people */
+/** @param where the server's address for the message, without a password */
 export function explain(error: unknown, where: string, { path, sqlWithRights }: Table): StoreFailure {
   if (error instanceof StoreFailure) return error
   const { code = '', message = String(error) } = error as { code?: string; message?: string }

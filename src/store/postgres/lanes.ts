@@ -1,6 +1,9 @@
-/** What is asked for in one turn of the event loop is done together; what is asked for the same name meanwhile waits for that. */
+/**
+ * Collects the operations of one turn of the event loop into a batch. For each name only one batch is under way at a time; later operations
+ * on it wait for the next one.
+ */
 
-/** So many batches at once: what comes meanwhile goes together. */
+/** How many batches may be under way. What is asked meanwhile becomes one larger batch. */
 const MOST_UNDER_WAY = 2
 const MOST_KEYS = 500
 
@@ -13,7 +16,7 @@ export class Lanes<Job> {
   private isScheduled = false
 
   constructor(
-    /** Never rejects. */
+    /** Carries out a batch. Must not reject. */
     private readonly run: (batch: Batch<Job>) => Promise<void>,
   ) {}
 

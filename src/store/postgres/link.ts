@@ -1,4 +1,4 @@
-/** One connection, which is made anew whenever it has ended. */
+/** One connection to PostgreSQL. If it has ended, the next statement opens a new one. */
 
 import { bounded } from '../../util/bounded.js'
 import { systemClock } from '../../util/clock.js'
@@ -7,20 +7,20 @@ import { closedFailure, type StoreFailure } from '../store.js'
 import { CONNECT_MS } from './drivers.js'
 import type { Connect, Row, Session } from './session.js'
 
-/** A statement takes some milliseconds. After this time the connection is taken for dead. */
+/** A statement takes some milliseconds. After this time the connection counts as dead. */
 const STATEMENT_MS = 5_000
 
 /**
- * What comes to a new connection: no answer came; it leads to a replica, which may be the primary's former self, and the address leads elsewhere by now; the table is
- * gone, which is looked for at the beginning.
+ * Errors after which a new connection may help: no answer; a replica, because the address may lead to the new primary by now; a missing
+ * table, because each new connection creates it.
  */
 const ANEW = new Set(['', '25006', '42P01'])
 
 export interface LinkEvents {
-  /** Told before anything else goes over a new connection. */
+  /** Called with each new connection, before anything else is sent on it. */
   opened(session: Session): Promise<void>
   notified?(channel: string, payload: string): void
-  /** Told when a connection that stood is gone. */
+  /** Called when an open connection has ended. */
   lost(error: Error): void
 }
 
@@ -35,7 +35,6 @@ export class Link {
   constructor(
     private readonly connect: Connect,
     private readonly events: LinkEvents,
-    /** What went wrong, for people. */
     private readonly explain: (error: unknown) => StoreFailure,
   ) {}
 
@@ -55,12 +54,12 @@ export class Link {
     }
   }
 
-  /** For how long something has been asked for, and nothing came. */
+  /** For how long requests have been waiting without any answer. */
   get silentMs(): number {
     return this.underWay === 0 ? 0 : systemClock.now() - this.movedAtMs
   }
 
-  /** Resolves when it stands. */
+  /** Returns the connection that there is, or opens one. */
   open(): Promise<Session> {
     if (this.closed) return Promise.reject(closedFailure())
     if (this.session === undefined) {
@@ -89,7 +88,7 @@ export class Link {
     try {
       session = await inTime(2 * CONNECT_MS, connecting)
     } catch (error) {
-      // One that comes after all is nobody's.
+      // It may still succeed after the time limit, and nobody would use it.
       connecting.then((late) => late.close()).catch(() => undefined)
       throw error
     }

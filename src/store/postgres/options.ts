@@ -10,25 +10,28 @@ import { Table } from './table.js'
 
 /** How locks are kept in PostgreSQL. */
 export interface PostgresOptions {
-  /** The table's name, with a schema if it is not `public`: `app.locks`. Default `halocksmith`. */
+  /** The table for locks, with its schema if that is not `public`: `app.locks`. Default `halocksmith`. */
   table?: string | undefined
-  /** Whether the table is made if it is missing. Default true. */
+  /** Whether to create the table if it is missing. Default true. */
   create?: boolean | undefined
-  /** An address that leads to the server itself, for messages, where the other one leads through a pooler that can't keep them. Default: the other one. */
+  /**
+   * An address of the server itself, if the locksmith's `url` or `client` leads to a pooler: many poolers do not deliver messages, by which
+   * waiters are woken. Default: the same server as for locks.
+   */
   listenUrl?: string | undefined
 }
 
 const NAMES = new Set(['table', 'create', 'listenUrl'])
 const DEFAULT_TABLE = 'halocksmith'
-/** PostgreSQL cuts longer ones short. */
+/** PostgreSQL truncates longer names. */
 const LONGEST_NAME_BYTES = 63
 
-/** Whether it is a client of a library for PostgreSQL. */
+/** Whether it is a client of `pg` or postgres.js. */
 export function isPostgresClient(client: unknown): boolean {
   return driverOf(client) !== undefined
 }
 
-/** @throws LockOptionError */
+/** @throws LockOptionError an option is unknown or wrong */
 export function resolvePostgres(
   source: { readonly url?: unknown; readonly client?: unknown },
   options: PostgresOptions = {},

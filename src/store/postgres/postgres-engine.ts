@@ -1,8 +1,8 @@
 /**
- * Texts in a table of PostgreSQL. A change is one statement, which is refused if another was faster: no transaction stays open and no connection is held, so that it
- * may go through any pooler. What is asked for in one turn of the event loop goes together; of one name, one after the other.
+ * The engine for a table in PostgreSQL. A change is one statement, which has no effect if another process was faster. No transaction stays
+ * open between statements, so any pooler will do.
  *
- * Whoever was last at a name knows its text, and need not read it.
+ * The process that last changed a name remembers its text, and need not read it for the next change.
  */
 
 import { pause } from '../../util/bounded.js'
@@ -21,35 +21,37 @@ import type { Driver, Row, Session } from './session.js'
 import { prepareTable } from './set-up.js'
 import { type Table, textOf, type Written } from './table.js'
 
-/** So often a change is made anew because others were faster. */
+/** How often a change is tried while others are faster. */
 const MOST_ROUNDS = 100
-/** Whoever waits for an answer for longer is told so. */
+/** After this time without an answer, {@link PostgresEngine.problem} says so. */
 const SILENT_MS = 500
-/** Texts that are remembered. */
+/** How many texts are remembered. */
 const REMEMBERED = 10_000
 
 export interface PostgresSettings {
   readonly driver: Driver
-  /** Leads to the server itself; default: {@link driver}. */
+  /** For the connection on which messages arrive. Undefined: {@link driver}. */
   readonly listen: Driver | undefined
   readonly table: Table
   readonly create: boolean
   readonly prefix: string
 }
 
+/** What this process remembers of a row. */
 interface Known {
   /** 0: there is no row. */
   readonly version: number
+  /** The first line of the text. */
   readonly text: string | undefined
-  /** Its second line; undefined: it was not read. */
+  /** The second line; undefined: it was not read. */
   readonly queue: string | null | undefined
-  /** Others change it too: it has to be read each time. */
+  /** Other processes change it too, so it has to be read before each change. */
   readonly isShared: boolean
 }
 
 const UNKNOWN: Known = { version: 0, text: undefined, queue: null, isShared: true }
 
-/** Something that was asked for. */
+/** One call of {@link Engine.change}. */
 interface Job {
   readonly firstLine: boolean
   readonly step: (present: Present) => Change<unknown>
@@ -57,14 +59,17 @@ interface Job {
   readonly reject: (error: unknown) => void
 }
 
-/** What is asked for one name at once. */
+/** The jobs of one name in a batch. */
 interface Entry {
   readonly key: string
   readonly jobs: readonly Job[]
-  /** None of them has to do with who waits. */
+  /** All jobs need only the first line of the text. */
   readonly firstLine: boolean
   isGuarded: boolean
-  /** The version at which a guard was met: should it be the same again, it is no other process that is faster. */
+  /**
+   * The version at which a guard refused the change. If the next attempt is refused at the same version, no other process was faster: a
+   * transaction guards the name.
+   */
   guardedAt?: number | undefined
 }
 
@@ -100,7 +105,6 @@ export class PostgresEngine implements Engine {
     this.ears = new Ears(this.link, (listen ?? driver).connect, listen !== undefined, told)
   }
 
-  /** Why nothing can be changed at the moment. */
   get problem(): StoreFailure | undefined {
     const { silentMs } = this.link
     if (silentMs < SILENT_MS) return this.failure
@@ -163,7 +167,7 @@ export class PostgresEngine implements Engine {
   private async ask(text: string, parameter: string): Promise<readonly Row[]> {
     try {
       const rows = await this.link.ask(text, parameter).catch((error) => {
-        // Somebody has dropped it: the new connection makes it again.
+        // Somebody has dropped the table. The new connection creates it again.
         const isGone = error instanceof StoreFailure && error.replyCode === '42P01' && this.settings.create
         return isGone ? this.link.ask(text, parameter) : Promise.reject(error)
       })
@@ -188,7 +192,7 @@ export class PostgresEngine implements Engine {
     }
   }
 
-  /** Returns those that have to be tried again. */
+  /** Returns the entries that have to be tried again. */
   private async attempt(entries: readonly Entry[]): Promise<Entry[]> {
     const again: Entry[] = []
     const planned: Planned[] = []
@@ -199,7 +203,7 @@ export class PostgresEngine implements Engine {
       const plan = this.plan(entry)
       if (plan === undefined) continue
       if (plan.text !== undefined) planned.push(plan as Planned)
-      // What changes nothing has to be true now, and not by what was known.
+      // If nothing is to be written, the reply must be based on what was just read, not on what was remembered.
       else if (isFresh) settle(entry, plan.results)
       else {
         again.push(entry)
@@ -232,7 +236,7 @@ export class PostgresEngine implements Engine {
     }
   }
 
-  /** What the steps make of the text. Undefined: one of them failed. */
+  /** Applies the steps to the text. Undefined: one of them threw, and all jobs were rejected. */
   private plan(entry: Entry): (Omit<Planned, 'text'> & { readonly text: string | null | undefined }) | undefined {
     const known = this.known.get(entry.key) ?? UNKNOWN
     const nowMs = this.time.now()
@@ -259,7 +263,7 @@ export class PostgresEngine implements Engine {
       return undefined
     }
     const told = messages.map((message) => [channelOf(message.session), message.text] as const)
-    // A row that was deleted and made anew must not be mistaken for the old one.
+    // A random first version, so that nobody mistakes the row for an earlier one that was deleted.
     const version = known.version === 0 ? -Math.ceil(Math.random() * 2 ** 48) : known.version
     const [line, queue = null] = text?.split('\n') ?? []
     const state = { text: text === null ? null : line, queue: entry.firstLine ? undefined : queue }
@@ -313,7 +317,7 @@ export class PostgresEngine implements Engine {
     return again
   }
 
-  /** It has to be read before it is relied on. */
+  /** Makes sure that the text is read before the next change. */
   private distrust(key: string): void {
     const known = this.known.get(key)
     if (known !== undefined) this.known.set(key, { ...known, isShared: true })
@@ -325,7 +329,7 @@ export class PostgresEngine implements Engine {
   }
 
   private lost(error: Error): void {
-    // What was under way may have been done, and others may have been faster.
+    // Statements under way may have been carried out, and others may have changed texts since.
     this.known = new RecentMap(REMEMBERED)
     this.ears.lost(error, this.link)
   }
@@ -344,7 +348,7 @@ function joined(line: string, queue: string | null | undefined): string {
   return queue ? `${line}\n${queue}` : line
 }
 
-/** Any text as one that PostgreSQL takes: without NUL. */
+/** Escapes a name as in JSON, because PostgreSQL refuses texts with a NUL. */
 function keyOf(name: string): string {
   return JSON.stringify(name).slice(1, -1)
 }

@@ -1,4 +1,4 @@
-/** Takes away the rows of names that nobody uses any more, some pages of the table at a time. */
+/** Deletes the rows of names that are no longer used, some pages of the table at a time. */
 
 import { systemClock, type Timer } from '../../util/clock.js'
 import type { Row } from './session.js'
@@ -6,7 +6,7 @@ import { type Table, textOf } from './table.js'
 
 const PAGES = 200
 const EVERY_MS = 10_000
-/** Where there was much to take away, it goes on sooner. */
+/** The next pages follow after this time if many names were deleted. */
 const SOONER_MS = 500
 const MUCH = 100
 
@@ -19,7 +19,7 @@ export class Pruning {
     private readonly ask: (text: string) => Promise<readonly Row[]>,
   ) {}
 
-  /** Harmless if it has begun. */
+  /** May be called more than once. */
   begin(): void {
     if (this.timer === undefined) this.goOn(EVERY_MS * Math.random())
   }
@@ -32,7 +32,7 @@ export class Pruning {
   private goOn(delayMs: number): void {
     if (this.closed) return
     this.timer = systemClock.after(delayMs, () => {
-      // Another process, or the next time, does it as well.
+      // If it fails, the next run or another process does it.
       this.prune().then(
         (count) => this.goOn(count > MUCH ? SOONER_MS : EVERY_MS),
         () => this.goOn(EVERY_MS),
@@ -40,7 +40,7 @@ export class Pruning {
     })
   }
 
-  /** Resolves to how many names went. */
+  /** Resolves to how many names were deleted. */
   private async prune(): Promise<number> {
     const [size] = await this.ask(this.table.pages)
     const from = Math.floor(Math.random() * Math.max(1, Number(textOf(size, 'pages')) - PAGES / 2))

@@ -1,14 +1,14 @@
-/** The server's clock, as far as it is known here: each answer has its time, and came some time after it was asked for. */
+/** Estimates the server's clock. Each answer has the server's time at some moment between the request and its arrival. */
 
 import { systemClock } from '../../util/clock.js'
 
-/** How much faster one clock may run than another. */
+/** How much faster one clock may run than another: 1 %. */
 const DRIFT = 0.01
-/** What is older is not relied on. */
+/** For how long an answer counts. */
 const FRESH_MS = 10_000
 
 export class ServerTime {
-  /** By how much the server's clock is ahead of ours: at least, and at most. */
+  /** How far the server's clock is ahead of ours, at least and at most. */
   private leastMs = 0
   private mostMs = 0
   private heardAtMs = Number.NEGATIVE_INFINITY
@@ -23,18 +23,18 @@ export class ServerTime {
     this.mostMs = timeMs - sentMs
   }
 
-  /** A time that the server's clock has certainly passed. */
+  /** The server's time, or a little earlier; never later. */
   now(): number {
     const nowMs = systemClock.now()
     return nowMs + this.leastMs - DRIFT * (nowMs - this.heardAtMs)
   }
 
-  /** By how much {@link now} may be behind. */
+  /** How far {@link now} may be behind, at most. */
   get behindMs(): number {
     return this.mostMs - this.leastMs + DRIFT * (systemClock.now() - this.heardAtMs)
   }
 
-  /** A moment of ours that is certainly not later than this time of the server, if that was told just now. */
+  /** Converts a time in the latest answer to our clock: the same moment, or a little earlier. */
   momentOf(timeMs: number): number {
     return timeMs - this.mostMs
   }

@@ -1,14 +1,17 @@
-/** A connection to PostgreSQL, whichever library makes it. All that goes over it is text: callers change how their libraries read other types. */
+/**
+ * A connection to PostgreSQL, by either library. Every parameter and column is text, because callers may have changed how their library reads other
+ * types.
+ */
 
-/** By the names of its columns. */
+/** The values of a row by column. */
 export type Row = Readonly<Record<string, string | null>>
 
 export interface Session {
-  /** It is known to lead to the server itself, and not to a pooler, which has another connection each time. */
+  /** Whether it certainly leads to the server itself. Behind a pooler, each statement may use another connection. */
   readonly isDirect: boolean
-  /** Carries out a statement with one parameter, `$1`. Rejects with what the library says. */
+  /** Runs a statement. `parameter` is its `$1`, if it has one. Rejects with the library's error. */
   ask(text: string, parameter: string): Promise<readonly Row[]>
-  /** At once, whatever is under way. */
+  /** Closes the connection at once, even if a statement is under way. */
   close(): void
 }
 
@@ -17,11 +20,11 @@ export interface SessionEvents {
   ended(error: Error): void
 }
 
-/** Makes one. It never keeps the process alive. */
+/** Opens a connection, which must not keep the process alive. */
 export type Connect = (events: SessionEvents) => Promise<Session>
 
 export interface Driver {
   readonly connect: Connect
-  /** Where it leads to, for people: without user and password. */
+  /** The server's address for messages, without user and password. */
   readonly where: string
 }

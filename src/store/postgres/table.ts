@@ -1,52 +1,53 @@
-/** The table that locks are in, and the statements that read and change it. */
+/** The table for locks, and the statements that read and change it. */
 
 import { MARKED } from '../documents/engine.js'
 import type { Row } from './session.js'
 
-/** Of what stands in the table. It is in the table's comment. */
+/** The format of the table's content, which the table's comment names. */
 export const FORMAT = 1
 
 /** The server's time, in milliseconds since 1970. */
 const NOW = '(extract(epoch FROM clock_timestamp()) * 1000)::float8'
-/** Rows of names that nobody uses go after this time: until then a late write is refused by them. */
+/** How long the rows of a name are kept after its last use. Until then they make `guard` refuse late writes. */
 const KEPT_MS = 3_600_000
 
-/** In place of those who wait: they stay. */
+/** In place of a queue: leave the queue as it is. */
 const KEPT = ''
 
 /** A change of the state of a name. */
 export interface Written {
   readonly key: string
-  /** The version that it was made from. */
+  /** The version that was changed. */
   readonly before: number
   readonly text: string | null
-  /** There was no row. One that was there and is gone is not made again by those who knew it. */
+  /** There was no row, so that one is created. A change of a row that was deleted since has no effect. */
   readonly isNew: boolean
-  /** Who waits; undefined: as it is. */
+  /** The waiters; undefined: as they are. */
   readonly queue: string | null | undefined
   readonly endsMs: number
   readonly rightUntilMs: number
   readonly newToken: number | undefined
-  /** What is told, and on which channel, if it stands. */
+  /** To be sent if the change is made. */
   readonly messages: readonly (readonly [channel: string, text: string])[]
 }
 
 /**
- * Of each name there are two rows. Part 0 has its state, and a version by which a change is refused that was made from another. Part 1 has the first token of whoever
- * holds it, and changes only when it changes hands: transactions of callers can lock it (see `guard`), and nobody else is granted the name until they have ended.
+ * Each name has two rows. Part 0 has its state, and a version: a change that was based on another version has no effect. Part 1 has the
+ * token of the first holder since the name changed hands, and is written only then. A caller's transaction can lock it (see `guard`), and
+ * nobody else is granted the name until the transaction has ended.
  */
 export class Table {
-  /** Quoted, with its schema. */
+  /** The table's name with its schema, quoted. */
   readonly path: string
-  /** Makes it. */
+  /** Creates the table. */
   readonly sql: string
-  /** The same, for somebody else's role. */
+  /** For an administrator: creates the table and its schema, and grants the rights to use it. */
   readonly sqlWithRights: string
   readonly find: string
   readonly read: string
   readonly write: string
   readonly list: string
-  /** How many pages it has. */
+  /** Returns how many pages the table has. */
   readonly pages: string
 
   /** @param name `table` or `schema.table` */
@@ -72,7 +73,7 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON ${path} TO role_that_locks`
     this.pages = `SELECT pg_relation_size('${path.replaceAll("'", "''")}') / 8192 || '' AS pages`
   }
 
-  /** Deletes what is old in some of the pages: an index of ends would make every change dearer. */
+  /** Deletes old names in some pages of the table. An index by `ends_ms` would find them faster, but slow down every change. */
   prune(fromPage: number, pages: number): string {
     const { path } = this
     return `WITH gone AS (
@@ -82,7 +83,7 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON ${path} TO role_that_locks`
       SELECT count(*)::text AS count FROM gone`
   }
 
-  /** What {@link write} takes. */
+  /** The parameter of {@link write}. @param step what to add to each version */
   parameter(changes: readonly Written[], step: number): string {
     const rows = changes.map(({ key, before, isNew, text, queue = KEPT, endsMs, rightUntilMs, newToken, messages }) => {
       return [key, before, text, finite(endsMs), finite(rightUntilMs), newToken ?? null, messages, queue, isNew]
@@ -92,9 +93,11 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON ${path} TO role_that_locks`
 }
 
 /**
- * All in one statement: a change stands with its messages, or not at all. Who guards a name by a transaction holds up nobody else: the name is left out, and told
- * as guarded. In the order of names, so that two processes never wait for each other. It waits for the disk, whatever the role is set to: a grant must
- * not be forgotten.
+ * Writes several changes with their messages in one statement, so that a change is never made without its messages.
+ *
+ * - A name that a transaction guards is left out and returned as `guarded`, so that it does not hold up the others.
+ * - Rows are locked in the order of names, so that two processes never wait for each other.
+ * - The commit waits for the disk even if the role has `synchronous_commit` off: a grant must not be forgotten.
  */
 function writeSql(path: string): string {
   return `WITH given AS MATERIALIZED (
@@ -121,7 +124,7 @@ function writeSql(path: string): string {
     CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END AS commits`
 }
 
-/** A column of a row that has it. */
+/** A column as text. Empty: it is NULL, or there is no row. */
 export function textOf(row: Row | undefined, column: string): string {
   return row?.[column] ?? ''
 }

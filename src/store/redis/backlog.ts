@@ -1,12 +1,12 @@
 /**
- * Operations that were asked for while very many were under way. Sent all at once, the last of them would be answered later than a server that is not
- * silent answers: so they wait for room, and their time begins when they are sent.
+ * Limits how many operations are under way. If very many were sent at once, the last would be answered so late that the server would be
+ * taken for dead. So the others wait for room, and their time limit begins when they are sent.
  */
 
 import type { Clock } from '../../util/clock.js'
 import type { Operation } from './call.js'
 
-/** Some hundredths of a second of a server's work. */
+/** A server needs some hundredths of a second for so many. */
 const MOST_UNDER_WAY = 4_096
 
 export class Backlog {
@@ -23,11 +23,11 @@ export class Backlog {
     return this.waiting.values()
   }
 
-  /** Those that can be sent now of these and of who came before; the others wait. */
+  /** Adds operations, and returns those that can be sent now, the oldest first. The others wait. */
   admit(operations: readonly Operation[]): readonly Operation[] {
     if (this.waiting.length === 0 && this.underWay + operations.length <= MOST_UNDER_WAY) return operations
     for (const operation of operations) this.waiting.push(operation)
-    // Not one by one: each time all others move up.
+    // Not one by one, because each removal moves all others.
     if (this.underWay > MOST_UNDER_WAY / 2) return []
     const next = this.waiting.splice(0, MOST_UNDER_WAY - this.underWay)
     const nowMs = this.clock.now()
@@ -43,7 +43,7 @@ export class Backlog {
     this.underWay -= count
   }
 
-  /** Those that were made until then will not be sent; default: all. */
+  /** Removes and returns the operations that were made until `untilMs`. Default: all. */
   drop(untilMs = Number.POSITIVE_INFINITY): Operation[] {
     const later = this.waiting.findIndex(({ madeAtMs }) => madeAtMs > untilMs)
     return this.waiting.splice(0, later === -1 ? this.waiting.length : later)

@@ -1,15 +1,15 @@
-/** The process ends: what it let go of before that is free at once, and not after its lease. */
+/** Sends releases when the process ends, so that these locks are free at once, and not after their leases. */
 
 import { argumentsOf, byKey, type Operation } from './call.js'
 import type { RedisClient } from './clients/client.js'
 import type { Script } from './script.js'
 
-/** With its text: nobody would hear that the server does not know the script. Nor, that it asks for all keys. */
+/** Meets all demands that a server may have, because nobody would see its refusal. */
 const LAST = { oneName: true, allKeys: true, fullText: true }
 
 /**
- * Sends those that are releases and withdrawals. Whether the client had written them already is not known, and twice does no harm. Whoever is granted a lock now
- * would not know.
+ * Sends the releases and withdrawals among these operations, once more if the client has sent them already. Not the others: nobody would be
+ * there for a lock that is granted now.
  */
 export function sendLast(client: RedisClient, script: Script, operations: readonly Operation[]): void {
   const releases = operations.filter(({ text }) => /^(?:\d+ )?[LD] /.test(text))

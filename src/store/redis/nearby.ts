@@ -1,22 +1,23 @@
 /**
- * On a Cluster: sharded channels, on which a session hears of one name from the node that has it. SPUBLISH is that node's business alone, where
- * PUBLISH goes through all of them, and it tells how many hear, so that a waiter that is gone is passed over at once.
+ * Sharded channels on a Cluster, one for each name that a session waits for. SPUBLISH concerns only the node that has the name, while
+ * PUBLISH goes through all nodes. It also tells how many subscribers there are, so that a waiter whose process is gone can be skipped at
+ * once.
  *
- * A claim never waits for such a channel. Its session can be told by PUBLISH from the beginning; when the channel stands, the claim is asked for
- * again, which writes into its place in the queue that SPUBLISH wakes it from now on.
+ * No claim waits for such a channel, because PUBLISH reaches its session from the beginning. After the subscription the claim is asked for
+ * again, and the server notes that SPUBLISH wakes it from now on.
  */
 
 import type { Clock, Timer } from '../../util/clock.js'
 import { ClientError, type RedisClient } from './clients/client.js'
 
-/** Beyond so many names that are waited for at a time, PUBLISH does. */
+/** How many channels there may be at a time. Waiters for other names are woken by PUBLISH. */
 const MOST = 1_000
-/** A channel of a name for which nobody has waited for so long is given up. */
+/** A channel is left when nobody has waited for its name for so long. */
 const IDLE_MS = 60_000
 
 interface Ear {
   readonly session: string
-  /** The claim that asked last, to be asked for again when the channel stands. */
+  /** The claim that asked last. It is asked for again after the subscription. */
   id: string
   usedAtMs: number
   stands: boolean
@@ -26,7 +27,7 @@ interface Ear {
 export class Nearby {
   private readonly ears = new Map<string, Ear>()
   private timer: Timer | undefined
-  /** Before version 7 there are no sharded channels, and a user may have no right to them. */
+  /** The server has no sharded channels, as before version 7, or the user has no right to them. */
   private refused = false
 
   constructor(
@@ -43,10 +44,10 @@ export class Nearby {
   }
 
   /**
-   * Begins to listen, if it has not begun.
+   * Subscribes to a channel, unless that has been done.
    *
    * @param id the claim that waits
-   * @param changed called with the id when the channel stands, or stands again
+   * @param changed called with the id after each subscription, also after a lost connection
    */
   listen(channel: string, session: string, id: string, message: (text: string) => void, changed: (id: string) => void): void {
     const present = this.ears.get(channel)
@@ -60,7 +61,7 @@ export class Nearby {
     this.arm()
     this.client.subscribeSharded(channel, { message, restored: () => changed(ear.id) }).then(
       (end) => {
-        // Given up meanwhile.
+        // The channel was given up meanwhile.
         if (this.ears.get(channel) !== ear) return void end().catch(() => {})
         ear.end = end
         ear.stands = true
@@ -68,13 +69,13 @@ export class Nearby {
       },
       (error) => {
         if (this.ears.get(channel) === ear) this.ears.delete(channel)
-        // A slot that moves, a node that fails over: those pass.
+        // Other errors pass, such as those of a moving slot or a failover.
         if (error instanceof ClientError && /^(?:ERR|NOPERM)$/.test(error.replyCode)) this.refused = true
       },
     )
   }
 
-  /** The session listens no more. */
+  /** Leaves all channels of a session. */
   leave(session: string): void {
     for (const [channel, ear] of this.ears) if (ear.session === session) this.giveUp(channel, ear)
   }

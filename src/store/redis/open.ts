@@ -1,4 +1,4 @@
-/** Makes the store that options for Redis mean, over a client that is made here, or that the caller made. */
+/** Makes the store that the options for Redis mean, with a client of the caller or one of our own. */
 
 import { LockOptionError } from '../../errors.js'
 import type { LockStore } from '../store.js'

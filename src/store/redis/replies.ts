@@ -1,4 +1,4 @@
-/** Turns what the scripts reply into the store's terms. Client libraries differ in what they make of a number or a text. */
+/** Reads the replies of the scripts. Client libraries differ: a number may arrive as a text, for example. */
 
 import type {
   ClaimOutcome,
@@ -16,23 +16,23 @@ import { ClientError } from './clients/client.js'
 import { batch } from './scripts.generated.js'
 import { unmarked } from './wanted-outcome.js'
 
-/** A reply to one operation, with what is needed to put it on this process's clock. */
+/** The reply to one operation, and the times that are needed to convert the server's times to this process's clock. */
 export interface Answer {
   /** The words of a line, or the array that the script returned. */
   readonly fields: readonly unknown[]
-  /** Monotonic time before the request was sent. */
+  /** When the request was sent, or a little before, by this process's clock. */
   readonly sentAtMs: number
-  /** Monotonic time at which the reply was there. */
+  /** When the reply arrived, by this process's clock. */
   readonly receivedAtMs: number
-  /** The server's wall time while it worked on the request. */
+  /** The server's time when it handled the request, in ms since 1970. */
   readonly serverNowMs: number
-  /** How many replicas had it by then, where they were asked. */
+  /** How many replicas have confirmed it. Undefined: they were not asked. */
   readonly replicas?: number | undefined
-  /** It was sent before, and that was not answered. */
+  /** The request was sent twice, and only the second was answered. */
   readonly isRepeated?: boolean | undefined
 }
 
-/** First words of error replies that may be gone when asked again. */
+/** Codes of error replies that may pass, so that it makes sense to ask again. */
 const PASSING = new Set([
   'LOADING',
   'BUSY',
@@ -44,30 +44,36 @@ const PASSING = new Set([
   'MOVED',
   'ASK',
   'MISCONF',
-  // No memory left, as MISCONF is no disk.
+  // The server has no memory left. MISCONF: it can't write to its disk.
   'OOM',
   'NOVOTE',
-  // Of a WAIT under way, when the server became a replica.
+  // The server became a replica during a WAIT.
   'UNBLOCKED',
 ])
 
-/** The second: a script that emptied a key looks for it in a slot that is on its way to another node. */
+/** Texts of error replies that may pass too. The second one comes while a slot moves, if a script looks for a key that it has just emptied. */
 const PASSING_TEXT =
   /max number of clients (?:\+ cluster connections )?reached|attempted to access a non local key|while the cluster is down/
 
 /**
- * The place in a script, which Redis 6, KeyDB and Dragonfly put before an error there: `@user_script: 81: -READONLY You can't write …`, and where
- * nothing in the script caught it `ERR Error running script (call to f_…): @user_script:81: @user_script: 81: -READONLY …`.
+ * Redis 6, KeyDB and Dragonfly put the place in the script before an error: `@user_script: 81: -READONLY You can't write …`. If the script
+ * did not catch it: `ERR Error running script (call to f_…): @user_script:81: @user_script: 81: -READONLY …`.
  */
 const PLACE = /^.*?(?:@?user_script: ?\d+: )+-?/s
 
-/** What a replica says to WAIT: behind a write that it refused as READONLY. */
+/** How a replica refuses WAIT. The write before it was refused with READONLY. */
 const WAIT_ON_REPLICA = /^ERR (?=WAIT cannot be used with replica)/
 
-/** What a script says of a key of the right type that has somebody else's data. */
+/** How our script reports a key that has the right type, but somebody else's data. */
 const FOREIGN = /^FOREIGN (\w+) (.*)$/s
 
-/** What a server's error means for whoever asked. `code` is its first word, `text` its words. */
+/**
+ * Turns a server's error into a failure of the store.
+ *
+ * @param code its first word
+ * @param text all of it
+ * @param key the key that the request was about
+ */
 export function serverFailure(code: string, text: string, key?: string): StoreFailure {
   if (PLACE.test(text)) {
     const words = text.replace(PLACE, '')
@@ -82,7 +88,7 @@ export function serverFailure(code: string, text: string, key?: string): StoreFa
   return new StoreFailure('refused', text + missingRight(text, key), undefined, code)
 }
 
-/** A failure of the client in the terms of the store. */
+/** Turns any error of a client into a failure of the store. */
 export function failureOf(error: unknown, key?: string): StoreFailure {
   if (error instanceof StoreFailure) return error
   const { code, replyCode, message } = error instanceof ClientError ? error : new ClientError('CONNECTION', String(error))
@@ -90,14 +96,14 @@ export function failureOf(error: unknown, key?: string): StoreFailure {
   return new StoreFailure(code === 'CLOSED' ? 'refused' : 'unreachable', message, error)
 }
 
-/** What can't be had where a command is missing; without others one can do. */
+/** What a command is needed for, if the server does not have it. Other missing commands do no harm. */
 const NEEDED_FOR: Readonly<Record<string, string>> = {
   EVAL: 'every lock',
   SCAN: 'query() without a name',
   WAIT: 'minReplicas',
 }
 
-/** Redis 7.0 names neither the keys nor, in a script, the command that a user has no right to, or that there is none of. */
+/** Says which right or command is missing: Redis 7.0 names neither the keys nor, in a script, the command. Empty: nothing can be said. */
 function missingRight(text: string, key: string | undefined): string {
   const use = NEEDED_FOR[/^ERR .*command\W+(\w+)/i.exec(text)?.[1]?.toUpperCase() ?? '']
   if (use !== undefined) return `; ${use} needs it`
@@ -109,19 +115,19 @@ function missingRight(text: string, key: string | undefined): string {
   return `; ${isRight ? 'grant the user' : 'locks need'} ${[...new Set(commands)].sort().join(' ')}`
 }
 
-/** What the script returned for one operation: a line, or an array. */
+/** What the script returns for one operation: a line, or an array. */
 export type Reply = string | readonly unknown[]
 
-/** The server's time and the replies behind it, in what the script returned for so many operations; undefined when it is no such thing. */
+/** Splits what the script returned into the server's time and the replies. Undefined: this is not from our script. */
 export function repliesIn(returned: unknown, operations: number): { serverNowMs: number; replies: readonly unknown[] } | undefined {
   const replies: unknown = typeof returned === 'string' ? cut(returned, '\n') : returned
   if (!Array.isArray(replies) || replies.length !== operations + 1) return undefined
-  // Without the last three digits of its microseconds: all would be more than a number has, should the date be wrong by centuries.
+  // Cut off the microseconds' last three digits first: if the server's date is wrong by centuries, they are too many for a number.
   const serverNowMs = asNumber(textOf(replies[0]).slice(0, -3))
   return isNatural(serverNowMs) ? { serverNowMs, replies } : undefined
 }
 
-/** `text.split(separator)`, in half the time for texts of few parts. */
+/** Does the same as `text.split(separator)`, but takes half the time if there are few parts. */
 export function cut(text: string, separator: string): string[] {
   const parts: string[] = []
   let from = 0
@@ -133,7 +139,7 @@ export function cut(text: string, separator: string): string[] {
   return parts
 }
 
-/** The failure of an operation that failed by itself in its batch, or whose reply is none of ours; undefined when it did not. */
+/** The failure of a single operation in a call. Undefined: it has succeeded. */
 export function failureIn(reply: Reply, key: string): StoreFailure | undefined {
   if (typeof reply === 'string') return undefined
   if (!Array.isArray(reply)) return unexpected(reply)
@@ -142,7 +148,7 @@ export function failureIn(reply: Reply, key: string): StoreFailure | undefined {
   return serverFailure(/^-?([A-Z]+)\b/.exec(text)?.[1] ?? 'ERR', text, key)
 }
 
-/** What the server rounds down of its time, in scripts that count in milliseconds. */
+/** Scripts that count in ms round the server's time down by up to this. */
 export const SERVER_ROUNDING_MS = 1
 
 export function claimReply(answer: Answer): ClaimReply {
@@ -179,7 +185,7 @@ function claimOutcome(answer: Answer): ClaimOutcome {
   }
 }
 
-/** What stands where halocksmith 2 has its locks. `reason` is told where such a lock would do: it is none. */
+/** The failure if something is where halocksmith 2 keeps its lock. @param reason why it can't be such a lock. Default: it is one */
 function oldLock(key: string, reason: unknown): StoreFailure {
   const text = {
     text: 'holds a string that is not a halocksmith 2 lock, which would be a number',
@@ -191,7 +197,7 @@ function oldLock(key: string, reason: unknown): StoreFailure {
   return new StoreFailure('conflict', `${key} ${text ?? found}`)
 }
 
-/** False when the server's clock stepped back behind its last token: then tokens don't follow the time for a while. */
+/** Whether a token was made from the server's time. False for a while if the server's clock was set back. */
 export function isOfItsTime(fencingToken: number, serverNowMs: number): boolean {
   return fencingToken < (serverNowMs + SERVER_ROUNDING_MS) * 1_000
 }
@@ -217,16 +223,16 @@ export function count(answer: Answer): number {
   return natural(answer.fields[0])
 }
 
-/** The next cursor and the keys, in a reply to SCAN. */
+/** Reads a reply to SCAN: the next cursor, and the keys. */
 export function scanned(reply: unknown): { cursor: string; keys: string[] } {
   if (!Array.isArray(reply) || !Array.isArray(reply[1])) throw unexpected(reply)
   return { cursor: textOf(reply[0]), keys: reply[1].map(textOf) }
 }
 
-/** For very many names the same. */
+/** One object for all names that nobody holds or waits for, because there may be very many. */
 export const NOBODY: StoreOverview = { held: [], pending: [] }
 
-/** Who holds and who waits, from the raw contents of one name's keys. Whoever's lease is over is left out, and what has numbers that are none. */
+/** Lists holders and waiters from the raw content of a name's keys. Leaves out leases that have ended, and entries that are not ours. */
 export function inspection(name: string, answer: Answer): StoreOverview {
   if (answer.fields.length === 1 && integer(answer.fields[0]) === 0) return NOBODY
   const nowMs = answer.serverNowMs
@@ -239,9 +245,9 @@ export function inspection(name: string, answer: Answer): StoreOverview {
     const holder = parseHolder(record, state)
     if (holder === undefined) continue
     const { mode, permits, expires, lease, token, info } = holder
-    // The lease never lasts longer than its length from now, whatever the server's clock did: as in the scripts.
+    // As in the scripts: if the server's clock was set back, a lease still ends after its length from now.
     const expiresInMs = Math.min(expires - nowMs, lease)
-    // A token is the time of its grant in microseconds, unless the server's clock stepped back.
+    // A token is the time of its grant in µs, unless the server's clock was set back.
     if (expiresInMs > 0)
       held.push({ ...claim(name, id, mode, permits, limit, token / 1000, info, nowMs), fencingToken: token, expiresInMs })
   }
@@ -258,7 +264,7 @@ export function inspection(name: string, answer: Answer): StoreOverview {
   return { held, pending }
 }
 
-/** A holder as `lua/includes/records.lua` writes it; undefined for the mark of a withdrawn id, and for what is not ours. */
+/** Reads a holder that `lua/includes/records.lua` has written. Undefined: the mark of a withdrawn id, or an entry that is not ours. */
 function parseHolder(record: string, state: ReadonlyMap<string, string>) {
   const isExclusive = record.startsWith('x')
   const found = isExclusive ? undefined : /^c(\d+) (\d+) (\d+) (\d+) (.*)$/s.exec(record)
@@ -290,7 +296,7 @@ function yes(answer: Answer): boolean {
   return value === 1
 }
 
-/** A whole number from a number or its text; anything else is not a reply of ours. */
+/** Reads a whole number, which may be a text. @throws StoreFailure it is none */
 export function integer(value: unknown): number {
   const number = typeof value === 'number' ? value : asNumber(textOf(value))
   if (!Number.isSafeInteger(number)) throw unexpected(value)
@@ -305,7 +311,7 @@ function natural(value: unknown): number {
 
 const isNatural = (number: number): boolean => Number.isSafeInteger(number) && number >= 0
 
-/** What a part of a reply says. Some have no text: libraries make a map an object without a prototype, which String() throws at. */
+/** The text of a part of a reply. Some have none: libraries may return an object without a prototype for a map, and String() throws then. */
 export function textOf(value: unknown): string {
   if (typeof value === 'string') return value
   try {
@@ -315,7 +321,7 @@ export function textOf(value: unknown): string {
   }
 }
 
-/** NaN for whatever is not written with digits alone, of which Number() takes some. */
+/** Reads a number that is written with digits only. NaN: it is not, although Number() might accept it. */
 function asNumber(text: string): number {
   const isNegative = text.charCodeAt(0) === 45
   const first = isNegative ? 1 : 0
@@ -329,12 +335,12 @@ function asNumber(text: string): number {
   return isNegative ? -number : number
 }
 
-/** For whatever the script never returns. */
+/** The failure for a reply that our script never gives. */
 export function unexpected(value: unknown): StoreFailure {
   return new StoreFailure('refused', `the server's reply is not one of ours: ${JSON.stringify(textOf(value).slice(0, 120))}`)
 }
 
-/** The three lists of an inspection, one behind the other in a flat reply. */
+/** Splits the reply to an inspection into its three lists. Each is preceded by its length. */
 function sections(fields: readonly unknown[]) {
   const membersAt = 2 + natural(fields[1])
   const waitersAt = membersAt + 1 + natural(fields[membersAt])

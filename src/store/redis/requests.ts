@@ -1,4 +1,4 @@
-/** What is asked of a server beside operations on locks: subscriptions and plain commands. Each waits for a connection, and is bounded. */
+/** Requests to the server that are no operations on locks: subscriptions and plain commands. Each waits for a connection, and has a time limit. */
 
 import { bounded } from '../../util/bounded.js'
 import type { Clock } from '../../util/clock.js'
@@ -8,13 +8,13 @@ import type { NodeCommand, RedisClient } from './clients/client.js'
 import { isLoss } from './clients/common/library-errors.js'
 import { failureOf } from './replies.js'
 
-/** The exchange of which they are a part. */
+/** The exchange that the requests belong to. */
 export interface Host {
   /** How long a request may take at present. */
   limitMs(): number
-  /** Begins to connect; from then on {@link Requests.up} or {@link Requests.down} is called. */
+  /** Connects. Later {@link Requests.up} or {@link Requests.down} is called. */
   connect(): void
-  /** One more or less is under way. */
+  /** The number of requests under way has changed. */
   changed(): void
   failed(failure: StoreFailure): void
 }
@@ -22,7 +22,7 @@ export interface Host {
 export class Requests {
   /** How many are under way. */
   count = 0
-  /** Why none is made any more. */
+  /** Why all requests fail from now on. Undefined: they don't. */
   private end: StoreFailure | undefined
   private waiters: { resolve(): void; reject(error: Error): void }[] = []
 
@@ -36,15 +36,15 @@ export class Requests {
     return this.make(() => this.client.command(args, key), String(args[0]))
   }
 
-  /** What sends plain commands to each node that has keys. */
+  /** For each node that has keys, a function that sends it commands. */
   async nodes(): Promise<NodeCommand[]> {
     if (this.client.primaries === undefined) return [(args) => this.command(args)]
-    // Which they are is known when it is up.
+    // The client knows its primaries only when it is connected.
     const primaries = await this.make(async () => this.client.primaries?.() ?? [], 'the list of primaries')
     return primaries.map((send) => (args) => this.make(() => send(args), String(args[0])))
   }
 
-  /** Makes a request as soon as there is a connection, and once more when that is lost. */
+  /** Makes a request as soon as there is a connection, and once more if that is lost. */
   async make<T>(request: () => Promise<T>, what: string, untilMs = this.clock.now() + this.host.limitMs(), isRepeated = false): Promise<T> {
     let isSent = false
     const sent = this.whenUp().then(() => {

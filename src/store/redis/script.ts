@@ -1,37 +1,36 @@
-/** The script, with a store's settings written into its text: as arguments they would be sent, and read, with every call. */
+/** Writes a store's settings into the text of the script. As arguments, they would have to be sent with every call. */
 
 import { sha1 } from './message.js'
 import { batch, setnx } from './scripts.generated.js'
 
-/** What a server runs: the text, and the SHA-1 by which it knows it once it has had the text. */
+/** The script's text, and the SHA-1 by which the server knows it after the first call. */
 export interface Script {
   readonly source: string
   readonly sha1: string
-  /** A key that it uses beside those of names. */
+  /** A key that it uses in addition to those of names. */
   readonly voterKey?: string | undefined
 }
 
 export interface ScriptSettings {
-  /** What the channel of every inbox begins with. */
+  /** The beginning of every inbox channel. */
   readonly inboxPrefix: string
-  /** How long a pushed grant stands unconfirmed. */
+  /** How long a pushed grant lasts if nobody confirms it. */
   readonly claimWindowMs: number
-  /** After how long without a sign of life a waiter is dropped. */
+  /** A waiter is dropped if it has not asked for so long. */
   readonly waiterLifeMs: number
-  /** On one of several independent servers: the key of what it knows of itself as a voter (`lua/includes/voter.lua`). */
+  /** On a quorum: the key in which the server notes whether it may vote (`lua/includes/voter.lua`). */
   readonly voterKey?: string | undefined
   /**
-   * What the keys of halocksmith 2 begin with, where there may be some: its names stand behind it as they are. Undefined: they are not
-   * looked for.
+   * The prefix of halocksmith 2, whose keys are the prefix and the name. The script looks for its locks too. Undefined: it does not.
    */
   readonly oldPrefix: string | undefined
   readonly protocol: Protocol
 }
 
-/** `setnx`: the locks of halocksmith 2 are kept as well, and nobody waits in a queue. */
+/** `setnx`: the script also writes the locks of halocksmith 2, and there is no queue. */
 export type Protocol = 'queue' | 'setnx'
 
-/** Stores with the same settings have the same script. */
+/** Makes the script for these settings. The same settings give the same script. */
 export function scriptFor({ inboxPrefix, claimWindowMs, waiterLifeMs, oldPrefix, protocol, voterKey }: ScriptSettings): Script {
   const values = [luaString(inboxPrefix), claimWindowMs, waiterLifeMs, luaStringOrFalse(oldPrefix), luaStringOrFalse(voterKey)]
   const source = `local INBOX, CLAIM_WINDOW, WAITER_LIFE, OLD_PREFIX, VOTER = ${values.join(', ')}\n${protocol === 'setnx' ? setnx : batch}`
@@ -42,7 +41,7 @@ function luaStringOrFalse(text: string | undefined): string {
   return text === undefined ? 'false' : luaString(text)
 }
 
-/** Every byte that could mean something to Lua is written as its number. */
+/** Writes a text as a string in Lua. Bytes that could have a meaning there are written as numbers. */
 function luaString(text: string): string {
   const bytes = Array.from(Buffer.from(text), (byte) => {
     const char = String.fromCharCode(byte)

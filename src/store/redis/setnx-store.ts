@@ -1,10 +1,10 @@
 /**
- * The store for a fleet that is being upgraded: locks that processes of halocksmith 2 exclude each other with as well.
+ * The store for programs that are being upgraded. Its locks also exclude processes that still run halocksmith 2.
  *
- * A lock of halocksmith 2 is a text at `<prefix><name>`, the Unix second in which it ends; whoever finds it ended takes it over, and its holder deletes
- * it. This store keeps such a text beside the state of the default protocol (`lua/setnx.lua`), which has the owner, the lease and the token: so
- * tokens grow, a lock is lost and told of, and both protocols of this version exclude each other too. Nothing is pushed: a waiter asks
- * again every `pollMs`, and whoever asks first has it. What processes of halocksmith 2 can still do wrong is in docs/upgrading.md.
+ * A lock of halocksmith 2 is a text at `<prefix><name>`: the Unix second in which it ends. Its holder deletes it, and others may take it
+ * over when it has ended. This store writes such a text in addition to the state of the default protocol (`lua/setnx.lua`). So it has
+ * growing tokens, notices lost locks, and excludes stores with the default protocol too. There is no queue: waiters ask every `pollMs`, and
+ * the first that finds the lock free gets it. docs/upgrading.md says what processes of halocksmith 2 can still do wrong.
  */
 
 import type { Clock } from '../../util/clock.js'
@@ -14,22 +14,22 @@ import type { RedisClient } from './clients/client.js'
 import { RedisStore } from './redis-store.js'
 
 export interface SetnxStoreOptions {
-  /** Of one server. */
+  /** A client of a single server. */
   client: RedisClient
   prefix: string
   clock?: Clock
-  /** How often a waiter asks, less up to a fifth. Default 1,000. */
+  /** How often a waiter asks, in ms. The actual interval is up to a fifth shorter, at random. Default 1,000. */
   pollMs?: number | undefined
   batchLimit?: number | undefined
 }
 
-/** The interval of halocksmith 2. */
+/** As in halocksmith 2. */
 const POLL_MS = 1_000
-/** Of more requests than this that were never answered it is forgotten that they may come yet: their grants end with their leases. */
+/** How many unanswered requests are remembered. If an older one still arrives, its grant ends with its lease. */
 const REMEMBERED = 1_000
 
 export class SetnxStore extends RedisStore {
-  /** Ids of requests that failed, and that may reach the server yet. */
+  /** The ids of failed requests, which may still reach the server. */
   private readonly unanswered = new RecentMap<string, true>(REMEMBERED)
 
   constructor({ pollMs = POLL_MS, ...options }: SetnxStoreOptions) {
@@ -50,8 +50,8 @@ export class SetnxStore extends RedisStore {
   }
 
   /**
-   * The server knows nothing of who waits: a withdrawal would find nothing, and leave a mark behind each wait that was given up. It is needed
-   * where a request may come later, and those under way come sooner, on the same connection.
+   * Withdraws a claim only if one of its requests may still reach the server. Waiters have no place in a queue here, so every other
+   * withdrawal would find nothing, and leave a mark for it.
    */
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const withdraw = options?.withdraw === true && this.unanswered.get(id) === true
@@ -62,7 +62,7 @@ export class SetnxStore extends RedisStore {
     throw refusal('has exclusive locks only: halocksmith 2 has no readers')
   }
 
-  /** There is nothing that could be forgotten. */
+  /** There are no outcomes to forget. */
   override async forget(_name: string, _text?: string): Promise<boolean> {
     return false
   }

@@ -1,18 +1,18 @@
-/** How long a request may take: longer on a link that is slow, which would otherwise be taken for one that is dead, for ever. */
+/** How long a request may take. On a slow connection the limit is longer, or every request would fail there. */
 
-/** A request that is not answered in this time has failed; whether it was carried out is then unknown. */
+/** A request fails if it is not answered in this time. The server may still carry it out. */
 export const REQUEST_TIMEOUT_MS = 2_000
 
-/** Before the first answer the limit is longer: loading the client library and connecting are in it. */
+/** The limit before the first answer, which includes loading the client library and connecting. */
 const FIRST_REQUEST_TIMEOUT_MS = 5_000
 
-/** No link is that slow. */
+/** The longest limit: no connection is slower. */
 const LONGEST_TIMEOUT_MS = 15_000
 
 export class TimeLimit {
   private answeredInMs: number | undefined
 
-  /** Whether an answer ever came. */
+  /** Whether there was an answer yet. */
   get hasAnswered(): boolean {
     return this.answeredInMs !== undefined
   }
@@ -22,7 +22,7 @@ export class TimeLimit {
     return Math.min(LONGEST_TIMEOUT_MS, Math.max(REQUEST_TIMEOUT_MS, 2 * this.answeredInMs))
   }
 
-  /** Also of an answer that nobody waited for any more. */
+  /** An answer has arrived, perhaps too late. */
   answered(tookMs: number): void {
     this.answeredInMs = tookMs
   }

@@ -1,9 +1,10 @@
 /**
- * How scripts recognize a claim that wants the outcome of a section rather than the lock: the information on its claimant ends with `"once"`, the fifth element
- * of a list in JSON. Processes of every version write it there, and look for it there.
+ * Marks claims of `once`, which want the outcome of somebody else's section rather than the lock. The scripts recognize them by the text
+ * about their claimant: it is a list in JSON, whose fifth and last element is `"once"`. All versions write and read it there, so it can't
+ * move.
  */
 
-/** Behind what is no such list. */
+/** The mark for a text that is no such list. */
 const BESIDE = ' ["once"]'
 
 export function markWanted(info: string): string {
@@ -13,7 +14,7 @@ export function markWanted(info: string): string {
   return JSON.stringify([...list, ...Array(4 - list.length).fill(null), 'once'])
 }
 
-/** What the claimant wrote. */
+/** The text without the mark. */
 export function unmarked(info: string): string {
   return info.endsWith(BESIDE) ? info.slice(0, -BESIDE.length) : info.replace(/(,null)*,"once"\]$/, ']')
 }

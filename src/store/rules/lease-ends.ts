@@ -1,20 +1,24 @@
-/** When a lock ends by itself: with its lease, or never while its holder lives. */
+/** When a grant ends by itself: with its lease or, where the store sees processes end, as late as `keepForMs` allows. */
 
-/** Stands for a moment that never comes: JSON has no Infinity. */
+/** Stands for "never" in a stored state, because JSON has no Infinity. */
 export const NEVER_MS = 2 ** 52
 
-/** For how long a claim has a lock without a sign of life. @param session on whose life it depends */
+/**
+ * How long a grant lasts without a renewal.
+ *
+ * @param session the grant ends with the process of this session; undefined: the lease alone decides
+ */
 export function leaseOf({ ttlMs, keepForMs = 0 }: { ttlMs: number; keepForMs?: number | undefined }, session: string | undefined): number {
   return session === undefined ? ttlMs : Math.max(ttlMs, Math.min(keepForMs, NEVER_MS))
 }
 
-/** Makes a lease last until `untilMs`, unless it lasts longer already; returns when it ends. */
+/** Makes a lease last until `untilMs`, never shorter than before. Returns when it ends; Infinity is never. */
 export function extend(holder: { endsMs: number }, untilMs: number): number {
   holder.endsMs = Math.max(holder.endsMs, untilMs)
   return momentOf(holder.endsMs)
 }
 
-/** An end as whoever asks is told it: Infinity is never. */
+/** The end of a lease as replies give it: Infinity in place of {@link NEVER_MS}. */
 export function momentOf(endsMs: number): number {
   return endsMs < NEVER_MS ? endsMs : Number.POSITIVE_INFINITY
 }

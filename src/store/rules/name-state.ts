@@ -1,6 +1,6 @@
 /**
- * What is known of one name, as plain data: whoever can keep a text can keep it as JSON. Moments are milliseconds on the store's clock. Members that are
- * missing in what an older version wrote have to be optional.
+ * The state of one name as plain data, so that it can be stored as JSON. Times are milliseconds of the store's clock. New members must be optional,
+ * because states written by an older version lack them.
  */
 
 import type { ClaimRequest } from '../store.js'
@@ -9,9 +9,9 @@ import { NEVER_MS } from './lease-ends.js'
 export interface NameState {
   /** In the order of their grants. */
   holders: Holder[]
-  /** In the order in which they are next. */
+  /** The next one first. */
   queue: Waiter[]
-  /** Ids that must not be granted should their request still come. */
+  /** Ids whose requests are refused if they still arrive. */
   withdrawn: Withdrawn[]
   outcome?: Outcome | undefined
   lastToken: number
@@ -20,7 +20,7 @@ export interface NameState {
   usedMs: number
 }
 
-/** What a claim asked for, as far as it matters behind its request. */
+/** What has to be remembered of a claim's request. */
 export type Claim = Pick<ClaimRequest, 'id' | 'mode' | 'permits' | 'limit' | 'ttlMs' | 'priority' | 'info' | 'orOutcome' | 'keepForMs'>
 
 export interface Holder {
@@ -28,9 +28,9 @@ export interface Holder {
   fencingToken: number
   readonly sinceMs: number
   endsMs: number
-  /** On whose life it depends; absent: its lease alone decides. */
+  /** The grant ends with the process of this session. Absent: its lease alone decides. */
   session?: string | undefined
-  /** It was released, and keeps the name taken until it ends: nobody can renew it or release it any more. */
+  /** It was released with `keepMs`: the name stays taken until `endsMs`, and nobody can renew or release it. */
   isKept?: boolean
 }
 
@@ -38,9 +38,9 @@ export interface Waiter {
   claim: Claim
   readonly ticket: number
   readonly sinceMs: number
-  /** The last sign of life. */
+  /** When it last showed that it is alive. */
   seenMs: number
-  /** It needs to give none: it will be known when its process has ended. */
+  /** It need not show that it is alive: the store sees when its process ends. */
   isSeen?: boolean
 }
 
@@ -49,13 +49,14 @@ export interface Withdrawn {
   untilMs: number
 }
 
-/** What a section came to. */
+/** What a function in `once` returned or threw, as text. */
 export interface Outcome {
   readonly text: string
-  /** Whoever waited then hears of it: those with a ticket up to this one. */
+  /** Claims with a ticket up to this one waited at that time, and get the outcome whenever they ask. */
   readonly ticket: number
-  /** And whoever asks until then. */
+  /** Other claims get it until then. */
   untilMs: number
+  /** When it is dropped. */
   keptUntilMs: number
 }
 

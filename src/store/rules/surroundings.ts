@@ -1,25 +1,23 @@
-/** What the rules of a name ask of the store that it is part of. */
-
 import type { Grant } from '../store.js'
 
-/** What a name needs from the store that it is part of. Moments are milliseconds on the store's clock. */
+/** What the rules need from the store that uses them. Times are milliseconds of the store's clock. */
 export interface Surroundings {
   readonly claimWindowMs: number
   readonly waiterLifeMs: number
-  /** The wall time of a moment in whole microseconds: what fencing tokens and tickets are made of. */
+  /** A time as whole microseconds since 1970: fencing tokens and tickets are made from it. */
   microseconds(nowMs: number): number
   isListening(id: string): boolean
-  /** Tells the id's session, a little later, that its waiter was granted. */
+  /** Sends word to the id's session that its waiter was granted. Like the next two, it arrives after the operation. */
   tellGranted(id: string, grant: Grant): void
-  /** Tells the id's session, a little later, that something happened to its lock. */
+  /** Sends word that the claim should ask for its state again. */
   tellChanged(id: string): void
-  /** Tells the id's session, a little later, that its waiter is not the only one any more. */
+  /** Sends word that the waiter is no longer alone in the queue. */
   tellOthersWait(id: string): void
   sessionOf(id: string): string
-  /** So many times longer than usual whoever is far behind may leave until it asks again. Absent: 1. */
+  /** How many times the usual interval a waiter far behind may let pass between its requests, at most. Absent: 1. */
   readonly mostPatience?: number
-  /** Nobody is granted anything at the moment. Absent: false. */
+  /** A transaction relies on the present holder, so that nobody else may be granted the name. Absent: false. */
   readonly isGuarded?: boolean
-  /** Whether it will be known when this session has ended with its process. Absent: never, and leases alone decide. */
+  /** Whether the store will notice when the process of this session ends. Absent: never, and leases alone decide. */
   sees?(session: string): boolean
 }

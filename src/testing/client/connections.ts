@@ -42,7 +42,7 @@ export const connectionCases = (resends: boolean): Cases => ({
 
   [resends ? 'a command whose reply was lost is sent again' : 'a command whose reply was lost rejects']: async (scene) => {
     const { client } = scene
-    // The reply is lost because it does not come before the connection ends.
+    // The server does not answer before the connection ends.
     const { reply } = await blocked(scene)
     await scene.cutAll()
     if (!resends) await failsWith(reply, 'CONNECTION')
@@ -75,14 +75,14 @@ export const connectionCases = (resends: boolean): Cases => ({
       await untilAnswers(client)
       client.keepProcessAlive(false)
       await client.close()
-      // For what comes late.
+      // Late errors would appear now.
       await pause(50)
     })
     assert.deepEqual(noises, [])
   },
 })
 
-/** What is printed, and what nobody handles, while a piece of work is done. */
+/** Everything that is printed, and all unhandled rejections, while `work` runs. */
 async function noisesOf(work: () => Promise<void>): Promise<string[]> {
   const noises: string[] = []
   const writes = [process.stdout.write, process.stderr.write] as const

@@ -1,4 +1,4 @@
-/** Cases: the owner of a client selects another database, and locks stay in theirs. */
+/** Cases: the owner of a client selects another database, and locks stay in the first. */
 
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
@@ -8,7 +8,7 @@ import { type Cases, type Scene, untilAnswers } from './scene.js'
 const APPEND = "return redis.call('APPEND', KEYS[1], ARGV[1])"
 const READ_IN = "redis.call('SELECT', ARGV[1]) return redis.call('GET', KEYS[1])"
 
-/** By its hash, and as a whole where that is not known: as the store does. */
+/** Runs a script by its hash, or by its text if the server does not know it, like the store. */
 async function append(client: RedisClient, text: string): Promise<void> {
   const rest = ['1', 'key', text]
   const known = client.command(['EVALSHA', createHash('sha1').update(APPEND).digest('hex'), ...rest], 'key')
@@ -23,7 +23,7 @@ export const databaseCases: Cases = {
     assert.ok(client.keepDatabase, 'it has no keepDatabase()')
     await scene.select(5)
     client.keepDatabase()
-    // In the same turn as many others.
+    // Several in one turn of the event loop.
     await Promise.all(['1', '2', '3'].map((text) => append(client, text)))
     assert.equal(String(await readIn(scene, 5)).length, 3)
     for (const database of [6, 0]) {

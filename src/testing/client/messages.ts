@@ -1,4 +1,4 @@
-/** Cases: subscriptions, and what is heard on them. */
+/** Cases: subscriptions and their messages. */
 
 import assert from 'node:assert/strict'
 import type { ChannelListener, RedisClient } from '../../store/redis/clients/index.js'

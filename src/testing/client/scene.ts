@@ -1,55 +1,55 @@
-/** What the cases of an adapter have in common: the scene they play in, and how they wait. */
+/** What the cases for client adapters have in common. */
 
 import assert from 'node:assert/strict'
 import { inspect } from 'node:util'
 import { type ChannelListener, ClientError, type RedisClient } from '../../store/redis/clients/index.js'
 import { clearTimeout, monotonicMs, setTimeout } from '../../util/node.js'
 
-/** An adapter, and what its owner would see and do. */
+/** An adapter, with access to the library's client behind it. */
 export interface ClientUnderTest {
   /** The adapter itself. */
   readonly client: RedisClient
-  /** A command by the owner of the library's client, without the adapter; absent where the adapter owns the connection. */
+  /** Sends PING on the library's client, without the adapter. Absent: the adapter owns the connection. */
   ownerPing?(): Promise<unknown>
-  /** How many listeners the library's client has, of all events that the adapter may listen to. */
+  /** Counts the listeners on the library's client, for all events that the adapter uses. */
   countListeners?(): number
-  /** Closes everything. */
+  /** Closes the adapter and the library's client. */
   dispose(): Promise<void>
 }
 
 export interface Scene extends ClientUnderTest {
   readonly silent: boolean
   readonly keepsOrder: boolean
-  /** Of this case alone: on a Cluster, messages of an earlier one may still be under way. */
+  /** A new channel for each case, because on a Cluster messages of an earlier case may still arrive. */
   readonly channel: string
-  /** What was heard. On a Cluster, who moves to another node may hear there what it has heard before. */
+  /** The messages that were heard, without repetitions on a Cluster: a subscriber that moves to another node may hear a message again. */
   heardBy(recorder: Recorder): string[]
   command(...args: string[]): Promise<unknown>
-  /** Has the owner select another database. */
+  /** Makes the owner of the library's client select another database. */
   select(database: number): Promise<unknown>
-  /** Ends every connection of the server but the harness's own. */
+  /** Ends all connections to the server except that of the harness. */
   cutAll(): Promise<void>
 }
 
 export type Run = (scene: Scene) => Promise<void>
 
-/** By their names. */
+/** The cases by name. */
 export type Cases = Readonly<Record<string, Run>>
 
 const PATIENCE_MS = 15_000
 
-/** Ends every connection; where the library is silent, while one of its commands waits for a reply. */
+/** Ends all connections. If the library does not report that, it is done while a command waits, whose failure shows it. */
 export async function cutWithACommandUnderWay(scene: Scene): Promise<void> {
   if (scene.silent) await blocked(scene)
   await scene.cutAll()
 }
 
-/** A command that the server does not answer. */
+/** Sends a command that the server does not answer. */
 export async function blocked({ client, command }: Scene): Promise<{ reply: Promise<unknown> }> {
   const reply = client.command(['BLPOP', 'list', '0'], 'list')
   reply.catch(() => {})
   await until('the command waits', async () => /cmd=blpop/.test(String(await command('CLIENT', 'LIST'))))
-  // In an object, because a promise would be waited for.
+  // In an object, because `await` would wait for a promise.
   return { reply }
 }
 
@@ -78,7 +78,11 @@ export async function failsWith(promise: Promise<unknown>, code: string, replyCo
   return error
 }
 
-/** Up, with a command answered; for a library that sends commands again, only up, because what blocks comes first. */
+/**
+ * Resolves when the client is up and answers.
+ *
+ * @param onlyUp do not wait for an answer. A library that sends commands again would first wait for the blocked one
+ */
 export async function untilAnswers(client: RedisClient, onlyUp = false): Promise<void> {
   await until('the client answers again', async () => {
     if (!client.isUp) return false

@@ -1,4 +1,4 @@
-/** The date of the server that has the locks: it is wrong at times, by seconds or by years, and then set right. */
+/** The server's date may be wrong, by seconds or by years, and is then corrected. */
 
 import assert from 'node:assert/strict'
 import type { StoreHarness } from './harness.js'
@@ -7,7 +7,10 @@ import { comes, EITHER, learns, needsOutcomes } from './outcomes.js'
 
 const HOUR_MS = 3_600_000
 const YEAR_MS = 365 * 24 * HOUR_MS
-/** The right date again after each of these. An hour late; the first date that a machine without a battery knows, be it ten years old or 1970; early by as much, or by centuries. */
+/**
+ * Wrong dates, each followed by the right one: an hour late; ten years old or 1970, as on a machine that starts without a battery; then an
+ * hour, years and centuries ahead.
+ */
 const DATES = [-HOUR_MS, -10 * YEAR_MS, -56 * YEAR_MS, HOUR_MS, 4 * YEAR_MS, 300 * YEAR_MS].flatMap((aheadMs) => [aheadMs, 0])
 
 function needsClock(harness: StoreHarness): string | undefined {
@@ -22,7 +25,7 @@ const leases: Omit<StoreCase, 'skip'>[] = [
       let last = 0
       for (const aheadMs of [0, ...DATES]) {
         await lab.setClock(aheadMs)
-        // One that is free, one that is handed over, and one that is free again.
+        // A free name, one with a waiter, and a free one again.
         const first = await neverRefused(() => here.take('work'))
         const next = await there.wait('work')
         await lab.store.release('work', first.id)

@@ -1,4 +1,4 @@
-/** Writers that become readers, with no moment between in which the name is free. */
+/** Writers that become readers, without the name being free in between. */
 
 import assert from 'node:assert/strict'
 import type { DowngradeReply } from '../../memory.js'

@@ -1,10 +1,9 @@
-/** Grants that are pushed: to whom, for how long, and what becomes of one that nobody takes. */
+/** Pushed grants: who gets them, how long they last, and what happens if nobody confirms one. */
 
 import assert from 'node:assert/strict'
 import { type Lab, needsGrants, READER, type StoreCase } from './lab.js'
 import { LONG_MS } from './session.js'
 
-/** Leaves out what a later moment changes. */
 async function ids(lab: Lab, name: string): Promise<string[]> {
   return (await lab.held(name)).map((one) => one.id)
 }
@@ -50,10 +49,10 @@ export const grantCases: StoreCase[] = [
       await gone.leave()
       await lab.store.release('gone', id)
       const heard = gone.grants.length
-      // By the time that others have heard, it would have too.
+      // Others have received their messages, so this session would have too.
       await holder.hasHeardAll()
       assert.deepEqual([heard, gone.grants.length], [0, 0])
-      // Nobody takes what it was granted, and that may have ended unseen by now.
+      // The grant may still stand, or have ended without being noticed.
       await lab.store.forceRelease('gone')
     },
   },

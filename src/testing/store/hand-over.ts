@@ -1,6 +1,6 @@
 /**
- * What a process needs that hands a lock on from one of its claims to the next without asking: who else waits, tokens of its own, and a way to
- * tell who holds the lock by now. A store that does not know of others, or has no tokens to spare, says so by leaving that out.
+ * What a process needs to hand a lock off between its own claims: whether others wait, reserved tokens, and a way to tell the store who
+ * holds the lock now. A store that can't provide one of these leaves it out of its replies.
  */
 
 import assert from 'node:assert/strict'
@@ -8,25 +8,25 @@ import { type Grant, SPARE_TOKENS } from '../../memory.js'
 import { counted, type Lab, READER, type StoreCase } from './lab.js'
 import { type Claimed, type Granted, LONG_MS, type Session } from './session.js'
 
-/** So many tokens grow in a millisecond at least, by a clock that runs slow by a hundredth. */
+/** How many tokens a millisecond brings at least, if the clock is 1 % slow. */
 const TOKENS_PER_MS = 990
 
-/** A token that the time will not reach within a case. */
+/** How far a token must be ahead so that the clock does not reach it during a case. */
 const AHEAD = 60_000_000
 
 const INFO = ' {"a b": "höst"} 1 2 '
 
-/** Nobody, or nothing is known. */
+/** Checks that the grant does not say that others wait. */
 function assertAlone({ othersWait }: Grant, what: string): void {
   assert.notEqual(othersWait, true, what)
 }
 
-/** Somebody, or nothing is known. */
+/** Checks that the grant does not say that nobody waits. */
 function assertCrowded({ othersWait }: Grant, what: string): void {
   assert.notEqual(othersWait, false, what)
 }
 
-/** The lock is granted to another after `leave`, with a token beyond those that its holder could have used meanwhile. */
+/** Checks that the next grant, after `leave`, has a larger token than any that the holder could have used. */
 async function assertBeyond(lab: Lab, first: Grant, leave: () => Promise<unknown>, next: () => Promise<Grant>): Promise<void> {
   const sinceMs = lab.now()
   await lab.pass(20)
@@ -38,7 +38,7 @@ async function assertBeyond(lab: Lab, first: Grant, leave: () => Promise<unknown
   assert.ok(fencingToken > last, `${fencingToken} after ${heldMs} ms of ${first.fencingToken}`)
 }
 
-/** Takes what others leave, and leaves it again. */
+/** The token of a new grant, which is released at once. */
 async function tokenOfNext(lab: Lab, session: Session, name: string): Promise<number> {
   const next: Claimed<Granted> = await session.take(name)
   await lab.store.release(name, next.id)
@@ -113,7 +113,7 @@ export const handOverCases: StoreCase[] = [
         const other = await there.wait(name, { priority })
         await lab.arrival('the news', () => (here.crowded.length > 0 ? true : undefined))
         await there.wait(name)
-        // Nor when those ask again that wait already.
+        // Requests of claims that already wait cause no message.
         await there.again(other)
         await here.again(lone)
         await Promise.all([here.hasHeardAll(), there.hasHeardAll()])
@@ -260,7 +260,7 @@ export const handOverCases: StoreCase[] = [
       }
       const readers = await Promise.all(Array.from({ length: 10 }, () => session.take('spare', READER)))
       for (const reader of readers) note(reader.reply)
-      // One after the other, pushed grants, and whoever comes behind them all.
+      // Also for pushed grants, and for the grant after them.
       const writer = await session.wait('spare')
       const more = [await session.wait('spare', READER), await session.wait('spare', READER)]
       await Promise.all(readers.map((reader) => lab.store.release('spare', reader.id)))

@@ -1,53 +1,53 @@
-/** What somebody who has written a store tells the suite. */
+/** What the author of a store passes to the suite. */
 
 import type { LockStore } from '../../memory.js'
 
-/** A store on a namespace of its own. */
+/** A store whose names nobody else uses. */
 export interface StoreUnderTest {
   /** The store itself. */
   readonly store: LockStore
-  /** A second store on the same server and namespace, as another process has it. Default: the same store. */
+  /** A second store for the same locks, as in another process. Default: the same store. */
   readonly peer?: LockStore
-  /** Lets time pass on the store's clock, and whatever it causes happen. Default: waiting. */
+  /** Moves the store's clock, and resolves when everything that this causes has happened. Default: real time passes. */
   advance?(ms: number): Promise<void>
-  /** Closes whatever was opened; the stores may be closed already. By now nobody holds or waits: what is left over can be looked for here. */
+  /**
+   * Closes everything. The stores may be closed already. There are no holders and waiters left, so you can check here that the store has
+   * deleted its data.
+   */
   close(): Promise<void>
 }
 
-/** How the suite gets at a store. For speed, give it a claim window of some hundred milliseconds and a waiter's life of one or two thousand. */
+/**
+ * How the suite opens a store, and what the store can do. Cases about anything that is left out here are skipped. To save time, use a claim
+ * window of some hundred milliseconds and a `waiterLifeMs` of 1,000 to 2,000.
+ */
 export interface StoreHarness {
-  /** Called for every case; each must find its names unused. */
+  /** Opens a store without any locks. Called for every case. */
   open(): Promise<StoreUnderTest>
-  /** How long the store keeps a waiter that shows no sign of life. Without it, the cases about that are skipped. */
+  /** After how many ms the store drops a waiter that does not ask. */
   readonly waiterLifeMs?: number
-  /** True: the store learns at once that a waiter's session listens no more, and passes it over. */
+  /** Whether the store notices at once when a waiter's session no longer listens, and skips it. */
   readonly seesWhoIsGone?: boolean
-  /** Why the store refuses claims on one of several permits; without it, it grants them. */
+  /** Why the store refuses semaphores with more than one permit. Default: it does not. */
   readonly refusesLimits?: string
-  /** True: a grant may come from too few servers, or untold; waiters are to ask again every `checkEveryMs`, as they do in a locksmith. */
+  /** Whether a pushed grant may be missing or unusable, so that waiters have to ask every `checkEveryMs`, as they do in a locksmith. */
   readonly asksRegularly?: boolean
-  /** True: the store does not tell a waiter of its grant, but that it should ask, as on a Cluster. What only such a push can show is skipped. */
+  /** Whether the store only tells a waiter to ask, instead of sending the grant, as on a Cluster. */
   readonly hintsOnly?: boolean
-  /** True: the store has `forget`, and tells claims `orOutcome` what a section came to. Without it, the cases about that are skipped. */
+  /** Whether the store has `forget`, and gives outcomes to claims with `orOutcome`. */
   readonly knowsOutcomes?: boolean
-  /** True: the store carries out `steal`. Without it, the cases about that are skipped. */
+  /** Whether the store supports `steal`. */
   readonly canSteal?: boolean
-  /** True: `forceRelease` can be told which holder is meant. Without it, the cases about that are skipped. */
+  /** Whether `forceRelease` takes the id of a holder. */
   readonly canReleaseOne?: boolean
-  /** True: the store has `downgrade`, and carries it out. Without it, the cases about that are skipped. */
+  /** Whether the store supports `downgrade`. */
   readonly canDowngrade?: boolean
-  /**
-   * True: a claim on permits of another limit than others named takes its turn by its own, as while a new limit is deployed. Without it, the cases about that
-   * are skipped: the store may answer `conflict`.
-   */
+  /** Whether claims on one semaphore may name different limits, as while a new limit is deployed. If not, the store may reply `conflict`. */
   readonly canChangeLimit?: boolean
-  /** True: the store has `knowsDeath`. Without it, the cases about that are skipped. */
+  /** Whether the store has `knowsDeath`. */
   readonly knowsDeath?: boolean
-  /**
-   * Makes the date of the store's server wrong by so many ms, or right again: 0. Without it, the cases about that are skipped: the store goes by no clock that
-   * anybody can set.
-   */
+  /** Sets the date of the store's server `aheadMs` ahead of the right one. 0 corrects it. */
   setClock?(aheadMs: number): Promise<void>
-  /** Has the server refuse whatever takes more memory, until the function is called that this resolves to. Without it, the cases about that are skipped. */
+  /** Makes the server refuse everything that needs more memory, until the function that it resolves to is called. */
   fillMemory?(): Promise<() => Promise<void>>
 }

@@ -1,4 +1,4 @@
-/** What the cases of the store suite work with: a store, sessions that ask and listen, and time that passes. */
+/** What the cases of the store suite use: a store, sessions, and time. */
 
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -7,17 +7,17 @@ import { monotonicMs, setImmediate } from '../../util/node.js'
 import type { StoreHarness, StoreUnderTest } from './harness.js'
 import { type Claimed, type Granted, PATIENCE_MS, Session, TooSlow } from './session.js'
 
-/** A server has a clock of its own, which may run so much faster: holders keep a margin for that. */
+/** How much faster the server's clock may run. Holders keep a margin for that. */
 const DRIFT = 0.01
-/** Where time stands still, something that takes more turns of the event loop than this does not happen. */
+/** With a clock that stands still: after how many turns of the event loop something counts as not happening. */
 const PATIENCE_TURNS = 50
 
 export class Lab {
   /** Set by a case that closes its store. */
   closedByCase = false
-  /** By how much the date of the server is wrong, in ms. */
+  /** How far the date of the server was set ahead, in ms. */
   private aheadMs = 0
-  /** All that were claimed. */
+  /** All names that were claimed. */
   readonly names = new Set<string>()
   private readonly sinceMs: number
   private readonly leave: (() => Promise<void>)[] = []
@@ -25,7 +25,7 @@ export class Lab {
   constructor(
     private readonly underTest: StoreUnderTest,
     readonly harness: StoreHarness,
-    /** How many times longer than usual the leases are that end within a case. */
+    /** How many times longer than usual short leases are. */
     private readonly pace = 1,
   ) {
     this.sinceMs = this.now()
@@ -54,7 +54,7 @@ export class Lab {
     return session
   }
 
-  /** Takes away whatever a case left: everything that a name had must go with it. */
+  /** Removes all holders and waiters that a case has left, and checks that nothing else is left. */
   async clear(): Promise<void> {
     if (this.closedByCase) return
     const { held, pending } = await this.peer.query({})
@@ -63,7 +63,7 @@ export class Lab {
     assert.deepEqual(await this.peer.query({}), { held: [], pending: [] }, 'nothing is left')
   }
 
-  /** Takes away what a case left that was broken off: traces of leases, too, that ended and that nobody has looked at since. */
+  /** Cleans up after a case that was interrupted. Its leases may have ended without anybody noticing. */
   async abandon(): Promise<void> {
     for (const name of this.names) await this.peer.forceRelease(name)
     await this.clear()
@@ -78,7 +78,7 @@ export class Lab {
     }
   }
 
-  /** Lets at least so much time pass. */
+  /** Lets at least `ms` pass on the store's clock. */
   async pass(ms: number): Promise<void> {
     const untilMs = this.now() + ms
     if (this.underTest.advance) await this.underTest.advance(ms)
@@ -86,13 +86,13 @@ export class Lab {
     while (this.now() < untilMs) await delay(Math.max(1, untilMs - this.now()))
   }
 
-  /** Makes the date of the store's server wrong by so many ms. After the case it is right again. */
+  /** Sets the date of the store's server wrong. It is corrected after the case. */
   async setClock(aheadMs: number): Promise<void> {
     this.aheadMs = aheadMs
     await this.harness.setClock?.(aheadMs)
   }
 
-  /** Does something while the store's server has no memory left, which must not be a reason to refuse it. */
+  /** Runs `work` while the server's memory is full, and checks that the store does not refuse it. */
   async whileFull<T>(work: () => Promise<T>): Promise<T> {
     const end = await this.harness.fillMemory?.()
     try {
@@ -102,15 +102,15 @@ export class Lab {
     }
   }
 
-  /** How long a lease is that ends within the case, and all that is measured by it. */
+  /** The length of a lease that ends during the case. It is longer on a slow machine. */
   brief(ms: number): number {
     return ms * this.pace
   }
 
   /**
-   * Does what must be done before a lease ends.
+   * Runs `work`, which must be finished before a lease ends.
    *
-   * @throws TooSlow when it was not done by then, whatever came of it: the case begins anew, with longer leases
+   * @throws TooSlow it was not finished by then, so that its result proves nothing: the case is repeated with longer leases
    */
   async before<T>(endMs: number, work: () => Promise<T>): Promise<T> {
     const done = work()
@@ -119,7 +119,7 @@ export class Lab {
     return done
   }
 
-  /** Asks again and again, while time passes, until there is something other than undefined or false. */
+  /** Calls `look` again and again, while time passes, until it returns something other than undefined or false. */
   async until<T>(what: string, look: () => Promise<T | undefined | false> | T | undefined | false, stepMs = 5): Promise<T> {
     const endMs = this.now() + PATIENCE_MS
     for (;;) {
@@ -130,7 +130,7 @@ export class Lab {
     }
   }
 
-  /** Waits for something that has been set in motion and that needs no time of the store's clock. */
+  /** Waits for something that will happen without time passing on the store's clock. */
   async arrival<T>(what: string, look: () => T | undefined): Promise<T> {
     const endMs = monotonicMs() + PATIENCE_MS
     for (let turn = 0; ; turn++) {
@@ -150,7 +150,7 @@ export class Lab {
     return (await this.peer.query({ name })).pending
   }
 
-  /** Nobody holds, nobody waits, and whoever comes gets the whole name at once. */
+  /** Checks that nobody holds or waits, and that a new claim gets the name at once. */
   async assertFree(name: string): Promise<void> {
     assert.deepEqual(await this.peer.query({ name }), { held: [], pending: [] }, 'nobody holds and nobody waits')
     const other = await this.session(this.peer)
@@ -158,7 +158,7 @@ export class Lab {
     assert.equal((await this.peer.release(name, id)).status, 'released')
   }
 
-  /** The name is taken: a single attempt, by a session of its own, is turned away. */
+  /** Checks that the name is taken: a single attempt by another session is busy. */
   async assertTaken(name: string): Promise<void> {
     const other = await this.session(this.peer)
     const { reply } = await other.ask(name, { queue: false })
@@ -166,8 +166,8 @@ export class Lab {
   }
 
   /**
-   * Tries to get the whole name until it is granted, and checks that this was not sooner than `notBeforeMs`: another observer's proof that
-   * a lease stood as long as its holder was told. Whoever asks after `notAfterMs` must not be turned away.
+   * Tries to get the name from another session until it is granted, and checks that this is not before `notBeforeMs`. So a lease lasts as
+   * long as its holder was told. An attempt after `notAfterMs` must succeed.
    */
   async assertTakenUntil(name: string, notBeforeMs: number, notAfterMs = Number.POSITIVE_INFINITY): Promise<Claimed<Granted>> {
     const other = await this.session(this.peer)
@@ -183,7 +183,7 @@ export class Lab {
       assert.ok(atMs >= notBeforeMs - driftMs, `another was let in ${notBeforeMs - atMs} ms before the time`)
       return { request, id, reply }
     }
-    // Without a pause towards the end, where it is decided.
+    // Around the end of the lease it tries without pauses, because that is the time to be checked.
     return this.until(
       `the end of the lease on ${JSON.stringify(name)}`,
       async () => {
@@ -199,7 +199,7 @@ export class Lab {
   }
 }
 
-/** Does what a store must not refuse. */
+/** Runs `work`, and fails if the store refuses it. */
 export async function neverRefused<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work()
@@ -209,17 +209,17 @@ export async function neverRefused<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** A case of the suite, on a store that was opened for it. */
+/** A case of the suite. It gets a new store. */
 export interface StoreCase {
   readonly name: string
-  /** Why a store of this harness can't be held to it; undefined: it can, as is the default. */
+  /** Why the case does not apply to a store. Undefined: it does. */
   skip?(harness: StoreHarness): string | undefined
-  /** It claims permits of a limit above 1. */
+  /** The case uses limits above 1. */
   readonly needsLimits?: boolean
   run(lab: Lab): Promise<void>
 }
 
-/** Why a case is skipped that is about the time between a grant and its waiter's first request. */
+/** For cases about the time between a grant and the waiter's next request: why they are skipped, if they are. */
 export function needsGrants(harness: StoreHarness): string | undefined {
   return harness.hintsOnly ? 'the store does not tell a waiter of its grant, but that it should ask' : undefined
 }

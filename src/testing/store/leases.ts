@@ -1,4 +1,4 @@
-/** How long a claim is held: at least as long as its holder is told, renewed on demand, and never brought back. */
+/** Leases: they last at least as long as the holder is told, can be renewed, and never come back once they have ended. */
 
 import assert from 'node:assert/strict'
 import { type Lab, READER, type StoreCase } from './lab.js'
@@ -29,7 +29,7 @@ export const leaseCases: StoreCase[] = [
       const startMs = lab.now()
       const { id, reply } = await session.take('ends', { ttlMs: 100 })
       assert.ok(reply.validUntilMs >= startMs + 90, 'it is as long as was asked for, but for the way there')
-      // The server lets go in time.
+      // It also ends soon after its time.
       await lab.assertTakenUntil('ends', reply.validUntilMs, lab.now() + 2_000)
       assert.equal((await lab.store.renew('ends', id, LONG_MS)).status, 'lost')
     },
@@ -105,7 +105,7 @@ export const leaseCases: StoreCase[] = [
       const claim = { mode: 'counted', permits: 2, limit: 4 } as const
       const long = await session.take('permits', claim)
       const { reply } = await session.take('permits', { ...claim, ttlMs: lab.brief(60) })
-      // A renewal beside it puts that end off no more than a lease beside it does.
+      // A renewal of the other lease must not move the end of this one.
       await renew(lab, 'permits', long.id, 2 * LONG_MS)
       const third = await lab.before(reply.validUntilMs, () => session.wait('permits', claim))
       await session.granting(third)
@@ -147,7 +147,7 @@ export const leaseCases: StoreCase[] = [
       const session = await lab.session()
       const { id, reply } = await session.take('lost', { ttlMs: 60 })
       await lab.pass(reply.validUntilMs - lab.now() + 20)
-      // 1 ms asks and adds nothing: a grant that took long to be told ends later than its holder counts with.
+      // A renewal by 1 ms only asks. The lease may end a little later than the holder was told.
       await lab.until('the loss', async () => (await lab.store.renew('lost', id, 1)).status === 'lost' || undefined)
       assert.equal((await lab.store.renew('lost', id, LONG_MS)).status, 'lost')
       await lab.assertFree('lost')

@@ -1,4 +1,4 @@
-/** Claims on one semaphore that name different limits, as programs do while a new limit is deployed: each goes by its own. */
+/** Claims on one semaphore with different limits, as they occur while a new limit is deployed. For each claim its own limit counts. */
 
 import assert from 'node:assert/strict'
 import { counted, type Lab, type StoreCase } from './lab.js'

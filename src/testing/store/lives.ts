@@ -1,4 +1,4 @@
-/** Locks that last as long as their holder lives, in stores that know when a process has ended. Here a session's end stands for that of its process. */
+/** Locks that last as long as the holder's process, in stores that notice when a process ends. Here the end of a session stands for that. */
 
 import assert from 'node:assert/strict'
 import type { StoreHarness } from './harness.js'
@@ -11,7 +11,7 @@ function needsDeath(harness: StoreHarness): string | undefined {
 
 const FOR_LIFE = { keepForMs: Number.POSITIVE_INFINITY }
 
-/** Takes the name with a lease that has ended when this resolves. */
+/** Claims the name, and resolves when the lease has ended. */
 async function outlive(lab: Lab, session: Session, overrides = {}) {
   const ttlMs = lab.brief(100)
   const claimed = await session.take('ship', { ttlMs, ...overrides })

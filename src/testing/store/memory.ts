@@ -1,4 +1,4 @@
-/** A server whose memory is full: new claims may be refused, but whoever holds a lock or waits for one goes on as before. */
+/** A server whose memory is full. It may refuse new claims, but holders and waiters go on as before. */
 
 import assert from 'node:assert/strict'
 import type { StoreHarness } from './harness.js'

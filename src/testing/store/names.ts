@@ -1,4 +1,4 @@
-/** Names that a careless encoding would lose, confuse or choke on. Any text of up to 512 bytes is a name. */
+/** Names that a wrong encoding would lose or confuse. Any text of up to 512 bytes is a name. */
 
 import assert from 'node:assert/strict'
 import { READER, type StoreCase } from './lab.js'

@@ -1,11 +1,11 @@
-/** What a section came to: told to those who wanted to run the same, in place of the lock. */
+/** Outcomes of `once`: claims that wanted to run the same get one in place of the lock. */
 
 import assert from 'node:assert/strict'
 import type { StoreHarness } from './harness.js'
 import type { Lab, StoreCase } from './lab.js'
 import type { Claimed, Session, Waiting } from './session.js'
 
-/** A claim that wants the outcome rather than the lock, with the info that a locksmith gives it. */
+/** A claim that accepts an outcome in place of the lock, with an info like that of a locksmith. */
 export const EITHER = { orOutcome: true, info: '["host",1]' } as const
 const LONG_MS = 60_000
 
@@ -13,7 +13,7 @@ export function needsOutcomes(harness: StoreHarness): string | undefined {
   return harness.knowsOutcomes ? undefined : 'the harness does not say that the store knows outcomes'
 }
 
-/** Does what a waiter does that hears of something, until it is told an outcome. */
+/** Sends the claim again at each message, like a waiter, until the reply is an outcome. */
 export async function learns(lab: Lab, session: Session, claimed: Claimed<Waiting>): Promise<string> {
   const { id } = claimed
   const news = () => [...session.grants.map((heard) => heard.id), ...session.changes].filter((told) => told === id).length
@@ -21,12 +21,12 @@ export async function learns(lab: Lab, session: Session, claimed: Claimed<Waitin
     heard = await lab.arrival(`news for ${id}`, () => (news() > heard ? news() : undefined))
     const reply = await session.again(claimed)
     if (reply.status === 'known') return reply.outcome
-    // A hint may be for nothing.
+    // Not every hint leads to something.
     assert.equal(reply.status, 'waiting', `the claim ${id}, which wants the outcome`)
   }
 }
 
-/** Asks once, as somebody who comes now. */
+/** The outcome that a new claim gets. Undefined: it gets the lock, which is released again. */
 export async function comes(session: Session, name: string): Promise<string | undefined> {
   const { id, reply } = await session.ask(name, { ...EITHER, queue: false })
   if (reply.status === 'known') return reply.outcome
@@ -74,7 +74,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
       })
       assert.deepEqual(await lab.peer.query({ name: 'work' }), { held: [], pending: [] })
       await lab.until('the end of the outcome', async () => (await comes(there, 'work')) === undefined)
-      // The server's clock may run a little faster, and counts whole milliseconds.
+      // The server's clock may be 1 % fast, and counts whole milliseconds.
       assert.ok(lab.now() >= beforeMs + keepMs * 0.99 - 2, 'not before')
     },
   },
@@ -194,7 +194,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'only the outcome that is meant is forgotten',
     async run(lab) {
-      // Nobody asks that of a store that was written for the name alone.
+      // Stores whose method has one parameter are never asked for this.
       if (![lab.store, lab.peer].every(({ forget }) => forget !== undefined && forget.length >= 2)) return
       const session = await lab.session()
       for (const text of ['', 'first', 'r{"a b":"\u{1F512}"}\n ']) {

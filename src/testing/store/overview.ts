@@ -1,4 +1,4 @@
-/** What people see and do: queries, release by force, the end of a store. */
+/** Queries, releases by force, and closing a store. */
 
 import assert from 'node:assert/strict'
 import { counted, READER, type StoreCase } from './lab.js'
@@ -102,7 +102,7 @@ export const overviewCases: StoreCase[] = [
       const later = await here.wait('force', READER)
       assert.equal(await lab.store.forceRelease('force'), 3)
       const ids = holders.map((holder) => holder.id).sort()
-      // Where there are hints for other reasons, only those to the holders count; and a grant that comes too late to be used is told as a change.
+      // Only messages to the holders count: others may be hints, or be about a grant that arrived too late to be used.
       const counts = (id: string) => (lab.harness.hintsOnly ? ids.includes(id) : id !== writer.id)
       const news = () => [...here.changes, ...there.changes].filter(counts).sort()
       await lab.arrival('the news', () => (news().length >= 3 ? true : undefined))

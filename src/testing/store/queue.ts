@@ -1,4 +1,4 @@
-/** The order of grants: by priority, then by arrival, and nobody overtakes. */
+/** The order of grants: by priority, then by arrival, without overtaking. */
 
 import assert from 'node:assert/strict'
 import { counted, type Lab, READER, type StoreCase } from './lab.js'
@@ -167,7 +167,7 @@ export const queueCases: StoreCase[] = [
           failure = error
         },
       )
-      // Until then the waiter's turn can't have come and passed.
+      // Before that, the waiter's grant can't have ended.
       let endMs = lab.now() + lab.store.claimWindowMs
       const heard = lab.until('the grant of the waiter', async () => {
         const askedMs = lab.now()
@@ -180,7 +180,7 @@ export const queueCases: StoreCase[] = [
         return granted
       })
       assert.equal((await heard).id, waiter.id)
-      // Its grant may be over before anybody looks at the name again.
+      // Otherwise its grant may end without being noticed.
       await lab.store.release('ended', waiter.id)
     },
   },
@@ -212,7 +212,7 @@ export const queueCases: StoreCase[] = [
         const other = await session.take(name, { ...READER, ttlMs: lab.brief(second) })
         const ends = [one.reply.validUntilMs, other.reply.validUntilMs] as const
         const waiter = await lab.before(Math.min(...ends), () => session.wait(name))
-        // As late as requests and replies were under way, and rounded.
+        // The duration of the requests is tolerated, and rounding.
         const lateMs = 5 + lab.now() - sinceMs
         assert.ok(waiter.reply.nextEndMs <= Math.min(...ends) + lateMs, 'the next is the first that ends')
         let reply = await session.again(waiter)

@@ -1,10 +1,10 @@
-/** Letting go: once, twice, for somebody else, later, and of what was never answered. */
+/** Releases: once, twice, by others, with a delay, and of claims that were never answered. */
 
 import assert from 'node:assert/strict'
 import { counted, type Lab, READER, type StoreCase } from './lab.js'
 import { LONG_MS } from './session.js'
 
-/** Nothing that this id can do changes who holds and who waits. */
+/** Checks that releases with this id change neither holders nor waiters. */
 async function assertPowerless(lab: Lab, name: string, id: string): Promise<void> {
   const state = async () => {
     const { held, pending } = await lab.peer.query({ name })

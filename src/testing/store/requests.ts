@@ -1,4 +1,4 @@
-/** The request's id: sent again, sent twice at once, kept through the loss of a place. */
+/** Requests with the same id: repeated, sent twice at once, or sent after the claim has lost its place. */
 
 import assert from 'node:assert/strict'
 import { counted, needsGrants, type StoreCase } from './lab.js'
@@ -124,7 +124,7 @@ export const requestCases: StoreCase[] = [
       const third = await session.wait('ticket')
       await lab.store.release('ticket', id)
       await session.hearsPush(slow.id)
-      // It does not confirm; whoever asks after the claim window moves the queue on.
+      // It does not confirm its grant. After the claim window, the next request moves the queue on.
       await session.granting(second)
       await session.again(third)
       const back = await session.again(slow)

@@ -1,10 +1,10 @@
-/** A session of the store suite: what it asks for, what it hears, and what it does then, as a waiter in a locksmith does. */
+/** A session of the store suite. It claims locks and reacts to messages like a locksmith. */
 
 import assert from 'node:assert/strict'
 import type { ClaimReply, ClaimRequest, Grant, LockStore, SessionListener } from '../../memory.js'
 import type { StoreHarness } from './harness.js'
 
-/** What a session has heard. */
+/** A pushed grant. */
 export interface Heard {
   readonly id: string
   readonly grant: Grant
@@ -22,16 +22,16 @@ export interface Claimed<Reply> {
   readonly reply: Reply
 }
 
-/** Within this time whatever must happen has happened. */
+/** How long to wait for something that must happen. */
 export const PATIENCE_MS = 5_000
 
-/** A lease that is not meant to end within a case. */
+/** A lease that does not end during a case. */
 export const LONG_MS = 60_000
 
-/** What a case wanted to see before a lease ended, it could not: the machine was too slow, and nothing is shown. */
+/** The machine was too slow: a lease ended before the case had checked what it wanted, so that its result proves nothing. */
 export class TooSlow extends Error {}
 
-/** What a session needs of the lab that it is in. */
+/** What a session needs from the lab. */
 interface Surroundings {
   readonly harness: StoreHarness
   readonly store: LockStore
@@ -46,20 +46,19 @@ interface Surroundings {
 
 let sessions = 0
 
-/** One identity: its claims, and what it hears. */
 export class Session implements SessionListener {
   readonly name = `session${(sessions++).toString(36)}`
   readonly grants: Heard[] = []
   readonly changes: string[] = []
-  /** The claims that were told that others wait as well. */
+  /** The claims that have heard that others wait too. */
   readonly crowded: string[] = []
   leave: () => Promise<void> = async () => undefined
   private claims = 0
   private readonly requests = new Map<string, ClaimRequest>()
   private readonly sent = new Map<string, Claimed<ClaimReply>>()
-  /** When each claim was last asked for: until then it had no grant that nobody knows of. */
+  /** When each claim was last sent. A grant that has not been heard of can only be newer. */
   private readonly askedAtMs = new Map<string, number>()
-  /** The claims that were asked for while their grants were waited for. */
+  /** The claims that were sent again before their pushed grants were heard. */
   private readonly impatient = new Set<string>()
 
   constructor(
@@ -83,7 +82,7 @@ export class Session implements SessionListener {
   disconnected(): void {}
   warning(): void {}
 
-  /** An exclusive claim with a long lease and an id of its own, unless told otherwise. */
+  /** An exclusive claim with a long lease and a new id, unless `overrides` changes that. */
   request(name: string, overrides: Overrides = {}): ClaimRequest {
     this.claims += 1
     const id = `${this.name}.${this.claims}`
@@ -105,26 +104,26 @@ export class Session implements SessionListener {
     return claimed
   }
 
-  /** Claims what must be free. */
+  /** Claims a name, which must be granted at once. */
   async take(name: string, overrides?: Overrides): Promise<Claimed<Granted>> {
     const { request, id, reply } = await this.ask(name, overrides)
     assert.equal(reply.status, 'granted', `the claim on ${JSON.stringify(name)}`)
     return { request, id, reply: reply as Granted }
   }
 
-  /** Claims what must be taken, and stands in the queue. */
+  /** Claims a name, which must be taken, so that the claim waits. */
   async wait(name: string, overrides?: Overrides): Promise<Claimed<Waiting>> {
     const { request, id, reply } = await this.ask(name, overrides)
     assert.equal(reply.status, 'waiting', `the claim on ${JSON.stringify(name)}`)
     return { request, id, reply: reply as Waiting }
   }
 
-  /** The same request again, as a waiter sends it: with its ticket. */
+  /** Sends the same request again, with its ticket, like a waiter. */
   async again({ request, reply }: Claimed<ClaimReply>): Promise<ClaimReply> {
     return this.acquire({ ...request, ticket: reply.status === 'waiting' ? reply.ticket : request.ticket })
   }
 
-  /** Asks again until it is granted: for what no push announces. */
+  /** Sends a claim again until it is granted, for grants that are not pushed. */
   async granting(claimed: Claimed<Waiting>): Promise<Granted> {
     return this.lab.until(`the grant of ${claimed.id}`, async () => {
       const reply = await this.again(claimed)
@@ -132,26 +131,26 @@ export class Session implements SessionListener {
     })
   }
 
-  /** The pushed grant of a waiting claim. */
+  /** Waits for the pushed grant of a claim. */
   async hears(id: string): Promise<Heard> {
     if (this.lab.harness.hintsOnly) await this.asksWhenTold(id)
     if (this.lab.harness.asksRegularly) await this.asksRegularly(id)
     return this.lab.arrival(`the grant of ${id}`, () => {
       const heard = this.grants.find((one) => one.id === id)
-      // A grant that comes too late to be used is told as a change.
+      // A grant that arrives too late to be used is reported as `changed`.
       if (heard === undefined && this.changes.includes(id) && this.mayBeOver(id)) throw new TooSlow(`the grant of ${id} came too late`)
       return heard
     })
   }
 
-  /** The grant as it was pushed, for a claim window: nobody has asked for it meanwhile, which would make it a whole lease. */
+  /** Waits for a grant that still has its claim window: sending the claim again in between would make it a whole lease. */
   async hearsPush(id: string): Promise<Heard> {
     const heard = await this.hears(id)
     if (this.impatient.has(id)) throw new TooSlow(`${id} was asked for before its grant came`)
     return heard
   }
 
-  /** Waits for a pushed grant and confirms it, as a waiter does that enters; or asks again, if it is told that this is needed. */
+  /** Waits for a pushed grant and renews it, like a waiter that enters. If it hears `changed` instead, it sends the claim again. */
   async enters(claimed: Claimed<Waiting>): Promise<Grant> {
     const { id, request } = claimed
     if (this.lab.harness.hintsOnly) return (await this.hears(id)).grant
@@ -171,9 +170,9 @@ export class Session implements SessionListener {
     return heard.grant
   }
 
-  /** Resolves when all has arrived that this session was told before: messages to one session do not overtake one another. */
+  /** Resolves when all earlier messages to this session have arrived. A later message proves that, because they arrive in order. */
   async hasHeardAll(): Promise<void> {
-    // From several nodes they do: nothing but time is proof then, and a message takes a thousandth of it.
+    // Not from several nodes, so only time helps. A message takes about a thousandth of it.
     if (this.lab.harness.hintsOnly) return this.lab.pass(100)
     const name = `${this.name} heard all`
     const first = await this.take(name)
@@ -183,21 +182,21 @@ export class Session implements SessionListener {
     await this.store.release(name, next.id)
   }
 
-  /** The ids of the claims on this name that it heard of. */
+  /** Those of the claims whose grants this session has heard of. */
   async heardOf(claims: readonly Claimed<Waiting>[]): Promise<string[]> {
     await this.hasHeardAll()
     const heard = this.lab.harness.hintsOnly ? await this.grantsHintedAt(claims) : this.grants.map((one) => one.id)
     return heard.filter((id) => claims.some((claim) => claim.id === id))
   }
 
-  /** A hint may be for nothing; those that are none of a grant don't count, and their order says nothing. */
+  /** Of hints, only those for claims that hold the lock count. Their order means nothing. */
   private async grantsHintedAt(claims: readonly Claimed<Waiting>[]): Promise<string[]> {
     const names = new Set(claims.map(({ request }) => request.name))
     const held = (await Promise.all([...names].map((name) => this.lab.held(name)))).flat()
     return claims.map(({ id }) => id).filter((id) => this.changes.includes(id) && held.some((one) => one.id === id))
   }
 
-  /** As a waiter does that may not have been told. */
+  /** Sends the claim again regularly, like a waiter whose message may have been lost. */
   private async asksRegularly(id: string): Promise<void> {
     const request = this.requests.get(id) as ClaimRequest
     const reply = this.sent.get(id)?.reply
@@ -213,7 +212,7 @@ export class Session implements SessionListener {
     }
   }
 
-  /** What a waiter does where it is not told of its grant, but to ask. */
+  /** Sends the claim again at each hint, for stores that send no grants. */
   private async asksWhenTold(id: string): Promise<void> {
     const request = this.requests.get(id) as ClaimRequest
     for (let asked = 0; !this.grants.some((heard) => heard.id === id); ) {
@@ -224,7 +223,7 @@ export class Session implements SessionListener {
     }
   }
 
-  /** A change may be told for nothing; after so long the grant that it was about may have gone to the next. */
+  /** Sends the claim after a hint. If that took long, the grant may have gone to the next waiter already. */
   private async asksAsTold(request: ClaimRequest): Promise<ClaimReply> {
     const { id } = request
     const isLate = this.mayBeOver(id)
@@ -233,7 +232,7 @@ export class Session implements SessionListener {
     return reply
   }
 
-  /** Whether a grant that was pushed since the claim was last asked for may have ended. Half of its time, as its end is estimated with caution. */
+  /** Whether a grant since the last request may have ended. Half of its time is enough, because its end is estimated with caution. */
   private mayBeOver(id: string): boolean {
     const { ttlMs } = this.requests.get(id) as ClaimRequest
     const sinceMs = this.askedAtMs.get(id) as number

@@ -1,4 +1,4 @@
-/** Claims that take the name from whoever holds it. */
+/** Claims that take the name from its holders. */
 
 import assert from 'node:assert/strict'
 import type { StoreHarness } from './harness.js'
@@ -89,7 +89,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
       const thief = await there.take('loot', { ...STEAL, ttlMs })
       const next = await lab.before(thief.reply.validUntilMs, () => here.wait('loot'))
       await lab.pass(ttlMs + 20)
-      // Nobody has looked at the name since.
+      // No request has made the store notice the end of the lease.
       const again = await there.send({ ...thief.request, ttlMs: LONG_MS })
       assert.ok(again.reply.status === 'granted' && again.reply.fencingToken > thief.reply.fencingToken, 'it has it again')
       assert.equal((await here.again(next)).status, 'waiting')

@@ -1,11 +1,11 @@
-/** Many claims at once: no more permits than there are, none lost, everybody gets a turn. */
+/** Many claims at once: there are never too many permits in use, none is lost, and every claim gets its turn. */
 
 import assert from 'node:assert/strict'
 import { setImmediate } from '../../util/node.js'
 import { counted, type Lab, READER, type StoreCase } from './lab.js'
 import type { Claimed, Overrides, Session, Waiting } from './session.js'
 
-/** A small generator of numbers from 0 to 1, the same at each run (mulberry32). */
+/** Random numbers from 0 to 1 that are the same in each run (mulberry32). */
 function seeded(seed: number): () => number {
   let state = seed
   return () => {
@@ -16,7 +16,7 @@ function seeded(seed: number): () => number {
   }
 }
 
-/** What is in use at present, as those know who use it. */
+/** Counts what is in use, and checks it at each grant. */
 class Usage {
   readers = 0
   writers = 0
@@ -47,7 +47,7 @@ class Usage {
   }
 }
 
-/** Takes a turn: waits if it must, holds for some turns of the event loop, lets go. */
+/** Claims the lock, holds it for some turns of the event loop, and releases it. */
 async function takeTurn(lab: Lab, session: Session, name: string, claim: Overrides, usage: Usage, random: () => number): Promise<void> {
   const { request, id, reply } = await session.ask(name, claim)
   let token: number
@@ -65,7 +65,7 @@ async function takeTurn(lab: Lab, session: Session, name: string, claim: Overrid
   usage.enter(claim, token)
   for (let turn = Math.floor(random() * 4); turn > 0; turn--) await new Promise((resolve) => setImmediate(resolve))
   usage.add(claim, -1)
-  // Whoever knows the id may release what it holds.
+  // Through `lab.store`, whichever store the session uses: a process that knows the id can release it.
   assert.equal((await lab.store.release(name, id)).status, 'released')
 }
 

@@ -1,4 +1,4 @@
-/** Which library a caller's client is of. Class names say nothing ("Class", "Commander", "EventEmitter"), so its methods do. */
+/** Finds out which library a caller's client is from, by its methods. Class names don't help: "Class", "Commander", "EventEmitter". */
 
 import { readOf } from '../../../checks.js'
 import { LockOptionError } from '../../../errors.js'
@@ -17,20 +17,20 @@ import type { NodeRedisClient } from './node-redis/wire.js'
 
 const ACCEPTED = 'a client of redis, @redis/client, ioredis, iovalkey or @valkey/valkey-glide'
 
-/** Why something that a client library has, or that has to do with a client, is none that can be used. */
+/** Why an object of a client library can't be used as a client. */
 export interface Unusable {
-  /** Follows the name of the option. */
+  /** The reason, to be put behind the name of the option. */
   readonly refused: string
 }
 
-/** What a value is taken for: an adapter to it, or the reason why there is none. */
+/** How to make an adapter to a client, or the reason why there is none. */
 type Kind = { readonly adapter: (client: never) => RedisClient } | Unusable
 
 /**
- * The adapter to a caller's client, found by its methods; a custom adapter passes as it is.
+ * Makes the adapter to a caller's client. An adapter of the caller's own is returned as it is.
  *
- * @param option the option's name, for the error
- * @throws LockOptionError when it is none that is supported; it says what it is and what to pass instead
+ * @param option the option's name, for the error. Default `client`
+ * @throws LockOptionError the value is no supported client. The error says what it is, and what to pass instead
  */
 export function toRedisClient(client: unknown, option = 'client'): RedisClient {
   return readOf(option, client, () => {
@@ -40,7 +40,7 @@ export function toRedisClient(client: unknown, option = 'client'): RedisClient {
   })
 }
 
-/** What an object is that was given in another option's place; undefined: nothing that comes from a client library. */
+/** Checks whether an object that was passed as another option is a client. Undefined: it is not from a client library. */
 export function recognizeClient(value: object): 'client' | Unusable | undefined {
   const kind = kindOf(new Methods(value))
   return kind === undefined || 'refused' in kind ? kind : 'client'
@@ -52,12 +52,12 @@ function kindOfAny(client: unknown): Kind {
   if (typeof client !== 'object' || client === null) return { refused: `must be ${ACCEPTED}` }
   const kind = kindOf(new Methods(client))
   if (kind !== undefined) return kind
-  // A provider of a framework, or a service around it.
+  // It may be an object around a client, such as a provider of a framework.
   const inside = Object.entries(client).find(([, one]) => typeof one === 'object' && one !== null && recognizeClient(one) === 'client')
   return { refused: inside === undefined ? `must be ${ACCEPTED}` : `is no client, but has one: pass its member ${inside[0]}` }
 }
 
-/** From the unmistakable to the general: the newer libraries have almost all names of the older. Undefined: it is of none. */
+/** Undefined: it is from no client library. The order matters, because newer libraries have almost all names of the older ones. */
 function kindOf(client: Methods): Kind | undefined {
   if (client.has('command', 'keepProcessAlive')) return { adapter: (port: RedisClient) => port }
   if (client.has('then')) return refused('a promise', `await it, and pass ${ACCEPTED}`)
@@ -88,7 +88,7 @@ function kindOf(client: Methods): Kind | undefined {
 
 const refused = (what: string, reason: string, joint = ': '): Kind => ({ refused: `is ${what}${joint}${reason}` })
 
-/** Looks at an object without calling anything of it but getters. */
+/** Looks at an object without calling its methods. Only its getters run. */
 class Methods {
   constructor(private readonly target: object) {}
 

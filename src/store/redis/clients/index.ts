@@ -1,6 +1,6 @@
 /**
- * `halocksmith/clients`: the adapter to a Redis client library, for those who write one for a library that is not supported. Pass it where
- * a client is asked for; `clientConformance` of `halocksmith/testing` shows whether it keeps the contract.
+ * `halocksmith/clients`: for writing an adapter to a Redis client library that is not supported. Pass the adapter as the option `client`.
+ * `clientConformance` of `halocksmith/testing` checks it.
  */
 
 export type { ChannelListener, ClientErrorCode, ClientWarning, ConnectionListener, RedisClient, WakeKind } from './client.js'

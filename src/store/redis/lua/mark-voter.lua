@@ -1,17 +1,23 @@
--- Writes what a server knows of itself as one of several (see includes/voter.lua), and tells what it knew. One without memory notes that it was met so:
--- while the note stands, it has granted nothing, whatever else is written beside it.
+-- Writes the notes of a quorum's server about itself (see includes/voter.lua), and returns what it had before. A server without notes gets the field
+-- `blank`. While it has that field it grants nothing, whatever the other fields say.
 --
--- KEYS[1]   the hash: `until` the server's ms from which on it may grant, or zeros when that has come; `longest` the longest lease that it may ever have
---           granted, in ms; `run` the server's run that wrote it, empty where that may not be asked; `saved` see there; `blank` the note, a run and a time:
---           no other server has the same, nor this one after another loss; `peers` the notes of those that were without memory as well
--- ARGV[1]   for how many ms from now it must not grant; -: nothing is said about it
--- ARGV[2]   a lease of so many ms may be granted
--- ARGV[3]   for how many ms to remember
--- ARGV[4]   the name of what ARGV[1] and ARGV[5] were concluded from, as this script told it: where the server has another by now, that stays
--- ARGV[5]   what becomes `peers`. With ARGV[1] it ends the note, or is empty and the note stays, so that somebody looks again; without, it is a first
---           word: one that there is stays
--- Returns   { blank; lost: blank, and somebody has said that it must not grant; former: a former run wrote when it may; or present;
---           the name of that, which is the note or the run; the longest lease; for how many ms it has certainly granted nothing; `peers` }
+-- KEYS[1]   the hash with these fields:
+--             until    the server's time in ms from which on it may grant; zeros: it may
+--             longest  the longest lease that it may have granted, in ms
+--             run      the run of the server that wrote this; empty: the user may not ask for it
+--             saved    see includes/voter.lua
+--             blank    a run and a time: when the server was found without notes. No other server has the same text, nor this one after another loss
+--             peers    the `blank` of all servers that had no notes at the same time
+-- ARGV[1]   for how many ms from now it must not grant; -: leave that as it is
+-- ARGV[2]   a lease of so many ms may be granted from now on
+-- ARGV[3]   for how many ms to keep the notes
+-- ARGV[4]   the name that this script returned, on which ARGV[1] and ARGV[5] rely. If the server has another name by now, they are ignored
+-- ARGV[5]   the new `peers`. With ARGV[1]: ends `blank`; if empty, `blank` stays, so that somebody looks again. Without ARGV[1]: only if there are
+--           none yet
+-- Returns   { state, name, longest lease in ms, for how many ms it has certainly granted nothing, `peers` }
+--             state    present: it knows when it may grant; former: the same, from a former run; blank: it has no notes; lost: the same, and somebody
+--                      has said that it must not grant
+--             name     `run` or `blank`
 
 local time = redis.call('TIME')
 local now = tonumber(time[1]) * 1000 + math.floor(tonumber(time[2]) / 1000)
@@ -22,12 +28,12 @@ local mark = redis.call('HMGET', KEYS[1], 'until', 'run', 'longest', 'peers', 'b
 local may_grant, state, name, idle = tonumber(mark[1] or 0), 'present', mark[2] or '', 0
 -- As in includes/voter.lua.
 if mark[3] then may_grant = math.min(may_grant, now + mark[3] + 1000) end
--- While memory is full, a script may write when it has removed something, be that there or not.
+-- If the server's memory is full, a script may only write after it has removed something, even if that did not exist.
 redis.call('HDEL', KEYS[1], '')
 if mark[5] or not mark[1] then
   state, name = may_grant > now and 'lost' or 'blank', mark[5] or ''
   local noted_in, noted = string.match(name, '^(%x*)-(%d+)$')
-  -- One from a snapshot says nothing of what came after that.
+  -- If it comes from an old snapshot, it says nothing about the time after that. So write another one.
   if noted_in ~= run then
     noted = time[1] .. string.sub('00000' .. time[2], -6)
     name = run .. '-' .. noted

@@ -1,9 +1,10 @@
--- Carries out a list of operations on locks that processes of halocksmith 2 share: the state is that of batch.lua, so that processes of
--- both protocols exclude each other, and the lock of halocksmith 2 is kept beside it. Before this text stand the same settings; OLD_PREFIX is a text.
+-- Carries out a list of operations on locks that are shared with processes of halocksmith 2. The state is the same as that of batch.lua, so that
+-- processes of both protocols exclude each other. In addition it writes the lock of halocksmith 2. The same settings stand before this text, and
+-- OLD_PREFIX is always given.
 --
 -- KEYS[i]   the state key of operation i
 -- ARGV[i]   operation i, as for batch.lua
--- Returns   as batch.lua, always an array
+-- Returns   the same as batch.lua, but always an array
 
 --- @include "includes/settings"
 

@@ -1,4 +1,4 @@
-/** Options that say on which Redis locks are, and how it is asked: checked, with their defaults, and what they mean together. */
+/** The options for Redis: checks them, alone and together, and fills in defaults. */
 
 import { checkObject, checkWellFormed, checkWhole, LONGEST_MS } from '../../../checks.js'
 import { HIDDEN, LockOptionError } from '../../../errors.js'
@@ -14,7 +14,7 @@ import {
   targetsOfUrl,
 } from './servers.js'
 
-/** Any options: the client library checks them. Promises and pools are none. */
+/** Any options, because the client checks them. But no promises and no pools. */
 export interface ConnectionOptions {
   // biome-ignore lint/suspicious/noExplicitAny: objects of any type can be given, also those of classes and interfaces
   [option: string]: any
@@ -25,53 +25,63 @@ export interface ConnectionOptions {
 /** Options of `createLocksmith` that have to do with Redis. */
 export interface RedisOptions {
   /**
-   * The folder with the locks of this machine, `file:locks` or `file:/var/lock/app`; or the server: `redis://user:password@host:port/database`, `rediss://` for TLS, `unix:///path`, or `host:port`; `valkey://` and `valkeys://` mean
-   * the same. Parameters are `db`, `tls`, `username`, `password`, `family` and `protocol`. Several addresses with commas between them are a list
-   * of `nodes`. Default 127.0.0.1:6379.
+   * Where the locks are:
+   *
+   * - a folder of this machine: `file:locks` or `file:/var/lock/app`
+   * - PostgreSQL: `postgres://user:password@host:port/database`
+   * - Redis: `redis://user:password@host:port/database`, `rediss://` for TLS, `unix:///path`, or `host:port`. `valkey://` and `valkeys://`
+   *   mean the same. Parameters are `db`, `tls`, `username`, `password`, `family` and `protocol`. Several addresses with commas between
+   *   them are the same as `nodes`.
+   *
+   * Default: Redis on 127.0.0.1:6379.
    */
   url?: string | undefined
   /**
-   * The servers' addresses. What they are they are asked at the first use: one server, independent primaries (a majority of which decides), a
-   * primary and its replicas (the locksmith follows the primary), sentinels, or a Cluster. A majority of them must answer then. A list that is
-   * none of these is refused with LOCK_OPTION when it is first used; it names each node's role. Default: none.
+   * The addresses of several servers. At the first use, the locksmith asks them what they are, and a majority must answer: independent
+   * servers (a majority then decides), a primary and its replicas (the locksmith follows the primary), sentinels, or a Cluster. If they
+   * don't fit together, the first use rejects with LOCK_OPTION, which names the role of each. Default: none.
    */
   nodes?: readonly NodeAddress[] | undefined
   /**
-   * The sentinels' addresses, in place of `nodes`: they tell where the primary is, and one that answers is enough. An object may have the
-   * sentinels' own `username` and `password`; of `redis` only `socket` and TLS go to them, while all of it goes to the primary. Default: none.
+   * The addresses of sentinels, in place of `nodes`. They tell where the primary is, and one that answers is enough. An object may have the
+   * `username` and `password` of the sentinels. The option `redis` is for the primary, and only its `socket` and TLS are for the sentinels
+   * too. Default: none.
    */
   sentinels?: readonly NodeAddress[] | undefined
   /**
-   * Who promotes a replica when the primary among `nodes` is gone. `none`, the default: somebody else, and the locksmith follows. `promote`: the
-   * processes that have this option, one of which does it when a majority of the nodes answers; it needs three nodes or more, that reach each
-   * other at these addresses. Sentinels do it better: docs/internals/decisions.md says why.
+   * What happens when the primary among `nodes` is gone. `none`: somebody else promotes a replica, and the locksmith follows. `promote`:
+   * one of the processes with this option promotes it, if a majority of the nodes answers. That needs three nodes or more, which reach each
+   * other at these addresses. Sentinels are safer: they also watch while no program runs. Default `none`.
    */
   failover?: 'none' | 'promote' | undefined
   /** With `failover: 'promote'`: how long the primary must have been away, in milliseconds. Default 10,000; at least 1,000. */
   failoverAfterMs?: number | undefined
-  /** What the sentinels call the primary; needed where they watch over several. Default: the only one that they watch over. */
+  /** The sentinels' name for the primary. Needed if they watch several. Default: the only one that they watch. */
   sentinelName?: string | undefined
-  /** A client that the caller made, of any supported library. It is used, and never closed. Default: one is made. */
+  /** A client that you have made, of any supported library. The locksmith never closes it. Default: a connection of its own. */
   client?: unknown
-  /** What every key and channel begins with; at most 512 bytes. Default `__halocksmith:`. */
+  /** The beginning of all keys and channels, at most 512 bytes. Default `__halocksmith:`. */
   prefix?: string | undefined
   /**
-   * How to connect, with the names that node-redis' `createClient` has: `username`, `password`, `database`, `socket` and so on. `host`, `port`, `path`, `db`
-   * and `tls` (true, or an object with `ca`, `servername`, …) are understood as other clients have them. Default: none.
+   * Options for the connection, with the names of node-redis' `createClient`: `username`, `password`, `database`, `socket` and so on. Names
+   * of other clients work too: `host`, `port`, `path`, `db`, and `tls` (true, or an object with `ca`, `servername`, …). Default: none.
    */
   redis?: ConnectionOptions | undefined
-  /** How many operations that are asked for in one turn of the event loop travel as one call at most. Default 128; 1: each by itself. */
+  /** How many requests of one turn of the event loop travel in one call, at most. Default 128. 1: each by itself. */
   batchLimit?: number | undefined
   /**
-   * Default `'queue'`. `'setnx'` shares locks with processes of halocksmith 2, while a fleet is upgraded: on one server, for exclusive claims
-   * without priorities, and waiters poll. See docs/upgrading.md.
+   * `'setnx'` shares locks with processes that still run halocksmith 2. It works on one server, for exclusive locks without priorities, and
+   * waiting claims poll. See docs/upgrading.md. Default `'queue'`.
    */
   protocol?: 'queue' | 'setnx' | undefined
-  /** With `protocol: 'setnx'`: how often a waiter asks, in milliseconds, less up to a fifth of it at random. From 10; default 1,000. */
+  /**
+   * With `protocol: 'setnx'`: how often a waiting claim asks, in ms. The actual interval is up to a fifth shorter, at random. At least 10.
+   * Default 1,000.
+   */
   pollMs?: number | undefined
 }
 
-/** Their names. */
+/** The names of these options. */
 export const REDIS_OPTIONS = [
   ...(['url', 'nodes', 'sentinels', 'sentinelName', 'failover', 'failoverAfterMs', 'client', 'redis'] as const),
   ...(['prefix', 'batchLimit', 'protocol', 'pollMs'] as const),
@@ -80,36 +90,36 @@ const ADDRESSES = ['url', 'host', 'port', 'path', 'socket']
 export const DEFAULT_PREFIX = '__halocksmith:'
 const LONGEST_PREFIX_BYTES = 512
 const SHORTEST_POLL_MS = 10
-/** The server does nothing else while it carries out a call: this many operations take it some milliseconds. */
+/** A server needs some milliseconds for so many operations, and does nothing else meanwhile. */
 const LARGEST_BATCH = 1_024
-/** With two, one that is gone leaves no majority. */
+/** With two nodes, no majority is left when one is gone. */
 const LEAST_FOR_PROMOTION = 3
 const FAILOVER_AFTER_MS = 10_000
 const SHORTEST_FAILOVER_MS = 1_000
 const ONE_SERVER = 'halocksmith 2 locks on one server'
 
-/** What a store on Redis is made of. */
+/** The checked options. */
 export interface RedisSettings {
   readonly prefix: string
   readonly batchLimit: number | undefined
   readonly protocol: 'queue' | 'setnx'
   readonly pollMs: number | undefined
-  /** Undefined: the caller made the client. */
+  /** Undefined: there is a client of the caller. */
   readonly servers: Servers | undefined
   readonly client: unknown
   readonly sentinelName: string | undefined
   readonly promoteAfterMs: number | undefined
 }
 
-/** Servers that were named, and the option that names them. */
+/** The servers, and the option that names them. */
 export interface Servers {
   readonly option: 'url' | 'nodes' | 'sentinels'
   readonly nodes: readonly RedisTarget[]
-  /** Where the primary is, sentinels tell; only how it is connected to is known. */
+  /** The options for a primary that sentinels name. Its address is not known yet. */
   readonly primary: RedisTarget
 }
 
-/** @param recognize knows clients, for those that were given in the place of something else */
+/** @param recognize recognizes clients, to refuse those that were passed as another option */
 export function resolveRedisOptions(options: RedisOptions, recognize: Recognize): RedisSettings {
   const prefix = checkPrefix(options.prefix ?? DEFAULT_PREFIX)
   const batchLimit = options.batchLimit === undefined ? undefined : checkWhole('batchLimit', options.batchLimit, 1, LARGEST_BATCH)
@@ -154,7 +164,7 @@ function checkClient({ client, redis }: RedisOptions): void {
   if (redis !== undefined) throw new LockOptionError('redis', redis, 'has no effect on a client that was made already')
 }
 
-/** How long a primary must have been away before a replica is promoted; undefined: that is not to be done here. */
+/** How long a primary must have been away before a replica is promoted, in ms. Undefined: never by this process. */
 function checkFailover({ failover = 'none', failoverAfterMs }: RedisOptions, servers: Servers | undefined): number | undefined {
   if (failover !== 'none' && failover !== 'promote') throw new LockOptionError('failover', failover, "must be 'none' or 'promote'")
   if (failover === 'none') {
@@ -172,7 +182,7 @@ function checkFailover({ failover = 'none', failoverAfterMs }: RedisOptions, ser
   return checkWhole('failoverAfterMs', failoverAfterMs, SHORTEST_FAILOVER_MS, LONGEST_MS)
 }
 
-/** Returns the interval of polling, where one was given. */
+/** Checks `protocol` and `pollMs`, and returns the latter. */
 function checkProtocol(options: RedisOptions): number | undefined {
   const { protocol, pollMs } = options
   if (protocol !== undefined && protocol !== 'queue' && protocol !== 'setnx') {

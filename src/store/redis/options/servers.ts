@@ -1,6 +1,5 @@
 /**
- * Where to connect, and how: makes of addresses, URLs and options, in whatever form they were given (`addresses/`), options
- * with the names that node-redis has. Nobody behind this reads a URL again.
+ * Converts addresses, URLs and options in all their forms (`addresses/`) to options with the names of node-redis. No other code has to read a URL.
  */
 
 import { HIDDEN, LockOptionError } from '../../../errors.js'
@@ -14,7 +13,7 @@ import { combine, type ServerSettings } from './addresses/settings.js'
  */
 export type NodeAddress = string | number | { host?: string; port?: number; [option: string]: unknown }
 
-/** Options for the connection, without `url`, and where they lead, without credentials, for messages. */
+/** Options for a connection, without `url`. `describe`: the address without credentials, for errors. */
 export interface RedisTarget {
   readonly options: Record<string, unknown>
   readonly describe: string
@@ -25,7 +24,7 @@ type Options = Readonly<Record<string, unknown>>
 const DEFAULT_HOST = '127.0.0.1'
 const DEFAULT_PORT = 6379
 
-/** The servers that options for the client name by themselves; none: 127.0.0.1:6379. */
+/** The server that the options for the client name. Default: 127.0.0.1:6379. */
 export function targetsOfOptions(redis: Options = {}): RedisTarget[] {
   const { url, ...options } = redis
   if (url !== undefined) return targetsOfUrl(url, options)
@@ -34,7 +33,7 @@ export function targetsOfOptions(redis: Options = {}): RedisTarget[] {
   return [toTarget(settings)]
 }
 
-/** The servers that a URL names, each with the options that all share. */
+/** The servers that a URL names, each with the common options. */
 export function targetsOfUrl(url: unknown, redis: Options = {}): RedisTarget[] {
   const { url: another, ...options } = redis
   if (another !== undefined && another !== url) throw new LockOptionError('url', HIDDEN, CHOOSE)
@@ -44,24 +43,24 @@ export function targetsOfUrl(url: unknown, redis: Options = {}): RedisTarget[] {
 }
 
 /**
- * The nodes of a list, each with the options that all share.
+ * The nodes of a list, each with the common options.
  *
- * @throws LockOptionError for an empty list, for a node without an address, and for one that is in it twice
+ * @throws LockOptionError the list is empty, a node has no address, or a node is in it twice
  */
 export function targetsOfNodes(nodes: unknown, option: string, redis: Options = {}): RedisTarget[] {
   if (redis.url !== undefined && Array.isArray(nodes)) throw new LockOptionError('url', HIDDEN, CHOOSE)
   return checkTargets(readList(nodes, option, readMembers(redis)), option, nodes, redis)
 }
 
-/** The sentinels of a list. What the primary wants to know, they may refuse: only sockets are made in the same way. */
+/** The sentinels of a list. Of the common options, only those of the socket count: sentinels may refuse the primary's password, for example. */
 export function targetsOfSentinels(sentinels: unknown, { url: _, ...redis }: Options = {}): RedisTarget[] {
   const { tls, socket } = readMembers(redis)
   return checkTargets(readList(sentinels, 'sentinels', { tls, socket }), 'sentinels', sentinels, {})
 }
 
 /**
- * How a primary is connected to that is found by asking `nodes`: what the options say of an address has no effect. Whether TLS is used they need not
- * say where the nodes do.
+ * The options for a primary that is found by asking `nodes`. An address in them has no effect. TLS is on if the options say so; if they
+ * don't say, as with the nodes.
  */
 export function targetOfPrimary({ url, ...options }: Options, nodes: readonly RedisTarget[]): RedisTarget {
   const settings = readMembers(options)
@@ -76,7 +75,7 @@ function readList(nodes: unknown, option: string, shared: ServerSettings): Redis
   }
   if (nodes.length === 0) throw new LockOptionError(option, nodes, 'must name at least one node')
   let before: ServerSettings = {}
-  // Not by `map`, which passes over holes.
+  // `map` would skip holes in the array.
   return Array.from(nodes, (node: unknown) => {
     const found = readNode(node, before)
     if (typeof node !== 'string') return found.map((own) => toTarget(combine(shared, own)))
@@ -85,7 +84,7 @@ function readList(nodes: unknown, option: string, shared: ServerSettings): Redis
   }).flat()
 }
 
-/** @throws LockOptionError a server is named twice, or the options beside the addresses name another one */
+/** @throws LockOptionError a server is named twice, or the common options name another one */
 function checkTargets(targets: RedisTarget[], option: string, given: unknown, redis: Options): RedisTarget[] {
   const seen = new Set<string>()
   const twice = targets.find(({ describe }) => seen.size === seen.add(describe).size)
@@ -110,19 +109,19 @@ function toTarget(settings: ServerSettings): RedisTarget {
   return { options, describe: path ?? address(host, port) }
 }
 
-/** Another server that is connected to in the same way. */
+/** The same options with another address. */
 export function targetAt(target: RedisTarget, host: string, port: number): RedisTarget {
   const { socket, ...others } = withoutAddress(target)
   return { options: { ...others, socket: { ...socket, host, port } }, describe: address(host, port) }
 }
 
-/** How a server is connected to, but for where it is. */
+/** The options for a server, without its address. */
 export function withoutAddress({ options }: RedisTarget): Record<string, unknown> & { socket: Record<string, unknown> } {
   const { host: _, port: __, path: ___, ...socket } = options.socket as Record<string, unknown>
   return { ...options, socket }
 }
 
-/** The parts of an address as targets have it in `describe`; undefined for a path. */
+/** Reads the address in `describe` of a target. Undefined: it is the path of a socket. */
 export function hostAndPort(describe: string): { host: string; port: number } | undefined {
   const [, host, port] = /^\[?([^/]+?)\]?:(\d+)$/.exec(describe) ?? []
   return host === undefined ? undefined : { host, port: Number(port) }

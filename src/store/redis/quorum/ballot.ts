@@ -1,16 +1,18 @@
 /**
- * What each of several servers says to one claim, and what that comes to. Pure: no requests and no timers.
+ * The servers' answers to one claim of a quorum, and the result of the vote. No requests and no timers.
  *
- * A claim is granted when a majority has granted it at the same time. The token of an exclusive claim is, of the smallest majority of the tokens
- * that it was given, the largest, because each earlier claim's token is known to a server of that majority; it may be used when a majority knows it,
- * so that the next one is larger again. Readers hold side by side, and each server may have granted to them in another order: theirs must be the
- * same on a majority, and no server gives a token twice.
+ * A claim is granted when a majority has granted it at the same time. The servers may give different tokens, so one has to be chosen:
+ *
+ * - An exclusive claim sorts them, smallest first, and takes the one that completes a majority. A server of this majority knows the token
+ *   of each earlier claim, so the chosen one is larger. It may be used when a majority knows it, so that the next one is larger again.
+ * - Readers hold at the same time, and the servers may have granted them in different orders. A reader needs the same token from a
+ *   majority. No server gives a token twice.
  */
 
 import { majorityOf } from '../../../util/majority.js'
 import { type ClaimReply, type ClaimRequest, type Grant, SPARE_TOKENS } from '../../store.js'
 
-/** A server's last word; undefined: it has said nothing yet, or may have changed its mind. */
+/** A server's last answer. Undefined: there is none yet, or it may be out of date. */
 type Vote = ClaimReply | undefined
 
 type Granted = Extract<ClaimReply, { status: 'granted' }>
@@ -18,14 +20,14 @@ type Waiting = Extract<ClaimReply, { status: 'waiting' }>
 
 export class Ballot {
   request: ClaimRequest
-  /** Its place in every server's queue, proposed with the first request. */
+  /** The claim's place in the queue of every server, proposed with the first request. */
   readonly ticket: number
   readonly votes: Vote[]
   /** Whether a request may have reached the server. */
   readonly sent: boolean[]
-  /** Whether a request was never answered and may reach the server yet. */
+  /** Whether a request was never answered, and may still reach the server. */
   readonly stray: boolean[]
-  /** Grants with tokens up to this are being given back to the server, whatever is heard of them. */
+  /** For each server: grants with tokens up to this were given back, and do not count, even if they arrive later. */
   private readonly yielded: number[]
   private readonly pushes: number[]
 
@@ -43,18 +45,18 @@ export class Ballot {
     this.pushes = new Array(voters).fill(0)
   }
 
-  /** How often the server has granted it without being asked; to be told with the answer to a request that is sent now. */
+  /** How often the server has pushed a grant. Pass this number to {@link answer} with the answer to a request that is sent now. */
   pushesSoFar(index: number): number {
     return this.pushes[index] as number
   }
 
-  /** A server's answer to a request. A grant that was pushed meanwhile is later than the word that it has to wait. */
+  /** Takes a server's answer to a request. If a grant was pushed meanwhile, it is newer than the answer that the claim has to wait. */
   answer(index: number, reply: ClaimReply, pushesBefore: number): void {
     const vote = this.votes[index]
     if (reply.status === 'granted' && reply.fencingToken <= (this.yielded[index] as number)) return
     if (vote?.status === 'granted') {
       if (reply.status === 'waiting' && this.pushes[index] !== pushesBefore) return
-      // A lease is never shortened, also not by asking for a shorter one.
+      // Servers never shorten a lease, even if a shorter one is asked for.
       if (reply.status === 'granted' && vote.fencingToken === reply.fencingToken) {
         this.votes[index] = reply
         return this.renew(index, reply.fencingToken, vote.validUntilMs)
@@ -63,7 +65,7 @@ export class Ballot {
     this.votes[index] = reply
   }
 
-  /** A server's grant that nobody asked for now. False: it was given back already. */
+  /** Takes a grant that a server has pushed. False: it was given back already. */
   push(index: number, grant: Grant): boolean {
     if (grant.fencingToken <= (this.yielded[index] as number)) return false
     this.votes[index] = { status: 'granted', ...grant }
@@ -71,12 +73,12 @@ export class Ballot {
     return true
   }
 
-  /** No answer: what the server thinks is not known. */
+  /** The server did not answer, or its last answer does not hold any more. */
   fail(index: number): void {
     this.votes[index] = undefined
   }
 
-  /** What the server granted is to be given back to it; returns the token of that, or undefined when there is nothing. */
+  /** Notes that a server's grant will be given back. Returns its token, or undefined if there is no grant. */
   yield(index: number): number | undefined {
     const vote = this.votes[index]
     if (vote?.status !== 'granted') return undefined
@@ -86,14 +88,15 @@ export class Ballot {
   }
 
   /**
-   * A grant up to this token was given back, and the server may not know: the request was not answered, and arrives later or never. Until it has
-   * granted anew, whatever is asked of it names that token again, or it would keep for this claim what the claim does not count on. 0: nothing.
+   * The token up to which grants were given back, although the server may not know that, because it did not answer. Each further request
+   * has to name this token again, until the server makes a new grant. Otherwise the server would keep a lock for this claim that the claim
+   * does not count. 0: there is none.
    */
   givenBack(index: number): number {
     return this.isGrantedBy(index) ? 0 : (this.yielded[index] as number)
   }
 
-  /** A server confirmed the lease, and knows a token that is at least this one. */
+  /** A server has confirmed the lease, and knows this token or a larger one. */
   renew(index: number, fencingToken: number, validUntilMs: number): void {
     const vote = this.votes[index]
     const known = vote?.status === 'granted' ? vote : { status: 'granted' as const, fencingToken, validUntilMs }
@@ -108,12 +111,12 @@ export class Ballot {
     return this.votes[index]?.status === 'granted'
   }
 
-  /** What servers have granted and that still stands. */
+  /** The grants that are still valid. */
   grants(nowMs: number): Granted[] {
     return this.votes.filter((vote): vote is Granted => vote?.status === 'granted' && vote.validUntilMs > nowMs)
   }
 
-  /** The claim's grant, if a majority has granted it. `isKnown`: a majority knows its token, so that it may be used. */
+  /** The grant of the whole quorum. Undefined: no majority has granted. `isKnown`: a majority knows its token, so that it may be used. */
   grant(nowMs: number): { grant: Grant; isKnown: boolean } | undefined {
     return this.grantOf(this.grants(nowMs))
   }
@@ -127,9 +130,9 @@ export class Ballot {
     const fencingToken = known ?? (tokens[majority - 1] as number)
     const grant: Grant = {
       fencingToken,
-      // Until then a majority keeps it.
+      // A majority keeps the lock until then.
       validUntilMs: ends[majority - 1] as number,
-      // One that is behind does not count: it is a hint.
+      // A single server may be behind. This is only a hint, so the majority decides.
       othersWait: grants.filter(({ othersWait }) => othersWait === false).length < majority,
       canHandOn: Number.isSafeInteger(fencingToken + SPARE_TOKENS),
       spareTokensOnly: true,
@@ -137,20 +140,20 @@ export class Ballot {
     return { grant, isKnown: known !== undefined }
   }
 
-  /** The servers' answers as one, when there are enough of them and it was not granted. */
+  /** The result if no majority has granted the claim. Undefined: there are too few answers. */
   summary(nowMs: number): ClaimReply | undefined {
     const votes = this.votes.filter((vote) => vote !== undefined)
     if (votes.length < majorityOf(this.voters)) return undefined
     const decided = votes.find(({ status }) => status === 'withdrawn') ?? votes.find(({ status }) => status === 'conflict')
     if (decided !== undefined) return decided
-    // Granted, and over before it was known: whoever asked is to know that nobody else was in the way.
+    // The claim was granted, but the grant was over too soon. Report it as granted, because nobody else had the lock.
     const granted = votes.filter((vote): vote is Granted => vote.status === 'granted')
     const late = this.grants(nowMs).length < granted.length ? this.grantOf(granted) : undefined
     if (late !== undefined) return { status: 'granted', ...late.grant }
     return this.request.queue ? this.waiting(votes, nowMs) : { status: 'busy' }
   }
 
-  /** A majority could be free when so many of the leases in the way have ended. */
+  /** The claim waits. `nextEndMs` is when enough of the other leases have ended for a majority to be free. */
   private waiting(votes: readonly ClaimReply[], nowMs: number): Waiting {
     const waiting = votes.filter((vote): vote is Waiting => vote.status === 'waiting')
     const granted = this.grants(nowMs).length
@@ -164,13 +167,13 @@ export class Ballot {
   }
 }
 
-/** The largest of the smallest majority, if a majority has it or a larger one. `tokens`: the smallest first. */
+/** The token that completes a majority, if a majority has this one or a larger one. @param tokens the smallest first */
 function knownToken(tokens: readonly number[], majority: number): number | undefined {
   const token = tokens[majority - 1] as number
   return tokens.filter((one) => one >= token).length >= majority ? token : undefined
 }
 
-/** The one that a majority has given. `tokens`: the smallest first. */
+/** The token that a majority has given. @param tokens the smallest first */
 function sharedToken(tokens: readonly number[], majority: number): number | undefined {
   return tokens.find((token, i) => tokens[i + majority - 1] === token)
 }

@@ -1,10 +1,9 @@
 /**
- * How one claim is put to all servers until a majority grants it: a round of requests, grants that are pushed later, and what is done when the
- * votes are split.
+ * Puts a claim to all servers of a quorum until a majority grants it.
  *
- * All servers order their queues by priority and by the ticket that the claim proposes, so that all of them have the same next holder. They can
- * only differ where a request came late or not at all. A claim that holds too few of them gives its grants back (`yield`): each server then
- * grants to whoever is first in its queue, which is the same claim everywhere; and it asks those again of which it knows nothing.
+ * All servers order their queues by priority and by the ticket that the claim proposes. So they have the same next holder, unless a request
+ * came late or not at all. Then the votes may be split: a claim with too few grants gives them back (`yield`), and each server grants the
+ * lock to the first in its queue, which is the same claim everywhere. Servers that have not answered are asked again.
  */
 
 import type { Clock, Timer } from '../../../util/clock.js'
@@ -16,26 +15,26 @@ import type { HybridClock } from './hybrid-clock.js'
 import { noMajority, poll, Returns, toFailure } from './poll.js'
 import type { Voter } from './voter.js'
 
-/** When a majority has answered without granting, the others have as long again, and this at least. */
+/** If a majority has answered and not granted, the others have as long again, and at least this time. */
 const GRACE_MS = 50
 
-/** Too few grants are kept for about this long, doubled each time: the others are on their way, or somebody else has them. */
+/** How long to keep too few grants, because the others may be on their way. The time doubles with each attempt. */
 const SETTLE_MS = 20
 const LONGEST_SETTLE_MS = 500
 
-/** Servers that have not answered for so long are told of. */
+/** If too few servers have answered after this time, it is reported. */
 const WORRY_MS = 500
 
-/** Grants by several servers of the same claim arrive within this time of each other, unless something is wrong. */
+/** Normally all servers push their grants of a claim within this time. */
 const TOGETHER_MS = 40
 
-/** So long a claim that came to nothing waits for what it had to be given back. */
+/** How long a failed claim waits until its grants were given back. */
 const GIVE_BACK_MS = 20
 
-/** So often is agreement tried for in a row. */
+/** How many attempts in a row a claim makes to get a majority. After that it waits in the queue. */
 const SETTLINGS = 5
 
-/** A claim that nobody asked for again in this time and its lease is forgotten. */
+/** A claim is forgotten if nobody has asked for it again in this time and its lease. */
 const FORGET_MS = 60_000
 
 type Ask = (store: RedisStore) => Promise<ClaimReply>
@@ -45,25 +44,25 @@ interface Round {
   readonly startedAtMs: number
   grace: Timer | undefined
   graceIsOver: boolean
-  /** How it ends, for all who ask for the same claim meanwhile. */
+  /** The result, for all who ask for the same claim meanwhile. */
   readonly ended: Promise<ClaimReply>
   resolve(reply: ClaimReply): void
   reject(failure: StoreFailure): void
 }
 
-/** A claim and where it stands. */
+/** A claim, and how far it has got. */
 export class Candidacy {
   round: Round | undefined
   settling: Timer | undefined
   settled = 0
-  /** What the claimant was told. */
+  /** The grant that was reported. Undefined: none was. */
   told: Grant | undefined
   toldAtMs = 0
-  /** Its token is being made known. */
+  /** Whether the servers are being told its token. */
   raising = false
   over = false
   forgetAtMs = 0
-  /** Who gave a hint since it was last asked about. */
+  /** The hints that came since the last request, with their servers. */
   readonly hints = new Set<string>()
   /** Servers that did not have it at the last renewal, although a majority had. */
   readonly missing = new Set<number>()
@@ -90,11 +89,11 @@ export class Election {
     private readonly voters: readonly Voter[],
     private readonly clock: Clock,
     private readonly proposals: HybridClock,
-    /** A claim that waits was granted. */
+    /** Called when a waiting claim was granted. */
     private readonly granted: (id: string, grant: Grant) => void,
-    /** Takes a claim back from a server. `isKnown`: it is certain that the server granted it. */
+    /** Withdraws a claim from a server. `isKnown`: the server has certainly granted it. */
     private readonly giveBack: (index: number, request: ClaimRequest, isKnown: boolean) => Promise<void>,
-    /** There is no majority that answers. */
+    /** Called when no majority answers. */
     private readonly troubled: (failure: StoreFailure) => void,
   ) {}
 
@@ -102,7 +101,7 @@ export class Election {
     return this.byId.get(id)
   }
 
-  /** Whether a claim counts on the servers to remember it. */
+  /** Whether any claim holds a lock. */
   get isHolding(): boolean {
     return Array.from(this.byId.values()).some(({ told }) => told !== undefined)
   }
@@ -118,7 +117,7 @@ export class Election {
     }
     const { ballot } = candidacy
     if (candidacy.round !== undefined) return candidacy.round.ended
-    // A ticket in a first request would take a longer way through the script.
+    // No ticket in the first request, because the script is faster without one.
     ballot.request = ballot.sent.includes(true) ? { ...request, ticket: ballot.ticket } : request
     candidacy.told = undefined
     candidacy.settled = 0
@@ -132,14 +131,14 @@ export class Election {
     return round.ended
   }
 
-  /** A server granted it without being asked now. False: nobody here knows the claim. */
+  /** A server has pushed a grant. False: the claim is not known here. */
   push(index: number, id: string, grant: Grant): boolean {
     const candidacy = this.byId.get(id)
     if (candidacy === undefined) return false
     this.proposals.see(grant.fencingToken + SPARE_TOKENS)
     if (!candidacy.ballot.push(index, grant)) return true
     if (candidacy.told !== undefined) {
-      // One that comes with the others is confirmed with them.
+      // If the grant comes with the others, it will be confirmed together with them.
       if (this.clock.now() - candidacy.toldAtMs > TOGETHER_MS) this.confirm(candidacy, index)
     } else {
       candidacy.settled = 0
@@ -148,7 +147,7 @@ export class Election {
     return true
   }
 
-  /** A claim that has gone unanswered for a while may be given up before its servers are: what is wrong should be known by then. */
+  /** Reports claims that no majority has answered for a while. A claim may be given up before its requests fail, and its error should say why. */
   private lookForSilence(): void {
     this.worry = undefined
     const rounds = [...this.byId.values()].flatMap(({ round }) => round ?? [])
@@ -157,12 +156,12 @@ export class Election {
     const beforeMs = nowMs - WORRY_MS
     const silent = rounds.find((round) => round.startedAtMs <= beforeMs && round.returns.answered < majorityOf(this.voters.length))
     if (silent !== undefined) this.troubled(noMajority(this.voters, silent.returns))
-    // When the next one has gone unanswered for as long.
+    // Look again when the next round will be as old.
     const nextMs = rounds.reduce((first, { startedAtMs }) => (startedAtMs > beforeMs ? Math.min(first, startedAtMs) : first), nowMs)
     this.worry = this.clock.after(nextMs - beforeMs, () => this.lookForSilence())
   }
 
-  /** A server granted what a majority has granted before: it is to keep it for as long as they do. */
+  /** A server has granted a lock that a majority has granted before. Makes its lease as long as theirs. */
   private confirm({ ballot, told }: Candidacy, index: number): void {
     const { name, id } = ballot.request
     const leftMs = Math.max(1, Math.floor((told?.validUntilMs ?? 0) - this.clock.now()))
@@ -173,12 +172,12 @@ export class Election {
           if (reply.status === 'held') ballot.renew(index, 0, reply.validUntilMs)
           else ballot.fail(index)
         },
-        // The next renewal finds out.
+        // The next renewal will find out.
         () => undefined,
       )
   }
 
-  /** A server can be reached again: it is asked for what waits. */
+  /** A server can be reached again: asks it for all waiting claims. */
   revisit(index: number): void {
     const proposedUs = this.proposals.next()
     for (const candidacy of this.byId.values()) {
@@ -188,7 +187,7 @@ export class Election {
     }
   }
 
-  /** Nothing more is asked for this claim; what is known of it stays with whoever ends it. */
+  /** Stops asking for a claim, and returns what is known of it. */
   end(id: string): Candidacy | undefined {
     const candidacy = this.byId.get(id)
     if (candidacy === undefined) return undefined
@@ -214,7 +213,7 @@ export class Election {
     this.put(candidacy, index, proposedUs, (store) => (token > 0 ? store.yield(request, token) : store.acquire(request)), round)
   }
 
-  /** Makes a request for a claim to one server, and heeds what comes of it. */
+  /** Sends one server a request for a claim, and takes its answer into account. */
   private put(candidacy: Candidacy, index: number, proposedUs: number, ask: Ask, round?: Round): void {
     const { ballot } = candidacy
     ballot.sent[index] = true
@@ -231,7 +230,7 @@ export class Election {
         const failure = toFailure(error)
         if (failure.kind === 'unreachable') {
           ballot.stray[index] = true
-          // Whoever ended the claim could not know: a request that comes yet must find the door closed.
+          // The claim has ended meanwhile, but this request may still reach the server, which must then refuse it.
           if (candidacy.over && !this.byId.has(ballot.request.id)) void this.giveBack(index, ballot.request, false)
         }
         ballot.fail(index)
@@ -241,12 +240,12 @@ export class Election {
     )
   }
 
-  /** Something is known that was not before. */
+  /** Decides what to do after each answer. */
   private consider(candidacy: Candidacy): void {
     const { ballot, round } = candidacy
     if (candidacy.told !== undefined) return
     const won = ballot.grant(this.clock.now())
-    // What was granted before the round counts, but not for as long.
+    // Grants from before this round have shorter leases. So wait for a majority of new answers.
     const isAnswered = round === undefined || round.returns.answered >= majorityOf(this.voters.length)
     if (won !== undefined && isAnswered) {
       if (won.isKnown) this.tell(candidacy, won.grant)
@@ -270,7 +269,7 @@ export class Election {
     else this.granted(ballot.request.id, grant)
   }
 
-  /** Too few servers know the token, or have given the same: a renewal that names one makes it known. One for 1 ms changes nothing of the lease. */
+  /** Too few servers know the token. Tells it to them by a renewal for 1 ms, which does not change the lease. */
   private raise(candidacy: Candidacy, grant: Grant): void {
     if (candidacy.raising) return
     candidacy.raising = true
@@ -295,20 +294,20 @@ export class Election {
         candidacy.raising = false
         const won = ballot.grant(this.clock.now())
         if (candidacy.over || candidacy.told !== undefined) return
-        // A grant that came meanwhile may have changed what is to be known: not again at once, but after a while.
+        // Another grant has come meanwhile, and the token has changed. Try again after a while.
         if (won?.isKnown) this.tell(candidacy, won.grant)
         else if (candidacy.round !== undefined) this.conclude(candidacy, candidacy.round)
         else this.settleLater(candidacy)
       })
   }
 
-  /** Ends a round that was not won, when it is over. */
+  /** Ends a round without a majority of grants, as soon as nothing more is to be expected. */
   private conclude(candidacy: Candidacy, round: Round): void {
     const { ballot } = candidacy
     const nowMs = this.clock.now()
     const majority = majorityOf(this.voters.length)
     const { answered, open, failed } = round.returns
-    // What was heard before the round, or comes late from a former one, says nothing for those that are silent now.
+    // Only answers of this round tell whether a majority can be reached now.
     const summary = answered >= majority ? ballot.summary(nowMs) : undefined
     if (summary === undefined) {
       if (open > 0 && this.voters.length - failed >= majority) return
@@ -329,7 +328,7 @@ export class Election {
     if (ballot.grants(nowMs).length > 0) this.settle(candidacy)
   }
 
-  /** Tries to make all servers agree. */
+  /** Gives the grants back and asks again, so that all servers agree on one holder. */
   private settle(candidacy: Candidacy): void {
     const { ballot } = candidacy
     this.stopSettling(candidacy)
@@ -342,9 +341,9 @@ export class Election {
     const goes = candidacy.settled > SETTLINGS
     for (const index of this.voters.keys()) {
       const token = ballot.yield(index)
-      // A server that could not tell of its grant is found to have made it.
+      // The server may have granted the lock without being able to say so. Asking again finds out.
       if (token === undefined) this.request(candidacy, index, proposedUs)
-      // Others have the rest, and keep it. It is asked for again with everything else, or when they let go.
+      // After several attempts, the claim leaves: another one holds the other servers. It is asked for again later.
       else this.put(candidacy, index, proposedUs, (store) => (goes ? store.leave(request, token) : store.yield(request, token)))
     }
   }
@@ -359,7 +358,7 @@ export class Election {
     candidacy.settling = undefined
   }
 
-  /** Decided without a grant: leaves nothing behind, and tells when that is so, or after a moment. */
+  /** The claim has failed. Withdraws it everywhere, and reports the result when that is done, or after {@link GIVE_BACK_MS}. */
   private abandon({ ballot }: Candidacy, tell: () => void): void {
     this.end(ballot.request.id)
     const left: Promise<void>[] = []
@@ -377,16 +376,16 @@ export class Election {
     })
   }
 
-  /** Nobody waits for the round's end any more; where it has not been told, it is now. */
+  /** Ends the present round, if there is one. */
   private endRound(candidacy: Candidacy): void {
     const { round } = candidacy
     candidacy.round = undefined
     round?.grace?.cancel()
-    // Without effect on a round that is resolved next.
+    // Does nothing if the round has a result.
     if (candidacy.over) round?.reject(new StoreFailure('unreachable', 'the claim was given up'))
   }
 
-  /** Claims that were dropped without a release. */
+  /** Forgets claims whose locks were never released. */
   private sweep(): void {
     if (this.byId.size < this.sweepAt) return
     const nowMs = this.clock.now()

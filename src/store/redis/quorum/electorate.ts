@@ -1,14 +1,14 @@
 /**
- * Which servers may vote. One that lost its memory would grant again what it has granted already, and with it there could be two majorities; so
- * it sits out until the longest lease that it may have granted is over, as the description of Redlock asks ("Performance, crash recovery and
- * fsync", redis.io). The server itself keeps the mark by which its scripts know (`lua/includes/voter.lua`); here it is written.
+ * Decides which servers of a quorum may vote. A server that has lost its data could grant a lock a second time, and there could be two
+ * majorities. So it must not vote until the longest lease that it may have granted is over, as the description of Redlock asks
+ * ("Performance, crash recovery and fsync", redis.io). Each server has a mark that tells this. The scripts read it
+ * (`lua/includes/voter.lua`), and this file writes it.
  *
- * A server without a mark lost its memory, or is new, and nobody can tell which from the server. Not from a majority without marks either: some may have
- * lost theirs, and no holder may ever have reached the others. They sit out too. Only servers of which *none* has a mark are new, and vote at once.
- * So that this stays true when the first that votes forgets it again, no server votes before a majority has a mark, or was told that others are about to.
- *
- * A server whose mark is of a former run was restarted, and may have come back with a snapshot from before its last grants; only one that writes
- * each change to disk before it answers has forgotten nothing.
+ * - *No mark:* the server has lost its data, or is new. Nobody can tell which, even if a majority has no marks: some may have lost theirs,
+ *   and the others may never have been used. So they must wait. Only if *no* server has a mark, all are new and vote at once. The first of
+ *   them could lose its mark again soon after. So no server votes before a majority has marks, or was told that the others will get theirs.
+ * - *The mark of a former run:* the server was restarted, perhaps with an old snapshot. Only a server that writes each change to disk
+ *   before it answers has certainly forgotten nothing.
  */
 
 import type { Clock } from '../../../util/clock.js'
@@ -18,16 +18,16 @@ import { keepsEverything, type Memory, readMemory, type Verdict, writeMemory } f
 import { poll, type Returns } from './poll.js'
 import { timeIn, type Voter } from './voter.js'
 
-/** Leases up to this length are granted without being announced. */
+/** Leases up to this length need not be announced. */
 const USUAL_LEASE_MS = 30_000
 
-/** Announcements are made anew after this time, long before a server forgets them. */
+/** Announcements are repeated after this time, long before a server forgets them. */
 const ANNOUNCE_AGAIN_MS = 24 * 3_600_000
 
-/** Of a server's clock, the answer's way, and its uptime in whole seconds. */
+/** A margin for errors of a server's clock, for the way of its answer, and for its uptime, which is in whole seconds. */
 const MARGIN_MS = 1_000
 
-/** Before the names of servers that were blank together, where these were all servers. */
+/** Stands before the names of servers without marks, if these were all servers. */
 const ALL = 'all'
 
 export class Electorate {
@@ -35,17 +35,17 @@ export class Electorate {
   private readonly admissions = new Map<Voter, Promise<void>>()
   private announcedMs = USUAL_LEASE_MS
   private announcedAtMs = Number.NEGATIVE_INFINITY
-  /** An announcement that is under way, for all who need no longer lease. */
+  /** The announcement that is under way, for all claims whose leases are no longer than that. */
   private announcing: { readonly leaseMs: number; readonly done: Promise<void> } | undefined
 
   constructor(
     private readonly key: string,
     private readonly clock: Clock,
-    /** Whether locks are held here. */
+    /** Whether this locksmith holds locks. */
     private readonly isHolding: () => boolean = () => false,
   ) {}
 
-  /** Leases of this length are about to be asked for: undefined when the servers know that already. */
+  /** Tells the servers that leases of this length will be asked for. Undefined: they know already. */
   announce(leaseMs: number): Promise<void> | undefined {
     const nowMs = this.clock.now()
     const isKnown = leaseMs <= this.announcedMs && (leaseMs <= USUAL_LEASE_MS || nowMs - this.announcedAtMs < ANNOUNCE_AGAIN_MS)
@@ -66,7 +66,7 @@ export class Electorate {
     this.announcedAtMs = nowMs
   }
 
-  /** Sees to a server without a mark; resolves when it has one, whatever that says. */
+  /** Gives a server without a mark one. Resolves when it has it, even if the mark says that the server must not vote yet. */
   admit(voter: Voter): Promise<void> {
     let admission = this.admissions.get(voter)
     if (admission === undefined) {
@@ -82,12 +82,12 @@ export class Electorate {
     if (mine.state === 'present') return
     const forgotNothing = mine.state === 'former' && (await keepsEverything(voter.store))
     if (forgotNothing) return this.mark(voter, { of: mine, sitOutMs: 0, peers: [mine.name] })
-    // It is not new. Who knows fewer servers, or counts otherwise, can read that from it.
+    // We hold locks, so the server is not new. Note that there, for processes that know less.
     if (mine.state === 'blank' && this.isHolding()) await this.mark(voter, { of: mine, sitOutMs: this.announcedMs + MARGIN_MS, peers: [] })
-    // Now, and no sooner: the leases that it may have forgotten were announced to the others before.
+    // Ask the others only now. By this time they know of all leases that the server may have forgotten.
     const seen = await this.look(index)
     if (seen.every(isBlank) && (await this.begin(index, seen))) return
-    // Else another process has seen to it.
+    // Otherwise another process has given it a mark.
     if (seen[index]?.name === mine.name) await this.sitOut(index, seen)
   }
 
@@ -95,13 +95,13 @@ export class Electorate {
     await writeMemory(store, this.key, { longestMs, verdict })
   }
 
-  /** What each server remembers, where it could be asked: all are waited for, or as many as can tell how long leases may be. */
+  /** Reads the notes of all servers. Waits for all, or for as many as are needed to know how long leases may be. */
   private look(index: number): Promise<readonly (Memory | undefined)[]> {
     return poll(
       this.voters,
       ({ store }) => readMemory(store, this.key),
       ({ open, values }) => {
-        // Those that come later would change it.
+        // A copy, because later answers change the original.
         const seen = Array.from(values)
         const telling = seen.filter((memory, i) => i !== index && remembers(memory)).length
         const canTell = seen[index] !== undefined && telling >= this.witnesses
@@ -110,27 +110,27 @@ export class Electorate {
     )
   }
 
-  /** A long lease was announced to a majority, of which the server in question may be one: of so many others, one is another. */
+  /** How many other servers must tell how long leases may be. Long leases were announced to a majority, so one of so many knows of them. */
   private get witnesses(): number {
     return this.voters.length - majorityOf(this.voters.length) + 1
   }
 
   /**
-   * All servers are new if each can be told so while it is as it was: then there was a moment at which all were blank. False: one has changed, can't be
-   * reached, or was told otherwise before.
+   * Lets all servers vote at once, if all are new. For that, each is told so while it still has no mark: then there was a moment at which
+   * none had one. False: a server has changed, can't be reached, or was told something else before.
    */
   private async begin(index: number, all: readonly Memory[]): Promise<boolean> {
     const peers = [ALL, ...all.map(({ name }) => name).sort()]
     const told = await this.tell(all, peers)
     if (!told.every((memory) => memory?.peers.join() === peers.join() && memory.state !== 'lost')) return false
     const marks = all.map((of, i) => this.mark(this.voters[i] as Voter, { of, sitOutMs: 0, peers }))
-    // One that does not hear of it is found among the peers of the others.
+    // A server that does not get its mark now is listed in those of the others.
     for (const written of marks) written.catch(() => undefined)
     await marks[index]
     return true
   }
 
-  /** Tells servers without a mark who else has none; resolves to what each knows then. */
+  /** Tells servers without a mark which others have none. Resolves to what each knows then. */
   private tell(seen: readonly (Memory | undefined)[], peers: readonly string[]): Promise<(Memory | undefined)[]> {
     const telling = seen.map(async (of, i) => {
       if (of === undefined || remembers(of)) return undefined
@@ -140,7 +140,7 @@ export class Electorate {
     return Promise.all(telling)
   }
 
-  /** @throws StoreFailure when nobody can tell for how long */
+  /** Keeps a server from voting until all leases are over that it may have forgotten. @throws StoreFailure nobody can tell how long that is */
   private async sitOut(index: number, seen: readonly (Memory | undefined)[]): Promise<void> {
     const [voter, mine] = [this.voters[index] as Voter, seen[index] as Memory]
     const majority = majorityOf(this.voters.length)
@@ -148,13 +148,13 @@ export class Electorate {
     const blank = seen.flatMap((memory) => (memory === undefined || remembers(memory) ? [] : memory.name))
     const founder = others.find(({ peers }) => peers.includes(mine.name))
     const isNew = founder?.peers[0] === ALL && founder.peers.length === this.voters.length + 1
-    // Where a majority has, or had, no mark there may never have been more that could tell.
+    // If a majority has no marks, or had none, there may be no more servers that could tell.
     const wasMajority = blank.length >= majority || founder !== undefined || mine.peers.includes(mine.name)
     if (others.length < this.witnesses && !wasMajority)
       refuse(voter, `${this.witnesses} other servers tell how long the leases may be that it has forgotten`)
     const longestMs = Math.max(this.announcedMs, ...seen.map((memory) => memory?.longestMs ?? 0))
     const leftMs = isNew ? 0 : Math.max(0, longestMs + MARGIN_MS - mine.idleMs)
-    // It is not marked yet: together with those that can't be asked now, all may turn out to be new.
+    // Do not mark it yet. When the missing servers can be asked, it may turn out that all are new.
     if (others.length === 0 && !remembers(mine) && leftMs > 0) {
       refuse(voter, `${timeIn(leftMs)}: it may have forgotten locks that are held; new servers vote as soon as all can be asked`)
     }

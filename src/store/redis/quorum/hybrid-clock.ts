@@ -1,6 +1,7 @@
 /**
- * The times that are proposed to all servers for tickets and tokens, in µs: a hybrid of the wall clock and a counter (Kulkarni et al.,
- * "Logical Physical Clocks", 2014). They only grow, stay close to the time, and lie behind every token that was seen here.
+ * Makes the times that requests propose to all servers, for tickets and tokens, in µs. They always grow, stay close to the real time, and
+ * are larger than every token that was seen here. This is a hybrid of a clock and a counter (Kulkarni et al., "Logical Physical Clocks",
+ * 2014).
  */
 
 import { monotonicMs, wallMs } from '../../../util/node.js'
@@ -16,17 +17,17 @@ export class HybridClock {
     return this.last
   }
 
-  /** Whatever is proposed from now on is larger. */
+  /** From now on, all times are larger than this one. */
   see(us: number): void {
     this.last = Math.max(this.last, us)
   }
 }
 
-/** Further than this from the wall clock the finer one is set anew. */
+/** If the finer clock is further than this from the wall clock, it is set again. */
 const TOLERANCE_MS = 2
 let anchorMs = wallMs() - monotonicMs()
 
-/** The wall clock in fractions of a millisecond, the same for all locksmiths of a process: claims of one moment have an order. */
+/** The wall clock, but with fractions of a millisecond, so that claims within one millisecond have an order. All locksmiths of a process share it. */
 function fineWallMs(): number {
   const nowMs = wallMs()
   const sinceMs = monotonicMs()

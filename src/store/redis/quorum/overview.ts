@@ -1,4 +1,4 @@
-/** Who holds and who waits, from what several servers say. */
+/** Merges what the servers of a quorum say about holders and waiters. */
 
 import type { HolderRecord, StoreOverview, WaiterRecord } from '../../store.js'
 
@@ -7,7 +7,7 @@ interface Overview {
   readonly pending: readonly WaiterRecord[]
 }
 
-/** Holds: whom a majority has as a holder. Waits: whom a majority knows otherwise; in the order of the longest queue. */
+/** A claim holds the lock if a majority says so. It waits if a majority knows it, but not as a holder. The order is that of the longest queue. */
 export function merge(views: readonly Overview[], majority: number): StoreOverview {
   const holding = new Map<string, HolderRecord[]>()
   const known = new Map<string, number>()
@@ -23,14 +23,14 @@ export function merge(views: readonly Overview[], majority: number): StoreOvervi
   return { held, pending: positioned(pending) }
 }
 
-/** What a majority agrees on: the lease lasts so long on so many servers, and the token is the largest. */
+/** Merges the records of one holder: the lease lasts as long as on a majority, and the token is the largest. */
 function latest(records: readonly HolderRecord[], majority: number): HolderRecord {
   const ends = records.map(({ expiresInMs }) => expiresInMs).sort((a, b) => b - a)
   const fencingToken = Math.max(...records.map((record) => record.fencingToken))
   return { ...(records[0] as HolderRecord), fencingToken, expiresInMs: ends[majority - 1] as number }
 }
 
-/** Gaps close: those that hold were taken out. */
+/** Numbers the places in each queue again, because holders were taken out. */
 function positioned(records: readonly WaiterRecord[]): WaiterRecord[] {
   const positions = new Map<string, number>()
   return records.map((record) => {

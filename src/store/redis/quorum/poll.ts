@@ -1,10 +1,10 @@
-/** Asks every server the same and decides by a majority of their answers: the only place where a majority is counted for one question. */
+/** Asks all servers of a quorum the same question, and decides by a majority of the answers. */
 
 import type { Clock, Timer } from '../../../util/clock.js'
 import { majorityOf } from '../../../util/majority.js'
 import { StoreFailure } from '../../store.js'
 
-/** What has come back so far, in the order of the servers. */
+/** The answers and failures so far, in the order of the servers. */
 export class Returns<T> {
   readonly values: (T | undefined)[]
   readonly failures: (StoreFailure | undefined)[]
@@ -26,7 +26,7 @@ export class Returns<T> {
     this.open -= 1
   }
 
-  /** How many answered in a way that matters. */
+  /** How many answers fulfil a condition. Default: all answers. */
   number(matters: (value: T) => boolean = () => true): number {
     return this.values.filter((value) => value !== undefined && matters(value)).length
   }
@@ -40,17 +40,17 @@ export class Returns<T> {
   }
 }
 
-/** For how long those that have not answered are waited for once it is decided. */
+/** How long to wait for the other servers after the decision. */
 export interface Grace {
   readonly clock: Clock
   readonly graceMs: number
 }
 
 /**
- * Asks all of them at once. Resolves as soon as `decide` can tell from what is there; what comes later is heard by nobody. With a grace, the
- * others have so long to answer too.
+ * Asks all servers at once. Resolves as soon as `decide` returns a result for the answers so far. Later answers are ignored.
  *
- * @throws StoreFailure naming every server that failed, when so many did that there is no majority, or nothing could be decided
+ * @param grace gives the others some time to answer too. Default: none
+ * @throws StoreFailure no majority has answered, or there was no result. It names every server that has failed
  */
 export function poll<V extends { readonly describe: string }, T, R>(
   voters: readonly V[],
@@ -88,7 +88,7 @@ export function poll<V extends { readonly describe: string }, T, R>(
   })
 }
 
-/** Why nothing can be decided: the reason of every server that gave no answer. */
+/** The failure if no majority has answered, with the reason of each server. */
 export function noMajority(voters: readonly { readonly describe: string }[], returns: Returns<unknown>): StoreFailure {
   const reasons = voters.flatMap(({ describe }, index) => {
     if (returns.values[index] !== undefined) return []
@@ -97,7 +97,7 @@ export function noMajority(voters: readonly { readonly describe: string }[], ret
   })
   const needed = majorityOf(voters.length)
   const failures = returns.failures.filter((failure) => failure !== undefined)
-  // Asking again helps unless so many refuse for good that the rest is no majority.
+  // Asking again does not help if so many servers refuse for good that the rest is no majority.
   const kinds = (['conflict', 'refused'] as const).filter(
     (kind) => voters.length - failures.filter((failure) => failure.kind === kind).length < needed,
   )

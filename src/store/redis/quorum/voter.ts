@@ -1,4 +1,4 @@
-/** One of several independent servers: asked for its vote, left alone for a while when it does not answer, listened to. */
+/** One server of a quorum. If it does not answer, it is left alone for a while. */
 
 import type { Clock } from '../../../util/clock.js'
 import { dateOf, wallMs } from '../../../util/node.js'
@@ -9,10 +9,10 @@ import { toFailure } from './poll.js'
 
 export interface VoterOptions {
   readonly client: RedisClient
-  /** `host:port`, for people. */
+  /** `host:port`, for errors. */
   readonly describe: string
   readonly prefix: string
-  /** The key of the server's memory as a voter. */
+  /** The key in which the server notes whether it may vote. */
   readonly memoryKey: string
   readonly clock: Clock
   readonly batchLimit?: number | undefined
@@ -21,12 +21,12 @@ export interface VoterOptions {
   readonly waiterLifeMs?: number | undefined
 }
 
-/** A server that let a request go unanswered, or may not vote yet, is asked again after this time, by one request. */
+/** If a server has not answered, or may not vote yet, it gets one request after this time. */
 const SKIP_MS = 1_000
 
-/** What a server says that has no word of whether it may vote; see lua/includes/voter.lua. */
+/** The answer of a server that does not know whether it may vote: see lua/includes/voter.lua. */
 const FORGOTTEN = /^NOVOTE (?:no memory|restarted)/
-/** And what one says that knows for how long it must not vote. */
+/** The answer of a server that must not vote for some time. */
 const SITS_OUT = /^NOVOTE for (\d+) ms/
 
 export class Voter {
@@ -39,12 +39,12 @@ export class Voter {
   private proposedUs = 0
   private skipUntilMs = Number.NEGATIVE_INFINITY
   private lastFailure: StoreFailure | undefined
-  /** The server is being seen to. */
+  /** The call of `admit` that is under way. */
   private admission: Promise<void> | undefined
 
   constructor(
     options: VoterOptions,
-    /** The server may not vote, because it may have forgotten what it granted: resolves when that has been seen to. */
+    /** Called if the server may have forgotten its grants. Resolves when it has been decided when it may vote. */
     private readonly admit: (voter: Voter) => Promise<void>,
   ) {
     const { client, describe, memoryKey, clock } = options
@@ -65,12 +65,13 @@ export class Voter {
   }
 
   /**
-   * Makes a request with the time that is proposed to all servers.
+   * Makes a request.
    *
-   * @throws StoreFailure at once while the server is known not to answer
+   * @param proposedUs the time that is proposed to all servers, for tickets and tokens
+   * @throws StoreFailure at once while the server does not answer
    */
   ask<T>(proposedUs: number, request: (store: RedisStore) => Promise<T>): Promise<T> {
-    // In the order in which they were asked for, or the servers' queues would differ.
+    // Keep the order of the requests, or the servers' queues would differ.
     if (this.admission !== undefined) return this.admission.then(() => this.ask(proposedUs, request))
     const known = this.reasonToSkip()
     if (known !== undefined) return Promise.reject(known)
@@ -89,7 +90,7 @@ export class Voter {
     )
   }
 
-  /** Hears what is meant for a session as soon as the server can be reached; rejects when it can't be at present. */
+  /** Subscribes for a session. Rejects if the server can't be reached at present, and subscribes later then. */
   async listen(session: string, listener: SessionListener): Promise<void> {
     const entry: { listener: SessionListener; leave?: () => Promise<void> } = this.sessions.get(session) ?? { listener }
     this.sessions.set(session, entry)
@@ -114,13 +115,13 @@ export class Voter {
   private reasonToSkip(): StoreFailure | undefined {
     if (this.lastFailure === undefined) return undefined
     if (!this.client.isUp) {
-      // It connects again by itself; a library that was told not to is asked here.
+      // Most clients connect again by themselves. Some have to be asked.
       this.client.connect()
       return this.lastFailure
     }
     const nowMs = this.clock.now()
     if (nowMs < this.skipUntilMs) return this.lastFailure
-    // This one request finds out.
+    // Let this one request find out whether the server answers again.
     this.skipUntilMs = nowMs + SKIP_MS
     return undefined
   }
@@ -146,18 +147,18 @@ export class Voter {
   }
 
   private onUp(): void {
-    // It may come back without memory. The sooner that is seen the better: by whoever holds a lock there, who knows others that remember.
+    // The server may have lost its data. This process may hold locks there, so it should check that soon: others might take the server for a new one.
     if (this.lastFailure !== undefined) this.admit(this).catch(() => undefined)
     this.lastFailure = undefined
     this.skipUntilMs = Number.NEGATIVE_INFINITY
-    // Where the first attempt failed; what fails again is tried again at the next opportunity.
+    // Repeat subscriptions that have failed. If one fails again, it is repeated the next time.
     for (const [session, { listener, leave }] of this.sessions) {
       if (leave === undefined) this.listen(session, listener).catch(() => undefined)
     }
   }
 }
 
-/** Says until when, which is the same whenever it is told; what else can't be voted on says enough. */
+/** Says in the error until when the server must not vote. A moment stays true, however late somebody reads it. */
 function forPeople(failure: StoreFailure): StoreFailure {
   const leftMs = SITS_OUT.exec(failure.message)?.[1]
   if (leftMs === undefined) return failure
@@ -165,7 +166,7 @@ function forPeople(failure: StoreFailure): StoreFailure {
   return new StoreFailure(failure.kind, message, failure, failure.replyCode)
 }
 
-/** The time in so many ms, to the second, for people. */
+/** The date and time in so many ms, for errors. */
 export function timeIn(ms: number): string {
   return dateOf(wallMs() + ms)
 }

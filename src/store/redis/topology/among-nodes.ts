@@ -1,4 +1,4 @@
-/** Finds the primary among nodes that are a primary and its replicas, without anybody who watches over them. */
+/** Finds the primary among a primary and its replicas, without sentinels. */
 
 import type { Clock } from '../../../util/clock.js'
 import { majorityOf } from '../../../util/majority.js'
@@ -9,20 +9,20 @@ import { primaryOf, show } from './decide.js'
 import type { Finder } from './lookout.js'
 import type { Promoter } from './promoter.js'
 
-/** A node that does not answer in this time is passed over. */
+/** A node that does not answer in this time does not count. */
 const LOOK_MS = 1_000
 
 export class AmongNodes implements Finder {
   constructor(
     private readonly nodes: readonly SetNode[],
     private readonly clock: Clock,
-    /** Sees to it that there is a primary, where the locksmith is to do that. */
+    /** Promotes a replica when the primary is gone. Undefined: somebody else does. */
     private readonly promoter?: Promoter,
   ) {}
 
   async find(): Promise<RedisTarget> {
     const { nodes, clock, promoter } = this
-    // Whoever promotes must see all of them.
+    // The promoter needs all answers.
     const enough = promoter === undefined ? isSettled : () => false
     const asked = await askNodes(nodes, { limitMs: LOOK_MS, graceMs: 0, clock, enough })
     promoter?.consider(asked)
@@ -32,7 +32,7 @@ export class AmongNodes implements Finder {
       const problem = promoter?.problem === undefined ? '' : `; no replica could be promoted: ${promoter.problem.message}`
       throw new ClientError('CONNECTION', `no primary: ${said}${problem}`)
     }
-    // The others may have promoted another by now.
+    // Without a majority, other processes may have promoted another node by now.
     const answers = asked.filter(({ answer }) => !(answer instanceof ClientError)).length
     if (promoter !== undefined && answers < majorityOf(nodes.length)) throw new ClientError('CONNECTION', `no majority: ${said}`)
     return found.target
@@ -48,7 +48,7 @@ export class AmongNodes implements Finder {
   }
 }
 
-/** Whether no further answer could change who is the primary. */
+/** Whether the answers that are still missing can't change which node is the primary. */
 function isSettled(asked: readonly Asked[]): boolean {
   const primary = asked[primaryOf(asked)]
   if (primary === undefined) return false

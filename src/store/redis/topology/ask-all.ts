@@ -1,19 +1,19 @@
-/** Asks all of several servers at once, and does not wait for the slow ones when enough is known. */
+/** Asks several servers at once, and does not wait for slow ones when enough is known. */
 
 import type { Clock, Timer } from '../../../util/clock.js'
 
 export interface AskingAll<Node, Answer> {
-  /** Must not reject, and settle within a time. */
+  /** Must not reject, and must settle within some time. */
   ask(node: Node): Promise<Answer>
-  /** Stands for whoever has not answered. */
+  /** The answer for a node that has not answered. */
   unanswered(node: Node): Answer
   enough(answers: readonly Answer[]): boolean
-  /** When enough is known, others may still answer for this long. */
+  /** When enough is known, the others still have this time to answer. */
   readonly graceMs: number
   readonly clock: Clock
 }
 
-/** Resolves to one answer for each, in their order, when all have answered or enough is known. */
+/** Resolves when all have answered or enough is known, to one answer for each node, in their order. */
 export function askAll<Node, Answer>(
   nodes: readonly Node[],
   { ask, unanswered, enough, graceMs, clock }: AskingAll<Node, Answer>,

@@ -1,4 +1,4 @@
-/** Asks one node what it is. One command, `INFO`, has all of it, and works on sentinels and Cluster nodes as well. */
+/** Asks nodes what they are. The command `INFO` tells all of it, also on sentinels and Cluster nodes. */
 
 import type { Clock } from '../../../util/clock.js'
 import { ClientError, type RedisClient } from '../clients/client.js'
@@ -8,50 +8,50 @@ import type { OwnedRedisClient } from '../clients/own/client.js'
 import type { RedisTarget } from '../options/servers.js'
 import { type AskingAll, askAll } from './ask-all.js'
 
-/** What a node says of itself. */
+/** What a node says about itself. */
 export interface NodeReport {
   readonly kind: 'primary' | 'replica' | 'sentinel' | 'cluster'
-  /** Names of the history of its data: replicas share the first with their primary; after a promotion the second is the former one. */
+  /** The ids of its data's history. Replicas have the same first id as their primary. After a promotion, the second one is the former id. */
   readonly histories: readonly string[]
-  /** Whom a replica follows, as it was told: `host:port`. */
+  /** The primary that a replica follows, as `host:port`. */
   readonly follows: string | undefined
-  /** Whether that primary answers it. */
+  /** Whether the replica reaches that primary. */
   readonly linkUp: boolean
-  /** How much of its history it has. */
+  /** How much of the history it has received. */
   readonly offset: number
-  /** Whether its owner lets it be promoted (`replica-priority` is not 0). */
+  /** Whether it may be promoted: its `replica-priority` is not 0. */
   readonly promotable: boolean
-  /** What a sentinel calls the primaries that it watches. */
+  /** The names of the primaries that a sentinel watches. */
   readonly watches: readonly string[]
 }
 
-/** One of the nodes that were named. */
+/** A node from the options. */
 export interface NamedNode {
   readonly client: RedisClient & Pick<OwnedRedisClient, 'opened' | 'redirect'>
   /** `host:port` or a path, without credentials. */
   readonly describe: string
 }
 
-/** One of a set, and how to connect to it. */
+/** A node, and how to connect to it. */
 export interface SetNode extends NamedNode {
   readonly target: RedisTarget
 }
 
-/** What became of asking a node. */
+/** What a node has answered, or why it has not. */
 export type Answer = NodeReport | ClientError
 
-/** A node as it was named, and what it said. */
+/** A node, and its answer. */
 export interface Asked {
   readonly describe: string
   readonly answer: Answer
 }
 
 export interface AskingOptions extends Pick<AskingAll<NamedNode, Asked>, 'graceMs' | 'clock' | 'enough'> {
-  /** Whoever has not answered by then is passed over. */
+  /** How long a node has to answer, in ms. */
   readonly limitMs: number
 }
 
-/** Asks all at once. Never rejects; resolves when all have answered or failed, the time is over, or enough is known. */
+/** Asks all nodes at once. Resolves when all have answered or failed, the time is over, or enough is known. Never rejects. */
 export function askNodes(nodes: readonly NamedNode[], { limitMs, ...asking }: AskingOptions): Promise<Asked[]> {
   return askAll<NamedNode, Asked>(nodes, {
     ...asking,
@@ -60,13 +60,13 @@ export function askNodes(nodes: readonly NamedNode[], { limitMs, ...asking }: As
   })
 }
 
-/** Never rejects, and settles within the limit: a node that did not answer gives the reason. */
+/** Asks one node. Resolves within the limit, to an error if there is no answer. Never rejects. */
 async function askNode({ client }: NamedNode, limitMs: number, clock: Clock): Promise<Answer> {
   const answer = (async () => {
     await client.opened()
     return parseInfo(String(await client.command(['INFO'])))
   })()
-  // One that does not answer may be dead without a sign of it.
+  // Without an answer, the connection may be dead. So make another one.
   return within(limitMs, clock, answer, () => client.reconnect()).catch((error) => toClientError(error))
 }
 
@@ -86,7 +86,7 @@ export function parseInfo(text: string): NodeReport {
           : 'primary'
   return {
     kind,
-    // A history that never was is all zeros.
+    // All zeros: there is none.
     histories: [field('master_replid'), field('master_replid2')].filter((id): id is string => id !== undefined && /[^0]/.test(id)),
     follows: isReplica ? `${host.includes(':') ? `[${host}]` : host}:${field('master_port')}` : undefined,
     linkUp: field('master_link_status') === 'up',

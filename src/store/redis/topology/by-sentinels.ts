@@ -1,4 +1,4 @@
-/** Finds the primary by asking the sentinels that watch over it, and hears from them when it changes. */
+/** Finds the primary by asking its sentinels, which also report when it changes. */
 
 import type { Clock } from '../../../util/clock.js'
 import { majorityOf } from '../../../util/majority.js'
@@ -13,16 +13,16 @@ import type { NamedNode } from './ask.js'
 import { askAll } from './ask-all.js'
 import type { Finder } from './lookout.js'
 
-/** A sentinel that does not answer in this time is passed over. */
+/** A sentinel that does not answer in this time does not count. */
 const LOOK_MS = 1_000
-/** The others are waited for this long when a majority has answered. */
+/** When a majority has answered, the others still have this time. */
 const GRACE_MS = 100
-/** Sentinels tell each other of a failover every two seconds. When a majority does not know of one for so long, they were set up anew. */
+/** Sentinels tell each other of a failover every two seconds. If a majority does not know of it after this time, the sentinels were set up anew. */
 const FORGET_MS = 10_000
-/** What sentinels publish when a replica has been promoted, and when the failover is over; the words in them are not needed. */
+/** Sentinels publish on these when a replica was promoted, and when the failover is over. The texts of the messages are not needed. */
 const CHANNELS = ['+promoted-slave', '+switch-master'] as const
 
-/** What a sentinel said: where the primary is, and how many failovers it knows of. */
+/** What a sentinel has answered: where the primary is, and how many failovers it knows of. */
 interface Word {
   readonly host: string
   readonly port: number
@@ -31,17 +31,17 @@ interface Word {
 
 export interface SentinelSet {
   readonly sentinels: readonly NamedNode[]
-  /** What the sentinels call the primary. */
+  /** The sentinels' name for the primary. */
   readonly name: string
-  /** How to connect to the primary at an address. */
+  /** How to connect to the primary at this address. */
   targetAt(host: string, port: number): RedisTarget
 }
 
 export class BySentinels implements Finder {
   private readonly ends: (() => void)[] = []
-  /** The word of the latest failover that was heard of. */
+  /** The answer with the latest failover so far. */
   private newest: Word | undefined
-  /** Since when no sentinel knows of it. */
+  /** Since when no sentinel knows of that failover any more. */
   private behindSinceMs: number | undefined
   private closed = false
 
@@ -63,7 +63,10 @@ export class BySentinels implements Finder {
     return { options: { ...options, socket: socketTo(host, port, (options.socket ?? {}) as NodeRedisSocketOptions, named) }, describe }
   }
 
-  /** The one that leads a failover knows of it before the others, and one that was away after them: there is no way back, but for new sentinels. */
+  /**
+   * Chooses the answer to believe: the one with the latest failover. Some sentinels learn of a failover later than others, so an older
+   * answer never replaces a newer one, unless the sentinels were set up anew.
+   */
   private believe(known: readonly Word[]): Word {
     const word = known.reduce((best, one) => (one.epoch > best.epoch ? one : best))
     if (this.newest === undefined || word.epoch >= this.newest.epoch) {
@@ -83,7 +86,7 @@ export class BySentinels implements Finder {
   listen(news: () => void): void {
     for (const { client } of this.set.sentinels) {
       for (const channel of CHANNELS) this.subscribe(client, channel, news)
-      // What was told while the connection was away is asked for.
+      // Messages may have been missed while the connection was lost. So ask when it is back.
       this.ends.push(client.watch({ up: news, down: () => {} }))
     }
   }
@@ -94,7 +97,7 @@ export class BySentinels implements Finder {
     await Promise.all(this.set.sentinels.map(({ client }) => client.close()))
   }
 
-  /** Subscribes when there is a connection; from then on the client renews it by itself. */
+  /** Subscribes as soon as there is a connection. From then on, the client renews the subscription by itself. */
   private subscribe(client: NamedNode['client'], channel: string, news: () => void): void {
     client.subscribe(channel, { message: news, restored: news }).catch(() => {
       if (this.closed) return
@@ -127,7 +130,7 @@ export class BySentinels implements Finder {
   private async wordOf(client: NamedNode['client']): Promise<Word | ClientError> {
     const { name } = this.set
     await client.opened()
-    // In a failover, the first names the new primary sooner than the second; only the second has the number.
+    // During a failover, the first command knows the new primary sooner, but only the second tells the number of failovers.
     const [address, details] = await Promise.all([
       client.command(['SENTINEL', 'GET-MASTER-ADDR-BY-NAME', name]),
       client.command(['SENTINEL', 'MASTER', name]),
@@ -141,7 +144,7 @@ export class BySentinels implements Finder {
   }
 }
 
-/** RESP3 has an object, RESP2 a flat list. */
+/** A field of a map, which is an object in RESP3 and a flat list in RESP2. */
 function fieldOf(map: unknown, name: string): unknown {
   if (Array.isArray(map)) return map[map.indexOf(name) + 1]
   return typeof map === 'object' && map !== null ? (map as Record<string, unknown>)[name] : undefined

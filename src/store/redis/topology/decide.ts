@@ -1,4 +1,4 @@
-/** What a list of nodes is, from what each of them says of itself. Pure. */
+/** Decides what a list of nodes is, from what each of them says about itself. Only functions over data. */
 
 import { majorityOf } from '../../../util/majority.js'
 import { ClientError } from '../clients/client.js'
@@ -7,12 +7,12 @@ import type { Asked, NodeReport } from './ask.js'
 
 export type Topology =
   | { readonly kind: 'single' | 'quorum' | 'cluster' }
-  /** `strangers`: what is to be said of primaries beside the set, where there are any. */
+  /** `strangers`: a text about primaries that do not belong to the set. Undefined: there are none. */
   | { readonly kind: 'replicas'; readonly strangers: string | undefined }
   /** `watches`: the names of the primaries that they watch. */
   | { readonly kind: 'sentinels'; readonly watches: readonly string[] }
 
-/** Why it is none: for good, for now, or because the nodes refuse us. */
+/** Why nothing was decided: the nodes do not fit together, too few can be reached, or they refuse us. */
 export interface Undecided {
   readonly kind: 'contradiction' | 'unreachable' | 'refused'
   readonly reason: string
@@ -23,13 +23,13 @@ export function isUndecided(found: Topology | Undecided): found is Undecided {
 }
 
 /**
- * What the nodes are, if a majority answered and agrees.
+ * Decides what the nodes are, if a majority has answered and agrees:
  *
  * - all sentinels, all of a Cluster, or one primary: that
  * - primaries whose data have nothing in common: independent servers
- * - a primary and replicas of its data: one set. Primaries beside them are former ones, as long as the set is a majority of the list
+ * - a primary and replicas of its data: one set. Other primaries in the list are taken for former ones, if the set is a majority of the list
  *
- * @param least how many must have answered; default: a majority
+ * @param least how many must have answered. Default: a majority
  */
 export function decide(nodes: readonly Asked[], least = majorityOf(nodes.length)): Topology | Undecided {
   const answered = nodes.flatMap(({ describe, answer }) => (answer instanceof ClientError ? [] : [{ describe, report: answer }]))
@@ -50,7 +50,7 @@ export function decide(nodes: readonly Asked[], least = majorityOf(nodes.length)
   const isSet = ({ length }: readonly Told[]) => length > 1
   if (!answered.some(isReplica)) {
     if (!groups.some(isSet)) return { kind: nodes.length === 1 ? 'single' : 'quorum' }
-    // Nobody can say whether they have parted for good; locks that a majority of strangers grants would be in danger.
+    // Some share a history, so one may become the replica of another again. As a quorum they would then lose votes.
     if (groups.length > 1)
       return no('must name independent servers, and some of these were replicas of others before they became primaries')
   }
@@ -68,8 +68,10 @@ export function decide(nodes: readonly Asked[], least = majorityOf(nodes.length)
 }
 
 /**
- * Which node of a set is the primary: the one that most of the others follow, and of two with as many the one that was promoted later.
- * -1: none that answers. A former primary that nobody follows is not it as long as somebody follows another.
+ * Finds the primary of a set: the one that most replicas follow. If two have as many, the one that was promoted later. So a former primary
+ * that nobody follows does not count while another one is followed.
+ *
+ * @returns its index; -1: no primary has answered
  */
 export function primaryOf(nodes: readonly Asked[]): number {
   const reports = nodes.map(({ answer }) => (answer instanceof ClientError ? undefined : answer))
@@ -86,7 +88,7 @@ export function primaryOf(nodes: readonly Asked[]): number {
   return best.find((a) => best.every((b) => isLater(a, b))) ?? -1
 }
 
-/** A node and its role, or its error: `10.0.0.1:6379 is a primary`. */
+/** Describes a node and its role, or its error: `10.0.0.1:6379 is a primary`. */
 export function show({ describe, answer }: Asked): string {
   if (answer instanceof ClientError) return answer.message.includes(describe) ? answer.message : `${describe}: ${answer.message}`
   const { kind, follows, linkUp, watches } = answer
@@ -117,13 +119,16 @@ function sharesData(primary: NodeReport | undefined, replica: NodeReport): boole
 function tooFew(nodes: readonly Asked[], least: number): Undecided {
   const refusals = nodes.filter(({ answer }) => answer instanceof ClientError && (isRefusal(answer) || isDenied(answer)))
   const reason = nodes.length === 1 ? '' : `${least} of ${nodes.length} nodes must answer: `
-  // As many as are merely away would not do.
+  // Refused only if the nodes that refuse us are the problem: the others would be too few, even if all of them answered.
   const kind = nodes.length - refusals.length < least ? 'refused' : 'unreachable'
   const asks = nodes.some(({ answer }) => answer instanceof ClientError && isDenied(answer)) ? '; INFO tells what nodes are' : ''
   return { kind, reason: reason + nodes.map(show).join('; ') + asks }
 }
 
-/** Nodes whose data have a common history, or of which one follows the other. Addresses may be written in several ways, histories not. */
+/**
+ * Groups nodes whose data have a common history, or of which one follows the other. Histories also help if one address is written in
+ * several ways.
+ */
 function groupsOf(nodes: readonly Told[]): Told[][] {
   let groups: { keys: Set<string>; members: Told[] }[] = []
   for (const node of nodes) {

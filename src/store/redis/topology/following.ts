@@ -1,4 +1,4 @@
-/** A client whose connection leads to whoever is the primary: each attempt asks anew, and when the primary moves, the connection does. */
+/** A client that is always connected to the primary. Each attempt to connect asks where that is, and when it changes, the client connects anew. */
 
 import type { Clock } from '../../../util/clock.js'
 import { type ChannelListener, ClientError, type ConnectionListener, type NodeCommand, type RedisClient } from '../clients/client.js'
@@ -9,11 +9,11 @@ import { type Finder, Lookout } from './lookout.js'
 
 export interface FollowingOptions {
   readonly finder: Finder
-  /** What all nodes are connected to with: the limit for an attempt, and how long to wait for the next. */
+  /** Options for connections to all nodes: the time limit of an attempt, and the wait before the next. */
   readonly options: NodeRedisOptions
-  /** Passwords of any of them. */
+  /** The passwords for all nodes, to keep them out of errors. */
   readonly secrets: readonly string[]
-  /** When the primary was not seen for so long, the connection to it is given up, although it stands. Default: never. */
+  /** Gives up the connection if no primary was found for so long, even if it still works. Default: never. */
   readonly doubtAfterMs?: number | undefined
   readonly clock: Clock
 }
@@ -90,10 +90,10 @@ class FollowingClient implements RedisClient {
   }
 }
 
-/** Who names a primary may be behind the times. */
+/** Checks that a new connection leads to a primary: the node that named it may not know of a failover yet. */
 async function expectPrimary(send: NodeCommand, finder: Finder): Promise<void> {
   const info = await send(['INFO', 'replication']).catch((error) => toClientError(error))
-  // Without the right to ask, its replies to writes tell.
+  // Without the right to use INFO, errors of later writes will tell.
   if (isFailure(info) && info.code === 'REPLY') return
   if (isFailure(info)) throw info
   const role = /^role:(\w+)/m.exec(String(info))?.[1]

@@ -1,29 +1,29 @@
 /**
- * Knows where the primary is: asks when a connection is to be made, when something hints at a change, and every second while the
- * locksmith is in use, because a former primary may go on answering as if nothing had happened.
+ * Knows where the primary is. Asks before each attempt to connect, when something hints at a change, and every second while the locksmith
+ * is in use: a former primary may go on answering as if nothing had happened.
  */
 
 import type { Clock, Timer } from '../../../util/clock.js'
 import type { RedisTarget } from '../options/servers.js'
 
-/** Finds the primary, by asking whoever knows. */
+/** Finds the primary, by asking nodes or sentinels. */
 export interface Finder {
-  /** Bounded. Rejects with a `ClientError` when there is none, or nobody who would tell. */
+  /** Settles within a time limit. Rejects with a `ClientError` if there is no primary, or nobody tells where it is. */
   find(): Promise<RedisTarget>
-  /** Begins to listen to what is told without being asked. */
+  /** Subscribes to messages about changes. */
   listen?(news: () => void): void
-  /** What it found was no primary: names may lead to other nodes than when it connected to them. */
+  /** Called if the node that was found is no primary. Then the nodes' names may lead to other machines by now. */
   doubt?(): void
   close(): Promise<void>
 }
 
-/** How often the finder is asked while requests are made. */
+/** How often the finder is asked while the locksmith is in use. */
 const LOOK_EVERY_MS = 1_000
-/** So long after the last request it is no longer in use. Leases are renewed more often, unless they are of minutes. */
+/** The locksmith is in use until so long after its last request. Held locks are renewed more often, unless their leases last for minutes. */
 const USE_MS = 60_000
 
 export class Lookout {
-  /** Where the primary was seen last. */
+  /** Where the primary was found last. */
   private last: RedisTarget | undefined
   private foundAtMs = 0
   private looking: Promise<RedisTarget> | undefined
@@ -36,18 +36,18 @@ export class Lookout {
   constructor(
     private readonly finder: Finder,
     private readonly clock: Clock,
-    /** Told when the primary is elsewhere than where a connection was made to, and why the connection should be made anew. */
+    /** Called when the connection should be made anew, because the primary has moved. */
     private readonly moved: (reason: string) => void,
-    /** When nothing was found for so long, what the connection leads to counts no more as the primary. */
+    /** If no primary was found for so long, the present one is not trusted any more. */
     private readonly doubtAfterMs = Number.POSITIVE_INFINITY,
   ) {}
 
-  /** `host:port` of the primary, as seen last. */
+  /** `host:port` of the primary that was found last. */
   get describe(): string {
     return this.last?.describe ?? 'the primary'
   }
 
-  /** Where to connect to now. Rejects when there is no primary. */
+  /** Resolves to the address to connect to now. Rejects if there is no primary. */
   async locate(): Promise<RedisTarget> {
     if (!this.listening) this.finder.listen?.(() => this.look())
     this.listening = true
@@ -56,7 +56,7 @@ export class Lookout {
     return this.last
   }
 
-  /** Something may have changed. */
+  /** Looks for the primary, because something may have changed. */
   look(): void {
     const { last } = this
     if (last === undefined || this.closed) return
@@ -67,7 +67,7 @@ export class Lookout {
         this.last = found
         this.moved(`the primary is ${found.describe} now, and not ${last.describe}`)
       },
-      // Usually the connection is lost as well, and that tells.
+      // Usually the connection is lost too, so that nothing has to be done here.
       (error: Error) => {
         if (this.closed || this.clock.now() - this.foundAtMs < this.doubtAfterMs) return
         this.foundAtMs = this.clock.now()
@@ -76,7 +76,7 @@ export class Lookout {
     )
   }
 
-  /** Whether requests are under way. */
+  /** @param busy whether requests are under way */
   use(busy: boolean): void {
     this.busy = busy
     this.usedAtMs = this.clock.now()

@@ -1,7 +1,7 @@
 /**
- * Promotes a replica when the primary is gone and nobody else watches over the nodes. One promoter at a time: whoever has the votes of a majority
- * of the nodes. A node's vote is being the only one that is subscribed to a channel there: replicas can't be written to, but they can be
- * subscribed to, and what dies lets go of it. docs/internals/decisions.md says what that can't promise.
+ * Promotes a replica when the primary is gone and there are no sentinels. Only one process may do that at a time: the one with the votes of
+ * a majority of the nodes. A process has a node's vote while it is the only subscriber of a channel there. This works on replicas, which
+ * can't be written to, and a process that dies loses its votes. docs/internals/decisions.md says what this does not protect against.
  */
 
 import type { Clock } from '../../../util/clock.js'
@@ -15,44 +15,44 @@ import { primaryOf } from './decide.js'
 
 export interface PromoterOptions {
   readonly nodes: readonly SetNode[]
-  /** Where the votes are taken. */
+  /** The channel for votes. */
   readonly channel: string
-  /** How long the primary must have been away. */
+  /** How long the primary must have been away, in ms. */
   readonly afterMs: number
   readonly clock: Clock
-  /** Told of what was done, for an operator. */
+  /** Called with a text for operators about what was done. */
   tell(message: string): void
 }
 
-/** Every step with one node is bounded by this. */
+/** The time limit for each step with one node. */
 const STEP_MS = 1_000
-/** Whoever did not get the votes tries again after a time up to this. */
+/** After an attempt, wait for a random time up to this. */
 const BACK_OFF_MS = 500
-/** Looks further apart than this say nothing of the time between them. */
+/** If two looks are further apart than this, nobody knows whether the primary was away in between. */
 const LOOKS_APART_MS = 5_000
 
-/** A node's vote; `held` until the connection is lost over which it was taken. */
+/** A node's vote. `held`: until the connection to the node is lost. */
 interface Vote {
   held: boolean
   release(): void
 }
 
 export class Promoter {
-  /** Why the last attempt came to nothing, when that is more than that somebody else was faster. */
+  /** Why the last attempt has failed. Undefined: it did not, or another process was faster. */
   problem: ClientError | undefined
   private awaySinceMs: number | undefined
   private lookedAtMs = Number.NEGATIVE_INFINITY
   private notBeforeMs = Number.NEGATIVE_INFINITY
   private busy = false
   private closed = false
-  /** By address: so that of two promoters the slower meets the faster at the first node. */
+  /** Sorted by address, so that two processes meet at the first node, and not after each has half of the votes. */
   private readonly voters: readonly SetNode[]
 
   constructor(private readonly options: PromoterOptions) {
     this.voters = [...options.nodes].sort((a, b) => (a.describe < b.describe ? -1 : 1))
   }
 
-  /** Takes note of a look at the nodes, and does what is to be done, in the background. */
+  /** Looks at the nodes' answers. If necessary, promotes a replica or brings back former primaries, in the background. */
   consider(asked: readonly Asked[]): void {
     const nowMs = this.options.clock.now()
     if (nowMs - this.lookedAtMs > LOOKS_APART_MS) this.awaySinceMs = undefined
@@ -90,15 +90,15 @@ export class Promoter {
   }
 
   /**
-   * Takes the votes, and works if a majority gave theirs. One at a time, whatever is to be done: of two, one could make the new primary a replica of
-   * the old one, which just came back, and the other the old one a replica of the new one.
+   * Takes votes, and does the work with a majority of them. All kinds of work need the votes. Otherwise one process could make the old
+   * primary a replica of the new one, while another does the opposite.
    */
   private async stand(work: (isElected: () => boolean) => Promise<void>): Promise<void> {
     const votes: Vote[] = []
     try {
       for (const node of this.voters) {
         const vote = await this.takeVote(node)
-        // Somebody else stands, and was first here.
+        // Another process was faster.
         if (vote === 'taken') return
         if (vote !== undefined) votes.push(vote)
       }
@@ -109,7 +109,7 @@ export class Promoter {
     }
   }
 
-  /** A node that does not answer has none to give. */
+  /** Takes a node's vote. `taken`: another process has it. Undefined: the node does not answer. */
   private async takeVote({ client }: SetNode): Promise<Vote | 'taken' | undefined> {
     const { channel, clock } = this.options
     const vote: Vote = { held: true, release: () => {} }
@@ -122,7 +122,7 @@ export class Promoter {
       const subscribing = client.subscribe(channel, { message: () => {}, restored: lose })
       vote.release = () => {
         unwatch()
-        // Also one that is confirmed after all.
+        // The subscription may still be confirmed after this.
         void subscribing.then((unsubscribe) => unsubscribe()).catch(() => {})
       }
       await within(STEP_MS, clock, subscribing)
@@ -139,7 +139,7 @@ export class Promoter {
     }
   }
 
-  /** The primary must be away for the replicas too, and still be after the votes were taken: somebody may have been faster. */
+  /** Promotes a replica, if there is still no primary after the votes were taken, and the replicas don't reach the old one either. */
   private async promote(isElected: () => boolean): Promise<void> {
     const { nodes, clock } = this.options
     const asked = await this.askAgain()
@@ -147,7 +147,7 @@ export class Promoter {
     const chosen = choose(asked)
     if (chosen === undefined || !isElected()) return
     const { client, describe } = nodes.find((node) => node.describe === chosen.describe) as SetNode
-    // Whoever was promoted before its promoter died is a primary already, that nobody follows yet.
+    // It may be a primary already, which nobody follows: another process has promoted it and then died.
     if (reportOf(chosen)?.kind === 'replica') {
       await within(STEP_MS, clock, client.command(['REPLICAOF', 'NO', 'ONE']))
       await within(STEP_MS, clock, client.command(['CONFIG', 'REWRITE'])).catch(() => {})
@@ -157,7 +157,7 @@ export class Promoter {
     await this.follow(others, describe)
   }
 
-  /** Nodes that came back, or were not there when the primary was made one. */
+  /** Makes nodes follow the primary that were away when it was promoted. */
   private async gather(isElected: () => boolean): Promise<void> {
     const asked = await this.askAgain()
     const primary = asked[primaryOf(asked)]
@@ -168,7 +168,7 @@ export class Promoter {
     this.options.tell(`${names} came back, and was made a replica of ${primary.describe}`)
   }
 
-  /** With the votes in hand: what was seen before somebody else may have changed. */
+  /** Asks all nodes again, because another process may have changed them before we had the votes. */
   private askAgain(): Promise<Asked[]> {
     const { nodes, clock } = this.options
     return askNodes(nodes, { limitMs: STEP_MS, graceMs: 0, clock, enough: () => false })
@@ -181,7 +181,7 @@ export class Promoter {
       others.map(async ({ describe }) => {
         const { client } = nodes.find((node) => node.describe === describe) as SetNode
         await within(STEP_MS, clock, client.command(['REPLICAOF', host, String(port)]))
-        // So that it knows after a restart. Without a file there is nothing to write to.
+        // So that the node remembers it after a restart. Fails if the server has no configuration file.
         await within(STEP_MS, clock, client.command(['CONFIG', 'REWRITE'])).catch(() => {})
       }),
     )
@@ -194,10 +194,10 @@ function hasMajority(asked: readonly Asked[]): boolean {
   return asked.filter((one) => reportOf(one) !== undefined).length >= majorityOf(asked.length)
 }
 
-/** The one that is to be the primary; undefined while a replica still reaches the old one. */
+/** Chooses the node that is to be the primary. Undefined: there is none, or a replica still reaches the old primary. */
 export function choose(asked: readonly Asked[]): Asked | undefined {
   const replicas = asked.filter((one) => reportOf(one)?.kind === 'replica')
-  // One that is a replica itself is no primary: they may even follow each other in a circle.
+  // A replica may follow another replica, even in a circle. That does not count as reaching a primary.
   const isReplica = (address: string | undefined) => replicas.some(({ describe }) => describe === address)
   const reachesPrimary = (one: Asked) => reportOf(one)?.linkUp && !isReplica(reportOf(one)?.follows)
   if (replicas.length === 0 || replicas.some(reachesPrimary)) return undefined
@@ -210,10 +210,10 @@ export function choose(asked: readonly Asked[]): Asked | undefined {
   return able.sort((a, b) => offsetOf(b) - offsetOf(a) || (a.describe < b.describe ? -1 : 1))[0]
 }
 
-/** Those that should follow the primary and do not: former primaries, and replicas of one that is not there. */
+/** The nodes that should follow the primary but don't: former primaries, and replicas of a primary that is gone. */
 export function strays(asked: readonly Asked[], primary: Asked): Asked[] {
   const followers = asked.filter((one) => reportOf(one)?.follows === primary.describe)
-  // What a majority is agreed on, no other promoter sees in another way.
+  // Only if a majority follows the primary already. Then all processes agree on it.
   if (followers.length + 1 < majorityOf(asked.length)) return []
   return asked.filter((one) => {
     const report = reportOf(one)

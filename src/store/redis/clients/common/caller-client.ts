@@ -1,4 +1,4 @@
-/** What the adapters to a caller's own client have in common: it is listened to and used, and never opened, changed or closed. */
+/** The base of all adapters to a client that the caller has made. They use the client and listen to it, but never open, change or close it. */
 
 import {
   type ChannelListener,
@@ -11,7 +11,7 @@ import {
 import { type Emitter, listenTo } from './caller-events.js'
 import { toClientError } from './library-errors.js'
 
-/** @param set what is set, and where, as in `the ioredis client has keyPrefix` */
+/** @param set the beginning of the warning, such as `the ioredis client has keyPrefix` */
 export function keyPrefixWarning(set: string, prefix: string | undefined): ClientWarning[] {
   if (!prefix) return []
   const message = `${set} ${JSON.stringify(prefix)}, which changes the names of locks: use our prefix option instead`
@@ -24,17 +24,17 @@ export abstract class CallerClient implements RedisClient {
   readonly wake: WakeKind = 'publish'
   readonly warnings: readonly ClientWarning[] = []
   readonly keyPrefix: string | undefined
-  /** The last error that the library told of, until the connection stands again: why there is none. */
+  /** The last error that the library has reported since the connection was lost. */
   protected lastError: unknown
-  /** Whether its owner ever had it connect. Most libraries do so by themselves. */
+  /** Whether the client was ever told to connect. Most libraries connect by themselves. */
   protected wasOpen = true
   protected closed = false
   private readonly watchers = new Set<ConnectionListener>()
   private readonly unlisten: (() => void)[] = []
 
   /**
-   * @param emitter what emits the client's events; undefined: it has none
-   * @param keyPrefix as it was set in the library: text, bytes or nothing
+   * @param emitter emits the client's events. Undefined: it has none
+   * @param keyPrefix the library's option of this name: a text, bytes or nothing
    */
   constructor(
     private readonly emitter?: Emitter,
@@ -50,15 +50,15 @@ export abstract class CallerClient implements RedisClient {
   abstract command(args: readonly string[], key?: string): Promise<unknown>
   abstract reconnect(key?: string): void
   abstract subscribe(channel: string, listener: ChannelListener): Promise<() => Promise<void>>
-  /** Whether the library is connected, or will be without its owner. */
+  /** Whether the library is connected, or will connect by itself. */
   protected abstract get isOpen(): boolean
 
-  /** Whether its owner closed it, or the library gave up connecting. */
+  /** Whether the caller has closed the client, or the library has given up connecting. */
   protected get isOver(): boolean {
     return this.wasOpen && !this.isOpen
   }
 
-  /** Connecting is the owner's business. Where nothing will come of waiting, those who watch hear why. */
+  /** Does not connect, because that is up to the caller. If the client will not connect by itself, tells the watchers why. */
   connect(): void {
     if (!this.isOpen) this.tellDown()
   }
@@ -68,7 +68,7 @@ export abstract class CallerClient implements RedisClient {
     return () => void this.watchers.delete(listener)
   }
 
-  /** The caller's connection keeps the process alive or not as the caller decided, and those beside it never do. */
+  /** Does nothing: the caller has decided whether the connection keeps the process alive. */
   keepProcessAlive(): void {}
 
   async close(): Promise<void> {
@@ -101,14 +101,14 @@ export abstract class CallerClient implements RedisClient {
     for (const watcher of this.watchers) watcher.down(reason)
   }
 
-  /** What a command failed of, as our error. */
+  /** Turns the error of a command into ours. */
   protected explain(error: unknown): ClientError {
     const plain = toClientError(error)
-    // The library says "closed" in many ways; whether it is for good, the client itself knows better.
+    // Libraries say "closed" in many ways. The client's state tells whether it is closed for good.
     return plain.code === 'CONNECTION' && this.reason.code === 'CLOSED' ? this.reason : plain
   }
 
-  /** Made once for all commands, as their only handler of failures. */
+  /** The handler for failures of all commands, made only once. */
   protected readonly rethrow = (error: unknown): never => {
     throw this.explain(error)
   }

@@ -1,6 +1,6 @@
 /**
- * What the adapters to a caller's own client of a Cluster have in common. Commands go to the node that has the key, over the caller's
- * connections; messages come over connections of our own to single nodes, because what the libraries make of messages on a Cluster differs.
+ * The base of adapters to a caller's client of a Cluster. Commands go to the node that has the key, over the caller's connections. Messages arrive on
+ * connections of our own to single nodes, because the libraries handle messages on a Cluster in different ways.
  */
 
 import { systemClock, type Timer } from '../../../../util/clock.js'
@@ -13,18 +13,18 @@ import { type Homes, PlacedChannels } from './placed-channels.js'
 import type { Wire, WireEvents } from './wire.js'
 
 const ATTEMPT_MS = 5_000
-/** The connections for messages are looked at no more often than this. */
+/** The connections for messages are checked no more often than this. */
 const ATTEND_EVERY_MS = 500
-/** The map is looked at this often while a node is away. By themselves the libraries do so every five seconds, or never. */
+/** How often the map is read again while a node is away. The libraries do that every five seconds, or never. */
 const LOOK_EVERY_MS = 250
 
 export abstract class CallerCluster extends CallerClient implements Homes {
   readonly isCluster = true
   override readonly wake: WakeKind = 'spublish'
-  /** What the caller's client knows of its Cluster, made of {@link guarded} nodes. */
+  /** The Cluster as the caller's client knows it, with {@link guarded} nodes. */
   abstract readonly map: ClusterMap
   private readonly guards = new Map<string, GuardedNode>()
-  /** For messages. */
+  /** The connections for messages, by node. */
   private readonly connections = new Map<string, Connection<Wire>>()
   private attendAtMs = 0
   private readonly plain = new PlacedChannels(false, this, systemClock)
@@ -41,11 +41,11 @@ export abstract class CallerCluster extends CallerClient implements Homes {
     return this.isOpen
   }
 
-  /** A wire to one node, with the caller's password and the like; it has `subscribeSharded`. */
+  /** Makes a wire to one node, with the caller's options such as the password. It has `subscribeSharded`. */
   protected abstract wireTo(address: string, events: WireEvents, attemptMs: number): Wire | Promise<Wire>
-  /** Has the library look at the map. Never rejects. */
+  /** Makes the library read the Cluster's map again. Never rejects. */
   protected abstract look(): Promise<void>
-  /** That was done, because a node is away. */
+  /** Called after that, if it was done because a node is away. */
   protected abstract looked(): void
 
   command(args: readonly string[], key?: string): Promise<unknown> {
@@ -76,7 +76,7 @@ export abstract class CallerCluster extends CallerClient implements Homes {
     return this.connectionTo(address).subscribe(...what)
   }
 
-  /** Whether a connection is dead, it finds out by itself. Another node may have its slots by now. */
+  /** Only reads the map again, because another node may have the slots by now. Each connection finds out by itself whether it is dead. */
   reconnect(): void {
     void this.refresh()
   }
@@ -91,7 +91,7 @@ export abstract class CallerCluster extends CallerClient implements Homes {
     await super.close()
   }
 
-  /** Looks at the map, once for all who ask meanwhile. */
+  /** Reads the map again. Calls that come meanwhile share the result. */
   protected refresh(): Promise<void> {
     this.looking ??= this.look().finally(() => {
       this.looking = undefined
@@ -99,7 +99,7 @@ export abstract class CallerCluster extends CallerClient implements Homes {
     return this.looking
   }
 
-  /** A node is away. */
+  /** Reads the map again after a while, because a node is away. */
   protected lookLater(): void {
     if (this.closed || this.timer !== undefined || !this.isReady) return
     this.timer = systemClock.after(LOOK_EVERY_MS, () => {
@@ -108,7 +108,7 @@ export abstract class CallerCluster extends CallerClient implements Homes {
     })
   }
 
-  /** To be called whenever the caller's client may have learnt of another map: channels follow, and claims are asked for again. */
+  /** To be called whenever the map may have changed: moves channels to other nodes, and has claims ask again. */
   protected mapChanged(): void {
     if (this.closed) return
     this.plain.check()
@@ -124,7 +124,7 @@ export abstract class CallerCluster extends CallerClient implements Homes {
     this.tellUp()
   }
 
-  /** A node as the library has it, with a connection of our own in its place where need be. One for each object of the library's. */
+  /** Wraps a node of the library, so that a connection of our own can take its place. Returns the same object for the same node. */
   protected guarded<Node extends object>(node: Node, address: string, adapt: (node: Node) => ClusterNode): GuardedNode {
     const present = this.guards.get(address)
     if (present?.of === node) return present
@@ -132,12 +132,12 @@ export abstract class CallerCluster extends CallerClient implements Homes {
     const makeOwn = () => this.makeConnection(address, `the connection to ${address} in place of the client's`)
     const guard = new GuardedNode(node, adapt(node), makeOwn, () => this.tellUp())
     this.guards.set(address, guard)
-    // Asked for by a command that is still under way.
+    // A command that is still under way may come here after `close()`.
     if (this.closed) guard.close()
     return guard
   }
 
-  /** Messages may be waited for: see `Subscriptions.attend`. */
+  /** Checks the connections for messages, see `Subscriptions.attend`. */
   private attend(): void {
     const nowMs = systemClock.now()
     if (nowMs < this.attendAtMs) return
@@ -150,7 +150,7 @@ export abstract class CallerCluster extends CallerClient implements Homes {
     if (present !== undefined) return present
     if (this.closed) throw new ClientError('CLOSED', 'the client was closed')
     const connection = this.makeConnection(address, `the connection for messages to ${address}`)
-    // A node that can't be reached may have lost its slots.
+    // If a node can't be reached, another may have its slots by now.
     connection.watch({ up: () => {}, down: () => void this.refresh().then(() => this.mapChanged()) })
     this.connections.set(address, connection)
     return connection

@@ -1,8 +1,8 @@
-/** Listens to a caller's client once for all locksmiths on it: with more than ten listeners to one event, Node warns of a leak. */
+/** Adds only one listener to a caller's client, for all locksmiths that use it. With more than ten for one event, Node warns of a leak. */
 
 type Listener = (...args: never[]) => void
 
-/** The part of Node's EventEmitter that is used here; every library's client has it. */
+/** The part of Node's EventEmitter that is needed here. The clients of all libraries have it. */
 export interface Emitter {
   on(event: string, listener: Listener): unknown
   removeListener(event: string, listener: Listener): unknown
@@ -15,14 +15,14 @@ interface Shared {
 
 const heard = new WeakMap<Emitter, Map<string, Shared>>()
 
-/** @returns what ends it */
+/** @returns a function that removes the listener */
 export function listenTo(emitter: Emitter, event: string, listener: Listener): () => void {
   const events = heard.get(emitter) ?? new Map<string, Shared>()
   heard.set(emitter, events)
   const { listeners, tellAll } = events.get(event) ?? share()
   events.set(event, { listeners, tellAll })
   listeners.add(listener)
-  // Anew each time: its owner may have removed all listeners.
+  // Add it again each time, because the caller may have removed all listeners.
   emitter.removeListener(event, tellAll)
   emitter.on(event, tellAll)
   return () => {

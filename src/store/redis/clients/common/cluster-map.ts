@@ -1,17 +1,17 @@
-/** Which node of a Cluster has which key, and how a command finds its way there. What all adapters to a Cluster share. */
+/** Knows which node of a Cluster has which key, and sends commands there. For all adapters to a Cluster. */
 
 import { ClientError, type NodeCommand } from '../client.js'
 import { toClientError } from './library-errors.js'
 
 export const SLOTS = 16_384
 
-/** One node, reached through some library. */
+/** One node of a Cluster. */
 export interface ClusterNode {
   /** `host:port`, as the Cluster announces it. */
   readonly address: string
-  /** Whether a command sent now would be written now. */
+  /** Whether a command would be sent at once, and not wait for a connection. */
   readonly isUp: boolean
-  /** Sends a command to this node and no other, and follows no redirection. Rejects with whatever the library throws. */
+  /** Sends a command to this node, and does not follow redirections. Rejects with the library's error. */
   send(args: readonly string[]): Promise<unknown>
 }
 
@@ -19,21 +19,21 @@ export interface ClusterNode {
 export interface ClusterMap {
   /** The primary that has a slot. */
   primaryOf(slot: number): ClusterNode | undefined
-  /** A node that a redirection names; it may be new, and not up yet. */
+  /** The node with this address, which a redirection has named. It may be new, and not connected yet. */
   nodeAt(address: string): ClusterNode | Promise<ClusterNode | undefined> | undefined
   primaries(): readonly ClusterNode[]
-  /** Has the map made anew, and resolves when that was done or failed; it never rejects. */
+  /** Reads the map again. Resolves when that is done or has failed, and never rejects. */
   refresh(): Promise<void>
 }
 
-/** So many times a command is redirected at most: a slot that moves twice meanwhile is rare, and a circle is a broken Cluster. */
+/** How many redirections of one command are followed. More would mean that the Cluster is broken. */
 const MOST_HOPS = 5
 
 /**
- * Sends a command to the node that has the key; without a key, to any primary. Redirections are followed: MOVED after the map was made anew,
- * ASK for this once. Everything else is the caller's to judge.
+ * Sends a command to the node that has the key, or to any primary if there is no key. Follows redirections: after MOVED the map is read
+ * again, and ASK is for this command only.
  *
- * @throws ClientError always of this class
+ * @throws ClientError for all failures
  */
 export function sendRouted(map: ClusterMap, args: readonly string[], key?: string): Promise<unknown> {
   const node = key === undefined ? map.primaries().find(({ isUp }) => isUp) : map.primaryOf(slotOf(key))
@@ -58,7 +58,7 @@ async function redirected(
     last = target
     try {
       if (replyCode === 'MOVED') return await target.send(args)
-      // Both are written at once, so that nothing comes between them. What it answers says nothing that the command will not say.
+      // Send both at once, so that nothing comes between them. The answer to ASKING does not matter: the command will show whether it was accepted.
       target.send(['ASKING']).catch(() => {})
       return await target.send(args)
     } catch (again) {
@@ -72,11 +72,14 @@ async function whereTo(map: ClusterMap, error: ClientError, from: ClusterNode, k
   const address = addressIn(error.message, from)
   if (error.replyCode === 'MOVED') await map.refresh()
   const node = address === undefined ? undefined : await map.nodeAt(address)
-  // Where the library gives nodes other addresses than they announce, the map knows better.
+  // The library may use other addresses than the nodes announce. Then the map knows the node.
   return node ?? (key === undefined ? undefined : map.primaryOf(slotOf(key)))
 }
 
-/** `MOVED <slot> <host>:<port>`; without a host, it is that of the node which said so. `?` is no host: the node was to have a name, and has none. */
+/**
+ * The address in `MOVED <slot> <host>:<port>`. Without a host, it is the host of the node that has sent this. `?` means that the node has
+ * no name yet.
+ */
 function addressIn(redirection: string, from: ClusterNode): string | undefined {
   const named = redirection.slice(redirection.lastIndexOf(' ') + 1)
   const colon = named.lastIndexOf(':')
@@ -86,7 +89,7 @@ function addressIn(redirection: string, from: ClusterNode): string | undefined {
 }
 
 function notUp(map: ClusterMap, node: ClusterNode | undefined): ClientError {
-  // Another may have its slots by now.
+  // Another node may have its slots by now.
   void map.refresh()
   return new ClientError(
     'CONNECTION',
@@ -94,7 +97,7 @@ function notUp(map: ClusterMap, node: ClusterNode | undefined): ClientError {
   )
 }
 
-/** For each primary, what sends commands to it. */
+/** For each primary, a function that sends commands to it. */
 export function commandsTo(map: ClusterMap): NodeCommand[] {
   return map.primaries().map((node) => async (args) => {
     if (!node.isUp) throw notUp(map, node)
@@ -102,7 +105,7 @@ export function commandsTo(map: ClusterMap): NodeCommand[] {
   })
 }
 
-/** The slot of a Cluster in which a key is: the CRC16 (XModem) of its hash tag, or of the whole key, modulo 16,384. */
+/** The slot of a key in a Cluster: the CRC16 (XModem) of its hash tag, or of the whole key, modulo 16,384. */
 export function slotOf(key: string): number {
   const open = key.indexOf('{')
   const close = open === -1 ? -1 : key.indexOf('}', open + 1)

@@ -1,14 +1,14 @@
-/** What `CLUSTER SLOTS` says: which primary has which slots. */
+/** Reads the reply to `CLUSTER SLOTS`, which says which primary has which slots. */
 
 import { SLOTS } from './cluster-map.js'
 
-/** The address of each slot's primary; undefined where nobody has the slot, or where that node is has to be asked again. */
+/** The address of the primary of each slot. Undefined: no node has the slot, or its address is not known yet. */
 export type Owners = readonly (string | undefined)[]
 
 /**
- * @param reply of CLUSTER SLOTS: `[from, to, [host, port, …], …replicas]` for each range
- * @param asked the host of the node that answered: one which does not know its own name gives none
- * @returns undefined when it is no such reply
+ * @param reply to CLUSTER SLOTS: `[from, to, [host, port, …], …replicas]` for each range
+ * @param asked the host of the node that has answered. A node that does not know its own name leaves it out
+ * @returns undefined: this is no such reply
  */
 export function ownersIn(reply: unknown, asked: string): Owners | undefined {
   if (!Array.isArray(reply)) return undefined
@@ -18,7 +18,7 @@ export function ownersIn(reply: unknown, asked: string): Owners | undefined {
     const [host, ...numbers] = [range[2][0], range[0], range[1], range[2][1]]
     const [from, to, port] = numbers.map(numberOf) as [number, number, number]
     if (!isWithin(from, 0, SLOTS - 1) || !isWithin(to, from, SLOTS - 1) || !isWithin(port, 1, 65_535)) return undefined
-    // A node that was to be known by a name, and has none (yet). It may be any.
+    // The node should have a name, but has none yet. So its address is not known.
     if (host === '?') continue
     const name = typeof host === 'string' && host !== '' ? host : asked
     owners.fill(`${name}:${port}`, from, to + 1)
@@ -26,7 +26,7 @@ export function ownersIn(reply: unknown, asked: string): Owners | undefined {
   return owners
 }
 
-/** Some libraries leave numbers as digits. */
+/** Some libraries return numbers as texts. */
 function numberOf(value: unknown): number {
   return typeof value === 'number' || typeof value === 'string' ? Number(value) : Number.NaN
 }

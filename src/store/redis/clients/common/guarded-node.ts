@@ -1,4 +1,4 @@
-/** A node of a Cluster as the caller's client reaches it, with a connection of our own in its place where nothing is answered there any more. */
+/** A node of a Cluster, reached by the caller's client. If nothing is answered there any more, a connection of our own takes its place. */
 
 import { systemClock } from '../../../../util/clock.js'
 import type { ClusterNode } from './cluster-map.js'
@@ -10,7 +10,7 @@ import type { Wire } from './wire.js'
 export class GuardedNode implements ClusterNode {
   readonly address: string
   private readonly standIn: StandIn
-  /** What rejects the commands that are not answered yet: most libraries never would. */
+  /** Reject the commands that are not answered yet, because most libraries never do. */
   private readonly open = new Set<(error: Error) => void>()
 
   constructor(
@@ -18,7 +18,7 @@ export class GuardedNode implements ClusterNode {
     readonly of: object,
     theirs: ClusterNode,
     makeOwn: () => Connection<Wire>,
-    /** Told when commands to this node go another way from now on. */
+    /** Called when commands to this node go over another connection from now on. */
     up: () => void,
   ) {
     this.address = theirs.address

@@ -1,13 +1,13 @@
-/** What the libraries throw, brought to the one error of the adapter. They throw errors of many classes, and some bare text. */
+/** Turns the errors of all client libraries into a {@link ClientError}. They throw many classes, and some throw plain texts. */
 
 import { isError } from '../../../../util/node.js'
 import { ClientError, replyError } from '../client.js'
 
 /**
- * Makes a {@link ClientError} from whatever a library rejected with. It takes over the text and nothing else: ioredis and the old
- * node_redis hang the command's arguments on their errors.
+ * Makes a {@link ClientError} from a library's error. Takes over only the text, because ioredis and the old node_redis attach the command's
+ * arguments to their errors.
  *
- * @param otherwise the code for everything that is not the server's reply
+ * @param otherwise the code for errors that are no reply of the server. Default `CONNECTION`
  */
 export function toClientError(error: unknown, otherwise: 'CONNECTION' | 'CLOSED' = 'CONNECTION'): ClientError {
   if (error instanceof ClientError) return error
@@ -15,10 +15,10 @@ export function toClientError(error: unknown, otherwise: 'CONNECTION' | 'CLOSED'
   return isReply(error, text) ? replyError(text) : new ClientError(otherwise, text)
 }
 
-/** What the old node_redis puts before a server's refusal while it connects. */
+/** The old node_redis puts this before a server's refusal while it connects. */
 const LOGIN_STEP = /^(?:Ready check failed|Auth error|Auth failed): /
 
-/** Whether a text is a server's error reply: those begin with a word of capitals. `connect ECONNREFUSED …` and the like do not. */
+/** A server's error reply begins with a word in capitals. Errors such as `connect ECONNREFUSED …` do not. */
 const REPLY_TEXT = /^[A-Z][A-Z0-9_]+:? /
 
 function isReply(error: unknown, text: string): boolean {
@@ -31,48 +31,48 @@ function isReply(error: unknown, text: string): boolean {
 function textOf(error: unknown): string {
   if (!isError(error)) return String(error)
   if (error.message !== '') return error.message
-  // A host with several addresses: Node tries them all and throws an error without a text.
+  // If a host has several addresses, Node tries them all and throws an error without a text.
   if ('errors' in error) return (error as AggregateError).errors.map(textOf).join(', ')
   return 'code' in error ? String(error.code) : error.name
 }
 
-/** Whether the server refused who we are or what we may do: the same again will be refused again. */
+/** Whether the server refuses our login or our rights. Then trying again does not help. */
 export function isRefusal(error: ClientError): boolean {
   return error.code === 'REPLY' && /^(?:NOAUTH|WRONGPASS|NOPERM)$/.test(error.replyCode)
 }
 
-/** Whether the server did not let a connection in at all. */
+/** Whether the server has refused the login of a connection. */
 export function isLoginRefusal(error: unknown): error is ClientError {
   return error instanceof ClientError && error.code === 'REPLY' && /^(?:NOAUTH|WRONGPASS)$/.test(error.replyCode)
 }
 
 /**
- * Of a connection for messages that is not let in, though the client is: it got another login after it was made, which its library does not pass on. Whoever
- * waits has to poll, as without the right to subscribe.
+ * The error if the server refuses the connection for messages, but not the client itself. The client got another login after it was made,
+ * and its library does not pass that on. Waiting claims then have to poll, as if the user had no right to subscribe.
  */
 export function withoutMessages({ message }: ClientError): ClientError {
   const advice = 'A further connection logs in as the client was made: pass the present login to the library as options'
   return new ClientError('REPLY', `${message} ${advice}`, 'NOPERM')
 }
 
-/** In the words of Redis, its relatives, proxies and hosted services. */
+/** How Redis, similar servers, proxies and hosted services refuse a command. */
 const NO_COMMAND =
   /\bunknown (?:redis )?(?:sub)?command\b|\bunsupported command\b|\bcommand\b.*\b(?:disabled|not (?:allowed|available|enabled|implemented|permitted|support(?:ed)?))\b/i
 
-/** Whether a command can't be used, for want of a right or because the server has none of that name: what can do without it does. */
+/** Whether a command can't be used, because the user has no right to it or the server does not have it. */
 export function isDenied({ code, replyCode, message }: ClientError): boolean {
   return code === 'REPLY' && (replyCode === 'NOPERM' || (replyCode === 'ERR' && NO_COMMAND.test(message)))
 }
 
-/** Whether the connection was lost, or there was none: the same again may be answered on the next one. */
+/** Whether the connection was lost, or there was none. Then the next one may bring an answer. */
 export function isLoss(error: unknown): boolean {
   return error instanceof ClientError && error.code === 'CONNECTION'
 }
 
-/** What a server replies that is not, or not yet, the primary that it was. */
+/** Codes of errors that a server sends if it is no primary any more, or not yet. */
 const OF_ROLE = new Set(['READONLY', 'MASTERDOWN', 'NOREPLICAS', 'LOADING'])
 
-/** @param replyCode the first word of an error reply */
+/** Whether an error shows that the server is no primary. @param replyCode the first word of the error */
 export function tellsOfRole(replyCode: string): boolean {
   return OF_ROLE.has(replyCode)
 }

@@ -1,21 +1,22 @@
 /**
- * Channels on a Cluster. Each is subscribed to on one node, its home: a sharded channel on the primary that has its slot, any other on whichever
- * node, because all hear what is published anywhere. When the map changes, so may the home, and the subscription follows.
+ * Subscriptions on a Cluster. Each channel is subscribed to on one node, its home. For a sharded channel that is the primary with its slot.
+ * For other channels it can be any node, because all nodes pass their messages on. When the map changes, subscriptions move to their new
+ * homes.
  */
 
 import type { Clock, Timer } from '../../../../util/clock.js'
 import { type ChannelListener, ClientError } from '../client.js'
 import { type ClusterMap, slotOf } from './cluster-map.js'
 
-/** A channel that found no home is tried again after this time. */
+/** If a channel has found no home, try again after this time. */
 const RETRY_MS = 250
-/** The map can be wrong while a slot moves: so many homes are tried before a subscription fails. */
+/** How many homes are tried before a subscription fails. The map can be wrong while a slot moves. */
 const MOST_TRIES = 3
 
-/** The nodes, as far as channels go. */
+/** The nodes on which channels can be subscribed to. */
 export interface Homes {
   readonly map: ClusterMap
-  /** Whether a node can't be reached, which more than the loss of one connection shows. */
+  /** Whether a node can't be reached. A single lost connection does not mean that. */
   isAway(address: string): boolean
   subscribeAt(address: string, channel: string, listener: ChannelListener, isSharded: boolean): Promise<() => Promise<void>>
 }
@@ -23,7 +24,7 @@ export interface Homes {
 interface Place {
   readonly channel: string
   readonly listeners: Set<ChannelListener>
-  /** Where it is subscribed to; undefined: nowhere. */
+  /** The node on which the subscription is. Undefined: there is none. */
   address: string | undefined
   end: (() => Promise<void>) | undefined
   seeking: Promise<void> | undefined
@@ -31,7 +32,7 @@ interface Place {
 
 export class PlacedChannels {
   private readonly places = new Map<string, Place>()
-  /** Where a channel stood last: others that may be anywhere go there too, on the same connection. */
+  /** The last home. Other channels that can be anywhere go there too, so that they share a connection. */
   lastAddress: string | undefined
   private timer: Timer | undefined
   private closed = false
@@ -56,7 +57,7 @@ export class PlacedChannels {
     return () => this.leave(place, listener)
   }
 
-  /** The map may have changed: what is not at home moves there. */
+  /** The map may have changed: moves subscriptions to their new homes. */
   check(): void {
     for (const place of this.places.values()) {
       const { address, channel } = place
@@ -68,7 +69,7 @@ export class PlacedChannels {
     }
   }
 
-  /** A node ended the subscription, or refused to renew it: the channel belongs elsewhere by now. */
+  /** A node has ended the subscription, or refused to renew it. So the channel has another home by now. */
   misplaced(channel: string): void {
     const place = this.places.get(channel)
     if (place === undefined) return
@@ -82,7 +83,7 @@ export class PlacedChannels {
     this.places.clear()
   }
 
-  /** One that is heard everywhere stays where it is while that node is a primary. */
+  /** The node for a channel. One that can be anywhere stays where it is, while that node is a primary. */
   private homeOf(channel: string, present: string | undefined): string | undefined {
     const { homes } = this
     const { map } = homes
@@ -121,7 +122,7 @@ export class PlacedChannels {
         this.lastAddress = address
         return
       } catch (error) {
-        // Another kind of refusal will be repeated anywhere.
+        // Every other refusal would come from all nodes.
         const elsewhere = error instanceof ClientError && (error.code === 'CONNECTION' || error.replyCode === 'MOVED')
         if (tries === MOST_TRIES || !elsewhere || this.closed) throw error
         await this.homes.map.refresh()

@@ -1,32 +1,32 @@
 /**
- * Notices that nothing is answered any more on a connection that nobody called lost. Load balancers and firewalls forget a connection without a
- * word, and the system finds that out after a quarter of an hour. There is one timer while something is asked, and none while nothing is.
+ * Notices a dead connection: nothing is answered any more, but no error was reported. Load balancers and firewalls may drop a connection
+ * silently, and the system notices that only after a quarter of an hour. A timer runs only while requests are under way.
  */
 
 import type { Clock, Timer } from '../../../../util/clock.js'
 
-/** On a connection where nothing is said, the system says so often that it is there: most are forgotten after a minute or later. */
+/** How often the system sends a sign of life on an idle connection. Most load balancers drop a connection after a minute or later. */
 export const KEEP_ALIVE_MS = 30_000
 
 const LOOK_EVERY_MS = 250
-/** At so many looks in a row there was no answer. */
+/** After so many looks in a row without an answer, the connection counts as dead. */
 const SILENT_LOOKS = 3
 
 export class Silence {
-  /** Requests that are not answered yet. */
+  /** How many requests are not answered yet. */
   private open = 0
   private answers = 0
-  /** How many there were when it was looked last, and how often it was looked since that changed. */
+  /** How many answers there were at the last look, and how many looks in a row there was no other. */
   private seen = 0
   private looks = 0
   private timer: Timer | undefined
   private closed = false
-  /** Until then the server may wait for its replicas, and answers nothing. */
+  /** Until then the server may wait for its replicas, and does not answer. */
   private quietUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(
     private readonly clock: Clock,
-    /** Told once, and again when something is asked in spite of it. `isOver` tells whether an answer has come since. */
+    /** Called once, and again if there are more requests after that. `isOver` tells whether an answer has come since. */
     private readonly noticed: (isOver: () => boolean) => void,
   ) {}
 
@@ -39,19 +39,19 @@ export class Silence {
     this.arm()
   }
 
-  /** Its answer came, be it a refusal. */
+  /** The answer to a command has come. A refusal counts too. */
   answered(): void {
     this.open -= 1
     this.answers += 1
   }
 
-  /** What tells whether an answer has come since now. */
+  /** Returns a function that tells whether an answer has come after this call. */
   since(): () => boolean {
     const { answers } = this
     return () => this.answers !== answers
   }
 
-  /** It was lost with its connection. */
+  /** A command was lost with its connection. */
   lost(): void {
     this.open -= 1
   }

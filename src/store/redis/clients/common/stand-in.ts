@@ -1,7 +1,7 @@
 /**
- * The caller's connection to a server, and one of our own that takes its place where locks can't wait for it: when nothing is answered there any more, which
- * most libraries never notice, or when it stays with a server that is no primary any more. The caller's is left as it is, and has its place again
- * when it was made anew, or when ours can't be.
+ * Replaces the caller's connection by one of our own when locks can't use it any more: nothing is answered there, which most libraries
+ * never notice, or it leads to a server that is no primary any more. The caller's connection is left alone. It is used again when the
+ * library has connected anew, or when ours fails.
  */
 
 import type { Clock } from '../../../../util/clock.js'
@@ -13,22 +13,22 @@ import type { Wire } from './wire.js'
 export interface StandInOptions {
   /** The caller's connection. */
   readonly theirs: {
-    /** Whether a command sent now would be written now. */
+    /** Whether a command would be sent at once, and not wait for a connection. */
     readonly isUp: boolean
-    /** Rejects with whatever the library throws. */
+    /** Rejects with the library's error. */
     send(args: readonly string[]): Promise<unknown>
   }
-  /** What a command failed of there, as our error. */
+  /** Turns the error of a command there into ours. */
   explain(error: unknown): ClientError
-  /** Makes a connection like it. */
+  /** Makes a connection of our own to the same server. */
   makeOwn(): Connection<Wire>
-  /** Told when commands go elsewhere from now on: that what is under way is lost, and that the new way stands. */
+  /** Called when another connection is used from now on: first `down`, because requests under way are lost, then `up`. */
   readonly listener: ConnectionListener
   readonly clock: Clock
 }
 
 export class StandIn {
-  /** Ours, while it has the place. */
+  /** Our connection, while it is used. */
   private own: Connection<Wire> | undefined
   private coming: Connection<Wire> | undefined
   private readonly silence: Silence
@@ -38,7 +38,7 @@ export class StandIn {
     this.silence = new Silence(options.clock, (isOver) => void this.replace(reason, isOver))
   }
 
-  /** Whether ours has the place. */
+  /** Whether our connection is used. */
   get isOurs(): boolean {
     return this.own !== undefined
   }
@@ -47,7 +47,7 @@ export class StandIn {
     return this.own === undefined ? this.options.theirs.isUp : this.own.wire !== undefined
   }
 
-  /** Why ours, which has the place, is not up. */
+  /** Why our connection is not up, if it is used. */
   get problem(): ClientError | undefined {
     return this.own !== undefined && this.own.wire === undefined ? this.own.reason : undefined
   }
@@ -58,7 +58,7 @@ export class StandIn {
     return this.options.theirs.send(args).then(this.answered, this.refused)
   }
 
-  /** Has ours take the place as soon as it stands, unless there is no need any more by then. */
+  /** Uses a connection of our own as soon as it is open. @param isOver whether that is not necessary any more */
   async replace(reason: string, isOver: () => boolean = () => false): Promise<void> {
     if (this.coming !== undefined || this.own !== undefined) return
     const { makeOwn, listener } = this.options
@@ -83,7 +83,7 @@ export class StandIn {
         listener.up()
       },
       down: (error) => {
-        // It has been tried again, in vain.
+        // The second attempt in a row has failed.
         if (isLost) return this.end(error)
         isLost = true
         listener.down(error)
@@ -91,13 +91,13 @@ export class StandIn {
     })
   }
 
-  /** The server refuses what only a primary does. */
+  /** The server is no primary any more. */
   leave(reason: string): void {
     if (this.own === undefined) void this.replace(reason)
     else this.own.leave(reason)
   }
 
-  /** The caller's connection has its place again. */
+  /** Uses the caller's connection again. */
   end(reason: Error): void {
     const { own, coming, options } = this
     this.own = undefined
@@ -112,7 +112,7 @@ export class StandIn {
   close(): void {
     const { own, coming } = this
     this.silence.close()
-    // One that has just been opened is told by that.
+    // `replace` looks at these, if a connection is being opened.
     this.own = undefined
     this.coming = undefined
     coming?.close()

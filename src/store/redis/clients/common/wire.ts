@@ -1,28 +1,28 @@
-/** What `connection.ts` asks of a library. */
+/** What `connection.ts` needs from a library. */
 
-/** One connection of a library, used for one attempt and thrown away when that fails or the connection is lost. */
+/** One connection of a library. It is used for one attempt to connect, and thrown away when that fails or the connection is lost. */
 export interface Wire {
   /** Resolves when commands can be sent. */
   connect(): Promise<unknown>
-  /** Sends a command. Rejects with whatever the library throws. */
+  /** Sends a command. Rejects with the library's error. */
   send(args: readonly string[]): Promise<unknown>
-  /** Writes a command from a process that is ending, at once, and before what waits to be written: that never is. */
+  /** Writes a command at once, because the process ends. Commands that wait to be written are lost anyway. */
   writeLast?(args: readonly string[]): void
   subscribe(channels: string[]): Promise<unknown>
   unsubscribe(channels: string[]): Promise<unknown>
-  /** To a node of a Cluster: as `subscribe`, to one sharded channel. */
+  /** On a node of a Cluster: the same as `subscribe`, for one sharded channel. */
   subscribeSharded?(channel: string): Promise<unknown>
   unsubscribeSharded?(channel: string): Promise<unknown>
-  /** Whether the socket keeps the process alive, now and from its opening on. Until it is called it does not. */
+  /** Sets whether the socket keeps the process alive. It does not until this is called, which may be before it is open. */
   hold(active: boolean): void
-  /** Ends it, connected or not; harmless a second time. */
+  /** Ends the connection, even if it is not open yet. May be called again. */
   destroy(): void
 }
 
-/** What a wire tells while it is open. */
+/** What a wire reports while it is open. */
 export interface WireEvents {
   message(channel: string, payload: string): void
   lost(error: unknown): void
-  /** The server ended the subscription to a sharded channel, because its slot is no longer there. */
+  /** The server has ended the subscription to a sharded channel, because it does not have the slot any more. */
   misplaced(channel: string): void
 }

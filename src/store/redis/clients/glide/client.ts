@@ -1,6 +1,6 @@
 /**
- * The adapter to a caller's Valkey GLIDE client. GLIDE tells nothing of its connection; that it is down shows when commands fail, and that
- * it stands again by asking. In between commands are refused here, as GLIDE would only let each run into its time limit.
+ * The adapter to a caller's Valkey GLIDE client. GLIDE does not report the state of its connection. So a failed command shows that it is
+ * down, and a repeated question shows when it is up again. In between, commands fail at once, because each would only reach its time limit.
  */
 
 import { createHash } from 'node:crypto'
@@ -15,16 +15,16 @@ import { GlideInbox, type Kind } from './inbox.js'
 import { awaitLastAnswers } from './last-answers.js'
 import { another, answers, BYTES, type GlideClient, type GlideCommandOptions, glideError } from './wire.js'
 
-/** The wait between two questions whether the connection stands again; each takes up to GLIDE's `requestTimeout` besides. */
+/** The pause between two questions whether the connection is up again. Each question also takes up to GLIDE's `requestTimeout`. */
 const PROBE_EVERY_MS = 100
 
-/** How long a client of our own may take for an answer. */
+/** How long the second client may take for an answer. */
 const SUBSTITUTE_TIMEOUT_MS = 2_000
 const LOOK_EVERY_MS = 1_000
 
 const COMMAND_OPTIONS = Object.freeze({ decoder: BYTES })
 
-/** What is asked until it is answered. */
+/** A command that is repeated until there is an answer. */
 export interface Question {
   readonly args: readonly string[]
   readonly options?: GlideCommandOptions
@@ -36,16 +36,16 @@ export class GlideAdapter extends CallerClient {
   readonly library: string = 'glide'
   override readonly wake: WakeKind
   private readonly inbox: GlideInbox
-  /** One like the caller's, in its place: where nothing is answered there any more, or it stays with a server that is no primary any more. */
+  /** A client like the caller's, in its place: if nothing is answered there any more, or the server is no primary any more. */
   private substitute: GlideClient | undefined
   private replacing = false
-  /** When another client was looked for last because of what the server said. */
+  /** When a substitute was last tried because the server had shown that it is no primary. */
   private lookedAtMs = Number.NEGATIVE_INFINITY
   private readonly silence: Silence
   private isDown = false
   private probing = false
   private timer: Timer | undefined
-  /** The hashes of scripts that were sent as a whole on this connection. */
+  /** The hashes of the scripts whose full text was sent on this connection. */
   private readonly loaded = new Set<string>()
   private readonly home: HomeDatabase
   private keepsDatabase = false
@@ -56,7 +56,8 @@ export class GlideAdapter extends CallerClient {
   ) {
     super()
     this.silence = new Silence(clock, () => this.suspect(undefined))
-    // A class of the caller's that wraps GLIDE's can't be made a second time, and older versions subscribe when they are made, and never again.
+    // Messages need a second client. That is impossible if the caller has wrapped GLIDE's class, or if its version can only subscribe when
+    // a client is made.
     const canHear =
       typeof owner.constructor.createClient === 'function' && owner.config !== undefined && typeof owner.subscribe === 'function'
     this.wake = canHear ? (owner.invokeScriptWithRoute ? 'spublish' : 'publish') : 'none'
@@ -68,7 +69,7 @@ export class GlideAdapter extends CallerClient {
     })
   }
 
-  /** Where commands go. */
+  /** The client for commands. */
   protected get client(): GlideClient {
     return this.substitute ?? this.owner
   }
@@ -83,7 +84,8 @@ export class GlideAdapter extends CallerClient {
 
   lookAgain(replyCode?: string): void {
     const nowMs = this.clock.now()
-    // One that loads its data will be what it was. While a failover goes on, another client may lead to the former primary again.
+    // A server that loads its data will be a primary again. During a failover, another client may lead to the old primary again, so don't
+    // try too often.
     if (replyCode === 'LOADING' || nowMs < this.lookedAtMs + LOOK_EVERY_MS) return
     this.lookedAtMs = nowMs
     void this.replace().then(() => this.inbox.renew())
@@ -96,7 +98,7 @@ export class GlideAdapter extends CallerClient {
 
   keepDatabase(): void {
     this.keepsDatabase = true
-    // One that is made with lazyConnect is not to connect for this.
+    // A client with the option `lazyConnect` should not connect only for this.
     if (this.owner.config?.lazyConnect !== true) this.home.note()
   }
 
@@ -104,7 +106,7 @@ export class GlideAdapter extends CallerClient {
     if (!this.isUp) return
     this.command(args, key).catch(() => {})
     this.client.writeBufferedRequestsToSocket?.()
-    // After all others have had their last word.
+    // This must come last, after all other commands at exit.
     atExit(this.awaitLastAnswers, true)
   }
 
@@ -115,7 +117,7 @@ export class GlideAdapter extends CallerClient {
   protected async hear(kind: Kind, channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
     if (this.wake === 'none') throw new ClientError('CONNECTION', 'this GLIDE client can not be made a second time, to hear messages with')
     if (!this.isUp) throw this.reason
-    // A lock will be asked for, and is not to wait for this as well.
+    // A claim will follow soon, and should not have to wait for this.
     if (this.keepsDatabase) this.home.find()
     return this.inbox.subscribe(kind, channel, listener).catch((error) => {
       throw isLoginRefusal(error) ? withoutMessages(error) : error
@@ -130,7 +132,7 @@ export class GlideAdapter extends CallerClient {
     await super.close()
   }
 
-  /** @param failed what is made of a failure; it throws */
+  /** @param failed handles a failure, and throws */
   protected send(args: readonly string[], options: GlideCommandOptions, failed: (error: unknown) => never): Promise<unknown> {
     const [name, script = ''] = args
     if (!this.isUp) return Promise.reject(this.reason)
@@ -140,7 +142,7 @@ export class GlideAdapter extends CallerClient {
     return this.client.customCommand(args, options).then(this.answered, failed)
   }
 
-  /** GLIDE never gives up a connection that is dead without a sign of it. If another client is answered before the present one, it takes its place. */
+  /** GLIDE does not notice a dead connection. This tries a second client, which takes the place of the present one if it is answered first. */
   private async replace({ args, options }: Question = PING, isOver: () => boolean = () => false): Promise<void> {
     if (this.replacing || this.closed || this.wake === 'none') return
     this.replacing = true
@@ -158,7 +160,7 @@ export class GlideAdapter extends CallerClient {
     const made = await another(this.owner, { requestTimeout: SUBSTITUTE_TIMEOUT_MS })
     const databaseId = await this.home.locate((args) => made.customCommand(args, COMMAND_OPTIONS).then(asText))
     if (databaseId === undefined || databaseId === this.configured) return made
-    // As an option, because GLIDE forgets what was selected when it connects again.
+    // Make it again with the database as an option, because GLIDE forgets a selected database when it connects again.
     made.close()
     return another(this.owner, { requestTimeout: SUBSTITUTE_TIMEOUT_MS, databaseId })
   }
@@ -172,7 +174,7 @@ export class GlideAdapter extends CallerClient {
     return asText(reply)
   }
 
-  /** A failure that is no answer of the server's raises the question whether it answers. */
+  /** If the failure is no answer of the server, it also checks whether the server still answers. */
   protected override explain(error: unknown, question?: Question): ClientError {
     const plain = glideError(error)
     if (plain.code === 'REPLY') {
@@ -188,7 +190,7 @@ export class GlideAdapter extends CallerClient {
     return plain
   }
 
-  /** Of a limit that ran out nothing follows for the other commands; a lost connection has taken all of them along. */
+  /** @param loss the connection was lost, and all commands with it. Undefined: a time limit was reached, which says nothing about other commands */
   protected suspect(question: Question | undefined, loss?: ClientError): void {
     if (loss === undefined) void this.replace(question, this.silence.since())
     else this.goDown(loss)
@@ -197,12 +199,12 @@ export class GlideAdapter extends CallerClient {
     this.probe(question)
   }
 
-  /** The question was not answered; it will be asked again. */
+  /** The question was not answered. It will be asked again. */
   protected unanswered(error: ClientError): void {
     this.goDown(error)
   }
 
-  /** @param always tells those who watch even if it was not down */
+  /** @param always tells the watchers even if the client was not down */
   protected goUp(always = false): void {
     const wasDown = this.isDown
     this.isDown = false
@@ -212,7 +214,7 @@ export class GlideAdapter extends CallerClient {
   protected goDown(error: ClientError): void {
     this.isDown = true
     this.lastError = error
-    // What a server that was started anew knows of scripts is nothing.
+    // The server may have been restarted, and does not know the scripts then.
     this.loaded.clear()
     this.tellDown()
   }
@@ -238,7 +240,7 @@ export class GlideAdapter extends CallerClient {
     this.client.customCommand(question.args, question.options).then(answered, (error) => {
       const plain = glideError(error)
       if (this.closed) return
-      // It answers, if only that it is loading its data.
+      // An error reply is an answer too, for example while the server loads its data.
       if (plain.code === 'REPLY') return answered()
       this.silence.lost()
       this.unanswered(plain)
@@ -253,12 +255,15 @@ export class GlideAdapter extends CallerClient {
   }
 }
 
-/** Said without asking, because GLIDE prints every error reply to the standard output, unless its owner forbids it. */
+/**
+ * The server's error for an unknown script. It is made here, because GLIDE writes every error reply to the standard output, unless the
+ * caller forbids it.
+ */
 function unknownScript(): ClientError {
   return new ClientError('REPLY', 'NOSCRIPT this script was not sent on this connection yet', 'NOSCRIPT')
 }
 
-/** Text for bytes, and a flat list for what RESP3 calls a map. */
+/** Converts bytes to text, and a map of RESP3 to a flat list. */
 export function asText(reply: unknown): unknown {
   if (Buffer.isBuffer(reply)) return reply.toString()
   if (!Array.isArray(reply)) return reply

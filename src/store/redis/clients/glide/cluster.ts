@@ -1,6 +1,7 @@
 /**
- * The adapter to a caller's Valkey GLIDE client of a Cluster. GLIDE finds the node of a key by itself, follows redirections and failovers, and
- * tells nothing of it: after a command that failed, the node of its key is asked until it answers, and then claims are asked for again.
+ * The adapter to a caller's Valkey GLIDE client of a Cluster. GLIDE finds the node of a key by itself, and follows redirections and
+ * failovers, but does not report any of that. So after a failed command, this asks the node of its key until it answers. Then claims ask
+ * again.
  */
 
 import type { ChannelListener, ClientError, NodeCommand } from '../client.js'
@@ -14,7 +15,7 @@ export class GlideClusterAdapter extends GlideAdapter {
   override readonly library = 'glide cluster'
   readonly isCluster = true
 
-  /** A Cluster has one. */
+  /** Does nothing, because a Cluster has only one database. */
   override keepDatabase(): void {}
 
   override command(args: readonly string[], key?: string): Promise<unknown> {
@@ -24,7 +25,7 @@ export class GlideClusterAdapter extends GlideAdapter {
     })
   }
 
-  /** As the Cluster says: GLIDE keeps its own list to itself. */
+  /** Asks the Cluster, because GLIDE does not show its own list. */
   async primaries(): Promise<readonly NodeCommand[]> {
     const owners = ownersIn(await this.command(['CLUSTER', 'SLOTS']), this.seed)
     const addresses = new Set(owners?.filter((owner) => owner !== undefined))
@@ -43,12 +44,12 @@ export class GlideClusterAdapter extends GlideAdapter {
     this.suspect(questionTo(key))
   }
 
-  /** One node's loss is not the Cluster's, and GLIDE goes on with the others. */
+  /** Ignores a reported loss, which is about one node only. GLIDE goes on with the others. */
   protected override suspect(question: Question = questionTo()): void {
     super.suspect(question)
   }
 
-  /** The others may be up. */
+  /** Asks any node, because the others may be up. */
   protected override unanswered(error: ClientError): void {
     this.client.customCommand(['PING'], { route: ANY }).then(
       () => {},
@@ -56,7 +57,7 @@ export class GlideClusterAdapter extends GlideAdapter {
     )
   }
 
-  /** Whoever waits at that node was not told what happened there. */
+  /** Always tells the watchers: claims on that node may have missed messages, although the Cluster was never down. */
   protected override goUp(): void {
     super.goUp(true)
   }
@@ -67,7 +68,7 @@ export class GlideClusterAdapter extends GlideAdapter {
   }
 }
 
-/** With a key in it: only at such a command does GLIDE hear who has the place of a node that is gone. */
+/** A command with a key, if there is one: only then GLIDE finds out which node has taken the place of a lost one. */
 function questionTo(key?: string): Question {
   return { args: key === undefined ? ['PING'] : ['TYPE', key], options: { route: routeTo(key) } }
 }

@@ -1,16 +1,17 @@
 /**
- * What hears messages for a GLIDE client: a second client, made from the first one's configuration, because a GLIDE client gives all its
- * messages to the one callback that it was made with. GLIDE connects and subscribes again by itself, but tells nobody; so it is asked.
+ * Receives messages for a GLIDE client. That needs a second client with the same configuration, because a GLIDE client passes all messages
+ * to the one callback that it was made with. GLIDE connects and subscribes again by itself, but does not report it. So this asks regularly
+ * whether the connection is still the same.
  */
 
 import { type Clock, systemClock, type Timer } from '../../../../util/clock.js'
 import { type ChannelListener, ClientError, replyError } from '../client.js'
 import { another, answers, BYTES, type GlideClient, type GlideCommandOptions, glideError } from './wire.js'
 
-/** How long the server may take to confirm a subscription, with the connecting before it. */
+/** How long a subscription may take, including the connection. */
 const SUBSCRIBE_MS = 5_000
 
-/** How often the connection is asked whether it is still the same, and how long an answer may take. */
+/** How often to ask whether the connection is still the same, and how long an answer may take. */
 const PULSE_MS = 1_000
 
 export type Kind = 'exact' | 'sharded'
@@ -19,15 +20,15 @@ interface Channel {
   readonly name: string
   readonly kind: Kind
   readonly listeners: Set<ChannelListener>
-  /** The connection that the server confirmed it on, as far as the server tells. */
+  /** The connection on which the subscription was confirmed. Undefined: not known. */
   connection: string | undefined
 }
 
-/** See the head of this file. Nothing is opened before the first `subscribe()`. */
+/** See the top of this file. It opens no connection before the first `subscribe()`. */
 export class GlideInbox {
   private client: Promise<GlideClient> | undefined
   private readonly channels = new Map<string, Channel>()
-  /** Subscriptions that are being made: GLIDE would go on with them, on a connection of nobody's, when it is closed meanwhile. */
+  /** Subscriptions that are under way. Closing waits for them, because GLIDE would go on with them on a connection that nobody can close. */
   private readonly under = new Set<Promise<unknown>>()
   private timer: Timer | undefined
   private renewing = false
@@ -59,8 +60,8 @@ export class GlideInbox {
   }
 
   /**
-   * Listens on another client from now on, if that is answered: GLIDE never gives up a connection that is dead without a sign of it, and stays with a server that
-   * is no primary any more.
+   * Uses another client from now on, if that is answered. GLIDE does not notice a dead connection, and does not leave a server that is no
+   * primary any more.
    */
   async renew(): Promise<void> {
     if (this.closed || this.client === undefined || this.renewing) return
@@ -127,7 +128,7 @@ export class GlideInbox {
     this.timer = this.clock.after(PULSE_MS, () => void this.pulse().finally(() => this.schedule()))
   }
 
-  /** One channel speaks for all on its connection, another each time. Those of which nothing is known are asked about one by one. */
+  /** Checks one channel for each connection, a random one each time. Channels without a known connection are all checked. */
   private async pulse(): Promise<void> {
     const client = await this.client?.catch(() => undefined)
     if (client === undefined) return
@@ -145,11 +146,11 @@ export class GlideInbox {
     await Promise.all(checks)
   }
 
-  /** On another connection than before, messages were lost in between: said as soon as the subscription stands there. */
+  /** If the connection is another one, messages may have been missed. Tells the listeners as soon as the new subscription is confirmed. */
   private async check(client: GlideClient, group: readonly Channel[], channel: Channel): Promise<void> {
     const connection = await connectionOf(client, channel)
     if (connection !== undefined && connection === channel.connection) return
-    // Not answered; or the answer is of a connection on which the subscription may not stand yet.
+    // There was no answer, or the connection is new and may not have the subscriptions yet.
     for (const each of group) each.connection = undefined
     if (connection === undefined) return void this.renew()
     const stands = await enter(client, channel, PULSE_MS).then(
@@ -162,7 +163,7 @@ export class GlideInbox {
   }
 }
 
-/** A GLIDE client that was closed keeps its connection for some time, with its subscriptions. */
+/** Unsubscribes and closes a client. A closed GLIDE client keeps its connection for some time, so its subscriptions must end before. */
 async function discard(made: Promise<GlideClient>, channels: readonly Channel[]): Promise<void> {
   const client = await made.catch(() => undefined)
   if (client === undefined) return
@@ -179,34 +180,34 @@ function leave(client: GlideClient, { name, kind }: Channel): Promise<unknown> {
 }
 
 /**
- * GLIDE keeps a refused subscription to itself, and goes on trying. Who may not publish on a channel may not subscribe to it either, and a server
- * that does not know one of the two does not know the other.
+ * Checks the right to subscribe, because GLIDE does not report a refused subscription and tries for ever. It publishes an empty message: a
+ * user who may not do that may not subscribe either, and a server without one of the two commands does not have the other.
  */
 async function expectRight(client: GlideClient, { name, kind }: Channel): Promise<void> {
   const command = kind === 'sharded' ? 'SPUBLISH' : 'PUBLISH'
   const error = await client.customCommand([command, name, ''], placeOf(client, name)).then(() => undefined, glideError)
   if (error?.code === 'REPLY') throw error
-  // Told in the middle of why there is no connection.
+  // A refused login is in the middle of the text that explains why there is no connection.
   const [refusal] = /\b(?:NOAUTH|WRONGPASS)\b.*/.exec(error?.message ?? '') ?? []
   if (refusal !== undefined) throw replyError(refusal)
 }
 
-/** On a Cluster: the node that GLIDE subscribes on. */
+/** On a Cluster: options for a command to the node on which GLIDE subscribes. */
 function placeOf(client: GlideClient, name: string): GlideCommandOptions | undefined {
   if (client.invokeScriptWithRoute === undefined) return undefined
   return { route: { type: 'primarySlotKey', key: name }, decoder: BYTES }
 }
 
-/** The connection that the channel's node knows this client by; undefined when nothing was answered. */
+/** The id of this client's connection on the channel's node. Undefined: there was no answer. */
 async function connectionOf(client: GlideClient, { name }: Channel): Promise<string | undefined> {
   const place = placeOf(client, name)
   try {
     const info = String(await client.customCommand(['CLIENT', 'INFO'], place))
     return /\bid=\d+ addr=\S+/.exec(info)?.[0] ?? 'one that answers'
   } catch (error) {
-    // A server that does not know the command, or a user who may not: what is left to notice is that nothing is answered.
+    // The server does not have this command, or the user may not use it. Then only a missing answer can be noticed.
     if (glideError(error).code === 'REPLY') return 'one that answers'
-    // The node may be gone. Only at a command with a key does GLIDE hear who has its place.
+    // The node may be gone. Only by a command with a key GLIDE finds out which node has taken its place.
     if (place !== undefined) await client.customCommand(['TYPE', name], place).catch(() => {})
     return undefined
   }

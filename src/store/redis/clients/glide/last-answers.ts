@@ -1,17 +1,17 @@
-/** The process ends, and with it the thread in which GLIDE writes to the server: what it was given last has to be on its way by then. */
+/** When the process ends, GLIDE's thread ends too, which writes commands to the server. So this waits until the last commands were sent. */
 
 import { readSync } from 'node:fs'
 import type { GlideClient } from './wire.js'
 
-/** Looks are a millisecond apart. The process ends so much later at most. */
+/** How often to look for answers, every millisecond. The end of the process is delayed by no more than that. */
 const LOOKS = 500
-/** Looks without another answer after which none is expected: the first may be to a command that was sent before. */
+/** After so many looks in a row without another answer, no more are expected. The first answer may be to an earlier command. */
 const QUIET_LOOKS = 10
 
-/** Stands still until answers came and no more follow, as nothing else tells that a command was written. They are for nobody any more. */
+/** Blocks the process until answers have come and no more follow. Only answers show that the commands were sent. They are thrown away. */
 export function awaitLastAnswers({ socket }: GlideClient): void {
   const pipe = socket?._handle?.fd
-  // Node has no number for it on Windows, where there is no GLIDE.
+  // On Windows Node has no such number, but there is no GLIDE either.
   if (pipe === undefined || pipe < 0) return
   const answers = Buffer.allocUnsafe(65_536)
   const never = new Int32Array(new SharedArrayBuffer(4))

@@ -1,19 +1,19 @@
-/** What this library uses of a Valkey GLIDE client, and what it makes of its errors. */
+/** The parts of a Valkey GLIDE client that are used here, and its errors. */
 
 import { ClientError, replyError } from '../client.js'
 import { toClientError } from '../common/library-errors.js'
 
 /** The part of a `GlideClient` or `GlideClusterClient` that is used here. */
 export interface GlideClient {
-  /** Two fields that GLIDE does not document: whether it was closed, and what it was made with. */
+  /** Not documented: whether the client was closed, and its options. */
   readonly isClosed?: boolean
   readonly config?: GlideOptions
-  /** The pipe to GLIDE's own thread, and what writes the commands to it that wait for the one before; neither is documented. */
+  /** Not documented: the pipe to GLIDE's thread, and a method that writes waiting commands to it. */
   readonly socket?: { unref?(): unknown; readonly _handle?: { readonly fd?: number } | null }
   writeBufferedRequestsToSocket?(): void
   readonly constructor: { createClient(options: GlideOptions): Promise<GlideClient> }
   customCommand(args: readonly string[], options?: GlideCommandOptions): Promise<unknown>
-  /** Only a Cluster's client has it, and the two for sharded channels. */
+  /** Only clients of a Cluster have this method and the two for sharded channels. */
   readonly invokeScriptWithRoute?: unknown
   subscribe(channels: readonly string[], timeoutMs: number): Promise<unknown>
   unsubscribe(channels: readonly string[], timeoutMs: number): Promise<unknown>
@@ -22,7 +22,7 @@ export interface GlideClient {
   close(): void
 }
 
-/** Options of `createClient`; those that matter here. */
+/** The options of `createClient` that matter here. */
 export interface GlideOptions {
   readonly requestTimeout?: number
   readonly [other: string]: unknown
@@ -33,18 +33,21 @@ export interface GlideCommandOptions {
   readonly route?: unknown
 }
 
-/** GLIDE's numbers for these. */
+/** GLIDE's number for this protocol. */
 const RESP3 = 0
-/** GLIDE's own way to text throws away a whole reply for one name in it that is none. */
+/** GLIDE's number for replies as bytes. Its own conversion to text loses a whole reply if a single name in it is no valid text. */
 export const BYTES = 0
 
-/** Another client like the caller's. It connects at its first command: one that could not be made would go on connecting, with nobody to stop it. */
+/**
+ * Makes another client like the caller's. It connects only at its first command, because nobody could stop a client that fails to connect
+ * while it is made.
+ */
 export async function another(owner: GlideClient, options: GlideOptions): Promise<GlideClient> {
   const client = await owner.constructor.createClient({
     ...owner.config,
     lazyConnect: true,
     protocol: RESP3,
-    // A message of somebody else's that is no text would end the process.
+    // With text, a message of somebody else that is no valid text would end the process.
     defaultDecoder: BYTES,
     readFrom: 'primary',
     readOnly: undefined,
@@ -58,7 +61,7 @@ export async function another(owner: GlideClient, options: GlideOptions): Promis
   return client
 }
 
-/** Whether a question is answered, be it by a refusal. */
+/** Whether the server answers a command. A refusal is an answer too. */
 export function answers(client: GlideClient, args: readonly string[], options?: GlideCommandOptions): Promise<boolean> {
   return client.customCommand(args, options).then(
     () => true,
@@ -66,7 +69,7 @@ export function answers(client: GlideClient, args: readonly string[], options?: 
   )
 }
 
-/** GLIDE has names of its own for some of the server's error codes. */
+/** GLIDE's names for some of the server's error codes. */
 const CODES: Readonly<Record<string, string>> = {
   Ask: 'ASK',
   BusyLoadingError: 'LOADING',
@@ -84,7 +87,7 @@ const CODES: Readonly<Record<string, string>> = {
 }
 const SIGNALLED = /^An error was signalled by the server: - (\w+): /
 
-/** What GLIDE rejected with, as our error. */
+/** Turns an error of GLIDE into ours. */
 export function glideError(error: unknown): ClientError {
   if (error instanceof ClientError) return error
   const { name, message } = error as Error

@@ -1,8 +1,8 @@
 /**
- * The adapter to a caller's ioredis client, of version 5 or 6, or iovalkey, a copy of version 5.
+ * The adapter to a caller's client of ioredis, version 5 or 6, or of iovalkey, which is a copy of version 5.
  *
- * After a lost connection these libraries send unanswered commands again. What the store sends may be sent twice: every request carries
- * an id of its own. Switching it off leaves promises that never settle.
+ * After a lost connection, these libraries send unanswered commands again. That does no harm, because each request has an id. If it is
+ * switched off, some promises never settle.
  */
 
 import { systemClock } from '../../../../util/clock.js'
@@ -12,13 +12,13 @@ import { CallerServer } from '../common/caller-server.js'
 import type { Wire, WireEvents } from '../common/wire.js'
 import { type IoredisClient, IoredisWire } from './wire.js'
 
-/** While a failover goes on, a new connection may lead to the former primary again. */
+/** During a failover, a new connection may lead to the old primary again. So tell the library no more often than this. */
 const TELL_EVERY_MS = 1_000
 
 export class IoredisAdapter extends CallerServer {
   readonly library = 'ioredis'
   override readonly warnings: readonly ClientWarning[]
-  /** When the library was told last that the server is no primary. */
+  /** When the library was last told that the server is no primary. */
   private toldAtMs = Number.NEGATIVE_INFINITY
 
   constructor(private readonly client: IoredisClient) {
@@ -28,7 +28,7 @@ export class IoredisAdapter extends CallerServer {
     this.listen('error', (error: unknown) => {
       this.lastError = error
     })
-    // Once for every failed attempt, and for every loss.
+    // Emitted for each failed attempt, and for each lost connection.
     this.listen('close', () => this.gone())
     this.listen('end', () => this.gone())
   }
@@ -37,21 +37,22 @@ export class IoredisAdapter extends CallerServer {
     return Boolean(this.client.options.sentinels) || super.follows
   }
 
-  /** A client made with `lazyConnect` connects at its first command; asking for a lock is that. */
+  /** Connects a client that was made with `lazyConnect`: the library would do that at its first command. */
   override connect(): void {
     if (this.client.status === 'wait') this.client.connect().catch(() => {})
     else super.connect()
   }
 
   override command(args: readonly string[]): Promise<unknown> {
-    // Its queue would carry the command out after whoever sent it gave up.
+    // Don't leave the command to the library's queue, which would carry it out after it was given up.
     if (!this.isUp) this.connect()
     return super.command(args)
   }
 
   /**
-   * The caller's `reconnectOnError` sees what commands fail with, and ours don't fail: the script says what its parts failed with. So it gets to see one that does, and
-   * that would change nothing where it works. Where the library does not connect anew for it, it would for none.
+   * The caller's option `reconnectOnError` decides by the errors of commands. Our scripts report errors in their replies, so the option
+   * never sees them. This sends a command that fails on a replica, and changes nothing on a primary. If the library does not connect anew
+   * after that, we do.
    */
   override lookAgain(replyCode?: string, key?: string): void {
     const { options, stream } = this.client

@@ -1,7 +1,7 @@
 /**
- * The adapter to a caller's ioredis Cluster, of version 5 or 6, or iovalkey's. It looks at the library's map of slots and sends commands to its
- * clients of single nodes, so that a command goes where the key is and is never sent twice. Messages come over connections of our own to
- * single nodes: what these libraries make of sharded channels on a Cluster works with few of their versions and settings.
+ * The adapter to a caller's Cluster of ioredis, version 5 or 6, or of iovalkey. It reads the library's map of slots and sends commands to
+ * its clients of single nodes, so that each command goes to the right node and is sent only once. Messages arrive on connections of our own
+ * to single nodes, because sharded channels work only with few versions and settings of these libraries.
  */
 
 import { ClientError, type ClientWarning } from '../client.js'
@@ -15,7 +15,7 @@ import { type IoredisClient, IoredisWire } from './wire.js'
 export interface IoredisCluster {
   readonly status: string
   readonly options: { readonly keyPrefix?: string }
-  /** For each slot the nodes that have it, as `host:port`, the primary first. */
+  /** For each slot, the nodes that have it, as `host:port`. The primary is the first. */
   readonly slots: readonly (readonly string[] | undefined)[]
   nodes(role: 'master'): readonly NodeClient[]
   connect(): Promise<unknown>
@@ -30,7 +30,7 @@ export class IoredisClusterAdapter extends CallerCluster {
   readonly library = 'ioredis cluster'
   override readonly warnings: readonly ClientWarning[]
   readonly map: ClusterMap
-  /** Who has which slots, as it was when we last told of it. */
+  /** The owners of all slots at the last call of `mapChanged`. */
   private known = ''
 
   constructor(private readonly cluster: IoredisCluster) {
@@ -59,7 +59,7 @@ export class IoredisClusterAdapter extends CallerCluster {
     return this.cluster.status === 'ready'
   }
 
-  /** A Cluster made with `lazyConnect` connects at its first command; asking for a lock is that. */
+  /** Connects a Cluster that was made with `lazyConnect`: the library would do that at its first command. */
   override connect(): void {
     if (this.cluster.status === 'wait') this.cluster.connect().catch(() => {})
     else super.connect()
@@ -88,12 +88,12 @@ export class IoredisClusterAdapter extends CallerCluster {
     return this.guarded(client, addressOf(client), (one) => new Node(one))
   }
 
-  /** The library tells of a new map by its event. */
+  /** Resolves when the library has read the map. Its event `refresh` leads to `looked`. */
   protected look(): Promise<void> {
     return new Promise((resolve) => this.cluster.refreshSlotsCache(() => resolve()))
   }
 
-  /** The library does so all the time, and claims are asked for again only after a change. */
+  /** The library reads the map all the time. Claims ask again only after a change. */
   protected looked(): void {
     const owners = this.owners()
     if (owners !== this.known) {
@@ -132,7 +132,7 @@ class Node implements ClusterNode {
     this.address = addressOf(client)
   }
 
-  /** One that connects does so once, for its first command, and is thrown away when it can't: what waits for it is not sent later. */
+  /** Also true while the node's client connects: if that fails, the library throws the client away, and its commands are not sent later. */
   get isUp(): boolean {
     return ['wait', 'connecting', 'connect', 'ready'].includes(this.client.status)
   }

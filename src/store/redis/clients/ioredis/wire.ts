@@ -1,4 +1,4 @@
-/** What this library uses of an ioredis or iovalkey client, and the wire made of one. */
+/** The parts of an ioredis or iovalkey client that are used here, and a wire that uses such a client. */
 
 import { lendTimers } from '../../../../util/lend-timers.js'
 import { KEEP_ALIVE_MS } from '../common/silence.js'
@@ -14,7 +14,7 @@ export interface IoredisClient {
     readonly reconnectOnError?: unknown
     readonly db?: number
   }
-  /** Not documented: what was said to the server, and will be again after a loss. */
+  /** Not documented: settings of the connection, which the library makes again after a lost connection. */
   readonly condition?: { readonly select?: number } | null
   readonly stream?: {
     readonly writableEnded?: boolean
@@ -35,11 +35,11 @@ export interface IoredisClient {
 
 const TURNED_AWAY = /^-(ERR max number of clients[^\r\n]*)/
 
-/** A connection of its own, made like the one it is for: to the same server, through the same sentinels, or to one node of a Cluster. */
+/** A wire with a duplicate of the caller's client: to the same server, through the same sentinels, or to one node of a Cluster. */
 export class IoredisWire implements Wire {
   private readonly client: IoredisClient
   private lastError: unknown
-  /** What the server said instead of letting it in: the library takes that for the answer to a command of its own, and tells nobody. */
+  /** The server's refusal of the connection. The library takes it for the answer to a command of its own, and does not report it. */
   private turnedAway: string | undefined
 
   constructor(owner: IoredisClient, events: WireEvents, attemptMs: number) {
@@ -48,7 +48,7 @@ export class IoredisWire implements Wire {
       keepAlive: KEEP_ALIVE_MS,
       connectTimeout: attemptMs,
       commandTimeout: undefined,
-      // `connection.ts` does all this, and one client is used for one attempt.
+      // `connection.ts` does all this. Each client is used for one attempt only.
       retryStrategy: null,
       sentinelRetryStrategy: null,
       reconnectOnError: null,
@@ -58,11 +58,11 @@ export class IoredisWire implements Wire {
     })
     this.client.on('message', events.message)
     this.client.on('smessage', events.message)
-    // Version 6 says so when a slot with a subscription went elsewhere.
+    // Version 6 emits this when a slot with a subscription has moved.
     this.client.on('moved', () => this.destroy())
     this.client.on('error', (error: unknown) => {
       this.lastError = error
-      // Version 5 takes the server's word of such a slot for an answer to nothing, and trusts its own count of answers no more.
+      // Version 5 takes the server's message about such a slot for an unexpected answer, and can't be used any more.
       if (String(error).includes('Command queue state error')) this.destroy()
     })
     this.client.on('connect', () => {
@@ -79,7 +79,7 @@ export class IoredisWire implements Wire {
     try {
       await lendTimers(() => this.client.connect())
     } catch (error) {
-      // Its own is "Connection is closed." whatever happened.
+      // The library's own error is always "Connection is closed."
       throw this.turnedAway ?? this.lastError ?? error
     }
   }
@@ -104,7 +104,7 @@ export class IoredisWire implements Wire {
     return this.client.sunsubscribe(channel)
   }
 
-  /** Never: the caller's own connection decides how long the process lives. */
+  /** Does nothing: the caller's own connection decides how long the process lives. */
   hold(): void {}
 
   destroy(): void {

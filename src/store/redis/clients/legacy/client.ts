@@ -1,8 +1,8 @@
 /**
- * The adapter to a caller's client of the old callback style: node_redis 2.8 and 3, and before them redis 0.7 and haredis.
+ * The adapter to a caller's client of an old library with callbacks: node_redis 2.8 and 3, redis 0.7, and haredis.
  *
- * The latter two can't open a second connection like their own, so nothing can wake them and their waiters poll. (haredis has one that
- * hears messages, but after losing just that one it subscribes to nothing again.)
+ * The last two can't open a second connection. So they get no messages, and waiting claims poll. (haredis has a connection for messages,
+ * but does not subscribe again after losing it.)
  */
 
 import { ClientError, type ClientWarning, type WakeKind } from '../client.js'
@@ -22,13 +22,13 @@ export interface LegacyClient {
     readonly return_buffers?: boolean
     readonly detect_buffers?: boolean
   }
-  /** The database that was selected by its method, or by its options. A duplicate begins there, too. */
+  /** The selected database, from the options or the method `select`. A duplicate begins there too. */
   readonly selected_db?: number | string | null
-  /** What it logs in with after a loss: by its options, or by its method `auth`, of which a duplicate knows nothing. */
+  /** The login, from the options or the method `auth`. A duplicate does not know the latter. */
   readonly auth_pass?: string | null
   readonly auth_user?: string | null
   readonly stream?: { unref?(): unknown; setKeepAlive?(enable: boolean, initialDelayMs?: number): unknown }
-  /** haredis has none before it is connected. */
+  /** haredis has no such method before it is connected. */
   send_command?(command: string, args: readonly string[], callback: Callback): unknown
   subscribe(channels: string[], callback: Callback): unknown
   unsubscribe(channels: string[], callback: Callback): unknown
@@ -44,7 +44,7 @@ export class LegacyAdapter extends CallerServer {
   override readonly wake: WakeKind
   override readonly warnings: readonly ClientWarning[]
   private readonly returnsBuffers: boolean
-  /** Whether the present loss was told of. */
+  /** Whether the present loss of the connection was reported. */
   private isTold = false
 
   constructor(private readonly client: LegacyClient) {
@@ -62,7 +62,7 @@ export class LegacyAdapter extends CallerServer {
       this.lastError = error
       this.tell()
     })
-    // The same loss again, or one without an error. haredis knows only the latter of the two.
+    // For losses without an error. haredis then emits only `reconnecting`.
     for (const event of ['end', 'reconnecting']) this.listen(event, () => this.isTold || client.ready || this.tell())
   }
 
@@ -109,7 +109,7 @@ function send(client: LegacyClient, [name = '', ...rest]: readonly string[]): Pr
   })
 }
 
-/** Replies of a client that was made with `return_buffers`. */
+/** Converts the replies of a client that was made with `return_buffers`. */
 function asText(reply: unknown): unknown {
   if (Buffer.isBuffer(reply)) return reply.toString()
   return Array.isArray(reply) ? reply.map(asText) : reply
@@ -126,7 +126,7 @@ class LegacyWire implements Wire {
       refuse(cause)
       events.lost(cause)
     }
-    // It connects at once.
+    // The duplicate connects at once.
     const { auth_pass, auth_user } = owner
     const client = owner.duplicate({
       ...(auth_pass ? { auth_pass, auth_user } : {}),
@@ -134,7 +134,7 @@ class LegacyWire implements Wire {
       return_buffers: false,
       detect_buffers: false,
       disable_resubscribing: true,
-      // `connection.ts` connects again, with another client. This is the one place where both versions tell the cause.
+      // Don't connect again: `connection.ts` does, with another client. Both versions report the cause of a loss only here.
       retry_strategy: ({ error }: { error?: Error | null }) => void gone(error ?? 'the connection was closed'),
     })
     this.client = client
@@ -143,7 +143,7 @@ class LegacyWire implements Wire {
       client.on('ready', resolve)
     })
     client.on('ready', () => {
-      // It has done so itself, after two hours; what is on already Node leaves as it is.
+      // The library has switched it on, with two hours. Node changes that only after it was switched off.
       client.stream?.setKeepAlive?.(false)
       client.stream?.setKeepAlive?.(true, KEEP_ALIVE_MS)
     })
@@ -169,7 +169,7 @@ class LegacyWire implements Wire {
     return new Promise((resolve, reject) => this.client.unsubscribe(channels, (error) => (error ? reject(error) : resolve(undefined))))
   }
 
-  /** Never: the caller's own connection decides how long the process lives. */
+  /** Does nothing: the caller's own connection decides how long the process lives. */
   hold(): void {}
 
   destroy(): void {
@@ -177,7 +177,7 @@ class LegacyWire implements Wire {
     this.isOver = true
     this.client.removeAllListeners()
     this.client.on('error', () => {})
-    // With true it answers what is under way.
+    // With `true`, it rejects the commands under way.
     this.client.end(true)
   }
 }

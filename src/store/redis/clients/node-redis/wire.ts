@@ -1,4 +1,4 @@
-/** What this library uses of a node-redis client, of version 4, 5 or 6, and the wire made of one. */
+/** The parts of a node-redis client that are used here, for versions 4, 5 and 6, and a wire that uses such a client. */
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { connect, Socket, type TcpNetConnectOpts } from 'node:net'
@@ -10,22 +10,22 @@ import type { Wire, WireEvents } from '../common/wire.js'
 /** What a client, a sentinel and a cluster have in common. */
 export interface OfOwner<Self> {
   readonly isOpen: boolean
-  /** Since version 5 a client is a view of the real one, which emits the events. */
+  /** Since version 5, a client is a view of the real one, which emits the events. */
   readonly _self?: Self
-  /** Since version 6; text or bytes. `sendCommand` leaves it out. */
+  /** Since version 6: a text or bytes. `sendCommand` does not add it. */
   readonly _keyPrefix?: unknown
   on(event: string | symbol, listener: (...args: never[]) => void): unknown
   listenerCount(event: string | symbol): number
   removeListener(event: string, listener: (...args: never[]) => void): unknown
 }
 
-/** The part of a node-redis client that is used here; the package's own types differ from version to version. */
+/** The part of a node-redis client that is used here. The package's own types differ between versions. */
 export interface NodeRedisClient extends OfOwner<NodeRedisClient> {
   readonly isReady: boolean
   readonly options?: NodeRedisOptions
   connect(): Promise<unknown>
   sendCommand(args: readonly string[], options?: object): Promise<unknown>
-  /** Since version 5: the same client, seen through other defaults. */
+  /** Since version 5: returns a view of the client with other default options. */
   withCommandOptions?(options: object): Pick<NodeRedisClient, 'sendCommand'>
   subscribe(channels: string | string[], listener: (payload: string, channel: string) => void): Promise<unknown>
   unsubscribe(channels: string | string[], listener?: (payload: string, channel: string) => void): Promise<unknown>
@@ -36,11 +36,11 @@ export interface NodeRedisClient extends OfOwner<NodeRedisClient> {
   unref(): void
   /** Since version 5. */
   destroy?(): void
-  /** Version 4's name for it; it rejects when there is nothing to end. */
+  /** The same in version 4. It rejects if the client is not connected. */
   disconnect(): Promise<unknown> | undefined
 }
 
-/** Options of `createClient`; those that matter here. The rest is handed off as it is. */
+/** The options of `createClient` that matter here. All others are passed on. */
 export interface NodeRedisOptions {
   readonly username?: string
   readonly password?: string
@@ -59,21 +59,21 @@ export interface NodeRedisSocketOptions {
   readonly [other: string]: unknown
 }
 
-/** Version 4 takes the first for the time, later ones the second. */
+/** Version 4 takes the time from the first option, later versions from the second. */
 export const KEEP_ALIVE = Object.freeze({ keepAlive: KEEP_ALIVE_MS, keepAliveInitialDelay: KEEP_ALIVE_MS })
 
-/** The diagnostics channel on which the library says that a command is sent. */
+/** The diagnostics channel on which the library reports each command. */
 const COMMANDS = 'tracing:node-redis:command:start'
 
 /**
- * Given with every command, against what the caller may have set for all of theirs: version 6's default time limit, whose timer
- * costs more than the command, replies as other types than text and numbers, and an AbortSignal.
+ * Options for each command, which replace the caller's defaults: the time limit of version 6, whose timer costs more than the command,
+ * other types of replies, and an AbortSignal.
  */
 export const COMMAND_OPTIONS = Object.freeze({ timeout: 0, typeMapping: Object.freeze({}), abortSignal: undefined, asap: false })
 
 /**
- * The database that a client takes its connection to be in. Since version 5.12 it tells those who trace its commands, and nobody else; for earlier ones it is
- * the one that it was made with.
+ * The database of a client's connection, as far as the library knows. Since version 5.12 it tells that only on its diagnostics channel. For
+ * earlier versions, this is the database in the options.
  */
 export function selectedBy(client: Pick<NodeRedisClient, 'options' | 'sendCommand'>): number | undefined {
   let selected = client.options?.database
@@ -89,21 +89,21 @@ export function selectedBy(client: Pick<NodeRedisClient, 'options' | 'sendComman
   return selected
 }
 
-/** What every client must be made with that a {@link NodeRedisWire} is to use, at once: over TLS the connection is being made already. */
+/** The options for a client of a {@link NodeRedisWire}. With TLS this begins to connect, so use them at once. */
 export function wireOptions(given: NodeRedisSocketOptions | undefined, connectTimeout: number): NodeRedisOptions {
   const socket: NodeRedisSocketOptions = { ...given, ...KEEP_ALIVE }
   return {
-    // Nothing is to be executed later than it was asked for.
+    // No command may be carried out after it was given up.
     disableOfflineQueue: true,
-    // Its timer would keep the process alive.
+    // The timer for it would keep the process alive.
     pingInterval: undefined,
-    // Version 6 gives up on an unwritten command after 5 s by default, and the timer for that costs more than the command.
+    // By default, version 6 gives up a command after 5 s if it was not written. The timer for that costs more than the command.
     commandOptions: { timeout: 0 },
-    // On a server's notice of maintenance it would change sockets by itself; here the old one is lost and a new one is made.
+    // If a server announces maintenance, the library would change its socket by itself. `connection.ts` does that.
     maintNotifications: 'disabled',
     clientSideCache: undefined,
     emitInvalidate: undefined,
-    // The idle connection of a process that only waits is no fault, and `connection.ts` does the reconnecting.
+    // No time limit, because a process that only waits has an idle connection. And `connection.ts` connects again.
     socket: {
       ...socket,
       ...(socket.tls ? { socket: tcpSocket(socket) } : {}),
@@ -114,14 +114,14 @@ export function wireOptions(given: NodeRedisSocketOptions | undefined, connectTi
   }
 }
 
-/** For TLS to speak on. A socket that Node makes for TLS itself is not kept alive, whatever the options say. */
+/** The TCP socket below TLS. If Node makes it itself, it ignores the option `keepAlive`. */
 function tcpSocket(options: NodeRedisSocketOptions): Socket {
   const socket = connect({ noDelay: true, ...options } as unknown as TcpNetConnectOpts)
-  // TLS tells.
+  // Errors are reported by the socket for TLS.
   return socket.on('error', () => {})
 }
 
-/** Rejects when it fails or is destroyed first. */
+/** Resolves when the socket is connected. Rejects if it fails or is destroyed before. */
 function connected(socket: Socket): Promise<void> {
   return new Promise((resolve, reject) => {
     socket.once('connect', resolve)
@@ -131,52 +131,52 @@ function connected(socket: Socket): Promise<void> {
 }
 
 /**
- * A view of a client (since version 5 all are, sentinels too) inherits the list of its listeners, until the last of them is taken off: then it begins a
- * list of its own, in which nobody looks. So one listener stays for ever, for an event that does not exist.
+ * Since version 5, all clients are views of the real one, and share its list of listeners. When the last listener is removed, a view gets a
+ * list of its own, which nobody reads. So one listener stays for ever, for an event that does not exist.
  */
 const STAYS = Symbol('halocksmith')
 
-/** What emits the events of a client. */
+/** The object that emits the events of a client. */
 export function emitterOf<Client extends OfOwner<Client>>(client: Client): Client {
   const emitter = client._self ?? client
   if (emitter !== client && emitter.listenerCount(STAYS) === 0) emitter.on(STAYS, () => {})
   return emitter
 }
 
-/** A client of its own, made with {@link wireOptions}. */
+/** A wire with a client of its own, which was made with {@link wireOptions}. */
 export class NodeRedisWire implements Wire {
   private active = false
   private hasSocket = false
   private doomed = false
-  /** Without TLS: node-redis shows its socket to nobody, but Node does. */
+  /** The socket, if there is no TLS. node-redis hides it, but Node reports it on a diagnostics channel. */
   private socket: Socket | undefined
 
   constructor(
     readonly client: NodeRedisClient,
     private readonly events: WireEvents,
   ) {
-    // Without this listener a lost connection ends the process.
+    // Without this listener, a lost connection would end the process.
     client.on('error', (error: unknown) => events.lost(error))
     client.on('sharded-channel-moved', (channel: string) => events.misplaced(channel))
     client.on('connect', () => {
       this.hasSocket = true
-      // Version 4 is about to write its handshake, and would leave its commands' rejections unhandled.
+      // Not at once: version 4 is about to write its first commands, whose rejections nobody would handle.
       if (this.doomed) setImmediate(() => this.destroy())
-      // Node forgets an unref() when it tries a host's second address.
+      // Node forgets unref() when it tries the next address of a host.
       else this.hold(this.active)
     })
   }
 
   async connect(): Promise<unknown> {
     const { tcp } = this
-    // Where TLS begins on a socket that goes on to a host's next address, Node crashes.
+    // Wait for the TCP socket first. Node crashes if TLS begins while the socket still tries a host's addresses.
     if (tcp?.connecting) await connected(tcp)
     const take = (message: unknown) => {
       this.socket = (message as { socket: Socket }).socket
     }
     subscribe('net.client.socket', take)
     try {
-      // Not waited for: the subscription is for what happens at once.
+      // No await: the socket is reported at once, and then the subscription can end.
       return lendTimers(() => this.client.connect())
     } finally {
       unsubscribe('net.client.socket', take)
@@ -219,7 +219,7 @@ export class NodeRedisWire implements Wire {
   destroy(): void {
     this.doomed = true
     if (!this.hasSocket) {
-      // Before that, node-redis would forget the socket that it is opening, and leave it open. The one that TLS speaks on is ours.
+      // Not yet: node-redis would forget the socket that it is opening, and leave it open. Only the TCP socket below TLS is ours.
       this.tcp?.destroy()
       return
     }
@@ -231,7 +231,7 @@ export class NodeRedisWire implements Wire {
     }
   }
 
-  /** The one that TLS speaks on. */
+  /** The TCP socket below TLS. */
   private get tcp(): Socket | undefined {
     const { socket } = this.client.options?.socket ?? {}
     return socket instanceof Socket ? socket : undefined

@@ -1,10 +1,10 @@
-/** The host names that TLS needs: one to tell the server, and those that its certificate may be for. */
+/** Host names for TLS: the one that is sent to the server, and those that its certificate may be for. */
 
 import { isIP } from 'node:net'
 import type { PeerCertificate } from 'node:tls'
 import type { NodeRedisOptions, NodeRedisSocketOptions } from '../node-redis/wire.js'
 
-/** With the name to tell the server, which Node leaves out. Proxies in front of many servers find the right one by it. */
+/** Adds the host name that is sent to the server, which Node leaves out. Proxies find the right server by it. */
 export function withServerName(options: NodeRedisOptions): NodeRedisOptions {
   const { socket } = options
   const { host, servername } = (socket ?? {}) as { host?: string; servername?: string }
@@ -13,10 +13,11 @@ export function withServerName(options: NodeRedisOptions): NodeRedisOptions {
 }
 
 /**
- * The socket options for a node that another one named. At an IP address its certificate may be for that address, or for one of the hosts that the caller named.
+ * The socket options for a node that another node has named. If that is an IP address, its certificate may also be for one of the hosts in
+ * the options.
  *
- * @param socket as for the nodes that the caller named. What it says of certificates itself stands
- * @param named the hosts of those nodes
+ * @param socket the options for the nodes that the caller has named. If they say something about certificates, that counts
+ * @param named the hosts of these nodes
  */
 export function socketTo(host: string, port: number, socket: NodeRedisSocketOptions, named: readonly string[]): NodeRedisSocketOptions {
   const names = named.filter((name) => isIP(name) === 0)
@@ -24,7 +25,7 @@ export function socketTo(host: string, port: number, socket: NodeRedisSocketOpti
   const isDecided = socket.servername !== undefined || socket.checkServerIdentity !== undefined
   if (!socket.tls || isDecided || isIP(host) === 0 || servername === undefined) return { ...socket, host, port }
   const check = (_: string, certificate: PeerCertificate): Error | undefined => {
-    // Loaded by then, and for nobody who needs no TLS.
+    // Loaded only here, so that programs without TLS don't load it.
     const { checkServerIdentity } = process.getBuiltinModule('node:tls')
     const problems = [...names, host].map((name) => checkServerIdentity(name, certificate))
     return problems.includes(undefined) ? undefined : problems[0]

@@ -1,4 +1,4 @@
-/** A client on connections that this library makes itself, from an address: commands and messages on one, where the server speaks RESP3. */
+/** A client on connections that halocksmith opens itself. If the server speaks RESP3, commands and messages share one connection. */
 
 import { type Clock, systemClock } from '../../../../util/clock.js'
 import type { ChannelListener, ClientError, ConnectionListener, NodeCommand, RedisClient } from '../client.js'
@@ -13,50 +13,49 @@ import { type OwnWire, RespWire } from './wire.js'
 /** What {@link createOwnedClient} needs to know. */
 export interface OwnedClientOptions {
   /**
-   * Options of node-redis' `createClient`; its default address is localhost:6379. These differ from there:
+   * Options of node-redis' `createClient`. The default address is localhost:6379. These options differ from node-redis:
    *
-   * - `socket.connectTimeout`, default 5000 ms, also bounds the wait for the server's answer to the login
-   * - `socket.reconnectStrategy`: a number or function gives the milliseconds until the next attempt, as in node-redis, instead of our
-   *   back-off; `false`, or an Error from the function, means that no further attempt is made before one is asked for, by
-   *   `connect` or by a command
-   * - `commandOptions`, `pingInterval`, `socket.socketTimeout`, `disableOfflineQueue`, `maintNotifications` and client-side caching
-   *   have no effect
+   * - `socket.connectTimeout`, default 5000 ms, includes the server's answer to the login
+   * - `socket.reconnectStrategy`: with `false`, or an Error from the function, the client connects again only at the next call of `connect`
+   *   or `command`
+   * - `commandOptions`, `pingInterval`, `socket.socketTimeout`, `disableOfflineQueue`, `maintNotifications` and client-side caching have no
+   *   effect
    */
   readonly options: NodeRedisOptions
   /** Where it connects, for errors: `host:port` or a path, without credentials. */
   readonly describe: string
-  /** Where the next attempt leads, in place of `options`, where that changes: asked before each attempt; it must be bounded. */
+  /** Called before each attempt to connect, if the address may change: returns the options to use. Must settle within some time. */
   locate?(): Promise<NodeRedisOptions>
-  /** Looks at a new connection before it is used; when it rejects, the attempt has failed. */
+  /** Checks a new connection before it is used. If this rejects, the attempt to connect has failed. */
   inspect?(send: NodeCommand): Promise<unknown>
-  /** Told when the server refuses what only a primary does. */
+  /** Called when the server shows that it is no primary. */
   lookAgain?(): void
-  /** More passwords than those in `options`, to be cut out of every text. */
+  /** Further passwords that must not appear in errors. */
   readonly secrets?: readonly string[]
   /** Default: the system's. */
   readonly clock?: Clock
-  /** Of a node of a Cluster: told of a sharded channel that it does not have any more. */
+  /** For a node of a Cluster: called when it does not have a sharded channel any more. */
   readonly misplaced?: (channel: string) => void
 }
 
 const CONNECT_TIMEOUT_MS = 5_000
 
-/** A client whose connection is made here. */
+/** A client with a connection of our own. */
 export interface OwnedRedisClient extends RedisClient {
-  /** Resolves when commands can be sent; rejects when the attempt under way fails, and at once between two attempts. */
+  /** Resolves when commands can be sent. Rejects when the present attempt to connect fails, and at once if there is none. */
   opened(): Promise<unknown>
   commandLast(args: readonly string[]): void
-  /** Connects anew at once, because `locate` leads elsewhere now. */
+  /** Connects anew at once, because `locate` returns another address now. */
   redirect(reason: string): void
-  /** Whether its server can't be reached, which more than one failed attempt shows. */
+  /** Whether the server can't be reached: more than one attempt has failed. */
   readonly isAway: boolean
-  /** To be called while messages may be waited for on a connection without commands. */
+  /** Checks the connection. To be called while messages are expected on it, but no commands are sent. */
   attend(): void
-  /** To a node of a Cluster. */
+  /** On a node of a Cluster: subscribes to a sharded channel. */
   subscribeSharded(channel: string, listener: ChannelListener): Promise<() => Promise<void>>
 }
 
-/** Makes a client that connects at its first use: at `connect`, `command` or `subscribe`. */
+/** Makes a client, which connects at its first use: at `connect`, `command` or `subscribe`. */
 export function createOwnedClient(options: OwnedClientOptions): OwnedRedisClient {
   return new OwnedClient(options)
 }
@@ -66,13 +65,13 @@ class OwnedClient implements OwnedRedisClient {
   readonly wake = 'publish'
   readonly warnings = []
   private readonly connection: Connection<OwnWire>
-  /** The second connection, for messages, to a server that speaks RESP2 only. */
+  /** The connection for messages, if the server speaks only RESP2. */
   private inbox: Connection<OwnWire> | undefined
   private protocol: number
-  /** The server refused what only a primary does: the next connection may lead to another. */
+  /** The server has shown that it is no primary, and the next connection may lead to another one. */
   private isMoving = false
   private readonly hangUps = new HangUps()
-  /** Where the last attempt led. */
+  /** The options of the last attempt to connect. */
   private target: NodeRedisOptions
 
   constructor(private readonly given: OwnedClientOptions) {
@@ -108,7 +107,7 @@ class OwnedClient implements OwnedRedisClient {
   get problem(): ClientError | undefined {
     if (this.isUp) return undefined
     const { everUp, reason } = this.connection
-    // An address that was right before needs no advice.
+    // No advice about the address if it was right before.
     return everUp ? reason : diagnose(reason, this.given.describe, Boolean(this.given.options.socket?.tls))
   }
 
@@ -127,7 +126,7 @@ class OwnedClient implements OwnedRedisClient {
 
   lookAgain(replyCode = 'that it is no primary'): void {
     this.given.lookAgain?.()
-    // It will be what it was.
+    // The server only loads its data, and will be a primary again.
     if (replyCode === 'LOADING') return
     this.isMoving = true
     for (const connection of [this.connection, this.inbox]) connection?.leave(`it says ${replyCode}, connecting anew`)
@@ -176,9 +175,9 @@ class OwnedClient implements OwnedRedisClient {
     this.inbox?.close()
   }
 
-  /** The connection on which messages are heard. */
+  /** The connection for messages. */
   private async messages(): Promise<Connection<OwnWire>> {
-    // What the server speaks is known from then on.
+    // Only then it is known whether the server speaks RESP3.
     await this.connection.opened()
     const refusal = this.hangUps.refusalOf('SUBSCRIBE')
     if (refusal !== undefined) throw refusal
@@ -221,8 +220,8 @@ class OwnedClient implements OwnedRedisClient {
   }
 
   /**
-   * Servers older than 6, and some proxies, know no HELLO, which asks for RESP3: true when RESP2 is worth an attempt. Before a login, Valkey says of each command
-   * that it does not know only that one is due.
+   * Falls back to RESP2 if the server does not know HELLO, such as servers older than 6 and some proxies. Returns whether that is worth an
+   * attempt. Before the login, Valkey does not say that a command is unknown, but only that a login is needed.
    */
   private withoutHello({ replyCode, message }: ClientError): boolean {
     const isUnknown =
@@ -235,14 +234,14 @@ class OwnedClient implements OwnedRedisClient {
   }
 }
 
-/** Makes it a wire that is not open before its server was looked at. */
+/** Changes a wire so that it is open only after its server was checked. */
 function inspected(wire: OwnWire, inspect: (send: NodeCommand) => Promise<unknown>): OwnWire {
   const connect = wire.connect.bind(wire)
   wire.connect = () => connect().then(() => inspect((args) => wire.send(args)))
   return wire
 }
 
-/** `socket.reconnectStrategy` as the connection understands it. */
+/** Converts `socket.reconnectStrategy` to the connection's `delayMs`. */
 function delayOf(options: NodeRedisOptions): (failures: number, error: ClientError) => number | null {
   const strategy = options.socket?.reconnectStrategy
   if (strategy === false) return () => null
@@ -258,7 +257,7 @@ function delayOf(options: NodeRedisOptions): (failures: number, error: ClientErr
   }
 }
 
-/** The passwords among the options. */
+/** The passwords in the options. */
 export function secretsOf({ password = '' }: NodeRedisOptions): string[] {
   return password === '' ? [] : [password]
 }

@@ -8,9 +8,9 @@ import type { NodeRedisOptions } from '../node-redis/wire.js'
 import { socketTo } from './announced.js'
 import { createOwnedClient, type OwnedRedisClient } from './client.js'
 
-/** A node that is being connected to is waited for, so long at most. */
+/** How long to wait for a connection to a node. */
 const OPENING_MS = 1_500
-/** A node that does not say what the map is in this time is passed over. */
+/** How long to wait for a node's answer about the map. Then another node is asked. */
 const ANSWER_MS = 500
 
 export interface NodeEvents {
@@ -25,7 +25,7 @@ export class OwnedNode implements ClusterNode {
   constructor(
     readonly address: string,
     options: NodeRedisOptions,
-    /** The hosts that the caller named. */
+    /** The hosts in the options. */
     named: readonly string[],
     private readonly clock: Clock,
     events: NodeEvents,
@@ -50,13 +50,13 @@ export class OwnedNode implements ClusterNode {
     return this.client.command(args)
   }
 
-  /** As `send`, when it is connected, and within a bound. */
+  /** Waits for the connection and sends a command, both with a time limit. */
   async ask(args: readonly string[]): Promise<unknown> {
     await this.whenUp()
     return this.inTime(ANSWER_MS, this.send(args))
   }
 
-  /** Rejects when an attempt to connect failed, or takes too long. */
+  /** Resolves when the node is connected. Rejects if the attempt fails or takes too long. */
   async whenUp(limitMs = OPENING_MS): Promise<void> {
     if (this.isUp) return
     let unwatch = (): void => {}

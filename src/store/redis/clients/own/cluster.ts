@@ -1,6 +1,6 @@
 /**
- * The connections that this library makes itself to a Cluster: one to each primary, as `client.ts` makes one to a server, with commands and
- * messages on it. Not with node-redis' `createCluster`, whose timers keep a process alive, and which carries commands out after they were given up.
+ * A client of a Cluster, with a connection of our own to each primary (`client.ts`). node-redis' `createCluster` would not do: its timers
+ * keep a process alive, and it carries out commands after they were given up.
  */
 
 import { pause } from '../../../../util/bounded.js'
@@ -12,11 +12,11 @@ import { type Homes, PlacedChannels } from '../common/placed-channels.js'
 import type { NodeRedisOptions } from '../node-redis/wire.js'
 import { OwnedNode } from './cluster-node.js'
 
-/** What {@link createOwnedClusterClient} needs to know. */
+/** Options of {@link createOwnedClusterClient}. */
 export interface OwnedClusterOptions {
-  /** Nodes to ask for all the others; one that answers is enough. */
+  /** Nodes to ask for all others. One that answers is enough. */
   readonly seeds: readonly { readonly host: string; readonly port: number }[]
-  /** For the connection to each node, as for one server; `socket.host`, `socket.port` and `socket.path` have no effect. */
+  /** Options for the connection to each node. `socket.host`, `socket.port` and `socket.path` have no effect. */
   readonly options: NodeRedisOptions
   /** Where it connects, for errors, without credentials. */
   readonly describe: string
@@ -24,14 +24,14 @@ export interface OwnedClusterOptions {
   readonly clock?: Clock
 }
 
-/** The map is asked for no more often than this. */
+/** The map is read no more often than this. */
 const LOOK_EVERY_MS = 50
-/** For the first map all primaries are waited for so long at most; less than the first request may take. */
+/** How long to wait for connections to all primaries at the beginning. Less than the time limit of the first request. */
 const FIRST_OPENING_MS = 3_500
-/** While there is no map, or a primary is away, it is looked for this often. */
+/** How often the map is read while there is none, or a primary is away. */
 const SEEK_EVERY_MS = 250
 
-/** Makes a client that connects at its first use: at `connect`, `command` or `subscribe`. */
+/** Makes a client, which connects at its first use: at `connect`, `command` or `subscribe`. */
 export function createOwnedClusterClient(options: OwnedClusterOptions): RedisClient {
   return new OwnedCluster(options)
 }
@@ -70,7 +70,7 @@ class OwnedCluster implements RedisClient, Homes {
     this.sharded = new PlacedChannels(true, this, this.clock)
   }
 
-  /** While it knows where to send commands; a single node that is away makes the commands for it fail, and no others. */
+  /** Whether any primary is connected. If a single node is away, only the commands for that node fail. */
   get isUp(): boolean {
     return !this.closed && this.present.some(({ isUp }) => isUp)
   }
@@ -81,7 +81,7 @@ class OwnedCluster implements RedisClient, Homes {
     void this.refresh()
   }
 
-  /** Whether a connection is dead, it finds out by itself. Another node may have its slots by now. */
+  /** Only reads the map again, because another node may have the slots by now. Each connection finds out by itself whether it is dead. */
   reconnect(): void {
     void this.refresh()
   }
@@ -91,7 +91,7 @@ class OwnedCluster implements RedisClient, Homes {
       this.connect()
       return Promise.reject(this.reason)
     }
-    // Messages may come from a node that has none of the names.
+    // Check the node for messages too, because it may get no commands.
     this.nodes.get(this.plain.lastAddress ?? '')?.client.attend()
     return sendRouted(this.map, args, key)
   }
@@ -153,7 +153,7 @@ class OwnedCluster implements RedisClient, Homes {
     return this.lastError ?? new ClientError('CONNECTION', `${this.given.describe}: not connected yet`)
   }
 
-  /** Resolves at once where it is up, or when the look at the map that is under way has made it so. */
+  /** Resolves when the client is up. Rejects if that fails. */
   private async opened(): Promise<void> {
     if (!this.isUp && !this.closed) await this.refresh()
     if (!this.isUp) throw this.reason
@@ -181,7 +181,7 @@ class OwnedCluster implements RedisClient, Homes {
     return node
   }
 
-  /** Claims of its names have failed meanwhile, and channels may have found no home: all are asked for again. */
+  /** A node is connected again. Claims on its names may have failed, and channels may have no home. So all of them try again. */
   private nodeUp(): void {
     this.plain.check()
     this.sharded.check()
@@ -209,7 +209,7 @@ class OwnedCluster implements RedisClient, Homes {
     return this.refreshing
   }
 
-  /** Until every slot has an owner, and every owner is connected. */
+  /** Reads the map again after a while, until every slot has an owner and every owner is connected. */
   private seekLater(): void {
     if (this.closed || this.timer !== undefined) return
     if (this.present.length > 0 && this.present.every(({ isUp }) => isUp) && !this.owners.includes(undefined)) return
@@ -241,14 +241,14 @@ class OwnedCluster implements RedisClient, Homes {
     }
   }
 
-  /** Resolves when the primaries of the new map are connected, or failed to be. */
+  /** Uses a new map. Resolves when its primaries are connected, or that has failed. */
   private async takeOver(owners: Owners): Promise<void> {
     if (this.closed) return
     const changed = owners.some((owner, slot) => owner !== this.owners[slot])
     this.owners = owners
     const addresses = new Set(owners.filter((owner) => owner !== undefined))
     const primaries = [...addresses].map((address) => this.open(address))
-    // At first nobody is kept waiting for other nodes, and all are better than some.
+    // At the beginning, wait longer, so that all primaries are there. Later that would hold up requests to other nodes.
     const limitMs = this.present.length === 0 ? FIRST_OPENING_MS : undefined
     await Promise.all(primaries.map((node) => node.whenUp(limitMs).catch(() => {})))
     if (this.closed) return

@@ -1,12 +1,13 @@
 /**
- * Why a server was not reached, in the words of somebody who typed its address: the libraries' own tell little, and differ from one attempt to the next.
+ * Explains why a server could not be reached, for people who have entered its address. The original errors say little, and differ from one
+ * attempt to the next.
  */
 
 import { ClientError } from '../client.js'
 
 const NO_TLS = 'It may speak no TLS: the address is redis:// then, and not rediss://'
 
-/** What the library says; what that most likely means, with TLS and without. The first that fits counts. */
+/** Original errors, and what they most likely mean, with TLS and without. The first that fits is used. */
 const CAUSES: readonly (readonly [text: RegExp, withTls: string, without: string])[] = [
   [
     /no connection within|not connected yet/,
@@ -25,13 +26,13 @@ const CAUSES: readonly (readonly [text: RegExp, withTls: string, without: string
   ],
 ]
 
-/** What to do about it, where the library's own text is good. */
+/** What to do, for errors whose text is clear enough. */
 const REMEDIES: readonly (readonly [text: RegExp, remedy: string])[] = [
   [/ECONNREFUSED/, 'No server listens there'],
   [/self-signed|unable to (?:get|verify)/, 'Give the authority that signed its certificate as redis: { socket: { ca } }'],
 ]
 
-/** @param error why the last attempt failed, or that there was none yet */
+/** @param error why the last attempt has failed, or that there was none yet */
 export function diagnose(error: ClientError, describe: string, usesTls: boolean): ClientError {
   if (error.code !== 'CONNECTION') return error
   const cause = CAUSES.find(([text]) => text.test(error.message))

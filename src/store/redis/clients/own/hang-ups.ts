@@ -1,19 +1,22 @@
 /**
- * Proxies that end a connection at each command that they do not know, as twemproxy does. HELLO, with which a connection begins, is one, and so they look like
- * a server that expects TLS, or is none. Scripts pass, and are all that a lock needs.
+ * Recognizes proxies that end the connection at each unknown command, as twemproxy does. HELLO, the first command of a connection, is one
+ * of them. So such a proxy looks like a server that expects TLS, or like no Redis at all. But it passes scripts on, and locks need nothing
+ * else.
  */
 
 import { type ClientError, replyError } from '../client.js'
 import type { OwnWire } from './wire.js'
 
 const HUNG_UP = /closed unexpectedly|ECONNRESET|EPIPE/
-/** What such a proxy passes on, of what is asked for here. */
+/** The commands that such a proxy passes on, of those that are used here. */
 const PASSED_ON = new Set(['EVALSHA', 'EVAL', 'TYPE'])
 
 export class HangUps {
   /**
-   * What is known: nothing; that HELLO was hung up at, which is looked into; that another command was answered since; and, once HELLO was hung up at
-   * again, that it is such a proxy. A server that is just starting is none.
+   * - `unknown`: nothing is known.
+   * - `looking`: the connection was ended at HELLO. Another command is tried.
+   * - `answered`: the other command was answered, so HELLO is tried again. A server that was just starting accepts it now.
+   * - `found`: the connection was ended at HELLO again, so it is such a proxy.
    */
   private state: 'unknown' | 'looking' | 'answered' | 'found' = 'unknown'
 
@@ -21,12 +24,12 @@ export class HangUps {
     return this.state === 'found'
   }
 
-  /** Whether a connection is to begin with nothing but a login. */
+  /** Whether a connection should begin only with a login. */
   get isSuspected(): boolean {
     return this.state !== 'unknown'
   }
 
-  /** Told why an attempt to connect failed. True: the next one is to follow at once. */
+  /** To be called when an attempt to connect has failed. True: try again at once. */
   heed({ code, message }: ClientError): boolean {
     const isHungUp = code === 'CONNECTION' && HUNG_UP.test(message)
     if (isHungUp && this.state === 'unknown') this.state = 'looking'
@@ -35,7 +38,7 @@ export class HangUps {
     return this.isSuspected
   }
 
-  /** Looks into it, on a connection that is good for nothing else. */
+  /** Tries these commands on a connection that is used for nothing else. */
   async look(wire: OwnWire): Promise<void> {
     if (this.state !== 'looking') return
     await answerOf(wire, ['GET', 'halocksmith'])
@@ -44,14 +47,14 @@ export class HangUps {
     throw new Error('the server has just begun to answer')
   }
 
-  /** The refusal that such a proxy spares us; undefined: the command can be sent. */
+  /** The error for a command at which the proxy would end the connection. Undefined: the command can be sent. */
   refusalOf(command: string | undefined): ClientError | undefined {
     if (!this.isFound || PASSED_ON.has(command ?? '')) return undefined
     return replyError(`ERR unknown command '${command}' of a proxy that ends the connection at commands like HELLO`)
   }
 }
 
-/** An error reply is an answer. */
+/** Waits for an answer, which may be an error reply. */
 async function answerOf(wire: OwnWire, args: readonly string[]): Promise<void> {
   await wire.send(args).catch((error: ClientError) => {
     if (error.code !== 'REPLY') throw error

@@ -1,4 +1,4 @@
-/** As whom a connection logs in: by the options, or by a `credentialsProvider` as node-redis takes it, which may renew the password while the connection stands. */
+/** Logins from node-redis' option `credentialsProvider`, which may renew the password while the connection is open. */
 
 import type { NodeRedisOptions } from '../node-redis/wire.js'
 
@@ -21,14 +21,14 @@ type Provider =
     }
 
 export interface Login extends Credentials {
-  /** Nothing is renewed any more. */
+  /** Ends the renewal of the login. */
   dispose(): void
 }
 
 /**
- * Undefined: the options themselves say it.
+ * Asks the provider for the login. Undefined: there is no provider, and the options have the login.
  *
- * @param renew logs in again, on the connection that stands
+ * @param renew logs in again, on the open connection
  */
 export function providedLogin(
   { credentialsProvider }: NodeRedisOptions,
@@ -61,7 +61,7 @@ async function follow(
     try {
       subscription.dispose()
     } catch {
-      // The connection has ended all the same, and others wait to hear of that.
+      // The connection has ended anyway, and that must still be reported.
     }
   }
   return { username, password, dispose }

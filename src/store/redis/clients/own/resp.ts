@@ -1,26 +1,26 @@
-/** RESP, the protocol of Redis, in its versions 2 and 3: commands as text, and replies out of bytes, wherever the chunks of these begin and end. */
+/** Writes and reads RESP, the protocol of Redis, in its versions 2 and 3. Replies may arrive in any number of chunks. */
 
 import { constants } from 'node:buffer'
 import { replyError } from '../client.js'
 
 const [LF, CR, PLUS, MINUS, ZERO] = [10, 13, 43, 45, 48]
-/** A reply begins with what it is. */
+/** The first character of a reply tells its type. */
 const KINDS = '$:*+-_#,(!=%~|>'
-/** The most that an array can have. */
+/** How many items an array may have. */
 const MOST_ITEMS = 2 ** 32 - 1
-/** Of a number, a status or an error. */
+/** How long a number, a status or an error may be, in bytes. */
 const LONGEST_LINE = 2 ** 20
 
-/** The value at the cursor has not come whole. */
+/** The value at the cursor is not complete yet. */
 const MORE = Symbol('more')
-/** It is a list, whose items follow. */
+/** The value is a list, whose items follow. */
 const LIST = Symbol('list')
 
 interface List {
   readonly kind: string
   readonly count: number
   readonly items: unknown[]
-  /** The list that it is an item of. */
+  /** The list that contains this one. */
   readonly around: List | undefined
 }
 
@@ -31,23 +31,23 @@ export function encode(args: readonly string[]): string {
 }
 
 /**
- * Makes replies of what a server sends: text, numbers, booleans, null, a `ClientError` for an error, and lists of these. A map is a flat list, name then
- * value, as RESP2 has it.
+ * Reads replies: texts, numbers, booleans, null, a `ClientError` for an error, and lists of these. A map becomes a flat list of names and
+ * values, as in RESP2.
  */
 export class Decoder {
-  /** The beginning of a value that has not come whole. */
+  /** The beginning of a value that is not complete yet. */
   private parts: Buffer[] = []
   private size = 0
-  /** So many bytes must be there before it is looked at again, or the end of a line: what comes in many chunks is put together once. */
+  /** How many bytes must be there before they are read again, so that many chunks are joined only once. 0: the end of a line is needed. */
   private needed = 0
   private at = 0
-  /** The innermost list that is not complete. */
+  /** The innermost list that is not complete yet. */
   private list: List | undefined
 
-  /** @param told hears every reply, and what the server says unasked (`isPush`) */
+  /** @param told called with every reply. `isPush`: the server has sent it without a request */
   constructor(private readonly told: (reply: unknown, isPush: boolean) => void) {}
 
-  /** @throws Error it is no RESP, or `told` has thrown: nothing that follows makes sense */
+  /** @throws Error this is not RESP, or `told` has thrown. The connection can't be used any more */
   write(chunk: Buffer): void {
     const bytes = this.parts.length === 0 ? chunk : this.joined(chunk)
     this.at = 0
@@ -67,7 +67,7 @@ export class Decoder {
     }
   }
 
-  /** Nothing, as long as the value can't be whole. */
+  /** Joins a chunk with the ones before. Returns no bytes as long as the value can't be complete. */
   private joined(chunk: Buffer): Buffer {
     const { parts, needed } = this
     parts.push(chunk)
@@ -109,7 +109,7 @@ export class Decoder {
       case '=': {
         const text = this.text(bytes, start, integer(bytes, from, end))
         if (typeof text !== 'string') return text
-        // What kind of text it is stands before it, as in `txt:`.
+        // Such a text begins with its format, for example `txt:`.
         return kind === '!' ? replyError(text) : text.slice(4)
       }
       default:
@@ -133,7 +133,7 @@ export class Decoder {
 
   private begin(kind: string, count: number): null | typeof LIST {
     if (count === -1) return null
-    // What is said unasked comes between two replies.
+    // A push message can only come between two replies.
     if (count < 0 || count > MOST_ITEMS || (kind === '>' && this.list !== undefined)) throw notResp()
     this.list = { kind, count, items: [], around: this.list }
     return LIST
@@ -143,7 +143,7 @@ export class Decoder {
     for (let { list } = this; list !== undefined && list.items.length === list.count; list = list.around) {
       const { kind, items, around } = list
       this.list = around
-      // It is about the value that follows, and no value itself.
+      // This is an attribute of the next value, and no value itself.
       if (kind === '|') return
       if (around === undefined) this.told(items, kind === '>')
       else around.items.push(items)
@@ -164,12 +164,12 @@ function integer(bytes: Buffer, from: number, end: number): number {
   return sign === MINUS ? -value : value
 }
 
-/** What stands in a line. */
+/** Reads a value that is written in one line. */
 function scalar(kind: string, line: string): unknown {
   if (kind === '-') return replyError(line)
   if (kind === '#' && /^[tf]$/.test(line)) return line === 't'
   if (kind === ',' && /^[-+]?(?:\d[\d.e+-]*|inf|nan)$/i.test(line)) return Number(line.replace(/inf/i, 'Infinity'))
-  // A number of any length stays text.
+  // A big number stays a text.
   if (kind === '+' || (kind === '(' && /^[-+]?\d+$/.test(line))) return line
   throw notResp()
 }

@@ -1,4 +1,4 @@
-/** The connection that this library makes itself: commands and messages on one socket of Node's, without a client library. */
+/** A connection on a socket of Node's, without a client library. */
 
 import { connect, type Socket, type TcpNetConnectOpts } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
@@ -10,37 +10,37 @@ import { KEEP_ALIVE, type NodeRedisOptions } from '../node-redis/wire.js'
 import { type Credentials, type Login, providedLogin } from './login.js'
 import { Decoder, encode } from './resp.js'
 
-/** What a server's list of clients says of us; the version is that of package.json. */
+/** Shown in a server's list of clients. The version is that of package.json. */
 export const LIBRARY = { name: 'halocksmith', version: '3.0.0' }
 
-/** A wire that has a last word when the process ends. */
+/** A wire that can still write when the process ends. */
 export type OwnWire = Wire & Required<Pick<Wire, 'writeLast'>>
 
-/** Something that was asked of the server, which answers in the order of asking. */
+/** A request to the server. It answers requests in their order. */
 interface Request {
   resolve(reply: unknown): void
   reject(error: Error): void
-  /** Of a subscription, or the end of one: the word that the server confirms it with, and the channels that it has not confirmed yet. */
+  /** For subscribing and unsubscribing: the word by which the server confirms it, and the channels that it has not confirmed yet. */
   readonly confirmed?: string
   readonly channels?: Set<string>
-  /** A HELLO was sent behind it, whose answer is the one that counts. */
+  /** A HELLO was sent after it, whose answer ends the request. */
   readonly isMarked?: boolean
   next: Request | undefined
 }
 
 export class RespWire implements OwnWire {
-  /** The latest one: that for TLS stands on the first. */
+  /** The socket. With TLS there are two, and this is the second. */
   private socket: Socket | undefined
   private isOpen = false
   private active = false
   private failure: Error | undefined
-  /** What is to be written when the event loop's present turn is over. */
+  /** What will be written at the end of this turn of the event loop. */
   private text = ''
   private first: Request | undefined
   private last: Request | undefined
   private unanswered = 0
   private login: Login | undefined
-  /** In RESP2 what is said unasked looks like a reply. Who listens there asks for nothing else. */
+  /** It has subscribed. In RESP2 messages look like replies, so such a connection is used for nothing else. */
   private listens = false
   private readonly decoder = new Decoder((reply, isPush) => this.heard(reply, isPush))
 
@@ -53,10 +53,10 @@ export class RespWire implements OwnWire {
   async connect(): Promise<void> {
     const provided = providedLogin(this.options, (renewed) => this.renewLogin(renewed))
     if (provided !== undefined) this.login = await provided
-    // Given up meanwhile.
+    // The connection was given up meanwhile.
     if (this.failure !== undefined) this.login?.dispose()
     if (this.failure !== undefined) throw this.failure
-    // Written as soon as there is a socket.
+    // These commands are written as soon as the socket is open.
     const steps = this.logIn(this.login ?? this.options)
     this.guard(() => lendTimers(() => this.open()))
     await Promise.all(steps)
@@ -87,12 +87,12 @@ export class RespWire implements OwnWire {
   }
 
   /**
-   * When the channel's slot leaves the node at this moment, the server ends the subscription itself, in the words that also confirm our request, and then
-   * refuses that request. Taken for the answer to what was asked next, the refusal would shift all answers by one. So a HELLO, which the server never refuses,
-   * marks the end.
+   * If the channel's slot leaves the node at this moment, the server ends the subscription itself, with the same words that confirm our
+   * request. Then it refuses our request. That refusal would be taken for the answer to the next request, and all later answers would be
+   * wrong. So a HELLO, which the server always answers, marks the end of this request.
    */
   unsubscribeSharded(channel: string): Promise<unknown> {
-    // A connection of RESP2 has only subscriptions, and may not ask for anything else.
+    // In RESP2 no other command is allowed on a connection with subscriptions.
     return this.change('sunsubscribe', [channel], this.protocol === 3)
   }
 
@@ -106,7 +106,7 @@ export class RespWire implements OwnWire {
     this.end(new Error('the connection was given up'))
   }
 
-  /** Without an answer to each it is not known whether the server lets us in. What it says to the last two does not matter. */
+  /** Sends the login and the settings of the connection. All must succeed, except the last two commands. */
   private logIn({ username, password }: Credentials): Promise<unknown>[] {
     const { name, database, readonly, clientInfoTag, disableClientInfo } = this.options
     const steps: (readonly unknown[])[] = []
@@ -114,7 +114,7 @@ export class RespWire implements OwnWire {
       const login = password ? ['AUTH', username || 'default', password] : []
       steps.push(['HELLO', '3', ...login, ...(name ? ['SETNAME', name] : [])])
     } else {
-      // Before version 6 there are no users.
+      // Servers older than 6 have no user names.
       if (username || password) steps.push(['AUTH', ...(username ? [username] : []), password ?? ''])
       if (name) steps.push(['CLIENT', 'SETNAME', name])
     }
@@ -131,26 +131,26 @@ export class RespWire implements OwnWire {
   }
 
   private async renewLogin({ username, password = '' }: Credentials): Promise<void> {
-    // A connection of RESP2 that hears messages may not log in anew. It has no need to.
+    // In RESP2 a connection with subscriptions can't log in again, and need not.
     if (this.protocol === 3 || !this.listens) await this.send(['AUTH', ...(username ? [username] : []), password])
   }
 
   private open(): void {
     const { socket = {} } = this.options
-    // These would have the socket read by somebody else, or not at all.
+    // With these options somebody else would read the socket, or nobody.
     const others = { timeout: undefined, onread: undefined, readable: true, writable: true, allowHalfOpen: false }
     const options = { noDelay: true, ...KEEP_ALIVE, ...socket, port: socket.port ?? 6379, ...others }
     const plain = this.follow(connect(options as unknown as TcpNetConnectOpts))
-    // Node forgets an unref() when it tries a host's next address.
+    // Node forgets unref() when it tries the next address of a host.
     plain.on('connectionAttempt', () => this.hold(this.active))
     if (!socket.tls) return this.talk(plain, 'connect')
-    // A socket that Node makes for TLS itself is not kept alive, whatever the options say. The module is loaded for nobody else.
+    // Make the TCP socket here too: Node's own socket for TLS ignores the option `keepAlive`. The module is loaded only for programs with TLS.
     const tls = process.getBuiltinModule('node:tls')
     const secure = () => this.follow(tls.connect({ ...options, socket: plain } as unknown as ConnectionOptions))
     plain.once('connect', () => this.guard(() => lendTimers(() => this.talk(secure(), 'secureConnect'))))
   }
 
-  /** The socket that is heard from now on, when it fails or ends. */
+  /** Uses this socket from now on, and reports when it fails or ends. */
   private follow(socket: Socket): Socket {
     this.socket = socket
     this.hold(this.active)
@@ -167,7 +167,7 @@ export class RespWire implements OwnWire {
     socket.on('data', (chunk) => this.guard(() => this.decoder.write(chunk)))
   }
 
-  /** Options that Node can't use, and replies that are none, end the connection. */
+  /** Ends the connection if the work throws: Node can't use the options, or the replies are not RESP. */
   private guard(work: () => void): void {
     try {
       work()
@@ -182,7 +182,7 @@ export class RespWire implements OwnWire {
     else this.last.next = request
     this.last = request
     this.unanswered += 1
-    // After all that this turn of the event loop still asks for: one write takes longer than a command.
+    // Write at the end of this turn of the event loop, together with later commands: a write takes longer than a command.
     if (this.text === '' && this.isOpen) nextTick(this.flush)
     this.text += text
   }
@@ -195,7 +195,7 @@ export class RespWire implements OwnWire {
 
   private change(confirmed: string, channels: string[], isMarked = false): Promise<unknown> {
     this.listens = true
-    // Half a character comes back as another one.
+    // The server returns half a character (a lone surrogate) as another one.
     const named = new Set(channels.map((channel) => Buffer.from(channel).toString()))
     const text = encode([confirmed, ...channels]) + (isMarked ? encode(['HELLO']) : '')
     return new Promise((resolve, reject) => this.ask(text, { resolve, reject, next: undefined, confirmed, channels: named, isMarked }))
@@ -227,7 +227,7 @@ export class RespWire implements OwnWire {
     this.first = first.next
     this.unanswered -= 1
     if (first.next === undefined) this.last = undefined
-    // Otherwise one that is in the old part of the heap would keep all that come after it.
+    // Otherwise a request in the old part of the heap would keep all later ones from being collected.
     first.next = undefined
     return first
   }

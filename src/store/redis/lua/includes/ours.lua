@@ -1,5 +1,5 @@
--- Defines is_ours: whether a hash whose token does not say so is ours (`s`, see includes/state) all the same. No clock has a say in it. It is made where it
--- is needed, which is rare.
+-- Defines is_ours: whether the hash of `s` (see includes/state) is ours, although its token does not show it. This does not depend on any clock. The
+-- function is made only when it is needed, which is rare.
     local function is_time(us)
       return us and us >= AGES and us < 2 ^ 53
     end
@@ -20,7 +20,7 @@
       end
       if #fields == 0 then return true end
       if claims > 0 then return s.token > 0 or s.gone end
-      -- Nobody holds it: what is left is of a queue, or the last token alone, which never stays for good.
+      -- Nobody holds the lock. Then there may be a queue, or only the last token, in a key that expires.
       if s.ticket then return is_time(s.ticket) and (is_time(s.token) or redis.call('EXISTS', s.queue) == 1) end
       return #fields == 2 and is_time(s.token) and redis.call('PTTL', s.key) >= 0
     end

@@ -1,11 +1,11 @@
--- Defines the queue of one name: a sorted set of `ticket id` by priority (its order is the order of grants), and a hash id -> waiter.
+-- Defines the queue of one name: a sorted set of `ticket id` by priority, in the order of grants, and a hash with the waiter for each id.
 
--- One call moves on past this many waiters at most; whoever comes next goes on from there.
+-- How many waiters one call handles at most. The next call goes on from there.
 local PUMP_BOUND = 1000
--- Of so many waiters one is looked for that must hear of a lease's end.
+-- How many waiters `forewarn` looks at.
 local FOREWARN_BOUND = 10
 
--- Equal scores are ordered by member, and tickets have 16 digits (microseconds) until the year 2286.
+-- Equal scores are ordered by member. So all tickets must have the same length: 16 digits, until the year 2286.
 local function member_of(ticket, id)
   return string.format('%016.0f %s', ticket, id)
 end
@@ -15,22 +15,23 @@ local function dequeue(s, id, member)
   redis.call('HDEL', s.waiters, id)
 end
 
--- Woken by SPUBLISH, on this node: the name's slot may have come here since, and the sharded channel be on its way.
+-- The text for a waiter that SPUBLISH wakes, with the node on which it has subscribed. While a slot moves, the name may be on another node than the
+-- subscription.
 local function here()
   local node = redis.pcall('CLUSTER', 'MYID')
   return 's' .. (type(node) == 'string' and node or '')
 end
 
--- The channel on which a session hears: its inbox, or (s) its sharded channel of this name, in the slot of the name. Not made of the key, which
--- clients with a prefix of their own change; nor of the session itself, which is a secret, while everybody may list channels.
+-- The channel of a session: its inbox, or its sharded channel for this name, in the slot of the name. It is not made from the whole key, because some
+-- clients add a prefix to that. Nor from the session itself, which is a secret, while everybody may list channels.
 local function channel_of(key, session, sharded)
   local digest = redis.sha1hex(session)
   if not sharded then return INBOX .. digest end
   return string.sub(INBOX, 1, -7) .. string.match(key, '{[^{}]*}$') .. ':inbox:' .. digest
 end
 
--- Publishes to the id's session: a letter, the id behind its dot, more fields if there are any, and a seal, which nobody can make who does not
--- know the session. 0 only if it is certain that nobody hears.
+-- Sends a message to the session of an id: a letter, the id without its session, further fields, and a seal, which nobody can make without knowing
+-- the session. Returns 0 only if certainly nobody has received it.
 local function tell(key, id, wake, letter, fields)
   if wake == '-' then return 1 end
   local sharded = wake ~= 'p' and wake ~= 'c'
@@ -39,13 +40,13 @@ local function tell(key, id, wake, letter, fields)
   local message = words .. ' ' .. redis.sha1hex(words .. session)
   local receivers = redis.pcall(sharded and 'SPUBLISH' or 'PUBLISH', channel_of(key, session, sharded), message)
   if receivers == 0 and sharded and wake ~= here() then return tell(key, id, 'c', letter, fields) end
-  -- Without the right to publish, the waiter finds its grant at its next check. On a Cluster (c) PUBLISH counts one node's receivers only.
+  -- If the user may not publish, the waiter finds its grant at its next request. On a Cluster (c), PUBLISH counts only the receivers on one node.
   if type(receivers) ~= 'number' or wake == 'c' then return 1 end
   return receivers
 end
 
--- Whether anybody here still has to do with the limit: who named it may have left while exclusive claims hold on. Of a very long queue it is
--- taken for granted.
+-- Whether a holder or waiter still uses the limit in the state. The one that has set it may be gone, while exclusive claims hold the lock. If the
+-- queue is very long, the answer is yes without looking.
 local function is_limited(s)
   if s.mode == 'c' and s.used > 0 or redis.call('ZCARD', s.queue) > PUMP_BOUND then return true end
   local fields = redis.call('HGETALL', s.waiters)
@@ -55,13 +56,14 @@ local function is_limited(s)
   return false
 end
 
--- A waiter that nobody hears for was dropped. On a Cluster its connection to this node alone may be lost: told so, it comes back to its place.
+-- A waiter was dropped because nobody received its message. On a Cluster, perhaps only its connection to this node is lost. So tell it by PUBLISH,
+-- and it comes back to its place.
 local function recall(key, id, wake)
   if wake ~= 'p' then tell(key, id, 'c', 'c') end
 end
 
--- `id` is the second in the queue. The first, if it is of another session, hears of that: while it was alone, its process may have handed the
--- lock from one of its claims to the next without asking anybody.
+-- `id` is the second waiter in the queue. If the first one is of another session, tells it so: while it was alone, its process may have handed off
+-- the lock among its own claims without a limit.
 local function end_solitude(s, id)
   for _, member in ipairs(redis.call('ZRANGE', s.queue, 0, 1)) do
     local other = string.sub(member, 18)
@@ -72,7 +74,7 @@ local function end_solitude(s, id)
   end
 end
 
--- Whether somebody may hear what is told to the id: false only if it is certain that nobody does.
+-- Whether a message to the id may reach somebody. False only if certainly nobody would receive it.
 local function is_heard(key, id, wake)
   local sharded = wake ~= 'p'
   if wake == 'c' or wake == '-' or (sharded and wake ~= here()) then return true end
@@ -80,7 +82,7 @@ local function is_heard(key, id, wake)
   return reply.err ~= nil or reply[2] ~= 0
 end
 
--- Raises where somebody else's data stand in the place of the queue or of its waiters: they are left as they are.
+-- Raises an error if the keys of the queue or its waiters have somebody else's data, which is left as it is.
 local function look_at_queue(s)
   local first
   for at = -1, 0 do
@@ -94,8 +96,8 @@ local function look_at_queue(s)
   end
 end
 
--- Enters the queue, or shows life where one is in it already; returns the waiter's ticket, and how many wait. A ticket from an earlier reply
--- keeps the place that the claim had before the server forgot it, or before its turn passed unused.
+-- Adds a claim to the queue, or notes that a waiter has asked again. Returns its ticket, and how many wait. A claim may bring a ticket from an
+-- earlier reply: then it gets its old place back, if the server has lost it, or if its turn has passed unused.
 local function enqueue(s, id, claim)
   local first, record = not s.ticket, nil
   if not first or redis.call('EXISTS', s.queue, s.waiters) > 0 then
@@ -105,8 +107,8 @@ local function enqueue(s, id, claim)
   local w = record and parse_waiter(record) or claim
   local wake = claim.wake
   if wake == 's' then
-    -- It has subscribed to its sharded channel: by SPUBLISH, from this node on. While a slot moves the channel may still be where it was, and nobody
-    -- hear here: then by PUBLISH, until the session has followed and asks again.
+    -- The session has subscribed to its sharded channel, so wake it by SPUBLISH from this node. While a slot moves, the subscription may still be on
+    -- the former node. Then use PUBLISH, until the session has subscribed here and asks again.
     wake = here()
     if not is_heard(s.key, id, wake) then wake = 'c' end
   end
@@ -114,10 +116,10 @@ local function enqueue(s, id, claim)
   w.seen, w.wake, w.ttl, w.info = now, wake, claim.ttl, claim.info
   if not record then
     w.since = now
-    -- Several servers order their queues alike, because the time is proposed to them.
+    -- On a quorum this is the proposed time, so that all servers have the same order.
     w.ticket = claim.ticket > 0 and claim.ticket or VOTER and now_us or math.max((s.ticket or 0) + 1, claim.after + 1, now_us)
   end
-  -- Also where there is a record of it: the queue may have been deleted or evicted alone.
+  -- Also if there is a record already, because the queue alone may have been deleted or evicted.
   if redis.call('ZADD', s.queue, text(-w.priority), member_of(w.ticket, id)) == 1 then
     s.ticket = math.max(s.ticket or 0, w.ticket)
     redis.call('HSET', s.key, 'ticket', text(s.ticket))
@@ -131,7 +133,7 @@ local function enqueue(s, id, claim)
   end
   redis.call('HSET', s.waiters, id, waiter_text(w))
   local waiters = first and 1 or redis.call('ZCARD', s.queue)
-  -- Who is alone may have made these keys: they go with the last waiter, while the lock is held on.
+  -- A waiter that is alone may have made these keys just now. They disappear with the last waiter, although the lock is still held.
   if waiters == 1 or record then
     redis.call('PEXPIRE', s.queue, KEEP_QUEUE)
     redis.call('PEXPIRE', s.waiters, KEEP_QUEUE)
@@ -140,8 +142,8 @@ local function enqueue(s, id, claim)
   return w.ticket, waiters
 end
 
--- A lease now ends in `lease` ms, sooner than those who wait may count with. Each asks at least twice in its own lease, and several times
--- in a claim window: the first whom that does not bring here in time is told to ask, and so hears of the end.
+-- A new lease ends in `lease` ms, which may be sooner than the waiters expect. Each of them asks at least twice in its own lease, and several times
+-- in a claim window. If that is too late, this tells the first such waiter to ask now, so that it learns of the end.
 local function forewarn(s, lease)
   if lease >= CLAIM_WINDOW / 2 then return end
   for _, member in ipairs(redis.call('ZRANGE', s.queue, 0, FOREWARN_BOUND - 1)) do
@@ -152,8 +154,9 @@ local function forewarn(s, lease)
   end
 end
 
--- Grants to the heads of the queue while they fit. The claim `own`, whose caller reads the reply, gets its whole lease and no message;
--- returns its token if it was granted, and whether others wait behind it. Everybody else gets a claim window and is told; who has gone is passed over.
+-- Grants the lock to the first waiters in the queue, as many as fit. They get a message, and a claim window. Waiters whose processes are gone are
+-- skipped. The claim `own` belongs to this call: it gets `lease` ms and no message. Returns its token if it was granted, and whether others wait
+-- behind it.
 local function pump(s, own, lease)
   local own_token, own_followed, shortest
   for _ = 1, PUMP_BOUND do
@@ -170,19 +173,19 @@ local function pump(s, own, lease)
     local w = record and parse_waiter(record)
     if not w then look_at_queue(s) end
     if w and w.seen > now then
-      -- The clock was set back: it has its time from now on.
+      -- The server's clock was set back. So count its time from now on.
       w.seen = now
       redis.call('HSET', s.waiters, id, waiter_text(w))
     end
     if not w or now - w.seen > WAITER_LIFE then
       dequeue(s, id, member)
     elseif not fits(s, w.mode, w.permits, w.limit) then
-      -- Who has gone does not stand in the way of those behind, who may fit.
+      -- It does not fit. If its process is gone, skip it, because those behind may fit.
       if id == own or is_heard(s.key, id, w.wake) then break end
       dequeue(s, id, member)
       recall(s.key, id, w.wake)
     else
-      -- The removal comes first: it is never refused for want of memory, and after it the writes of this script are not either.
+      -- Remove it first. That is allowed even if the server's memory is full, and so are all writes of this script after it.
       dequeue(s, id, member)
       if id == own then
         own_token, own_followed = grant(s, id, w, lease), followed

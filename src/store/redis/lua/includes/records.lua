@@ -1,9 +1,11 @@
--- Defines how holders and waiters are written, as text with the free-form info last. The first letter of a holder's record is its mode:
---   x info                                  exclusive: the rest stands in the state's summary (1 permit, ends, span, token)
---   c permits expires lease token info      counted (times in ms; no blank behind a letter)
---   w expires                               an id that was withdrawn before its request came; holds nothing
+-- Defines the texts for holders and waiters. `info` is the claimant's own text and comes last. The first letter of a holder is its mode, without a
+-- blank after it:
+--   x info                                  exclusive. The rest is in the summary of the state: ends, span, token
+--   c permits expires lease token info      counted: a semaphore or a reader. Times are in ms
+--   w expires                               an id that was withdrawn before its request came. It holds nothing
 -- waiter: mode permits limit ttl priority ticket seen since wake info
---   wake as in ops/acquire; behind an s stands the node on which its session was subscribed
+--   seen, since: when it has last asked, and when it came
+--   wake: as in ops/acquire. An s is followed by the node on which the session has subscribed
 
 local function holder_text(h)
   if h.mode == 'x' then return 'x' .. h.info end
@@ -11,7 +13,7 @@ local function holder_text(h)
   return string.format('c%.0f %.0f %.0f %.0f ', h.permits, h.expires, h.lease, h.token) .. h.info
 end
 
--- When the server's clock stepped back, a lease would seem to last for ever: it never lasts longer than its length from now.
+-- If the server's clock was set back, a lease would last too long. So it ends after its length from now at the latest.
 local function parse_holder(s, record)
   local mode = string.sub(record, 1, 1)
   if mode == 'x' then

@@ -1,26 +1,29 @@
--- Defines the state of one name: a hash with one field per holder (its id, which has a dot in it) and these summary fields:
---   token   the last fencing token that was given  mode    of the present holders: x exclusive, c counted
---   used    permits in use                         limit   of counted claims, while the name is in use: see `grant`
---   ends    the exclusive holder's lease ends then, or: no counted holder's lease ends before
---   span    the exclusive holder's lease, or: the longest of the counted ones
---   ticket  the last place given, while there is a queue       gone  the first mark of a withdrawn id ends then
---   most    the largest limit of those who have waited while the name is in use, where that was larger than `limit`
+-- Defines the state of one name: a hash with a field for each holder (its id, which has a dot in it), and these fields:
+--   token   the last fencing token
+--   mode    of the present holders: x exclusive, c counted
+--   used    how many permits are in use
+--   limit   of counted claims, while the name is in use: see `grant`
+--   ends    when the lease of an exclusive holder ends. With counted holders: no lease ends before
+--   span    the length of the exclusive holder's lease, or of the longest one of counted holders
+--   ticket  the last ticket, while there is a queue
+--   gone    when the first mark of a withdrawn id ends
+--   most    the largest limit of all waiters since the name is in use, if it is larger than `limit`
 
--- An id that was withdrawn before its request arrived is refused for this long.
+-- How long an id is refused that was withdrawn before its request came.
 local KEEP_WITHDRAWN = 30000
 
--- tostring() and redis.call() both round large numbers or write them with an exponent, and %d is cut to 32 bits on some builds.
+-- tostring() and redis.call() may round large numbers, or write them with an exponent. %d is cut to 32 bits on some servers.
 local function text(n)
   return string.format('%.0f', n)
 end
 
 --- @include "includes/records"
 
--- A token that lies less than three years (in us) from now is ours. Others may be as well: dates are wrong at times, and it may be that of now or of then.
+-- A token that is less than three years (in us) from now is certainly ours. Others may be ours too, because a server's date can be wrong.
 local AGES = 1e14
 
--- The first write of a call is refused while the server's memory is full, unless it removes something, be that there or not; then so is none that
--- follows. Whoever holds a lock or waits in the queue does so before it writes anything.
+-- Makes sure that writes succeed although the server's memory is full. Then a script may only write after it has removed something, even if that did
+-- not exist. To be called first for holders and waiters, but not for new claims.
 local function claim_room(key)
   redis.call('HDEL', key, '')
 end
@@ -35,14 +38,14 @@ local function load(key, id)
   }
   if not (math.abs(now_us - s.token) < AGES) then
 --- @include "includes/ours"
-    -- That of somebody else is left as it is.
+    -- Somebody else's data is left as it is.
     if not is_ours() then error({ err = 'FOREIGN hash ' .. key }) end
   end
   s.mine = f[10] and parse_holder(s, f[10]) or nil
   return s
 end
 
--- The state outlives the longest lease in it by KEEP_TOKEN, and a token that is ahead of the clock.
+-- Sets when the state expires: KEEP_TOKEN after its longest lease, and not before the clock has passed its token.
 local function keep(s, lease)
   local ttl = math.max(lease + KEEP_TOKEN, s.token / 1000 - now + PASSED)
   if s.span <= lease or redis.call('PTTL', s.key) < ttl then
@@ -50,7 +53,7 @@ local function keep(s, lease)
   end
 end
 
--- Writes the summary if it is not what the server has, or clears an idle name down to its last token.
+-- Writes the summary if it has changed. If nobody uses the name any more, removes everything except the last token.
 local function save(s)
   if s.used == 0 and not s.ticket then
     s.limit = nil
@@ -73,7 +76,7 @@ local function fits(s, mode, permits, limit)
   return limit == 0 or s.used + permits <= limit
 end
 
--- Whether there may be a claim that could be granted now.
+-- Whether a waiter might be granted the lock now.
 local function has_room(s)
   return s.used == 0 or (s.mode == 'c' and (s.limit == 0 or s.used < math.max(s.limit, s.most)))
 end
@@ -82,8 +85,9 @@ local function next_token(s)
   return math.max(s.token + TOKEN_STEP, now_us)
 end
 
--- Gives `id` what it claims for `lease` ms; returns the fencing token. Where claims name different limits each goes by its own, and the state has the
--- smallest, unless more permits are in use. Released versions refuse all others, also to a waiter that asks again: while somebody waits it stays.
+-- Grants a claim for `lease` ms, and returns the fencing token. If claims have different limits, each is admitted by its own. The state has the
+-- smallest one, unless more permits are in use. Released versions refuse claims with another limit, even if they wait already. So the limit does not
+-- change while somebody waits.
 local function grant(s, id, claim, lease)
   local first = s.used == 0
   local holder = {
@@ -105,7 +109,7 @@ local function grant(s, id, claim, lease)
   return holder.token
 end
 
--- The last token that a holder used under its grant, where it handed the lock off inside its process.
+-- Notes the last token that a process has used under its grant, after it has handed off the lock among its claims.
 local function note_token(s, token)
   if token <= s.token then return end
   s.token = token
@@ -113,7 +117,7 @@ local function note_token(s, token)
   keep(s, s.span)
 end
 
--- Makes the lease of holder `h` last `lease` ms from now, unless it lasts longer already.
+-- Makes the lease of holder `h` last `lease` ms from now. Never shortens it.
 local function extend(s, id, h, lease)
   if now + lease > h.expires then
     h.expires, h.lease = now + lease, lease
@@ -128,12 +132,12 @@ local function extend(s, id, h, lease)
   keep(s, h.lease)
 end
 
--- Whether a time that lies at most `span` ahead has come. A clock that stepped back shows in it as well.
+-- Whether a time has come that was set at most `span` ms ahead. Also true if it is further ahead, because the clock was set back.
 local function is_due(at, span)
   return at and (at <= now or at - now > span)
 end
 
--- Drops every holder whose lease is over, and every mark of a withdrawn id that is. Looks at nothing while none can be.
+-- Removes all holders whose leases have ended, and old marks of withdrawn ids. Reads nothing if there can't be any.
 local function sweep(s)
   if not is_due(s.ends, s.span) and not is_due(s.gone, KEEP_WITHDRAWN) then return end
   claim_room(s.key)
@@ -146,7 +150,7 @@ local function sweep(s)
       if h.expires <= now then
         redis.call('HDEL', s.key, id)
       else
-        -- Its end moves only where the clock was set back.
+        -- The text changes only if the clock was set back.
         local record = holder_text(h)
         if record ~= fields[i + 1] then redis.call('HSET', s.key, id, record) end
         if h.mode == 'w' then

@@ -1,8 +1,12 @@
--- Defines the end of the call on a server that may not vote. VOTER is false, or, on one of several independent servers, the name of a hash
--- whose field `until` says from when on (the server's ms) it may grant: by then what it may have granted and forgotten is over. Where there is
--- none, or a note that there was none (`blank`), the server has lost its memory or never had one; where `run` is not this run of the server, it was
--- restarted, perhaps with an old snapshot: whoever asks finds out which, and writes it (mark-voter.lua). To ask for the run takes as long as a whole call. LASTSAVE, which a restart changes too, does
--- not: while it is `saved`, noted in a later second than its own and so in this run, there was none.
+-- Defines what ends the call if a server of a quorum may not vote. VOTER is the key of the server's notes about itself (mark-voter.lua), or false
+-- without a quorum. The field `until` says when it may grant: then all grants are over that it may have forgotten.
+--
+-- There are two cases in which the process that asks has to find out more, and writes it there:
+--   - There are no notes, or only `blank`: the server has lost its data, or is new.
+--   - `run` is a former run: the server was restarted, perhaps with an old snapshot.
+--
+-- To ask for the run takes as long as a whole call. LASTSAVE is faster, and a restart changes it too. So its value is noted as `saved`, in a later
+-- second than that value. While LASTSAVE returns the same, there was no restart.
 if VOTER then
   local mark = redis.call('HMGET', VOTER, 'until', 'run', 'saved', 'blank', 'longest')
   if not mark[1] or mark[4] then return redis.error_reply('NOVOTE no memory of what was granted') end
@@ -15,7 +19,7 @@ if VOTER then
   end
   local left = mark[1] - now
   if left > 0 then
-    -- What it may have granted and forgotten is over after the longest lease, and the second that is added to it. More is left where the clock was set back.
+    -- All forgotten grants are over after the longest lease and one second. If more time is left, the clock was set back.
     if left > (mark[5] or left) + 1000 then
       left = mark[5] + 1000
       redis.pcall('HDEL', VOTER, '')
@@ -23,7 +27,7 @@ if VOTER then
     end
     return redis.error_reply('NOVOTE for ' .. string.format('%.0f', left) .. ' ms')
   end
-  -- It is over for good, also should the clock be set back. In as many digits as any other time.
+  -- The time is over for good, even if the clock is set back later. The text has as many digits as any other time.
   local over = '0000000000000'
   if mark[1] ~= over then redis.pcall('HSET', VOTER, 'until', over) end
 end

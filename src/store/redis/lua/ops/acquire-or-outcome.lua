@@ -1,14 +1,17 @@
--- Defines acquire_or_outcome. Fields: as of acquire
--- Reply: as of acquire | { 6, text } what the last section under this name came to: the id holds nothing and waits for nothing
---   The outcome is a hash at <key>:outcome: its text; `until` when newcomers hear of it; the last `ticket` of those who waited then; and `length`, for how
---   many ms newcomers were to hear of it, behind the ticket and the end to which that belongs: released versions write those alone
+-- Defines acquire_or_outcome, for claims of `once`. Fields: as of acquire
+-- Reply: as of acquire | { 6, text } the outcome of the last section under this name. Then the id holds nothing, and does not wait
+--   The outcome is a hash at <key>:outcome:
+--     text    the outcome
+--     until   until when new claims get it
+--     ticket  the last ticket of the claims that waited when it was written. They get it too
+--     length  ticket, until, and for how many ms new claims get it. Counts only if the first two match, because released versions don't write it
 
 local function acquire_or_outcome(key, fields)
-  -- Until when newcomers hear of it: never for longer than its length from now, whatever became of the clock since.
+  -- Until when new claims get the outcome. If the clock was set back, that is its length from now at most.
   local function told_until(outcome, ends, ticket, length)
     if not ends then return 0 end
     local belongs, ms = string.match(length or '', '^(%d+ %d+) (%d+)$')
-    -- The ticket is the time at which it was written, unless others waited whose tickets were ahead of the clock.
+    -- Without `length`, the ticket tells when the outcome was written. It may be later, if the clock was behind the tickets.
     local lasts = belongs == ticket .. ' ' .. ends and tonumber(ms) or math.ceil(ends - ticket / 1000)
     if lasts < 0 or ends - now <= lasts then return tonumber(ends) end
     ends = text(now + lasts)
@@ -20,17 +23,17 @@ local function acquire_or_outcome(key, fields)
 
   local outcome = key .. ':outcome'
   local known = redis.call('HMGET', outcome, 'text', 'until', 'ticket', 'length')
-  -- There is one, or this would be an acquire: see batch.lua.
+  -- There is a key, or batch.lua would have called acquire.
   if not known[3] then error({ err = 'FOREIGN hash ' .. outcome }) end
   local id, _, claim = parse_claim(fields)
   local record = redis.call('HGET', key .. ':waiters', id)
   local ticket = record and parse_waiter(record).ticket or claim.ticket
   if ticket > 0 and ticket <= tonumber(known[3]) or now < told_until(outcome, known[2], known[3], known[4]) then
     if record then dequeue({ queue = key .. ':queue', waiters = key .. ':waiters' }, id, member_of(ticket, id)) end
-    -- Meanwhile it may have been granted the lock. Whoever is next in the queue goes on.
+    -- The claim may have been granted the lock meanwhile. Release it for the next in the queue.
     if ticket > 0 then release(key, id .. ' 0 0 0') end
     return { 6, known[1] }
   end
-  -- After the clock was set back, a place would else seem to be from before the outcome.
+  -- The new ticket must be larger than that of the outcome, even if the clock was set back. Otherwise the claim would seem to have waited for it.
   return acquire(key, fields, tonumber(known[3]))
 end

@@ -1,9 +1,9 @@
 -- Defines acquire. Fields: id mode permits limit ttl priority ticket queue(0|1|2:token|3:token) wake info
---   queue: 0 one attempt; 1 wait; 2 wait, and a grant up to this token goes back to whoever is first in the queue; 3 let go of such a grant, and
---   ask for nothing. A later grant is none of the business of a request that comes late
+--   queue: 0 one attempt; 1 wait; 2:token first give back a grant up to this token, to the first in the queue, then wait; 3:token only give it back.
+--   It names the token because a late request must not give back a later grant
 --   wake: p PUBLISH, c PUBLISH on a Cluster, s SPUBLISH, - none
--- Reply: 1 token lease others-wait(0|1) granted | 0 ticket ms-to-the-next-lease's-end number-of-waiters waiting | 2 busy | 3 limit conflict: it names
---   a limit and others want none, or the other way round | 4 withdrawn
+-- Reply: 1 token lease others-wait(0|1) granted | 0 ticket ms-to-the-next-lease's-end number-of-waiters waiting | 2 busy | 3 limit conflict: readers
+--   and a semaphore meet on one name | 4 the id was withdrawn before
 
 local function parse_claim(fields)
   local id, mode, permits, limit, ttl, priority, ticket, queue, wake, info =
@@ -23,8 +23,8 @@ local function waiting(s, ticket, waiters)
   return table.concat({ '0', text(ticket), text(s.ends and math.max(0, s.ends - now) or CLAIM_WINDOW), waiters }, ' ')
 end
 
--- Of several servers too few granted the same claim: each takes its grant back, and gives it to whoever is first in its queue. That is the same
--- claim on all of them, be it this one.
+-- For a quorum, if too few servers have granted the same claim. Takes the grant back, and grants the lock to the first in the queue: the same claim
+-- on all servers, perhaps this one.
 local function yield(s, id, claim, again)
   redis.call('HDEL', s.key, id)
   s.used, s.mine, s.dirty = s.used - s.mine.permits, nil, true
@@ -37,7 +37,7 @@ local function yield(s, id, claim, again)
   return waiting(s, ticket, waiters)
 end
 
--- `after`: a new place in the queue gets a larger ticket
+-- after: a new ticket must be larger than this
 local function acquire(key, fields, after)
   local id, queue, claim = parse_claim(fields)
   claim.after = after or 0
@@ -47,20 +47,20 @@ local function acquire(key, fields, after)
   if s.mine and claim.upto and s.mine.token <= claim.upto then return yield(s, id, claim, queue == '2') end
   if queue == '3' then return '2' end
   if s.mine then
-    -- The same request again: its reply was lost, or its wake-up was.
+    -- The claim holds the lock already, but the reply or the message was lost.
     extend(s, id, s.mine, claim.ttl)
-    -- The last of a queue may be the one that asks: its ticket stays until the next call that moves the queue on.
+    -- Look whether others wait, because `ticket` is removed only by the next call of pump.
     return granted(s.mine.token, claim.ttl, s.ticket and redis.call('EXISTS', s.queue) or 0)
   end
   if no_memory and claim.ticket == 0 and not redis.call('HGET', s.waiters, id) then error(no_memory) end
   if not s.ticket and claim.ticket > 0 and redis.call('EXISTS', s.queue) == 1 then
-    -- The state was deleted or evicted under a queue: without this, who asks next would pass by it and stay in it.
+    -- The state was deleted or evicted, but not the queue. Without this, the next claim would overtake it.
     s.ticket = claim.ticket
     claim_room(key)
     redis.call('HSET', s.key, 'ticket', text(s.ticket))
   end
   if s.ticket and s.used == 0 then
-    -- Nobody holds it, yet there is a queue: the leases have just ended, and this call moves the queue on.
+    -- Nobody holds the lock, but there is a queue: a lease has just ended. So grant the lock to the next.
     local token, followed = pump(s, id, claim.ttl)
     if token then return granted(token, claim.ttl, followed) end
   end
@@ -77,7 +77,7 @@ local function acquire(key, fields, after)
   if queue == '0' and not (s.ticket and has_room(s)) then
     return '2'
   end
-  -- Whoever goes first by priority and place goes first, be it this claim.
+  -- Enter the queue first, so that priority and ticket decide who is granted the lock. It may be this claim.
   local ticket, waiters = enqueue(s, id, claim)
   local token, followed = pump(s, id, claim.ttl)
   if token then return granted(token, claim.ttl, followed) end

@@ -1,6 +1,6 @@
 -- Defines downgrade. Fields: id token
---   token: the last that was used under the grant
--- Reply: 1 the id is a reader now | 0 nothing is held under this id | 3 limit others want permits of a limit, and nothing was changed
+--   token: the last one that was used under the grant
+-- Reply: 1 the id is a reader now | 0 nothing is held under this id | 3 limit others use the name as a semaphore, and nothing was changed
 
 local function downgrade(key, fields)
   local id, token = string.match(fields, '^(%S+) (%d+)$')
@@ -14,7 +14,7 @@ local function downgrade(key, fields)
   h.mode, h.token = 'c', math.max(h.token, tonumber(token))
   s.mode, s.limit = 'c', 0
   redis.call('HSET', key, 'mode', 'c', 'limit', '0', id, holder_text(h))
-  -- What is wrong with the queue is told to those who wait in it.
+  -- Ignore errors about the queue. Its waiters will get them.
   pcall(pump, s)
   save(s)
   return '1'

@@ -1,7 +1,7 @@
--- Defines force_release. Fields: the id of a holder, if it is to be taken from that one alone; else none
--- Reply: the number of holders that were removed; each of them is told that something changed
+-- Defines force_release. Fields: none | id: take the lock only from this holder
+-- Reply: how many holders were removed. Each gets a message that its state has changed
 
--- Removes all holders, or only one; returns how many still held.
+-- Removes all holders, or only one. Returns how many of them still held the lock.
 local function take_away(s, only)
   local removed, permits = 0, 0
   local fields = redis.call('HGETALL', s.key)
@@ -31,7 +31,7 @@ local function force_release(key, fields)
   local s = load(key, '-')
   local removed = take_away(s, fields ~= '' and fields or nil)
   if s.dirty then
-    -- What is wrong with the queue is told to those who wait in it.
+    -- Ignore errors about the queue. Its waiters will get them.
     pcall(pump, s)
     save(s)
   end

@@ -1,11 +1,11 @@
 -- Defines forget. Fields: none | =text
---   =text: only an outcome with this text is meant
--- Reply: 1 there was an outcome for newcomers | 0 there was none. Those who waited when it was made still hear of it
+--   =text: forget the outcome only if it has this text
+-- Reply: 1 new claims do not get the outcome any more | 0 there was none for them. Claims that waited when it was written still get it
 
 local function forget(key, fields)
   local outcome = key .. ':outcome'
   local until_ms, ticket = unpack(redis.call('HMGET', outcome, 'until', 'ticket'))
-  -- There is none, or it is somebody else's hash.
+  -- There is no outcome, or this is somebody else's hash.
   if not ticket then return '0' end
   if fields ~= '' and fields ~= '=' .. redis.call('HGET', outcome, 'text') then return '0' end
   redis.call('HDEL', outcome, 'until')

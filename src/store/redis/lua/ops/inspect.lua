@@ -1,9 +1,8 @@
--- Defines inspect. Fields: h, where only those are asked for who hold; else none
--- Reply: { 0, number of texts in the state, field, value, ..., number of members, member, ... in the order of grants, id, waiter, ... }
---   flat, because old clients lose what is nested deeper; nothing is changed
--- Or: 0, of a name that nobody holds or wants, from short/inspect
+-- Defines inspect, which changes nothing. Fields: none | h: only the holders
+-- Reply: { 0, number of texts in the state, field, value, ..., number of members, member, ... in the order of grants, id, waiter, ... }. It is flat,
+--   because old clients lose deeper arrays | 0 nobody holds or wants the name: from short/inspect
 
--- More waiters than this are not listed.
+-- How many waiters are listed.
 local LISTED = 10000
 
 local function append(list, texts)

@@ -1,8 +1,8 @@
--- Defines release_with_outcome. Fields: keep(ms) length release outcome
---   keep: for so long newcomers hear of the outcome; length: of the fields of the release, behind which the outcome stands
--- Reply: as of release; the outcome is kept only if the lock was held until now
+-- Defines release_with_outcome, for `once`. Fields: keep(ms) length release outcome
+--   keep: for how long new claims get the outcome; length: of the fields for the release, after which the outcome begins
+-- Reply: as of release. The outcome is kept only if the lock was held until now
 
--- How the information on a claimant ends that wants the outcome rather than the lock.
+-- The text about a claimant ends like this if the claim wants an outcome.
 local WANTS_OUTCOME = '"once"]'
 
 local function release_with_outcome(key, fields)
@@ -12,9 +12,9 @@ local function release_with_outcome(key, fields)
   local outcome = key .. ':outcome'
   local before = redis.call('HGET', outcome, 'ticket')
   if not before and redis.call('EXISTS', outcome) == 1 then error({ err = 'FOREIGN hash ' .. outcome }) end
-  -- Nobody waits, nor did when the section before ended, and newcomers are not to hear of it.
+  -- Nobody needs the outcome: there are no waiters, there is no former outcome, and new claims should not get it.
   if keep_ms == '0' and not (queued or before) then return '1' end
-  -- Every ticket that was given until now, also to who was dropped since and may ask again.
+  -- The last ticket until now. Claims that were dropped meanwhile and ask again have tickets too.
   local ticket = text(math.max(tonumber(queued or 0), tonumber(before or 0), now_us - 1))
   local ends = text(now + keep_ms)
   redis.call('HSET', outcome, 'text', string.sub(rest, length + 1), 'until', ends, 'ticket', ticket, 'length', ticket .. ' ' .. ends .. ' ' .. keep_ms)

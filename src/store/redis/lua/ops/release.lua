@@ -1,12 +1,12 @@
 -- Defines release. Fields: id keep(ms) withdraw(0|1) token
---   keep: the name stays taken for that long; withdraw: also leave the queue, and refuse the id should its request come later;
---   token: the last that was used under the grant, or 0
+--   keep: for how long nobody else gets the name; withdraw: also leave the queue, and refuse the id if its request comes later;
+--   token: the last one that was used under the grant, or 0
 -- Reply: 1 released | 0 nothing was held under this id
 
--- Behind the id of a holder that was released and is kept for a while.
+-- Appended to the id of a holder that was released, but keeps the name for a while.
 local KEPT = '.kept'
 
--- An id that is neither holder nor waiter may still be under way: remember for a while that it is not wanted.
+-- Removes a waiter. If there is none, the claim's request may still be under way, so note for a while that the id must be refused.
 local function withdraw(s, id)
   local record = redis.call('HGET', s.waiters, id)
   if record then
@@ -18,7 +18,7 @@ local function withdraw(s, id)
   local function mark(call)
     return call('HSET', s.key, id, holder_text({ mode = 'w', expires = expires }), 'gone', text(s.gone))
   end
-  -- It has to be remembered while memory is full as well. But then this call is not to make others' claims possible.
+  -- The mark must be written even if the server's memory is full. But then new claims of the same call must still be refused: see no_memory.
   local written = mark(redis.pcall)
   if type(written) == 'table' then
     if string.find(written.err, 'OOM ', 1, true) then no_memory = written end
@@ -35,7 +35,7 @@ local function release(key, fields)
   local h = s.mine
   local held = h and h.mode ~= 'w' and h.expires > now
   if held and keep_ms > 0 then
-    -- From here on it belongs to nobody: under another id, it can't be renewed or released any more.
+    -- Continue the lease under another id, so that nobody can renew or release it.
     redis.call('HDEL', s.key, id)
     note_token(s, tonumber(token))
     h.expires, h.lease = now + keep_ms + 1, keep_ms + 1
@@ -47,14 +47,14 @@ local function release(key, fields)
     return '1'
   end
   if held then
-    -- First, and by a command that is never refused for want of memory.
+    -- Remove it first. That is allowed even if the server's memory is full.
     redis.call('HDEL', s.key, id)
     s.used, s.mine, s.dirty = s.used - h.permits, nil, true
     note_token(s, tonumber(token))
   elseif not h and withdrawn == '1' then
     withdraw(s, id)
   end
-  -- What is wrong with the queue is told to those who wait in it; the release has been done.
+  -- Ignore errors about the queue. Its waiters will get them, and the lock is released.
   pcall(function()
     sweep(s)
     pump(s)

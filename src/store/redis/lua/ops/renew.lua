@@ -1,6 +1,6 @@
--- Defines renew. Fields: id ttl, and where the lock was handed off inside its process: token info
--- Reply: 1 the lease lasts at least ttl ms from now | 0 nothing is held under this id, and nothing was re-created | 2 as 1, but the token stays:
---   on one of several servers the new one is neither behind the holder's own, nor larger than all others
+-- Defines renew. Fields: id ttl, and token info if the lock was handed off inside its process
+-- Reply: 1 the lease lasts at least ttl ms from now | 0 nothing is held under this id, and nothing was made | 2 as 1, but the token was not changed.
+--   That happens on a quorum, if the new token is neither one of the holder's spare tokens, nor larger than all others
 
 local function renew(key, fields)
   local id, ttl, token, info = string.match(fields, '^(%S+) (%d+) ?(%d*) ?(.*)$')

@@ -1,5 +1,5 @@
--- Defines steal. Fields: as of acquire, of an exclusive claim
--- Reply: as of acquire; always granted, unless the id was withdrawn. Those who held the name are told that something changed
+-- Defines steal, which takes the lock from its holders. Fields: as of acquire, for an exclusive claim
+-- Reply: as of acquire, and always granted unless the id was withdrawn. The former holders get a message that their state has changed
 
 local function steal(key, fields)
   local id, _, claim = parse_claim(fields)

@@ -1,5 +1,5 @@
--- Defines acquire_beside: as acquire (see ops/), for exclusive claims, which wait outside of any queue.
--- Reply: as acquire, and 5 key reason: what stands in the place of a lock of halocksmith 2 is none
+-- Defines acquire_beside: the same as acquire (see ops/) for exclusive claims, but without a queue.
+-- Reply: as of acquire | 5 key reason: there is something else in the place of the lock of halocksmith 2
 
 local function acquire_beside(key, fields)
   local id, queue, claim = parse_claim(fields)
@@ -17,10 +17,10 @@ local function acquire_beside(key, fields)
     if not s.ticket then
       local token = grant(s, id, claim, claim.ttl)
       show(key)
-      -- Who else asks is not known: as if others did, so that no process keeps the lock for its own claims.
+      -- Without a queue, nobody knows whether others wait. Say that they do, so that no process keeps the lock for its own claims.
       return granted(token, claim.ttl, 1)
     end
-    -- Those who wait in the queue of the other protocol go first.
+    -- Claims in the queue of the default protocol go first.
     pump(s)
     if s.used > 0 then show(key) end
   end

@@ -1,4 +1,4 @@
--- Defines renew_beside, release_beside, force_release_beside: the operations of the same names (see ops/), and what they mean for the lock of halocksmith 2.
+-- Defines renew_beside, release_beside, force_release_beside: the operations of these names (see ops/), which also change the lock of halocksmith 2.
 
 local function renew_beside(key, fields)
   local reply = renew(key, fields)
@@ -6,14 +6,14 @@ local function renew_beside(key, fields)
   return reply
 end
 
--- Without regard to what the text says by now: it is ours to remove while the state says so.
+-- Does not look at the lock of halocksmith 2: while the state says that we hold the lock, we may remove it.
 local function release_beside(key, fields)
   local reply = release(key, fields)
   if reply == '1' then show(key) end
   return reply
 end
 
--- Also from a process of halocksmith 2, which does not hear of it.
+-- Takes the lock from a process of halocksmith 2 too, which gets no message.
 local function force_release_beside(key, fields)
   local removed = force_release(key, fields)
   -- A process of halocksmith 2 has no id.

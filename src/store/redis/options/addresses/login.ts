@@ -1,11 +1,11 @@
 /**
- * User and password before the host of a URL. Passwords are often pasted in as they are, although some of their characters end the part of a
- * URL that they stand in. Where only one reading makes sense, that is taken; else the character is named. The password itself never is.
+ * Reads user and password from a URL. People often paste a password as it is, although some characters have a meaning in a URL. If only one
+ * reading makes sense, that is used. Otherwise an error names the character, and never shows the password.
  */
 
 import { isUnset, type Refuse, type ServerSettings } from './settings.js'
 
-/** `user:password@host:port/…` in two: the login, if there is one, and the rest. */
+/** Splits `user:password@host:port/…` into the login, if there is one, and the rest. */
 export function splitLogin(text: string, refuse: Refuse): [login: string | undefined, rest: string] {
   const at = text.lastIndexOf('@')
   if (at === -1) return [undefined, text]
@@ -17,7 +17,7 @@ export function splitLogin(text: string, refuse: Refuse): [login: string | undef
   return [login, text.slice(at + 1)]
 }
 
-/** The character at which an address may have ended, so that the last @ is part of something else: a parameter, or a comment. */
+/** Finds a character that may end the address before the last @, which then belongs to a parameter or a comment. Undefined: there is none. */
 function endOfAddress(login: string): string | undefined {
   // `cache:6379/0?name=me@home`. But `:a/b@cache` is no address before the /.
   const first = login.search(/[/?#]/)
@@ -38,7 +38,7 @@ export function readLogin(login: string, refuse: Refuse): Pick<ServerSettings, '
   return { username: username || undefined, password: password || undefined }
 }
 
-/** As decodeURIComponent() does it; a % that can't be the beginning of an escape is a % where there are no escapes. */
+/** Decodes a part of a URL. Unlike `decodeURIComponent()`, it accepts a plain % if the text has no escapes. */
 export function decoded(text: string, refuse: Refuse): string {
   const hasOthers = /%(?![\da-f]{2})/i.test(text)
   if (hasOthers && !/%[\da-f]{2}/i.test(text)) return text
@@ -53,11 +53,11 @@ function escapeOf(character: string): string {
   return `can be read in two ways: a ${character} in a user or a password is written ${encodeURIComponent(character)}`
 }
 
-/** Whether each part between commas can be `host:port`, after a user and a password or without. */
+/** Whether each part between commas can be `host:port`, with or without a login before it. */
 function isAddresses(text: string): boolean {
   return text.split(',').every((one, i) => {
     const at = one.lastIndexOf('@')
-    // A single word and an @ in the middle of a list: rather a part of a password.
+    // In the middle of a list, a single word before an @ is most likely part of a password.
     if (i > 0 && at !== -1 && !one.slice(0, at).includes(':')) return false
     return /^\s*(\[[^[\]]+\]|[^:[\]\s]+)(:\d*)?\s*$/.test(one.slice(at + 1))
   })

@@ -1,4 +1,4 @@
-/** Options of a connection as members of an object: node-redis' own, and those that ioredis, older clients and halocksmith 2 have for the same. */
+/** Reads the options of a connection from an object, with the names of node-redis, and those of ioredis, older clients and halocksmith 2. */
 
 import { checkObject, checkWhole } from '../../../../checks.js'
 import { HIDDEN, LockOptionError } from '../../../../errors.js'
@@ -7,12 +7,12 @@ import { isUnset, LAST_DATABASE, type Refuse, readHost, readSwitch, type ServerS
 
 type Members = Readonly<Record<string, unknown>>
 
-/** The longest that Node's sockets know. */
+/** The longest time limit of Node's sockets. */
 const LONGEST_TIMEOUT_MS = 2 ** 31 - 1
-/** They make no sense without TLS. */
+/** Options that only make sense with TLS. */
 const OF_TLS = ['ca', 'cert', 'key', 'pfx', 'rejectUnauthorized']
 
-/** What the options say, but for `url`, which is text. */
+/** Reads all options except `url`. */
 export function readMembers({ url: _, ...given }: Members): ServerSettings {
   const { socket = {}, host, port, path, family, connectTimeout, tls, ssl, ...options } = given
   checkObject('socket', socket)
@@ -26,7 +26,7 @@ export function readMembers({ url: _, ...given }: Members): ServerSettings {
   }
   const more: Members = { ...(family !== undefined && { family }), ...(connectTimeout !== undefined && { connectTimeout }), ...ofSocket }
   const all = { ...more, ...secure?.options, ...secureSocket?.options }
-  // What else is in it is the client library's business; a time limit that is no number would end the process when it connects.
+  // Checked here, because a time limit that is no number would end the process later. The client checks all others.
   if (all.connectTimeout !== undefined) checkWhole('socket.connectTimeout', all.connectTimeout, 1, LONGEST_TIMEOUT_MS)
   return {
     ...readPlace(host ?? socketHost, port ?? socketPort, path ?? socketPath),
@@ -52,7 +52,7 @@ function readPlace(host: unknown, port: unknown, path: unknown): Pick<ServerSett
   return { host: named.host, port: numbered ?? named.port }
 }
 
-/** The host alone, or with a port behind it. */
+/** Reads a host, which may have a port behind it. */
 function readName(host: unknown): { host?: string; port?: number } {
   if (typeof host !== 'string') throw new LockOptionError('node.host', host, 'must be a host name or an address')
   const plain = unwrapped(host)
@@ -68,18 +68,21 @@ function readNumber(port: unknown): number {
   if (typeof port !== 'string') return checkWhole('port', port, 1, 65_535)
   const plain = unwrapped(port)
   if (plain === '' || isUnset(plain)) throw new LockOptionError('port', port, UNSET)
-  // Whatever else it is, it may be more than a port.
+  // Don't show it if it is no number, because it may be something secret.
   return checkWhole('port', /^\d{1,5}$/.test(plain) ? Number(plain) : HIDDEN, 1, 65_535)
 }
 
-/** Old clients took numbers as passwords. An empty text is none, as a variable has it that a server without a password leaves empty. */
+/**
+ * Reads a user name or a password. Numbers are accepted, as by old clients. An empty text means none: it may come from a variable that is
+ * left empty.
+ */
 function readText(option: 'username' | 'password', value: unknown): string | undefined {
   if (value === undefined || value === null || value === '') return undefined
   if (typeof value !== 'string' && typeof value !== 'number') throw new LockOptionError(option, HIDDEN, 'must be a string')
   return String(value)
 }
 
-/** Whether TLS is on, and its options: ioredis and older clients have them as an object, which by itself switches it on. */
+/** Reads whether TLS is on, and its options. For ioredis and older clients, an object with options switches it on. */
 function readTls(value: unknown, option: string): { tls: boolean; options?: Members } | undefined {
   if (value === undefined || value === null) return undefined
   if (typeof value === 'object' && !Array.isArray(value)) return { tls: true, options: value as Members }
@@ -88,7 +91,7 @@ function readTls(value: unknown, option: string): { tls: boolean; options?: Memb
   return { tls }
 }
 
-/** @throws LockOptionError there are options of TLS, and nothing says whether it is on: it would be off, with a password in plain text */
+/** @throws LockOptionError there are options for TLS, but it is not switched on: a password would be sent in plain text */
 export function checkTls({ tls, socket = {} }: ServerSettings): void {
   const option = OF_TLS.find((name) => socket[name] !== undefined)
   if (tls !== undefined || option === undefined) return

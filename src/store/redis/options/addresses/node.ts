@@ -1,4 +1,4 @@
-/** One entry of a list of nodes, whatever form it has. */
+/** Reads one entry of a list of nodes, in any of its forms. */
 
 import { checkObject, checkWhole } from '../../../../checks.js'
 import { HIDDEN, LockOptionError } from '../../../../errors.js'
@@ -7,13 +7,13 @@ import { readMembers } from './members.js'
 import { combine, type ServerSettings, UNSET } from './settings.js'
 import { readAddresses } from './text.js'
 
-/** Texts among the client's options that can't be meant for an address. */
+/** Options of the client that are texts, but can't be meant as an address. */
 const OTHER_TEXTS = new Set(['name', 'keyPrefix', 'clientInfoTag', 'maintNotifications', 'maintEndpointType'])
 
-/** Of two addresses for the same server. */
+/** For errors about two addresses for one server. */
 export const CHOOSE = "can't be given together with another address: choose one"
 
-/** What a node says; more than one, where a text names several. `before`: what the text before it in the list said. */
+/** Reads an entry. A text may name several nodes. @param before the settings of the text before it in the list, which also count here */
 export function readNode(given: unknown, before: ServerSettings): ServerSettings[] {
   if (isUrl(given)) return readUrl(given)
   const node = typeof given === 'object' && given !== null ? withGetters(given as Record<string, unknown>) : given
@@ -37,7 +37,7 @@ export function readNode(given: unknown, before: ServerSettings): ServerSettings
   return [own]
 }
 
-/** The value of an option `url`. */
+/** Reads the value of an option `url`. */
 export function readUrl(url: unknown): ServerSettings[] {
   if (typeof url === 'string') return readAddresses(url, 'url')
   if (isUrl(url)) return readAddresses(url.href, 'url')
@@ -45,9 +45,9 @@ export function readUrl(url: unknown): ServerSettings[] {
 }
 
 /**
- * What a text says goes before the options beside it, as in node-redis.
+ * Combines options with an address. The address takes precedence, as in node-redis.
  *
- * @throws LockOptionError they contradict each other about TLS
+ * @throws LockOptionError one says that TLS is on, and the other that it is off
  */
 export function combineWithText(options: ServerSettings, text: ServerSettings): ServerSettings {
   if (options.tls !== undefined && text.tls !== undefined && options.tls !== text.tls) {
@@ -55,12 +55,12 @@ export function combineWithText(options: ServerSettings, text: ServerSettings): 
     throw new LockOptionError('tls', options.tls, `contradicts the address, which is ${reason}`)
   }
   if (text.username === undefined && text.password === undefined) return combine(options, text)
-  // It would go before the login that the text has.
+  // The provider would take precedence over the login in the address.
   const { credentialsProvider: _, ...client } = options.client ?? {}
   return combine({ ...options, client }, text)
 }
 
-/** A host that is named, and is undefined, comes from a variable that is not set: it is not this machine. */
+/** Refuses an option `host` whose value is undefined. It most likely comes from a variable that is not set, and does not mean this machine. */
 export function refuseUnsetHost(options: Readonly<Record<string, unknown>>, { host, path }: ServerSettings): void {
   if (host !== undefined || path !== undefined) return
   for (const name of ['host', 'hostname']) {

@@ -1,6 +1,6 @@
 /**
- * Options by names that nothing here reads: other libraries' and misspelt ones. The client ignores what it does not know, and so a lock would be
- * on another server, or a password travel in plain text, without a word. What is not found here goes to the client.
+ * Refuses options with names from other libraries, and misspelt ones. A client ignores unknown options, so a lock could silently be on
+ * another server, or a password could be sent in plain text. All other options are passed to the client.
  */
 
 import { HIDDEN, LockOptionError } from '../../../../errors.js'
@@ -21,7 +21,7 @@ const OTHERS: Readonly<Record<string, string>> = {
   ...Object.fromEntries(['redis', 'connection', 'redisoptions', 'clientoptions', 'nodeclientoptions'].map((name) => [name, WHAT_IS_IN_IT])),
 }
 
-/** @throws LockOptionError one of these options is meant for something that has another name here */
+/** @throws LockOptionError one of these options has another name here */
 export function refuseOtherNames(options: Readonly<Record<string, unknown>>): void {
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined) continue
@@ -32,7 +32,7 @@ export function refuseOtherNames(options: Readonly<Record<string, unknown>>): vo
   }
 }
 
-/** Whether two words are the same, but for one letter too many, too few or wrong, or for two that changed places. */
+/** Whether two words differ only in one letter, or in two letters that have changed places. */
 function isSlip(a: string, b: string): boolean {
   let i = 0
   while (i < a.length && a[i] === b[i]) i += 1

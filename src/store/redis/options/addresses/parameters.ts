@@ -1,9 +1,9 @@
-/** What a URL says behind its `?`: the names that Redis clients have for it in common. */
+/** Reads the parameters of a URL, with the names that most Redis clients use. */
 
 import { decoded } from './login.js'
 import { isUnset, LAST_DATABASE, type Refuse, readSwitch, type ServerSettings } from './settings.js'
 
-/** Undefined: the value is none for this parameter. */
+/** Reads the value of a parameter. Undefined: the value is not valid. */
 type Reader = (value: string) => ServerSettings | undefined
 
 const database: Reader = (value) => (/^\d+$/.test(value) && Number(value) <= LAST_DATABASE ? { database: Number(value) } : undefined)
@@ -23,12 +23,12 @@ const PARAMETERS: Readonly<Record<string, Reader>> = {
   ssl: tls,
   username: text('username'),
   password: text('password'),
-  // 0 is both, as if it were not given: some hosting services ask for it because of ioredis, which takes 4 by default.
+  // 0 means both, as by default. Some hosting services recommend it because of ioredis, whose default is 4.
   family: (value) => (/^[046]$/.test(value) ? { socket: { family: Number(value) } } : undefined),
   protocol: (value) => (/^[23]$/.test(value) ? { client: { RESP: Number(value) } } : undefined),
 }
 
-/** The settings of each parameter. */
+/** Reads all parameters. */
 export function readParameters(query: string, refuse: Refuse): ServerSettings[] {
   const seen = new Set<string>()
   return query.split('&').flatMap((parameter) => {
@@ -36,7 +36,7 @@ export function readParameters(query: string, refuse: Refuse): ServerSettings[] 
     const equals = parameter.indexOf('=')
     const name = parameter.slice(0, equals === -1 ? undefined : equals).toLowerCase()
     const read = Object.hasOwn(PARAMETERS, name) ? PARAMETERS[name] : undefined
-    // What stands behind a password may be more of it, with an & that is not escaped; so may a word without a value.
+    // Don't show text that may be part of a password: what follows a password, if its & was not escaped, and a word without a value.
     const isName = equals !== -1 && !seen.has('password') && /^[a-z][a-z_.-]{0,30}$/.test(name)
     if (read === undefined)
       refuse(`has ${isName ? `the parameter ${name}, which is not known` : 'an unknown parameter'}; known are ${KNOWN}`)

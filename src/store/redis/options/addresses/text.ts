@@ -1,6 +1,6 @@
 /**
- * Addresses as text, in the forms that people know from Redis clients and from `.env` files. Several stand behind each other with commas; what
- * is said once, such as a password, is said of all that follow.
+ * Reads addresses that are texts, in the forms that people know from Redis clients and `.env` files. A text may have several addresses with
+ * commas between them. Settings such as a password also count for the addresses that follow.
  */
 
 import { HIDDEN, LockOptionError } from '../../../../errors.js'
@@ -8,7 +8,7 @@ import { decoded, readLogin, splitLogin } from './login.js'
 import { readParameters } from './parameters.js'
 import { combine, isUnset, LAST_DATABASE, type Refuse, readHost, type ServerSettings, UNSET, unwrapped, withoutPlace } from './settings.js'
 
-/** Whether TLS is used; undefined: a Unix socket. */
+/** Whether a scheme means TLS. Undefined: it is for Unix sockets. */
 const SCHEMES: Readonly<Record<string, boolean | undefined>> = {
   redis: false,
   rediss: true,
@@ -20,11 +20,11 @@ const SCHEME = /^([a-z][a-z\d+.-]*):\/\/(.*)$/is
 const NEXT_URL = /,(?=\s*[a-z][a-z\d+.-]*:\/\/)/i
 
 /**
- * The servers that a text names.
+ * Reads the servers in a text.
  *
- * @param option where the text was given, for errors
- * @param before what an earlier address of the same list said; an address with a scheme of its own does not go by it
- * @throws LockOptionError it names none, or can't be read with certainty. The error shows nothing of it but what can't be a password
+ * @param option the option that has the text, for errors
+ * @param before the settings of the address before it in the same list. They don't count for an address with a scheme
+ * @throws LockOptionError there is no server in it, or it can be read in several ways. The error shows no part that may be a password
  */
 export function readAddresses(text: string, option: 'url' | 'node', before: ServerSettings = {}): ServerSettings[] {
   const plain = unwrapped(text)
@@ -40,7 +40,7 @@ export function readAddresses(text: string, option: 'url' | 'node', before: Serv
     if (scheme === undefined && urls.length > 1)
       refuse('must begin with a scheme where one of its addresses has one: it says whether TLS is used')
     const found = scheme === undefined ? readPlain(url, withoutPlace(before), refuse) : readUrl(scheme.toLowerCase(), rest, refuse)
-    // A port alone is a node on this machine. What has the form of a URL has lost its host.
+    // In a list of nodes, a port alone means this machine. Everywhere else, the host is missing by mistake.
     const isLost = !isNode && found.some(({ host, path }) => host === undefined && path === undefined)
     return isLost ? refuse('names no host: perhaps an environment variable is not set; this machine is 127.0.0.1') : found
   })
@@ -59,7 +59,7 @@ function readUrl(scheme: string, rest: string, refuse: Refuse): ServerSettings[]
   })
 }
 
-/** Without a scheme. */
+/** Reads an address without a scheme. */
 function readPlain(text: string, before: ServerSettings, refuse: Refuse): ServerSettings[] {
   if (text.startsWith('/')) return text.split(',').map((path) => readPath(path, {}, refuse))
   if (text.includes('@')) refuse('has a user or a password and no scheme: write redis://user:password@host:port, or rediss:// for TLS')
@@ -69,7 +69,7 @@ function readPlain(text: string, before: ServerSettings, refuse: Refuse): Server
   return readPlaces(text, {}, refuse).map((one) => combine(before, one))
 }
 
-/** `host:port,host:port/database?parameters`. */
+/** Reads `host:port,host:port/database?parameters`. */
 function readPlaces(text: string, user: ServerSettings, refuse: Refuse): ServerSettings[] {
   const [, hosts = '', path = '', query = '', fragment] = /^([^/?#]*)(?:\/([^?#]*))?(?:\?([^#]*))?(#.*)?$/s.exec(text) ?? []
   if (fragment !== undefined) refuse('has a # in it, which means nothing here: in a user or a password it is written %23')
@@ -93,7 +93,7 @@ function readDatabase(path: string, refuse: Refuse): ServerSettings {
   return number === '' ? {} : { database }
 }
 
-/** One thing may be said twice, but not in two ways. */
+/** Combines settings. The same value may be given twice, but not two different ones. */
 function together(said: readonly ServerSettings[], refuse: Refuse): ServerSettings {
   return said.reduce((all, one) => {
     for (const name of ['tls', 'username', 'password', 'database'] as const) {
