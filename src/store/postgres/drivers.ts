@@ -1,4 +1,4 @@
-/** The libraries that connect to PostgreSQL: `pg`, and postgres.js. Of a caller's pool only its settings are used: its connections are for the caller. */
+/** Connects to PostgreSQL by `pg` or postgres.js. Of a caller's pool only the settings are used; its connections are left to the caller. */
 
 import { connect as connectSocket } from 'node:net'
 import { URL } from 'node:url'
@@ -6,7 +6,6 @@ import { requireInstalled } from '../../util/installed.js'
 import { StoreFailure } from '../store.js'
 import type { Driver, Row, Session, SessionEvents } from './session.js'
 
-/** How long it may take to connect. */
 export const CONNECT_MS = 5_000
 
 interface PgClient {
@@ -16,7 +15,7 @@ interface PgClient {
   unref(): void
   end(): Promise<void>
   readonly connection: { readonly stream: { destroy(): void } }
-  /** That of the server's process, as it was told when the connection was made. */
+  /** The server's process for this connection, as it was named at the beginning. */
   readonly processID: number | null
 }
 type PgClientClass = new (settings: object) => PgClient
@@ -33,7 +32,7 @@ interface PostgresJs {
   end(options?: object): Promise<void>
 }
 
-/** Something that a caller has: undefined if it is of neither library. */
+/** How to connect with the settings of a caller's client. Undefined: it is of neither library. */
 export function driverOf(client: unknown): Driver | undefined {
   const given = client as Partial<PgPool & PostgresJs> | null
   const isPostgresJs = typeof client === 'function' && typeof given?.unsafe === 'function' && typeof given.options === 'object'
@@ -59,7 +58,7 @@ export function driverOf(client: unknown): Driver | undefined {
   }
 }
 
-/** Connects to an address by `pg`. @throws StoreFailure that is not installed */
+/** How to connect to an address by `pg`. Connecting rejects with a StoreFailure if that is not installed. */
 export function driverFor(url: string): Driver {
   const connect = (events: SessionEvents) => {
     const { found, problem } = requireInstalled<{ Client: PgClientClass }>('pg')
@@ -78,10 +77,18 @@ async function connectPg(Client: PgClientClass, settings: object, events: Sessio
   client.on('error', events.ended)
   client.on('end', () => events.ended(new Error('the connection was closed')))
   client.on('notification', ({ channel, payload = '' }: { channel: string; payload?: string }) => events.notified(channel, payload))
+  const close = () => {
+    client.end().catch(() => undefined)
+    client.connection.stream.destroy()
+  }
   await client.connect()
   client.unref()
-  const { rows } = await client.query({ text: 'SELECT pg_backend_pid()::text AS pid', values: [] })
-  // Of a pooler in between another connection may be used each time, which does not know what was prepared.
+  const { rows } = await client.query({ text: 'SELECT pg_backend_pid()::text AS pid', values: [] }).catch((error) => {
+    // Otherwise each attempt to connect would leave a connection behind.
+    close()
+    throw error
+  })
+  // Behind a pooler each statement may use another connection, which does not know what was prepared on this one.
   const isDirect = rows[0]?.pid === `${client.processID}`
   const names = new Map<string, string>()
   const nameOf = (text: string): string => {
@@ -96,20 +103,17 @@ async function connectPg(Client: PgClientClass, settings: object, events: Sessio
   let last: Promise<unknown> = Promise.resolve()
   return {
     isDirect,
-    // One after the other: the library will not keep a line of its own for ever.
+    // One after the other, because pg deprecates sending a statement before the last one is answered.
     ask: (text, parameter) => {
       const asked = last.then(() => query(text, parameter))
       last = asked.catch(() => undefined)
       return asked
     },
-    close: () => {
-      client.end().catch(() => undefined)
-      client.connection.stream.destroy()
-    },
+    close,
   }
 }
 
-/** Its instances share nothing but their settings. A new one has a connection that is ours alone. */
+/** Makes a new instance with the settings of the caller's, so that the connection is ours alone. */
 async function connectPostgresJs({ options }: PostgresJs, turn: number, events: SessionEvents): Promise<Session> {
   const { found, problem } = requireInstalled<(settings: object) => PostgresJs>('postgres')
   if (found === undefined) throw new StoreFailure('refused', 'the package postgres, of which the client is, can’t be found', problem)
@@ -130,7 +134,10 @@ async function connectPostgresJs({ options }: PostgresJs, turn: number, events: 
       sql.end({ timeout: 0 }).catch(() => undefined)
     },
   }
-  await session.ask('SELECT 1', '')
+  await session.ask('SELECT 1', '').catch((error) => {
+    session.close()
+    throw error
+  })
   isOpen = true
   return session
 }
@@ -141,7 +148,7 @@ interface Address {
   readonly path?: string
 }
 
-/** As the library does it, but for a socket that lets the process end. Of several hosts each has its turn. */
+/** Connects like the library, but with a socket that does not keep the process alive. Several hosts are tried in turn. */
 function openSocket({ host, port, path }: Address, turn: number): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const socket = path

@@ -1,0 +1,18 @@
+import { expect, test, vi } from 'vitest'
+import { driverOf } from '../../../../src/store/postgres/drivers.js'
+
+test('a connection is closed if the server refuses its first statement', async () => {
+  const destroy = vi.fn()
+  class Client {
+    readonly connection = { stream: { destroy } }
+    readonly processID = 1
+    readonly on = () => this
+    readonly unref = () => {}
+    readonly connect = async () => {}
+    readonly end = async () => {}
+    readonly query = () => Promise.reject(new Error('canceling statement due to statement timeout'))
+  }
+  const connecting = driverOf({ options: {}, Client })?.connect({ notified: () => {}, ended: () => {} })
+  await expect(connecting).rejects.toThrow('statement timeout')
+  expect(destroy).toHaveBeenCalledOnce()
+})
