@@ -1,4 +1,7 @@
-/** Texts in a file, for the processes of one machine: who else is there, and what happens to the folder meanwhile. */
+/**
+ * The engine for a file that the processes of one machine share. It also notices when one of them ends, and when the folder is deleted or
+ * replaced.
+ */
 
 import { atExit } from '../../util/at-exit.js'
 import { pause } from '../../util/bounded.js'
@@ -12,13 +15,12 @@ import { Neighbours } from './neighbours.js'
 import { isBusy } from './sqlite.js'
 import { whoChanges } from './stopped.js'
 
-/** How often a process looks whether the folder is still there, and those that it can't connect to alive. */
+/** How often a process checks the folder, and the processes that it can't connect to. */
 const LOOK_MS = 500
-/** When one is looked at again whose connection has ended: after this time, twice as long, and so on. */
+/** When the connection to a process has ended, but not yet the process, it is checked again after this time, then twice this time, and so on. */
 const SECOND_LOOK_MS = 5
 const SECOND_LOOKS = 5
 
-/** The folder, as this process has it open. */
 interface Opened {
   readonly file: LockFile
   readonly neighbours: Neighbours
@@ -31,11 +33,11 @@ export class FileEngine implements Engine {
   canWake = true
   private opened: Opened | undefined
   private readonly listeners = new Map<string, Listener>()
-  /** Sessions elsewhere that somebody here has to do with, by their processes. */
+  /** For each other process, those of its sessions that hold a lock for which somebody here waits. */
   private readonly known = new Map<string, Set<string>>()
   private readonly line = new Line(() => new StoreFailure('unreachable', `locks in ${this.folder}: ${whoChanges(this.folder)}`))
   private readonly checking = new Map<string, Promise<boolean>>()
-  /** The folder was lost, and with it what is held, perhaps: those who hold it have to hear of that. */
+  /** Why locks that are held here may be lost. The listeners still have to be told. */
   private loss: StoreFailure | undefined
   private looking: Timer | undefined
   private closed = false
@@ -95,7 +97,7 @@ export class FileEngine implements Engine {
         nowMs: file.now(),
         texts: found.map((row) => ({ name: this.nameOf(row.name), text: row.state })),
         isListening: (session: string) => sessions.has(session),
-        // All names that begin with the same text stand together.
+        // Names are sorted, so those with the same beginning follow each other.
         next: next?.startsWith(key) ? next : undefined,
       }
     })
@@ -118,14 +120,14 @@ export class FileEngine implements Engine {
     const { opened } = this
     if (opened === undefined) return
     try {
-      // Read without a change, which would hold up others.
+      // Only read: a transaction would hold up other processes.
       const { sql } = opened.file
       for (const process of this.processesOf(sql, sessions)) opened.neighbours.watch(process)
       const gone = sessions.filter((session) => processOf(sql, session) === undefined)
-      // Between the answer and now: nobody will tell of it any more.
+      // They ended after the store's reply, and nobody will report it again.
       if (gone.length > 0) void this.ended(gone, false).catch(() => undefined)
     } catch {
-      // Whoever waits asks again, and comes by here once more.
+      // The waiter asks again soon, which leads here once more.
     }
   }
 
@@ -144,10 +146,12 @@ export class FileEngine implements Engine {
     this.closed = true
     this.looking?.cancel()
     this.listeners.clear()
+    // Otherwise the next holder would learn of its grant only when it asks again.
+    await this.opened?.neighbours.sent()
     if (this.opened !== undefined) this.end(this.opened)
   }
 
-  /** The first attempt is made at once, also in a process that is about to end; but behind what was asked for before, as over a connection. */
+  /** Tries at once, so that it works even in a process that is about to end. If earlier changes still wait, it waits behind them. */
   private async transact<Result>(work: Work<Result>): Promise<Result> {
     const done = this.line.isEmpty ? this.attempt(work, true) : BUSY
     return done === BUSY ? this.line.stand(() => this.attempt(work)) : (done as Result)
@@ -164,7 +168,7 @@ export class FileEngine implements Engine {
     }
   }
 
-  /** Opens the folder; anew if it was deleted or replaced, when nothing that was held in it counts any more. */
+  /** Opens the folder. If it was open before, it has been deleted or replaced, and all locks in it are lost. */
   private open(): Opened {
     if (this.opened !== undefined) {
       this.end(this.opened)
@@ -193,7 +197,7 @@ export class FileEngine implements Engine {
     return opened
   }
 
-  /** Whoever had something here may not have it any more, and finds out by asking as soon as that can be. */
+  /** Tells all listeners that their locks may be lost, and to ask again once the folder is open. */
   private doubt(): void {
     const { loss, opened } = this
     if (loss === undefined) return
@@ -212,12 +216,12 @@ export class FileEngine implements Engine {
       if (!this.isInOrder()) this.attempt((sql, opened) => this.putInOrder(sql, opened))
       this.opened?.neighbours.watchAgain()
     } catch {
-      // Whoever asks for a lock is told why.
+      // The next claim fails with the reason.
     }
     this.doubt()
   }
 
-  /** Whether others still see this process, and all that listen here. Nobody is held up by looking. */
+  /** Whether other processes still see this one and its sessions. It only reads, so it holds up nobody. */
   private isInOrder(): boolean {
     const { opened } = this
     opened?.file.checkJournal()
@@ -235,25 +239,25 @@ export class FileEngine implements Engine {
     }
   }
 
-  /** Those that were killed, and that nobody waited for. */
+  /** Looks for processes that were killed while nobody waited for them. */
   private async lookAtStrangers({ neighbours }: Opened): Promise<void> {
     try {
       for (const process of neighbours.strangers()) await this.checkEnd(process)
     } catch {
-      // The next who comes does it.
+      // The next process that opens the folder does it.
     }
   }
 
-  /** The connection to a process has ended, or there is none. The system may not have taken all from it yet. */
+  /** The connection to a process has ended or failed. The process may be ending, and its file still be locked for a moment. */
   private async lost(process: string, times = 0): Promise<void> {
     const hasEnded = await this.checkEnd(process).catch(() => false)
     if (hasEnded || this.closed || times === SECOND_LOOKS) return
     machineClock.after(SECOND_LOOK_MS * 2 ** times, () => void this.lost(process, times + 1))
   }
 
-  /** Whether a process has ended; what it had is free then. */
+  /** Whether a process has ended. If so, its locks are freed. */
   private checkEnd(process: string): Promise<boolean> {
-    // To look may be to try to connect, and if that fails it is to be looked at.
+    // A check may try to connect, and a failure to connect starts a check: so there is only one at a time.
     const checking = this.checking.get(process) ?? this.checkEndNow(process).finally(() => this.checking.delete(process))
     this.checking.set(process, checking)
     return checking
@@ -264,7 +268,7 @@ export class FileEngine implements Engine {
     if (this.closed || opened === undefined || (await opened.neighbours.isAlive(process))) return false
     if (await this.isOnlyHidden(process, opened)) return false
     const entered = await this.transact((sql, { neighbours }) => {
-      // It had just begun to live when it was looked at.
+      // It was only starting when it was checked.
       if (neighbours.seemsAlive(process)) return undefined
       const rows = sql.sessionsOf.all(process) as { session: string }[]
       sql.leaveAll.run(process)
@@ -278,7 +282,7 @@ export class FileEngine implements Engine {
     return true
   }
 
-  /** Somebody may have cleaned the folder: whoever lives puts things in order then. */
+  /** Whether the process is alive after all, and only its file was deleted: a living process creates it again within {@link LOOK_MS}. */
   private async isOnlyHidden(process: string, { file, neighbours }: Opened): Promise<boolean> {
     if (!neighbours.isHidden(process) || file.sql.sessionsOf.all(process).length === 0) return false
     await pause(machineClock, 2 * LOOK_MS)
@@ -299,7 +303,7 @@ export class FileEngine implements Engine {
   }
 
   private tell(message: Message, process: string | undefined): void {
-    // To this process a little later, as over a network.
+    // To a session of this process, too, messages arrive after the operation, as over a network.
     if (this.listeners.has(message.session)) {
       void Promise.resolve().then(() => this.listeners.get(message.session)?.heard(message.text))
     } else if (process !== undefined) {
@@ -318,7 +322,7 @@ export class FileEngine implements Engine {
     for (const listener of this.listeners.values()) listener.warning('NO_WAKE_UP', text)
   }
 
-  /** The last that the process does: what it held is free as soon as others see that it has ended. */
+  /** Runs when the process exits, so that others need not find out that it has ended. */
   private readonly leave = (): void => {
     if (this.opened !== undefined) this.end(this.opened)
   }
@@ -331,7 +335,7 @@ export class FileEngine implements Engine {
     try {
       isTidy = file.attempt((sql) => void sql.leaveAll.run(neighbours.id), true) !== BUSY
     } catch {
-      // Whoever asks next finds out that it has ended.
+      // Others will notice that this process has ended.
     }
     neighbours.end(isTidy)
     file.close()
@@ -349,7 +353,7 @@ interface Row {
   readonly state: string
 }
 
-/** Undefined: it was cut off, or is by somebody else. */
+/** Undefined: the line is incomplete, or not ours. */
 function messageIn(line: string): Message | undefined {
   try {
     return JSON.parse(line) as Message
@@ -358,7 +362,7 @@ function messageIn(line: string): Message | undefined {
   }
 }
 
-/** Any text as one that SQLite can compare: without NUL. */
+/** Escapes a name as in JSON, because SQLite compares texts only up to a NUL. */
 function keyOf(name: string): string {
   return JSON.stringify(name).slice(1, -1)
 }

@@ -1,6 +1,6 @@
 /**
- * `locks.db`: what the processes of a machine have in common. The file is the truth, and no process is special: each may be killed at any moment, also in the middle of a
- * change, which then has not happened.
+ * `locks.db`, the SQLite database that the processes of a machine share. Each may be killed at any moment, even in the middle of a change,
+ * which SQLite then undoes.
  */
 
 import { existsSync, readFileSync, statSync } from 'node:fs'
@@ -11,20 +11,23 @@ import { StoreFailure } from '../store.js'
 import { type FolderKind, grantAsFolder } from './folder.js'
 import { type Database, isBusy, openDatabase, type Statement } from './sqlite.js'
 
-/** Of what stands in the file. A newer one is refused, and an older one is to be converted. */
+/** The format of the file's content. Other formats are refused; a version that changes it has to convert this one. */
 const FORMAT = 1
-/** By which SQLite's files are told apart: 'halo'. */
+/** 'halo': SQLite's mark for the program that a database belongs to. */
 const APPLICATION = 0x68616c6f
 
-/** What SQLite calls it, behind the name of the file. */
+/** What SQLite appends to the name of the file for its journal. */
 const JOURNAL = '-wal'
-/** How long a change may stop this process while another one makes its own, which takes some tens of microseconds. SQLite itself would wait for a whole millisecond. */
+/**
+ * How long a change blocks this process while another one, which takes some tens of microseconds, is under way. SQLite itself would wait a
+ * whole millisecond.
+ */
 const SPIN_MS = 0.3
-/** Should the machine's date be behind after a restart, time goes on this much later than the last that is known. */
+/** How far ahead time is reserved in the file. After a restart it goes on behind that, even if the machine's date is wrong. */
 const RESERVE_MS = 10_000
-/** So many names are looked at in one go: others can't change anything meanwhile, and this process does nothing else. */
+/** How many names are listed at a time. Meanwhile nobody can change the file, and this process does nothing else. */
 const TOGETHER = 250
-/** With each text that will say nothing one day, so many go for which that day has come. */
+/** How many expired names are deleted whenever one is written that will expire. */
 const PRUNED = 4
 
 const TABLES = `
@@ -45,7 +48,7 @@ const STATEMENTS = {
   put: 'INSERT OR REPLACE INTO names VALUES (?, ?, ?)',
   remove: 'DELETE FROM names WHERE name = ?',
   prune: `DELETE FROM names WHERE name IN (SELECT name FROM names WHERE ends_ms < ? LIMIT ${PRUNED})`,
-  // A blob comes behind every text.
+  // x'' stands for the end of the table: SQLite sorts a blob after every text.
   some: `SELECT name, state FROM names WHERE name >= ? AND name < coalesce(?, x'') AND (instr(substr(state, 1, ${MARKED}), ?) > 0 OR instr(state, char(10)) > 0)`,
   later: `SELECT name FROM names WHERE name >= ? ORDER BY name LIMIT 1 OFFSET ${TOGETHER}`,
   processOf: 'SELECT process FROM sessions WHERE session = ?',
@@ -54,7 +57,6 @@ const STATEMENTS = {
   enter: 'INSERT OR REPLACE INTO sessions VALUES (?, ?)',
   leave: 'DELETE FROM sessions WHERE session = ?',
   leaveAll: 'DELETE FROM sessions WHERE process = ?',
-  boot: 'SELECT boot FROM machine',
   reserve: 'UPDATE machine SET reserved_ms = ?',
 } as const
 
@@ -66,15 +68,14 @@ interface Machine {
   readonly reserved_ms: number
 }
 
-/** Somebody else is changing the file: it may be free in a moment. */
+/** Returned when another process is changing the file. */
 export const BUSY = Symbol('busy')
 
 export class LockFile {
   private baseMs = 0
   private reservedMs = 0
-
   private isWhole = true
-  /** Which files they are: the path may lead to others by now. */
+  /** The files that were opened, by their inodes, because the path may lead to others later. */
   private readonly place: string
   private readonly journal: string
 
@@ -87,20 +88,20 @@ export class LockFile {
     this.journal = placeOf(path + JOURNAL)
   }
 
-  /** @throws {@link isBusy} Many that start at once are in each other's way */
+  /** @throws an error for which {@link isBusy} is true, when several processes start at once */
   static open(folder: string, kind: FolderKind): LockFile {
     const path = join(folder, 'locks.db')
     const isNew = !existsSync(path)
     const db = openDatabase(path)
     try {
       if (isNew) grantAsFolder(folder, path)
-      // Where other machines may look at the files too, processes can't be relied on to share memory by them.
+      // WAL needs memory that all processes share, which does not work between two operating systems.
       const journal = kind === 'shared' ? 'TRUNCATE' : 'WAL'
       db.exec('PRAGMA busy_timeout = 0')
-      // Before anything is changed.
+      // First of all, because a database of another program must not be changed.
       const isEmpty = checkFormat(db, folder)
       db.exec(`PRAGMA journal_mode = ${journal}; PRAGMA synchronous = NORMAL; BEGIN IMMEDIATE`)
-      // Somebody else may have been faster.
+      // Another process may have made the tables since.
       if (isEmpty && checkFormat(db, folder)) db.exec(TABLES)
       const machine = beginTime(db, folder, kind)
       db.exec('COMMIT')
@@ -115,25 +116,29 @@ export class LockFile {
     }
   }
 
-  /** Whether the path still leads here. To go on with a file that was deleted or replaced would be to lock for oneself. */
+  /** Whether the path still leads to this file. In one that was deleted or replaced, a process would exclude nobody. */
   get isThere(): boolean {
     return this.isWhole && placeOf(this.path) === this.place
   }
 
   /**
-   * To go on with a journal that another process has removed, as the last one, would be the same. That happens after this process has opened and closed the file by
-   * other means, such as for a backup: the system drops SQLite's locks on it then.
+   * Notices that the journal was removed, after which a process would exclude nobody either. Another process removes it if it takes itself
+   * for the last user. That happens when this process has opened and closed the file by other means, such as for a backup: the system then
+   * drops SQLite's locks.
    */
   checkJournal(): void {
     this.isWhole &&= placeOf(this.path + JOURNAL) === this.journal
   }
 
-  /** Whether {@link now} has a while to go until it writes something. Whoever shares the folder with another system is seen there by that. */
+  /** Whether {@link now} need not reserve time yet. Reserving it regularly also shows another operating system that this one uses the folder. */
   get isTimeReserved(): boolean {
     return this.timeOf(machineMs()) <= this.reservedMs
   }
 
-  /** The time of the file at a moment of {@link machineMs}: that of the day when it began, and never set. All that use the file have the same. */
+  /**
+   * Converts a time of {@link machineMs} to the file's time, which is the same for all processes: milliseconds since 1970 by the date at
+   * which it began. It never jumps when the date is set.
+   */
   timeOf(atMs: number): number {
     return this.baseMs + atMs
   }
@@ -143,7 +148,7 @@ export class LockFile {
     return timeMs - this.baseMs
   }
 
-  /** The present time, in a change: it will not come again, whatever becomes of the machine. */
+  /** The file's time now. Call it within a change. Even after a restart of the machine, time never falls back behind it. */
   now(): number {
     const nowMs = this.timeOf(machineMs())
     if (nowMs > this.reservedMs) {
@@ -153,7 +158,7 @@ export class LockFile {
     return nowMs
   }
 
-  /** Carries out a change, with nobody else in between. `patiently`: another one may just be ending. */
+  /** Makes a change in a transaction. @param patiently wait up to {@link SPIN_MS} for another process to finish its change */
   attempt<Result>(work: (sql: Sql) => Result, patiently = false): Result | typeof BUSY {
     const { sql } = this
     let begun = false
@@ -167,14 +172,14 @@ export class LockFile {
       try {
         if (begun) sql.rollback.run()
       } catch {
-        // SQLite has done so itself, as when the disk is full.
+        // SQLite has already rolled back, as it does when the disk is full.
       }
       if (isBusy(error)) return BUSY
       throw error
     }
   }
 
-  /** @throws {@link isBusy} */
+  /** @throws an error for which {@link isBusy} is true */
   private begin(spinMs: number): void {
     for (const untilMs = machineMs() + spinMs; ; ) {
       try {
@@ -190,9 +195,9 @@ export class LockFile {
   }
 }
 
-/** Returns whether there is nothing in it yet. @throws StoreFailure it is not ours, or of another format */
+/** Returns whether the database is empty. @throws StoreFailure it is of another program, or of another format */
 function checkFormat(db: Database, folder: string): boolean {
-  // At one moment: another process may be making the tables.
+  // All in one query, because another process may be making the tables.
   const { application, format, tables } = db.prepare(FACTS).get() as { application: number; format: number; tables: number }
   if (application === 0 && format === 0 && tables === 0) return true
   if (application !== APPLICATION) {
@@ -206,14 +211,14 @@ function checkFormat(db: Database, folder: string): boolean {
 }
 
 /**
- * Time goes on where it was: after a restart of the machine, whose own clock begins anew, it is that of the day again, unless that is behind. Nobody who was there
- * before is left then.
+ * Reads the file's time, or begins it anew after a restart of the machine: by the date, or later if that is behind the last time reserved. The
+ * processes of before the restart are gone, so their sessions are deleted.
  */
 function beginTime(db: Database, folder: string, kind: FolderKind): Machine {
   const boot = bootId()
   const nowMs = machineMs()
   const known = db.prepare('SELECT * FROM machine').get() as Machine | undefined
-  // Not all systems name their restarts, but a clock that went back tells of one.
+  // Not all systems have a boot id. Without one, a clock that went back shows a restart.
   if (known !== undefined && known.boot === boot && known.reserved_ms - RESERVE_MS <= known.base_ms + nowMs) return known
   const reservedMs = known?.reserved_ms ?? 0
   if (kind === 'shared' && known !== undefined && known.boot !== boot && reservedMs > wallMs()) {
@@ -226,7 +231,7 @@ function beginTime(db: Database, folder: string, kind: FolderKind): Machine {
   return machine
 }
 
-/** Of this run of the machine, where the system says so. */
+/** An id that is new after each start of the machine. Empty: the system has none. */
 function bootId(): string {
   try {
     return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()

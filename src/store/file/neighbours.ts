@@ -1,37 +1,37 @@
-/** The other processes that lock in a folder: which of them live, and how to tell them something. */
+/** The other processes that lock in a folder: finds out which are alive, and sends them messages. */
 
 import { randomBytes } from 'node:crypto'
 import { Lives } from './lives.js'
 import { Post } from './post.js'
 
-/** So many that nobody had to do with are looked at by each process that comes: what was killed leaves its files behind. */
+/** How many others a process checks when it opens the folder. Those that were killed leave files behind. */
 const LOOKED_AT = 8
 
 export class Neighbours {
-  /** Of this process or thread, for this folder. */
+  /** The id of this process or thread in this folder. */
   readonly id = randomBytes(9).toString('base64url')
   private readonly lives: Lives
   private readonly post: Post
-  /** Whose end matters to somebody here. */
+  /** Processes that hold a lock for which somebody here waits. */
   private readonly watched = new Set<string>()
 
   constructor(
     folder: string,
     heard: (line: string) => void,
-    /** Told when one that is watched has ended, and when one may have that had a connection here. */
+    /** Called when the connection to a process ends or fails, which may mean that the process has ended. */
     private readonly lost: (process: string) => void,
   ) {
     this.lives = new Lives(folder, this.id)
     this.post = new Post(folder, this.id, heard, (process) => this.lost(process))
   }
 
-  /** Others see from now on that this process lives. It is done in a change: see {@link Lives.begin}. */
+  /** Shows others that this process is alive. Call it within a change: see {@link Lives.begin}. */
   begin(problem: (error: Error) => void): void {
     this.lives.begin()
     this.post.open(problem)
   }
 
-  /** Whether others still see it: somebody may have cleaned the folder. */
+  /** Whether others still see this process: somebody may have cleaned the folder. */
   get isSeen(): boolean {
     return this.lives.isThere
   }
@@ -42,7 +42,7 @@ export class Neighbours {
     this.post.connect(process)
   }
 
-  /** For connections that could not be made. */
+  /** Tries again to connect to watched processes where that failed. */
   watchAgain(): void {
     for (const process of this.watched) this.post.connect(process)
   }
@@ -51,38 +51,46 @@ export class Neighbours {
     this.post.send(process, line)
   }
 
-  /** Whoever can be reached lives, though its file is gone, or no longer locked: by reading it, a process lets go of it. */
+  /** Resolves when all messages have been written. */
+  sent(): Promise<void> {
+    return this.post.sent()
+  }
+
+  /**
+   * Also tries to connect, because a living process may have no locked file: somebody deleted it, or the process itself has read it, which
+   * unlocks it.
+   */
   async isAlive(process: string): Promise<boolean> {
     return this.lives.look(process) === 'alive' || this.post.reaches(process)
   }
 
-  /** It has taken its files away, or somebody else has. */
+  /** Whether the process has no file, because the process itself or somebody else has deleted it. */
   isHidden(process: string): boolean {
     return this.lives.look(process) === 'unknown'
   }
 
-  /** Not so if nobody can tell: {@link isAlive} can. In a change it is certain. */
+  /** Looks at the file only, so it may be wrong where {@link isAlive} is right. Within a change no process can be just starting. */
   seemsAlive(process: string): boolean {
     return this.lives.look(process) === 'alive'
   }
 
-  /** Some that may have ended without anybody to notice. */
+  /** Some of the other processes, chosen at random. */
   strangers(): string[] {
     const all = this.lives.list().filter((process) => process !== this.id)
     const from = Math.floor(Math.random() * all.length)
     return [...all.slice(from), ...all.slice(0, from)].slice(0, LOOKED_AT)
   }
 
-  /** Of one that has ended. It is done in a change too. */
+  /** Deletes the files of a process that has ended. Call it within a change. */
   forget(process: string): void {
     this.watched.delete(process)
     this.lives.forget(process)
     this.post.forget(process)
   }
 
-  /** @param isTidy nothing of this process stands in the file any more, so that nobody needs to see that it has ended */
+  /** @param isTidy the sessions of this process are deleted from the file, so that nobody has to notice its end */
   end(isTidy: boolean): void {
-    // In this order: whoever loses the connection looks at once whether this process still lives.
+    // In this order, because others check this file as soon as their connection ends.
     this.lives.end(isTidy)
     this.post.close(isTidy)
   }

@@ -1,51 +1,53 @@
 /**
- * Messages between the processes of a machine, over sockets beside the locks. They only save time: whoever waits asks again from time to time. A connection that ends
- * is the first sign that a process has.
+ * Messages between the processes of a machine, over sockets in the folder of the locks. They only save time, because waiters also ask
+ * regularly. When a connection ends, its process may have ended too.
  *
- * Each line is a message; the first that somebody who connects sends is its name, so that it can be written to over the same connection. What is written to an open one
- * has left this process at once, even if that ends in the same moment.
+ * Each line is a message. A process that connects first sends its id, so that the other can answer over the same connection. What is
+ * written to an open connection arrives even if this process ends at once.
  */
 
 import { closeSync, openSync, rmSync } from 'node:fs'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { clearTimeout, setTimeout } from '../../util/node.js'
 import { grantAsFolder } from './folder.js'
 
-/** So many bytes the name of a socket may have: 108 on Linux, 104 elsewhere, with the end of the text. */
+/** The longest path of a socket: systems other than Linux, which has 108 bytes, have 104 with the NUL at the end. */
 const LONGEST_BYTES = 103
-/** What was not read yet of somebody who stands still, and what somebody may write without an end of line. */
+/** How much may wait for a process that does not read, and how long a line may be. */
 const MOST_BYTES = 1_048_576
+/** How long {@link Post.sent} waits for a process that does not read. */
+const SEND_MS = 20
 
 export class Post {
   private server: Server | undefined
   private folderHandle: number | undefined
-  /** By the process at the other end. */
+  /** By the id of the process at the other end. */
   private readonly links = new Map<string, Socket>()
   private readonly sockets = new Set<Socket>()
 
   constructor(
     private readonly folder: string,
     private readonly id: string,
-    /** Told of what comes in. */
     private readonly heard: (line: string) => void,
-    /** Told when the connection to somebody ends, or can't be made. */
+    /** Called when the connection to a process ends or fails. */
     private readonly lost: (id: string) => void,
   ) {}
 
-  /** Without it nobody can be woken here, and all that wait ask again: `problem` is told why. */
+  /** Begins to receive messages. @param problem called if that fails, so that waiters here can't be woken */
   open(problem: (error: Error) => void): void {
     this.server?.close()
     const server = createServer((socket) => this.converse(socket))
     server.on('error', problem)
-    // Not by the primary of a cluster, which would seem to be this process.
+    // In a worker of Node's cluster module, the primary process would listen otherwise, and would seem to be this one.
     server.listen({ path: this.pathOf(this.id), exclusive: true })
     server.unref()
     if (process.platform !== 'win32') grantAsFolder(this.folder, this.pathOf(this.id))
     this.server = server
   }
 
-  /** Harmless if there is a connection already. */
+  /** Returns the connection that there is, or makes one. */
   connect(id: string): Socket {
     const present = this.links.get(id)
     if (present !== undefined) return present
@@ -73,8 +75,22 @@ export class Post {
     if (socket.writableLength < MOST_BYTES) socket.write(`${line}\n`)
   }
 
+  /** Resolves when all messages have been written, also those for connections that are still being made. {@link close} would lose them. */
+  async sent(): Promise<void> {
+    const sending = [...this.sockets].filter((socket) => socket.writableLength > 0)
+    if (sending.length === 0) return
+    const written = sending.map((socket) => new Promise((resolve) => socket.write('', resolve)))
+    await new Promise<void>((resolve) => {
+      const timer = setTimeout(resolve, SEND_MS)
+      void Promise.all(written).then(() => {
+        clearTimeout(timer)
+        resolve()
+      })
+    })
+  }
+
   close(isTidy: boolean): void {
-    // That takes away the socket's file as well, but for the case that nothing is closed any more because the process ends.
+    // This also deletes the socket's file, unless the process is exiting: `forget` is for that.
     this.server?.close()
     for (const socket of this.sockets) socket.removeAllListeners('close').destroy()
     this.sockets.clear()
@@ -84,17 +100,17 @@ export class Post {
     this.folderHandle = undefined
   }
 
-  /** Of one that has ended. */
+  /** Deletes the socket of a process that has ended. */
   forget(id: string): void {
     if (process.platform !== 'win32') rmSync(this.pathOf(id), { force: true })
   }
 
-  /** @param id whom it leads to; undefined: that one says so itself */
+  /** Reads messages from a socket. @param id the process at the other end; undefined: its first line says so */
   private converse(socket: Socket, id?: string): void {
     let peer = id
     let rest = ''
     this.sockets.add(socket)
-    // A process stays alive for its own work, and not for that of others.
+    // Other processes must not keep this one alive.
     socket.unref()
     socket.setEncoding('utf8')
     socket.on('error', () => {})
@@ -121,7 +137,7 @@ export class Post {
     const path = join(this.folder, `${id}.sock`)
     if (Buffer.byteLength(path) <= LONGEST_BYTES) return path
     if (process.platform !== 'linux') return join(tmpdir(), `halocksmith-${id}.sock`)
-    // There every open folder has a short name.
+    // On Linux an open folder also has a short path.
     this.folderHandle ??= openSync(this.folder, 'r')
     return `/proc/self/fd/${this.folderHandle}/${id}.sock`
   }
