@@ -1,5 +1,5 @@
 /**
- * Keeps what is held: renews leases, and says in time when one can't be counted on any more. One timer for all leases of a locksmith.
+ * Keeps the held locks of a locksmith: renews their leases, with one timer for all, and tells holders in time when a lock may be lost.
  *
  * ```text
  * held ──renewal failed or unanswered──▶ unknown ──the server says gone, or the deadline──▶ lost
@@ -19,36 +19,39 @@ import { renewalDueMs, retryDelayMs } from '../util/validity.js'
 import type { Lease, Support } from './lease.js'
 import type { RenewingThread } from './thread.js'
 
-/** A pushed grant is confirmed this soon: critical sections that are shorter never cost the extra request. */
+/** A pushed grant is confirmed after this time. Critical sections that are shorter need no request for it. */
 const CONFIRM_AFTER_MS = 50
 
-/** When an answer may still be older than the time that the clock missed, it is asked again after this time. */
+/** If the clock may have missed time since the request was sent, ask again after this time. */
 const ASK_AGAIN_MS = 25
+
+/** Near the end of `maxHoldMs`, a lease is renewed only if that adds more than this. */
+const LEAST_GAIN_MS = 50
 
 /** Leases that are due within this time of each other are renewed together. */
 const TOGETHER_MS = 10
 
-/** Hints about locks that are not kept: more than this many are forgotten. */
+/** How many hints about unknown locks are remembered. */
 const REMEMBERED = 1_000
 
 export class Keeper {
   private readonly due: DeadlineTimer<Lease>
   private readonly byId = new ChurningMap<string, Lease>()
-  /** Hints that may have come before the lock that they are about: it is taken away in the moment in which it was granted. */
+  /** Hints about locks that are not kept here yet: a lock may be taken away at the moment in which it is granted. */
   private readonly early = new RecentMap<string, true>(REMEMBERED)
   private tickedAtMs: number
-  /** Told at each lease that is kept no more. */
+  /** Called whenever a lease is dropped. */
   private dropped: () => void = () => {}
   private readonly support: Support
 
   constructor(
     private readonly store: LockStore,
     private readonly clock: Clock,
-    /** That of all its locks but those that were restored. */
+    /** The session of all its locks, except restored ones. */
     private readonly session = '',
-    /** Renews what is late here. */
+    /** Renews leases that are late, because this thread is busy. */
     private readonly thread?: RenewingThread,
-    /** What could be done so that a busy event loop does not lose locks, for those that did. */
+    /** For errors: how to keep locks while the event loop is blocked. */
     remedy = '',
   ) {
     this.support = { remedy, hear: thread === undefined ? undefined : () => this.hear(thread) }
@@ -78,7 +81,7 @@ export class Keeper {
 
   /** Begins to keep a lease. */
   keep(lease: Lease): void {
-    // A lock that was passed on, and has come back to the same locksmith.
+    // The lock was passed on, and has come back to the same locksmith.
     const former = this.byId.get(lease.id)
     if (former !== undefined) this.drop(former)
     this.byId.set(lease.id, lease)
@@ -89,18 +92,18 @@ export class Keeper {
     if (this.early.delete(lease.id)) this.verify(lease.id)
   }
 
-  /** Stops keeping it; harmless when it was not kept. */
+  /** Stops keeping a lease. Does nothing if it is not kept. */
   drop(lease: Lease): void {
-    // Another may be held under the same id by now.
+    // Another claim may hold the lock under the same id by now.
     if (!this.keeps(lease)) return
     this.byId.delete(lease.id)
     this.dropped()
     this.thread?.leave(lease.id)
-    // The timer stands, also when this was the last: cancelling it and making one for the next lease would take longer than all else in here.
+    // Leave the timer alone, even if this was the last lease. To cancel it, and to set it for the next lease, would take longer than all else here.
     this.due.remove(lease)
   }
 
-  /** Nobody can release it any more: it ends with its lease, also where that would last as long as this process. */
+  /** For a lock that nobody can release any more: lets its lease end, even if it would otherwise last as long as this process. */
   forget(lease: Lease): void {
     this.drop(lease)
     const { name, ttlMs } = lease.terms
@@ -108,19 +111,19 @@ export class Keeper {
     this.store.renew(name, lease.id, ttlMs, undefined, undefined, { session: undefined }).catch(() => undefined)
   }
 
-  /** Leaves a lease to whoever has its text, as long as it can be. */
+  /** Leaves a lease to the process that will restore it. Renews it once more, so that it lasts as long as possible. */
   passOn(lease: Lease): void {
     lease.passOn()
     this.thread?.list(lease)
     if (!lease.isExtended && this.store.knowsDeath !== true) return
     const ttlMs = lease.renewalTtlMs()
     const tell = () => void this.renew(lease, ttlMs)
-    // What is under way says that it depends on this process.
+    // A renewal under way still says that the lock depends on this process. So tell the store after that.
     if (lease.renewing === undefined) tell()
     else void lease.renewing.then(tell)
   }
 
-  /** Resolves when none of these is kept any more, or the time is over. */
+  /** Resolves when no such lease is kept any more, and after `limitMs` at the latest. */
   async gone(limitMs: number, which: (lease: Lease) => boolean): Promise<void> {
     const isGone = () => !this.byId.values().some(which)
     if (isGone()) return
@@ -131,37 +134,41 @@ export class Keeper {
     this.dropped = () => {}
   }
 
-  /** Nothing is kept any more: leaves no timer behind, and no thread when it resolves. */
+  /** Stops the timer and the thread. Resolves when the thread has ended. */
   close(): Promise<void> | undefined {
     this.due.close()
     return this.thread?.close()
   }
 
   /**
-   * The connection was lost, and with it the answer to whatever renewal was under way. `all`: another server may answer next, and not know of these leases.
-   * Whether they are kept is not certain before it says so.
+   * The connection was lost. Leases with a renewal under way become `unknown`, because its answer is lost too.
+   *
+   * @param all all leases become `unknown`: another server may answer next, and perhaps does not know them
    */
   doubt(error: Error, all: boolean): void {
     const failure = new StoreFailure('unreachable', error.message, error)
     for (const lease of this.byId.values()) if (all || lease.renewing !== undefined) lease.doubt(failure)
   }
 
-  /** The server is back, or messages were missed: whatever is uncertain is asked for now. */
+  /** The server is back, or messages were missed: renews all leases that are `unknown`. */
   recheck(): void {
     for (const lease of this.byId.values()) {
       if (lease.state === 'unknown') void this.renew(lease, lease.renewalTtlMs())
     }
   }
 
-  /** A hint that the lock may have been taken away: never believed, always asked. Asking for 1 ms changes nothing of a lease that stands. */
+  /**
+   * Follows a hint that the lock may have been taken away: asks the server. A renewal for 1 ms does not change a lease that still exists; one that is
+   * `unknown` waits to be renewed anyway.
+   */
   verify(id: string): void {
     const lease = this.byId.get(id)
     if (lease === undefined) this.early.set(id, true)
     else if (lease.renewing !== undefined) lease.hinted = true
-    else void this.renew(lease, 1)
+    else void this.renew(lease, lease.state === 'unknown' ? lease.renewalTtlMs() : 1)
   }
 
-  /** A renewal that somebody else asked for succeeded. */
+  /** A renewal has succeeded. */
   confirm(lease: Lease, validUntilMs: number, leaseMs: number): void {
     lease.confirm(validUntilMs, leaseMs)
     if (!lease.isActive || !this.keeps(lease)) return
@@ -169,13 +176,13 @@ export class Keeper {
     this.thread?.list(lease)
   }
 
-  /** While this thread was busy, the other one may have renewed a lease, or found it lost. */
+  /** Takes over what the other thread did while this one was busy: it may have renewed a lease, or found a lock lost. */
   private hear(thread: RenewingThread): void {
     for (const { id, renewed, problem } of thread.reports()) {
       const lease = this.byId.get(id)
       if (lease === undefined) continue
       if (renewed === undefined && problem === undefined) this.foundLost(lease)
-      // The next holder under the same id may want a lease of a fixed length.
+      // By now another claim may hold the lock under the same id, and want a lease of a fixed length.
       if (!lease.isActive || !lease.isExtended || lease.isPassedOn) continue
       if (problem !== undefined) lease.setUnknown(new StoreFailure('unreachable', problem))
       if (renewed === undefined) continue
@@ -184,7 +191,7 @@ export class Keeper {
     }
   }
 
-  /** The server no longer has what this lease stands for: a loss for whoever holds the lock under its id by now. */
+  /** The server does not have the lock any more. That is a loss for the claim that holds it now, which may be another one under the same id. */
   foundLost(lease: Lease): void {
     for (const one of new Set([lease, this.byId.get(lease.id) ?? lease])) {
       one.lose('the server no longer has it')
@@ -194,7 +201,7 @@ export class Keeper {
     if (tenure.isOver) return
     tenure.isOver = true
     if (!tenure.stray) return
-    // What is lost may never be released: a request that was not answered, and comes now, would be granted to nobody.
+    // The holder may never release a lost lock. So withdraw the claim here: an unanswered request that arrives now would lock the name for nobody.
     const untilMs = this.clock.now() + terms.ttlMs
     letGo(this.store, this.clock, terms.name, lease.id, untilMs, { withdraw: true }).catch(() => undefined)
   }
@@ -208,32 +215,36 @@ export class Keeper {
   private nextDueMs(lease: Lease): number {
     if (lease.isDoubtful) return this.clock.now() + ASK_AGAIN_MS
     if (lease.isProvisional) return this.firstDueMs(lease)
+    const { deadlineMs, grantedAtMs } = lease
     const { ttlMs, maxHoldMs } = lease.terms
-    // Once the lease ends with the longest hold, no renewal can add anything.
-    const extendable = lease.isExtended && lease.deadlineMs + ttlMs / 3 < lease.grantedAtMs + maxHoldMs
-    return extendable ? renewalDueMs(lease.deadlineMs, ttlMs) : lease.deadlineMs
+    const dueMs = renewalDueMs(deadlineMs, ttlMs)
+    // `maxHoldMs` cuts the last renewal short. One more would be due at once, and add next to nothing.
+    const leftMs = grantedAtMs + maxHoldMs - deadlineMs
+    const extendable = lease.isExtended && leftMs > (dueMs > this.clock.now() ? LEAST_GAIN_MS : ttlMs / 3)
+    return extendable ? dueMs : deadlineMs
   }
 
   private schedule(lease: Lease, dueMs: number): void {
-    // What never ends by itself may have been taken away all the same, and the message may not have come.
+    // A lock without an end may have been taken away too, and the message may be lost. So check it from time to time.
     const lookMs = lease.deadlineMs === Number.POSITIVE_INFINITY ? this.clock.now() + lease.terms.ttlMs / 2 : lease.deadlineMs
     this.due.set(lease, Math.min(dueMs, lookMs))
   }
 
-  /** Bounded by the number of leases: each one that is due moves to a later time or leaves. */
+  /** Renews all leases that are due. The loop ends, because each of them is due later then, or is dropped. */
   private tick(): void {
     const nowMs = this.clock.now()
-    // The clock may have missed time: the server knows which leases stand.
+    // The clock may have missed time, and only the server knows which leases have ended. So ask for all.
     if (missedMs(this.clock, this.tickedAtMs) > 0) for (const lease of this.byId.values()) this.due.set(lease, nowMs)
     this.tickedAtMs = nowMs
     for (let lease = this.due.first; lease !== undefined && lease.dueMs <= nowMs + TOGETHER_MS; lease = this.due.first) {
       if (lease.state === 'lost') {
         this.drop(lease)
       } else if (lease.dueMs >= lease.deadlineMs) {
-        // Due within the tolerance, but for its end: that comes at its own time.
+        // Nothing to renew: the lease is due because it ends, and that is handled at its exact time.
         break
       } else {
         this.due.set(lease, lease.deadlineMs)
+        lease.watchNow()
         void this.renew(lease, lease.renewalTtlMs())
       }
     }
@@ -251,7 +262,6 @@ export class Keeper {
   }
 
   private async renewNow(lease: Lease, ttlMs: number): Promise<void> {
-    lease.watchNow()
     const askedAtMs = this.clock.now()
     try {
       const { successor } = lease
@@ -263,7 +273,7 @@ export class Keeper {
         if (lease.successor === successor) lease.successor = undefined
         this.confirm(lease, reply.validUntilMs, ttlMs)
         if (lease.state === 'lost') this.drop(lease)
-        // Asking for 1 ms renews nothing, and a lease of a fixed length is only confirmed.
+        // Tell only real renewals: asking for 1 ms is none, nor is confirming a lease of a fixed length.
         else if (ttlMs > 1 && lease.terms.autoExtend && lease.isActive) {
           lease.tell('halocksmith:renewed', { tookMs: this.clock.now() - askedAtMs })
         }

@@ -1,6 +1,6 @@
 /**
- * What one grant of the server is to this process: under it one claim after the other may hold the lock, each handing it off to the next
- * without asking the server, which sees one holder all the time. Every one of them has a larger fencing token than the one before.
+ * One grant of the server, which several claims of this process may use one after the other. Each hands the lock off to the next without
+ * asking the server, which sees one holder all the time. Each has a larger fencing token than the one before.
  */
 
 import type { HandOverLimits } from '../options/locksmith.js'
@@ -8,55 +8,55 @@ import type { ClaimRequest, Grant } from '../store/store.js'
 import { deadlineMs } from '../util/validity.js'
 import { Spare } from './spare-tokens.js'
 
-/** The server's clock gains at least so many microseconds in a millisecond of ours: see `validity.ts` for the hundredth. */
+/** How many µs the server's clock advances in 1 ms of ours, at least. `validity.ts` explains the 1 %. */
 const TOKENS_PER_MS = 990
 
-/** Less than this part of what was granted is not handed off: it is time to ask the server. */
+/** If less than this part of the lease is left, the lock is not handed off. */
 const LEAST_LEFT = 2 / 3
 
 export class Tenure {
   readonly firstToken: number
-  /** The last token that was used. */
+  /** The largest token that was used. */
   lastToken: number
-  /** Until when the lease certainly stands, and the moment from which that was counted. */
+  /** Until when the lock is certainly held, and the moment from which that was counted. */
   validUntilMs = 0
   reckonedAtMs = 0
-  /** From then on it is not certainly ours any more: a little is kept back. */
+  /** `validUntilMs` less a safety margin. */
   deadlineMs = 0
-  /** It has gone back to the server. */
+  /** The lock was released, or lost. */
   isOver = false
-  /** A renewal has succeeded: what was pushed is as long as a lease is. */
+  /** A renewal has succeeded, so that a pushed grant has its whole lease. */
   private confirmed = false
-  /** Somebody outside this process may speak for it too: then the id must not outlast the claim that it was granted to. */
+  /** The lock is not handed off any more. For example, another process may know the id, which must then end with its claim. */
   private sealed = false
-  /** Since others were known to wait: from when, and how often it was handed off. */
+  /** Since when claims of other processes wait, and how often the lock was handed off since. */
   private crowdedSinceMs = Number.POSITIVE_INFINITY
   private handedOn = 0
-  /** Of the claim that holds the lock now. */
+  /** The priority of the claim that holds the lock now. */
   private priority: number
-  // Of the grant itself nothing else is wanted any more, and a process may have very many.
-  /** As long as it was granted for at most. */
+  // Copied from the grant, which is not kept itself: a process may have very many.
+  /** For how long the lock was granted at most. */
   private readonly leaseMs: number
   private readonly canHandOn: boolean
   private readonly spareTokensOnly: boolean
   private readonly wasAlone: boolean
 
   constructor(
-    /** What the server was asked for. */
+    /** The request that was granted. */
     public asked: Pick<
       ClaimRequest,
       'id' | 'mode' | 'permits' | 'limit' | 'ttlMs' | 'priority' | 'minReplicas' | 'orOutcome' | 'keepForMs'
     >,
     grant: Grant,
-    /** The grant was pushed: it stands for a claim window only, until it is confirmed by a renewal. */
+    /** The grant came in a message. The server keeps it for a claim window only, until a renewal confirms it. */
     readonly pushed: boolean,
-    /** A request for it was never answered and may reach the server yet. Its release sees to that. */
+    /** A request for it was never answered, and may still reach the server. The release takes care of that. */
     public stray: boolean,
-    /** What the server shows of the claimant. */
+    /** The text about the claimant that the server has. */
     readonly info: string,
-    /** When this process had it: not before the server granted it. */
+    /** When this process received the grant. */
     readonly startedAtMs: number,
-    /** Of a counted grant, or one of several servers. */
+    /** Spare tokens, for a semaphore or readers, or for several independent servers. */
     private spare?: Spare,
   ) {
     this.canHandOn = grant.canHandOn === true
@@ -65,7 +65,7 @@ export class Tenure {
     this.priority = asked.priority
     this.firstToken = grant.fencingToken
     this.lastToken = grant.fencingToken
-    // Whatever a server says, nobody has it for longer than was asked for.
+    // Never believe in a longer lease than was asked for, whatever the server says.
     const { ttlMs, keepForMs = 0 } = asked
     this.leaseMs = Math.max(ttlMs, grant.validUntilMs - startedAtMs > ttlMs ? keepForMs : 0)
     this.setValid(Math.min(grant.validUntilMs, startedAtMs + this.leaseMs), this.leaseMs)
@@ -75,60 +75,64 @@ export class Tenure {
     return this.asked.id
   }
 
-  /** Pushed, and not confirmed yet: the server keeps it for a claim window only. */
+  /** Whether the grant was pushed and is not confirmed yet: the server keeps it for a claim window only. */
   get isProvisional(): boolean {
     return this.pushed && !this.confirmed
   }
 
-  /** The server knows only the token that it gave: whoever lets the lock go tells it the last. */
+  /** Whether a larger token was used than the server knows. The release tells it. */
   get hasLaterToken(): boolean {
     return this.lastToken !== this.firstToken
   }
 
-  /** A token that came with another lock was used for what this one guards: later ones must exceed it. */
+  /** A token of another lock was used together with this one. Later tokens must be larger. */
   exceed(fencingToken: number): void {
     this.lastToken = Math.max(this.lastToken, fencingToken)
   }
 
   /**
-   * The server confirmed the lease. It never shortens one, so an answer that was overtaken changes nothing.
+   * The server has confirmed the lease. An older answer that arrives later changes nothing, because renewals never shorten a lease.
    *
-   * @param missedMs how much time the clock may have missed since a moment: what was counted from before that may only look longer
+   * @param missedMs how much time the clock may have missed since a moment. A lease that was counted from before that may only look longer
    */
   confirm(validUntilMs: number, leaseMs: number, missedMs: (sinceMs: number) => number = () => 0): void {
     this.confirmed ||= leaseMs > 1
+    // A renewal for 1 ms shows that the lease lasts, and not for how long.
+    if (leaseMs <= 1 && validUntilMs < this.validUntilMs) return
     const isLonger = validUntilMs - missedMs(validUntilMs - leaseMs) > this.validUntilMs - missedMs(this.reckonedAtMs)
     if (isLonger) this.setValid(validUntilMs, leaseMs)
   }
 
-  /** It stands no longer than this from now on: it was passed on. */
+  /** Shortens the lease to this moment, because the lock was passed on. */
   endBy(untilMs: number, leaseMs: number): void {
     if (untilMs < this.validUntilMs) this.setValid(untilMs, leaseMs)
   }
 
   private setValid(untilMs: number, leaseMs: number): void {
     this.validUntilMs = untilMs
-    // What has no end was counted from no moment that matters.
+    // A lease without an end is not counted from any moment: take the beginning.
     this.reckonedAtMs = untilMs < Number.POSITIVE_INFINITY ? untilMs - leaseMs : this.startedAtMs
     this.deadlineMs = deadlineMs(untilMs, leaseMs)
   }
 
-  /** What was exclusive is a reader's now. Its tokens are not for others any more: readers elsewhere get theirs meanwhile. */
+  /** A writer has become a reader. The lock is not handed off any more, because readers of other processes get tokens meanwhile. */
   downgrade(): void {
     this.asked = { ...this.asked, mode: 'counted', permits: 1, limit: 0 }
     this.seal()
   }
 
+  /** From now on, the lock is not handed off. */
   seal(): void {
     this.sealed = true
   }
 
   /**
-   * The token for the next holder, or undefined when it is the server's turn to say who that is.
+   * Hands the lock off to the next claim of this process, and returns its token. Undefined: the lock has to go back to the server.
    *
-   * @param priority of that next holder. Of those elsewhere it is not known: while any wait, no lower one than the present goes before them
-   * @param crowdedSinceMs since when claims of other processes wait; Infinity: none do; undefined: nothing is known since the grant
-   * @param fullLeaseMs what a grant is worth that nobody has confirmed
+   * @param priority of the next claim. The priorities of other processes are not known, so while their claims wait, it must not be lower
+   * than the present
+   * @param crowdedSinceMs since when claims of other processes wait. Infinity: none do. Undefined: not known since the grant
+   * @param fullLeaseMs how long the server keeps a grant that is not confirmed
    */
   handOff(
     nowMs: number,
@@ -139,7 +143,7 @@ export class Tenure {
   ): number | undefined {
     if (!this.canHandOn || this.sealed || limits.most === 0) return undefined
     const leftMs = this.validUntilMs - nowMs
-    // Made longer by `extend`: the next holder did not ask for that, and others would have to wait for its end should this process die.
+    // `extend` has made the lease longer than the next holder wants. If this process died, others would have to wait for its end.
     if (leftMs > this.leaseMs || leftMs < Math.min(fullLeaseMs, this.asked.ttlMs) * LEAST_LEFT) return undefined
     if (this.isCrowdedOut(nowMs, priority, crowdedSinceMs, limits)) return undefined
     const token = this.nextToken(nowMs)
@@ -155,7 +159,7 @@ export class Tenure {
       this.handedOn = 0
       return false
     }
-    // Without news, assume that others wait: claims with very short waits never get news, and would keep the lock here for ever.
+    // Without news, assume that others wait. Claims with very short waits never get news, and would keep the lock in this process for ever.
     const sinceMs = crowdedSinceMs ?? (this.wasAlone ? nowMs : this.startedAtMs)
     this.crowdedSinceMs = Math.min(this.crowdedSinceMs, Math.max(sinceMs, this.startedAtMs))
     if (priority < this.priority || this.handedOn >= most || nowMs - this.crowdedSinceMs >= forMs) return true

@@ -208,6 +208,16 @@ describe('a confirmation', () => {
     expect(tenure.validUntilMs).toBe(9_000)
   })
 
+  test('for 1 ms does not shorten it either, although the clock may have missed an hour', () => {
+    const tenure = makeTenure(0, { ttlMs: 30_000, validUntilMs: 30_000 })
+    const missedMs = (sinceMs: number) => (sinceMs < 50 ? 3_600_000 : 0)
+    tenure.confirm(101, 1, missedMs)
+    expect(tenure.validUntilMs).toBe(30_000)
+    // The rest of the lease, asked for by its length, ends the doubt.
+    tenure.confirm(29_998, 29_898, missedMs)
+    expect(tenure.validUntilMs).toBe(29_998)
+  })
+
   test('of more than the present makes a pushed grant a whole one', () => {
     const tenure = tenureOf({ pushed: true })
     expect(tenure.isProvisional).toBe(true)

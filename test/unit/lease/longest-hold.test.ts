@@ -1,0 +1,28 @@
+import { expect, test } from 'vitest'
+import { createLocksmith } from '../../../src/index.js'
+import { FakeClock } from '../../../src/testing/fake-clock.js'
+import { FakeStore, turn } from '../../support/store/fake-store.js'
+
+const TTL_MS = 3_000
+
+test.each([1.2, 1.5, 2, 5.5])('a lock is kept for all of maxHoldMs, %d leases, also if it is looked at', async (leases) => {
+  const clock = new FakeClock()
+  const store = Object.assign(new FakeStore(), { clock })
+  let validUntilMs = clock.now() + TTL_MS
+  store.answer('acquire', () => ({ status: 'granted', fencingToken: 1, validUntilMs }))
+  store.answer('release', () => ({ status: 'absent' }))
+  // As a server does: a renewal never shortens a lease.
+  store.answer('renew', (_name, _id, ttlMs) => {
+    validUntilMs = Math.max(validUntilMs, clock.now() + ttlMs)
+    return { status: 'held', validUntilMs }
+  })
+  const locksmith = createLocksmith({ store })
+  const lock = await locksmith.acquire('k', { ttlMs: TTL_MS, maxHoldMs: leases * TTL_MS })
+  store.listener?.changed(`${store.session}.1`)
+  await turn()
+  await clock.advance(leases * TTL_MS - 100)
+  expect(lock.state).toBe('held')
+  await clock.advance(100)
+  expect(lock.state).toBe('lost')
+  await locksmith.close()
+})
