@@ -1,6 +1,7 @@
 /**
- * Ends the wait of claims that would wait for each other for ever. Nothing is done for it before a claim has waited for a while inside a section that holds
- * another lock; then it tells the server what is held around it, and looks for a circle whenever the server is asked again.
+ * Ends the wait of claims that would wait for each other for ever. It begins when a claim has waited for a while inside a section that
+ * holds another lock. Then the claim tells the server which locks its section holds, and looks for a circle whenever the server is asked
+ * again.
  */
 
 import type { PendingClaim } from '../acquire/name-queue.js'
@@ -14,33 +15,36 @@ import { wallMs } from '../util/node.js'
 import { type Circle, findCircle } from './circle.js'
 import { holdsAround } from './surroundings.js'
 
-/** Claims that wait behind others of their process are looked at after this time. */
+/** Claims that wait behind others of their process are checked after this time. */
 const BEHIND_MS = 1_000
-/** So many of them at most. */
+/** How many of them are checked at most. */
 const MOST_BEHIND = 1_000
 /**
- * A circle is looked at lock by lock. One that is still there after this time was there in between as a whole; and what the server shows of a claim has
- * been renewed since.
+ * A circle is read lock by lock, and may change meanwhile. One that is still there after this time was complete in between, because each
+ * claim has asked the server again since.
  */
 const CERTAIN_MS = 2_500
 /**
- * The claim that came last is ended. Not all find the circle: some are of versions that don't look, and some wait only for others that are in it. So after as
- * long a time again it is the one before that, and so on. One that gives up by itself is taken for one that came before all others.
+ * The claim that came last is ended. It may not find the circle, because it is of an older version, or only waits for others that are in
+ * the circle. So the next claim is ended this much later, and so on. Each claim looks about every two seconds, and so may find the circle two seconds
+ * after another has, and be sure of it two seconds late.
  */
+const NEXT_MS = 5_000
+/** Claims with a `waitMs` give up by themselves: they count as if they had come this much earlier. */
 const BEFORE_ALL_MS = 1e13
 
 interface Suspicion {
-  /** Since when the claim has waited, by a clock that processes can compare. */
+  /** When the wait began, in ms since 1970. */
   readonly sinceMs: number
   isLooking: boolean
-  /** The circle that was found last, and when it was first. */
+  /** The circle that was found last, and when it was found first. */
   key: string | undefined
   firstMs: number
 }
 
 export class Deadlocks {
   private readonly suspicions = new WeakMap<PendingClaim, Suspicion>()
-  /** What is told of those that gave up by themselves. */
+  /** For claims that give up by themselves: the reason for their errors. */
   private readonly reasons = new WeakMap<PendingClaim['claim'], string>()
 
   constructor(
@@ -50,7 +54,7 @@ export class Deadlocks {
     private readonly processOf: (holder: LockInfo) => string,
   ) {}
 
-  /** A claim waits, and has done so for a while. */
+  /** Called from time to time for a claim that has waited for a while. */
   look(pending: PendingClaim): void {
     this.check(pending)
     const { line } = pending.queue ?? {}
@@ -62,7 +66,7 @@ export class Deadlocks {
     }
   }
 
-  /** Why a claim waited in vain, if it was in a circle: the end of a message. */
+  /** For the error of a claim that has given up: says that it was in a circle. Undefined: it was not. */
   reasonFor(claim: PendingClaim['claim']): string | undefined {
     return this.reasons.get(claim)
   }
@@ -77,7 +81,7 @@ export class Deadlocks {
       this.room().askFor(pending)
     } else if (suspicion !== undefined && !suspicion.isLooking) {
       suspicion.isLooking = true
-      // Who can't be asked now is asked the next time.
+      // If the server does not answer, the next call looks again.
       this.search(pending, suspicion)
         .catch(() => undefined)
         .finally(() => {
@@ -108,7 +112,7 @@ export class Deadlocks {
     } else if (circle?.key !== suspicion.key) {
       suspicion.key = circle?.key
       suspicion.firstMs = this.clock.now()
-    } else if (circle !== undefined && startMs - suspicion.firstMs >= CERTAIN_MS * (1 + circle.younger)) {
+    } else if (circle !== undefined && startMs - suspicion.firstMs >= CERTAIN_MS + NEXT_MS * circle.younger) {
       this.room().refuse(pending, this.errorOf(claim.name, circle))
     }
   }

@@ -1,12 +1,19 @@
-import { describe, expect, test } from 'vitest'
+import { afterEach, describe, expect, test, vi } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'
 import { FakeClock, TestStore } from '../../../src/testing/index.js'
 import { Random } from '../../support/util/random.mjs'
 
 /** Claims that wait for each other in a circle: one is told, and the others go on. Whoever merely waits is left alone. */
 
+/** The date goes with the clock: claims of several processes are compared by it. */
+const date = vi.hoisted(() => ({ now: (): number => 0 }))
+vi.mock(import('../../../src/util/node.js'), async (original) => ({ ...(await original()), wallMs: () => date.now() }))
+
+afterEach(() => vi.restoreAllMocks())
+
 const make = (count = 2) => {
   const clock = new FakeClock()
+  date.now = () => clock.now()
   const store = new TestStore({ clock })
   return { clock, locksmiths: Array.from({ length: count }, () => createLocksmith({ store })) as [Locksmith, ...Locksmith[]] }
 }
@@ -17,9 +24,9 @@ const outcomesOf = (all: readonly Promise<unknown>[]) => Promise.all(all.map((on
 const later = (clock: FakeClock, ms = 100) => new Promise<void>((resolve) => clock.after(ms, resolve))
 
 /** Holds one lock, and takes the other inside it a little later. */
-const both = (locksmith: Locksmith, clock: FakeClock, outer: string, inner: string, options = {}) =>
+const both = (locksmith: Locksmith, clock: FakeClock, outer: string, inner: string, options = {}, afterMs = 100) =>
   locksmith.using(outer, async () => {
-    await later(clock)
+    await later(clock, afterMs)
     return locksmith.using(inner, options, () => `${outer}, ${inner}`)
   })
 
@@ -46,6 +53,22 @@ describe('a circle is broken for one of its claims', () => {
     expect(await done).toContain('LOCK_DEADLOCK')
     expect(await done).toContainEqual(expect.stringContaining(', '))
   })
+
+  // With these seeds, the first one would be sure of the circle before the last one is, if it did not wait for longer.
+  const SEEDS = [281, 1172, 1179, 1368]
+  test.each(SEEDS.flatMap((seed) => [1, 2].map((count) => [seed, count] as const)))(
+    'the one that came last, whenever they look (%i, %i locksmiths)',
+    async (seed, count) => {
+      const chance = new Random(seed)
+      vi.spyOn(Math, 'random').mockImplementation(() => chance.next())
+      const { clock, locksmiths } = make(count)
+      const afterMs = chance.within([101, 3_000])
+      const last = locksmiths.at(-1) as Locksmith
+      const done = outcomesOf([both(locksmiths[0], clock, 'a', 'b'), both(last, clock, 'b', 'a', {}, afterMs)])
+      await clock.advance(20_000)
+      expect(await done).toEqual(['a, b', 'LOCK_DEADLOCK'])
+    },
+  )
 
   test('of five, and four go on', async () => {
     const { clock, locksmiths } = make(5)
