@@ -27,7 +27,7 @@ const GLIDE = { silent: true, unordered: 'GLIDE sends commands that are under wa
 
 const NO_SENTINEL = 'the library knows no sentinels'
 const NO_CLUSTER = 'the library knows no Cluster'
-const BUN = 'after a lost connection it says that it is connected, and never subscribes again (oven-sh/bun#33450)'
+const BUN = 'after a lost connection it says that it is connected, and never subscribes again'
 
 /** @type {readonly ClientLibrary[]} */
 export const CLIENTS = [

@@ -53,7 +53,7 @@ const NOTES = `Where it says "polls", a waiter asks five times a second, instead
 - These clients can't be duplicated, so no new connection replaces one that stops answering.
 - \`haredis\` does not run on Node.js 23 or later. It sends \`CONFIG SET slave-read-only no\` to your servers, and locks are only as safe as its failover.
 
-**Bun's \`RedisClient\`** never subscribes again after a lost connection (oven-sh/bun#33450).
+**Bun's \`RedisClient\`** never subscribes again after a lost connection.
 `
 
 /** @returns {string} the page */

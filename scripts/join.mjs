@@ -15,24 +15,31 @@ import { join, posix } from 'node:path'
  * @type {Readonly<Record<string, readonly string[]>>}
  */
 const GROUPS = {
+  start: ['cli/compiled', 'cli/inherited-files', 'cli/starter'],
   package: ['index'],
   locksmith: [
     ...['options/locksmith', 'locksmith/claims', 'locksmith/abandoned', 'store/choose'],
     // To know what an address or a client is for.
     ...['store/redis/options/redis-options', 'store/postgres/options', 'store/postgres/address', 'store/file/address', 'store/misplaced'],
   ],
-  redis: ['store/redis/open', 'store/redis/topology/nodes-store', 'store/redis/topology/store-maker'],
+  redis: ['store/redis/open', 'store/redis/redis-store', 'store/redis/clients/common/connection', 'store/redis/clients/node-redis/wire'],
   callers: ['store/redis/clients/detect', 'store/redis/clients/common/caller-client', 'store/redis/clients/common/caller-server'],
   ioredis: ['store/redis/clients/ioredis/client'],
   'node-redis': ['store/redis/clients/node-redis/client'],
+  nodes: ['store/redis/topology/nodes-store', 'store/redis/topology/store-maker'],
   documents: ['store/documents/document-store'],
   file: ['store/file/open'],
   postgres: ['store/postgres/open'],
-  cli: ['cli/startup', 'cli/commands', 'cli/server', 'cli/notices', 'cli/leaving', 'cli/plan', 'cli/run', 'cli/list'],
+  cli: ['cli/program', 'cli/commands', 'cli/server', 'cli/notices', 'cli/leaving', 'cli/plan', 'cli/run', 'cli/verbose', 'cli/list'],
+  keeper: ['cli/keeping'],
 }
+
+/** The program of a thread: it shares no module with others, and is one file. */
+const THREAD = 'cli/command-thread'
 
 /** As tsc writes them, and `later.mjs`: those of the second kind are loaded later. */
 const REQUIRE = /\brequire\(["'](\.[^"']+)\.js["']\)/g
+const HAS_PLACE = /\b__dirname\b/
 const AT_ONCE = /^(?:(?:const|var) \w+ = |__exportStar\()?require\("(\.[^"]+)\.js"\)/gm
 
 /** @param {string} dist where tsc has written to */
@@ -52,10 +59,16 @@ export function joinModules(dist) {
     const own = [...codes].filter(([module]) => homes.get(module) === group)
     writeFileSync(join(dist, 'joined', `${group}.js`), textOf(group, own, homes))
   }
+  /** @type {Map<string, string>} */
+  const ofThread = new Map()
+  /** @type {Map<string, string>} */
+  const threadCodes = new Map()
+  collect(dist, THREAD, 'thread', ofThread, threadCodes)
   for (const [module, group] of homes) {
     const way = posix.relative(posix.dirname(module), `joined/${group}.js`)
     writeFileSync(join(dist, `${module}.js`), `module.exports = require("${way.startsWith('.') ? way : `./${way}`}")("${module}")\n`)
   }
+  writeFileSync(join(dist, `${THREAD}.js`), `${textOf('thread', [...threadCodes], ofThread)}load("${THREAD}")\n`)
 }
 
 /**
@@ -70,8 +83,8 @@ export function joinModules(dist) {
 function collect(dist, module, group, homes, codes) {
   if (homes.has(module)) return
   const code = readFileSync(join(dist, `${module}.js`), 'utf8')
-  // It has to do with the place in which it stands.
-  if (/\b__dirname\b/.test(code)) return
+  // It has to do with the place in which it stands, which a bundler may change.
+  if (HAS_PLACE.test(code) && !module.startsWith('cli/')) return
   homes.set(module, group)
   codes.set(module, code)
   for (const [, path = ''] of code.matchAll(AT_ONCE)) collect(dist, posix.join(posix.dirname(module), path), group, homes, codes)
@@ -91,12 +104,13 @@ function textOf(group, modules, homes) {
       return home === group ? `load("${wanted}")` : `require("./${home}.js")("${wanted}")`
     })
     // In brackets: V8 then compiles it at once, and not first for a look at where it ends.
-    return `"${module}": (function (module, exports) {\n${body}}),\n`
+    const place = HAS_PLACE.test(code) ? `const __dirname = \`\${here}/../${posix.dirname(module)}\`;\n` : ''
+    return `"${module}": (function (module, exports) {\n${place}${body}}),\n`
   })
   return `"use strict";
 // Written by scripts/join.mjs.
-const modules = {
-${functions.join('\n')}};
+${modules.some(([, code]) => HAS_PLACE.test(code)) ? 'const here = __dirname;\n' : ''}const modules = {
+${functions.join('\n').replace(/[^\0-\x7f]/g, escaped)}};
 const loaded = new Map();
 function load(name) {
   let module = loaded.get(name);
@@ -111,4 +125,13 @@ module.exports = load;
 // For tests.
 load.loaded = loaded;
 `
+}
+
+/**
+ * A text with only letters of ASCII takes half the memory, and V8 half the time to read it.
+ *
+ * @param {string} unit
+ */
+function escaped(unit) {
+  return `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
 }

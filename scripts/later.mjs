@@ -14,6 +14,8 @@ const FORKS = [
   // One store of several, over one client of many.
   ...['store/choose', 'store/redis/open', 'store/redis/clients/detect', 'store/redis/topology/store-maker'],
   // Help, a command or an error. Not `cli/run`: the command that it starts may be one that replaces this package.
+  'cli/program',
+  // The thread first.
   'cli/main',
 ]
 

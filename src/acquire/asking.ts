@@ -1,4 +1,4 @@
-/** What the server is asked for a seat, and what its answers mean. */
+/** Asks the server for a seat, and says what its answers mean for the claim. */
 
 import { SpareTokens } from '../lease/spare-tokens.js'
 import { Tenure } from '../lease/tenure.js'
@@ -10,25 +10,25 @@ import type { Outage } from './outage.js'
 import * as refusals from './refusals.js'
 import type { TakingBack } from './taking-back.js'
 
-/** Who has waited for so long is looked at from then on, at each answer. */
+/** Claims that have waited for longer than this are reported as long waits, at each answer. */
 const LONG_MS = 1_000
 
-/** What an answer of the server means for the claim that a seat is for. While it waits there is none. */
+/** What an answer of the server means for a claim. There is none while the claim waits. */
 export type Verdict =
   | {
       readonly is: 'granted'
       readonly tenure: Tenure
       readonly fencingToken: number
       readonly atMs: number
-      /** Others who want the same may be let in as well. */
+      /** Other claims that want the same may be let in as well. */
       readonly hasRoom: boolean
     }
-  /** An attempt came to nothing. */
+  /** The lock was busy, and the claim has no place in the queue. */
   | { readonly is: 'busy' }
-  /** What it wanted was the outcome of a section. */
+  /** The claim gets the outcome of somebody else's section instead of the lock. */
   | { readonly is: 'known'; readonly outcome: string }
   | { readonly is: 'refused'; readonly reason: Error }
-  /** The seat was kept for a claim that did not come. */
+  /** The seat was kept for the next claim, which did not come. */
   | { readonly is: 'unclaimed' }
 
 export class Asking {
@@ -40,21 +40,21 @@ export class Asking {
     private readonly decide: (seat: Seat, verdict: Verdict) => void,
     private readonly takingBack: TakingBack,
     private readonly outage: Outage,
-    /** Resolves when this session hears its grants; must be cheap to call again. */
+    /** Resolves when messages arrive for this session. Undefined: they do already. */
     private readonly whenListening: () => Promise<void> | undefined,
-    /** Told from time to time of a claim that has waited for a while. */
+    /** Called from time to time for a claim that has waited for a while. */
     private readonly waitsLong: (pending: PendingClaim) => void,
-    /** What a claim says of itself, and for how many more it is asked for. */
+    /** Adds to a claimant's text how many claims share the seat. */
     private readonly withClaims: (info: string, claims: number) => string,
   ) {}
 
-  /** Asks for what a seat stands for, unless that is being done. */
+  /** Asks the server for a seat, unless a request is under way. */
   ask(seat: Seat): void {
     if (seat.asking || seat.over) return
     seat.asking = true
-    const listening = this.whenListening()
+    const listening = this.store.listensLater === true ? undefined : this.whenListening()
     if (listening === undefined) this.request(seat)
-    // Subscribe first, then ask: a grant between the two would go unheard.
+    // Subscribe before asking, or a grant between the two would be missed.
     else listening.then(() => this.request(seat)).catch((error) => this.failed(seat, error))
   }
 
@@ -77,7 +77,7 @@ export class Asking {
         this.ask(seat)
       },
       (error) => {
-        // A refusal is an answer.
+        // A refusal is an answer. After any other error, the request may still reach the server.
         if (!(error instanceof StoreFailure && error.kind === 'refused')) seat.stray = true
         this.failed(seat, error)
       },
@@ -108,6 +108,8 @@ export class Asking {
 
   private wait(seat: Seat, { ticket, nextEndMs, waiters, newTicket, patience = 1 }: Extract<ClaimReply, { status: 'waiting' }>): void {
     const { pending } = seat
+    // If messages do not arrive yet, this begins it, and the claim asks again when they do.
+    void this.whenListening()
     pending.announce()
     seat.request.ticket = ticket
     const queue = pending.queue as NameQueue
@@ -119,18 +121,18 @@ export class Asking {
     if (this.clock.now() - pending.startedAtMs > LONG_MS) this.waitsLong(pending)
   }
 
-  /** The server granted it; `pushed`: in a message, and not as an answer. */
+  /** The server has granted the lock. @param pushed in a message, and not as an answer */
   grant(seat: Seat, grant: Grant, pushed: boolean): void {
     const { pending, request } = seat
     const { queue, claim } = pending
     if (seat.isFree) return this.decide(seat, { is: 'unclaimed' })
     if (pushed) pending.announce()
-    // Replicas were not asked for it, nobody has looked whether an outcome is known, and a lock that lasts as long as its holder lives is not granted to
-    // whoever has shown no life. Asking again does all of this, and renews the grant.
+    // A pushed grant may lack something: confirmation by replicas, a look for a known outcome, or a sign that this process lives. Asking
+    // again does all of this, and renews the grant.
     if (pushed && (request.minReplicas || request.orOutcome || this.store.knowsDeath)) return this.askAnew(seat)
     const nowMs = this.clock.now()
     if (deadlineMs(grant.validUntilMs, claim.ttlMs) <= nowMs + missedMs(this.clock, grant.validUntilMs - claim.ttlMs)) {
-      // Too old to be used. Asking again renews the grant, or puts the claim back into the queue.
+      // The grant is too old to be used. Asking again renews it, or puts the claim back into the queue.
       const problem = new StoreFailure('unreachable', `the grant took longer to arrive than its lease of ${claim.ttlMs} ms lasts`)
       if (pushed) this.askAnew(seat)
       else this.failed(seat, problem)
@@ -138,11 +140,11 @@ export class Asking {
     }
     const spare = claim.mode === 'counted' ? this.spares.granted(claim.name, grant.fencingToken) : undefined
     const tenure = new Tenure(request, grant, pushed, seat.stray, seat.shownInfo, nowMs, spare)
-    // Whoever is behind it in the server's queue goes first, in whatever process.
+    // The next claim in the server's queue goes first, whatever process it is of.
     if (claim.inOrder) tenure.seal()
     seat.tenure = tenure
     queue?.setCrowded(grant.othersWait !== false)
-    // Readers come all together; of a semaphore's permits more may be left if this one did not have to wait.
+    // All readers enter together. A semaphore may have more permits left if this claim did not have to wait.
     const hasRoom = claim.mode === 'counted' && queue?.full === true && (claim.limit === 0 || !pushed)
     this.decide(seat, { is: 'granted', tenure, fencingToken: grant.fencingToken, atMs: nowMs, hasRoom })
   }
@@ -155,7 +157,7 @@ export class Asking {
     const { queue, claim } = seat.pending
     if (failure.kind === 'conflict') return this.decide(seat, { is: 'refused', reason: refusals.otherData(claim.name, failure) })
     if (failure.kind === 'refused' || queue === undefined) {
-      // Not for the next in the line: what is refused under this id is not asked again.
+      // The next claim must not take over this seat, because the server refuses this id.
       this.decide(seat, { is: 'refused', reason: refusals.unavailable(claim.name, failure) })
       return this.takingBack.withdraw(seat)
     }
@@ -165,7 +167,7 @@ export class Asking {
     seat.failures += 1
   }
 
-  /** Something changed since it was asked for last. */
+  /** Asks again, because something has changed since the last request. */
   askAnew(seat: Seat): void {
     if (seat.asking) seat.askAgain = true
     else this.ask(seat)

@@ -1,6 +1,9 @@
 /**
- * The thread that starts commands. Node.js tells of a command that a real-time signal has ended that it went well: it knows no names of those. The kernel tells it
- * rightly until somebody has asked, which Node.js does as soon as it can. Here it can't before we have looked; in the main thread it would.
+ * The thread that starts a command, and ends with it.
+ *
+ * Why a thread? Node.js reports success if a real-time signal has ended a command, because it has no names for these signals. The kernel
+ * tells the truth, but only until somebody has collected the exit status, and Node.js does that as soon as it can. This thread is blocked
+ * until we have looked, so here it can't be too early.
  */
 
 import { type SpawnOptions, spawn } from 'node:child_process'
@@ -14,20 +17,20 @@ export interface Order {
   readonly options: Pick<SpawnOptions, 'stdio' | 'env'>
 }
 
-/** How it goes on: the command has begun, at a moment of the machine's clock; it has ended; or it could not be started. */
+/** What the thread reports: the command has begun, with the time by the machine's clock; it has ended; or it could not be started. */
 export type Report =
   | { readonly pid: number; readonly begunMs: number }
   | { readonly code: number | null; readonly signal: NodeJS.Signals | null; readonly signalNumber: number }
   | { readonly failure: NodeJS.ErrnoException }
 
-/** Should nobody tell us that a process has ended. */
+/** How often to look whether the command has ended, even if nothing says so. */
 const LOOK_EVERY_MS = 1_000
 
 const report = (what: Report): void => parentPort?.postMessage(what)
 const fail = ({ code, errno, message }: NodeJS.ErrnoException): void =>
   report({ failure: { name: '', code, errno, message } as NodeJS.ErrnoException })
 
-parentPort?.on('message', ({ command: [file = '', ...args], options }: Order) => {
+parentPort?.once('message', ({ command: [file = '', ...args], options }: Order) => {
   try {
     const begunMs = machineMs()
     const child = spawn(file, args, options)
@@ -38,12 +41,15 @@ parentPort?.on('message', ({ command: [file = '', ...args], options }: Order) =>
     report({ pid: child.pid, begunMs })
     signalNumber = endOf(child.pid)
   } catch (error) {
-    // Some reasons are thrown: too many arguments, for example.
+    // Some errors are thrown and not emitted, for example when there are too many arguments.
     fail(error as Error)
   }
 })
 
-/** Waits until it has ended. The number of the signal by which it did; 0: by none, or nobody can tell. */
+/**
+ * Blocks until the process has ended, and returns the number of the signal that ended it. 0: there was none. Without `/proc`, it returns 0
+ * at once.
+ */
 function endOf(pid: number): number {
   const { ended } = workerData as { ended: Int32Array }
   for (;;) {

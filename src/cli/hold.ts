@@ -1,6 +1,6 @@
 /**
- * `halocksmith hold`: a lock for the rest of a script. A process in the background, the keeper, gets the lock and has it until the script has ended. This one waits
- * until it has, and tells the script how that went.
+ * `halocksmith hold`: a lock for the rest of a script. It starts the keeper, a process in the background, which gets the lock and has it
+ * until the script has ended. This process waits until the keeper has the lock, and tells the script how that went.
  */
 
 import { spawn } from 'node:child_process'
@@ -12,7 +12,9 @@ import { type LeaseTerms, leaseTerms } from './lease.js'
 import type { Parsed } from './options.js'
 import type { Outcome } from './outcome.js'
 import { type HoldPlan, readHold } from './plan.js'
+import { sendSignal } from './processes.js'
 import { callerOf, checkHolder } from './script.js'
+import { say } from './terminal.js'
 
 /** What the keeper is told. */
 export interface HoldTask {
@@ -33,7 +35,9 @@ export async function hold(_: Locksmith, parsed: Parsed, options: LocksmithOptio
   const lease = leaseTerms(plan.ttlMs, plan.graceMs)
   const pid = plan.pid ?? callerOf(process.argv.slice(2))
   checkHolder(pid)
-  // Detached: it gets no signal that is meant for the script. It has no input or output of the script, so that nobody who reads them waits for it.
+  if (!sendSignal(pid, 0)) say(`process ${pid} belongs to another user, and can't be ended: it would go on if the lock were lost`)
+  // Detached, so that it gets no signal that is meant for the script. It has no input or output of the script, so that nobody who reads
+  // them waits for it.
   const keeper = spawn(process.execPath, [join(__dirname, 'keeper.js'), plan.name], {
     detached: true,
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
@@ -48,7 +52,7 @@ export async function hold(_: Locksmith, parsed: Parsed, options: LocksmithOptio
   try {
     const given = await answer
     if ('error' in given) throw Object.assign(new Error(given.error.message), given.error)
-    // Until it hears that, it would give the lock back with our end.
+    // Until the keeper hears this, it releases the lock when this process ends.
     if (given.outcome.code === EXIT.done) await new Promise((resolve) => keeper.send('taken', resolve))
     return given.outcome
   } finally {

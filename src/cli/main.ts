@@ -1,94 +1,12 @@
 #!/usr/bin/env node
-/** The command line: finds the command, runs it, and ends with its code. */
+/** Where the command line begins. This file loads little, because only what is loaded after `useCompiled` comes from the cache. */
 
-// First: what follows is loaded sooner.
-import './startup.js'
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { COMMANDS, optionsOf } from './commands.js'
-import { EXIT } from './exit-codes.js'
-import { endBy, leaveOnSignals, signalToLeave } from './leaving.js'
-import { mute, tellWarnings } from './notices.js'
-import { parse } from './options.js'
-import type { Outcome } from './outcome.js'
-import { hideArguments, serverOptions } from './server.js'
-import { isTerminal, print, say } from './terminal.js'
-import { nearest, UsageError } from './usage.js'
+import { useCompiled } from './compiled.js'
+import { noteInheritedFiles } from './inherited-files.js'
+import { prepare } from './starter.js'
 
-async function main(args: readonly string[]): Promise<Outcome> {
-  const [name, ...rest] = args
-  if (name === undefined) return { code: EXIT.usage, message: 'there is no command; halocksmith --help lists them' }
-  if (['help', '--help', '-h'].includes(name)) return { code: EXIT.done, output: (await import('./help.js')).help(rest[0]) }
-  if (['--version', '-v', 'version'].includes(name)) return { code: EXIT.done, output: version() }
-  if (name === 'completion') return { code: EXIT.done, output: (await import('./help.js')).completion(rest[0]) }
-  const command = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined
-  if (command === undefined) {
-    const meant = nearest(name, Object.keys(COMMANDS))
-    throw new UsageError(`there is no command ${name}: ${meant === undefined ? 'halocksmith --help lists them' : `did you mean ${meant}?`}`)
-  }
-  const end = rest.indexOf('--')
-  if ((end === -1 ? rest : rest.slice(0, end)).some((arg) => arg === '--help' || arg === '-h')) {
-    return { code: EXIT.done, output: (await import('./help.js')).help(name) }
-  }
-  hideArguments(args)
-  const parsed = parse(rest, optionsOf(name))
-  const { check, start } = await command.load()
-  check(parsed)
-  const options = serverOptions(parsed)
-  // Not by the package's index, which also has the v2 API.
-  const { createLocksmith } = await import('../locksmith/locksmith.js')
-  // Node would print the library's warnings as its own, with the id of the process.
-  process.removeAllListeners('warning')
-  // Its findings are the same, with their remedies.
-  // A cron table would mail it each time.
-  if (!process.stderr.isTTY) mute('WAITING')
-  const stop = name === 'doctor' ? undefined : tellWarnings()
-  const locksmith = createLocksmith(options)
-  const leaveNoMore = leaveOnSignals(() => locksmith.close())
-  try {
-    const outcome = await start(locksmith, parsed, options)
-    return { ...outcome, signal: signalToLeave() ?? outcome.signal }
-  } catch (error) {
-    // What was closed says so.
-    if (signalToLeave() === undefined) throw error
-    return { code: EXIT.done, signal: signalToLeave() }
-  } finally {
-    stop?.()
-    await locksmith.close()
-    leaveNoMore()
-  }
-}
-
-function version(): string {
-  return (JSON.parse(readFileSync(join(__dirname, '../../package.json'), 'utf8')) as { version: string }).version
-}
-
-/** What the library calls by the names of its own options. */
-const OPTIONS: Readonly<Record<string, string>> = {
-  ttlMs: '--ttl',
-  sentinelName: '--sentinel-name',
-  limit: '--slots',
-  'postgres.table': '--table',
-}
-
-function failed(error: unknown): Outcome {
-  if (error instanceof UsageError) return { code: EXIT.usage, message: error.message }
-  const { code, message, option = '' } = error as { code?: string; message: string; option?: string }
-  if (code !== 'LOCK_OPTION') return { code: EXIT.unavailable, message }
-  return { code: EXIT.usage, message: `${OPTIONS[option] ?? option}${message.slice(option.length)}` }
-}
-
-function finish({ code, signal, output, message }: Outcome): void {
-  process.exitCode = code
-  try {
-    if (output !== undefined) print(output)
-  } catch (error) {
-    process.exitCode = EXIT.output
-    say(`the output can't be written: ${(error as Error).message}`)
-  }
-  // Cron sends a mail for whatever a job prints: that all is well is told to people only.
-  if (message !== undefined && (code !== EXIT.done || isTerminal(2))) say(message)
-  if (signal !== undefined) endBy(signal)
-}
-
-void main(process.argv.slice(2)).catch(failed).then(finish)
+noteInheritedFiles()
+// Start the thread for the command now: that takes about as long as everything else until the command begins.
+if (process.argv[2] === 'run') prepare()
+useCompiled(process.argv[2] ?? '')
+void import('./program.js')

@@ -3,9 +3,7 @@
 import { createInterface } from 'node:readline'
 import type { LockInfo } from '../locks/lock-info.js'
 import type { Locksmith } from '../locksmith/locksmith.js'
-import type { LocksmithOptions } from '../options/locksmith.js'
 import { EXIT } from './exit-codes.js'
-import { lastWords } from './last-words.js'
 import { details, type NameView, viewsOf, who } from './list.js'
 import type { Parsed } from './options.js'
 import type { Outcome } from './outcome.js'
@@ -19,7 +17,7 @@ export function checkRelease({ values, positionals }: Parsed): void {
   if (!values.yes && !isTerminal(0)) throw new UsageError('release asks before it does it, and there is nobody to ask: add --yes')
 }
 
-export async function release(locksmith: Locksmith, { values, positionals }: Parsed, options: LocksmithOptions): Promise<Outcome> {
+export async function release(locksmith: Locksmith, { values, positionals }: Parsed): Promise<Outcome> {
   const name = positionals[0] as string
   const wanted = values.holder as string | undefined
   const look = async (): Promise<NameView> => {
@@ -33,7 +31,7 @@ export async function release(locksmith: Locksmith, { values, positionals }: Par
     if (wanted !== undefined && held.length !== 1) return { code: EXIT.busy, message: notOne(name, wanted, held) }
     if (!values.yes) {
       if (!(await isSure(before))) return { code: EXIT.busy, message: 'nothing was released' }
-      // The answer was about whoever was shown.
+      // The answer is about the holders that were shown. If there are others now, ask again.
       const now = await look()
       if (tokensOf(now) !== tokensOf(found)) {
         found = now
@@ -41,14 +39,13 @@ export async function release(locksmith: Locksmith, { values, positionals }: Par
       }
     }
     const count = await locksmith.forceRelease(name, wanted === undefined ? undefined : held[0])
-    await lastWords(options)
     return { code: EXIT.done, output: `released ${plain(name)}: ${count === 1 ? 'its holder was' : `${count} holders were`} told` }
   }
 }
 
 const tokensOf = ({ held }: NameView): string => held.map(({ fencingToken }) => fencingToken).join()
 
-/** What the lists say of a holder: its token is its own, the rest may be that of others too. */
+/** All that `--holder` accepts for a holder. Only the token is certainly its own. */
 function namesOf(holder: LockInfo): string[] {
   const { fencingToken, host, pid, label } = holder
   return [String(fencingToken), String(pid), `${host}:${pid}`, who(holder), ...(label === undefined ? [] : [label])]
@@ -59,7 +56,7 @@ function notOne(name: string, wanted: string, held: readonly LockInfo[]): string
   return `nothing was released: ${count} ${plain(wanted)}. Name one by its token, which halocksmith show ${plain(name)} lists`
 }
 
-/** Ctrl-C, Ctrl-D and anything but yes mean no. */
+/** Asks a person. Ctrl-C, Ctrl-D and anything but yes mean no. */
 function isSure(view: NameView): Promise<boolean> {
   const { stdin: input, stderr: output } = process
   output.write(`${details(view, { isTTY: output.isTTY, columns: output.columns }).join('\n')}\n`)

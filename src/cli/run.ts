@@ -10,7 +10,6 @@ import { busy, tellWait } from './busy.js'
 import { Child } from './child.js'
 import { showDuration } from './duration.js'
 import { EXIT } from './exit-codes.js'
-import { lastWords } from './last-words.js'
 import { type LeaseTerms, leaseTerms, Renewal } from './lease.js'
 import { leave, signalToLeave } from './leaving.js'
 import { mute } from './notices.js'
@@ -21,11 +20,11 @@ import { type Plan, readPlan } from './plan.js'
 import { prepare } from './starter.js'
 import { say } from './terminal.js'
 
-/** What is asked for, in terms of the library. */
+/** The plan, in terms of the library. */
 interface Terms extends Plan {
   readonly lease: LeaseTerms
   readonly claim: { readonly ttlMs: number; readonly waitMs?: number }
-  /** Absent: the lock is on a server. */
+  /** Undefined: the lock is on a server. */
   readonly folder: Folder | undefined
 }
 
@@ -37,9 +36,7 @@ export async function run(locksmith: Locksmith, parsed: Parsed, options: Locksmi
   const stop = onLockEvent('halocksmith:waiting', () => void tellWait(locksmith, plan.name))
   try {
     const claim = { ttlMs: lease.leaseMs, ...(waitMs !== undefined && { waitMs }) }
-    const outcome = await runAs(locksmith, { ...plan, lease, claim, folder: folderFor(options, locksmith) })
-    await lastWords(options)
-    return outcome
+    return await runAs(locksmith, { ...plan, lease, claim, folder: folderFor(options, locksmith) })
   } catch (error) {
     if ((error as { code?: string }).code === 'LOCK_TIMEOUT') return busy(plan, error as LockTimeoutError)
     throw error
@@ -71,19 +68,22 @@ function runAs(locksmith: Locksmith, plan: Terms): Promise<Outcome> {
   }
 }
 
-/** Skips what others run now; with `--wait` it waits for them, and runs what has failed there. */
+/**
+ * For `--once` and `--every`: skips the command if it runs elsewhere. If it may wait, it waits for the end there, and runs the command if
+ * it failed.
+ */
 async function runOnce(locksmith: Locksmith, plan: Terms): Promise<Outcome> {
   const { name, keepMs, everyMs, claim } = plan
-  // What must run in each period is not left to a machine that may fail in the middle.
+  // With `--every`, wait by default: the machine that runs the command may fail in the middle.
   const { waitMs = everyMs === undefined ? 0 : Number.POSITIVE_INFINITY } = plan
   const startedMs = monotonicMs()
   let own: Outcome | undefined
   const work = async (lock: HeldLock) => {
     own = await runUnder(lock, plan)
-    // What has failed does not count as done: the next who asks runs it.
+    // The error tells the others that the command has failed, and one of them runs it.
     if (own.code !== EXIT.done) throw new Error(`the command ended with code ${own.code}`)
   }
-  // Each round that fails is one process that waits no more.
+  // This ends: after each failure elsewhere, one process fewer asks.
   for (;;) {
     const spentMs = monotonicMs() - startedMs
     const leftMs = Math.max(0, Math.round(waitMs - spentMs))
@@ -105,20 +105,20 @@ async function runOnce(locksmith: Locksmith, plan: Terms): Promise<Outcome> {
 
 async function keepRunning(locksmith: Locksmith, plan: Terms): Promise<Outcome> {
   let outcome: Ending = { code: EXIT.done }
-  // After a loss, lead() goes on by itself. This is for a command that was ended in time, before its lock could be lost.
+  // After a loss, lead() goes on by itself. This loop is for a command that was ended in time, before its lock was lost.
   do {
     await locksmith.lead(plan.name, plan.claim, async (lock) => {
       outcome = await runUnder(lock, plan)
-      // Whoever asked a service to end does not want it to begin anew.
+      // Somebody has asked the service to end, so don't start it again.
       if (outcome.wasStopped && outcome.askedToEnd !== undefined) leave(outcome.askedToEnd)
     })
   } while (outcome.wasStopped && signalToLeave() === undefined)
   return outcome
 }
 
-/** What came of a command under a lock. */
+/** How a command under a lock has ended. */
 interface Ending extends Outcome {
-  /** It was ended, because the lock was lost or about to be. */
+  /** The command was ended, or not started, because the lock was lost or about to be. */
   readonly wasStopped?: boolean
   /** The last signal that asked the command to end. */
   readonly askedToEnd?: NodeJS.Signals | undefined
@@ -155,14 +155,14 @@ async function runUnder(lock: HeldLock, { name, command, graceMs, lease, folder 
   stopNoLonger?.()
   lock.signal.removeEventListener('abort', onLoss)
   if (ended.failure !== undefined) return { code: ended.code, message: `${command[0]}: ${ended.failure}` }
-  // What the command has started may still be at work.
+  // Wait for what the command has started, which may still run.
   await stopped
-  // The server may have come back while a command ran on that could not be ended.
+  // A command of another user can't be ended. If the server came back while it ran on, the lock was never lost.
   if (stopped === undefined || (child.isForeign && lock.state === 'held')) return ended
   return { code: EXIT.lost, wasStopped: true, askedToEnd: child.askedToEnd }
 }
 
-/** Says why the command does not end: once while it has the lock, and once when it may lose it. */
+/** Says why the command does not end: once while the lock is kept, and once when it may be lost. */
 function tellOnce(isHeld: () => boolean): (reason: string) => void {
   const told = new Set<string>()
   return (reason) => {

@@ -1,4 +1,4 @@
-/** What a successful acquire returns. The lease behind it does the work; this is what a caller may touch. */
+/** What a successful acquire returns: the part of a lock that callers use. The lease behind it does the work. */
 
 import { HIDDEN, isLockError, LockConflictError, LockLostError, LockOptionError, LockUnavailableError } from '../errors.js'
 import type { Keeper } from '../lease/keeper.js'
@@ -16,7 +16,7 @@ import { serializeLock } from './serialized.js'
 export interface ReleaseOutcome {
   /** Whether the lock was held until now. */
   released: boolean
-  /** Why not. `lost`: it had been lost before, or that can't be ruled out. Absent if `released` is true. */
+  /** Why `released` is false. `lost`: the lock had been lost before, or may have been. Absent if `released` is true. */
   reason?: 'lost' | 'already released'
 }
 
@@ -39,16 +39,16 @@ export interface HeldLock extends AsyncDisposable {
   readonly signal: AbortSignal
   /**
    * `held`; `unknown`: the lock is still yours for `remainingMs`, but a renewal failed, or this machine may have been paused; `lost`; or
-   * `released`. Checks the clocks, so that it is right also after the process was paused or the machine slept.
+   * `released`. Checks the clocks, so it is also right after the process was paused or the machine slept.
    */
   readonly state: LeaseState
-  /** How long the lock is certainly still yours without another renewal, in ms. 0 if it was or may have been lost, or was released. */
+  /** How long the lock is certainly still yours without another renewal, in ms. 0 if it was released or lost, or may have been lost. */
   readonly remainingMs: number
   /**
-   * Checks that the lock is still held, by the clocks as well: call it right before something that must not happen without the lock.
+   * Checks that the lock is still held, by the clocks as well. Call it right before something that must not happen without the lock.
    *
-   * @throws LockLostError the lock was lost or released, or may have been lost while this machine was paused: then the server is asked,
-   * and if the lock stands it is `held` again
+   * @throws LockLostError the lock was lost or released. Or it may have been lost while this machine was paused: then the server is asked, and
+   * if it still has the lock, `state` becomes `held` again
    */
   assertHeld(): void
   /**
@@ -60,12 +60,12 @@ export interface HeldLock extends AsyncDisposable {
    */
   extend(ttlMs?: number): Promise<void>
   /**
-   * Makes a writer of a read-write lock a reader, with no moment between in which another could write; readers who wait may enter. A reader stays one.
+   * Makes the writer of a read-write lock a reader. Nobody else can write in between, and waiting readers may enter. Does nothing to a reader.
    *
    * @throws LockLostError the lock was lost or released
-   * @throws LockUnavailableError the server did not answer: the lock is still held, and may be either
+   * @throws LockUnavailableError the server did not answer: you still have the lock, as a writer or as a reader
    * @throws LockConflictError somebody uses the name as a semaphore
-   * @throws LockOptionError it holds permits of a semaphore, or is on several independent servers
+   * @throws LockOptionError the lock is a semaphore, or is on several independent servers
    */
   downgrade(): Promise<void>
   /**
@@ -76,9 +76,9 @@ export interface HeldLock extends AsyncDisposable {
    */
   release(): Promise<ReleaseOutcome>
   /**
-   * Returns a text with which another process can take over the lock, see {@link Locksmith.restore}. From then on the lock belongs to whoever has the text:
-   * it is renewed once more, so that `ttlMs` is left to restore it, and neither the end of this section or block nor `close()` releases it. `release()`
-   * still does. Keep the text secret: whoever has it can use the lock.
+   * Returns a text with which another process can take over the lock, see {@link Locksmith.restore}. The lock is renewed once more, so that
+   * `ttlMs` is left for that. From then on, neither the end of this section or block nor `close()` releases it, but `release()` still does.
+   * Keep the text secret: whoever has it can use the lock.
    *
    * @throws LockLostError the lock was lost or released
    */
@@ -87,11 +87,11 @@ export interface HeldLock extends AsyncDisposable {
 
 /** A held lock, as the code that runs sections sees it. */
 export interface ClaimedLock extends HeldLock {
-  /** The section, the block or the locksmith that had it has ended: releases it, unless it was passed on by `serialize()`. */
+  /** Called when the section or block has ended, or the locksmith is closed: releases the lock, unless `serialize()` has passed it on. */
   leave(): Promise<ReleaseOutcome>
 }
 
-/** With the server away, a release is waited for this long. */
+/** How long a caller waits for a release if the server does not answer. */
 const RELEASE_PATIENCE_MS = 5_000
 
 /** What held locks of one locksmith share. */
@@ -102,23 +102,23 @@ export interface Holding {
   readonly clock: Clock
   /** Renews them. */
   readonly keeper: Keeper
-  /** Hands the lock on to the next claim of this process; false: it is the server's to grant. */
+  /** Hands the lock off to the next claim of this process. False: there is none that may have it, and the lock goes back to the server. */
   handOver(name: string, tenure: Tenure, nowMs: number): boolean
-  /** Those whose release is under way: closing waits for them. */
+  /** The locks whose release is under way: `close()` waits for them. */
   readonly releasing: { add(lock: SingleHeldLock): unknown; delete(lock: SingleHeldLock): unknown }
 }
 
 /** A lock on one name. */
 export class SingleHeldLock implements ClaimedLock {
-  // Behind these are clients with their passwords: they are not to be seen where somebody prints a lock.
+  // Private, so that printing a lock does not show the client's password.
   readonly #lease: Lease
   readonly #holding: Holding
   private releasing: Promise<ReleaseOutcome> | undefined
   private lostReleased = false
   private toTell: SectionOutcome | undefined
-  /** Nobody was given it: there is no hold that others would have to wait for. */
+  /** No caller ever got this lock, so `minHoldMs` does not apply. */
   private unused = false
-  /** The server did not answer at the release: whether the lock was held until then is not known. */
+  /** The server did not answer the release, so it is not known whether the lock was held until then. */
   isUncertain = false
 
   constructor(lease: Lease, holding: Holding) {
@@ -202,14 +202,14 @@ export class SingleHeldLock implements ClaimedLock {
   }
 
   release(): Promise<ReleaseOutcome> {
-    // Together: one release, one answer. Afterwards: it has been released already, or it was lost and stays so.
+    // Calls that come while a release is under way get its answer.
     if (this.releasing !== undefined) return this.releasing
     const { clock, handOver } = this.#holding
-    // Looked at once: a lock that goes from claim to claim inside a process takes little longer than a look at the clocks.
+    // Read the clocks only once: handing off a lock inside a process takes little longer than that.
     const nowMs = clock.now()
     const state = this.#lease.stateAt(nowMs)
     if (state === 'released') return Promise.resolve({ released: false, reason: 'already released' })
-    // Of a lock that was passed on the server alone knows whether it is held.
+    // Only the server knows whether a lock that was passed on is still held.
     if (state === 'lost' && !this.#lease.isPassedOn) return this.releaseLost()
     const isCertain = state === 'held' && this.missedMs === 0
     const { terms, tenure } = this.#lease
@@ -230,33 +230,33 @@ export class SingleHeldLock implements ClaimedLock {
     return { released: false, reason: 'already released' }
   }
 
-  /** Nobody else has it, as a writer or the holder of a mutex. */
+  /** Whether it is a mutex, or the writer of a read-write lock. */
   get isExclusive(): boolean {
     return this.#lease.tenure.asked.mode === 'exclusive'
   }
 
-  /** What the server knows the claim by that holds it. */
+  /** The id of the claim that holds it. The server may know the lock by another id: see {@link LeaseTerms}. */
   get claimId(): string {
     return String(this.#lease.terms.claimId)
   }
 
-  /** Tells the holder, by the lock's signal, that it has to end; the lock is kept until it is released. */
+  /** Aborts the lock's signal, which tells the holder to stop. The lock is kept until it is released. */
   giveNotice(reason: string, cause: unknown): void {
     this.#lease.giveNotice(reason, cause)
   }
 
-  /** Releases it, and tells those who wanted to run the same what the section came to; not if it was released or lost before. */
+  /** Releases the lock, and tells the other callers of `once` the outcome. They are not told if the lock was released or lost before. */
   releaseWith(outcome: SectionOutcome): Promise<ReleaseOutcome> {
     this.toTell = outcome
     return this.release()
   }
 
-  /** It is held together with others, under one token for all. */
+  /** Called when it is held together with other locks: all of them have this token. */
   useToken(fencingToken: number): void {
     this.#lease.useToken(fencingToken)
   }
 
-  /** Releases a lock that its claimant never got. */
+  /** Releases a lock that no caller got. */
   giveBack(): Promise<ReleaseOutcome> {
     this.unused = true
     return this.release()
@@ -265,7 +265,7 @@ export class SingleHeldLock implements ClaimedLock {
   serialize(): string {
     this.assertHeld()
     const { terms, tenure, id, usedToken, grantedAtMs } = this.#lease
-    // From now on, whoever has the text can speak for the id: it ends with this lock.
+    // From now on somebody else may use this id too, so no other claim may hold the lock under it.
     tenure.seal()
     this.#holding.keeper.passOn(this.#lease)
     return serializeLock(terms, id, usedToken, this.#holding.clock.now() - grantedAtMs)
@@ -275,24 +275,24 @@ export class SingleHeldLock implements ClaimedLock {
     await this.leave()
   }
 
-  /** @throws LockLostError, and as {@link guardedName} */
+  /** @throws LockLostError the lock was lost or released; and the errors of {@link guardedName} */
   [GUARDED](): GuardedName | undefined {
     this.assertNotLost()
     return guardedName(this.#lease, this.#holding.store)
   }
 
-  /** How much longer nobody else may have the name. */
+  /** How much of `minHoldMs` is left: nobody else may have the name for so long. */
   private get keepMs(): number {
     const { minHoldMs } = this.#lease.terms
     return minHoldMs === 0 || this.unused ? 0 : Math.max(0, Math.ceil(this.#lease.grantedAtMs + minHoldMs - this.#holding.clock.now()))
   }
 
-  /** How much more than the clock shows may have passed since the server said how long the lease stands. */
+  /** How much time the clock may have missed since the server last confirmed the lease. */
   private get missedMs(): number {
     return missedMs(this.#holding.clock, this.#lease.tenure.reckonedAtMs)
   }
 
-  /** From now on time changes nothing, and nothing is renewed. */
+  /** Stops renewing the lease, and ignores its end. */
   private giveUp(): void {
     this.#holding.keeper.drop(this.#lease)
     this.#lease.markReleased()
@@ -311,12 +311,12 @@ export class SingleHeldLock implements ClaimedLock {
     const options = releaseOptions(keepMs, tenure, this.toTell)
     const endMs = lease.isPassedOn ? Number.POSITIVE_INFINITY : lease.deadlineMs
     const releasing = letGo(store, clock, name, id, Math.min(endMs, nowMs + RELEASE_PATIENCE_MS), options, true)
-    this.closeDoor(lease.deadlineMs)
+    this.refuseLateRequest(lease.deadlineMs)
     return releasing.then(
       ({ status, uncertain }) => {
         this.releaseEnded()
         if (status === 'unanswered') inBackground(letGo(store, clock, name, id, lease.deadlineMs, options))
-        // Absent although it was certainly ours until now: an earlier attempt did it, whose reply was lost.
+        // Absent, although the lock was certainly ours until now: an earlier attempt released it, and its reply was lost.
         return this.outcome(
           status === 'released' || (status === 'absent' && uncertain && clock.now() + this.missedMs < lease.deadlineMs),
           status,
@@ -324,7 +324,7 @@ export class SingleHeldLock implements ClaimedLock {
       },
       (error) => {
         this.releaseEnded()
-        // Other data in its place: the lock is gone.
+        // Other data is in the lock's place, so the lock is gone.
         if (error instanceof StoreFailure && error.kind === 'conflict') return this.outcome(false, 'absent')
         lease.tell('halocksmith:dropped', {})
         const message = `the lock ${JSON.stringify(name)} could not be released, it ends with its lease: ${text(error)}`
@@ -334,10 +334,10 @@ export class SingleHeldLock implements ClaimedLock {
   }
 
   /**
-   * A request of this claim that was never answered may come later, and must be refused then. The release withdraws it as well, for of the two the
-   * one that finds nothing leaves the mark, and either may have to be made again and so be the last.
+   * A request of this claim that was never answered may still reach the server, which must then refuse it. A withdrawal leaves a mark for that, but
+   * only if it finds no lock. So the release is a withdrawal too, and this is the second. Either may have to be repeated, and so come last.
    */
-  private closeDoor(untilMs: number): void {
+  private refuseLateRequest(untilMs: number): void {
     const { store, clock } = this.#holding
     const { terms, tenure } = this.#lease
     if (tenure.stray) inBackground(letGo(store, clock, terms.name, tenure.id, untilMs, { withdraw: true }))
@@ -357,7 +357,7 @@ export class SingleHeldLock implements ClaimedLock {
     return { released, reason: 'lost' }
   }
 
-  /** The lease may still stand on the server for its safety margin: others need not wait for that, and the caller not for us. */
+  /** The server may keep the lease for the rest of its safety margin. Releases it there, so that others need not wait; nor does the caller. */
   private releaseLost(): Promise<ReleaseOutcome> {
     const { store, clock, keeper } = this.#holding
     const { terms, tenure } = this.#lease
@@ -367,12 +367,12 @@ export class SingleHeldLock implements ClaimedLock {
       tenure.isOver = true
       const untilMs = clock.now() + RELEASE_PATIENCE_MS
       inBackground(letGo(store, clock, terms.name, tenure.id, untilMs, releaseOptions(0, tenure)))
-      this.closeDoor(untilMs)
+      this.refuseLateRequest(untilMs)
     }
     return Promise.resolve({ released: false, reason: 'lost' })
   }
 
-  /** Whether the server has to say if it is held. */
+  /** Does not throw if the lock may have been lost: then the server has to say. */
   private assertNotLost(): void {
     const { state } = this.#lease
     if (state === 'lost' || state === 'released') throw this.#lease.lossError ?? this.notHeld()
@@ -390,7 +390,7 @@ function otherLimit(name: string, limit: number): LockConflictError {
   return new LockConflictError(`others use the name ${JSON.stringify(name)} with the limit ${limit}: it can't have readers`, { key: name })
 }
 
-/** Nobody waits for it, and what becomes of it changes nothing: the lease ends by itself. */
+/** Nobody waits for the task. If it fails, the lease ends by itself. */
 function inBackground(task: Promise<unknown>): void {
   task.catch(() => undefined)
 }

@@ -1,4 +1,4 @@
-/** Where claims are made and held: ties the waiting room (how one waits) to the keeper (how one keeps) for one locksmith. */
+/** The claims and held locks of one locksmith. Connects the waiting room, where claims wait, with the keeper, which renews held locks. */
 
 import { randomBytes } from 'node:crypto'
 import type { Claim, Granted, Known, Patience } from '../acquire/claim.js'
@@ -35,22 +35,22 @@ import { checkSection, runSection } from './section.js'
 import { Subscription } from './subscription.js'
 import { holding, inSection } from './surroundings.js'
 
-/** What still runs under a lock when its locksmith is closed has so long to end. */
+/** When a locksmith is closed, functions that still run under a lock have this time to end. */
 const NOTICE_MS = 2_000
-/** Closing waits this long for the next of the locks that are being given back, and to be heard no more: process managers kill after 1.6 s. */
+/** How long closing waits for releases under way, and then for the connections. Together less than 1.6 s, after which process managers kill. */
 const GIVING_BACK_MS = 1_200
 const LEAVING_MS = 200
 
 /** How locks are kept while the event loop is blocked. */
 interface KeeperSupport {
-  /** A thread that renews too. */
+  /** Makes the thread that renews then. Absent: there is none. */
   readonly makeThread?: ((session: string) => RenewingThread) | undefined
-  /** What to do so that there is one, in words. */
+  /** For errors: what to do so that there is one. */
   readonly remedy?: string | undefined
 }
 
 export class Claims implements ClaimRunner {
-  /** Unguessable, 128 bits: whoever knows it could speak for the claims made here. */
+  /** A secret of 128 random bits: with it, others could release the locks of this locksmith. */
   private readonly session = randomBytes(16).toString('base64url')
   private readonly keeper: Keeper
   private readonly room: WaitingRoom
@@ -70,13 +70,13 @@ export class Claims implements ClaimRunner {
     private readonly claimant: Claimant,
     limits: HandOverLimits,
     support: KeeperSupport = {},
-    /** Whether sections know what is held around them. */
+    /** Whether claims know which locks the sections around them hold. Deadlocks are found by that. */
     private readonly seesSections = true,
   ) {
     this.plainInfo = claimantInfo(claimant)
     this.sectionDefaults = Object.freeze({ ...defaults, isSection: true })
     this.keeper = new Keeper(store, clock, this.session, support.makeThread?.(this.session), support.remedy)
-    const subscription = new Subscription(store, this.session, this.keeper, () => this.room)
+    const subscription = new Subscription(store, this.session, clock, this.keeper, () => this.room)
     this.subscription = subscription
     const query = (filter: StoreFilter) => this.query(filter)
     this.busyLocks = new BusyLocks(query, clock, claimant)
@@ -99,7 +99,7 @@ export class Claims implements ClaimRunner {
 
   acquire(names: string | readonly string[], shape: Shape, options: AcquireOptions | undefined, isTry?: false): Promise<HeldLock>
   acquire(names: string | readonly string[], shape: Shape, options: AcquireOptions | undefined, isTry: true): Promise<HeldLock | null>
-  // Most calls are this one: no async function, because each makes promises of its own.
+  // Most calls are this one. It is not async, because that would make more promises.
   acquire(names: string | readonly string[], shape: Shape, options: AcquireOptions | undefined, isTry = false): Promise<HeldLock | null> {
     try {
       return this.claimOrTry(names, shape, resolveAcquireOptions(options, this.defaults), isTry)
@@ -127,12 +127,12 @@ export class Claims implements ClaimRunner {
     return { ran: true, value: await runSection(lock, this.sharing(shape, resolved, fn)) }
   }
 
-  /** What is told of something that was not done because the lock was busy. */
+  /** The result of a call that was skipped because the lock was busy. */
   async skippedFor(name: string): Promise<Skipped> {
     return skipped((await this.busyLocks.recordsOf(name)).map(holderInfo))
   }
 
-  /** Claims inside the section know that it holds the lock; with the option `reentrant` they share its hold. */
+  /** Wraps `fn`, so that claims inside it know which lock it holds. With the option `reentrant` they share that lock. */
   sharing<T, L extends HeldLock>(
     shape: Shape,
     { reentrant }: ResolvedAcquireOptions,
@@ -146,7 +146,7 @@ export class Claims implements ClaimRunner {
     }
   }
 
-  /** By which the server knows a lock that is kept here. Looked for only when somebody waits for long. */
+  /** The id by which the server knows a lock that is held here. Needed only when a claim waits for long. */
   private readonly idOf = ({ name, claimId }: SingleHeldLock): string | undefined => {
     for (const { terms, id } of this.keeper.leases) if (terms.name === name && String(terms.claimId) === claimId) return id
     return undefined
@@ -155,7 +155,7 @@ export class Claims implements ClaimRunner {
   /** Takes over a lock from its serialized form. */
   async restore(text: string): Promise<HeldLock> {
     const parts = parseSerialized(text)
-    // All of them or none is held: a part that nobody could release must not be renewed.
+    // Hold all of them or none: nobody could release a part, so it must not be renewed.
     const found: [LeaseTerms, Tenure][] = []
     for (const { name, id, autoExtend, fencingToken, minReplicas, maxHoldMs = Number.POSITIVE_INFINITY, minHoldMs = 0, ...part } of parts) {
       const ttlMs = Math.min(part.ttlMs, maxHoldMs)
@@ -163,7 +163,7 @@ export class Claims implements ClaimRunner {
       const keepForMs = autoExtend ? maxHoldMs : undefined
       const life = this.store.knowsDeath === true ? [{ session: this.session, keepForMs }] : []
       const renew = () => this.store.renew(name, id, ttlMs, undefined, minReplicas, ...life)
-      // Where it depends on this process from now on, that has to be known there.
+      // The store releases the lock when this process ends, so it has to know the process first.
       const listening = this.store.knowsDeath === true ? this.subscription.ready() : undefined
       const reply = await (listening === undefined ? renew() : listening.then(renew)).catch((error) => {
         throw new LockUnavailableError(`the lock ${JSON.stringify(name)} could not be restored: ${error.message}`, {
@@ -183,25 +183,25 @@ export class Claims implements ClaimRunner {
     return joined(locks)
   }
 
-  /** Nobody holds or waits, and nothing is being given back. */
+  /** Whether nobody holds a lock or waits for one, and no release is under way. */
   get isIdle(): boolean {
     return this.room.isIdle && this.keeper.isEmpty && this.releasing.size === 0
   }
 
-  /** Who holds and who waits, in the server and in this process. */
+  /** Who holds locks and who waits, on the server and in this process. */
   query(filter: StoreFilter): Promise<StoreOverview> {
     return overview(filter, this.store, this.keeper, this.room, this.clock)
   }
 
   /**
-   * Rejects who waits, lets those who hold locks finish for `drainMs`, tells them, and releases what they still have. Nobody else has a lock
+   * Rejects waiting claims and gives holders `drainMs` to finish. Then it tells them, and releases the locks that are left. No lock is released
    * before its holder was told.
    */
   async close(drainMs = 0): Promise<void> {
     const stay = anchor()
     stay(true)
     this.closed = true
-    // First of all: nothing is handed off to a claim that is about to be rejected.
+    // Must come first, or locks would be handed off to claims that are about to be rejected.
     const emptied = this.room.close()
     if (drainMs > 0) await this.keeper.gone(drainMs, ({ isPassedOn, terms }) => !isPassedOn || terms.isSection === true)
     const cause = new LockClosedError('the locksmith was closed')
@@ -209,36 +209,36 @@ export class Claims implements ClaimRunner {
     const first = this.leaveAll(({ terms }) => terms.isSection !== true)
     await this.keeper.gone(NOTICE_MS, ({ terms }) => terms.isSection === true)
     const rest = this.leaveAll(() => true)
-    // Also what is being released by its holder, or because it was granted at this moment.
+    // Some locks are being released by their holders, or because they were granted just now.
     const others = emptied.then(() => Promise.allSettled(this.releasing.values().map((lock) => lock.release())))
     const given = Promise.all([first, rest, others])
     let left: number
     do {
       left = this.releasing.size
       await this.inTime(GIVING_BACK_MS, given)
-      // Of very many, more are given back all the time.
+      // Go on while there are fewer each time: very many locks take longer.
     } while (this.releasing.size > 0 && this.releasing.size < left)
     await this.inTime(LEAVING_MS, Promise.all([this.keeper.close(), this.subscription.close()]))
     stay(false)
   }
 
-  /** What takes longer goes on in the background. */
+  /** Waits for this time at most. The work goes on in the background. */
   private async inTime(limitMs: number, done: Promise<unknown>): Promise<void> {
     await bounded(limitMs, this.clock, done, () => new Error('late')).catch(() => undefined)
   }
 
-  /** Releases them, but for those that were passed on. */
+  /** Releases these locks, except those that were passed on. */
   private leaveAll(which: (lease: Lease) => boolean): Promise<unknown> {
     const leases = Array.from(this.keeper.leases).filter(which)
     return Promise.allSettled(leases.map((lease) => new SingleHeldLock(lease, this.holding).leave()))
   }
 
-  /** Whether the store can tell others what a section came to. */
+  /** Whether the store can keep the outcomes of `once`. */
   get knowsOutcomes(): boolean {
     return this.store.forget !== undefined
   }
 
-  /** For recipes that do more than hold a lock. Of a shape `orOutcome` the claim may come to a {@link Known}; null, only if `isTry`: it is busy. */
+  /** For `once`, `lead` and Web Locks. Resolves to a {@link Known} only if the shape has `orOutcome`. Null, only if `isTry`: it is busy. */
   claimAs(
     name: string,
     shape: Shape,
@@ -249,12 +249,12 @@ export class Claims implements ClaimRunner {
       const alone = () => this.claimAs(name, shape, { ...options, reentrant: false }, isTry)
       return import('./reentrant.js').then(({ refuseInside }) => refuseInside(this, name)).then(alone)
     }
-    // Who stands by to lead may do so for years.
+    // A process may wait for years until it leads: no warning for that.
     const patient = { ...options, isByDesign: shape === EXCLUSIVE }
     return this.claimOrTry(name, shape, patient, isTry) as Promise<SingleHeldLock | Known | null>
   }
 
-  /** Null, only if `isTry`: it is busy. */
+  /** Resolves to null only if `isTry`: the lock is busy. */
   private claimOrTry(
     names: string | readonly string[],
     shape: Shape,
@@ -265,9 +265,9 @@ export class Claims implements ClaimRunner {
     return isTry ? this.claim(names, shape, { ...options, waitMs: 0 }, skip) : this.claim(names, shape, options, this.timedOut)
   }
 
-  /** @param busy what comes of it when the lock is busy until the end of the wait */
+  /** @param busy makes the result, or the error, if the lock was busy until the end of the wait */
   private claim(names: string | readonly string[], shape: Shape, options: ResolvedAcquireOptions, busy: Busy): Promise<ClaimedLock | null> {
-    // From here on the copy counts: the caller's array may change.
+    // A copy, because the caller's array may change.
     const { isOfV2 } = options
     const checked = typeof names === 'string' ? checkName(names, 'name', isOfV2) : checkNames(names, isOfV2)
     if (options.reentrant) return this.claimNested([checked].flat(), shape, options, busy)
@@ -276,7 +276,7 @@ export class Claims implements ClaimRunner {
       if (checked.length === 1) return this.claimOne(checked[0] as string, shape, options, options, busy)
       return this.claimAll(checked, shape, options, busy)
     }
-    // The time that loading the client library takes, once in a process, is no part of a wait. Where the order counts, all claims pause for it.
+    // The time for loading the client library does not count as waiting. If the order counts, all claims wait for it.
     const loading = options.waitMs < Number.POSITIVE_INFINITY || shape.inOrder ? this.store.load?.() : undefined
     return loading === undefined ? claim() : loading.then(claim)
   }
@@ -328,14 +328,15 @@ export class Claims implements ClaimRunner {
     }
     const terms = { name, claimId, info, ttlMs, autoExtend, maxHoldMs, minHoldMs, minReplicas, isSection }
     const lock = this.hold(terms, tenure, fencingToken, grantedAtMs, context)
+    this.subscription.soon()
     if (!this.closed) return lock
-    // Granted while the locksmith was being closed.
+    // The lock was granted while the locksmith was being closed.
     return lock.giveBack().then(() => {
       throw new LockClosedError(`the locksmith was closed; ${JSON.stringify(name)} was not acquired`, { key: name })
     })
   }
 
-  /** One after the other, in one order everywhere; what was acquired is given back when a later one can't be had. */
+  /** Acquires several names, one after the other, in the same order everywhere. Gives all back if one can't be had. */
   private async claimAll(names: readonly string[], shape: Shape, options: ResolvedAcquireOptions, busy: Busy): Promise<ClaimedLock | null> {
     const untilMs = this.clock.now() + options.waitMs
     const locks: SingleHeldLock[] = []
@@ -368,19 +369,19 @@ export class Claims implements ClaimRunner {
     const lease = new Lease(terms, tenure, fencingToken, this.clock, grantedAtMs, context)
     this.keeper.keep(lease)
     const lock = new SingleHeldLock(lease, this.holding)
-    // A section that nothing refers to may be at work all the same, on a timer for example, and for ever.
+    // Not for a section: it may still be at work, for example on a timer, although nothing refers to its lock.
     if (terms.isSection !== true || this.defaults.isOfV2) dropWhenForgotten(lock, lease, this.keeper)
     return lock
   }
 
   private readonly timedOut: Busy = async (name, { waitMs, isOfV2 }, key = name, why) => {
-    // Whoever asked for one attempt there has an error of its own, and pays for one command.
+    // The v2 API has an error of its own for a single attempt, and does not need to know who has the lock.
     if (isOfV2 === true && waitMs === 0) throw new LockTimeoutError(`the lock ${JSON.stringify(key)} was busy`, { key })
     throw await this.busyLocks.timedOut(name, waitMs, key, why)
   }
 }
 
-/** Several locks as one. Its token is the largest of theirs: whoever has one of the names later must get a larger one still. */
+/** Makes one lock of several. All get its token, which is the largest of theirs, so that later holders of each name get a larger one. */
 function joined(locks: readonly SingleHeldLock[]): ClaimedLock {
   if (locks.length === 1) return locks[0] as ClaimedLock
   const whole = new MultiHeldLock(locks)
@@ -390,7 +391,7 @@ function joined(locks: readonly SingleHeldLock[]): ClaimedLock {
 
 const BESIDE = ': a call beside this one has its turn, inside the section that holds the lock'
 
-/** What comes of a lock that was busy until the end of the wait; `key` has all names of the claim, joined, and `why` what is known of the reason. */
+/** Makes the result, or the error, of a claim that has waited in vain. `key`: all its names, joined. `why`: the reason, if it is known. */
 type Busy = (name: string, options: ResolvedAcquireOptions, key?: string, why?: string) => null | Promise<never>
 
 function nothing(): null {

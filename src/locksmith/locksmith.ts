@@ -1,14 +1,14 @@
-/** The object a program makes once: its connection, its identity, its waiting claims and held locks. */
+/** The locksmith: the object that a program creates once, with all methods that it calls. */
 
 import { hostname } from 'node:os'
 import { checkObject, checkWhole, LONGEST_MS, readOf, refuseUnknown } from '../checks.js'
 import { HIDDEN, LockClosedError, LockConflictError, LockOptionError, LockUnavailableError } from '../errors.js'
 import { RenewingThread } from '../lease/thread.js'
 import type { HeldLock } from '../locks/held-lock.js'
-import { holderInfo, type LockInfo, type Skipped, waiterInfo } from '../locks/lock-info.js'
+import { holderInfo, type LockInfo, waiterInfo } from '../locks/lock-info.js'
 import { EXCLUSIVE, type Mutex, makeMutex } from '../locks/mutex.js'
 import { makeReadWriteLock, type ReadWriteLock } from '../locks/read-write-lock.js'
-import { type ClaimRunner, type CriticalSection, sectionOf } from '../locks/recipe.js'
+import { type ClaimRunner, type CriticalSection, sectionOf, type Tried } from '../locks/recipe.js'
 import { makeSemaphore, type Semaphore } from '../locks/semaphore.js'
 import type { AcquireOptions } from '../options/acquire.js'
 import { type LocksmithOptions, type LocksmithSettings, resolveLocksmithOptions } from '../options/locksmith.js'
@@ -23,83 +23,85 @@ import { type Abandoned, closeWhenAbandoned } from './abandoned.js'
 import { Claims } from './claims.js'
 import { makeWebLocks, type WebLockManager } from './web-locks.js'
 
-/** What came of something that is skipped while somebody else does it. */
-type Tried<T> = { ran: true; value: T } | Skipped
-
-/** Which locks to look at; neither given: all under the locksmith's prefix. */
+/** Which locks to look at. Default: all under the locksmith's `prefix` option. */
 export interface QueryFilter {
-  /** This one. */
+  /** The lock with this name. */
   name?: string | undefined
-  /** Names that begin with this text. */
+  /** All locks whose names begin with this text. */
   prefix?: string | undefined
 }
 
 /** How a locksmith is closed. */
 export interface CloseOptions {
-  /** First, whoever holds a lock may finish undisturbed for so long, in ms. Default 0: they are told at once. */
+  /** How long holders may go on undisturbed before their signals abort, in ms. Default 0. */
   drainMs?: number | undefined
 }
 
-/** What a program makes once, with {@link createLocksmith}: it claims locks, and shows who has them. */
+/** Acquires locks, and shows who has them. A program makes one with {@link createLocksmith}. */
 export interface Locksmith extends AsyncDisposable {
   /**
-   * Waits until the lock is granted. Several names are held as one lock; they are acquired in one order everywhere.
+   * Waits until the lock is granted. Several names are held as one lock. They are always acquired in the same order, whatever order they
+   * are given in.
    *
    * @throws LockTimeoutError it was busy for all of `waitMs`
    * @throws LockUnavailableError the server could not be reached within `waitMs`, or refused
-   * @throws LockConflictError readers and permits of a limit meet on one name, or its place holds other data
+   * @throws LockConflictError the name is used both for a semaphore and for readers, or other data is in its place
    * @throws LockClosedError the locksmith was closed
    * @throws LockOptionError a name or an option is wrong
    * @throws the signal's reason, when `signal` aborts first
    */
   acquire(names: string | readonly string[], options?: AcquireOptions): Promise<HeldLock>
-  /** One attempt: null when the lock is busy; otherwise as `acquire`. */
+  /** Makes one attempt. Resolves to null if the lock is busy. The errors are those of `acquire`. */
   tryAcquire(names: string | readonly string[], options?: AcquireOptions): Promise<HeldLock | null>
   /**
-   * Holds the lock while `fn` runs, and resolves to its result. What `fn` throws is always what comes out; a problem at the release is
-   * attached to it as `releaseError`, or published as a warning where there is no error to attach it to.
+   * Waits for the lock, holds it while `fn` runs, and resolves to the result of `fn`. If `fn` throws, it rejects with that error. A problem at the
+   * release is attached to that error as `releaseError`, or published as a warning if there is none.
    */
   using<T>(names: string | readonly string[], fn: CriticalSection<T>): Promise<T>
   /** The same with options: they stand before the function. */
   using<T>(names: string | readonly string[], options: AcquireOptions, fn: CriticalSection<T>): Promise<T>
   /**
-   * Runs `fn` if the lock is free at this moment, and skips it otherwise: `holders` then says who has it. The errors are those of `using`; `waitMs` has no
-   * effect.
+   * Runs `fn` if the lock is free at this moment, and skips it otherwise. Then `holders` says who has the lock. The errors are those of
+   * `using`, and `waitMs` has no effect.
    */
   tryUsing<T>(names: string | readonly string[], fn: CriticalSection<T>): Promise<Tried<T>>
   /** The same with options: they stand before the function. */
   tryUsing<T>(names: string | readonly string[], options: AcquireOptions, fn: CriticalSection<T>): Promise<Tried<T>>
   /**
-   * One process runs `fn`, under the lock of that name. Everybody who asks for the same name meanwhile, or while `keepMs` or `everyMs` last, gets its
-   * result, or an equal one. If it fails, its caller gets the error, and those who wait get LOCK_ONCE_FAILED, with that error as `cause`; whoever asks later
-   * runs it anew. If it is told to stop, or its process dies or loses the lock, the next who waits runs it.
+   * Runs `fn` once for all callers of the same name, in one process, under the lock of that name. Callers that come meanwhile get a copy of
+   * the result; with `keepMs` or `everyMs`, so do callers that come later. If `fn` fails, its caller gets the error, and the others get
+   * LOCK_ONCE_FAILED with that error as `cause`. If `fn` is told to stop, or its process dies or loses the lock, the next caller runs it.
    *
-   * @throws LockOptionError also on several independent servers and with `protocol: 'setnx'`, which have no place for results
-   * @throws LockOnceFailedError another caller ran it, and it failed there, or its result can't be sent
+   * @throws LockOptionError an option is wrong, or the store can't keep results: several independent servers, or `protocol: 'setnx'`
+   * @throws LockOnceFailedError another caller ran `fn`, and it failed there, or its result can't be sent
    * @throws what `fn` throws, and the errors of `acquire`
    */
   once<T>(name: string, fn: CriticalSection<T>): Promise<T>
   /** The same with options: they stand before the function. */
   once<T>(name: string, options: OnceOptions, fn: CriticalSection<T>): Promise<T>
   /**
-   * The same without waiting: skips `fn` if somebody runs it now, or has done it within `keepMs` or `everyMs`. Without these whoever comes after its end runs it
-   * again, as instances do whose clocks differ. Who skips it does not take over if that instance crashes: `once` does.
+   * The same without waiting: skips `fn` if somebody else runs it now, or has run it within `keepMs` or `everyMs`. Without one of these, an
+   * instance whose clock is a little behind runs a job again after its end. If the instance that runs `fn` crashes, no other takes over:
+   * use `once` for that.
    */
   tryOnce<T>(name: string, fn: CriticalSection<T>): Promise<Tried<T>>
   /** The same with options: they stand before the function. */
   tryOnce<T>(name: string, options: OnceOptions, fn: CriticalSection<T>): Promise<Tried<T>>
   /**
-   * Forgets the result that `once` keeps of a name, so that the next call runs. Resolves to whether there was one.
+   * Forgets the result that `once` keeps for a name, so that the next call runs its function. Resolves to whether there was one.
    *
-   * @param seen forget only this result, the one that `once` gave: a newer one stays
-   * @throws LockOptionError the store is somebody's own, and can't tell results apart
+   * @param seen a result of `once`: only this one is forgotten, and a newer one stays
+   * @throws LockOptionError `seen` was given, and the store can't tell results apart: that is possible only with a store of your own
    */
   forget(name: string, seen?: unknown): Promise<boolean>
   /**
-   * Keeps `fn` running in one process: waits for its turn and runs it under the lock. When `fn` returns or throws, the lock is given back and so does
-   * `lead`. If the lock is lost, its `signal` fires, and `lead` stands again as soon as `fn` has ended, whatever came of it. When `options.signal` aborts,
-   * whoever waits stops waiting, and `lead` rejects with the signal's reason; whoever leads is told by the lock's `signal` and keeps the lock until `fn` has
-   * ended. `close()` ends it in the same way, and `lead` resolves then, perhaps without a run.
+   * Keeps `fn` running in one process: waits for the lock and runs `fn` under it. When `fn` returns, `lead` resolves; when it throws,
+   * `lead` rejects with that error. Either way the lock is released.
+   *
+   * - *The lock is lost:* its `signal` aborts. When `fn` has ended, `lead` ignores its result or error and waits for the lock again.
+   * - *`options.signal` aborts:* if `lead` still waits, it rejects with the signal's reason. If `fn` runs, the lock's `signal` aborts too,
+   *   and the lock is kept until `fn` has ended.
+   * - *The locksmith is closed:* the same, but `lead` resolves, even if `fn` never ran.
    */
   lead(name: string, fn: CriticalSection<void>): Promise<void>
   /** The same with options: they stand before the function. */
@@ -107,47 +109,48 @@ export interface Locksmith extends AsyncDisposable {
   /** One holder at a time. */
   mutex(name: string, options?: AcquireOptions): Mutex
   /**
-   * At most `limit` permits in use at a time. While programs name different limits, each claim is let in by its own. On several independent servers it must be 1: an acquire
-   * rejects with LockOptionError otherwise.
+   * At most `limit` permits in use at a time. If programs name different limits, each claim is let in by its own. On several independent
+   * servers the limit must be 1; otherwise an acquire rejects with LockOptionError.
    */
   semaphore(name: string, limit: number, options?: AcquireOptions): Semaphore
   /** Many readers or one writer. */
   readWriteLock(name: string, options?: AcquireOptions): ReadWriteLock
   /**
-   * The Web Locks interface of browsers, `navigator.locks`, across processes: `request(name, options?, callback)` and `query()`. Waits are first come, first
-   * served between processes too.
+   * The Web Locks interface of browsers, `navigator.locks`, across processes: `request(name, options?, callback)` and `query()`. Waits are
+   * first come, first served between processes too.
    */
   readonly locks: WebLockManager
   /** Who holds and who waits, now. */
   query(filter?: QueryFilter): Promise<{ held: LockInfo[]; pending: LockInfo[] }>
   /**
-   * An operator's tool: takes the name from whoever holds it. Their signals fire. Resolves to how many holders were removed.
+   * For operators: takes the lock from its holders, whose signals abort. Resolves to how many holders there were.
    *
-   * @param holder take it from this one alone, as `query` lists it. If it has released the lock meanwhile, nothing happens
-   * @throws LockOptionError `holder` is none of this name, or the store is somebody's own, and can't free one of several
+   * @param holder one that `query` lists: takes the lock only from this one. If it has released the lock meanwhile, nothing happens
+   * @throws LockOptionError `holder` is not a holder of this name. Or the store can't remove a single holder: that is possible only with a
+   * store of your own
    */
   forceRelease(name: string, holder?: LockInfo): Promise<number>
   /**
-   * Takes over a lock that another process held and serialized, with what was left of its longest and its shortest hold. From then on both
-   * speak for it: the other should not go on using it.
+   * Takes over a lock that another process has serialized, with what was left of its `maxHoldMs` and `minHoldMs`. The other process should not use
+   * the lock any more, although it still could.
    */
   restore(serialized: string): Promise<HeldLock>
   /**
-   * Refuses new claims and rejects those that wait. Then the signals of all locks that are held fire, before anybody else can have one. Locks of `acquire` are
-   * released; functions of `using` that still run have two seconds to end, in which their locks are kept. At last the connections that the
-   * locksmith opened itself are closed.
+   * Refuses new claims, rejects waiting ones, and aborts the signals of all held locks. Then it releases the locks of `acquire`. Functions
+   * of `using` that still run keep their locks, and have two seconds to end. At last it closes the connections that the locksmith opened
+   * itself.
    */
   close(options?: CloseOptions): Promise<void>
 }
 
 /**
- * Makes a locksmith. It connects at its first use. Locks that it holds keep no process alive; a claim that waits does.
+ * Makes a locksmith, which connects at its first use. A waiting claim keeps the process alive; a held lock does not.
  *
- * @throws LockOptionError an option is wrong, unknown, or at odds with another
+ * @throws LockOptionError an option is wrong or unknown, or can't be combined with another
  */
 export function createLocksmith(options?: LocksmithOptions): Locksmith
 export function createLocksmith(options?: LocksmithOptions, second?: unknown): Locksmith {
-  // `clients.map(createLocksmith)` gives a number.
+  // An object only: `clients.map(createLocksmith)` passes a number.
   if (typeof second === 'object' && second !== null) {
     throw new LockOptionError('options', second, 'must be one object, with the client in it: createLocksmith({ client, prefix, … })')
   }
@@ -161,7 +164,7 @@ function setUp(options: LocksmithOptions | undefined): Setup {
   return { ...settings, ...openStore(place) }
 }
 
-/** For the v2 API: keys of any length, and whoever holds a lock is at work. */
+/** For the v2 API: keys may have any length, and every held lock counts as that of a running section. */
 export function createV2Locksmith(options: LocksmithOptions): Locksmith {
   const setup = setUp(options)
   return new StoreLocksmith({ ...setup, defaults: { ...setup.defaults, isSection: true, isOfV2: true } })
@@ -186,7 +189,7 @@ function checkFilter(filter: QueryFilter): { name?: string; prefix?: string } {
   }
 }
 
-/** Each holder of a name has a token of its own. */
+/** The holder's fencing token, which identifies it among the holders of a name. @throws LockOptionError it is no holder of this name */
 function tokenOfHolder(name: string, holder: LockInfo): number {
   checkObject('holder', holder)
   if (holder.name !== name)
@@ -200,13 +203,13 @@ async function closeAll(claims: Claims, { ownsStore, store }: Setup, drainMs?: n
   if (ownsStore) await store.close()
 }
 
-/** Not in the constructor: functions that are made there keep the locksmith, and it would never be collected. */
+/** Not in the constructor of {@link StoreLocksmith}: a function made there would refer to the locksmith, which would then never be collected. */
 function withoutHandle(claims: Claims, setup: Setup): Abandoned {
   return { isIdle: () => claims.isIdle, close: () => closeAll(claims, setup) }
 }
 
 class StoreLocksmith implements Locksmith {
-  // Behind these is the client, with its password: they are not to be seen where somebody prints a locksmith.
+  // Private, so that printing a locksmith does not show the client's password.
   readonly #setup: Setup
   readonly #claims: Claims
   readonly #runner: ClaimRunner
@@ -221,7 +224,7 @@ class StoreLocksmith implements Locksmith {
     const makeThread = source && ((session: string) => new RenewingThread(source, session, clock))
     const claims = new Claims(setup.store, clock, setup.defaults, claimant, setup.handOver, { makeThread, remedy }, setup.detectDeadlocks)
     this.#claims = claims
-    // A recipe is a way to the locksmith too.
+    // These refer to the locksmith, so that it is not collected while somebody has a mutex of it.
     this.#runner = {
       acquire: ((...claim: Parameters<ClaimRunner['acquire']>) => this.#claims.acquire(...claim)) as ClaimRunner['acquire'],
       run: (...claim) => this.#claims.run(...claim),
@@ -326,7 +329,7 @@ class StoreLocksmith implements Locksmith {
     return this.close()
   }
 
-  /** A store's failure in the terms of the error catalogue. */
+  /** Asks the store, and turns its failures into errors of this library. */
   private async answer<T>(ask: () => Promise<T>, key?: string): Promise<T> {
     if (this.closing !== undefined) throw new LockClosedError('the locksmith was closed', { key })
     try {

@@ -1,61 +1,99 @@
-/** What the server tells a locksmith: of grants, of changes, and that others wait. */
+/** Receives the store's messages for a locksmith, and passes them on to its waiting claims and held locks. */
 
 import type { WaitingRoom } from '../acquire/waiting-room.js'
 import type { Keeper } from '../lease/keeper.js'
 import type { LockStore, SessionListener } from '../store/store.js'
+import type { Clock, Timer } from '../util/clock.js'
 import { allOutside, outside } from '../util/context.js'
 import { warn } from '../warnings.js'
+
+/** When a lock is held for this long, its holder subscribes. A process that ends sooner saves the subscription, and the connection for it. */
+const SOON_MS = 100
+/** When to try again after a failure, if a lock is still held. */
+const TRY_AGAIN_MS = 1_000
 
 export class Subscription {
   private beginning: Promise<void> | undefined
   private isReady = false
+  private timer: Timer | undefined
+  private closed = false
   private end: (() => Promise<void>) | undefined
 
   constructor(
     private readonly store: LockStore,
     private readonly session: string,
+    private readonly clock: Clock,
     private readonly keeper: Keeper,
     private readonly room: () => WaitingRoom,
   ) {}
 
-  /** Undefined once this session hears what is meant for it: the common case costs nothing. */
+  /** Resolves when messages arrive. Undefined: they do already. No promise then, because this is called for each claim. */
   ready(): Promise<void> | undefined {
     if (this.isReady) return undefined
-    this.beginning ??= outside(() =>
-      this.store.listen(this.session, this.listener()).then(
-        (end) => {
-          this.end = end
-          this.isReady = true
-        },
-        (error) => {
-          this.beginning = undefined
-          throw error
-        },
-      ),
-    )
+    this.beginning ??= outside(() => this.begin())
     return this.beginning
   }
 
+  /** To be called when a lock is held: the holder should hear if somebody takes it away. */
+  soon(withinMs = SOON_MS): void {
+    if (this.isReady || this.beginning !== undefined || this.closed) return
+    this.timer ??= outside(() =>
+      this.clock.after(withinMs, () => {
+        this.timer = undefined
+        void this.ready()
+      }),
+    )
+  }
+
   async close(): Promise<void> {
+    this.closed = true
+    this.timer?.cancel()
     await this.end?.()
+  }
+
+  private begin(): Promise<void> {
+    const isLate = this.store.listensLater === true
+    const beginning = this.store.listen(this.session, this.listener()).then(
+      (end) => {
+        if (this.closed) return void end().catch(() => undefined)
+        this.end = end
+        this.isReady = true
+        if (isLate) this.catchUp()
+      },
+      (error) => {
+        this.beginning = undefined
+        throw error
+      },
+    )
+    // No claim waits for this promise then. The claims' own requests fail too, and say why.
+    if (isLate) beginning.catch(() => this.keeper.isEmpty || this.soon(TRY_AGAIN_MS))
+    return beginning
+  }
+
+  /** Claims were made before messages arrived: waiting ones ask again, so that they are woken from now on, and held locks may have been taken away. */
+  private catchUp(): void {
+    this.room().onRestored()
+    // A lock that was passed on belongs to another process.
+    for (const { id, isPassedOn } of this.keeper.leases) if (!isPassedOn) this.keeper.verify(id)
   }
 
   private listener(): SessionListener {
     const { keeper } = this
     const room = this.room()
-    // The caller's own connection, on which news may come, is in the context in which it was made.
+    // Messages may come on a connection that the program made, with the async context of that place.
     return allOutside({
       granted: (id, grant) => {
-        // A message that came twice is no news of a lock that is held.
+        // Messages may come twice: ignore a grant for a lock that is already held.
         if (!keeper.has(id)) room.onGranted(id, grant)
       },
       changed: (id) => {
         if (!room.onChanged(id)) keeper.verify(id)
       },
       othersWait: (id) => room.onOthersWait(id),
-      restored: () => {
-        room.onRestored()
+      restored: (isFirst = false) => {
         keeper.recheck()
+        if (isFirst) this.catchUp()
+        else room.onRestored()
       },
       disconnected: (error, elsewhere) => {
         room.onDisconnected(error)

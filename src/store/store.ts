@@ -1,94 +1,90 @@
 /**
- * The store contract: what a server of locks does. Each folder beside this file implements it; the published
- * conformance suite (`halocksmith/testing`) says in tests what this page says in words.
+ * The interface of all stores. Each kind has a folder beside this file; the published conformance suite (`halocksmith/testing`) tests what is
+ * said here.
  *
- * All times that cross this border are milliseconds on a monotonic clock of this process ({@link LockStore.clock}); no store hands out a
- * server's time.
- * A lease is counted from *before* the request that granted it was sent, so `validUntilMs` is never later than the true end.
+ * All times are milliseconds of a monotonic clock of this process ({@link LockStore.clock}), never a server's time. A lease counts from *before*
+ * the request for it was sent, so `validUntilMs` is never later than its true end.
  */
 
 import type { Clock } from '../util/clock.js'
 
-/** What one acquire asks for. The same `id` sent again finds its own grant or its own place, never a second one. */
+/** What a claim asks for. It may be sent again: the same `id` gets its own grant or place again, never a second one. */
 export interface ClaimRequest {
   /** The lock's name. */
   readonly name: string
-  /** `<session>.<number>`: the session is the identity under which {@link LockStore.listen} was called. No spaces. */
+  /** `<session>.<number>`, without spaces. The session is the one that {@link LockStore.listen} was called with. */
   readonly id: string
-  /** `exclusive` wants the name to itself; `counted` wants `permits` of `limit`. */
+  /** `exclusive`: nobody else may hold the name. `counted`: `permits` of `limit`. */
   readonly mode: 'exclusive' | 'counted'
   /** Permits wanted; 1 when exclusive. */
   readonly permits: number
-  /**
-   * With this claim no more permits than so many may be in use, whatever limit the others named; 0 is no limit (readers). Ignored when exclusive.
-   */
+  /** How many permits may be in use with this claim, whatever limits others named. 0: any number (readers). Ignored when exclusive. */
   readonly limit: number
-  /** The lease that is asked for. */
+  /** How long the lease is to last, in ms. */
   readonly ttlMs: number
-  /** Higher goes first; equal goes by arrival. */
+  /** Higher goes first; equal ones go in the order of their arrival. */
   readonly priority: number
-  /** What an earlier reply to this id said, which keeps the place in the queue through a restart; 0 the first time. */
+  /** The ticket in the last reply to this id: it keeps the claim's place even if the server has lost the queue. 0 the first time. */
   readonly ticket: number
-  /** False: one attempt, which leaves nothing behind when the name is busy. */
+  /** Whether to wait in the queue. False: one attempt, which leaves nothing behind. */
   readonly queue: boolean
-  /** What people see of the claimant; text that the store keeps as it is. May be empty. */
+  /** A text about the claimant for `query`, which the store keeps as it is. May be empty. */
   readonly info: string
   /**
-   * A grant must be on so many replicas before it is answered; absent or 0: replicas are not asked. With fewer the store rejects with
-   * `refused`, and the caller gives back what it was granted. A store without replicas rejects with {@link OptionFailure}.
+   * On how many replicas a grant must be before the store answers. With fewer it rejects with `refused`, and the caller releases the claim.
+   * A store without replicas rejects with {@link OptionFailure}. Absent or 0: replicas are not asked.
    */
   readonly minReplicas?: number | undefined
   /**
-   * Its holder renews it for so long at most; Infinity: as long as it lives. A store that knows when a process has ended ({@link LockStore.knowsDeath}) keeps the
-   * lock for that time without renewals. Absent: the lease alone counts.
+   * For how many ms the holder would go on renewing the lock; Infinity: as long as its process lives. A store that notices when a process ends
+   * ({@link LockStore.knowsDeath}) keeps the lock for that time without renewals. Absent: only for `ttlMs`.
    */
   readonly keepForMs?: number | undefined
   /**
-   * If what an earlier holder's section came to is known (see {@link ReleaseOptions.outcome}), the claim wants that, and no lock. Only for exclusive
-   * claims, and only where the store has {@link LockStore.forget}. Absent: false.
+   * Reply with the outcome of an earlier holder, if there is one ({@link ReleaseOptions.outcome}), instead of granting the lock. Only for exclusive
+   * claims, and only if the store has {@link LockStore.forget}. Absent: false.
    */
   readonly orOutcome?: boolean | undefined
   /**
-   * Takes the name from its holders, who hear `changed`, and is granted it before all who wait. Only for exclusive claims that do not queue. A store that
-   * can't do it rejects with {@link OptionFailure}. Absent: false.
+   * Take the name from its holders, who hear `changed`, and grant it to this claim before all waiters. Only for exclusive claims that do not queue.
+   * A store that can't do it rejects with {@link OptionFailure}. Absent: false.
    */
   readonly steal?: boolean | undefined
 }
 
-/** The server gave the claim its permits. */
+/** The permits that a claim got. */
 export interface Grant {
-  /** Larger at every grant of the same name. */
+  /** Larger than at every earlier grant of the same name. */
   readonly fencingToken: number
-  /** The moment until which the lease certainly stands. */
+  /** The lease lasts at least until then. */
   readonly validUntilMs: number
-  /** Whether others waited behind it; undefined: not known. Only a hint: it may be out of date when it is read. */
+  /** A hint whether others wait for the name. Undefined: not known. */
   readonly othersWait?: boolean | undefined
   /**
-   * Whether larger tokens are the holder's own under this grant, for others of its process that it hands the lock off to without asking. A
-   * counted grant then has {@link SPARE_TOKENS}; an exclusive one has one for each microsecond since the grant, by a clock that may
-   * run fast by a hundredth. The last that was used is told at the release, and whoever is granted the name next gets a larger one.
+   * Whether this process may hand the lock off to its own claims without asking the store. Their tokens are larger ones that nobody else gets:
+   * {@link SPARE_TOKENS} with a counted grant; with an exclusive one, one for each microsecond since the grant, by a clock that may be 1 % fast.
+   * The release tells the store the last token in use, so that the next grant gets a larger one. Absent: false.
    */
   readonly canHandOn?: boolean | undefined
-  /** An exclusive grant has {@link SPARE_TOKENS} too, and no others: there is no clock that all servers follow. */
+  /** An exclusive grant, too, has only {@link SPARE_TOKENS}: several servers have no common clock to count by. Absent: false. */
   readonly spareTokensOnly?: boolean | undefined
 }
 
-/** So many tokens behind that of a counted grant are given to nobody else. */
+/** How many tokens after that of a counted grant are reserved for its process. */
 export const SPARE_TOKENS = 15
 
-/** What became of a claim. */
+/** The reply to a claim. */
 export type ClaimReply = ClaimOutcome & {
-  /** An earlier request for it was not answered, and may reach the server yet. Absent: false. */
+  /** An earlier request of this claim was not answered, and may still reach the server. Absent: false. */
   readonly isRepeated?: boolean | undefined
 }
 
-/** What the server decided. */
+/** What the store decided about a claim. */
 export type ClaimOutcome =
   | ({ readonly status: 'granted' } & Grant)
   /**
-   * In the queue. `nextEndMs` is when the next lease of a present holder ends: asking again then moves the queue on. `waiters`: how many
-   * stand in the queue, this one included. `newTicket`: what a claim that came now would get for a ticket. Undefined:
-   * not known.
+   * It is in the queue. `nextEndMs`: when the first lease of the present holders ends; ask again then. `waiters`: how many are in the
+   * queue, with this one. `newTicket`: the ticket that a new claim would get now. Undefined: not known.
    */
   | {
       readonly status: 'waiting'
@@ -96,63 +92,66 @@ export type ClaimOutcome =
       readonly nextEndMs: number
       readonly waiters?: number | undefined
       readonly newTicket?: number | undefined
-      /** So much longer than usual the claim may leave until it asks again: others go before it. Absent: 1. */
+      /** How many times the usual interval may pass until the claim asks again, because others are ahead of it. Absent: 1. */
       readonly patience?: number | undefined
     }
-  /** `queue` was false and the permits are not there. */
+  /** There are too few permits, and `queue` was false. */
   | { readonly status: 'busy' }
-  /** The name is in use without a limit and the claim names one, or the other way round. Nothing was changed. A store may answer so to any other limit. */
+  /**
+   * The name is in use with `limit`, which the claim's own can't be combined with: one of them is 0. A store may refuse any other limit so.
+   * Nothing was changed.
+   */
   | { readonly status: 'conflict'; readonly limit: number }
-  /** This id was withdrawn before; it will never be granted. */
+  /** The id was withdrawn, and will never be granted. */
   | { readonly status: 'withdrawn' }
-  /** To a claim `orOutcome`: what an earlier section came to. The id holds nothing and waits for nothing. */
+  /** For a claim with `orOutcome`: the outcome of an earlier holder. The id neither holds nor waits. */
   | { readonly status: 'known'; readonly outcome: string }
 
-/** A renewal never re-creates what is lost. */
+/** The reply to a renewal, which never creates a lost lock again. */
 export type RenewReply =
-  /** `tokenRefused`: the successor's token may be somebody else's, so that it was not taken over. */
+  /** `tokenRefused`: the successor's token was not stored, because somebody else may have it too. */
   { readonly status: 'held'; readonly validUntilMs: number; readonly tokenRefused?: boolean } | { readonly status: 'lost' }
 
-/** `conflict`: others wait for permits of a limit. Nothing was changed. */
+/** The reply to a downgrade. `conflict`: others wait for permits of `limit`. Nothing was changed. */
 export type DowngradeReply = { readonly status: 'held' | 'lost' } | { readonly status: 'conflict'; readonly limit: number }
 
-/** `absent`: this id holds nothing (any more). */
+/** The reply to a release. `absent`: the id held nothing. */
 export type ReleaseReply = { readonly status: 'released' | 'absent' }
 
-/** What a release is to do besides. */
+/** What a release does besides. */
 export interface ReleaseOptions {
-  /** Keep the name taken for this long from now, then let it go by itself; default 0, at once. The id holds nothing from then on. */
+  /** Keep the name taken for this many ms from now, though the id no longer holds it. Default 0: free it at once. */
   readonly keepMs?: number
   /**
-   * Also take the id out of the queue, and refuse it should its request arrive only now: for a claim that was given up and whose
-   * reply is not known. Said through the store that the claim was made through: on several servers another one would go on asking for it.
+   * Also take the id out of the queue, and refuse its request if it arrives later: for a claim that was given up before its reply came. Use the store
+   * through which the claim was made. On several servers another store would go on asking for it.
    */
   readonly withdraw?: boolean
-  /** The last token that was used under the grant, where the lock was handed off inside the process: see {@link Grant.canHandOn}. */
+  /** The last token in use, if the lock was handed off inside the process: see {@link Grant.canHandOn}. */
   readonly fencingToken?: number
-  /** If the lock is still held: tells claims `orOutcome` of it that wait, and those that come in time, instead of granting them the lock. */
+  /** If the id still holds the lock: the reply to claims with `orOutcome`, in place of the lock. */
   readonly outcome?: SectionOutcome | undefined
 }
 
-/** What came of a section, for those who wanted to run the same. */
+/** What a holder's function returned or threw, for claims that wanted to run the same. */
 export interface SectionOutcome {
   /** Any text. */
   readonly text: string
-  /** So long from now whoever asks hears of it; 0: only those who wait already. */
+  /** For how many ms from now new claims get it. 0: only those that already wait. */
   readonly keepMs: number
 }
 
-/** Who holds a lock now, where it was handed off inside the process that it had been granted to. */
+/** The present holder, if the lock was handed off inside the process to which it was granted. */
 export interface Successor {
   /** The holder's own token. */
   readonly fencingToken: number
-  /** What people see of the holder, as in {@link ClaimRequest.info}. */
+  /** As in {@link ClaimRequest.info}. */
   readonly info: string
 }
 
-/** On whose life a lock depends, in a store that knows when a process has ended. */
+/** With which process a lock ends, in a store that notices when a process ends. */
 export interface Life {
-  /** The session that holds it; undefined: it was passed on, and its lease decides until somebody takes it over. */
+  /** The session that holds it. Undefined: it was passed on, and its lease decides until somebody takes it over. */
   readonly session: string | undefined
   /** As in {@link ClaimRequest.keepForMs}. */
   readonly keepForMs?: number | undefined
@@ -160,21 +159,25 @@ export interface Life {
 
 /** What a store tells a session without being asked. */
 export interface SessionListener {
-  /** A waiting claim was granted. The lease is short (a claim window) until it is renewed. */
+  /** A waiting claim was granted. Its lease is only a claim window until it is renewed. */
   granted(id: string, grant: Grant): void
-  /** A hint that the claim's state should be asked for again: it may have been freed by force, or its grant came too late to use. */
+  /** Ask again for this claim: its lock may have been taken by force, or its grant arrived too late to be used. */
   changed(id: string): void
-  /** A hint to a claim that was alone in the queue: one of another session stands behind or before it now. */
+  /** The claim, which was alone in the queue, is not any more: another session waits too. Only a hint. */
   othersWait(id: string): void
-  /** Messages may have been missed, or the server is back: ask again for every claim, renew what is uncertain. */
-  restored(): void
-  /** The server can't be reached at the moment. `elsewhere`: another may answer in its place, and not know what this one granted. */
+  /**
+   * The server is back, or messages may have been missed: ask again for every claim, and renew every uncertain lock.
+   *
+   * @param isFirst messages are heard only now, although `listen` has resolved before. So look at every lock, which may have been taken away
+   */
+  restored(isFirst?: boolean): void
+  /** The server can't be reached. `elsewhere`: another server may answer in its place, and not know what this one granted. */
   disconnected(error: Error, elsewhere?: boolean): void
-  /** Something an operator should know; `code` is stable, each is told once per store. */
+  /** Something that an operator should know. `code` is stable; each is reported once for each store. */
   warning(code: string, message: string): void
 }
 
-/** A claim as the server has it. */
+/** A claim in a {@link StoreOverview}. */
 export interface ClaimRecord {
   /** The lock's name. */
   readonly name: string
@@ -184,11 +187,11 @@ export interface ClaimRecord {
   readonly mode: 'exclusive' | 'counted'
   /** How many permits it holds or waits for. */
   readonly permits: number
-  /** 0 is no limit. While holders have named different ones, it may be that of another of them. */
+  /** As in {@link ClaimRequest.limit}. If holders named different limits, it may be that of another holder. */
   readonly limit: number
-  /** What the claimant wrote about itself, as in {@link ClaimRequest.info}. */
+  /** As in {@link ClaimRequest.info}. */
   readonly info: string
-  /** How long it has held or waited, by the server's clock. */
+  /** For how long it has held or waited, by the server's clock. */
   readonly ageMs: number
 }
 
@@ -196,7 +199,7 @@ export interface ClaimRecord {
 export interface HolderRecord extends ClaimRecord {
   /** Its fencing token. */
   readonly fencingToken: number
-  /** How long its lease still lasts. */
+  /** How long its lease will still last. */
   readonly expiresInMs: number
 }
 
@@ -208,135 +211,146 @@ export interface WaiterRecord extends ClaimRecord {
   readonly position: number
 }
 
-/** Which names to look at; neither given: all. */
+/** Which names a query is about. Default: all. */
 export interface StoreFilter {
-  /** This name alone. */
+  /** Only this name. */
   readonly name?: string
-  /** Names that begin with this text. */
+  /** Only names that begin with this text. */
   readonly prefix?: string
-  /** Who waits is not asked for; a store may tell it all the same. */
+  /** Waiters are not needed; a store may still return them. */
   readonly holdersOnly?: boolean
 }
 
-/** Who holds and who waits; those who wait in the order of the queue. */
+/** All holders and waiters. */
 export interface StoreOverview {
-  /** Who holds. */
+  /** The holders. */
   held: HolderRecord[]
-  /** Who waits. */
+  /** The waiters, in the order of the queue. */
   pending: WaiterRecord[]
 }
 
-/** A row that is written only when a name changes hands: its `part` is 1, and `number` is the token of the first holder since. */
+/** The row of a table that is written only when a name changes hands. Its `part` is 1, and `number` is the token of the first holder since. */
 export interface GuardRow {
-  /** The table, quoted as the server wants it, with its schema. */
+  /** The table with its schema, quoted for SQL. */
   readonly table: string
-  /** What the table's column `name` has for the lock. */
+  /** The value in the table's column `name`. */
   readonly key: string
 }
 
-/** A store. Every method rejects with {@link StoreFailure} and with nothing else, within a bound, whatever the network does. */
+/** A store. Its methods settle within a limited time, whatever the network does, and reject only with a {@link StoreFailure}. */
 export interface LockStore {
-  /** The clock on which its moments lie, and which a locksmith on this store goes by. Absent: that of the process, `performance.now()`. */
+  /** The clock of all its times, which locksmiths on this store use too. Absent: `performance.now()`. */
   readonly clock?: Clock | undefined
-  /** How long a pushed grant stands before it must have been renewed; a waiter shows life at least twice in that time. */
+  /** How many ms a waiter that was granted the lock has to renew it. A waiter asks at least twice in that time. */
   readonly claimWindowMs: number
-  /** How often a waiter of this store should ask again although nothing happened. */
+  /** After how many ms a waiter should ask again although it has heard nothing. */
   readonly checkEveryMs: number
-  /** Whether an answer ever came. */
+  /** Whether the server has ever answered. */
   readonly hasAnswered: boolean
-  /** Why it can't be reached at the moment, for people; undefined while it can, or while that is not known. */
+  /** Why it can't be reached now, for messages. Undefined: it can, or that is not known. */
   readonly problem?: StoreFailure | undefined
   /**
-   * It knows when a process has ended, and lets go of what that held and waited for. It is told of how long a holder renews then, and `renew` gets a {@link Life}.
-   * Absent: false.
+   * Whether the store notices when a process ends, and then frees what that held and waited for. It gets {@link ClaimRequest.keepForMs},
+   * and `renew` a {@link Life}. Absent: false.
    */
   readonly knowsDeath?: boolean | undefined
   /**
-   * Where a transaction on the same database can see, and keep, who holds a name: while it has a lock on that row, nobody is granted the name. Absent: nowhere.
+   * The row that says who holds the name, for a store in a database. While a transaction has locked it, nobody else is granted the name.
+   * Absent: there is none.
    */
   readonly guardRow?: ((name: string) => GuardRow) | undefined
   /**
-   * Loads the code that it needs before it can connect. Resolves when that is done, and never rejects; undefined: there is nothing to load (any more).
-   * A wait is counted from then on.
+   * Whether claims may be made before {@link listen} has resolved, so that a free lock need not wait for a subscription. Claims that wait
+   * by then ask once more. Absent: false.
+   */
+  readonly listensLater?: boolean | undefined
+  /**
+   * Loads code that is needed to connect; never rejects. The time of a wait counts from the end of loading. Undefined: there is nothing to
+   * load, or no longer.
    */
   load?(): Promise<void> | undefined
   /**
-   * Begins to deliver what is meant for claims of this session, and resolves when it does (or when it is known that the server can't
-   * push: the waiter's regular check is then all there is). The function that is returned ends it.
+   * Begins to deliver messages to a session. Resolves when they arrive, or when it is known that the server can't send any, so that waiters
+   * have to ask regularly. The function that it resolves to ends it.
    */
   listen(session: string, listener: SessionListener): Promise<() => Promise<void>>
-  /** Grants a claim, puts it into the queue, or says why neither. The same request twice does no harm: see {@link ClaimRequest}. */
+  /** Grants a claim, puts it into the queue, or says why neither. The request may be repeated: see {@link ClaimRequest}. */
   acquire(request: ClaimRequest): Promise<ClaimReply>
   /**
-   * Makes the lease last `ttlMs` from now; never shortens it. `holder`: whom the server is to show from now on. `minReplicas`: as for a
-   * claim; with fewer it rejects with `unreachable`, because it may be worth asking again. `life`: only where the store {@link knowsDeath}.
+   * Makes the lease last at least until `ttlMs` from now.
+   *
+   * @param holder whom `query` shows from now on
+   * @param minReplicas as in {@link ClaimRequest}; with fewer the store rejects with `unreachable`, because asking again may help
+   * @param life only for a store with {@link knowsDeath}
    */
   renew(name: string, id: string, ttlMs: number, holder?: Successor, minReplicas?: number, life?: Life): Promise<RenewReply>
-  /** Frees the permits and grants them to the next in the queue. The same call twice does no harm. */
+  /** Frees the permits and grants them to the next waiters. The call may be repeated. */
   release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply>
-  /** Who holds and who waits, now. */
+  /** Who holds and who waits now. */
   query(filter: StoreFilter): Promise<StoreOverview>
   /**
-   * Takes the name from its holders, whoever they are; they hear `changed`. Resolves to how many there were.
+   * Takes the name from its holders, who hear `changed`. Resolves to how many there were.
    *
-   * @param id take it from this holder alone. A store whose method takes the name alone is never asked for that: see {@link canReleaseOne}
+   * @param id take it from this holder alone. Never passed to a store whose method has one parameter: see {@link canReleaseOne}
    */
   forceRelease(name: string, id?: string): Promise<number>
   /**
-   * Makes an exclusive holder one of several readers, without a moment in which the name is free; the queue moves on. `fencingToken`: the last that was used
-   * under the grant. The same call twice does no harm. A store without it refuses; so does one that can't: {@link OptionFailure}.
+   * Makes an exclusive holder a reader. The name is never free in between, and waiting readers can enter. The call may be repeated. If the
+   * store can't do it, it lacks this method or rejects with {@link OptionFailure}.
+   *
+   * @param fencingToken the last token in use under the grant
    */
   downgrade?(name: string, id: string, fencingToken: number): Promise<DowngradeReply>
   /**
-   * Forgets the outcome that it keeps of a name, but for those who wait for it already; resolves to whether there was one. A store that has this
-   * method knows outcomes; where it can't have them, claims `orOutcome` reject with {@link OptionFailure}.
+   * Forgets the outcome of a name for new claims; those that already wait still get it. Resolves to whether there was one. A store with this method
+   * supports outcomes. If it can't with these servers, it rejects claims with `orOutcome` with {@link OptionFailure}.
    *
-   * @param text forget it only if the outcome has this text. A store whose method takes the name alone is never asked for that: see {@link canForgetOne}
+   * @param text forget it only if it has this text. Never passed to a store whose method has one parameter: see {@link canForgetOne}
    */
   forget?(name: string, text?: string): Promise<boolean>
-  /** Closes the connections that the store opened itself. From then on every other method rejects. */
+  /** Closes the connections that the store has opened itself. Every other method rejects from then on. */
   close(): Promise<void>
 }
 
-/** Whether `forceRelease` can be told which holder is meant. One that was written for the name alone would take it from all: its `length` says so. */
+/** Whether `forceRelease` has a second parameter. Without one, it would take the name from all holders. */
 export function canReleaseOne({ forceRelease }: LockStore): boolean {
   return forceRelease.length >= 2
 }
 
-/** Whether `forget` can be told which outcome is meant. One that was written for the name alone would forget any: its `length` says so. */
+/** Whether `forget` has a second parameter. Without one, it would forget any outcome. */
 export function canForgetOne({ forget }: LockStore): boolean {
   return forget !== undefined && forget.length >= 2
 }
 
 /**
- * Why a store could not answer.
+ * Why a store failed.
  *
- * - `unreachable`: no answer, or one that may be different soon; worth asking again. Whether it was carried out is unknown.
- * - `refused`: the server will go on refusing (rights, password, memory, closed client): asking again helps nobody.
- * - `conflict`: our place is taken by data that is not ours.
+ * - `unreachable`: there was no answer, or the next one may be different, so that asking again may help. The request may have been carried out.
+ * - `refused`: the server will go on refusing, for instance because of rights, a password, its memory or a closed client.
+ * - `conflict`: the key of the lock has data of another program.
  */
 export type StoreFailureKind = 'unreachable' | 'refused' | 'conflict'
 
-/** A store's answer when it can't do what it was asked for. `kind` says whether asking again may help. */
+/** The error of a store. `kind` says whether asking again may help. */
 export class StoreFailure extends Error {
   override readonly name = 'StoreFailure'
   constructor(
     readonly kind: StoreFailureKind,
     message: string,
     cause?: unknown,
-    /** The first word of the server's error reply; empty where there was none. */
+    /** The server's error code: the first word of Redis' reply, or PostgreSQL's SQLSTATE. Empty: there was none. */
     readonly replyCode = '',
   ) {
     super(message, { cause })
   }
 }
 
-/** What is answered by a store that was closed. */
+/** The error of a closed store. */
 export function closedFailure(): StoreFailure {
   return new StoreFailure('refused', 'the store was closed')
 }
 
-/** What was asked for can't be had from these servers, whenever one asks: the caller is told that the option is wrong, as by `LockOptionError`. */
+/** An option asks for something that these servers can't do. The caller of `acquire` gets a `LockOptionError`. */
 export class OptionFailure extends StoreFailure {
   constructor(
     readonly option: string,

@@ -1,9 +1,12 @@
+import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, test } from 'vitest'
 import { LockTimeoutError } from '../../src/index.js'
 import { MemoryStore } from '../../src/memory.js'
 import { errorOf, eventsOf, useLocksmiths, waitersOf } from '../support/locksmiths.js'
 import { IN_ORDER } from '../support/mode.mjs'
 import { useRedis } from '../support/servers/redis.js'
+import { until } from '../support/util/until.js'
+import { untilWakeable } from '../support/wakeable.js'
 
 /** Acquiring, waiting and looking, with two locksmiths as two programs have them. */
 
@@ -147,7 +150,7 @@ describe('waiting', () => {
     const lock = await a.acquire('k')
     const askedMs = performance.now()
     const waiting = b.acquire('k')
-    await waitersOf(a, 'k')
+    await untilWakeable(redis)
     // Another lock is taken and released meanwhile: four commands that are not the waiter's.
     const { calls } = await redis.countCommands(async () => {
       for (let i = 0; i < 2; i++) await a.using('other', () => {})
@@ -225,8 +228,8 @@ describe('a prefix', () => {
     const waiting = mine.acquire('k')
     await waitersOf(mine, 'k')
     expect((await redis.keys()).every((key) => /^(mine|theirs):/.test(key))).toBe(true)
-    const channels: string[] = await redis.command('PUBSUB', 'CHANNELS')
-    expect(channels.map((channel) => channel.split(':')[0]).sort()).toEqual(['mine', 'theirs'])
+    const channels = async () => (await redis.command('PUBSUB', 'CHANNELS')).map((channel: string) => channel.split(':')[0]).sort()
+    await until(async () => isDeepStrictEqual(await channels(), ['mine', 'theirs']), { what: 'both hear' })
     await lock.release()
     await waiting
   })

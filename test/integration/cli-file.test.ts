@@ -126,13 +126,16 @@ describe('doctor', () => {
   })
 
   test('counts those that were killed', async () => {
-    const code = `require('halocksmith').createLocksmith({ url: process.argv[1] }).acquire('x').then(() => console.log('held'))`
+    // A held lock does not keep a process alive, and one that ends by itself leaves nothing.
+    const acquire = `require('halocksmith').createLocksmith({ url: process.argv[1] }).acquire('x')`
+    const code = `setInterval(() => {}, 1_000); ${acquire}.then(() => console.log('held'))`
     const holder = spawn(process.execPath, ['-e', code, place.url], { stdio: ['ignore', 'pipe', 'inherit'] })
     onTestFinished(() => void holder.kill('SIGKILL'))
     await new Promise((resolve) => holder.stdout.once('data', resolve))
     holder.kill('SIGKILL')
     await new Promise((resolve) => holder.once('exit', resolve))
-    expect((await doctor()).found).toContain('note: 1 process was killed: what it held is free')
+    const ofUsers = (await doctor()).found.filter((what) => /\buses? it now|\bkilled\b/.test(what))
+    expect(ofUsers).toEqual(['note: nobody else uses it now', 'note: 1 process was killed: what it held is free'])
   })
 
   test('a path that leads through a file', async () => {

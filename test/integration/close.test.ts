@@ -123,7 +123,7 @@ describe("a caller's client", () => {
     const lock = await locksmith.acquire('k')
     const next = waiter.acquire('k')
     await waitersOf(locksmith, 'k')
-    expect(await redis.command('PUBSUB', 'CHANNELS', '*')).toHaveLength(2)
+    await until(async () => (await redis.command('PUBSUB', 'CHANNELS', '*')).length === 2, { what: 'both hear' })
     await lock.release()
     await (await next).release()
     await locksmith.close()

@@ -110,6 +110,7 @@ test.each([
   { ticket: '4111111111111111' },
   { ticket: '17', limit: '3' },
   { mode: 'dark', used: '1', ends: '9999999999999' },
+  { token: '12345', ends: '9999999999999', span: '60000' },
   { 'user.name': 'xavier' },
   { gone: '1', 'user.name': 'carla' },
   { token: '5', 'user.name': 'xavier', colour: 'red' },

@@ -205,6 +205,18 @@ describe.each(SERVERS)('lead, with locks in %s', (_, make) => {
     expect(a.terms).toEqual([])
   })
 
+  test('what it throws after close() is its caller’s, unless it only says that it was told to end', async () => {
+    const [one, other] = [make(), make()]
+    const [a, b] = [leader(), leader({ obeys: true })]
+    const [failing, obeying] = [one.lead(fresh(), a.fn).catch((error) => error), other.lead(fresh(), b.fn)]
+    await Promise.all([a.leads(), b.leads()])
+    const closed = Promise.all([one.close(), other.close()])
+    a.end('a text' as unknown as Error)
+    expect(await failing).toBe('a text')
+    expect(await obeying).toBeUndefined()
+    await closed
+  })
+
   test('close({ drainMs }) lets a section of once end, and only then tells a leader', async () => {
     const [name, job] = [fresh(), fresh()]
     const [a, b] = [leader({ obeys: true }), leader()]

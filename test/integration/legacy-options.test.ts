@@ -212,8 +212,7 @@ describe('redisClient', () => {
       await (await waiting)()
       await lock.close()
       expect(await ping()).toBeTruthy()
-      // The other's own remains.
-      await until(async () => (await redis.command('PUBSUB', 'CHANNELS', '*')).length === 1, { what: 'it left its inbox' })
+      await until(async () => (await redis.command('PUBSUB', 'CHANNELS', '*')).length === 0, { what: 'it left its inbox' })
     } finally {
       end()
     }

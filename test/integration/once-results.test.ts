@@ -44,6 +44,7 @@ const RESULTS: [string, unknown, unknown?][] = [
   ['undefined in places', { a: undefined, b: [undefined, null] }],
   ['a Buffer', Buffer.from('ab')],
   ['bytes', { bytes: new Uint8Array([0, 255]), wide: new Uint16Array([1, 65_535]), raw: new Uint8Array([7]).buffer }],
+  ['bytes alone', [new Uint8Array([0, 255])]],
   ['an object in itself', circle],
   ['a map in itself', team],
   ['names that mean something elsewhere', JSON.parse('{"__proto__":{"a":1},"constructor":2,"length":3,"toString":null}')],
@@ -51,6 +52,7 @@ const RESULTS: [string, unknown, unknown?][] = [
   ['settled promises', [{ status: 'rejected', reason: new TypeError('no') }]],
   ['an instance of a class', { price: new Money(1), at: new Date(2) }, { price: { cents: 1 }, at: new Date(2) }],
   ['what has a form in JSON', { url: new URL('http://a/'), at: new Date(3) }, { url: 'http://a/', at: new Date(3) }],
+  ['what has no data, beside data', { seen: new WeakSet(), all: new Set([5]) }, { seen: {}, all: new Set([5]) }],
   ['methods beside data', { at: new Date(4), again: () => 1, list: [() => 1] }, { at: new Date(4), list: [null] }],
 ]
 

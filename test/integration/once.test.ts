@@ -186,7 +186,7 @@ describe.each(SERVERS)('once, with locks in %s', (_, make) => {
     // It was done all the same.
     expect(await all[1]!.tryOnce(name, fn)).toEqual({ ran: false })
     const lock = await all[0]!.acquire(name)
-    expect(await errorOf(all[1]!.once(name, { waitMs: 20 }, fn))).toMatchObject({ code: 'LOCK_TIMEOUT' })
+    expect(await errorOf(all[1]!.once(name, { waitMs: 500 }, fn))).toMatchObject({ code: 'LOCK_TIMEOUT' })
     await lock.release()
   })
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../src/index.js'
-import { TestStore } from '../../src/testing/index.js'
-import { errorOf, free, useLocksmiths } from '../support/locksmiths.js'
+import { FakeClock, TestStore } from '../../src/testing/index.js'
+import { errorOf, eventsOf, free, useLocksmiths } from '../support/locksmiths.js'
 import { useRedis } from '../support/servers/redis.js'
 
 /** `reentrant` claims that run beside each other inside the section which holds the lock: they share its hold one after the other. */
@@ -214,4 +214,38 @@ describe('who waits for its turn', () => {
       await first.left
     })
   })
+})
+
+test('a call beside others keeps its turn for as long as what it has not awaited', async () => {
+  const locksmith = createLocksmith({ store })
+  const [begin, end, told] = [gate(), gate(), [] as string[]]
+  const late = async () => {
+    begin.open()
+    await end.opened
+    told.push('left behind')
+  }
+  await locksmith.using('turns', AGAIN, async () => {
+    let left: Promise<void> | undefined
+    await locksmith.using('turns', AGAIN, () => {
+      left = locksmith.using('turns', AGAIN, late)
+      return begin.opened
+    })
+    const next = locksmith.using('turns', AGAIN, () => void told.push('next'))
+    for (let turns = 0; turns < 5; turns++) await new Promise((resolve) => setImmediate(resolve))
+    end.open()
+    await Promise.all([left, next])
+  })
+  expect(told).toEqual(['left behind', 'next'])
+})
+
+test('who waits for long for a call beside it is told of, once', async () => {
+  const clock = new FakeClock()
+  const locksmith = createLocksmith({ store: new TestStore({ clock }) })
+  const work = () => locksmith.using('a', AGAIN, () => new Promise<void>((resolve) => void clock.after(10_000, resolve)))
+  const messages = await eventsOf('halocksmith:warning', async () => {
+    const done = locksmith.using('a', AGAIN, () => Promise.all([work(), work(), work()]))
+    await clock.advance(30_000)
+    await done
+  })
+  expect(messages).toMatchObject([{ name: 'a', code: 'NESTED', message: expect.stringContaining('a call beside it') }])
 })

@@ -1,4 +1,8 @@
+import { execFile } from 'node:child_process'
+import { resolve } from 'node:path'
+import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
+import { tempFolder } from '../support/file/sqlite.js'
 import { type LockWorker, spawnLockWorker } from '../support/processes/lock-worker.js'
 import { useWorkers } from '../support/processes/processes.js'
 import { usePostgres } from '../support/servers/postgres.js'
@@ -36,4 +40,15 @@ test('without the option it is lost, and the message says why, and what helps', 
   const { state, error } = await busy.occupy({ name: 'lost', options: { ttlMs: 500 } }, 1_500, { computes: true })
   expect(state).toBe('lost')
   expect(error?.message).toMatch(/its lease of 500 ms has ended while the event loop was blocked for \d\.\d s; .*renewInThread: true/)
+})
+
+test('the thread is found by a program that could not load the package by its name', async () => {
+  // In the arguments, the package's path would be taken for that of the program.
+  const env = { ...process.env, PACKAGE: resolve('dist/main.cjs'), REDIS_URL: redis.url }
+  const code = `
+    const locksmith = require(process.env.PACKAGE).createLocksmith({ url: process.env.REDIS_URL, renewInThread: true })
+    process.on('worker', () => console.log('a thread'))
+    locksmith.using('k', () => new Promise((resolve) => setTimeout(resolve, 50))).then(() => locksmith.close())`
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, ['-e', code], { cwd: tempFolder(), env, timeout: 30_000 })
+  expect({ stdout, stderr }).toEqual({ stdout: 'a thread\n', stderr: '' })
 })

@@ -138,6 +138,11 @@ describe.each(Object.keys(scripts) as Kind[])('while memory is full, %s', (kind)
   })
 })
 
+test('while memory is full, a new claim is refused, though a withdrawal before it made room', async () => {
+  const replies = await whileFull(() => scripts['one server']('L w.1 0 1 0', acquire('n.1')))
+  expect(replies.map(String)).toEqual(['0', expect.stringContaining('OOM')])
+})
+
 const server = { command: (args: readonly string[]) => redis.command(...args) }
 
 test('while memory is full, one of several servers that was restarted is told when it may vote', async () => {

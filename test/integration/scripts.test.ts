@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { sha1 } from '../../src/store/redis/message.js'
+import { GREETING, sha1 } from '../../src/store/redis/message.js'
 import { useRedis } from '../support/servers/redis.js'
 import { acquire, STATE, scriptsOn } from '../support/store/scripts.js'
 import { until } from '../support/util/until.js'
@@ -24,6 +24,15 @@ test('a token is not behind the time, however long the one before was held', asy
   const [seconds, us]: [string, string] = await redis.command('TIME')
   await call('L h.1 0 0 0')
   expect(Number(await redis.command('HGET', STATE, 'token'))).toBeGreaterThanOrEqual(Number(seconds) * 1e6 + Number(us))
+})
+
+test('a release after the end of the lease, while others wait, finds nothing to release', async () => {
+  const ears = await redis.connect()
+  await ears.subscribe(`p:inbox:${sha1('w')}`, () => {})
+  await call(acquire('h.1', { ttlMs: 20 }), acquire('w.1', { wake: 'p' }))
+  const endsMs = Number(await redis.command('HGET', STATE, 'ends'))
+  await until(async () => Number((await redis.command('TIME'))[0]) * 1_000 > endsMs)
+  expect(await first('L h.1 0 0 0')).toBe('0')
 })
 
 test('of a name that was never granted it is known which ids must not be', async () => {
@@ -299,6 +308,15 @@ test('a waiter whose record was lost is in nobody’s way', async () => {
   expect(await first(acquire('v.1'))).toMatch(/^0 /)
   expect(await call('L h.1 0 0 0')).toEqual(['1'])
   expect(await isHeld('v.1')).toBe(true)
+})
+
+test('a greeting is heard on its channel, also beside other operations', async () => {
+  const listener = await redis.connect()
+  const heard: string[] = []
+  await listener.subscribe('a b', (message) => heard.push(message))
+  expect(await call(acquire('h.1'), 'H a b', 'H nobody')).toEqual([expect.stringMatching(/^1 /), '1', '1'])
+  await until(() => heard.length === 1)
+  expect(heard).toEqual([GREETING])
 })
 
 /** On a Cluster nobody knows how many hear PUBLISH, and SPUBLISH reaches those only who listen on the same node. */

@@ -48,10 +48,13 @@ export async function locksOf({ createLocksmith }, { redis, port }) {
       const { held, pending } = await other.query()
       // A lock that was given on may be written once more.
       if (!isDeepStrictEqual(keys, await keysOf(redis))) continue
+      // Some versions subscribe when they hold a lock or wait for one already, and say then how to wake the waiter.
+      const channels = /** @type {string[]} */ (await redis.command('PUBSUB', 'CHANNELS', '*')).sort()
+      if (channels.length < 2 || !JSON.stringify(keys).includes(' p [')) continue
       return {
         serialized,
         query: { held: held.sort((/** @type {any} */ a, /** @type {any} */ b) => a.fencingToken - b.fencingToken), pending },
-        channels: /** @type {string[]} */ (await redis.command('PUBSUB', 'CHANNELS', '*')).sort(),
+        channels,
         keys,
         atMs: Number(seconds) * 1_000 + Math.floor(Number(us) / 1_000),
       }

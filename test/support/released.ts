@@ -18,9 +18,9 @@ const file = (name: string): Buffer => readFileSync(new URL(`../released/${name}
 
 /**
  * The versions whose processes may run beside this one's. The first has state format 1, and serialized locks of version 1; the second has results of `once`
- * and fences as well; the last locks in files and in PostgreSQL too.
+ * and fences as well; those from the fourth on lock in files and in PostgreSQL too.
  */
-export const RELEASES: readonly Released[] = ['da99270', 'b351d6e', 'e4a8312', 'fd05190'].map((commit) => ({
+export const RELEASES: readonly Released[] = ['da99270', 'b351d6e', 'e4a8312', 'fd05190', '671fe20'].map((commit) => ({
   commit,
   ...JSON.parse(file(`${commit}.json`).toString()),
 }))

@@ -1,3 +1,4 @@
+import { relative } from 'node:path'
 import { stripVTControlCharacters } from 'node:util'
 import type { Reporter, SerializedError, TestCase, TestModule, TestSuite } from 'vitest/node'
 
@@ -15,7 +16,7 @@ export default class SummaryReporter implements Reporter {
     const failed = [
       ...inState('failed').map((test) => failure(`${test.module.relativeModuleId} > ${test.fullName}`, test.result().errors)),
       ...brokenSuites.map((suite) => failure(suite.type === 'module' ? suite.relativeModuleId : suite.fullName, suite.errors())),
-      ...unhandledErrors.map((error) => failure('outside of any test', [error])),
+      ...unhandledErrors.map((error) => `${failure(`outside of any test, ${whileRunning(error)}`, [error])}${origin(error)}`),
     ]
     const counts = `${inState('passed').length} passed, ${failed.length} failed, ${skipped.length} skipped`
     process.stdout.write(['', ...skipped, ...failed, counts, ''].join('\n'))
@@ -25,6 +26,23 @@ export default class SummaryReporter implements Reporter {
 function failure(what: string, errors: readonly SerializedError[] = []): string {
   const [message = 'no error given'] = errors.map((error) => stripVTControlCharacters(String(error.message)).split('\n')[0])
   return `failed: ${what}: ${message}`
+}
+
+/** Which test or file was running, for an error that none of them caught: its stack often names neither. */
+function whileRunning({ VITEST_TEST_PATH: path, VITEST_TEST_NAME: name }: SerializedError): string {
+  const file = typeof path === 'string' ? relative(process.cwd(), path) : 'an unknown file'
+  return typeof name === 'string' ? `during ${file} > ${name}` : `during ${file}`
+}
+
+/** The first lines of its stack. */
+function origin({ stack = '' }: SerializedError): string {
+  const frames = stripVTControlCharacters(stack)
+    .split('\n')
+    .filter((line) => /^\s+at /.test(line))
+  return frames
+    .slice(0, 5)
+    .map((line) => `\n  ${line.trim()}`)
+    .join('')
 }
 
 /** The note given to `context.skip(note)`; a suite that is skipped as a whole says why in its name. */

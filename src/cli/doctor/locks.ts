@@ -1,40 +1,43 @@
-/** Whether locks can be had, and which of those that are there should not be. */
+/** Tries to take a lock, and looks for locks that should not be there. */
 
 import { randomBytes } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { onLockEvent } from '../../events.js'
 import type { LockInfo } from '../../locks/lock-info.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import { uptimeMs } from '../../util/node.js'
 import { showDuration } from '../duration.js'
+import { isAlive, statOf } from '../processes.js'
 import { nameWord } from '../shell-words.js'
 import { type Finding, note, problem, unseen, warning } from './finding.js'
 import type { Server } from './servers.js'
 
 const WAIT_MS = 5_000
 const TTL_MS = 10_000
-/** So much is looked at of other people's keys. */
+/** How much is searched for locks of halocksmith 2: other programs may have very many keys there. */
 const SCAN_ROUNDS = 100
 const SCAN_KEYS = 1_000
 const RISK_OF_V2 = 'Its processes and those of later versions do not exclude each other.'
-/** Linux counts the start of a process in steps of so many ms, and we may have looked at the lock earlier. */
+/** The place of the start of a process in {@link statOf}. */
+const STARTED = 19
+/** Linux counts it in steps of so many ms. */
 const TICK_MS = 10
+/** A process that is younger than the lock by less may still be the holder, because these times are not exact. */
 const LATE_MS = 2_000
 
-/** Of a lock that nobody wants. */
+/** The name of a lock that nobody else wants. */
 export const nameToTry = (): string => `doctor:${randomBytes(8).toString('hex')}`
 
 /**
- * Takes a lock and gives it back. What is missing for that is told by whoever misses it, with what to do.
+ * Takes a lock and releases it. What the library warns of meanwhile is a finding too.
  *
- * @param remedy if none could be taken
+ * @param remedy what to do if no lock can be taken
  * @param page what to read if it works, but not well
  */
 export async function tryOut(locksmith: Locksmith, remedy: string, page = 'docs/redis.md'): Promise<Finding[]> {
   const findings: Finding[] = []
   const stop = onLockEvent('halocksmith:warning', ({ code, message }) => {
-    // The first is told with the settings, the other by what comes of it.
+    // `settings.ts` tells of evictions. If the server is unreachable, the lock fails.
     if (code !== 'EVICTION' && code !== 'UNREACHABLE')
       findings.push(warning(message, 'Locks work, but not as well as they could.', `See ${page}.`))
   })
@@ -49,7 +52,7 @@ export async function tryOut(locksmith: Locksmith, remedy: string, page = 'docs/
   return findings
 }
 
-/** Locks whose process is gone. Only those of this machine can be told. */
+/** Finds locks whose process has ended. That can be seen only on this machine. */
 export async function abandoned(locksmith: Locksmith): Promise<Finding[]> {
   const found = await locksmith.query().catch(({ message }: Error) => message)
   if (typeof found === 'string')
@@ -62,7 +65,7 @@ export async function abandoned(locksmith: Locksmith): Promise<Finding[]> {
     ]
   return (
     found.held
-      // In a file, one that does not end has somebody who lives.
+      // Without an end, the lock is in a folder, and its process lives.
       .filter((one) => one.expiresInMs !== Number.POSITIVE_INFINITY && isAbandoned(one))
       .map(({ name, pid, expiresInMs = 0 }) =>
         warning(
@@ -77,27 +80,18 @@ export async function abandoned(locksmith: Locksmith): Promise<Finding[]> {
 function isAbandoned({ host, pid, heldMs = 0 }: LockInfo): boolean {
   if (host !== hostname() || pid === undefined) return false
   const ageMs = ageOf(pid)
-  // Another process may have got the number since.
+  // Another process may have the same id by now. It is younger than the lock.
   return ageMs !== undefined && ageMs + LATE_MS < heldMs
 }
 
-/** How long ago a process was started. Minus infinity: there is none; undefined: there is one, and more is not known. */
+/** How long ago a process was started. Minus infinity: it has ended. Undefined: it runs, but its age is not known. */
 function ageOf(pid: number): number | undefined {
-  try {
-    process.kill(pid, 0)
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EPERM') return Number.NEGATIVE_INFINITY
-  }
-  try {
-    // Behind the name, which may have any letters, the twentieth field.
-    const started = (readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').pop() ?? '').split(' ')[19]
-    return uptimeMs() - Number(started) * TICK_MS
-  } catch {
-    return undefined
-  }
+  if (!isAlive(pid)) return Number.NEGATIVE_INFINITY
+  const started = statOf(pid)[STARTED]
+  return started === undefined ? undefined : uptimeMs() - Number(started) * TICK_MS
 }
 
-/** halocksmith 2 keeps a lock as a text that is a time, at the prefix and the name. */
+/** Looks for locks of halocksmith 2. The key of each is the prefix and the name, and its value is a text with a time. */
 export async function keysOfV2({ client, describe, info }: Server, prefix: string): Promise<Finding[]> {
   if (typeof info !== 'string' || /^role:slave/m.test(info)) return []
   const pattern = `${prefix.replace(/[\\*?[\]]/g, '\\$&')}*`

@@ -1,12 +1,12 @@
 /**
- * A store for whatever keeps a text under a name and changes it with nobody in between. What a lock does is in `../rules/`; here its state is read from that text, and
- * written back.
+ * A store on any engine that keeps a text for each name and changes it atomically. It reads the state of a name, applies `../rules/`, and
+ * writes it back.
  */
 
 import { sessionOf } from '../../util/claim-id.js'
 import type { Clock } from '../../util/clock.js'
 import { forEachInSlices, nextTurn, SharedTurn } from '../../util/slices.js'
-import { NameRules } from '../rules/name-rules.js'
+import { GUARDED_MS, NameRules } from '../rules/name-rules.js'
 import type { NameState } from '../rules/name-state.js'
 import type { Surroundings } from '../rules/surroundings.js'
 import {
@@ -31,6 +31,7 @@ import { tokenTimeUs } from '../token-time.js'
 import type { Change, Ended, Engine, Listed, Message, Present } from './engine.js'
 import { HELD_MARK, readState, writeState } from './state-text.js'
 
+/** See `MemoryStoreOptions`, which has the same times. */
 export interface DocumentStoreTimes {
   readonly claimWindowMs: number
   readonly checkEveryMs: number
@@ -41,13 +42,12 @@ type News =
   | { readonly is: 'granted'; readonly id: string; readonly grant: Grant }
   | { readonly is: 'changed'; readonly id: string }
   | { readonly is: 'others wait'; readonly id: string }
-  /** To whoever is next: it has to know when these end with their processes. */
+  /** To the next waiter: these sessions hold the lock, so it has to notice when their processes end. */
   | { readonly is: 'holders'; readonly id: string; readonly sessions: readonly string[] }
 
-/** How often whoever waits asks where no message arrives. */
+/** How often waiters ask if no messages arrive. */
 const UNWOKEN_MS = 200
-/** How long a transaction that guards a name is taken to need for its commit. */
-const GUARDED_MS = 20
+/** See {@link Surroundings.mostPatience}. */
 const MOST_PATIENCE = 60
 const NOBODY: ReadonlySet<string> = new Set()
 
@@ -62,7 +62,7 @@ export class DocumentStore implements LockStore {
   private readonly engine: Engine
   private readonly listeners = new Map<string, SessionListener>()
   private readonly turn = new SharedTurn()
-  /** Claims that wait, and for whom. If that one ends, its last word may not have come. */
+  /** The waiting claims of this process, each with the sessions that hold its lock. They are woken here when one of those ends. */
   private readonly behind = new Map<string, readonly string[]>()
   private closed = false
 
@@ -110,7 +110,7 @@ export class DocumentStore implements LockStore {
       return reply
     }
     let reply = await this.change(name, acquire)
-    // Whoever only tries would hear nothing later of a holder that is gone. Each time at least one goes: the bound is for what nobody expects.
+    // A claim that does not wait can't be told later that a holder is dead, so look now. Each round removes a holder; the bound is only for safety.
     for (let rounds = 0; isNo(reply) && rounds < 10 && (await this.engine.haveEnded(holders)); rounds += 1) {
       reply = await this.change(name, acquire)
     }
@@ -129,7 +129,7 @@ export class DocumentStore implements LockStore {
   release(name: string, id: string, options: ReleaseOptions = {}): Promise<ReleaseReply> {
     this.behind.delete(id)
     const { keepMs = 0 } = options
-    // Kept for longer rather than shorter than was asked for.
+    // The engine's time may be behind. The name is rather kept too long than too short.
     const kept = keepMs > 0 ? { ...options, keepMs: keepMs + this.engine.behindMs } : options
     return this.change(name, (rules, nowMs) => rules.release(id, kept, nowMs))
   }
@@ -164,7 +164,7 @@ export class DocumentStore implements LockStore {
     await this.engine.close()
   }
 
-  /** What sessions had that ended with their processes is free, and whoever waited for that goes on. */
+  /** Frees what these sessions held, because their processes have ended, and wakes the claims here that waited for them. */
   private async ended(sessions: readonly string[], isFirst: boolean): Promise<void> {
     const gone = new Set(sessions)
     if (isFirst) {
@@ -177,13 +177,13 @@ export class DocumentStore implements LockStore {
     }
   }
 
-  /** What the dead have left goes to whoever is next. */
+  /** Frees the locks of ended processes, so that a query does not show them. */
   private async buryDead(filter: StoreFilter): Promise<void> {
     const holders: { name: string; sessions: readonly string[] }[] = []
     const all = new Set<string>()
     let isListening: Listed['isListening'] = () => true
     await this.eachText(filter, ({ name, text }, listed) => {
-      // Without those who wait.
+      // Only the first line: waiters are in the second.
       const sessions = sessionsOf(readState(text.split('\n', 1)[0], listed.nowMs))
       holders.push({ name, sessions })
       for (const session of sessions) all.add(session)
@@ -194,7 +194,7 @@ export class DocumentStore implements LockStore {
     await forEachInSlices(left, ({ name }) => this.change(name, () => undefined))
   }
 
-  /** Goes through the texts of all names that somebody has to do with. Others have their turn meanwhile. */
+  /** Goes through the texts of all names that are held or waited for, with pauses for other work of this process. */
   private async eachText(filter: StoreFilter, work: (one: Listed['texts'][number], listed: Listed) => void): Promise<void> {
     let from: string | undefined
     do {
@@ -207,7 +207,7 @@ export class DocumentStore implements LockStore {
     } while (from !== undefined)
   }
 
-  /** @param holdersOnly it has nothing to do with who waits */
+  /** @param holdersOnly the operation neither reads nor changes the queue */
   private async change<Result>(name: string, operate: Operation<Result>, holdersOnly = false): Promise<Result> {
     this.assertOpen()
     const result = await this.engine.change(name, (present) => this.step(name, present, operate), holdersOnly)
@@ -230,7 +230,8 @@ export class DocumentStore implements LockStore {
       messages.push(messageTo({ is: 'holders', id: next.claim.id, sessions: holders }))
     }
     if (isGuarded && state.queue.length > 0) this.clock.after(GUARDED_MS, () => this.moveOn(name))
-    // Tokens are made of the time: where that never goes back the last one need not be kept, once the time is past it by more than what gets lost in reckoning.
+    // Tokens are made from the time in microseconds. Where that never goes back, the last token need not be kept once the time has passed
+    // it; 2 µs are for rounding.
     const endsMs = Math.max(rules.endsMs(nowMs), (state.lastToken + 2) / 1_000)
     const after = this.engine.isSteady && endsMs <= nowMs ? null : writeState(state, nowMs, text)
     const rightUntilMs = Math.min(...former.filter(({ endsMs }) => endsMs > nowMs).map(({ endsMs }) => endsMs))
@@ -239,7 +240,7 @@ export class DocumentStore implements LockStore {
     return { result, messages, endsMs, rightUntilMs, newToken, text: after === (text ?? null) ? undefined : after }
   }
 
-  /** Nobody could be granted the name when it was free. */
+  /** Lets the queue move on, which a transaction that guarded the name had stopped. */
   private moveOn(name: string): void {
     if (!this.closed) this.change(name, (rules, nowMs) => rules.bury(NOBODY, nowMs)).catch(() => undefined)
   }
@@ -260,7 +261,10 @@ export class DocumentStore implements LockStore {
     }
   }
 
-  /** Where nobody is woken, all ask often. Where processes are not seen to end, they show that they live three times until they would be taken for dead. */
+  /**
+   * Without messages every waiter has to ask often. Where the end of a process is not seen, a waiter asks three times within
+   * `waiterLifeMs`, or it would count as dead.
+   */
   private get mostPatience(): number {
     if (!this.engine.canWake) return 1
     return this.knowsDeath ? MOST_PATIENCE : Math.max(1, Math.floor(this.times.waiterLifeMs / this.times.checkEveryMs / 3))
@@ -279,7 +283,7 @@ export class DocumentStore implements LockStore {
     this.engine.watch(holders)
   }
 
-  /** Whoever asked counts by its own clock. */
+  /** Converts times of the engine to those of this process's clock, as callers expect them. */
   private toMoments<Reply extends object>(reply: Reply): Reply {
     const moments = { ...reply } as { validUntilMs?: number; nextEndMs?: number }
     if (moments.validUntilMs !== undefined) moments.validUntilMs = this.engine.momentOf(moments.validUntilMs)
@@ -296,12 +300,12 @@ function messageTo(news: News): Message {
   return { session: sessionOf(news.id), text: JSON.stringify(news) }
 }
 
-/** On whose life what is held depends. */
+/** The sessions with whose processes the present grants end. */
 function sessionsOf({ holders }: NameState): string[] {
   return holders.flatMap(({ session }) => session ?? [])
 }
 
-/** Somebody else has what was asked for, and the claim does not wait for it. */
+/** Whether the claim was refused because of others, and does not wait. */
 function isNo({ status }: ClaimReply): boolean {
   return status === 'busy' || status === 'conflict'
 }

@@ -1,22 +1,23 @@
-/** One call of the script: the operations in it, and how they are written. */
+/** One call of the script: its operations, and the command that carries them out. */
 
 import type { Linked } from '../../util/linked-list.js'
 import type { Confirmation } from './confirmation.js'
+import type { Demands } from './demands.js'
 import { outcomeKey, typesOf } from './keys.js'
 import type { Answer } from './replies.js'
 import type { Script } from './script.js'
 
-/** One operation of the script, and whoever waits for its answer. */
+/** One operation of the script, and the promise that waits for its answer. */
 export interface Operation {
   readonly key: string
   readonly text: string
-  /** Its time to be answered begins then. */
+  /** When its time limit begins. */
   madeAtMs: number
   /** Undefined: replicas are not asked. */
   readonly confirmation: Confirmation | undefined
-  /** It was sent before, on a connection that was lost: the server may have it twice. */
+  /** It was sent before, on a connection that was lost. So the server may get it twice. */
   isRepeated?: boolean
-  /** What the answer means to whoever waits; throws when it is none of ours. */
+  /** Makes the result from the answer. @throws StoreFailure the answer is not from our script */
   read(answer: Answer): unknown
   resolve(meaning: unknown): void
   reject(failure: unknown): void
@@ -26,58 +27,26 @@ export interface Operation {
 export interface Batch extends Linked<Batch> {
   readonly operations: readonly Operation[]
   readonly sentAtMs: number
-  /** By whom all of them are confirmed. */
+  /** How replicas confirm all of them. Undefined: they are not asked. */
   readonly confirmation: Confirmation | undefined
   readonly connection: number
-  /** What it met. */
+  /** The server's demands that the call meets. */
   readonly demands: Demands
 }
 
-/** What a server asks of a call, beyond what a plain Redis does. */
-export interface Demands {
-  /** It has keys of one name only: names lie on several nodes. */
-  readonly oneName: boolean
-  /** It names all keys that the script uses, and not only the state keys, from which the script makes the others. */
-  readonly allKeys: boolean
-  /** It has the script's text each time. */
-  readonly fullText: boolean
-}
-
-export function demandsOf(isCluster: boolean): Demands {
-  return { oneName: isCluster, allKeys: isCluster, fullText: false }
-}
-
-/** Where several names in a call are refused: by a proxy in front of a Cluster, and by a node that was taken for a single server. */
-const SEVERAL_SLOTS = /\bCROSSSLOT\b|\bsame slot\b/
-/** Dragonfly's words, unless it is told to allow it. */
-const UNDECLARED = /undeclared key/
-
-/** What the server asks for, by its refusal of a call that met `known`; undefined when the refusal is about something else. */
-export function demandsIn(refusal: string, known: Demands): Demands | undefined {
-  if (!known.oneName && SEVERAL_SLOTS.test(refusal)) return { ...known, oneName: true, allKeys: true }
-  if (!known.allKeys && UNDECLARED.test(refusal)) return { ...known, allKeys: true }
-  // Where it is a right that is wanting, that can be given: the error names it.
-  if (!known.fullText && /^ERR .*\bevalsha\b/i.test(refusal)) return { ...known, fullText: true }
-  return undefined
-}
-
-export function allOf(some: Demands, more: Demands): Demands {
-  return { oneName: some.oneName || more.oneName, allKeys: some.allKeys || more.allKeys, fullText: some.fullText || more.fullText }
-}
-
-/** What does no harm twice: a renewal, a look and the like, and a claim that is a mere attempt. */
+/** Operations that may be carried out twice: renewals, queries and the like, and claims that don't wait. */
 const REPEATABLE = /^(?:[RQWG]|[AO](?: \S+){7} 0 )/
 
 /**
- * Whether an operation that was lost with its connection is sent once more, on the next one. A claim with a place in the queue is asked for again by whoever
- * waits, and a second release would say that there was nothing to release. On a Cluster that next one may be to another node: there it is sent until its
- * time is over.
+ * Whether to send an operation once more if its connection was lost. Not a claim with a place in the queue, which is asked for again
+ * anyway; and not a release, because a second one would find nothing. On a Cluster it is sent again until its time is over, because the
+ * next connection may lead to another node.
  */
 export function isRepeatable({ text, confirmation, isRepeated }: Operation, isCluster: boolean): boolean {
   return (isRepeated !== true || isCluster) && confirmation === undefined && REPEATABLE.test(text)
 }
 
-/** The command that has the script carry them out, by the SHA-1 under which the server knows it. */
+/** The command that runs the script with these operations. */
 export function argumentsOf(operations: readonly Operation[], script: Script, { allKeys, fullText }: Demands): string[] {
   const count = operations.length
   const args = new Array<string>(3 + 2 * count)
@@ -93,7 +62,7 @@ export function argumentsOf(operations: readonly Operation[], script: Script, { 
   return args
 }
 
-/** The operations of each name, in their order: a call to a Cluster must not have keys of two names. */
+/** Groups operations by name and keeps their order. A call to a Cluster must not have keys of two names. */
 export function byKey(operations: readonly Operation[]): Iterable<Operation[]> {
   const groups = new Map<string, Operation[]>()
   for (const operation of operations) {
@@ -105,8 +74,8 @@ export function byKey(operations: readonly Operation[]): Iterable<Operation[]> {
 }
 
 /**
- * Adds the keys that the script makes of the state keys. A Cluster looks at the keys that it is told of: while a slot moves, a call whose keys
- * are not all in one place is refused as a whole, and not carried out on a part of them.
+ * Adds the keys that the script makes from the state keys. While a slot moves, a Cluster then refuses a call whose keys are not all on one
+ * node, and does not carry it out on a part of them.
  */
 function declareKeys(args: string[], operations: readonly Operation[], script: Script): void {
   const states = new Set(operations.map(({ key }) => key))

@@ -1,11 +1,13 @@
 /**
- * Grants that replicas must have before they count: how many, how long the server waits for them, and when such calls are sent.
+ * For `minReplicas`: grants and renewals that count only when replicas have them.
  *
- * WAIT stops the connection that it is sent on until the replicas have answered, whoever else uses it. So only one is under way at a time:
- * what is asked for meanwhile goes in the next call together, and everything else on the connection stands behind one WAIT at most.
+ * The command WAIT blocks its connection until the replicas have answered, for all who use it. So only one is under way at a time.
+ * Operations that come meanwhile go together in the next call, and everything else on the connection waits for one WAIT at most.
  */
 
 import { StoreFailure } from '../store.js'
+import { slotOf } from './clients/common/cluster-map.js'
+import type { Demands } from './demands.js'
 
 export interface Confirmation {
   readonly replicas: number
@@ -13,29 +15,30 @@ export interface Confirmation {
   readonly withinMs: number
 }
 
-/** No connection stands still for longer on the account of one WAIT. */
+/** How long one WAIT may block a connection. */
 const LONGEST_WAIT_MS = 1_000
-/** Never 0, by which WAIT means for ever. */
+/** Never 0, which would mean for ever. */
 const SHORTEST_WAIT_MS = 5
 
 /**
- * What a claim or a renewal of so many ms is confirmed by; undefined: by nobody. A sixth of a lease at most goes into one wait, so that a
- * renewal can be tried several times; in halves and quarters, so that leases of about one length can be confirmed together.
+ * How replicas confirm a claim or a renewal. Undefined: they are not asked. One WAIT takes a sixth of the lease at most, so that a renewal
+ * can be tried several times. Its time is the longest one halved again and again, so that leases of similar length can be confirmed
+ * together.
  */
 export function confirmationOf(minReplicas: number | undefined, ttlMs: number): Confirmation | undefined {
   if (minReplicas === undefined || minReplicas === 0) return undefined
   let withinMs = LONGEST_WAIT_MS
-  // A lease of 1 ms is none: it asks whether another stands.
+  // A renewal for 1 ms only asks whether the lock is still held.
   if (ttlMs > 1) while (withinMs > ttlMs / 6 && withinMs > SHORTEST_WAIT_MS) withinMs = Math.ceil(withinMs / 2)
   return { replicas: minReplicas, withinMs: Math.max(SHORTEST_WAIT_MS, withinMs) }
 }
 
-/** @throws StoreFailure when fewer replicas answered than were asked for */
+/** @throws StoreFailure too few replicas answered */
 export function checkConfirmed({ replicas, withinMs }: Confirmation, answered: number | undefined, kind: 'grant' | 'renewal'): void {
   const had = answered || 0
   if (had >= replicas) return
   const count = `only ${had} of the ${replicas} replicas that minReplicas asks for had the ${kind} within ${withinMs} ms`
-  // A grant goes back, and is not asked for again; a renewal is tried again until the lease ends.
+  // A grant is given back and not tried again. A renewal is tried again until the lease ends.
   throw kind === 'grant' ? new StoreFailure('refused', `${count}; it was given back`) : new StoreFailure('unreachable', count)
 }
 
@@ -46,13 +49,15 @@ interface Unsent {
   readonly confirmation: Confirmation | undefined
 }
 
-/** On a Cluster a call has keys of one name, and goes to one of several nodes. */
+/** How many calls may be under way on a Cluster, where each is for one name, and names are on several nodes. */
 const MOST_ON_CLUSTER = 4
 
-/** Operations that replicas must confirm, until they are sent; and what was sent and is not answered. */
+/** Operations that replicas must confirm: those that wait to be sent, and those that are under way. */
 export class ConfirmationQueue<T extends Unsent> {
   private waiting: T[] = []
   private underWay: { operations: readonly T[]; withinMs: number }[] = []
+  /** The slots whose server has answered such a call on this connection, and so has the script. Without a Cluster: 0 stands for all keys. */
+  private readonly answeredSlots = new Set<number>()
 
   constructor(
     private readonly batchLimit: number,
@@ -67,14 +72,14 @@ export class ConfirmationQueue<T extends Unsent> {
     return this.waiting[0]
   }
 
-  /** For how long a connection may stand still for what is under way now. */
+  /** How long the calls under way may block a connection, in all. */
   get underWayMs(): number {
     let sumMs = 0
     for (const { withinMs } of this.underWay) sumMs += withinMs
     return sumMs
   }
 
-  /** Whether an operation must stand in here: to be confirmed, or because it is not to overtake what was asked for before it. */
+  /** Whether an operation belongs here: it must be confirmed, or must not overtake an earlier one for the same name. */
   takes({ key, confirmation }: T): boolean {
     return confirmation !== undefined || (this.waiting.length > 0 && hasKey(this.waiting, key))
   }
@@ -83,7 +88,10 @@ export class ConfirmationQueue<T extends Unsent> {
     this.waiting.push(operation)
   }
 
-  /** What can be sent now, as one call: the oldest, and whatever may be waited for as long. It is under way until `done`. */
+  /**
+   * Takes the next call: the oldest operation, and all others with the same waiting time. Undefined: nothing can be sent now. It is under
+   * way until `done`.
+   */
   next(): { operations: readonly T[]; confirmation: Confirmation } | undefined {
     const first =
       this.underWay.length < (this.isCluster ? MOST_ON_CLUSTER : 1) ? this.waiting.find((one) => !this.isUnderWay(one)) : undefined
@@ -103,16 +111,38 @@ export class ConfirmationQueue<T extends Unsent> {
     return { operations, confirmation }
   }
 
-  /** They were answered, or given up. */
+  /**
+   * The demands that a call has to meet. It has the script's full text until the server certainly knows it. Otherwise the server could
+   * refuse the call, which would then be repeated behind its own WAIT, and not be confirmed.
+   */
+  demandsFor([first]: readonly T[], demands: Demands): Demands {
+    return first !== undefined && this.answeredSlots.has(this.slotOf(first)) ? demands : { ...demands, fullText: true }
+  }
+
+  answered([first]: readonly T[]): void {
+    if (first !== undefined) this.answeredSlots.add(this.slotOf(first))
+  }
+
+  /** The connection is lost, and the next one may lead to another server. Removes and returns what was not sent yet. */
+  down(): T[] {
+    this.answeredSlots.clear()
+    return this.drop()
+  }
+
+  /** A call was answered, or given up. */
   done(operations: readonly T[]): void {
     this.underWay = this.underWay.filter((call) => call.operations !== operations)
   }
 
-  /** Those that were made until then will not be sent; default: all. */
+  /** Removes and returns the operations that were made until `untilMs` and not sent yet. Default: all. */
   drop(untilMs = Number.POSITIVE_INFINITY): T[] {
     const dropped = this.waiting.filter(({ madeAtMs }) => madeAtMs <= untilMs)
     this.waiting = this.waiting.filter(({ madeAtMs }) => madeAtMs > untilMs)
     return dropped
+  }
+
+  private slotOf({ key }: T): number {
+    return this.isCluster ? slotOf(key) : 0
   }
 
   private fits(key: string, first: T): boolean {

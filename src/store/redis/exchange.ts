@@ -1,6 +1,6 @@
 /**
- * The conversation with one server: operations made in the same turn of the event loop travel as one script call, every request is
- * answered or fails within a bound, and the server's clock is bounded from each answer.
+ * Sends operations to a server and receives the answers. Operations of one turn of the event loop travel in one script call. Every request
+ * is answered, or fails after a time limit. Each answer also tells how late it is on the server's clock.
  */
 
 import { atExit } from '../../util/at-exit.js'
@@ -12,29 +12,30 @@ import { LinkedList } from '../../util/linked-list.js'
 import { nextTick } from '../../util/node.js'
 import { closedFailure, StoreFailure } from '../store.js'
 import { Backlog } from './backlog.js'
-import { allOf, argumentsOf, type Batch, byKey, type Demands, demandsIn, demandsOf, isRepeatable, type Operation } from './call.js'
+import { argumentsOf, type Batch, byKey, isRepeatable, type Operation } from './call.js'
 import type { RedisClient } from './clients/client.js'
 import { ClientError } from './clients/client.js'
 import { isLoss, isRefusal, tellsOfRole } from './clients/common/library-errors.js'
 import { type Confirmation, ConfirmationQueue } from './confirmation.js'
+import { allOf, type Demands, demandsIn, demandsOf } from './demands.js'
 import { sendLast } from './last-words.js'
 import { type Answer, cut, failureIn, failureOf, type Reply, repliesIn, textOf, unexpected } from './replies.js'
 import { Requests } from './requests.js'
 import type { Script } from './script.js'
 import { TimeLimit } from './time-limit.js'
 
-/** More operations than this do not travel in one call, so that no call keeps the server from others for long. */
+/** How many operations travel in one call, at most, so that no call blocks the server for long. */
 const DEFAULT_BATCH_LIMIT = 128
 
-/** When so many requests in a row went unanswered, the connection is given up for a new one. */
+/** After so many unanswered requests in a row, the connection is replaced. */
 const SILENCES = 2
 
 export class Exchange {
-  /** Sent before the last answer on this connection, and the server's time in it: no answer yet, no bound. */
+  /** When the request of the last answer on this connection was sent, and the server's time in that answer. NaN: there was none yet. */
   private lastSentAtMs = Number.NaN
   private lastServerNowMs = Number.NaN
   private readonly limit = new TimeLimit()
-  /** Counts connections: behind another one there may be another server, with a clock of its own. */
+  /** Counts connections. The next one may lead to another server, with another clock. */
   private connection = 0
   private pending: Operation[] = []
   private readonly toConfirm: ConfirmationQueue<Operation>
@@ -45,13 +46,13 @@ export class Exchange {
   /** When the first operation of this turn was made. */
   private turnAtMs = 0
   private timer: Timer | undefined
-  /** Those that are no operations, under the same limit. */
+  /** Requests that are not operations of the script, with the same time limit. */
   readonly requests: Requests
   private readonly keepAlive: KeepAlive
-  /** How often requests have gone unanswered since the last answer. */
+  /** How many requests were not answered since the last answer. */
   private silences = 0
   private readonly isCluster: boolean
-  /** What the server asks of a call, as far as it is known; it says more by refusing. */
+  /** What the server demands of a call, as far as its refusals have shown. */
   demands: Demands
   private lastProblem: Error | undefined
   private closed = false
@@ -64,7 +65,7 @@ export class Exchange {
     private readonly clock: Clock,
     private readonly script: Script,
     private readonly batchLimit = DEFAULT_BATCH_LIMIT,
-    /** Says more of a conflict than the server does. */
+    /** Adds to a conflict what the server does not say. */
     private readonly explain: (key: string, conflict: StoreFailure) => Promise<StoreFailure> = async (_, conflict) => conflict,
   ) {
     this.keepAlive = new KeepAlive(clock, (active) => {
@@ -81,13 +82,13 @@ export class Exchange {
       changed: () => this.updateKeepAlive(),
       failed: (failure) => this.heedRole(failure),
     })
-    // A caller's connection brings news in the context in which it was made.
+    // A connection that the program made calls back in the async context of that place.
     this.unwatch = client.watch(allOutside({ up: () => this.onUp(), down: (error: Error) => this.onDown(error) }))
   }
 
   /** How long a request may take at present. */
   private get limitMs(): number {
-    // While the server waits for replicas it answers nothing else on the connection.
+    // While the server waits for replicas, it answers nothing else on the connection.
     return this.limit.ms + this.toConfirm.underWayMs
   }
 
@@ -96,8 +97,8 @@ export class Exchange {
   }
 
   /**
-   * Sends one operation, together with all others of this turn, and resolves to what `read` makes of its answer. Those that replicas are to
-   * confirm travel by themselves, and nobody else waits for them.
+   * Sends an operation, together with all others of this turn, and resolves to what `read` makes of the answer. Operations that replicas
+   * have to confirm travel in a call of their own, so that others need not wait for it.
    */
   send<T>(key: string, text: string, read: (answer: Answer) => T, confirmation?: Confirmation): Promise<T> {
     if (this.closed) return Promise.reject(closedFailure())
@@ -110,27 +111,30 @@ export class Exchange {
       this.flushing = true
       this.armTimer()
       this.updateKeepAlive()
-      // After every microtask that is due now: whatever those ask for goes along. No turn of the event loop passes.
+      // After all microtasks that are due now, so that their operations go along. This takes no turn of the event loop.
       nextTick(this.flush)
     })
   }
 
   /**
-   * The moment of this process's clock which is certainly not later than `serverMs` on the server's: the server's time is at most its
-   * last answer's plus all that has passed since before that request was sent. NaN before the first answer on this connection.
+   * Converts a time of the server's clock to a moment of this process's clock that is certainly not later. It counts from the last answer:
+   * when its request was sent, the server's clock showed no more than in that answer. NaN before the first answer on this connection.
    */
   notLaterThan(serverMs: number): number {
     return this.lastSentAtMs + (serverMs - this.lastServerNowMs)
   }
 
-  /** `up`, `down` or the timer ends the wait. After a refused password the next attempt is seconds away: who comes meanwhile is told. */
+  /**
+   * Connects. `up`, `down` or the timer ends the wait. After a refused password the next attempt is seconds away, so requests fail at once
+   * until then.
+   */
   private connect(): void {
     this.client.connect()
     const { lastProblem } = this
     if (!this.client.isUp && lastProblem instanceof ClientError && isRefusal(lastProblem)) this.onDown(lastProblem)
   }
 
-  /** Fails whatever is under way, and whatever comes later. */
+  /** Fails all requests, also later ones. */
   close(): void {
     this.closed = true
     this.unwatch()
@@ -142,7 +146,7 @@ export class Exchange {
     this.keepAlive.close()
   }
 
-  /** A request under way keeps the process alive until it is answered or given up; a lock that is held or waited for does not. */
+  /** Keeps the process alive while a request is under way. */
   private updateKeepAlive(): void {
     this.keepAlive.set(this.inFlight.first !== undefined || this.pending.length + this.toConfirm.size + this.requests.count > 0)
   }
@@ -151,9 +155,9 @@ export class Exchange {
     this.flushing = false
     const count = this.pending.length + this.toConfirm.size
     if (count === 0) return
-    // Those that came after a loss in the middle of this turn count as well.
+    // The connection may have been lost in this turn, and operations have come since.
     this.updateKeepAlive()
-    // What several asked for is not in the name of the first.
+    // Operations of several callers must not run in the async context of the first.
     if (count === 1) this.sendAll()
     else outside(() => this.sendAll())
   }
@@ -166,11 +170,11 @@ export class Exchange {
     const all = this.pending
     this.pending = []
     this.dispatchNext(all)
-    // Last, so that nobody who asked at the same time stands behind the wait for replicas.
+    // Last, so that the others need not wait for the replicas.
     if (this.toConfirm.size > 0) this.dispatchToConfirm()
   }
 
-  /** As many of these, and of those that wait for room, as there is room for. */
+  /** Sends as many of these, and of those that wait for room, as there is room for. */
   private dispatchNext(all: readonly Operation[]): void {
     const next = this.backlog.admit(all)
     if (this.demands.oneName) for (const ofOneName of byKey(next)) this.dispatchAll(ofOneName)
@@ -182,7 +186,7 @@ export class Exchange {
     for (let from = 0; from < all.length; from += this.batchLimit) this.dispatch(all.slice(from, from + this.batchLimit))
   }
 
-  /** @param nowMs when others were answered that these stood behind: their time begins */
+  /** @param nowMs the time limit begins now, because these operations had to wait for others. Default: it has begun */
   private dispatchToConfirm(nowMs?: number): void {
     while (this.client.isUp) {
       const next = this.toConfirm.next()
@@ -193,7 +197,7 @@ export class Exchange {
   }
 
   private dispatch(operations: readonly Operation[], confirmation?: Confirmation): void {
-    const { demands } = this
+    const demands = confirmation === undefined ? this.demands : this.toConfirm.demandsFor(operations, this.demands)
     const sentAtMs = this.clock.now()
     const sent: Batch = { operations, sentAtMs, confirmation, connection: this.connection, demands, before: undefined, behind: undefined }
     this.inFlight.add(sent)
@@ -203,17 +207,17 @@ export class Exchange {
 
   private carryOut(sent: Batch, args: readonly string[]): void {
     const { confirmation } = sent
-    // Every node of a Cluster has scripts, and a connection, of its own.
+    // On a Cluster, the key tells which node to ask. Each has its own connection and its own scripts.
     const key = (sent.operations[0] as Operation).key
     if (confirmation === undefined) {
-      // Two handlers for one promise: each further promise behind it would take as long as reading the answer.
+      // Both handlers in one `then`: another promise would take as long as reading the answer.
       lendTimers(() => this.client.command(args, key)).then(
         (reply) => this.deliver(sent, reply),
         (error) => this.notCarriedOut(sent, args, error),
       )
       return
     }
-    // Right behind it on the same connection, which is what WAIT counts by.
+    // WAIT must follow on the same connection, because it waits for the writes of that.
     const wait = ['WAIT', String(confirmation.replicas), String(confirmation.withinMs)]
     lendTimers(() => Promise.all([this.client.command(args, key), this.client.command(wait, key)])).then(
       ([reply, answered]) => this.deliver(sent, reply, Number(textOf(answered))),
@@ -227,38 +231,39 @@ export class Exchange {
       const failure = failureOf(error, key)
       const demands = demandsIn(failure.message, sent.demands)
       this.heedRole(failure, key)
-      // A single node's loss is told to nobody but who asked it; when it is back, all are.
+      // On a Cluster, the loss of a single node is not reported by `down`. So these operations are repeated here.
       if (demands === undefined) return this.settle(sent, failure, this.isCluster && isLoss(error))
       this.sendAgain(sent, sent.operations, demands)
       return this.leaveFlight(sent)
     }
-    // The server was restarted, or its scripts were flushed: EVAL loads the script again.
+    // The server does not know the script, because it was restarted or its scripts were flushed. EVAL loads it again.
     this.carryOut(sent, ['EVAL', this.script.source, ...args.slice(2)])
   }
 
-  /** The server refused how they were asked for, and has carried out none of them. */
+  /** The server has carried out none of these operations, because the call did not meet its demands. Sends them again. */
   private sendAgain({ confirmation }: Batch, operations: readonly Operation[], demands: Demands): void {
     this.demands = allOf(this.demands, demands)
     for (const ofOneName of byKey(operations)) this.dispatch(ofOneName, confirmation)
   }
 
-  /** @param replicas how many had it, where replicas were asked */
+  /** @param replicas how many replicas have confirmed. Undefined: they were not asked */
   private deliver(sent: Batch, reply: unknown, replicas?: number): void {
     const receivedAtMs = this.clock.now()
     const { operations } = sent
     const found = repliesIn(reply, operations.length)
     if (found === undefined) return this.settle(sent, unexpected(reply))
     const { serverNowMs, replies } = found
-    // From now on the shorter limit holds.
+    // After the first answer, a shorter time limit holds.
     if (!this.hasAnswered) this.timer = void this.timer?.cancel()
     if (sent.confirmation === undefined) this.limit.answered(receivedAtMs - sent.sentAtMs)
+    else this.toConfirm.answered(operations)
     if (sent.connection === this.connection) {
       this.lastSentAtMs = sent.sentAtMs
       this.lastServerNowMs = serverNowMs
     }
     this.lastProblem = undefined
     this.silences = 0
-    // A batch that was given up is answered here all the same: its operations have been told, and promises settle once.
+    // This may be a late answer to a call that was given up. That does no harm, because promises settle only once.
     for (let i = 0; i < operations.length; i++) {
       this.tell(operations[i] as Operation, replies[i + 1] as Reply, sent, receivedAtMs, serverNowMs, replicas)
     }
@@ -297,7 +302,7 @@ export class Exchange {
   }
 
   private settle(sent: Batch, failure: StoreFailure, isRepeated = false): void {
-    // Given up before: its operations have been told, or are asked again.
+    // It was given up before.
     if (!this.inFlight.has(sent)) return
     this.giveUp(sent.operations, failure, isRepeated)
     this.leaveFlight(sent)
@@ -335,12 +340,12 @@ export class Exchange {
     this.lastSentAtMs = Number.NaN
     this.requests.down(error)
     const failure = failureOf(error)
-    // A Cluster may tell of one node after the other.
+    // A Cluster may report one node after the other. Operations that are repeated wait for all of them.
     const staysOn = ({ isRepeated }: Operation): boolean => this.isCluster && isRepeated === true
-    const unsent = [...this.pending.filter((operation) => !staysOn(operation)), ...this.toConfirm.drop()]
+    const unsent = [...this.pending.filter((operation) => !staysOn(operation)), ...this.toConfirm.down()]
     const behind = this.backlog.drop()
     this.pending = this.pending.filter(staysOn)
-    // Those under way may have been carried out. What may be asked twice is, when there is a connection again; the next that fails ends that.
+    // The server may have carried out the calls under way. Operations that may be carried out twice are sent once more on the next connection.
     for (const sent of [...this.inFlight]) this.settle(sent, failure, failure.kind === 'unreachable')
     this.giveUp(behind, failure, failure.kind === 'unreachable')
     this.giveUp(unsent, failure)
@@ -348,7 +353,7 @@ export class Exchange {
     this.updateKeepAlive()
   }
 
-  /** One timer for all requests: all have the same limit, so the oldest is the first to reach it. */
+  /** One timer is enough for all requests: they have the same time limit, so the oldest reaches it first. */
   private armTimer(stalled = false): void {
     if (this.timer !== undefined) return
     const oldest = this.inFlight.first?.operations[0] ?? this.pending[0] ?? this.toConfirm.first
@@ -375,16 +380,16 @@ export class Exchange {
       this.silences += 1
       this.giveUp(this.backlog.drop(beforeMs), failure)
     }
-    // While answers come, those that stand behind others have time.
+    // While answers arrive, operations that wait behind a WAIT may go on waiting.
     if (late.length > 0 || !this.client.isUp) this.giveUp(this.toConfirm.drop(beforeMs), failure)
     for (const sent of late) {
       this.settle(sent, failure)
-      // Other nodes may answer as ever; which of its nodes says nothing, the client can tell by the key.
+      // Only one node may be silent. The client finds it by the key.
       if (this.isCluster) this.client.reconnect(sent.operations[0]?.key)
     }
     const unsent = this.pending.findIndex((operation) => operation.madeAtMs > beforeMs)
     this.giveUp(this.pending.splice(0, unsent === -1 ? this.pending.length : unsent), failure)
-    // A connection may be dead without a sign of it. Waiting on would wait for the system's own limit, which is minutes.
+    // The connection may be dead, although the system has not noticed. That could take minutes.
     if (this.silences >= SILENCES && !this.isCluster) {
       this.silences = 0
       this.client.reconnect()

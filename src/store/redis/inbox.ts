@@ -1,4 +1,4 @@
-/** What is heard on the inbox channels, and on which channel each session hears. A message is a hint: nothing depends on one arriving. */
+/** Subscribes to the inbox channels of sessions, and reads their messages. Messages may be lost, and nothing depends on them. */
 
 import { bounded } from '../../util/bounded.js'
 import { sessionOf } from '../../util/claim-id.js'
@@ -9,19 +9,26 @@ import { ClientError } from './clients/client.js'
 import { isDenied, isLoss } from './clients/common/library-errors.js'
 import type { Exchange } from './exchange.js'
 import type { Keyspace } from './keys.js'
-import { type Message, readMessage } from './message.js'
+import { GREETING, type Message, readMessage } from './message.js'
 import { Nearby } from './nearby.js'
-import { isOfItsTime, SERVER_ROUNDING_MS } from './replies.js'
+import { type Answer, isOfItsTime, SERVER_ROUNDING_MS } from './replies.js'
 
-/** How the scripts wake a waiter: by PUBLISH, on a Cluster (where nobody knows how many hear it) or not, by SPUBLISH, or not at all. */
+/**
+ * How the scripts wake a waiter:
+ *
+ * - `p`: by PUBLISH
+ * - `c`: by PUBLISH on a Cluster, which does not tell whether anybody has received the message
+ * - `s`: by SPUBLISH
+ * - `-`: not at all
+ */
 export type Wake = 'p' | 'c' | 's' | '-'
 
-/** By so much two clocks that run may come to differ between two exchanges. */
+/** How much the clocks of server and process may drift apart between two requests. */
 const TOLERANCE_MS = 50
 
-/** Where commands can be sent, a claim waits no longer for the subscription. */
+/** How long a claim waits for the subscription, if commands can be sent. */
 const PATIENCE_MS = 1_000
-/** A subscription that could not be had is tried again after this time, and then after twice as long each time. */
+/** After a failed subscription, try again after this time. It doubles with each failure. */
 const TRY_AGAIN_MS = 1_000
 const LONGEST_TRY_MS = 30_000
 
@@ -31,24 +38,26 @@ interface Session {
   subscribed: Promise<(() => Promise<void>) | undefined> | undefined
   unsubscribe: (() => Promise<void>) | undefined
   wake: Wake
-  /** Until the next attempt, where there is no subscription yet and claims are made without. */
+  /** The timer for the next attempt, if the subscription has failed. Claims go on without it. */
   again?: Timer | undefined
 }
 
 export class Inbox {
-  /** Messages that were not from our scripts, since the start. */
+  /** How many messages were not from our scripts. */
   ignored = 0
   private readonly sessions = new Map<string, Session>()
   private readonly isCluster: boolean
   private readonly nearby: Nearby
   private toldPolling = false
+  /** The user has no right to PUBLISH. */
+  private isMute = false
 
   constructor(
     private readonly client: RedisClient,
     private readonly clock: Clock,
     private readonly keys: Keyspace,
     private readonly exchange: Exchange,
-    /** False: nothing is pushed, and nobody subscribes. */
+    /** Whether the scripts send messages. */
     private readonly pushes: boolean,
     private readonly warn: (code: string, message: string) => void,
   ) {
@@ -56,7 +65,7 @@ export class Inbox {
     this.nearby = new Nearby(client, clock)
   }
 
-  /** Whether names lie on several nodes, each with its own clock and subscribers: of a Cluster, or behind a proxy that hides one. */
+  /** Whether names are on several nodes, each with its own clock and subscribers: on a Cluster, or behind a proxy that hides one. */
   private get isSpread(): boolean {
     return this.exchange.demands.oneName
   }
@@ -65,14 +74,28 @@ export class Inbox {
     return Array.from(this.sessions.values(), (session) => session.listener)
   }
 
-  /** How a waiter of this session, for this name, can be woken at present. */
+  /** How a waiter of this session can be woken at present, if it waits for this name. */
   wakeOf(session: string, name: string): Wake {
     const wake = this.sessions.get(session)?.wake ?? '-'
     if (wake === 'p' && this.isSpread) return 'c'
     return wake === 'c' && this.nearby.hears(this.keys.shardedInbox(name, session)) ? 's' : wake
   }
 
-  /** On a Cluster: a claim that has to wait is to be woken by the node that has its name. */
+  /**
+   * Has the script send a message to the session, if the client is about to check its connection for messages. That saves the client a
+   * command, which would otherwise be sent every two seconds while somebody waits. To be called together with a claim, so that both travel
+   * in one call.
+   */
+  greet(session: string, name: string): void {
+    if (this.client.looksForMessage !== true || this.isMute) return
+    const read = ({ fields }: Answer): void => {
+      this.isMute = fields[0] === '0'
+    }
+    // If this fails, the claim fails too, and reports it.
+    this.exchange.send(this.keys.stateKey(name), `H ${this.keys.inbox(session)}`, read).catch(() => {})
+  }
+
+  /** On a Cluster: if a claim has to wait, subscribes to the sharded channel of its name. */
   async hearNearby({ id, name }: { readonly id: string; readonly name: string }, reply: Promise<ClaimReply>): Promise<void> {
     const status = await reply.then(
       (answer) => answer.status,
@@ -101,8 +124,8 @@ export class Inbox {
   }
 
   /**
-   * A free lock needs no messages, and who waits can ask again now and then. So where commands can be sent and the subscription can't be had, as when the
-   * server takes no further connection, nobody waits for it.
+   * Subscribes for a session. If commands can be sent but the subscription fails, claims go on without it: a free lock needs no messages,
+   * and a waiting claim can poll. For example, the server may accept no further connection.
    */
   private async begin(session: string, entry: Session): Promise<void> {
     const subscribing = this.exchange.requests.make(() => this.subscribe(session, entry), 'SUBSCRIBE')
@@ -117,7 +140,7 @@ export class Inbox {
       if (!this.client.isUp || !(error instanceof StoreFailure) || error.kind !== 'unreachable') throw error
       if (!patience.isOver) return this.subscribeLater(session, entry, TRY_AGAIN_MS)
       subscribing.then(
-        () => entry.listener.restored(),
+        () => entry.listener.restored(true),
         () => this.subscribeLater(session, entry, TRY_AGAIN_MS),
       )
     }
@@ -128,10 +151,10 @@ export class Inbox {
     entry.again = this.clock.after(delayMs, () => {
       entry.again = undefined
       this.subscribe(session, entry).then(
-        // Whoever waits says from now on how to wake him.
-        () => entry.listener.restored(),
+        // Waiting claims ask again, and tell the server how to wake them.
+        () => entry.listener.restored(true),
         (error) => {
-          // Without a connection at all there is another warning.
+          // If there is no connection at all, there is another warning.
           if (this.client.isUp) this.tellPolling(error)
           this.subscribeLater(session, entry, Math.min(2 * delayMs, LONGEST_TRY_MS))
         },
@@ -139,7 +162,7 @@ export class Inbox {
     })
   }
 
-  /** Once: the cause may have something in it that is never the same twice. */
+  /** Warns that waiting claims poll. Only once, because the text may differ each time. */
   private tellPolling(error: Error): void {
     if (this.toldPolling) return
     this.toldPolling = true
@@ -155,15 +178,15 @@ export class Inbox {
     entry.again?.cancel()
     const { unsubscribe, subscribed } = entry
     if (unsubscribe === undefined) {
-      // Not confirmed, and perhaps never: nobody waits for it.
+      // The subscription is not confirmed yet, and may never be. Don't wait for it.
       void subscribed?.then((late) => late?.()).catch(() => undefined)
       return
     }
-    // With the connection gone the subscription is gone as well; nobody should wait for it to come back.
+    // If the connection is lost, the subscription has ended too. Don't wait for another connection.
     await (this.client.isUp ? this.exchange.requests.make(unsubscribe, 'UNSUBSCRIBE') : unsubscribe()).catch(() => undefined)
   }
 
-  /** Subscribes once; an attempt that failed for want of a connection is made again at the next call. */
+  /** Subscribes, unless that has been done. If it has failed because there was no connection, the next call tries again. */
   private subscribe(session: string, entry: Session): Promise<unknown> {
     entry.subscribed ??= this.client
       .subscribe(this.keys.inbox(session), {
@@ -194,6 +217,7 @@ export class Inbox {
   }
 
   private hear(session: string, text: string): void {
+    if (text === GREETING) return
     const entry = this.sessions.get(session)
     const message = readMessage(session, text)
     if (entry === undefined || message === undefined) this.ignored += 1
@@ -203,9 +227,9 @@ export class Inbox {
   }
 
   /**
-   * A grant counts from the server's time in it, bounded by our last exchange: a message that was long under way is too old to use. On a
-   * Cluster that exchange may have been with another node, whose clock says nothing of this one's: the claim is asked for again, at once, and the
-   * answer is its grant, with the whole lease.
+   * Checks whether a pushed grant is still valid, by the server's time in it. That is converted by our last exchange with the server. On a
+   * Cluster that exchange may have been with another node, whose clock differs. So there the claim always asks again, and the answer is a
+   * grant with the whole lease.
    */
   private heardGrant(listener: SessionListener, message: Extract<Message, { kind: 'g' }>): void {
     const { id, fencingToken, serverMs, leaseMs, othersWait } = message
@@ -213,7 +237,7 @@ export class Inbox {
     const nowMs = this.clock.now()
     const sentAtMs = this.exchange.notLaterThan(serverMs)
     const validUntilMs = Math.min(sentAtMs + leaseMs - SERVER_ROUNDING_MS, nowMs + leaseMs)
-    // Sent later than now, it would be: the server's clock stepped since our last exchange, or ours stood still, and then the grant may be old.
+    // If the message seems to come from the future, the server's clock was set, or ours stood still. Then the grant may be old.
     const isPossible = sentAtMs < nowMs + TOLERANCE_MS
     if (isPossible && validUntilMs > nowMs && Number.isSafeInteger(fencingToken)) {
       listener.granted(id, { fencingToken, validUntilMs, othersWait, canHandOn: isOfItsTime(fencingToken, serverMs) })

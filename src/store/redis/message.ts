@@ -1,11 +1,18 @@
 /**
- * What is said on an inbox, as `tell` in `lua/includes/queue.lua` writes it: words, and a seal, which is a digest of them and of the session. The
- * session is a secret that is never published: who may publish or even listen, but not read our keys, can say nothing that is believed.
+ * Reads the messages on an inbox, which `tell` in `lua/includes/queue.lua` writes: words, and a seal, which is a digest of the words and
+ * the session. The session is a secret, and never published. So somebody who may publish and subscribe, but not read our keys, can't make a
+ * message that is believed.
  */
 
 import { hash } from 'node:crypto'
 
-/** A grant, or a hint about the claim: `c` its state changed, `o` others wait. */
+/**
+ * A message by which a session checks that it still receives messages (`lua/short/greet.lua`). It needs no seal: from anybody else it would
+ * prove the same.
+ */
+export const GREETING = 'h'
+
+/** A message about a claim. `g`: it was granted; `c`: its state has changed; `o`: others wait too. */
 export type Message =
   | {
       readonly kind: 'g'
@@ -18,10 +25,13 @@ export type Message =
     }
   | { readonly kind: 'c' | 'o'; readonly id: string }
 
-/** `g <number> <fencing token> <server's ms> <lease ms> <others wait>`, `c <number>` or `o <number>`, and the seal; a claim's id is `<session>.<number>`. */
+/**
+ * `g <number> <fencing token> <server's ms> <lease ms> <others wait>`, `c <number>` or `o <number>`, and the seal. A claim's id is
+ * `<session>.<number>`.
+ */
 const MESSAGE = /^(g (\S{1,64}) (\d{1,16}) (\d{1,16}) (\d{1,16}) ([01])|([co]) (\S{1,64})) ([0-9a-f]{40})$/
 
-/** Undefined for whatever was not said to this session by our scripts. */
+/** Reads a message. Undefined: it is not from our scripts, or not for this session. */
 export function readMessage(session: string, text: string): Message | undefined {
   const found = MESSAGE.exec(text)
   if (found === null) return undefined
@@ -38,7 +48,7 @@ export function readMessage(session: string, text: string): Message | undefined 
   }
 }
 
-/** As `redis.sha1hex` in the scripts. */
+/** The same digest as `redis.sha1hex` in the scripts. */
 export function sha1(text: string): string {
   return hash('sha1', text)
 }

@@ -1,7 +1,7 @@
 /**
- * The Redis store: every operation is one script (`lua/batch.lua`), grants are pushed to inboxes. Redis or Valkey, version 6 or later.
+ * The store on one Redis or Valkey server, version 6 or later, or on a Cluster. A script carries out all operations: `lua/batch.lua`.
  *
- * Where to look: `keys.ts` names keys and channels, `exchange.ts` sends and bounds requests, `inbox.ts` hears grants, `replies.ts` decodes.
+ * `keys.ts` makes the names of keys and channels, `exchange.ts` sends requests, `replies.ts` reads the answers, and `inbox.ts` receives messages.
  */
 
 import { sessionOf } from '../../util/claim-id.js'
@@ -31,26 +31,26 @@ import { markWanted } from './wanted-outcome.js'
 
 export interface RedisStoreOptions {
   client: RedisClient
-  /** What every key and channel begins with. */
+  /** The beginning of all keys and channels. */
   prefix: string
   clock?: Clock
-  /** Default 5,000; more than twice `checkEveryMs`, or a waiter whose wake-up was lost would lose its turn. */
+  /** Default 5,000. Must be more than twice `checkEveryMs`, or a waiter would lose its turn if the message was lost. */
   claimWindowMs?: number
-  /** Default 2,000, or 200 where the client can't hear pushes and the check is all there is. */
+  /** Default 2,000, or 200 if the client can't receive messages. */
   checkEveryMs?: number
-  /** Default 10,000: a waiter without a sign of life for so long is dropped. */
+  /** A waiter is dropped if it has not asked for so long. Default 10,000. */
   waiterLifeMs?: number
-  /** How many operations travel in one call at most. Default 128. */
+  /** How many operations travel in one call, at most. Default 128. */
   batchLimit?: number | undefined
-  /** For one of several independent servers: its memory as a voter, and the time in µs that is proposed to all of them. */
+  /** For a server of a quorum: the key in which it notes whether it may vote, and the time in µs that is proposed to all servers. */
   voter?: { readonly key: string; propose(): number } | undefined
   /** Default `queue`. */
   protocol?: Protocol
 }
 
-/** So many names are looked at together: all at once, the last of very many would be answered too late, and nobody else in between. */
+/** How many names a query asks for at a time. With very many at once, the last answers would come too late, and other requests would have to wait. */
 const NAMES_TOGETHER = 1_000
-/** Keys that a round of SCAN looks at, and the most rounds in one query. */
+/** How many keys one call of SCAN looks at, and how many calls a query makes at most. */
 const SCAN_KEYS = 1_000
 const SCAN_ROUNDS = 100_000
 
@@ -70,7 +70,6 @@ export class RedisStore implements LockStore {
   constructor(options: RedisStoreOptions) {
     const { protocol = 'queue' } = options
     this.client = options.client
-    this.client.keepDatabase?.()
     const pushes = protocol === 'queue' && this.client.wake !== 'none'
     this.clock = options.clock ?? systemClock
     this.keys = new Keyspace(options.prefix)
@@ -80,11 +79,12 @@ export class RedisStore implements LockStore {
       inboxPrefix: this.keys.inboxPrefix,
       claimWindowMs: this.claimWindowMs,
       waiterLifeMs: options.waiterLifeMs ?? 10_000,
-      // halocksmith 2 knew no Cluster, where its keys would be elsewhere, and no majority.
+      // halocksmith 2 supported neither a Cluster nor a quorum.
       oldPrefix: this.client.isCluster || options.voter !== undefined ? undefined : options.prefix,
       protocol,
       voterKey: options.voter?.key,
     })
+    this.client.keepDatabase?.(script.source)
     this.voter = options.voter
     this.exchange = new Exchange(this.client, this.clock, script, options.batchLimit, (key, failure) => this.explainConflict(key, failure))
     this.inbox = new Inbox(this.client, this.clock, this.keys, this.exchange, pushes, (code, message) => this.warn(code, message))
@@ -92,6 +92,11 @@ export class RedisStore implements LockStore {
       up: () => this.inbox.listeners.forEach((listener) => listener.restored()),
       down: (error) => this.inbox.listeners.forEach((listener) => listener.disconnected(error, this.client.follows === true)),
     })
+  }
+
+  /** Not on one of several independent servers: a claim has to be the same on all of them, and says whether it can be woken. */
+  get listensLater(): boolean {
+    return this.voter === undefined && this.client.speaksLastBesideMessages !== true
   }
 
   get hasAnswered(): boolean {
@@ -109,7 +114,7 @@ export class RedisStore implements LockStore {
 
   async listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     for (const { code, message } of this.client.warnings) this.warn(code, message)
-    // What is found out from now on is told to this one as to all.
+    // Later warnings reach this listener too. Tell it those that are known already.
     const known = [...this.warnings]
     const leave = await this.inbox.open(session, listener)
     for (const [code, message] of known) listener.warning(code, message)
@@ -121,12 +126,12 @@ export class RedisStore implements LockStore {
     return this.claim(request, request.queue ? '1' : '0')
   }
 
-  /** As `acquire` with a place in the queue; but a grant up to this token goes back to whoever is first in the queue. */
+  /** The same as `acquire` with a place in the queue. But first it gives back a grant with a token up to this one, to the first in the queue. */
   yield(request: ClaimRequest, fencingToken: number): Promise<ClaimReply> {
     return this.claim(request, `2:${fencingToken}`)
   }
 
-  /** Lets go of a grant up to this token, and asks for nothing. */
+  /** Gives back a grant with a token up to this one, and asks for nothing. */
   leave(request: ClaimRequest, fencingToken: number): Promise<ClaimReply> {
     return this.claim(request, `3:${fencingToken}`)
   }
@@ -135,12 +140,14 @@ export class RedisStore implements LockStore {
     const { id, permits, limit, ttlMs, priority, ticket } = request
     const info = request.orOutcome === true ? markWanted(request.info) : request.info
     const mode = request.mode === 'exclusive' ? 'x' : 'c'
-    const wake = this.inbox.wakeOf(sessionOf(id), request.name)
+    const session = sessionOf(id)
+    const wake = this.inbox.wakeOf(session, request.name)
     const letter = request.steal === true ? 'S' : request.orOutcome === true ? 'O' : 'A'
     const text = `${letter} ${id} ${mode} ${permits} ${limit} ${ttlMs} ${priority} ${ticket} ${queue} ${wake} ${info}`
     const confirmation = confirmationOf(request.minReplicas, ttlMs)
     const read = confirmation === undefined ? replies.claimReply : confirmedClaim(confirmation)
     const reply = this.send(request.name, text, read, confirmation)
+    if (wake === 'p') this.inbox.greet(session, request.name)
     if (wake === 'c' && this.client.isCluster === true) void this.inbox.hearNearby(request, reply)
     return reply
   }
@@ -178,7 +185,7 @@ export class RedisStore implements LockStore {
 
   async query(filter: StoreFilter): Promise<StoreOverview> {
     const found: StoreOverview = { held: [], pending: [] }
-    // SCAN may tell of a name twice.
+    // SCAN may return a name twice.
     const seen = new Set<string>()
     const look = async (names: readonly string[]) => {
       const all = await Promise.all(names.map(async (name) => ({ name, one: await this.inspect(name, filter) })))
@@ -201,7 +208,7 @@ export class RedisStore implements LockStore {
     await this.client.close()
   }
 
-  /** One plain command, bounded as every request is. */
+  /** Sends a plain command, with the time limit of all requests. */
   command(args: readonly string[]): Promise<unknown> {
     return this.exchange.requests.command(args)
   }
@@ -211,10 +218,10 @@ export class RedisStore implements LockStore {
     return this.exchange.send(this.keys.stateKey(name), proposed, read, confirmation)
   }
 
-  /** The server does not tell which of a name's keys holds what. */
+  /** Finds out which of a name's keys has data of another type, because the server does not say it. */
   private async explainConflict(stateKey: string, failure: StoreFailure): Promise<StoreFailure> {
     for (const [key, needed] of typesOf(stateKey)) {
-      // Without the right to ask, what the server said must do.
+      // If the user may not ask, keep the server's own error.
       const type = replies.textOf(await this.exchange.requests.command(['TYPE', key], key).catch(() => 'none'))
       if (type === 'none' || type === needed) continue
       return new StoreFailure('conflict', `${key} holds a ${type} that is not ours; a lock needs a ${needed} there`, failure)
@@ -226,13 +233,13 @@ export class RedisStore implements LockStore {
     try {
       return await this.send(name, filter.holdersOnly === true ? 'Q h' : 'Q', (answer) => replies.inspection(name, answer))
     } catch (error) {
-      // Other data in the place of one name say nothing about the others.
+      // If there is other data in the place of one name, go on with the other names.
       if (filter.name === undefined && isConflict(error)) return replies.NOBODY
       throw error
     }
   }
 
-  /** Looks at the names under which there is state, found by SCAN: some at a time, for most of very many are soon forgotten. */
+  /** Finds all names by SCAN, and passes them to `look` in groups, so that not all have to be in memory. */
   private async eachNames(namePrefix: string, look: (names: readonly string[]) => Promise<void>): Promise<void> {
     const nodes = await this.exchange.requests.nodes()
     await Promise.all(nodes.map((send) => this.scan(send, namePrefix, look)))
@@ -259,7 +266,7 @@ export class RedisStore implements LockStore {
     throw new StoreFailure('refused', `there are more than ${seen} keys, too many to look for locks among them: ask for one name`)
   }
 
-  /** Once: is this a server that throws keys away when memory is short? INFO tells where CONFIG is forbidden. */
+  /** Warns if the server may delete locks when its memory is short. Checks only once. INFO also works if CONFIG is forbidden. */
   private async inspectServer(): Promise<void> {
     if (this.inspected) return
     this.inspected = true
@@ -272,7 +279,7 @@ export class RedisStore implements LockStore {
         this.warn('EVICTION', `maxmemory-policy ${policy} may evict locks when memory is short; an evicted lock is lost. Use noeviction`)
       }
     } catch {
-      // No right to ask, or no answer: the warning is a courtesy.
+      // The user may not ask, or there was no answer. Then there is no warning.
     }
   }
 
@@ -283,7 +290,7 @@ export class RedisStore implements LockStore {
   }
 }
 
-/** A grant counts when so many replicas have it. */
+/** Reads the reply to a claim with `minReplicas`. @throws StoreFailure too few replicas have the grant */
 function confirmedClaim(confirmation: Confirmation): (answer: replies.Answer) => ClaimReply {
   return (answer) => {
     const reply = replies.claimReply(answer)
@@ -292,7 +299,10 @@ function confirmedClaim(confirmation: Confirmation): (answer: replies.Answer) =>
   }
 }
 
-/** The lock is released without an outcome for which there is no memory, and others do not wait until there is. */
+/**
+ * Turns the failure into a refusal if the server has no memory for an outcome. Then the lock is released at once without the outcome, and
+ * not only when there is memory again.
+ */
 function withoutRoom(error: StoreFailure): StoreFailure {
   const { replyCode, message } = error
   return replyCode === 'OOM' ? new StoreFailure('refused', message, error, replyCode) : error

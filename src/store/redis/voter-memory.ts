@@ -1,53 +1,50 @@
-/** What each of several independent servers keeps of itself as a voter: whether it may grant yet, and how long its leases may be. */
+/** Reads and writes what each server of a quorum notes about itself: whether it may vote, and how long its leases may be. */
 
 import { integer, textOf } from './replies.js'
 import { markVoter } from './scripts.generated.js'
 
-/** A server without any use by a quorum for this long forgets that it ever voted. */
+/** A server forgets its notes if no quorum has used it for this long. */
 const REMEMBER_MS = 30 * 24 * 3_600_000
 
-/** What the memory is read and written with. */
+/** The part of a store that is needed here. */
 interface Server {
   command(args: readonly string[]): Promise<unknown>
 }
 
-/** Not a key of any name: those have a brace behind the prefix. */
-export function voterKey(prefix: string): string {
-  return `${prefix}voter`
-}
-
 export interface Memory {
   /**
-   * `present`: it knows from when on it may vote. `former`: that was written by a former run of the server, and what was granted since may be forgotten.
-   * `blank`: it has lost its memory, or never had one. `lost`: it has lost it, as somebody knows who holds a lock there.
+   * - `present`: the server knows from when on it may vote.
+   * - `former`: the same, but the server was restarted since, and may have forgotten grants.
+   * - `blank`: it has no notes. It has lost them, or is new.
+   * - `lost`: it has lost them, because somebody still holds a lock there.
    */
   readonly state: 'present' | 'former' | 'blank' | 'lost'
-  /** Another one after each loss of memory. */
+  /** A name for these notes. After a loss they get another one. */
   readonly name: string
-  /** The longest lease that it may ever have granted, as far as it knows. */
+  /** The longest lease that it may have granted, as far as it knows. */
   readonly longestMs: number
-  /** For how long it has certainly granted nothing; 0 where it may have. */
+  /** For how long it has certainly granted nothing. 0: not known. */
   readonly idleMs: number
-  /** The names of the memories that were blank together with its own, as it was told. */
+  /** The names of all servers' notes that were blank at the same time, as it was told. */
   readonly peers: readonly string[]
 }
 
-/** What is concluded about a server. */
+/** What somebody has decided about a server. */
 export interface Verdict {
-  /** From what. Where it is not the server's memory any more, nothing is changed. */
+  /** The notes on which the decision relies. If the server has others by now, nothing changes. */
   readonly of: Memory
-  /** For how long it must not vote, from now; undefined: it is only told of its peers, if it was not before. */
+  /** For how long it must not vote, from now. Undefined: it is only told of its peers, if it does not know them. */
   readonly sitOutMs?: number
-  /** None: that is not the last word, and the server does not vote before somebody has it. */
+  /** The names of notes that were blank at the same time. Empty: the decision is not final, and the server does not vote yet. */
   readonly peers: readonly string[]
 }
 
-/** Resolves to what the server knows. One that knows nothing takes down that it was asked. */
+/** Resolves to the server's notes. If it has none, it notes that it was asked. */
 export async function readMemory(server: Server, key: string): Promise<Memory> {
   return writeMemory(server, key, { longestMs: 0 })
 }
 
-/** Takes down that leases may be so long, and a verdict; resolves to what the server knew before, and who its peers are now. */
+/** Notes how long leases may be, and a verdict. Resolves to the server's notes before that, with its present peers. */
 export async function writeMemory(server: Server, key: string, taken: { longestMs: number; verdict?: Verdict }): Promise<Memory> {
   const { longestMs, verdict } = taken
   const sitOut = verdict?.sitOutMs === undefined ? '-' : String(Math.ceil(verdict.sitOutMs))
@@ -62,11 +59,11 @@ export async function writeMemory(server: Server, key: string, taken: { longestM
   }
 }
 
-/** Whether a restart of the server forgets nothing: each write is on disk before it is answered. */
+/** Whether the server forgets nothing in a restart, because it writes each change to disk before it answers. */
 export async function keepsEverything(server: Server): Promise<boolean> {
   const info = await server.command(['INFO', 'persistence']).catch(() => '')
   if (!/^aof_enabled:1/m.test(String(info))) return false
   const setting = await server.command(['CONFIG', 'GET', 'appendfsync']).catch(() => '')
-  // An array, or a map, as the protocol has it.
+  // An array or an object, depending on the protocol's version.
   return /\balways\b/.test(JSON.stringify(setting))
 }

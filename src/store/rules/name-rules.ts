@@ -1,14 +1,14 @@
 /**
- * How a name behaves: every rule of the protocol. Read this to learn what a lock server does; the Lua scripts do the same in Redis.
+ * All rules of a lock. Read this to learn what a lock server does; the Lua scripts do the same in Redis.
  *
- * Everything is a claim on permits. Who has them is a *holder*, until its lease ends; who wants them is a *waiter*, in one queue ordered by
- * priority, then by ticket. Nothing happens by itself: each operation is given the present moment, drops whatever that moment has ended
- * ({@link NameRules.settle}), does its work, and lets the queue move on ({@link NameRules.pump}).
+ * Every claim asks for permits. A *holder* has them until its lease ends; a *waiter* stands in one queue, ordered by priority, then by ticket.
+ * There are no timers: each operation gets the current time, drops what has expired ({@link NameRules.settle}), does its work, and grants the
+ * name to the next waiters ({@link NameRules.pump}).
  *
- * Programs may name different limits, as they do while a new one is deployed. Each claim goes by its own: it enters when, with all permits that others hold,
- * whatever limit these named, it stays within it. So there are never more inside than the largest limit allows.
+ * Claims may name different limits, as they do while a new limit is deployed. A claim is granted when its permits and those of all holders are
+ * within its own limit. So the permits in use never exceed the largest limit.
  *
- * What is known of a name is plain data (`name-state.ts`), which the operations change. A store keeps it however it likes.
+ * The state of a name is plain data (`name-state.ts`), which the operations change. A store keeps it in any way it likes.
  */
 
 import {
@@ -30,14 +30,14 @@ import { extend, leaseOf, momentOf, NEVER_MS } from './lease-ends.js'
 import { type Claim, claimOf, type Holder, type NameState, type Waiter } from './name-state.js'
 import type { Surroundings } from './surroundings.js'
 
-/** The last token outlives the name's use by this long. */
+/** How long the last token is kept after the last use of a name, so that the next one is larger. */
 const KEEP_TOKEN_MS = 3_600_000
 
-/** An id that was withdrawn before its request arrived is refused for this long. */
+/** How long an id stays refused that was withdrawn before its request arrived. */
 const KEEP_WITHDRAWN_MS = 30_000
 
-/** How long a transaction is taken to need for its commit. */
-const GUARDED_MS = 20
+/** While a transaction guards the name, waiters look again after this time: a commit rarely takes longer. */
+export const GUARDED_MS = 20
 
 export class NameRules {
   constructor(
@@ -54,7 +54,7 @@ export class NameRules {
     if (outcome !== undefined) return { status: 'known', outcome }
     if (this.state.withdrawn.some((one) => one.id === id)) return { status: 'withdrawn' }
     const held = this.holderOf(id)
-    // The same request again: its reply was lost, or its wake-up was.
+    // The same request again: its reply or its wake-up was lost.
     if (held) {
       const { ttlMs, keepForMs } = request
       return {
@@ -67,24 +67,24 @@ export class NameRules {
     if (request.steal === true && this.around.isGuarded)
       throw new StoreFailure('unreachable', 'a transaction that relies on the lock is being committed')
     if (request.steal === true) return { status: 'granted', ...this.steal(claim, nowMs) }
-    // A lease has just ended, perhaps: those who waited for it and have gone bind nobody.
+    // The other limit may be that of a waiter that is gone: a lease that has just ended lets the queue move on.
     if (this.conflictWith(claim) !== undefined) this.pump(nowMs)
     const limit = this.conflictWith(claim)
     if (limit !== undefined) return { status: 'conflict', limit }
 
-    // Whoever goes first by priority and place goes first, be it this claim: so even a free name is taken by way of the queue.
+    // Even a free name is granted by way of the queue: a waiter with a higher priority or an older ticket goes first.
     const { ticket } = this.enqueue(claim, request.ticket, nowMs)
     const grant = this.pump(nowMs, id)
     if (grant) return { status: 'granted', ...grant }
     if (request.queue) {
       const { queue } = this.state
       const newTicket = this.around.microseconds(nowMs)
-      // It is told when its turn comes, and to ask is to have all who wait looked through.
+      // Waiters far behind ask less often: each request has to read the whole queue, and a message tells them when it is their turn.
       const patience = Math.min(queue.findIndex((waiter) => waiter.claim.id === id) + 1, this.around.mostPatience ?? 1)
       return { status: 'waiting', ticket, nextEndMs: this.nextEndMs(nowMs), waiters: queue.length, newTicket, patience }
     }
     this.leaveQueue(id)
-    // While it stood in the queue, a single attempt may have been in the way of others.
+    // While this single attempt stood in the queue, it may have blocked those behind it.
     this.pump(nowMs)
     return { status: 'busy' }
   }
@@ -102,7 +102,7 @@ export class NameRules {
     return { status: 'held', validUntilMs: extend(held, nowMs + leaseOf({ ttlMs, keepForMs: held.claim.keepForMs }, held.session)) }
   }
 
-  /** What depended on its holder's life depends on its lease from now on, or on another's life. */
+  /** From now on the grant ends with the process of another session or, without one that the store can see, with its lease. */
   private depend(held: Holder, { session, keepForMs }: Life, leaseEndsMs: number): void {
     const seen = session !== undefined && this.around.sees?.(session) ? session : undefined
     const keptMs = seen === undefined || keepForMs === undefined ? undefined : Math.min(keepForMs, NEVER_MS)
@@ -111,7 +111,7 @@ export class NameRules {
     held.claim = { ...held.claim, keepForMs: keptMs }
   }
 
-  /** Those whose processes have ended hold nothing, and wait for nothing. */
+  /** Removes the holders and waiters of sessions whose processes have ended. A name that is kept taken (`keepMs`) stays so. */
   bury(sessions: ReadonlySet<string>, nowMs: number): void {
     const { state } = this
     const victims = state.holders.filter(({ session, isKept }) => session !== undefined && sessions.has(session) && isKept !== true)
@@ -153,7 +153,11 @@ export class NameRules {
     return { status: held ? 'released' : 'absent' }
   }
 
-  /** Whether there was an outcome that newcomers would have heard of, with this text if one is given. */
+  /**
+   * Forgets the outcome for new claims; those that already wait still get it. Returns whether there was one.
+   *
+   * @param text forget it only if it has this text
+   */
   forget(nowMs: number, text?: string): boolean {
     const { outcome } = this.state
     if (text !== undefined && outcome?.text !== text) return false
@@ -165,7 +169,7 @@ export class NameRules {
     return wasKept
   }
 
-  /** @param id of the only one that it is taken from; undefined: of all */
+  /** Returns from how many holders the name was taken. @param id take it from this holder alone; undefined: from all */
   forceRelease(nowMs: number, id?: string): number {
     this.settle(nowMs)
     const victims = this.takeAway(nowMs, id)
@@ -202,12 +206,12 @@ export class NameRules {
     return { held, pending }
   }
 
-  /** Whether nothing is left but a token that is too old to matter. */
+  /** Whether the state can be dropped: nothing is left in it but a token that is older than {@link KEEP_TOKEN_MS}. */
   isForgettable(nowMs: number): boolean {
     return this.endsMs(nowMs) <= nowMs && nowMs - this.state.usedMs >= KEEP_TOKEN_MS
   }
 
-  /** From when on nothing of what is known here matters any more, but for the last token, if nobody asks meanwhile. Infinity: not by itself. */
+  /** When everything in the state but the last token will have expired, if no request comes. Infinity: something stays until its process ends. */
   endsMs(nowMs: number): number {
     this.settle(nowMs)
     const { holders, queue, withdrawn, outcome } = this.state
@@ -218,7 +222,7 @@ export class NameRules {
     return lastMs
   }
 
-  /** Drops whatever this moment has ended: leases, waiters that showed no life, withdrawals. */
+  /** Drops what has expired: leases, waiters without a sign of life, withdrawals and the outcome. */
   private settle(nowMs: number): void {
     const { state } = this
     const ended = state.holders.filter(({ endsMs }) => endsMs <= nowMs)
@@ -231,7 +235,11 @@ export class NameRules {
     state.queue = state.queue.filter(({ isSeen, seenMs }) => isSeen === true || nowMs - seenMs <= this.around.waiterLifeMs)
   }
 
-  /** Grants to the head of the queue while it fits, and only to the head: who does not fit yet is overtaken by nobody. */
+  /**
+   * Grants the name to the head of the queue as long as there are permits for it. Nobody overtakes a head that has to wait.
+   *
+   * @param asking the claim whose request this is: its grant is returned instead of sent
+   */
   private pump(nowMs: number, asking?: string): Grant | undefined {
     const { queue } = this.state
     let own: Grant | undefined
@@ -240,19 +248,18 @@ export class NameRules {
       queue.shift()
       const { id, ttlMs } = head.claim
       if (id === asking) {
-        // It reads this in the reply.
         own = this.grant(head.claim, leaseOf(head.claim, this.lifeOf(head.claim)), nowMs)
       } else if (this.around.isListening(id)) {
-        // It may be dead all the same: until it confirms, that costs a claim window and not a lease.
+        // Its process may be dead. Then the short claim window is lost and not a whole lease.
         const grant = this.grant(head.claim, Math.min(this.around.claimWindowMs, ttlMs), nowMs)
         this.around.tellGranted(id, grant)
       }
-      // Who does not listen any more is passed over; should it ask again after all, its ticket brings it back to its place.
+      // A waiter that no longer listens is skipped. If it asks again, its ticket gives it its old place.
     }
     return own
   }
 
-  /** Keeps what a section came to, also for those who waited and have not asked yet. */
+  /** Keeps the outcome for claims that come within `keepMs`, and at least until every waiter has asked once more. */
   private tellOutcome({ text, keepMs }: SectionOutcome, nowMs: number): void {
     const { state } = this
     const keptUntilMs = nowMs + Math.max(keepMs, this.around.waiterLifeMs)
@@ -260,7 +267,7 @@ export class NameRules {
     for (const { claim } of state.queue) if (claim.orOutcome === true) this.around.tellChanged(claim.id)
   }
 
-  /** The outcome that a claim may have in place of the lock; it has left the queue then, and gives back what it was granted meanwhile. */
+  /** The outcome that the claim gets in place of the lock, if there is one. The claim then leaves the queue and gives back any grant. */
   private outcomeFor({ id, ticket }: ClaimRequest, nowMs: number): string | undefined {
     const { outcome } = this.state
     const place = this.waiterOf(id)?.ticket ?? ticket
@@ -280,14 +287,14 @@ export class NameRules {
     return this.grantOf(holder, nowMs)
   }
 
-  /** The session on whose life it depends what is granted to the claim; undefined: its lease alone decides. */
+  /** The claim's session, if the store sees when its process ends: a grant ends with it. Undefined: the lease alone decides. */
   private lifeOf({ id }: Claim): string | undefined {
     const session = this.around.sessionOf(id)
     return this.around.sees?.(session) ? session : undefined
   }
 
   private grantOf({ fencingToken, endsMs }: Holder, nowMs: number): Grant {
-    // Many grants in one microsecond bring the tokens ahead of the time.
+    // Spare tokens are counted by the clock. After several grants in one microsecond the tokens are ahead of it, and there are none.
     const canHandOn = fencingToken <= this.around.microseconds(nowMs)
     return { fencingToken, validUntilMs: momentOf(endsMs), othersWait: this.state.queue.length > 0, canHandOn }
   }
@@ -310,7 +317,7 @@ export class NameRules {
     else withdrawn.push({ id, untilMs })
   }
 
-  /** What the id holds, and may renew or release. */
+  /** The grant that the id may renew or release. */
   private holderOf(id: string): Holder | undefined {
     return this.state.holders.find(({ claim, isKept }) => claim.id === id && isKept !== true)
   }
@@ -328,7 +335,7 @@ export class NameRules {
     return used === 0 || claim.limit === 0 || used + claim.permits <= claim.limit
   }
 
-  /** The limit of others here, if either they or this claim have none: a name is for readers, or for permits of a limit. */
+  /** The limit of the others, if it conflicts with the claim's: a name has either readers (no limit) or a semaphore (a limit). */
   private conflictWith({ mode, limit }: Claim): number | undefined {
     if (mode !== 'counted') return undefined
     const isCounted = ({ claim }: { claim: Claim }) => claim.mode === 'counted'
@@ -343,21 +350,21 @@ export class NameRules {
     return momentOf(Math.min(...holders.map(({ endsMs }) => endsMs)))
   }
 
-  /** A waiter that asks again is alive; what it asks for now counts, at the place that it has. */
+  /** A waiter that asks again is alive. Its new request replaces the old one, but it keeps its place and priority. */
   private showLife(request: ClaimRequest, nowMs: number): void {
     const waiter = this.waiterOf(request.id)
     if (!waiter) return
-    // What needs no sign of life is better left as it is.
+    // Where no sign of life is needed, an unchanged state need not be written.
     if (waiter.isSeen !== true) waiter.seenMs = nowMs
     waiter.claim = { ...claimOf(request), priority: waiter.claim.priority }
   }
 
-  /** @param known the ticket of an earlier reply, or 0 */
+  /** @param known the ticket that an earlier reply gave the claim, or 0 */
   private enqueue(claim: Claim, known: number, nowMs: number): Waiter {
     const present = this.waiterOf(claim.id)
     if (present) return present
     const { state } = this
-    // A ticket from an earlier reply keeps the place that the claim had before the store forgot it, or before its turn passed unused.
+    // The earlier ticket restores the claim's place if the store has lost it, or skipped the claim.
     const ticket = known > 0 ? known : Math.max(state.lastTicket + 1, this.around.microseconds(nowMs))
     state.lastTicket = Math.max(state.lastTicket, ticket)
     const waiter: Waiter = { claim, ticket, sinceMs: nowMs, seenMs: nowMs, ...(this.lifeOf(claim) !== undefined && { isSeen: true }) }

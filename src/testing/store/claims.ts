@@ -1,11 +1,11 @@
-/** What is granted beside what, and what a conflict is. */
+/** Which claims can hold a name together, and which conflict. */
 
 import assert from 'node:assert/strict'
 import { StoreFailure } from '../../memory.js'
 import { counted, type Lab, READER, type StoreCase } from './lab.js'
 import { LONG_MS, type Overrides } from './session.js'
 
-/** Whether the second claim fits while the first is held. */
+/** Checks whether the second claim is granted while the first is held. */
 async function checkPair(lab: Lab, first: Overrides, second: Overrides, fits: boolean): Promise<void> {
   const holder = await lab.session()
   const other = await lab.session(lab.peer)
@@ -44,7 +44,7 @@ export const claimCases: StoreCase[] = [
       const second = await waiter.wait('taken')
       assert.ok(Number.isSafeInteger(second.reply.ticket) && second.reply.ticket > 0, `the ticket ${second.reply.ticket}`)
       assert.ok(second.reply.nextEndMs > lab.now(), 'the lease has not ended yet')
-      // As late as requests and replies were under way.
+      // Counted from the requests, so their duration is tolerated.
       const lateMs = 1_000 + lab.now() - sinceMs
       assert.ok(second.reply.nextEndMs <= reply.validUntilMs + lateMs, 'nor is its end told much too late')
       assert.deepEqual(
@@ -256,7 +256,7 @@ export const claimCases: StoreCase[] = [
       const { reply } = await session.take('limits', { ...counted(1, 3), ttlMs })
       await lab.before(reply.validUntilMs, () => gone.wait('limits', counted(3, 3)))
       await gone.leave()
-      // Whoever asks before the lease ends has the queue looked through.
+      // Any request before the end of the lease would make the store look through the queue.
       await lab.pass(ttlMs + 10)
       await session.take('limits', READER)
     },
@@ -265,8 +265,6 @@ export const claimCases: StoreCase[] = [
     name: 'more replicas than there are confirm nothing: the claim is refused, a renewal too, and what was granted can be given back',
     async run(lab) {
       const session = await lab.session()
-      // A server that has yet to learn a store's script is asked twice, and the second time stands behind the first one's wait for replicas.
-      await lab.store.release('copied', (await session.take('copied')).id)
       const request = session.request('copied', { minReplicas: 100, ttlMs: 600 })
       await assert.rejects(lab.store.acquire(request), (error) => error instanceof StoreFailure && error.kind === 'refused')
       await lab.store.release('copied', request.id, { withdraw: true })

@@ -14,7 +14,8 @@ const { call, shell } = useCli(redis)
 
 /** Only root can start programs of others. It has to do without the right to signal them, as in many containers. */
 beforeEach(({ skip }) => skip(process.getuid?.() !== 0, 'needs root'))
-const RUN = `exec setpriv --bounding-set=-kill --inh-caps=-kill '${process.execPath}' '${MAIN}' run`
+const WITHOUT_KILL = `exec setpriv --bounding-set=-kill --inh-caps=-kill '${process.execPath}' '${MAIN}'`
+const RUN = `${WITHOUT_KILL} run`
 const AS_OTHER = 'setpriv --reuid=65534 --regid=65534 --clear-groups'
 
 /** Whoever works as another user finds the file there. */
@@ -103,4 +104,15 @@ describe('a lock that is lost', () => {
     expect(processState(pid)).toBe('gone')
     expect(await running.ended).toMatchObject({ code: 7 })
   })
+})
+
+test('hold says that it can’t end another user’s script, and keeps the lock until its end', async () => {
+  const script = shell(`exec ${AS_OTHER} ${work()}`)
+  const pid = await pidOf(script)
+  const { code, err } = await shell(`${WITHOUT_KILL} hold x --pid ${pid}`).ended
+  expect(code).toBe(0)
+  expect(err).toContain(`process ${pid} belongs to another user, and can't be ended`)
+  expect(await isBusy()).toBe(true)
+  writeFileSync(end, '')
+  await until(async () => !(await isBusy()), { what: 'the lock is released' })
 })

@@ -23,6 +23,8 @@ const CONTENDERS = 5
 /** Started in advance, so that so many contend at any time. */
 const SPARES = 3
 const MEDIAN_MS = 100
+/** With fewer killed while they had the lock, the median says nothing. A slow machine gets twice the time for them. */
+const LEAST_HELD = 11
 const NS_PER_MS = 1e6
 
 /** How long the lock was nobody's after a kill. */
@@ -104,12 +106,13 @@ test('no two are ever inside, and the next one enters soon', { timeout: 2 * FOR_
   const random = new Random(seed)
   const massacre = new Massacre(random)
   await massacre.start()
-  for (const endMs = performance.now() + FOR_MS; performance.now() < endMs; ) {
+  const { gaps } = massacre
+  const isEnough = () => gaps.filter(({ held }) => held).length >= LEAST_HELD
+  for (const startMs = performance.now(); performance.now() < startMs + (isEnough() ? FOR_MS : 2 * FOR_MS); ) {
     await Promise.all([massacre.kill(), delay(random.within([50, 300]))])
   }
   const report = checkIntervals(await massacre.end(), 1, massacre.killedNs)
 
-  const { gaps } = massacre
   const tookMs = gaps.filter(({ held }) => held).map((gap) => gap.tookMs)
   const [medianMs, worstMs] = [percentile(tookMs, 50), Math.max(...gaps.map((gap) => gap.tookMs))]
   const numbers = `median ${medianMs.toFixed(1)} ms, of all ${worstMs.toFixed(0)} ms at most`
@@ -117,7 +120,7 @@ test('no two are ever inside, and the next one enters soon', { timeout: 2 * FOR_
     `seed ${seed}: ${gaps.length} killed, ${tookMs.length} with the lock; ${report.entries} holds; the next one entered after ${numbers}`,
   )
   expect(report.violations).toEqual([])
-  expect(tookMs.length).toBeGreaterThan(10)
+  expect(tookMs.length).toBeGreaterThanOrEqual(LEAST_HELD)
   expect(medianMs).toBeLessThan(MEDIAN_MS)
   expect(worstMs).toBeLessThan(HEIR_MS)
 })

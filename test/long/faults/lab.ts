@@ -6,6 +6,7 @@ import { type RedisServer, type StartOptions, startRedis } from '../../../script
 import { createLocksmith, type Locksmith } from '../../../src/locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../../src/options/locksmith.js'
 import { Keyspace } from '../../../src/store/redis/keys.js'
+import { sessionOf } from '../../../src/util/claim-id.js'
 import type { Raw } from '../../support/clients/libraries.js'
 import { inMode } from '../../support/mode.mjs'
 import { onOwnPort } from '../../support/servers/ports.js'
@@ -147,9 +148,19 @@ export class Lab {
     return client
   }
 
-  /** The script is loaded, and both ends are connected: what comes next is one request. */
+  /** The script is loaded, both ends are connected, and messages are heard: what comes next is one request. */
   async warmUp(...locksmiths: Locksmith[]): Promise<void> {
-    for (const locksmith of locksmiths) await (await locksmith.acquire(`warm ${this.name}`)).release()
+    const name = `warm ${this.name}`
+    for (const locksmith of locksmiths) {
+      const lock = await locksmith.acquire(name)
+      const [id] = (await this.holders(name)) as [string]
+      const inbox = this.keys.inbox(sessionOf(id))
+      const isHeard = async () => (await this.redis.command('PUBSUB', 'NUMSUB', inbox))[1] === 1
+      await until(isHeard, { what: 'the locksmith subscribes', everyMs: POLL_MS })
+      await lock.release()
+      // That it has subscribed comes on another connection than answers to claims, perhaps right behind that to the release.
+      await locksmith.using(name, () => {})
+    }
   }
 
   /** The state of the lock as the server has it; empty when there is none. */
@@ -207,8 +218,8 @@ export class Lab {
     await this.redis.expectEmpty(this.keys.prefix, isTrace)
   }
 
-  /** Whether a command is one of our calls and carries this operation (`A` acquire, `R` renew, `L` release) on the name. */
-  carries(letter: 'A' | 'R' | 'L', name = this.name): (command: SeenCommand) => boolean {
+  /** Whether a command is one of our calls and carries this operation (`A` acquire, `R` renew, `L` release, `H` greeting) on the name. */
+  carries(letter: 'A' | 'R' | 'L' | 'H', name = this.name): (command: SeenCommand) => boolean {
     const key = this.keys.stateKey(name)
     return ({ name: command, args }) => {
       if (command !== 'EVALSHA' && command !== 'EVAL') return false

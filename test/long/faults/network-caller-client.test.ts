@@ -11,7 +11,8 @@ const THEIRS: readonly Theirs[] = ['ioredis 6', 'redis 6']
 
 /** The ways in which an owner ends a client, the polite ones first. */
 const ENDINGS: Record<Theirs, Record<string, (client: Raw) => unknown>> = {
-  'ioredis 6': { quit: (client) => client.quit(), disconnect: (client) => client.disconnect() },
+  // A server that reads another request behind QUIT may reset the connection, and its answer is lost: then `quit` rejects, though all is done.
+  'ioredis 6': { quit: (client) => client.quit().catch(() => {}), disconnect: (client) => client.disconnect() },
   'redis 6': { close: (client) => client.close(), destroy: (client) => client.destroy() },
 }
 const CASES = THEIRS.flatMap((via) => Object.keys(ENDINGS[via]).map((ending) => ({ via, ending })))

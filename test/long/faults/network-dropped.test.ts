@@ -1,6 +1,6 @@
-import { expect, type TestContext, test } from 'vitest'
+import { beforeAll, expect, type TestContext, test } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
-import { LIBRARIES } from '../../support/clients/libraries.js'
+import { load, REPLACEABLE } from '../../support/clients/libraries.js'
 import type { Link } from '../../support/servers/proxy.js'
 import { type Lab, useLabs, within } from './lab.js'
 
@@ -9,6 +9,7 @@ import { type Lab, useLabs, within } from './lab.js'
  */
 
 const openLab = useLabs()
+beforeAll(() => load(REPLACEABLE))
 
 /** Of all connections that there are now. */
 const drop = ({ proxy }: Lab, which: (link: Link) => boolean = () => true): void => proxy.blackHole(which)
@@ -48,10 +49,7 @@ test.concurrent('a lock that is held is extended, and released', async (context)
   expect(lab.diary.all('lost')).toEqual([])
 })
 
-/** Those that can't be made a second time have nothing that could take their place. */
-const THEIRS = LIBRARIES.filter(({ name, skip, wake }) => skip === undefined && wake !== 'none' && !name.startsWith('our own'))
-
-async function openTheirs(context: TestContext, { connect }: (typeof THEIRS)[number]) {
+async function openTheirs(context: TestContext, { connect }: (typeof REPLACEABLE)[number]) {
   const lab = await openLab(context)
   const { client, ownerPing, dispose } = await connect(lab.proxy.port)
   const locksmith = await lab.locksmith({ client })
@@ -63,7 +61,7 @@ async function openTheirs(context: TestContext, { connect }: (typeof THEIRS)[num
   return { lab, locksmith, ownerPing }
 }
 
-test.concurrent.for(THEIRS)(
+test.concurrent.for(REPLACEABLE)(
   '$name: locks are there within seconds, whatever becomes of the caller’s connection',
   async (library, context) => {
     const { lab, locksmith } = await openTheirs(context, library)
@@ -74,7 +72,7 @@ test.concurrent.for(THEIRS)(
   },
 )
 
-test.concurrent.for(THEIRS)(
+test.concurrent.for(REPLACEABLE)(
   '$name: who waits is woken again, although the connection for messages was dropped',
   async (library, context) => {
     const { lab, locksmith } = await openTheirs(context, library)

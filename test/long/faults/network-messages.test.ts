@@ -138,6 +138,21 @@ test.concurrent('a connection for messages that has gone silent', async (context
   expect(await lock.release()).toEqual({ released: true })
 })
 
+test.concurrent.for(VIAS.slice(1))('%s: whether messages still come is seen by the calls for a claim', async (via, context) => {
+  const lab = await openLab(context)
+  const { locksmith, held } = await open(lab, { via })
+  const waiting = locksmith.acquire(lab.name)
+  const greeted = lab.proxy.onCommand(lab.carries('H'), 'pass')
+  // Calls that are for no claim may have been followed by a question before.
+  await greeted.hit(2)
+  const looked = lab.proxy.onCommand('UNSUBSCRIBE', 'pass')
+  // By the next one the time has passed in which the message was waited for.
+  await greeted.hit(4)
+  expect(looked.hits).toBe(0)
+  await held.release()
+  expect(await (await waiting).release()).toEqual({ released: true })
+})
+
 /** A claim's number, which is all of its id that messages have. */
 const numberOf = (id: string) => id.slice(id.indexOf('.') + 1)
 const grant = (number: string, token: unknown = 1, at: unknown = Date.now(), leaseMs: unknown = 5_000) =>
@@ -207,6 +222,7 @@ const MONSTERS = [
 
 async function openForged(lab: Lab, via: Via) {
   const [locksmith, other] = [await lab.locksmith({ via }), await lab.locksmith({ direct: true })]
+  await lab.warmUp(locksmith)
   const mine = await locksmith.acquire(`mine ${lab.name}`)
   const [held] = (await lab.holders(mine.name)) as [string]
   const theirs = await other.acquire(lab.name)

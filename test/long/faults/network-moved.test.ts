@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module'
-import { expect, test } from 'vitest'
-import { LIBRARIES } from '../../support/clients/libraries.js'
+import { beforeAll, expect, test } from 'vitest'
+import { load, REPLACEABLE } from '../../support/clients/libraries.js'
 import { failure, type Lab, useLabs, within } from './lab.js'
 
 /**
@@ -9,6 +9,7 @@ import { failure, type Lab, useLabs, within } from './lab.js'
  */
 
 const openLab = useLabs()
+beforeAll(() => load(REPLACEABLE))
 
 /** Resolves when new connections lead to the new primary, which has all that the former one had. */
 async function failOver(former: Lab, next: Lab): Promise<void> {
@@ -96,10 +97,7 @@ test.concurrent('a program that starts during the failover', async (context) => 
   await lab.redis.command('REPLICAOF', 'NO', 'ONE')
 })
 
-/** Those that can't be made a second time have nothing that could take their place. */
-const THEIRS = LIBRARIES.filter(({ name, skip, wake }) => skip === undefined && wake !== 'none' && !name.startsWith('our own'))
-
-test.concurrent.for(THEIRS)(
+test.concurrent.for(REPLACEABLE)(
   '$name: a client of the caller’s that stays at the former primary holds no lock up',
   async ({ connect }, context) => {
     const [lab, next] = [await openLab(context, {}), await openLab(context, {})]

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { useObserver } from '../../support/observer.js'
-import { expectHeir, listeners, queueUp, spawnCrew } from '../../support/processes/contention.js'
+import { connected, expectHeir, queueUp, spawnCrew } from '../../support/processes/contention.js'
 import type { LockWorker } from '../../support/processes/lock-worker.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
@@ -46,10 +46,10 @@ test('while it waits: the order of the others stays', async () => {
     waiters.map((worker) => ({ worker, handle: 'h' })),
   )
   const [, second, , last] = waiters as [LockWorker, LockWorker, LockWorker, LockWorker]
-  const before = await listeners(redis)
+  const before = await connected(redis)
   await exit(waiters[0]!)
   await exit(waiters[2]!)
-  await until(async () => (await listeners(redis)) === before - 2, { what: 'their connections are closed' })
+  await until(async () => (await connected(redis)) === before - 2, { what: 'their connections are closed' })
   await holder.release('h')
   expect(await observer.holders('n')).toEqual([second.process.pid])
   const { fencingToken } = await locks[1]!

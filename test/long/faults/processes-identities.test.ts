@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { IN_ORDER } from '../../support/mode.mjs'
 import { useObserver } from '../../support/observer.js'
-import { listeners, spawnCrew } from '../../support/processes/contention.js'
+import { connected, spawnCrew } from '../../support/processes/contention.js'
 import type { LockWorker } from '../../support/processes/lock-worker.js'
 import { type Message, useWorkers, type Worker } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
@@ -122,10 +122,10 @@ test('a child that outlives its parent keeps what it holds, and is woken while i
     family.send(role, 'acquire', { name: 'n' })
     await observer.queued('n', i + 1)
   }
-  const before = await listeners(redis)
+  const before = await connected(redis)
   await family.process.kill()
-  // Its three locksmiths listened each for itself: none of their connections lives on in the child.
-  await until(async () => (await listeners(redis)) === before - 3, { what: 'the connections of the parent are closed' })
+  // Its three locksmiths had a connection each: none of them lives on in the child.
+  await until(async () => (await connected(redis)) === before - 3, { what: 'the connections of the parent are closed' })
   await other.release('n')
   const granted = await observer.heldBy('n', family.childPid)
   expect(granted.fencingToken).toBeGreaterThan(fencingToken)

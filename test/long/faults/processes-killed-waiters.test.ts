@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { IN_ORDER } from '../../support/mode.mjs'
 import { useObserver } from '../../support/observer.js'
-import { expectHeir, listeners, queueUp, spawnCrew } from '../../support/processes/contention.js'
+import { connected, expectHeir, queueUp, spawnCrew } from '../../support/processes/contention.js'
 import type { LockWorker } from '../../support/processes/lock-worker.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
@@ -15,9 +15,9 @@ useWorkers()
 
 /** Kills processes, and resolves when the server knows it. */
 async function killAll(workers: readonly LockWorker[]): Promise<void> {
-  const before = await listeners(redis)
+  const before = await connected(redis)
   await Promise.all(workers.map((worker) => worker.process.kill()))
-  await until(async () => (await listeners(redis)) === before - workers.length, { what: 'their connections are closed' })
+  await until(async () => (await connected(redis)) === before - workers.length, { what: 'their connections are closed' })
 }
 
 test('killed waiters are passed over in the same release, and the others keep their order', async () => {

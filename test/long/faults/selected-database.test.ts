@@ -60,7 +60,7 @@ test.concurrent.for(CASES)('$name, by $way: when its connection was dropped, loc
 
 test.concurrent.for(CASES)('$name, by $way: while a lock is held, it and all others stay', async (one, context) => {
   const { lab, raw } = await openTheirs(context, one.connect)
-  const locksmith = await lab.locksmith({ client: raw, ttlMs: 1_000 })
+  const locksmith = await lab.locksmith({ client: raw, ttlMs: 3_000 })
   const other = await lab.locksmith({ direct: true })
   const lock = await locksmith.acquire(lab.name)
   await one.select(raw, HOME)

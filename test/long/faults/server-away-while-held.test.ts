@@ -32,7 +32,8 @@ for (const { outage, vias } of CASES) {
     await begin(lab)
     await lab.diary.seen('unknown')
     const deadlineMs = performance.now() + lock.remainingMs
-    expect(deadlineMs).toBeGreaterThanOrEqual(askedAtMs + ttlMs - safetyMarginMs(ttlMs))
+    // The server may have been asked since, and answers in whole milliseconds.
+    expect(deadlineMs).toBeGreaterThanOrEqual(askedAtMs + ttlMs - safetyMarginMs(ttlMs) - 1)
     expect(lock.state).toBe('unknown')
     lock.assertHeld()
     expect(signal.aborted).toBe(false)

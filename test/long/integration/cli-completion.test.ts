@@ -77,7 +77,9 @@ describe.each(Object.keys(SHELLS) as Shell[])('%s', (shell) => {
     held.push(...(await Promise.all([...new Set(Object.values(names))].map((name) => locksmith.acquire(name)))))
     const screen = await begin(shell, skip)
     for (const [typed, name] of Object.entries(names)) {
-      screen.type('clear', 'Enter', `halocksmith show ${typed}`, 'Tab', 'Enter')
+      screen.type('clear', 'Enter')
+      await screen.shows(/^[^\n]+$/)
+      screen.type(`halocksmith show ${typed}`, 'Tab', 'Enter')
       expect(await screen.shows(/ WHO |nobody/)).toContain(`\n${plain(name)}\n`)
     }
   })

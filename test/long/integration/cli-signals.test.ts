@@ -16,6 +16,21 @@ const { start, call, shell } = useCli(redis)
 
 const gone = (pid: number) => until(() => processState(pid) === 'gone', { what: `process ${pid} has gone`, timeoutMs: 10_000 })
 
+/** Of a process of ours: how it is, and which signals it was sent and has not taken yet. */
+function statusOf(pid: number): { isWaiting: boolean; pending: bigint } {
+  const status = readFileSync(`/proc/${pid}/status`, 'utf8')
+  return { isWaiting: /^State:\s*S/m.test(status), pending: BigInt(`0x${/^ShdPnd:\s*(\w+)/m.exec(status)![1]}`) }
+}
+
+/** Sends a signal, and resolves when the process has dealt with it: it has taken it, and waits again. */
+async function sendAndSee(pid: number, signal: NodeJS.Signals): Promise<void> {
+  process.kill(pid, signal)
+  await until(() => statusOf(pid).pending === 0n, { what: `${signal} has arrived` })
+  await until(() => statusOf(pid).isWaiting, { what: `${signal} was dealt with` })
+}
+
+const hasChildren = (pid: number) => readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8') !== ''
+
 /** Prints its number and that of a process that it has started, and waits for that one. */
 const FORKS = 'sleep 60 & echo "pids $$ $!"; wait; echo after'
 
@@ -42,7 +57,7 @@ describe('a signal', () => {
     expect(await running.ended).toMatchObject({ code: 4, out: 'ready\nbye\n' })
   })
 
-  test('that comes when the command has just ended does not change the exit code', async () => {
+  test.skipIf(process.platform !== 'linux')('that comes when the command has just ended does not change the exit code', async () => {
     const end = join(process.env.HALOCKSMITH_RUN_FOLDER!, `signal-${process.pid}`)
     const running = start(['run', 'x', '--', 'sh', '-c', 'echo ready; until [ -e "$0" ]; do sleep 0.1; done; echo bye; exit 6', end])
     await running.prints(/ready/)
@@ -51,9 +66,9 @@ describe('a signal', () => {
     try {
       writeFileSync(end, '')
       await running.prints(/bye/)
-      await new Promise((resolve) => setTimeout(resolve, 100))
-      running.child.kill('SIGINT')
-      await new Promise((resolve) => setTimeout(resolve, 100))
+      // It ends those that listen for signals when it has seen the command end.
+      await until(() => !hasChildren(running.pid), { what: 'the command has ended' })
+      await sendAndSee(running.pid, 'SIGINT')
     } finally {
       redis.server.resume()
     }
@@ -82,13 +97,11 @@ describe('a signal', () => {
     expect(await waiting.ended).toEqual({ code: 0, signal: null, out: 'entered\n', err: '' })
   })
 
-  test('ends a call whose server hangs; a second one does it at once', async () => {
-    const waiting = start(['run', 'x', '--', 'true'])
+  test.skipIf(process.platform !== 'linux')('ends a call whose server hangs; a second one does it at once', async () => {
+    const { waiting } = await waits()
     await redis.server.pause()
     try {
-      await new Promise((resolve) => setTimeout(resolve, 1_000))
-      waiting.child.kill('SIGINT')
-      await new Promise((resolve) => setTimeout(resolve, 100))
+      await sendAndSee(waiting.pid, 'SIGINT')
       const beforeMs = performance.now()
       waiting.child.kill('SIGINT')
       await waiting.ended

@@ -113,7 +113,8 @@ describe('release', () => {
       ['y', 'released x'],
     ] as const) {
       screen.type('clear; halocksmith release x; echo "code $?"', 'Enter')
-      expect(await screen.shows(/\[y\/N\]/)).toMatch(/holds +\S+:\d+ .*exclusive/)
+      // Not what the call before has left on the screen.
+      expect(await screen.shows(/\[y\/N\](?![\s\S]*^code \d)/m)).toMatch(/holds +\S+:\d+ .*exclusive/)
       screen.type(...(key === 'y' ? ['y', 'Enter'] : [key]))
       expect(await screen.shows(/^code \d/m)).toContain(answer)
     }

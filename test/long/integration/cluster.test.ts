@@ -28,8 +28,10 @@ describe.each(SOME_CLUSTER_LIBRARIES)('$name', (library) => {
   }
 
   test('web locks are granted in their order, and whoever has one hears that it was stolen', async () => {
-    // No renewal is due before the test is over.
-    const [one, other] = [(await make({ ttlMs: 600_000 })).locks, (await make({ ttlMs: 600_000 })).locks]
+    // The nodes of a new Cluster may connect anew, and lose a message by that. Then the first renewal tells, after a third of the lease.
+    const ttlMs = 15_000
+    const [one, other] = [(await make({ ttlMs })).locks, (await make({ ttlMs })).locks]
+    const toldAfterMs: number[] = []
     for (const name of await cluster.namesApart()) {
       const victim = request(one, name)
       await victim.granted
@@ -40,12 +42,15 @@ describe.each(SOME_CLUSTER_LIBRARIES)('$name', (library) => {
       expect((await other.query()).pending.filter((info) => info.name === name).length).toBeGreaterThanOrEqual(1)
       const thief = request(other, name, { steal: true })
       await thief.granted
+      const stolenAtMs = performance.now()
       expect(await victim.done.catch((error) => error)).toMatchObject({ name: 'AbortError' })
+      toldAfterMs.push(performance.now() - stolenAtMs)
       expect(order).toEqual([])
       thief.end()
       await Promise.all(rest)
       expect(order.filter((n) => n !== 1)).toEqual([0, 2])
     }
+    expect(Math.min(...toldAfterMs), 'told by a message').toBeLessThan(ttlMs / 4)
   })
 
   test('names in different slots are locked, in order, with growing tokens', async () => {

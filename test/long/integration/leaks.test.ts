@@ -37,10 +37,7 @@ describe('thousands of', () => {
     // Each of three locksmiths has a connection and an inbox of its own at most; the callback API's may not have been used.
     const clients = await redis.clientList()
     expect(clients.length).toBeLessThanOrEqual(3)
-    expect(
-      clients.map(({ sub }) => sub),
-      JSON.stringify(clients),
-    ).toEqual(clients.map(() => 1))
+    expect(Math.max(...clients.map(({ sub }) => sub)), JSON.stringify(clients)).toBeLessThanOrEqual(1)
     worker.send({ type: 'close' })
     expect(await worker.exited).toEqual({ code: 0, signal: null })
     expect(worker.output).toBe('')

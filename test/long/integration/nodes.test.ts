@@ -51,10 +51,10 @@ describe('what the nodes are is found out', () => {
   test('one server: the connection on which it was asked is the one that is used', async () => {
     const server = primary(0)
     const lock = await locksmithOf({ nodes: [address(server)], redis: { name: 'only-one' } }).acquire('k')
-    const list: string[] = (await server.command('CLIENT', 'LIST')).split('\n')
-    const own = list.filter((line) => line.includes(' name=only-one '))
-    expect(own).toHaveLength(1)
-    expect(own[0]).toContain(' sub=1 ')
+    const own = async (): Promise<string[]> =>
+      (await server.command('CLIENT', 'LIST')).split('\n').filter((line: string) => line.includes(' name=only-one '))
+    await until(async () => (await own()).some((line) => line.includes(' sub=1 ')), { what: 'it hears messages there' })
+    expect(await own()).toHaveLength(1)
     expect(await lock.release()).toEqual({ released: true })
   })
 

@@ -8,6 +8,7 @@ import { inMode } from '../../support/mode.mjs'
 import { TestRedis } from '../../support/servers/redis.js'
 import { useReplicaSet } from '../../support/servers/replicas.js'
 import { until } from '../../support/util/until.js'
+import { untilWakeable } from '../../support/wakeable.js'
 
 /** `minReplicas`: a grant counts when replicas have it, and goes back when they don't. On a primary with two replicas. */
 
@@ -78,11 +79,10 @@ async function resumeAll(): Promise<void> {
 }
 
 describe.for(['our own connection', ...Object.keys(CLIENTS)])('%s', (via) => {
-  test('a grant that enough replicas have', async () => {
+  test('a grant that enough replicas have, also of a server that does not know the script yet', async () => {
     const locksmith = await open({ ...(await optionsVia(via)), minReplicas: 2 })
     const redis = await primary()
-    // The server has the script from then on.
-    await (await locksmith.acquire('a')).release()
+    await redis.command('SCRIPT', 'FLUSH')
     const { calls } = await redis.countCommands(async () => {
       const lock = await locksmith.acquire('a')
       expect(lock.state).toBe('held')
@@ -161,7 +161,7 @@ describe('a waiter', () => {
     const redis = await primary()
     const lock = await holder.acquire('a')
     const waiting = waiter.acquire('a')
-    await waitersOf(holder, 'a')
+    await untilWakeable(redis)
     const { calls, result } = await redis.countCommands(async () => {
       await lock.release()
       return waiting

@@ -16,6 +16,7 @@ export class FakeClient implements RedisClient {
   wake: WakeKind = 'publish'
   warnings: ClientWarning[] = []
   isUp = true
+  looksForMessage = false
   connects = 0
   reconnects = 0
   /** How often it was told to look whether another server is the primary. */

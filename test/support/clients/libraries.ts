@@ -123,12 +123,12 @@ async function ioredis(module: string, kind: 'Redis' | 'Cluster', ...given: unkn
 }
 
 const GLIDE: Connecting = {
-  server: (_, port, options) => glide('GlideClient', { addresses: [{ host, port }], ...options }),
-  cluster: (_, seeds) => glide('GlideClusterClient', { addresses: seeds.map(addressOf) }),
+  server: (module, port, options) => glide(module, 'GlideClient', { addresses: [{ host, port }], ...options }),
+  cluster: (module, seeds) => glide(module, 'GlideClusterClient', { addresses: seeds.map(addressOf) }),
 }
 
-async function glide(kind: 'GlideClient' | 'GlideClusterClient', options: object): Promise<ConnectedClient> {
-  const module = require('@valkey/valkey-glide')
+async function glide(path: string, kind: 'GlideClient' | 'GlideClusterClient', options: object): Promise<ConnectedClient> {
+  const module = require(path)
   // It prints error replies, wherever they go.
   module.Logger.setLoggerConfig('off')
   // Its default has it wait for seconds.
@@ -215,8 +215,15 @@ function library<Where extends Topology>(
   if (connect === undefined) throw new Error(`how is a client of ${of} connected to a ${topology}?`)
   const [unfit, reason] = support.notOnNode?.split(': ') ?? []
   const skip = unfit !== undefined && nodeMajor >= Number(unfit) ? reason : undefined
-  const module = of.replace(' ', '-').replace('.', '')
+  const module = moduleOf(of)
   return { ...support, name: of + (variant && `, ${variant}`), of, skip, connect: (where) => connect(module, where, options) }
+}
+
+const moduleOf = (of: string): string => (of === 'GLIDE' ? '@valkey/valkey-glide' : of.replace(' ', '-').replace('.', ''))
+
+/** Each keeps the process from all else for a moment, on a busy machine for seconds: for tests in which requests have a limit. */
+export function load(libraries: readonly Library<never>[]): void {
+  for (const { of, skip } of libraries) if (of !== undefined && skip === undefined) require(moduleOf(of))
 }
 
 function ownServer(variant = '', options: object = {}): Library<number> {
@@ -241,6 +248,9 @@ const addressOf = ({ host, port }: Seed): Seed => ({ host, port })
 
 /** On one server, by its port. */
 export const LIBRARIES: readonly Library<number>[] = [ownServer(), ownServer(', RESP2', { RESP: 2 }), ...librariesOn('server')]
+
+/** Clients of a caller's that can be made a second time, so that another connection can take the place of theirs. */
+export const REPLACEABLE = LIBRARIES.filter(({ of, skip, wake }) => of !== undefined && skip === undefined && wake !== 'none')
 
 /** Whether `npm test` has its cases already; those of the others take a minute. */
 export const isCommon = ({ name }: Library<number>): boolean => ['our own connection', 'redis 6', 'ioredis 6'].includes(name)

@@ -6,9 +6,8 @@ import { FileEngine } from '../../../src/store/file/file-engine.js'
 import { type FolderKind, prepareFolder } from '../../../src/store/file/folder.js'
 import { storeConformance } from '../../../src/testing/index.js'
 import { machineClock } from '../../../src/util/clock.js'
+import { TIMES } from '../store/documents.js'
 import { ALL_PARTS } from '../store/store-cases.js'
-
-const TIMES = { claimWindowMs: 400, checkEveryMs: 100, waiterLifeMs: 1_500 }
 
 /** The store of a folder that is taken for one of this kind. */
 export function openAs(kind: FolderKind, folder: string): DocumentStore {

@@ -60,9 +60,9 @@ export function useCrew(redis: TestRedis, size: number, options?: LocksmithOptio
   return (count = size) => crew.slice(0, count)
 }
 
-/** How many locksmiths the server can push grants to. */
-export async function listeners(redis: TestRedis): Promise<number> {
-  return (await redis.clientList()).filter(({ sub }) => sub > 0).length
+/** How many locksmiths are connected, each by one connection for requests and messages. */
+export async function connected(redis: TestRedis): Promise<number> {
+  return (await redis.clientList()).length
 }
 
 /**

@@ -1,5 +1,6 @@
 import { connect, type Socket } from 'node:net'
 import { type Reply, ReplyError, RespParser } from '../../../scripts/resp.mjs'
+import { GREETING } from '../../../src/store/redis/message.js'
 import { Lane } from './lane.js'
 
 /** A command that a client sent through the proxy. */
@@ -150,7 +151,9 @@ export class Link {
     if (this.#cut) return
     const next = this.#awaiting[0]
     const word = this.outOfBand(value, kind, next)
-    if (MESSAGES.has(word)) return this.traffic.onPush(() => this.client.destroyed || this.#toClient.push(bytes))
+    // What a session has said to itself is an answer, like that to the question which it saves.
+    const isAnswer = Array.isArray(value) && value.at(-1) === GREETING
+    if (MESSAGES.has(word) && !isAnswer) return this.traffic.onPush(() => this.client.destroyed || this.#toClient.push(bytes))
     if (SUBSCRIBING.test(word)) this.noteSubscription(word, value[1])
     // The server also ends subscriptions unasked, when a slot moves.
     const answered = word === '' || word === next?.command.name ? next : undefined

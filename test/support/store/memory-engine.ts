@@ -7,7 +7,7 @@ const SINCE_MS = 1_700_000_000_000
 
 /** Keeps texts in this process. Whoever listens no more has ended, as if each session were a process. */
 export class MemoryEngine implements Engine {
-  readonly knowsDeath = true
+  readonly knowsDeath: boolean = true
   readonly isSteady = false
   /** By how much its date is wrong. */
   aheadMs = 0

@@ -44,3 +44,15 @@ test('where nobody holds it any more there are none', async () => {
   await locksmith.once('a', { keepMs: 60_000 }, () => 'done')
   expect(await locksmith.tryOnce('a', { keepMs: 60_000 }, () => 'again')).toMatchObject({ ran: false, holders: [] })
 })
+
+test('who holds it sees how many claims wait, although few of them have a place in the queue', async () => {
+  const { clock, holder, locksmith } = make()
+  await holder.acquire('a')
+  const claims = Array.from({ length: 300 }, () => errorOf(locksmith.acquire('a', { waitMs: 10_000 })))
+  await clock.advance(5_000)
+  const { pending } = await holder.query({ name: 'a' })
+  expect(pending.length).toBeLessThan(claims.length)
+  expect(pending.reduce((sum, { claims: count = 1 }) => sum + count, 0)).toBe(claims.length)
+  await clock.advance(5_000)
+  await Promise.all(claims)
+})

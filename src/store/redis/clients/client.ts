@@ -1,144 +1,162 @@
 /**
- * The adapter to a Redis client library: all that the Redis store asks of one. Each library has a folder beside this file, whose adapters extend
- * those in `common/`: `CallerServer` is for a caller's client of one server, `CallerCluster` for one of a Cluster. `own/` has the connections that
- * halocksmith makes itself. Nothing above `clients/` knows a library's types.
+ * The interface between the Redis store and a client library. Each library has a folder beside this file, with adapters that implement
+ * {@link RedisClient}. They extend classes in `common/`: `CallerServer` for a caller's client of one server, and `CallerCluster` for one of
+ * a Cluster. `own/` has the connections that halocksmith opens itself. Nothing outside of `clients/` knows a library's types.
  */
 
-/** What a client says of its command connection. */
+/** Hears about the connection for commands. */
 export interface ConnectionListener {
-  /** Commands can be sent (again). */
+  /** Commands can be sent from now on. */
   up(): void
-  /** The connection was lost, or an attempt to connect failed; called once for every failed attempt. */
+  /** The connection was lost, or an attempt to connect has failed. Called once for each failed attempt. */
   down(error: Error): void
 }
 
-/** What is heard on a channel. Its functions are called from within the library's parser and must not throw. */
+/** Hears the messages on a channel. Its functions must not throw, because a library may call them from its parser. */
 export interface ChannelListener {
   /** A message, as published. */
   message(payload: string): void
-  /** The subscription stands again after it had been lost: messages published meanwhile are gone. */
+  /** The subscription was lost, and is there again. Messages in between were missed. */
   restored(): void
 }
 
 /**
- * How this client's process can be woken by a script: by `PUBLISH`; on a Cluster also by `SPUBLISH`, which one node carries out instead of
- * all; or not at all, in which case waiters poll.
+ * How a script can wake a waiting claim of this client:
+ *
+ * - `publish`: by `PUBLISH`
+ * - `spublish`: on a Cluster, also by `SPUBLISH`, which concerns one node only
+ * - `none`: not at all, so that waiting claims poll
  */
 export type WakeKind = 'publish' | 'spublish' | 'none'
 
-/** Something about a caller's client that an operator should know; `code` is stable. */
+/** Something about a caller's client that an operator should know. */
 export interface ClientWarning {
-  /** Which warning it is. */
+  /** Which warning it is. The codes don't change. */
   readonly code: 'KEY_PREFIX' | 'FAILOVER_DETECTOR'
-  /** The warning, for people. */
+  /** The text of the warning. */
   readonly message: string
 }
 
 /** Sends one command to one node. */
 export type NodeCommand = (args: readonly string[]) => Promise<unknown>
 
-/** One Redis, or one Cluster, reached through one client library. */
+/** A client of one Redis server or one Cluster. */
 export interface RedisClient {
-  /** The library's name, for messages and skips: 'node-redis', 'ioredis', 'legacy', … */
+  /** The library's name, for texts: 'node-redis', 'ioredis', 'legacy', … */
   readonly library: string
-  /** How a waiter in this process can be woken. */
+  /** How a waiting claim can be woken. */
   readonly wake: WakeKind
-  /** Whether names lie on several nodes, so that a call must not have keys of two names. Absent: false. */
+  /** Whether names are on several nodes, so that a call must not have keys of two names. Absent: false. */
   readonly isCluster?: boolean
-  /** Whether a proxy stands there that may spread names over several servers, by the first key of a call, and says nothing of it. Known when it is up. Absent: false. */
+  /**
+   * Whether there is a proxy that may spread names over several servers, by the first key of a call, and does not say so. Known when the
+   * client is up. Absent: false.
+   */
   readonly hidesServers?: boolean
-  /** Whether another server may be behind the connection when it returns: the primary that is followed. Absent: false. */
+  /** Whether the next connection may lead to another server, because the client follows the primary. Absent: false. */
   readonly follows?: boolean
   /**
-   * What its owner's commands have before each key, where that is set in the library. Whether `command` adds it as well differs from one library to
-   * another. Absent: nothing.
+   * The prefix that the library puts before each key of the caller's commands, if such an option is set. Some libraries do that in
+   * `command` too. Absent: none.
    */
   readonly keyPrefix?: string | undefined
-  /** Known when the adapter is made; empty for most. */
+  /**
+   * Whether the adapter will check its connection for messages after the next command. If a message arrives at once, that is enough, and
+   * saves a question to the server. So the command may publish one. Absent: false.
+   */
+  readonly looksForMessage?: boolean
+  /** Warnings about the client. Known when the adapter is made, and usually empty. */
   readonly warnings: readonly ClientWarning[]
-  /** Whether a command sent now would be written now. False while connecting and while the connection is lost. */
+  /** Whether a command would be sent at once. False while connecting and while the connection is lost. */
   readonly isUp: boolean
-  /** Why it is not up, with the address where that is known; undefined while it is. */
+  /** Why the client is not up, with the address if that is known. Undefined: it is up. */
   readonly problem?: ClientError | undefined
-  /** Loads the client library. Resolves when that is done, and never rejects; undefined: there is nothing to load (any more). */
+  /** Loads the client library. Resolves when that is done, and never rejects. Undefined: there is nothing to load. */
   load?(): Promise<void> | undefined
   /**
-   * Begins to connect what this adapter connects itself, if it has not begun. Where connecting is the owner's business, and the owner has
-   * not begun or has closed the client, those who watch hear so through `down`. Harmless in every other state.
+   * Begins to connect, if the adapter does that itself. If it is up to the caller, who has not done it or has closed the client, tells the
+   * watchers so by `down`. In every other state it does nothing.
    */
   connect(): void
   /**
-   * Gives up the connections that this adapter opened, because answers no longer come from them, and makes new ones: unanswered commands
-   * reject. A caller's own connection stays as it is. An adapter that finds out by itself which of them are dead has nothing to give up here.
+   * Replaces the connections that this adapter has opened, because they don't answer any more. Unanswered commands reject. Never affects
+   * the caller's own connection. An adapter that notices dead connections by itself need not do anything.
    *
-   * @param key of a Cluster: only the connections to the node that has this key
+   * @param key on a Cluster: replace only the connections to the node with this key
    */
   reconnect(key?: string): void
   /**
-   * The server refused what only a primary does: another may be the primary now. Whoever knows how to find out looks; where an address is all that is
-   * known, a new connection may lead to it.
+   * The server has shown that it is no primary any more. An adapter that can find the primary should look for it. Otherwise it can connect
+   * anew, because the address may lead to the primary now.
    *
-   * @param replyCode what it said: `READONLY`, `MASTERDOWN`, `NOREPLICAS`, `LOADING`; absent: it is not known
-   * @param key of the hash that it refused to change, where there was one
+   * @param replyCode the server's error: `READONLY`, `MASTERDOWN`, `NOREPLICAS` or `LOADING`. Absent: not known
+   * @param key the hash that the server has refused to change, if there was one
    */
   lookAgain?(replyCode?: string, key?: string): void
   /**
-   * From now on scripts, `SCAN` and `TYPE` are carried out in one database: the one in which the owner's connection is when the first command is sent. That
-   * holds whatever the owner selects later, and after a lost connection. Absent: the connection is the adapter's own, or its owner never selects a database.
+   * From now on, carries out scripts, `SCAN` and `TYPE` in one database: that of the caller's connection at the first command. It stays the
+   * same if the caller selects another one later, and after a lost connection. Absent: the adapter has its own connection, or the caller
+   * can't select a database.
+   *
+   * @param script the text of the script that will be called by its hash. An adapter that changes scripts can tell the new hash from it
    */
-  keepDatabase?(): void
+  keepDatabase?(script?: string): void
   /**
-   * Sends one command, its name first, and resolves to the raw reply: text, `null`, lists of these, and integers, which come as a number
-   * or, where the caller configured the library so, as digits. A list in a list arrives; one in that does not with every library (redis
-   * 0.7 mistakes it for the whole).
+   * Sends a command and resolves to the raw reply: a text, `null`, a number, or a list of these. Numbers may be texts, if the caller has
+   * configured the library so. A list may contain lists, but no deeper ones, because redis 0.7 can't read them.
    *
-   * It sets no time limit of its own: the store has one timer for all requests. While the client is not up it rejects at once.
+   * It has no time limit, because the store has one timer for all requests. While the client is not up, it rejects at once.
    *
-   * @param key the key that says which node of a Cluster is meant; without it any node will do
-   * @throws ClientError always of this class, whatever the library throws; it never carries the arguments (they may hold secrets)
+   * @param args the command's name and its arguments
+   * @param key on a Cluster: send the command to the node with this key. Default: any node
+   * @throws ClientError for all failures. It never contains the arguments, which may be secret
    */
   command(args: readonly string[], key?: string): Promise<unknown>
-  /** Sends a command from a process that is ending, where `command` would write it too late: at once, and nobody hears the answer. */
+  /** Sends a command at once, because the process ends. Nobody waits for the answer. Absent: `command` is fast enough. */
   commandLast?(args: readonly string[], key?: string): void
-  /** Of a Cluster: its primaries at present, for commands that look at all keys. */
+  /** Whether `commandLast` uses the connection for messages, which must then be open before a lock is held. Absent: false. */
+  readonly speaksLastBesideMessages?: boolean
+  /** On a Cluster: a function for each primary that sends it commands, to look at all keys. */
   primaries?(): readonly NodeCommand[] | Promise<readonly NodeCommand[]>
   /**
-   * Subscribes to a channel, on a connection that this adapter opened itself. Never on one that its caller uses: a server cuts a connection with a
-   * subscription off when 32 MB of replies wait to be read there. Resolves when the server has confirmed. The subscription is renewed by itself
-   * after a lost connection. The function that is returned ends it.
+   * Subscribes to a channel. Resolves when the server has confirmed, to a function that ends the subscription. After a lost connection, the
+   * adapter subscribes again by itself.
    *
-   * @throws ClientError when the server refuses, or is not reachable at the first attempt, or where `wake` is `none`
+   * It must use a connection of its own, and not the caller's: a server ends a connection with a subscription if 32 MB of replies wait to
+   * be read there.
+   *
+   * @throws ClientError the server refuses, or can't be reached at the first attempt, or `wake` is `none`
    */
   subscribe(channel: string, listener: ChannelListener): Promise<() => Promise<void>>
-  /** Where `wake` is `spublish`: as `subscribe`, to a sharded channel, on the node whose slot the channel's name falls into. */
+  /** If `wake` is `spublish`: the same for a sharded channel, on the node with the slot of that channel. */
   subscribeSharded?(channel: string, listener: ChannelListener): Promise<() => Promise<void>>
-  /** Registers for the state of the command connection; the function that is returned takes the listener off again. */
+  /** Adds a listener for the state of the connection for commands. Returns a function that removes it. */
   watch(listener: ConnectionListener): () => void
   /**
-   * While true, the command connection keeps the process alive, also while it is being made and between two attempts; while false (the
-   * default) it never does. Without effect where the connection is a caller's.
+   * Sets whether the connection for commands keeps the process alive, also while it is being made and between two attempts. Default: it
+   * does not. Has no effect on a caller's connection.
    */
   keepProcessAlive(active: boolean): void
-  /** Ends subscriptions and closes the connections that this adapter opened, and no other. Removes every listener it added. */
+  /** Ends all subscriptions, and closes the connections that this adapter has opened, and no other. Removes all listeners that it has added. */
   close(): Promise<void>
 }
 
 /**
  * Why a command failed.
  *
- * - `CONNECTION`: not written, or the connection was lost before the reply came
- * - `REPLY`: the server answered with an error; `replyCode` has its first word (`NOSCRIPT`, `LOADING`, `OOM`, …)
- * - `CLOSED`: the client was closed, by us or by its owner: no command will succeed any more
+ * - `CONNECTION`: it was not sent, or the connection was lost before the reply
+ * - `REPLY`: the server has answered with an error. `replyCode` has its first word (`NOSCRIPT`, `LOADING`, `OOM`, …)
+ * - `CLOSED`: the client was closed, and no command will succeed any more
  */
 export type ClientErrorCode = 'CONNECTION' | 'REPLY' | 'CLOSED'
 
-/** A failed command. Its message is the library's own text, never with a command's arguments. */
+/** The error of a failed command. Its message is the library's text, and never contains a command's arguments. */
 export class ClientError extends Error {
   override readonly name = 'ClientError'
   constructor(
     readonly code: ClientErrorCode,
     message: string,
-    /** The first word of the server's error reply, in capitals; empty when there was no reply. */
+    /** The first word of the server's error reply, in capitals. Empty: there was no reply. */
     readonly replyCode = '',
   ) {
     super(message)
@@ -147,8 +165,8 @@ export class ClientError extends Error {
 
 /** Makes a {@link ClientError} from a server's error text, such as `NOSCRIPT No matching script.` */
 export function replyError(text: string): ClientError {
-  // GLIDE puts a colon behind the code, and others' code is always the first word of capitals.
+  // The code is the first word in capitals. GLIDE puts a colon behind it.
   const code = /^([A-Z][A-Z0-9_]*)\b/.exec(text)?.[1] ?? 'ERR'
-  // A server that does not know a command repeats its arguments, and those of HELLO and AUTH are passwords.
+  // The error for an unknown command repeats its arguments, which are passwords for HELLO and AUTH.
   return new ClientError('REPLY', text.replace(/, with args beginning with:.*$/s, ''), code)
 }

@@ -1,9 +1,12 @@
 /**
- * The store for several independent servers: what a majority of them says holds. Each runs the same scripts as a single one does.
+ * The store on a quorum: several independent servers, of which a majority decides. Each runs the same scripts as a single server.
  *
- * It goes back to Redlock ("Distributed Locks with Redis", redis.io), and adds a queue on every server, pushed wake-ups and fencing tokens that
- * grow. Where to look: `election.ts` puts a claim to all servers, `ballot.ts` says what their answers come to, `electorate.ts` which servers may
- * vote, `voter.ts` talks to one of them, `poll.ts` asks all of them one question.
+ * It is based on Redlock ("Distributed Locks with Redis", redis.io), and adds a queue on every server, messages to waiters, and growing
+ * fencing tokens.
+ *
+ * - `election.ts` puts a claim to all servers, and `ballot.ts` counts their votes
+ * - `electorate.ts` decides which servers may vote
+ * - `voter.ts` talks to one server, and `poll.ts` asks all of them one question
  */
 
 import { sessionOf } from '../../../util/claim-id.js'
@@ -25,7 +28,7 @@ import {
   type Successor,
 } from '../../store.js'
 import type { RedisClient } from '../clients/client.js'
-import { voterKey } from '../voter-memory.js'
+import { voterKey } from '../keys.js'
 import { Election } from './election.js'
 import { Electorate } from './electorate.js'
 import { HybridClock } from './hybrid-clock.js'
@@ -39,10 +42,10 @@ export interface QuorumStoreOptions extends Omit<VoterOptions, 'client' | 'descr
   readonly clock?: Clock
 }
 
-/** So long a server may take to listen once a majority does. */
+/** When a majority has subscribed, the other servers still have this time. */
 const LISTEN_GRACE_MS = 100
 
-/** And so long to let go of a lock that a majority has let go of. */
+/** When a majority has released a lock, the other servers still have this time. */
 const RELEASE_GRACE_MS = 20
 
 interface Renewal {
@@ -94,7 +97,7 @@ export class QuorumStore implements LockStore {
 
   async listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     this.listeners.set(session, listener)
-    // A claim that came before the others listen would not be told of their grants.
+    // Wait a little for the others too, or a claim would miss their grants.
     await poll(
       this.voters,
       (voter, index) => voter.listen(session, this.ear(index, voter, listener)).then(() => true),
@@ -133,7 +136,7 @@ export class QuorumStore implements LockStore {
       async (voter, index) => {
         const reply = await voter.ask(proposedUs, (store) => {
           const token = candidacy?.ballot.givenBack(index) ?? 0
-          // First, in the same call: a grant that a late request can still take back must not be renewed, and count.
+          // First, in the same call, give back a grant that the claim does not count. Otherwise it would be renewed.
           if (candidacy !== undefined && token > 0) store.leave(candidacy.ballot.request, token).catch(() => undefined)
           return store.renew(name, id, ttlMs, holder)
         })
@@ -163,7 +166,7 @@ export class QuorumStore implements LockStore {
 
   async release(name: string, id: string, options: ReleaseOptions = {}): Promise<ReleaseReply> {
     if (this.closed) throw closedFailure()
-    // It only waits.
+    // The claim only waits, and holds nothing.
     const candidacy = this.election.get(id)
     if (candidacy !== undefined && candidacy.told === undefined && options.withdraw !== true) return { status: 'absent' }
     const ballot = this.election.end(id)?.ballot
@@ -173,17 +176,17 @@ export class QuorumStore implements LockStore {
       this.voters,
       async (voter, index) => {
         if (ballot !== undefined && !ballot.sent[index]) return { status: 'absent' }
-        // A place in the queue, and a request that may still arrive, are taken back as well.
+        // Withdraw also a place in the queue, and a request that may still arrive.
         const withdraw = options.withdraw === true || (ballot !== undefined && !ballot.isGrantedBy(index))
         const each = { ...options, withdraw }
         try {
           return await voter.ask(proposedUs, (store) => store.release(name, id, each))
         } catch (error) {
-          // A request that was under way may have been lost with it, and come later. Of two withdrawals the one that finds nothing closes the door.
+          // An earlier request may still reach the server. So withdraw again: a withdrawal that finds nothing makes the server refuse it.
           void this.giveBack(index, name, id, ttlMs, { ...each, withdraw: true })
           throw error
         } finally {
-          // The first took the grant; one that finds nothing leaves word for a request that comes late.
+          // The release has removed the grant. The withdrawal finds nothing, and makes the server refuse a late request.
           if (ballot?.stray[index]) void this.giveBack(index, name, id, ttlMs, { withdraw: true })
         }
       },
@@ -191,15 +194,15 @@ export class QuorumStore implements LockStore {
         const released = returns.number(({ status }) => status === 'released')
         if (released >= this.majority) return { status: 'released' }
         if (returns.open > 0 || returns.number() < this.majority) return undefined
-        // It was held if a majority did, of which some may have gone.
+        // The lock was held if a majority had it. Servers that have failed may belong to it.
         return { status: released > 0 && released + returns.failed >= this.majority ? 'released' : 'absent' }
       },
-      // Whoever comes next should not find it taken on one of them.
+      // So that the next claim does not find the lock taken on a slow server.
       { clock: this.clock, graceMs: RELEASE_GRACE_MS },
     )
     if (ballot === undefined && reply.status === 'released' && options.withdraw !== true) {
-      // Another process's, which was restored here. Requests of its claimant may be under way, and must find the door closed: a withdrawal that finds
-      // a place in the queue takes that, and the next one leaves the mark.
+      // The lock was restored from another process, whose requests may still be under way. The servers must refuse them. So withdraw twice:
+      // the first time may remove a place in the queue, and the second leaves the mark.
       for (const index of this.voters.keys()) {
         const withdraw = () => this.giveBack(index, name, id, ttlMs, { withdraw: true })
         void withdraw().then(withdraw)
@@ -220,7 +223,7 @@ export class QuorumStore implements LockStore {
     const proposedUs = this.proposals.next()
     return this.whole(
       (voter) => voter.ask(proposedUs, (store) => store.forceRelease(name, id)),
-      // What few servers had was no lock.
+      // Only locks on a majority count.
       (removed) => removed.sort((a, b) => b - a)[this.majority - 1] as number,
     )
   }
@@ -232,7 +235,7 @@ export class QuorumStore implements LockStore {
     await Promise.all(this.voters.map((voter) => voter.close()))
   }
 
-  /** For people, who want to know what is: waits for every server that can be expected to answer. */
+  /** For operators, who want the whole picture: waits for all servers that may still answer. */
   private whole<T, R>(ask: (voter: Voter) => Promise<T>, meaning: (values: T[]) => R): Promise<R> {
     return poll(this.voters, ask, (returns) => {
       if (returns.open > 0 || returns.number() < this.majority) return undefined
@@ -240,21 +243,21 @@ export class QuorumStore implements LockStore {
     })
   }
 
-  /** One server's answer to a renewal against the majority's: it is to have what they have, and nothing that they have not. */
+  /** After a renewal: if one server disagrees with the majority, gives it the lock, or takes the lock from it. */
   private reconcile(index: number, verdict: RenewReply['status'], status: RenewReply['status'] | undefined, renewal: Renewal): void {
     if (status === undefined || status === verdict) return
     const { name, id, ttlMs, holder } = renewal
     if (verdict === 'lost') return void this.giveBack(index, name, id, ttlMs, {})
     const candidacy = this.election.get(id)
-    // Only a real renewal: 1 ms merely asks.
+    // Only after a real renewal: one for 1 ms only asks.
     if (candidacy?.told === undefined || ttlMs === 1) return
-    // At the second in a row: another process, which restored the lock, may be releasing it at this moment.
+    // Only after two renewals in a row: another process may have restored the lock, and may be releasing it at this moment.
     if (!candidacy.missing.has(index)) return void candidacy.missing.add(index)
     const { request, ticket } = candidacy.ballot
     this.join(index, { ...request, ttlMs, ticket, queue: false, info: holder?.info ?? request.info })
   }
 
-  /** A lock that a majority has may be had by one server more: it does so if nobody else has it there. */
+  /** Acquires a lock that a majority has on one more server, if nobody else has it there. */
   private join(index: number, request: ClaimRequest): void {
     const { id, name, ttlMs } = request
     const takeBack = (isKnown: boolean) => void this.giveBack(index, name, id, ttlMs, { withdraw: !isKnown })
@@ -273,7 +276,7 @@ export class QuorumStore implements LockStore {
       )
   }
 
-  /** In the background, until the server answers or the lease is over. */
+  /** Releases or withdraws a claim on one server, in the background. Tries until the server answers or the lease is over. */
   private async giveBack(index: number, name: string, id: string, ttlMs: number, options: ReleaseOptions): Promise<void> {
     if (this.closed) return
     const voter = this.voters[index] as Voter
@@ -284,11 +287,11 @@ export class QuorumStore implements LockStore {
       },
     }
     const untilMs = this.clock.now() + Math.max(ttlMs, this.claimWindowMs)
-    // It refuses: what it has of this claim ends by itself.
+    // If the server refuses, the claim ends by itself there.
     await letGo(asked, this.clock, name, id, untilMs).catch(() => undefined)
   }
 
-  /** What one server tells a session. */
+  /** Receives the messages of one server for a session. */
   private ear(index: number, { describe }: Voter, listener: SessionListener): SessionListener {
     return {
       granted: (id, grant) => {
@@ -301,13 +304,13 @@ export class QuorumStore implements LockStore {
         if (this.isNews(index, id, 'others wait')) listener.othersWait(id)
       },
       restored: () => this.election.revisit(index),
-      // `onDown` knows of all servers.
+      // `onDown` reports this for all servers together.
       disconnected: () => {},
       warning: (code, message) => listener.warning(code, `${describe}: ${message}`),
     }
   }
 
-  /** Each server gives its hint: whoever waits is told at the first, and whoever holds when a majority has changed its mind. */
+  /** Each server sends its own hint. A waiting claim is told of the first one, and a holder when a majority has sent it. */
   private isNews(index: number, id: string, hint: string): boolean {
     const candidacy = this.election.get(id)
     if (candidacy === undefined) return true
@@ -328,7 +331,7 @@ export class QuorumStore implements LockStore {
   }
 
   private onUp(): void {
-    // From now on there is a majority: what was uncertain is asked for again.
+    // With this server, a majority can be reached again.
     if (this.up === this.majority) this.listeners.forEach((listener) => listener.restored())
   }
 
@@ -345,7 +348,7 @@ function refuseReplicas(minReplicas = 0): void {
   throw new OptionFailure('minReplicas', minReplicas, 'must be 0 on several independent servers: a majority of them has each grant')
 }
 
-/** Until when so many servers keep the lock. */
+/** Until when a majority keeps the lock. */
 function until(held: readonly RenewReply[], majority: number): number {
   const ends = held.map((reply) => (reply.status === 'held' ? reply.validUntilMs : 0)).sort((a, b) => b - a)
   return ends[majority - 1] as number

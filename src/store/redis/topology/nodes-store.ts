@@ -1,6 +1,6 @@
 /**
- * The store for a list of nodes: which one that is, the nodes themselves say. They are asked at the first use; from then on all goes to the
- * store that fits them. What they are is asked again when one of them behaves as if it had changed.
+ * The store for a list of nodes. At its first use it asks the nodes what they are, and makes the store that fits them. From then on, that
+ * store does everything. If a node behaves as if its role had changed, all are asked again.
  */
 
 import { type Clock, systemClock } from '../../../util/clock.js'
@@ -29,13 +29,13 @@ import { type Asked, askNodes, type NamedNode } from './ask.js'
 import { decide, isUndecided, primaryOf, type Topology, type Undecided } from './decide.js'
 import { type Chosen, type NodesStoreOptions, StoreMaker } from './store-maker.js'
 
-/** Until the nodes have said what they are; as the stores have it. */
+/** Values until the nodes have answered: the same as those of the stores. */
 const CLAIM_WINDOW_MS = 5_000
 const CHECK_EVERY_MS = 2_000
 const CONNECT_TIMEOUT_MS = 5_000
-/** When enough is known, the others are waited for this long. */
+/** When enough is known, the other nodes still have this time to answer. */
 const GRACE_MS = 250
-/** What the nodes are is asked again no more often than this. */
+/** The nodes are asked again no more often than this. */
 const ASK_AGAIN_MS = 1_000
 
 const WHAT: Record<Topology['kind'], string> = {
@@ -58,7 +58,7 @@ export class NodesStore implements LockStore {
   private chosen: Chosen | undefined
   private nodes: readonly NamedNode[]
   private opening: Promise<LockStore> | undefined
-  /** Why the last attempt came to nothing: whoever waits is told when one succeeds. */
+  /** Why the last attempt to find out what the nodes are has failed. Then the listeners have to be told when one succeeds. */
   private failure: StoreFailure | undefined
   private askingAgain = false
   private askedAgainAtMs = Number.NEGATIVE_INFINITY
@@ -79,13 +79,18 @@ export class NodesStore implements LockStore {
     return this.chosen?.store.checkEveryMs ?? CHECK_EVERY_MS
   }
 
+  /** Not on several independent servers, which need several addresses. */
+  get listensLater(): boolean {
+    return this.nodes.length === 1
+  }
+
   get hasAnswered(): boolean {
     return this.chosen?.store.hasAnswered ?? false
   }
 
   get problem(): StoreFailure | undefined {
     if (this.chosen !== undefined) return this.chosen.store.problem
-    // Of several servers some may be missing: then it counts how many are.
+    // With several nodes, the single problems do not tell whether enough nodes have answered.
     if (this.nodes.length > 1 && this.failure !== undefined) return this.failure
     const problems = this.nodes.flatMap(({ client }) => client.problem?.message ?? [])
     return problems.length === 0 ? undefined : new StoreFailure('unreachable', problems.join('; '))
@@ -96,7 +101,7 @@ export class NodesStore implements LockStore {
     this.sessions.set(session, entry)
     const store = await this.open()
     const listening = store.listen(session, listener)
-    // Another store that took over meanwhile has been told of the session.
+    // Another store may have taken over meanwhile. It listens for this session already.
     const isCurrent = () => store === this.chosen?.store || this.closed
     const leave = await listening.catch((error) => {
       if (isCurrent()) throw error
@@ -146,7 +151,7 @@ export class NodesStore implements LockStore {
 
   async close(): Promise<void> {
     this.closed = true
-    // What is being asked settles with its connections.
+    // Requests under way end with the connections.
     await Promise.all([this.chosen?.store.close(), ...this.nodes.map(({ client }) => client.close())])
   }
 
@@ -155,17 +160,17 @@ export class NodesStore implements LockStore {
     if (chosen === undefined) return this.open().then(request)
     if (chosen.kind !== 'quorum') return request(chosen.store)
     return request(chosen.store).catch((error) => {
-      // Another store took over meanwhile, and this one was closed. Requests have ids: the same one twice does no harm.
+      // Another store has taken over meanwhile, and this one was closed. Requests have ids, so that they can be repeated.
       if (chosen === this.chosen || this.chosen === undefined || this.closed) throw error
       return request(this.chosen.store)
     })
   }
 
-  /** The store, as soon as the nodes have said what they are. One attempt at a time, whoever asks. */
+  /** Resolves to the store, when the nodes have said what they are. All callers share one attempt. */
   private open(): Promise<LockStore> {
     if (this.chosen !== undefined) return Promise.resolve(this.chosen.store)
     if (this.closed) return Promise.reject(closedFailure())
-    // Whoever asks first, it is done for all.
+    // For all callers, so not in the async context of the first.
     this.opening ??= outside(() =>
       this.discover().then(
         (chosen) => {
@@ -190,7 +195,7 @@ export class NodesStore implements LockStore {
     const topology = await this.ask(nodes).finally(() => {
       for (const { client } of nodes) client.keepProcessAlive(false)
     })
-    // Names may lead elsewhere when they are asked again.
+    // Host names may lead to other machines by now. So connect anew before the next attempt.
     if (topology.kind === 'contradiction') for (const { client } of nodes) client.redirect(topology.reason)
     if (this.closed) throw closedFailure()
     return this.stores.make(nodes, this.check(topology))
@@ -206,16 +211,16 @@ export class NodesStore implements LockStore {
     const limitMs = Math.max(...limits.map((limit) => limit ?? CONNECT_TIMEOUT_MS))
     const asked = await askNodes(nodes, { limitMs, graceMs: GRACE_MS, clock: this.clock, enough: isEnough })
     const only = asked[0]?.answer
-    // A single server that does not let us ask is taken as it is.
+    // If a single server does not let us use INFO, take it for a plain server.
     if (asked.length === 1 && only instanceof ClientError && isDenied(only)) return { kind: 'single' }
     return decide(asked, least)
   }
 
-  /** @throws StoreFailure the nodes can't be locked on, or not now */
+  /** Checks that the nodes fit the options. @throws StoreFailure they don't, or can't be reached */
   private check(found: Topology | Undecided): Topology {
     const { option, sentinelName, promoteAfterMs } = this.options
     if (isUndecided(found)) {
-      // One address may lead elsewhere in a moment: a failover is under way.
+      // A single address may lead to another server soon, because a failover is under way. So try again.
       if (found.kind === 'contradiction' && option === 'url') throw new StoreFailure('unreachable', `the server ${found.reason}`)
       if (found.kind === 'contradiction') this.refuse(found.reason)
       throw new StoreFailure(found.kind, found.reason)
@@ -253,7 +258,7 @@ export class NodesStore implements LockStore {
       let wasUp = false
       client.watch({
         up: () => {
-          // Another server may be behind the address now.
+          // The address may lead to another server now.
           if (this.chosen?.kind === 'quorum' && wasUp) this.askAgain()
           else if (this.chosen === undefined && this.failure !== undefined) this.open().catch(() => {})
           wasUp = true
@@ -264,7 +269,7 @@ export class NodesStore implements LockStore {
     })
   }
 
-  /** Is it still the same store that fits? A list that makes no sense any more is warned of; what it did before goes on until it does. */
+  /** Checks whether the store still fits the nodes. If the nodes do not fit together any more, it only warns, and the store goes on. */
   private askAgain(): void {
     const nowMs = this.clock.now()
     const { chosen } = this
@@ -273,7 +278,7 @@ export class NodesStore implements LockStore {
     this.askedAgainAtMs = nowMs
     const nodes = this.makeNodes()
     this.lookAgain(chosen, nodes)
-      // Whatever came of it, the store that there is goes on; the next sign of a change is heeded again.
+      // The present store goes on. The next sign of a change leads here again.
       .catch((error) => this.warn('NODES', `the nodes could not be asked again: ${error.message}`))
       .finally(() => {
         this.askingAgain = false
@@ -286,11 +291,11 @@ export class NodesStore implements LockStore {
     else await Promise.all(nodes.map(({ client }) => client.close()))
   }
 
-  /** What the nodes have become; undefined while they are what the store was made for, or nothing that makes sense. */
+  /** What the nodes are now. Undefined: the same as before, or they do not fit together. */
   private changed(chosen: Chosen, found: Topology | Undecided): Topology | undefined {
     if (this.closed || chosen !== this.chosen || found.kind === chosen.kind) return undefined
     try {
-      // At the start they would be taken for former primaries. Here they are voters.
+      // At the first look, other primaries are taken for former ones. Here they have been voters of a quorum.
       if (found.kind === 'replicas' && found.strangers !== undefined) this.refuse(found.strangers)
       return this.check(found)
     } catch (error) {
@@ -318,7 +323,7 @@ export class NodesStore implements LockStore {
   }
 
   private warn(code: string, message: string): void {
-    // While a failover goes on, the nodes are asked again and again.
+    // During a failover the nodes are asked again and again. Warn only once.
     if (message === this.lastWarning) return
     this.lastWarning = message
     for (const { listener } of this.sessions.values()) listener.warning(code, message)

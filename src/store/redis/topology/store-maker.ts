@@ -1,4 +1,4 @@
-/** Makes the store that fits what the nodes are. */
+/** Makes the store that fits a list of nodes. */
 
 // Imported eagerly: a claim is already waiting when this module loads, and most nodes are a single server.
 import '../redis-store.js'
@@ -7,6 +7,7 @@ import type { LockStore } from '../../store.js'
 import type { RedisClient } from '../clients/client.js'
 import { secretsOf } from '../clients/own/client.js'
 import { createOwnedClusterClient } from '../clients/own/cluster.js'
+import { promoterChannel } from '../keys.js'
 import { hostAndPort, type RedisTarget, targetAt, withoutAddress } from '../options/servers.js'
 import { QuorumStore } from '../quorum/quorum-store.js'
 import { RedisStore } from '../redis-store.js'
@@ -19,21 +20,21 @@ import type { Finder } from './lookout.js'
 import { Promoter } from './promoter.js'
 
 export interface NodesStoreOptions {
-  /** The option that names the nodes, for errors. With `sentinels` they must be that, and one that answers is enough. */
+  /** The option that has the nodes, for errors. With `sentinels` they must be sentinels, and one answer is enough. */
   readonly option: 'url' | 'nodes' | 'sentinels'
   readonly nodes: readonly RedisTarget[]
-  /** What the sentinels call the primary; undefined: they watch over one only. */
+  /** The sentinels' name for the primary. Undefined: they watch only one. */
   readonly sentinelName: string | undefined
-  /** How to connect to a primary that sentinels name, but for its address. */
+  /** How to connect to a primary that sentinels name, without its address. */
   readonly primary: RedisTarget
-  /** Promote a replica when the primary was away for so long; undefined: never. */
+  /** Promote a replica when the primary was away for so long, in ms. Undefined: never. */
   readonly promoteAfterMs: number | undefined
   readonly prefix: string
   readonly batchLimit: number | undefined
   readonly clock?: Clock
 }
 
-/** A store, and what the nodes were when it was made. */
+/** A store, and what the nodes were when the store was made. */
 export interface Chosen {
   readonly kind: Topology['kind']
   readonly store: LockStore
@@ -71,7 +72,7 @@ export class StoreMaker {
   }
 
   private clusterClient(nodes: readonly NamedNode[]): RedisClient {
-    // It makes connections of its own, to those nodes that have the locks.
+    // The cluster client makes its own connections, to the primaries.
     for (const { client } of nodes) void client.close()
     const [target] = this.options.nodes as [RedisTarget]
     const seeds = nodes.flatMap(({ describe }) => hostAndPort(describe) ?? [])
@@ -92,6 +93,6 @@ export class StoreMaker {
     const { promoteAfterMs: afterMs, prefix } = this.options
     if (afterMs === undefined) return undefined
     const tell = (message: string) => this.warn('FAILOVER', message)
-    return new Promoter({ nodes, channel: `${prefix}promoter`, afterMs, clock: this.clock, tell })
+    return new Promoter({ nodes, channel: promoterChannel(prefix), afterMs, clock: this.clock, tell })
   }
 }

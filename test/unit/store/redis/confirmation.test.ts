@@ -56,8 +56,8 @@ function makeScene(isCluster = false, batchLimit?: number) {
       )
     return state
   }
-  /** The keys of a call, and the WAIT behind it, where one is. */
-  const call = () => client.take('EVALSHA')
+  /** The script, by its text or by its name. */
+  const call = () => client.take(client.open[0] === 'EVAL' ? 'EVAL' : 'EVALSHA')
   const keysIn = (args: readonly string[]) => args.slice(3, 3 + Number(args[2]))
   return { clock, client, exchange, send, call, keysIn }
 }
@@ -69,7 +69,7 @@ describe('operations that replicas confirm', () => {
     const { client, send, call, keysIn } = makeScene()
     const all = [send('a', 1), send('b'), send('c', 2)]
     await turn()
-    expect(client.open).toEqual(['EVALSHA', 'EVALSHA', 'WAIT'])
+    expect(client.open).toEqual(['EVALSHA', 'EVAL', 'WAIT'])
     const [plain, confirmed, wait] = [call(), call(), client.take('WAIT')]
     expect([keysIn(plain.args), keysIn(confirmed.args)]).toEqual([['b'], ['a', 'c']])
     expect(wait.args).toEqual(['WAIT', '2', '1000'])
@@ -174,11 +174,38 @@ describe('operations that replicas confirm', () => {
     expect(keysIn(call().args)).toEqual(['c'])
   })
 
+  test.each([
+    ['a server', false, ['EVALSHA', 'EVALSHA']],
+    ['each slot of a Cluster', true, ['EVALSHA', 'EVAL']],
+  ])('have the text of the script until %s has answered one', async (_, isCluster, next) => {
+    const { client, send, call } = makeScene(isCluster)
+    const seen = []
+    for (const key of ['a', 'a', 'b']) {
+      send(key, 1)
+      await turn()
+      seen.push(client.open[0])
+      const [one, wait] = [call(), client.take('WAIT')]
+      await one.reply(yes(1))
+      await wait.reply(1)
+    }
+    expect(seen).toEqual(['EVAL', ...next])
+    await client.down()
+    await client.up()
+    send('a', 1)
+    await turn()
+    expect(client.open).toEqual(['EVAL', 'WAIT'])
+  })
+
   test('a server that has forgotten the script is asked for replicas again', async () => {
     const { client, send, call } = makeScene()
+    send('known', 1)
+    await turn()
+    const [known, had] = [call(), client.take('WAIT')]
+    await known.reply(yes(1))
+    await had.reply(1)
     const sent = send('a', 1)
     await turn()
-    const [one, wait] = [call(), client.take('WAIT')]
+    const [one, wait] = [client.take('EVALSHA'), client.take('WAIT')]
     await one.fail(replyError('NOSCRIPT No matching script.'))
     await wait.reply(2)
     expect(sent.answer).toBeUndefined()
@@ -197,7 +224,7 @@ describe('operations that replicas confirm', () => {
     expect(sent.error).toMatchObject({ kind: 'refused', message: expect.stringContaining("'wait'") })
     send('b', 1)
     await turn()
-    expect(client.open).toEqual(['EVALSHA', 'WAIT'])
+    expect(client.open).toEqual(['EVAL', 'WAIT'])
   })
 
   test('are given up when the connection is lost, also those that were not sent', async () => {
@@ -214,7 +241,7 @@ describe('operations that replicas confirm', () => {
     await client.up()
     send('c', 1)
     await turn()
-    expect(client.open).toEqual(['EVALSHA', 'WAIT'])
+    expect(client.open).toEqual(['EVAL', 'WAIT'])
   })
 
   test('may take longer than others by the time that the server waits', async () => {
@@ -245,7 +272,7 @@ describe('operations that replicas confirm', () => {
     all.push(send('c', 1))
     await turn()
     for (const { error } of all) expect(error).toMatchObject({ kind: 'refused', message: 'the store was closed' })
-    await client.take('EVALSHA').fail(new ClientError('CLOSED', 'closed'))
+    await client.take('EVAL').fail(new ClientError('CLOSED', 'closed'))
     await client.take('WAIT').fail(new ClientError('CLOSED', 'closed'))
     expect(client.open).toEqual([])
   })

@@ -98,9 +98,9 @@ describe('very many operations in one turn', () => {
   test('are confirmed by replicas one call after the other, each in its own time', async () => {
     const confirmation = { replicas: 1, withinMs: 1_000 }
     const all = Array.from({ length: 600 }, (_, i) => exchange.send(`k${i}`, 'A', ({ replicas }) => replicas, confirmation))
-    const counts = []
+    const counts: number[] = []
     for (await turn(); client.open.length > 0; ) {
-      const [call, wait] = [client.take('EVALSHA'), client.take('WAIT')]
+      const [call, wait] = [client.take(counts.length === 0 ? 'EVAL' : 'EVALSHA'), client.take('WAIT')]
       counts.push(Number(call.args[2]))
       await clock.advance(1_500)
       await call.reply(`777000${'\n1'.repeat(Number(call.args[2]))}`)

@@ -3,6 +3,7 @@ import { ClientError, replyError } from '../../../../src/store/redis/clients/cli
 import { Exchange } from '../../../../src/store/redis/exchange.js'
 import { Inbox } from '../../../../src/store/redis/inbox.js'
 import { Keyspace } from '../../../../src/store/redis/keys.js'
+import { GREETING } from '../../../../src/store/redis/message.js'
 import { SERVER_ROUNDING_MS } from '../../../../src/store/redis/replies.js'
 import { FakeClock } from '../../../../src/testing/fake-clock.js'
 import { sessionOf } from '../../../../src/util/claim-id.js'
@@ -109,7 +110,7 @@ describe('a session', () => {
       client.subscribeError = undefined
       await clock.advance(30_000)
       // Whoever waits asks again, and says how to wake him.
-      expect(listener.restored).toHaveBeenCalledTimes(1)
+      expect(listener.restored).toHaveBeenCalledExactlyOnceWith(true)
       expect(inbox.wakeOf(SESSION, NAME)).toBe('p')
     },
   )
@@ -126,7 +127,7 @@ describe('a session', () => {
     confirm()
     await turn()
     expect(inbox.wakeOf(SESSION, NAME)).toBe('p')
-    expect(listener.restored).toHaveBeenCalledTimes(1)
+    expect(listener.restored).toHaveBeenCalledExactlyOnceWith(true)
   })
 
   test('without a connection for commands waits for one, and fails with it', async () => {
@@ -218,6 +219,34 @@ test.each([
   await exchangeTime()
   hear(`g 1 ${token} ${SERVER_MS} 5000 0`)
   expect(listener.granted).toHaveBeenCalledWith(ID, expect.objectContaining({ fencingToken: token, canHandOn }))
+})
+
+describe('a greeting', () => {
+  /** What is sent for it, and answered with this. */
+  async function greet(reply: string) {
+    inbox.greet(SESSION, NAME)
+    await turn()
+    const sent = client.open.length === 0 ? undefined : client.take('EVALSHA')
+    await sent?.reply(`${SERVER_MS}000\n${reply}`)
+    return sent?.args.slice(2)
+  }
+
+  test('is said where the client looks for a message, and is no news', async () => {
+    await inbox.open(SESSION, makeListener())
+    expect(await greet('1')).toBeUndefined()
+    client.looksForMessage = true
+    expect(await greet('1')).toEqual(['1', 'p:{n}', `H ${CHANNEL}`])
+    client.channels.get(CHANNEL)?.message(GREETING)
+    expect(inbox.ignored).toBe(0)
+    expect(await greet('1')).toBeDefined()
+  })
+
+  test('that may not be said is not tried again', async () => {
+    await inbox.open(SESSION, makeListener())
+    client.looksForMessage = true
+    expect(await greet('0')).toBeDefined()
+    expect(await greet('1')).toBeUndefined()
+  })
 })
 
 test('that others wait is told', async () => {

@@ -1,4 +1,4 @@
-/** What the adapters to a caller's client of one server have in common: its commands, and a connection of our own for messages. */
+/** The base of adapters to a caller's client of one server. Commands go over the caller's connection, and messages arrive on one of our own. */
 
 import { systemClock } from '../../../../util/clock.js'
 import { type ChannelListener, ClientError } from '../client.js'
@@ -10,15 +10,15 @@ import { isLoginRefusal, isRefusal, toClientError, withoutMessages } from './lib
 import { StandIn } from './stand-in.js'
 import type { Wire, WireEvents } from './wire.js'
 
-/** How long a connection beside the caller's may take to be opened: with half a second each way, a library's handshake takes several. */
+/** How long an attempt to open another connection may take. On a slow network, a library needs several seconds for it. */
 const ATTEMPT_MS = 5_000
 
 export abstract class CallerServer extends CallerClient {
   private readonly standIn: StandIn
   private inbox: Connection<Wire> | undefined
-  /** Whether anything was ever subscribed to on it. */
+  /** Whether a subscription on it was ever confirmed. */
   private hears = false
-  /** The server refused what only a primary does: whatever connection comes next may lead to another. */
+  /** The server has shown that it is no primary, and the next connection may lead to another one. */
   private isMoving = false
   private readonly home: HomeDatabase
   private keepsDatabase = false
@@ -45,15 +45,15 @@ export abstract class CallerServer extends CallerClient {
     })
   }
 
-  /** Whether the caller's connection takes commands. */
+  /** Whether the caller's connection accepts commands. */
   protected abstract get isReady(): boolean
-  /** Sends a command over the caller's connection. Rejects with whatever the library throws. */
+  /** Sends a command over the caller's connection. Rejects with the library's error. */
   protected abstract send(args: readonly string[]): Promise<unknown>
-  /** A wire like the caller's connection. */
+  /** Makes a wire with the options of the caller's connection. */
   protected abstract makeWire(events: WireEvents, attemptMs: number): Wire | Promise<Wire>
   /** The database in which such a wire begins. */
   protected abstract get configured(): number
-  /** The one that the library takes the caller's connection to be in; undefined: it does not say. */
+  /** The database of the caller's connection, as far as the library knows. Undefined: it does not say. */
   protected abstract get selected(): number | undefined
 
   get isUp(): boolean {
@@ -68,20 +68,25 @@ export abstract class CallerServer extends CallerClient {
     return this.isMoving
   }
 
+  get looksForMessage(): boolean {
+    return this.inbox?.looksForMessage === true
+  }
+
   command(args: readonly string[]): Promise<unknown> {
     if (!this.isUp) return Promise.reject(this.reason)
     this.inbox?.attend()
     return this.keepsDatabase ? this.home.send(args) : this.standIn.send(args)
   }
 
-  keepDatabase(): void {
+  keepDatabase(script?: string): void {
+    this.home.expected = script
     this.keepsDatabase = true
     if (this.isReady) this.home.note()
   }
 
   /**
-   * Where node-redis has something to write in a moment, which never comes, it writes nothing else before: the command goes over the connection for messages,
-   * which may take others once nothing is subscribed to.
+   * If node-redis has commands that wait to be written, it would write this one after them, and the process ends before. So the command
+   * goes over the connection for messages, if possible. That one accepts commands after all subscriptions have ended.
    */
   commandLast(args: readonly string[]): void {
     const wire = this.inbox?.wire
@@ -94,19 +99,19 @@ export abstract class CallerServer extends CallerClient {
   }
 
   lookAgain(replyCode = 'that it is no primary', _key?: string): void {
-    // It will be what it was.
+    // The server only loads its data, and will be a primary again.
     if (replyCode === 'LOADING') return
     this.isMoving = true
     this.standIn.leave(`the server says ${replyCode}, connecting anew`)
   }
 
   /**
-   * On a connection of its own, opened at the first use. Also where the caller's could hear messages beside commands: a server cuts a connection with
-   * a subscription off when 32 MB of replies wait to be read there, and the caller may read larger values.
+   * Uses a connection of its own, which is opened at the first use. The caller's could be cut off: a server ends a connection with a
+   * subscription if 32 MB of replies wait to be read there, and the caller may read larger values.
    */
   async subscribe(channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
     if (!this.isUp) throw this.reason
-    // A lock will be asked for, and is not to wait for this as well.
+    // A claim will follow soon, and should not have to wait for this.
     if (this.keepsDatabase) this.home.find()
     const inbox = (this.inbox ??= this.makeConnection('the connection for messages'))
     try {
@@ -115,7 +120,7 @@ export abstract class CallerServer extends CallerClient {
       return end
     } catch (error) {
       if (!isLoginRefusal(error)) throw error
-      // It would go on trying, in vain.
+      // The connection would go on trying to log in, in vain.
       if (!this.hears && this.inbox === inbox) this.inbox = undefined
       if (this.inbox !== inbox) inbox.close()
       throw withoutMessages(error)
@@ -128,9 +133,9 @@ export abstract class CallerServer extends CallerClient {
     await super.close()
   }
 
-  /** The caller's connection stands, or stands again. */
+  /** The caller's connection is open, perhaps again. */
   protected returned(): void {
-    // ioredis tells a turn late, when it may be down again.
+    // ioredis reports this one turn of the event loop late, when the connection may be lost again.
     if (!this.isReady) return
     this.standIn.end(new ClientError('CONNECTION', "the client's own connection is back"))
     if (this.keepsDatabase) this.home.note()
@@ -145,7 +150,7 @@ export abstract class CallerServer extends CallerClient {
   }
 
   protected override tellUp(): void {
-    // Messages come from where commands go.
+    // Connect anew for messages too, so that they come from the same server.
     if (this.isMoving) this.inbox?.redirect('the primary is elsewhere')
     this.isMoving = false
     super.tellUp()
@@ -161,12 +166,12 @@ export abstract class CallerServer extends CallerClient {
     return new Connection({ describe, attemptMs: ATTEMPT_MS, clock: systemClock, makeWire })
   }
 
-  /** Makes it a wire that is open when it can do what the connection can whose place it takes, in the same database. */
+  /** Changes a wire that takes the place of the caller's connection: it is open only when it may run scripts, and is in the same database. */
   private placed(wire: Wire): Wire {
     const connect = wire.connect.bind(wire)
     wire.connect = async () => {
       await connect()
-      // Its login is the one that the client was made with, and the client may have got another.
+      // The wire has the login from the client's options. The client may have got another one since, and then the wire can't be used.
       await wire.send(['EVAL', 'return 1', '0']).catch((error) => {
         if (isRefusal(toClientError(error))) throw error
       })

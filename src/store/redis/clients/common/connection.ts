@@ -1,6 +1,6 @@
 /**
- * A connection that this library opens itself, and opens again whenever it is lost. The client libraries' own reconnecting is switched
- * off for it: their timers keep a process alive while a server is down, some send commands twice, and no two tell of it alike.
+ * A connection that is opened here, and opened again whenever it is lost. The client libraries could do that too, but their timers keep the
+ * process alive while a server is down, some of them send commands twice, and all of them report it differently.
  */
 
 import type { Clock, Timer } from '../../../../util/clock.js'
@@ -14,38 +14,39 @@ import { Subscriptions } from './subscriptions.js'
 import type { Wire, WireEvents } from './wire.js'
 
 export interface ConnectionOptions<W extends Wire> {
-  /** Makes a wire, not yet connected. */
+  /** Makes a wire, which is not connected yet. */
   makeWire(events: WireEvents): W | Promise<W>
-  /** Makes one that leads where the last one led, where another might lead elsewhere. */
+  /** Makes a wire to the same server as the last one. Absent: `makeWire` always does. */
   makeRival?(events: WireEvents): W | Promise<W>
-  /** `host:port` for errors; no credentials. */
+  /** `host:port` for errors, without credentials. */
   readonly describe: string
   /** How long one attempt may take, until commands can be sent. */
   readonly attemptMs: number
   readonly clock: Clock
-  /** Passwords, which are cut out of every text. */
+  /** Passwords, which must not appear in errors. */
   readonly secrets?: readonly string[]
   /**
-   * The wait before another attempt, or null for none until someone asks; default {@link backoff}. `failures` is how many attempts failed
-   * in a row; 0 when a good connection was lost.
+   * How long to wait before the next attempt. Null: until somebody needs the connection. Default {@link backoff}.
+   *
+   * @param failures how many attempts have failed in a row. 0: a good connection was lost
    */
   delayMs?(failures: number, error: ClientError): number | null
-  /** Told of the first attempts' failures: true when the cause was removed, and the next attempt may follow at once and unreported. */
+  /** Called when an attempt fails before there ever was a connection. True: the cause is gone, so try again at once and don't report this. */
   mend?(error: ClientError): boolean
-  /** Told of a sharded channel that this node does not have any more; by then it is forgotten here. */
+  /** Called when this node does not have a sharded channel any more. The subscription has ended by then. */
   misplaced?(channel: string): void
 }
 
 const FIRST_DELAY_MS = 20
 const LONGEST_DELAY_MS = 1_000
-/** A refused password is in every server's log, once for each attempt. */
+/** After a refused password, wait longer: the server writes each attempt into its log. */
 const REFUSED_DELAY_MS = 5_000
-/** A connection that lasted this long was good: its loss is followed by an attempt at once. Others may be cut off again and again. */
+/** If a connection has lasted for so long, the next attempt follows at once. Others may be ended again and again. */
 const GOOD_MS = 1_000
-/** While a failover goes on, a new connection may lead to the former primary again. */
+/** `leave` connects anew no more often than this: during a failover, the address may still lead to the old primary. */
 const LEAVE_EVERY_MS = GOOD_MS
 
-/** Full jitter: after a server's restart its clients come back spread over the whole delay. */
+/** The default wait before the next attempt. It is random, so that not all clients come at once after a server's restart. */
 export function backoff(failures: number, error: ClientError): number {
   if (isRefusal(error)) return REFUSED_DELAY_MS
   if (failures === 0) return 0
@@ -57,22 +58,22 @@ interface Caller<W> {
   reject(error: ClientError): void
 }
 
-/** To open a connection takes some milliseconds; where the way is long, some answers more. */
+/** If it takes longer than this to open a connection, the network is slow. */
 const SLOW_MS = 1_000
 
-/** See the head of this file. Nothing is opened before the first `start()`, `opened()` or `subscribe()`. */
+/** See the top of this file. It connects at the first `start()`, `opened()`, `send()` or `subscribe()`. */
 export class Connection<W extends Wire> {
-  /** The open wire; undefined while there is none. Commands go straight to it. */
+  /** The open wire. Undefined: there is none. */
   wire: W | undefined
   private state: 'idle' | 'connecting' | 'up' | 'waiting' | 'closed' = 'idle'
   /** The wire of the attempt under way. */
   private coming: W | undefined
-  /** Counts attempts; what an attempt reports after its successor began is not heard. */
+  /** Counts attempts, to ignore reports of earlier ones. */
   private attempt = 0
   private failures = 0
   private beganMs = 0
   private upSinceMs = 0
-  /** Whether it ever stood. */
+  /** Whether it was ever open. */
   everUp = false
   private timer: Timer | undefined
   private leaving: Timer | undefined
@@ -90,7 +91,7 @@ export class Connection<W extends Wire> {
     this.subscriptions = new Subscriptions(options.clock, this.silence, options.misplaced)
   }
 
-  /** Begins to connect, if nothing is under way. */
+  /** Begins to connect, unless it is connected or will try again by itself. */
   start(): void {
     if (this.state === 'idle') this.begin()
   }
@@ -102,12 +103,12 @@ export class Connection<W extends Wire> {
     return this.lastError
   }
 
-  /** Whether the server can't be reached, which more than one failed attempt shows. */
+  /** Whether the server can't be reached: more than one attempt has failed. */
   get isAway(): boolean {
     return this.wire === undefined && this.failures > 1
   }
 
-  /** Resolves to the wire: now, or when the attempt under way succeeds. Rejects when it fails, and at once between two attempts. */
+  /** Resolves to the wire as soon as it is open. Rejects if the present attempt fails, and at once between two attempts. */
   opened(): Promise<W> {
     if (this.wire !== undefined) return Promise.resolve(this.wire)
     this.start()
@@ -120,7 +121,7 @@ export class Connection<W extends Wire> {
     return () => void this.watchers.delete(listener)
   }
 
-  /** While active, the process stays alive: through the socket, and without one for as long as another attempt will follow. */
+  /** @param active whether the connection keeps the process alive, also while there is no socket but another attempt will follow */
   hold(active: boolean): void {
     this.holding = active
     this.wire?.hold(active)
@@ -130,12 +131,12 @@ export class Connection<W extends Wire> {
 
   async subscribe(channel: string, listener: ChannelListener, isSharded = false): Promise<() => Promise<void>> {
     const wire = await this.opened()
-    // Closed or lost in between: node-redis would queue it for ever.
+    // The wire was closed or lost in between. node-redis would keep the subscription in its queue for ever.
     if (wire !== this.wire) throw this.reason
     return this.subscriptions.add(wire, channel, listener, isSharded).catch((error) => Promise.reject(this.explain(error)))
   }
 
-  /** Sends a command; rejects with a {@link ClientError}, and at once while there is no connection. */
+  /** Sends a command. Rejects at once while there is no connection. @throws ClientError for all failures */
   send(args: readonly string[]): Promise<unknown> {
     const { wire } = this
     if (wire !== undefined) {
@@ -146,7 +147,7 @@ export class Connection<W extends Wire> {
     return Promise.reject(this.reason)
   }
 
-  /** Gives up the open connection for a new one; but on a slow way not before the first answers can have come: the next one would be as slow. */
+  /** Replaces the open connection. Not on a slow network, before the first answers can have come: the next connection would be as slow. */
   reconnect(): void {
     const tookMs = this.upSinceMs - this.beganMs
     const isFresh = tookMs > SLOW_MS && this.options.clock.now() < this.upSinceMs + tookMs
@@ -154,24 +155,29 @@ export class Connection<W extends Wire> {
       this.lost(new ClientError('CONNECTION', `${this.options.describe}: no answer, connecting anew`))
   }
 
-  /** To be called while messages may be waited for here. */
+  /** Whether `attend` would check the connection now. */
+  get looksForMessage(): boolean {
+    return this.subscriptions.isDue
+  }
+
+  /** Checks the connection. To be called while messages are expected on it. */
   attend(): void {
     this.subscriptions.attend()
   }
 
-  /** The server is not the one that was meant, and the same address may lead to that one now: connects anew, once a second at most. */
+  /** Connects anew, once a second at most, because the address may lead to another server now. */
   leave(reason: string): void {
     if (this.wire === undefined || this.leaving !== undefined) return
     const delayMs = this.upSinceMs + LEAVE_EVERY_MS - this.options.clock.now()
     this.leaving = this.options.clock.after(delayMs, () => this.lost(new ClientError('CONNECTION', `${this.options.describe}: ${reason}`)))
   }
 
-  /** Connects anew at once, because another attempt leads elsewhere: whatever is open, under way or waited for is given up. */
+  /** Connects anew at once, because the address has changed. Gives up the open connection, or the present attempt. */
   redirect(reason: string): void {
     if (this.state === 'idle') return
     const { coming, wire } = this
     if (wire !== undefined) this.lost(new ClientError('CONNECTION', reason))
-    // Also by whoever was just told.
+    // A watcher may have closed it just now.
     if (this.state === 'closed') return
     this.failures = 0
     this.begin()
@@ -190,18 +196,18 @@ export class Connection<W extends Wire> {
     this.subscriptions.clear()
   }
 
-  /** A library's failure as our error, with the address and without secrets. */
+  /** Turns a library's error into ours, with the address and without passwords. */
   explain(error: unknown): ClientError {
     const { describe, secrets = [] } = this.options
     const plain = toClientError(error, this.state === 'closed' ? 'CLOSED' : 'CONNECTION')
     let text = plain.message.replace(/\/\/[^/\s]*@/g, '//***@')
     for (const secret of secrets) text = text.replaceAll(secret, '***')
-    // Last: a password may be a word of the address, as in redis://:redis@redis.
+    // Add the address last, because a password may be a word in it, as in redis://:redis@redis.
     if (!text.includes(describe)) text = `${describe}: ${text}`
     return new ClientError(plain.code, text, plain.replyCode)
   }
 
-  /** Nothing comes any more. The connection may be slow, or dead without a sign of it: it is that if a new one stands before an answer comes here. */
+  /** No answers come any more. The connection may be dead, or only slow. It counts as dead if a new one opens before an answer comes here. */
   private async doubt(isOver: () => boolean): Promise<void> {
     const { wire } = this
     if (wire === undefined || this.rival !== undefined) return
@@ -221,7 +227,7 @@ export class Connection<W extends Wire> {
     this.enter('connecting')
     this.beganMs = this.options.clock.now()
     const attempt = this.attempt
-    // All that comes over the connection later runs in the context in which it is made.
+    // Everything that the connection calls later runs in the async context in which it is made. That must not be a caller's.
     void outside(() =>
       this.run(attempt).then(
         (wire) => (attempt === this.attempt ? this.succeeded(wire) : wire.destroy()),
@@ -240,7 +246,7 @@ export class Connection<W extends Wire> {
     this.coming = wire
     wire.hold(this.holding)
     const { attemptMs, clock } = this.options
-    // The libraries limit the time until the socket is open, not the time until the server has answered.
+    // The libraries only limit the time until the socket is open, and not until the server has answered.
     this.timer = clock.after(attemptMs, () => {
       wire.destroy()
       this.failed(this.explain(`no connection within ${attemptMs} ms`))
@@ -260,7 +266,7 @@ export class Connection<W extends Wire> {
     this.everUp = true
     this.lastError = undefined
     this.upSinceMs = this.options.clock.now()
-    // First in the pipe: what the commands that follow make others publish is heard.
+    // Subscribe before anything else, so that no message is missed that later commands may cause.
     this.subscriptions.begin(wire)
     this.answer((caller) => caller.resolve(wire))
     for (const watcher of this.watchers) watcher.up()
@@ -281,12 +287,12 @@ export class Connection<W extends Wire> {
     const wasGood = this.options.clock.now() - this.upSinceMs >= GOOD_MS
     this.failures = wasGood ? 0 : this.failures + 1
     this.pause(error)
-    // Later, because the library is about to reject the unanswered commands, and knows the cause better than `destroy` does.
+    // Not at once: the library is about to reject the unanswered commands with the real cause.
     queueMicrotask(() => wire?.destroy())
     for (const watcher of this.watchers) watcher.down(error)
   }
 
-  /** Waits for the next attempt, or for someone to ask for it. */
+  /** Waits until the next attempt is due, or until somebody needs the connection. */
   private pause(error: ClientError): void {
     const delayMs = (this.options.delayMs ?? backoff)(this.failures, error)
     this.enter(delayMs === null ? 'idle' : 'waiting')
@@ -294,7 +300,7 @@ export class Connection<W extends Wire> {
   }
 
   private enter(next: typeof this.state): void {
-    // What leaves one attempt, or the open connection, is no longer heard; success keeps its own number.
+    // From now on, ignore reports of the attempt or connection that ends here. A successful attempt keeps its number.
     if (next !== 'up') this.attempt++
     this.state = next
     this.wire = undefined
@@ -307,7 +313,7 @@ export class Connection<W extends Wire> {
     this.fasten()
   }
 
-  /** An unref'd timer does not keep a process alive, so while someone waits and there is no socket, something else must. */
+  /** Keeps the process alive while there is no socket that does. */
   private fasten(): void {
     this.anchor(this.holding && (this.state === 'connecting' || this.state === 'waiting'))
   }

@@ -1,26 +1,26 @@
 /**
- * Keeps the commands of a locksmith in one database, whatever becomes of the connection that they go over. Its owner can select another at any moment: by a method,
- * as a plain command or in a transaction. Libraries know of some of that, and after a loss they connect to one that was selected before. So each
- * script selects its database itself: that ends with the script, and moves nobody else.
+ * Keeps the commands of a locksmith in one database. The program may select another one on its connection at any moment, and after a lost
+ * connection, libraries may connect to yet another. So each script selects its database itself. That ends with the script, and does not
+ * affect the program.
  */
 
 import { createHash } from 'node:crypto'
 import type { ClientError, NodeCommand } from '../client.js'
 import { isDenied, toClientError } from './library-errors.js'
 
-/** The connections of a caller's client, as far as databases go. */
+/** The connections of a caller's client. */
 export interface Premises {
-  /** Sends a command where commands go at present. Rejects with a {@link ClientError}. */
+  /** Sends a command over the connection that is used at present. Rejects with a {@link ClientError}. */
   readonly send: NodeCommand
-  /** Sends a command over the owner's connection. Rejects with whatever the library throws. */
+  /** Sends a command over the caller's connection. Rejects with the library's error. */
   readonly sendTheirs: NodeCommand
-  /** The database that the library takes the owner's connection to be in; undefined: it does not say. */
+  /** The database of the caller's connection, as far as the library knows. Undefined: it does not say. */
   selected(): number | undefined
 }
 
-/** A connection, as its server knows it. */
+/** A connection, as the server describes it. */
 interface Whereabouts {
-  /** Its id there, with its own address: on another server the same id is somebody else's. */
+  /** Its id and address. The id alone may stand for somebody else on another server. */
   readonly id: string
   readonly database: number
 }
@@ -32,49 +32,56 @@ interface Held {
 }
 
 /**
- * 2: scripts can select a database, and the server says where a connection is; 1: only the former. 0: neither, and who may not select a database is in the one
- * of the login. Since version 7 a server can be asked what a user may do, without an entry in its log of refusals.
+ * A script that asks what is possible:
+ *
+ * - 2: scripts can select a database, and the server tells the database of a connection
+ * - 1: scripts can select a database
+ * - 0: they can't. Then the program can't either, and stays in the database of its login
+ *
+ * Since version 7, a script can ask what a user may do, without an entry in the server's log of refusals.
  */
 const ABILITIES = `local may = redis.acl_check_cmd
 if may and not may('SELECT', '0') or redis.pcall('SELECT', '0').err then return 0 end
 return may and not may('CLIENT', 'INFO') and 1 or 2`
 const HAS_ABILITIES = ['EVAL', ABILITIES, '0']
 const UNKNOWN_SCRIPT = ['EVALSHA', '0'.repeat(40), '0']
-/** Some proxies hang up at a command that they do not know. When the connection was lost over so many questions, the library's word has to do. */
+/** Some proxies end the connection at an unknown command. After so many losses, don't ask the server any more, and believe the library. */
 const MOST_HANG_UPS = 2
 
-/** What looks at data without being a script, as one. */
+/** Scripts in place of the other commands that are used here. */
 const AS_SCRIPT: Readonly<Record<string, string>> = {
   SCAN: "return redis.call('SCAN', unpack(ARGV))",
   TYPE: "return redis.call('TYPE', KEYS[1])",
 }
 
-/** See the head of this file. Nothing is asked before the first `note()`, `find()` or `send()`. */
+/** See the top of this file. It asks nothing before the first `note()`, `find()` or `send()`. */
 export class HomeDatabase {
+  /** A script that will be called by its hash. Without its text, each new process would be refused once, and send all of it. */
+  expected: string | undefined
   private isKnown = false
-  /** Undefined, once it is known: nobody can select another. */
+  /** The database. Undefined although `isKnown`: nobody can select another one, so nothing has to be done. */
   private database: number | undefined
   private abilities: number | undefined
-  /** The owner's connection, when it was last asked. */
+  /** The caller's connection, as the server described it last. */
   private seen: Whereabouts | undefined
-  /** What is being found out at present. */
+  /** The question that is under way. */
   private question: symbol | undefined
-  /** How many questions are unanswered, and how often the owner's connection was lost over one. */
+  /** How many questions are not answered yet, and how often the caller's connection was lost during one. */
   private open = 0
   private hangUps = 0
-  /** What was asked for before it was known. */
+  /** Commands that wait until the database is known. */
   private waiting: Held[] = []
-  /** By their own texts, and by the SHA-1 of these. */
+  /** The changed scripts, by the original text; and the SHA-1 of a changed script, by that of the original. */
   private readonly sources = new Map<string, string>()
   private readonly hashes = new Map<string, string>()
 
   constructor(private readonly premises: Premises) {}
 
-  /** Takes down which connection is the owner's: when nothing is answered there any more, the server can still say where it is. */
+  /** Notes which connection is the caller's. If nothing is answered there any more, the server can still tell its database. */
   note(): void {
     if (this.isKnown || this.hangUps === MOST_HANG_UPS) return
     const { sendTheirs } = this.premises
-    // No promise in between: the owner may be about to send a command that blocks.
+    // Send it at once, without a promise before it: the program may be about to send a command that blocks the connection.
     const asked = sendTheirs(HAS_ABILITIES).then((reply) => (Number(reply) === 2 ? whereaboutsOf(sendTheirs) : undefined))
     this.counted(asked).then(
       (seen) => {
@@ -84,7 +91,7 @@ export class HomeDatabase {
     )
   }
 
-  /** Begins to find out which database it is, if that is not known: the one where the connection is that commands go over now. */
+  /** Begins to find out the database, unless it is known: that of the connection that is used now. */
   find(): void {
     if (this.isKnown || this.question !== undefined) return
     const question = Symbol('question')
@@ -95,25 +102,25 @@ export class HomeDatabase {
     )
   }
 
-  /** Carries a command out there. */
+  /** Carries out a command in that database. */
   send(args: readonly string[]): Promise<unknown> {
     if (this.isKnown) return this.carryOut(args)
     this.find()
     return new Promise((resolve, reject) => this.waiting.push({ args, resolve, reject }))
   }
 
-  /** The connection was lost, or commands go another way from now on. */
+  /** The connection was lost, or another one is used from now on. */
   interrupted(error: unknown): void {
     this.question = undefined
     for (const { reject } of this.waiting.splice(0)) reject(error)
   }
 
-  /** The owner's connection was lost: to be called before its requests are rejected. */
+  /** The caller's connection was lost. Must be called before its requests are rejected. */
   hungUp(): void {
     if (this.open > 0 && this.hangUps < MOST_HANG_UPS) this.hangUps += 1
   }
 
-  /** Where a connection belongs that takes the place of the owner's, by which it is asked; undefined: nobody knows. */
+  /** The database for a connection that takes the place of the caller's. Undefined: not known. @param send over the new connection */
   async locate(send: NodeCommand): Promise<number | undefined> {
     if (this.database !== undefined) return this.database
     const { seen, premises } = this
@@ -121,7 +128,7 @@ export class HomeDatabase {
     return present?.database ?? premises.selected() ?? seen?.database
   }
 
-  /** The command that does the same there. */
+  /** Changes a command so that it works in that database. */
   inPlace(args: readonly string[]): readonly string[] {
     if (this.database === undefined) return args
     const [name = '', script = '', ...rest] = args
@@ -133,7 +140,8 @@ export class HomeDatabase {
   }
 
   private carryOut(args: readonly string[]): Promise<unknown> {
-    // The server has another text, which can't be made of a hash. It says so itself, or that it takes no hashes from this user, or from nobody.
+    // The changed script is not known here, because it can't be made from a hash. So send a hash that no server knows. The server's refusal
+    // then tells what to do, also if it does not accept EVALSHA at all.
     if (this.database !== undefined && args[0] === 'EVALSHA' && !this.hashes.has(args[1] ?? '')) return this.premises.send(UNKNOWN_SCRIPT)
     return this.premises.send(this.inPlace(args))
   }
@@ -142,7 +150,8 @@ export class HomeDatabase {
     this.question = undefined
     this.isKnown = true
     this.database = database
-    // All at once, so that their order stays.
+    if (database !== undefined && this.expected !== undefined) this.placed(this.expected)
+    // All in one go, to keep their order.
     for (const { args, resolve, reject } of this.waiting.splice(0)) this.carryOut(args).then(resolve, reject)
   }
 
@@ -165,7 +174,7 @@ export class HomeDatabase {
   private async ableTo(send: NodeCommand): Promise<number> {
     this.abilities ??= await send(HAS_ABILITIES).then(Number, (error) => {
       const plain = toClientError(error)
-      // One that loads its data, say, will tell later.
+      // Other errors pass, for example while the server loads its data.
       if (plain.code !== 'REPLY' || (plain.replyCode !== 'ERR' && plain.replyCode !== 'NOPERM')) throw plain
       return 0
     })
@@ -175,7 +184,7 @@ export class HomeDatabase {
   private placed(source: string): string {
     const present = this.sources.get(source)
     if (present !== undefined) return present
-    // On its first line, as errors name lines.
+    // On the first line of the script, because errors name lines.
     const placed = `redis.pcall('SELECT', '${this.database}') ${source}`
     this.sources.set(source, placed)
     this.hashes.set(sha1(source), sha1(placed))
@@ -183,7 +192,7 @@ export class HomeDatabase {
   }
 }
 
-/** Where the connection is that a command goes over; undefined where the server does not say. */
+/** Asks the server about the connection that `send` uses. Undefined: it does not tell. */
 async function whereaboutsOf(send: NodeCommand): Promise<Whereabouts | undefined> {
   try {
     return whereaboutsIn(await send(['CLIENT', 'INFO']))
@@ -195,10 +204,10 @@ async function whereaboutsOf(send: NodeCommand): Promise<Whereabouts | undefined
   return id === undefined ? undefined : entryOf(String(id), send).catch(() => undefined)
 }
 
-/** Of any connection, while the server has it. */
+/** Asks the server about any connection. Undefined: it has ended. */
 async function entryOf(id: string, send: NodeCommand): Promise<Whereabouts | undefined> {
   const [number = ''] = id.split(' ')
-  // Before version 6.2 there is only the whole list.
+  // Servers older than 6.2 only have the whole list.
   const list = await send(['CLIENT', 'LIST', 'ID', number]).catch(() => send(['CLIENT', 'LIST']))
   return whereaboutsIn(
     String(list)

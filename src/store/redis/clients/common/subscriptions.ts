@@ -1,15 +1,17 @@
-/** The channels that are heard on one connection. They are subscribed to again whenever that was lost. */
+/** The subscriptions of one connection. They are made again whenever that was lost. */
 
 import type { Clock, Timer } from '../../../../util/clock.js'
 import type { ChannelListener } from '../client.js'
 import type { Silence } from './silence.js'
 import type { Wire } from './wire.js'
 
-/** What could not be subscribed to again, on a connection that stands, is tried again after this time. */
+/** If the subscriptions can't be made again on a new connection, try again after this time. */
 const RETRY_MS = 1_000
-/** A connection on which messages may be waited for is asked whether it still answers no more often than this: less than the time between two checks of a claim. */
+/** How often to check whether the connection still works, at most. Less than the time between two requests of a waiting claim. */
 const ASK_EVERY_MS = 1_500
-/** What is asked: to leave a channel that nobody listens to. Every library can, beside subscriptions too, and no user needs a further right for it. */
+/** If a message comes within this time, the connection works, and the server need not be asked. */
+const MESSAGE_MS = 100
+/** To ask the server, leave this channel, to which nobody subscribes. That works with all libraries, and needs no further right. */
 const NO_CHANNEL = 'halocksmith: do you answer?'
 
 export class Subscriptions {
@@ -20,34 +22,36 @@ export class Subscriptions {
   private wire: Wire | undefined
   private timer: Timer | undefined
   private askAtMs = 0
-  /** Whether a message came since it was asked, or was not because of one. */
-  private heard = false
+  /** How many checks there were since the last answer. */
+  private looks = 0
+  private patience: Timer | undefined
 
   constructor(
     private readonly clock: Clock,
     private readonly silence: Silence,
-    /** Told of a sharded channel that the server does not have any more; by then it is forgotten here. */
+    /** Called when the server does not have a sharded channel any more. The subscription has ended by then. */
     private readonly gone: ((channel: string) => void) | undefined,
   ) {}
 
-  /** There is a connection (again). */
+  /** A connection is open. Makes all subscriptions on it. */
   begin(wire: Wire): void {
     this.wire = wire
     this.askAtMs = this.clock.now() + ASK_EVERY_MS
     this.renew(wire)
   }
 
-  /** It was lost. */
+  /** The connection was lost. */
   end(): void {
     this.wire = undefined
     this.timer?.cancel()
+    this.answered()
   }
 
   clear(): void {
     this.channels.clear()
   }
 
-  /** Resolves when the server has confirmed; the function that is returned ends it. Rejects with whatever the library throws. */
+  /** Subscribes. Resolves when the server has confirmed, to a function that ends the subscription. Rejects with the library's error. */
   async add(wire: Wire, channel: string, listener: ChannelListener, isSharded: boolean): Promise<() => Promise<void>> {
     const listeners = this.channels.get(channel) ?? new Set()
     this.channels.set(channel, listeners.add(listener))
@@ -62,7 +66,7 @@ export class Subscriptions {
   }
 
   deliver(channel: string, payload: string): void {
-    this.heard = true
+    if (this.looks > 0) this.answered()
     for (const listener of this.channels.get(channel) ?? []) listener.message(payload)
   }
 
@@ -72,20 +76,28 @@ export class Subscriptions {
     this.gone?.(channel)
   }
 
+  /** Whether `attend` would check the connection now. */
+  get isDue(): boolean {
+    return this.wire !== undefined && this.channels.size > 0 && this.clock.now() >= this.askAtMs
+  }
+
   /**
-   * Somebody may wait for messages: if none came for a while, the server is asked whether it still answers. To be called with every command, so that
-   * there is no traffic and no timer where nothing is asked for.
+   * Checks whether the connection still works: if no message comes soon, it asks the server. To be called with every command, so that there
+   * is no traffic and no timer in an idle process.
    */
   attend(): void {
-    const { wire, silence, heard } = this
-    const nowMs = this.clock.now()
-    if (nowMs < this.askAtMs || wire === undefined || this.channels.size === 0) return
-    this.askAtMs = nowMs + ASK_EVERY_MS
-    this.heard = false
-    if (heard) return
-    silence.asked([])
-    const answered = (): void => silence.answered()
-    wire.unsubscribe([NO_CHANNEL]).then(answered, answered)
+    const { wire } = this
+    if (wire === undefined || !this.isDue) return
+    this.askAtMs = this.clock.now() + ASK_EVERY_MS
+    this.looks += 1
+    this.silence.asked([])
+    this.patience?.cancel()
+    this.patience = this.clock.after(MESSAGE_MS, () => void wire.unsubscribe([NO_CHANNEL]).then(this.answered, this.answered))
+  }
+
+  private readonly answered = (): void => {
+    this.patience?.cancel()
+    for (; this.looks > 0; this.looks--) this.silence.answered()
   }
 
   private renew(wire: Wire): void {
@@ -97,13 +109,13 @@ export class Subscriptions {
         if (wire === this.wire) for (const channel of channels) this.restored(channel)
       },
       () => {
-        // Lost again, which is seen to, or no longer allowed to.
+        // The server has refused. If the connection was lost again, the next one begins anew.
         if (wire === this.wire) this.timer = this.clock.after(RETRY_MS, () => this.renew(wire))
       },
     )
   }
 
-  /** One by one: they may be in different slots, of which some are another node's by now. */
+  /** Each sharded channel needs its own command, because their slots differ, and another node may have some of them by now. */
   private renewSharded(wire: Wire, channel: string): void {
     wire.subscribeSharded?.(channel).then(
       () => {
@@ -124,7 +136,7 @@ export class Subscriptions {
     if (!listeners?.delete(listener) || listeners.size > 0) return
     this.channels.delete(channel)
     const { wire } = this
-    // It fails when the connection is lost, and then the subscription is gone with it.
+    // If this fails, the connection was lost, and the subscription with it.
     await (this.sharded.delete(channel) ? wire?.unsubscribeSharded?.(channel) : wire?.unsubscribe([channel]))?.catch(() => {})
   }
 }

@@ -9,11 +9,12 @@ type LegacyMode = NodeRedisClient & { readonly v4: Pick<NodeRedisClient, 'sendCo
 
 export class NodeRedisAdapter extends CallerServer {
   readonly library = 'node-redis'
+  readonly speaksLastBesideMessages = true
   private readonly sender: Pick<NodeRedisClient, 'sendCommand'>
 
   constructor(private readonly client: NodeRedisClient) {
     super(emitterOf(client), client._keyPrefix)
-    // Version 6 merges the options of a command into the client's, which takes two microseconds unless these have the same shape.
+    // Version 6 merges a command's options into the client's. That takes 2 µs unless both have the same shape.
     if (client.options?.legacyMode) this.sender = (client as LegacyMode).v4
     else this.sender = client.withCommandOptions?.(COMMAND_OPTIONS) ?? client
     this.wasOpen = client.isOpen
@@ -22,7 +23,7 @@ export class NodeRedisAdapter extends CallerServer {
     })
     this.listen('ready', () => this.returned())
     this.listen('error', (error: unknown) => {
-      // There are errors of other kinds, which leave the connection as it is.
+      // Some errors do not affect the connection.
       if (client.isReady) return
       this.lastError = error
       this.gone()

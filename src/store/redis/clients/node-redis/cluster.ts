@@ -1,10 +1,10 @@
 /**
- * The adapter to a caller's node-redis cluster, of version 4, 5 or 6. It looks at the library's map of slots and sends commands to its clients of
- * single nodes, which are alike in all versions. A node that is not connected is sent nothing: the library's queue would carry the command
- * out after whoever sent it gave up.
+ * The adapter to a caller's node-redis cluster, of version 4, 5 or 6. It reads the library's map of slots and sends commands to its clients
+ * of single nodes, which are the same in all versions. A node that is not connected is sent nothing, because the library's queue would
+ * carry out the command after it was given up.
  *
- * Versions 4 and 5 look for another map only when a node redirects them, so that they never learn of a primary that died. This adapter asks the
- * Cluster itself, and when the library is behind, has it redirected.
+ * Versions 4 and 5 read the map again only when a node redirects them. So they never notice that a primary has died. This adapter asks the
+ * Cluster itself. If the library has an old map, it sends a command that a node redirects.
  */
 
 import { systemClock } from '../../../../util/clock.js'
@@ -16,10 +16,10 @@ import type { Wire, WireEvents } from '../common/wire.js'
 import { within } from '../common/within.js'
 import { COMMAND_OPTIONS, emitterOf, type NodeRedisClient, NodeRedisWire, type OfOwner, wireOptions } from './wire.js'
 
-/** A node as the library has it; without a client until it is first needed, where `minimizeConnections` is set. */
+/** A node in the library's map. With the option `minimizeConnections` it has no client before its first use. */
 interface LibraryNode {
   readonly address: string
-  /** In version 4 a promise while it is being made. */
+  /** In version 4 this is a promise while the client is being made. */
   readonly client?: NodeRedisClient | Promise<NodeRedisClient>
 }
 
@@ -32,16 +32,17 @@ export interface NodeRedisCluster extends OfOwner<NodeRedisCluster> {
   sendCommand(firstKey: string | undefined, isReadonly: boolean, args: readonly string[], options?: object): Promise<unknown>
 }
 
-/** A question that a node does not answer in this time is given up. */
+/** How long to wait for a node's answer. */
 const ANSWER_MS = 500
-/** A node that is being connected to is waited for, so long at most. */
+/** How long to wait for a connection to a node. */
 const OPENING_MS = 1_000
-/** The library is sent to a random node, which may be the one that died: so often it is tried. */
+/** How often the library is given a command that will be redirected. It chooses a random node, which may be the dead one. */
 const MOST_NUDGES = 4
 
 export class NodeRedisClusterAdapter extends CallerCluster {
   readonly library = 'node-redis cluster'
   readonly map: ClusterMap
+  private readonly openings: Openings
 
   constructor(private readonly cluster: NodeRedisCluster) {
     super(emitterOf(cluster), cluster._keyPrefix)
@@ -51,6 +52,7 @@ export class NodeRedisClusterAdapter extends CallerCluster {
       primaries: () => cluster.masters.map((node) => this.nodeOf(node) as ClusterNode),
       refresh: () => this.refresh(),
     }
+    this.openings = new Openings(cluster)
     this.wasOpen = cluster.isOpen
     this.listen('connect', () => {
       this.wasOpen = true
@@ -58,7 +60,7 @@ export class NodeRedisClusterAdapter extends CallerCluster {
     })
     this.listen('node-ready', () => this.mapChanged())
     this.listen('node-error', () => this.nodeLost())
-    // Version 4 tells of its nodes in this way.
+    // Version 4 reports its nodes' errors in this way.
     this.listen('error', (error: unknown) => {
       this.lastError = error
       this.nodeLost()
@@ -68,8 +70,14 @@ export class NodeRedisClusterAdapter extends CallerCluster {
 
   override connect(): void {
     super.connect()
-    // Version 4 does not tell when it is connected.
+    // Version 4 does not report when it is connected.
     this.lookLater()
+  }
+
+  /** Also waits for clients that the library is still making. They would stay connected if the caller closed the cluster before. */
+  override async close(): Promise<void> {
+    await super.close()
+    await this.openings.settled()
   }
 
   protected get isOpen(): boolean {
@@ -79,13 +87,13 @@ export class NodeRedisClusterAdapter extends CallerCluster {
   protected async wireTo(address: string, events: WireEvents, attemptMs: number): Promise<Wire> {
     const node = this.cluster.nodeByAddress.get(address)
     if (node === undefined) throw new ClientError('CONNECTION', `${address} is no longer a node of the Cluster`)
-    // A client that is not connected can be duplicated as well; waiting for it might last for ever.
-    const client = await (node.client ?? this.cluster.nodeClient(node))
+    // Don't wait until the client is connected, which may never happen. It can be duplicated all the same.
+    const client = await (node.client ?? this.openings.open(node))
     return new NodeRedisWire(client.duplicate(wireOptions(client.options?.socket, attemptMs)), events)
   }
 
   private nodeOf(node: LibraryNode | undefined): ClusterNode | undefined {
-    return node && this.guarded(node, node.address, (one) => new Node(one, this.cluster))
+    return node && this.guarded(node, node.address, (one) => new Node(one, this.openings))
   }
 
   private nodeLost(): void {
@@ -95,7 +103,7 @@ export class NodeRedisClusterAdapter extends CallerCluster {
     this.lookLater()
   }
 
-  /** Until every primary is there again, or another in its place. */
+  /** Looks again until every primary is connected again, or another one has its place. */
   protected looked(): void {
     if (this.map.primaries().some(({ isUp }) => !isUp)) this.lookLater()
     else this.mapChanged()
@@ -107,12 +115,12 @@ export class NodeRedisClusterAdapter extends CallerCluster {
     for (let nudge = 0; nudge < MOST_NUDGES && !this.closed && this.cluster.isOpen; nudge++) {
       const key = this.keyThatMoved(owners)
       if (key === undefined) return nudge > 0 ? this.mapChanged() : undefined
-      // Any node but the owner redirects it, and then it makes its map anew. Where it goes to a node that is gone, it stays unanswered.
+      // All nodes except the owner redirect this command, and then the library reads the map again. A dead node does not answer.
       await this.inTime(this.cluster.sendCommand(undefined, true, ['TYPE', key], COMMAND_OPTIONS))
     }
   }
 
-  /** What the Cluster says, whoever answers. */
+  /** Asks one node after the other for the map. */
   private async askOwners(): Promise<Owners | undefined> {
     for (const node of this.map.primaries()) {
       if (!node.isUp) continue
@@ -123,7 +131,7 @@ export class NodeRedisClusterAdapter extends CallerCluster {
     return undefined
   }
 
-  /** A key of which the library does not know the owner. */
+  /** A key for which the library has the wrong node. Undefined: its map is right. */
   private keyThatMoved(owners: Owners): string | undefined {
     const moved = owners.map((owner, slot) => owner !== undefined && this.cluster.slots[slot]?.master.address !== owner)
     if (!moved.includes(true)) return undefined
@@ -131,19 +139,43 @@ export class NodeRedisClusterAdapter extends CallerCluster {
     return undefined
   }
 
-  /** Undefined when it fails, or is not answered in time. */
+  /** Resolves to undefined if the request fails, or is not answered in time. */
   private async inTime(request: Promise<unknown>): Promise<unknown> {
     return within(ANSWER_MS, systemClock, request).catch(() => undefined)
   }
 }
 
-class Node implements ClusterNode {
-  /** Until the client that the first command needed is there, or has taken too long. */
-  private opening: Promise<unknown> | undefined
+/** Has the library make clients for single nodes, when they are first needed. */
+class Openings {
+  /** The clients that are being made. */
+  private readonly underWay = new Map<LibraryNode, Promise<NodeRedisClient>>()
 
+  constructor(private readonly cluster: NodeRedisCluster) {}
+
+  async settled(): Promise<void> {
+    await Promise.allSettled(this.underWay.values())
+  }
+
+  has(node: LibraryNode): boolean {
+    return this.underWay.has(node)
+  }
+
+  /** Calls that come meanwhile share the result. */
+  open(node: LibraryNode): Promise<NodeRedisClient> {
+    const present = this.underWay.get(node)
+    if (present !== undefined) return present
+    const opening = within(OPENING_MS, systemClock, Promise.resolve(this.cluster.nodeClient(node))).finally(() =>
+      this.underWay.delete(node),
+    )
+    this.underWay.set(node, opening)
+    return opening
+  }
+}
+
+class Node implements ClusterNode {
   constructor(
     private readonly node: LibraryNode,
-    private readonly cluster: NodeRedisCluster,
+    private readonly openings: Openings,
   ) {}
 
   get address(): string {
@@ -151,8 +183,8 @@ class Node implements ClusterNode {
   }
 
   get isUp(): boolean {
-    // One that is not there yet is made by the first command.
-    return this.node.client === undefined || this.opening !== undefined || this.ready !== undefined
+    // The first command makes the client if there is none.
+    return this.node.client === undefined || this.openings.has(this.node) || this.ready !== undefined
   }
 
   send(args: readonly string[]): Promise<unknown> {
@@ -165,15 +197,8 @@ class Node implements ClusterNode {
   }
 
   private async sendFirst(args: readonly string[]): Promise<unknown> {
-    this.opening ??= this.open().finally(() => {
-      this.opening = undefined
-    })
-    await this.opening
+    await this.openings.open(this.node)
     if (this.ready === undefined) throw new ClientError('CONNECTION', `${this.address}: not connected`)
     return this.ready.sendCommand(args, COMMAND_OPTIONS)
-  }
-
-  private async open(): Promise<unknown> {
-    return within(OPENING_MS, systemClock, Promise.resolve(this.cluster.nodeClient(this.node)))
   }
 }

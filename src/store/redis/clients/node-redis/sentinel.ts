@@ -1,7 +1,7 @@
 /**
- * The adapter to a caller's node-redis sentinel, of version 5 or 6. Commands go to its client of the primary and not through the library, which
- * would send them again after a loss, and keep them while there is no primary. Messages come over a connection of our own to the same server;
- * both follow when the sentinels name another primary.
+ * The adapter to a caller's node-redis sentinel, of version 5 or 6. Commands go directly to the library's client of the primary. Otherwise
+ * the library would send them again after a lost connection, and keep them while there is no primary. Messages arrive on a connection of
+ * our own to the same server. When the sentinels name another primary, both connections lead to that one.
  */
 
 import { listenTo } from '../common/caller-events.js'
@@ -19,11 +19,12 @@ const HEARD = ['ready', 'error', 'end'] as const
 
 export class NodeRedisSentinelAdapter extends CallerServer {
   readonly library = 'node-redis sentinel'
+  readonly speaksLastBesideMessages = true
   /** The library's client of the primary, while there is one. */
   private primary: NodeRedisClient | undefined
   private unlistenPrimary: (() => void)[] = []
   private seeking = false
-  /** The library is finding out whether another is the primary. */
+  /** The library is finding out whether there is another primary. */
   private asking = false
 
   constructor(private readonly sentinel: NodeRedisSentinel) {
@@ -53,8 +54,9 @@ export class NodeRedisSentinelAdapter extends CallerServer {
   }
 
   /**
-   * The library asks its sentinels anew when a command that went through it fails with READONLY, and ours neither go through it nor fail. This one does, and
-   * would change nothing where it works; then the library sends it to the next primary.
+   * The library asks its sentinels again when one of its own commands fails with READONLY. Our commands don't go through it, and scripts
+   * report such errors in their replies. So this sends a command through the library that fails on a replica, and changes nothing on a
+   * primary.
    */
   override lookAgain(_replyCode?: string, key?: string): void {
     if (this.asking || key === undefined || !this.sentinel.isOpen) return
@@ -91,12 +93,12 @@ export class NodeRedisSentinelAdapter extends CallerServer {
     return new NodeRedisWire(this.primary.duplicate(wireOptions(this.primary.options?.socket, attemptMs)), events)
   }
 
-  /** Asks the library for its client of the primary; the answer comes when there is one. */
+  /** Asks the library for its client of the primary. The answer comes when there is one. */
   private seek(): void {
     if (this.seeking || this.closed || !this.sentinel.isOpen) return
     this.seeking = true
     this.wasOpen = true
-    // In an object, as nothing is known of what a client would be to a promise.
+    // Wrapped in an object, because a promise would look for a method `then` in the client.
     const found = this.sentinel._execute(false, async (primary) => ({ primary }))
     found.then(
       ({ primary }) => {
@@ -126,11 +128,12 @@ export class NodeRedisSentinelAdapter extends CallerServer {
     this.primary = undefined
   }
 
-  /** The primary's connection was lost, or stands again. */
+  /** The connection to the primary was lost, or is open again. */
   private readonly hear = (error?: unknown): void => {
     if (this.isReady) return this.returned()
     if (error !== undefined) this.lastError = error
-    // It connects again by itself, or another takes its place. To ask the library meanwhile would have it ask the sentinels without a pause.
+    // Only wait: the client connects again, or the sentinels name another primary. If we asked the library now, it would ask the sentinels
+    // without a pause.
     this.gone()
   }
 }

@@ -1,38 +1,38 @@
-/** The one form of all that can be said of a connection to a server, however it was written. */
+/** The settings of a connection to a server, in one form, however they were written. */
 
 import { isIPv6 } from 'node:net'
 
-/** What is undefined was not said. */
+/** A setting is undefined if it was not given. */
 export interface ServerSettings {
   readonly host?: string | undefined
   readonly port?: number | undefined
-  /** Of a Unix socket, in place of host and port. */
+  /** The path of a Unix socket, in place of host and port. */
   readonly path?: string | undefined
   readonly tls?: boolean | undefined
   readonly username?: string | undefined
   readonly password?: string | undefined
   readonly database?: number | undefined
-  /** More options of the socket, those of TLS among them. */
+  /** Further options of the socket, including those for TLS. */
   readonly socket?: Readonly<Record<string, unknown>> | undefined
-  /** What else the client takes, as it was given. */
+  /** Further options of the client, unchanged. */
   readonly client?: Readonly<Record<string, unknown>> | undefined
 }
 
-/** Databases are counted from 0. */
+/** The largest number of a database. */
 export const LAST_DATABASE = 2 ** 31 - 1
 
-/** Throws a LockOptionError with this reason, and never with the text that it is about. `part`: what of an address is wrong. */
+/** Throws a LockOptionError with this reason, which must never show the text itself. `part`: the wrong part of an address. */
 export type Refuse = (reason: string, part?: 'port') => never
 
-/** What stands where a value belongs that an environment variable was to give. */
+/** The reason if a value is empty. */
 export const UNSET = 'is empty: perhaps an environment variable is not set'
 
-/** A template or String() makes such a text of a variable that is not set. */
+/** Whether a text comes from a variable that is not set, by a template or `String()`. */
 export function isUnset(text: string): boolean {
   return /^(undefined|null|nan)$/i.test(text)
 }
 
-/** What `own` says, and `base` where it says nothing. An address is one thing: a host goes before a path, and the other way round. */
+/** The settings of `own`, and those of `base` that `own` does not have. A host in `own` replaces a path in `base`. */
 export function combine(base: ServerSettings, own: ServerSettings): ServerSettings {
   const said = Object.fromEntries(Object.entries(own).filter(([, value]) => value !== undefined))
   return {
@@ -49,7 +49,7 @@ export function withoutPlace(settings: ServerSettings): ServerSettings {
   return { ...settings, host: undefined, port: undefined, path: undefined }
 }
 
-/** Without blanks and quotes around it, which a line of an `.env` file may leave there; tabs and line ends are dropped, as in any URL. */
+/** Removes blanks and quotes around a text, which may come from an `.env` file, and all tabs and line ends, as in any URL. */
 export function unwrapped(text: string): string {
   const plain = text.replace(/[\t\r\n]/g, '').trim()
   const quote = plain[0]
@@ -57,7 +57,7 @@ export function unwrapped(text: string): string {
   return isQuoted ? plain.slice(1, -1).trim() : plain
 }
 
-/** `true` and `false` as environment variables, parameters of URLs and other libraries have them; undefined: it is neither. */
+/** Reads `true` and `false` in all forms in which environment variables, URLs and other libraries have them. Undefined: it is neither. */
 export function readSwitch(value: unknown): boolean | undefined {
   if (typeof value === 'boolean') return value
   if (typeof value !== 'string') return undefined
@@ -68,14 +68,16 @@ export function readSwitch(value: unknown): boolean | undefined {
 const FORMS = "must be 'host:port', 'host', a port, the path of a socket, or a URL such as redis://user:password@host:6379/0"
 
 /**
- * `host:port`, `host`, `:port`, `[ipv6]:port`, an IPv6 address, or a port alone. Nothing of it is shown: it may be a password in the wrong place.
+ * Reads `host:port`, `host`, `:port`, `[ipv6]:port`, an IPv6 address, or only a port. Errors don't show the text, because it may be a
+ * misplaced password.
  */
 export function readHost(text: string, refuse: Refuse): { host?: string; port?: number } {
   const place = text.trim()
   if (place === '') refuse('has nothing where a host belongs: perhaps an environment variable is not set')
   if (/^\d+$/.test(place)) return { port: readPort(place, refuse) }
-  if (isIPv6(place)) {
-    // `::1:6379` is an address as well, and hardly what was meant.
+  // An IPv6 address has at least two colons. Checking that first saves 6 ms, which Node.js needs for the first call of `isIPv6`.
+  if (/:.*:/.test(place) && isIPv6(place)) {
+    // `::1:6379` is a valid address, but most likely somebody meant a port.
     if (/:\d{4,}$/.test(place) && isIPv6(place.slice(0, place.lastIndexOf(':')))) refuse('must have brackets: [::1]:6379')
     return { host: place }
   }

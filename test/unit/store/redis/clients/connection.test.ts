@@ -173,6 +173,43 @@ test('subscriptions are renewed before anybody is told that it is up, and say wh
   expect(heard).toEqual(['1', 'restored'])
 })
 
+test('a message that comes at once shows that others can; without one the server is asked', async () => {
+  const s = scene()
+  const wire = await open(s)
+  await s.connection.subscribe('a', listener([]))
+  s.connection.attend()
+  expect([s.connection.looksForMessage, s.clock.pending]).toEqual([false, 0])
+  await s.clock.advance(1_500)
+  expect(s.connection.looksForMessage).toBe(true)
+  s.connection.attend()
+  expect(s.connection.looksForMessage).toBe(false)
+  wire.events.message('a', '1')
+  await s.clock.advance(1_500)
+  expect([wire.sent, s.clock.pending]).toEqual([['+a'], 0])
+  s.connection.attend()
+  await s.clock.advance(1_500)
+  expect([wire.sent, s.clock.pending, s.wires.length]).toEqual([['+a', expect.stringMatching(/^-/)], 0, 1])
+})
+
+test('who may wait for messages gets a new connection within a second when none can come', async () => {
+  const s = scene()
+  const wire = await open(s)
+  await s.connection.subscribe('a', listener([]))
+  wire.unsubscribe = () => new Promise(() => {})
+  await s.clock.advance(1_500)
+  s.connection.attend()
+  await s.clock.advance(750)
+  expect(s.wires).toHaveLength(2)
+  s.last().accept()
+  await s.settled()
+  expect([wire.destroyed, s.wires.length]).toEqual([1, 3])
+  s.last().accept()
+  await s.settled()
+  expect(s.last().sent).toEqual(['+a'])
+  s.connection.close()
+  expect(s.clock.pending).toBe(0)
+})
+
 test('a renewal that is refused is tried again while the connection stands', async () => {
   const s = scene()
   const heard: string[] = []
