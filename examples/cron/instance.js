@@ -1,4 +1,4 @@
-import { createLocksmith } from 'halocksmith'
+import { createLocksmith, isLockError } from 'halocksmith'
 
 const instance = process.argv[2]
 const locksmith = createLocksmith({ url: process.env.REDIS_URL })
@@ -12,8 +12,12 @@ async function report() {
   if (writer !== instance) console.log(`${instance}: skips it, ${writer} has written it`)
 }
 
+function tell(error) {
+  if (!isLockError(error, 'LOCK_CLOSED')) console.error(error) // this instance is being stopped while another one writes
+}
+
 // In place of your scheduler: every three seconds.
-const timer = setInterval(() => report().catch(console.error), 3_000)
+const timer = setInterval(() => report().catch(tell), 3_000)
 
 for (const signal of ['SIGTERM', 'SIGINT']) {
   process.on(signal, () => {
