@@ -66,6 +66,12 @@ const ENTRIES = {
     async () => (await import('./raw-ioredis.mjs')).connectPipelining,
   ),
   'halocksmith-ioredis': onIoredis('ours', 'halocksmith, ioredis', [], async () => (await import('./halocksmith-ioredis.mjs')).connect),
+  'halocksmith-released': onIoredis(
+    'ours',
+    'halocksmith da99270, ioredis',
+    [],
+    async () => (await import('./halocksmith-released.mjs')).connect,
+  ),
   redlock: {
     ...onIoredis('theirs', 'redlock', ['redlock'], async () => (await import('./redlock.mjs')).connect),
     loadQuorum: async () => (await import('./redlock.mjs')).connectQuorum,

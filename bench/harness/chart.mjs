@@ -17,6 +17,7 @@ import { shown } from './table.mjs'
 /**
  * @typedef {object} Panel
  * @property {string} workload
+ * @property {string} [list] of its numbers, to be shown whole and in its order. Default: the libraries on Redis, the best first
  * @property {string} title
  * @property {string} unit
  * @property {'more' | 'less'} better
@@ -32,6 +33,22 @@ const fairness = (/** @type {any} */ one) => (typeof one.jain === 'number' ? `Ja
 
 /** @type {readonly Panel[]} */
 const PANELS = [
+  {
+    workload: 'stores',
+    list: 'alone',
+    title: 'Three stores, alone: acquire + release',
+    unit: 'µs, p50',
+    better: 'less',
+    pick: (one) => one.p50Us,
+  },
+  {
+    workload: 'stores',
+    list: 'crowded',
+    title: 'Three stores, in a crowd',
+    unit: 'cycles/s',
+    better: 'more',
+    pick: (one) => one.cyclesPerSecond,
+  },
   {
     workload: 'one-process',
     title: 'One hot name, 128 claims in one process',
@@ -91,6 +108,11 @@ const PANELS = [
 /** Each library as it comes; the tables have more. */
 const CHARTED = ['raw', 'halocksmith', 'raw-ioredis', 'raw-ioredis-pipelining', 'halocksmith-ioredis', 'redlock', 'redis-semaphore']
 CHARTED.push('redlock-universal', 'simple-redis-mutex', 'verrou')
+/** For those whose titles have no room. */
+const SHORT_TITLES = new Map([
+  ['proper-lockfile', 'proper-lockfile'],
+  ['advisory-lock', 'pg_advisory_lock'],
+])
 
 const MARGIN = 20
 const PANEL_WIDTH = 430
@@ -145,7 +167,7 @@ export function drawChart(report) {
     `<title>halocksmith ${escaped(report.version)} compared with other libraries</title>`,
     `<style>${STYLE}\n</style>`,
     `<rect class="page" x="0.5" y="0.5" width="${WIDTH - 1}" height="${height - 1}" rx="6"/>`,
-    text(MARGIN, 30, 'text head', `halocksmith ${report.version} and other locks in Redis`),
+    text(MARGIN, 30, 'text head', `halocksmith ${report.version} and other locks; in Redis unless a store is named`),
     ...drawn,
     ...foot.map((line, i) => text(MARGIN, top + (i + 0.5) * FOOT_LINE_HEIGHT, 'soft foot', line)),
     '</svg>\n',
@@ -154,15 +176,16 @@ export function drawChart(report) {
 
 /**
  * @param {Panel} panel
- * @param {{ contenders?: any[] } | undefined} numbers
- * @returns {Bar[]} the best first
+ * @param {Record<string, any[]> | undefined} numbers
+ * @returns {Bar[]}
  */
-function barsOf({ better, pick, note = () => '' }, numbers) {
-  const bars = (numbers?.contenders ?? []).flatMap((one) => {
-    const value = CHARTED.includes(one.id) ? pick(one) : undefined
+function barsOf({ list, better, pick, note = () => '' }, numbers) {
+  const bars = (numbers?.[list ?? 'contenders'] ?? []).flatMap((one) => {
+    const value = list !== undefined || CHARTED.includes(one.id) ? pick(one) : undefined
     if (typeof value !== 'number' || !Number.isFinite(value)) return []
-    return [{ label: String(one.title), kind: String(one.kind), value, note: note(one) }]
+    return [{ label: SHORT_TITLES.get(one.id) ?? String(one.title), kind: String(one.kind), value, note: note(one) }]
   })
+  if (list !== undefined) return bars
   return bars.sort((a, b) => (better === 'more' ? b.value - a.value : a.value - b.value))
 }
 

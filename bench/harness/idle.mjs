@@ -43,10 +43,14 @@ export async function watchIdle(
   const workers = await startWorkers(new Array(processes + 1).fill({ id, url: placeOf(contender, server) }))
   const [holder, ...others] = /** @type {[typeof workers[0], ...typeof workers]} */ (workers)
   const probe = { name: `probe of ${id}`, claims: 2, workMs: 1, durationMs: 100 }
-  const inside = await commandsInScripts(server, () => callAll(others, 'contend', probe))
+  const inside = await commandsInScripts(server, async () => {
+    await callAll(others, 'contend', probe)
+    await holder.call('hold')
+    // Who waits for long looks who holds the name.
+    await holder.call('waiting')
+  })
   const traffic = await Traffic.open(server, inside)
 
-  await holder.call('hold')
   await callAll(others, 'wait', waiters / processes)
   const { waiting, isSteady } = await settle(holder, known ?? processes, settleMs)
   if (known === undefined && !isSteady) throw new Error(`${waiting} claims wait after ${settleMs} ms, and not all do yet`)

@@ -5,6 +5,7 @@
  *     <!-- bench figures: latency, network -->   what was measured, without the goals
  *     <!-- bench tables: lead -->                the tables as they were printed; `quorum/1` is the first of several
  *     <!-- bench machine -->                     when, where and with what; `machine: file` is that of a group
+ *     <!-- bench method: stores -->              the same in short, without libraries
  *
  * Each goes on until the next `<!-- end -->`. The numbers of a group alone renew what is of that group.
  */
@@ -56,6 +57,8 @@ function isOfGroup(name, { group, workloads }) {
 /** @type {Record<string, (report: Report, of: readonly string[]) => string>} */
 const WRITERS = {
   machine: ({ measuredAt, machine }) => `Measured ${measuredAt.slice(0, 10)}: ${machineLine(machine)}.`,
+  method: ({ measuredAt, machine: { cores, cpu, node } }) =>
+    `Measured ${measuredAt.slice(0, 10)}, in turns, with Node ${node} and all servers on the same ${cores} cores (${cpu}).`,
   figures(report, of) {
     const figures = of.flatMap((workload) => measuredIn(report, workload).figures.map((/** @type {any} */ one) => ({ ...one, workload })))
     const rows = figures.map(({ workload, what, measured, unit }, i) => {

@@ -8,6 +8,8 @@ import { median } from './stats.mjs'
 
 /** One that takes longer is ended, and the benchmark with it. */
 const PATIENCE_MS = 60_000
+/** Node reads extra certificates at each start, which takes longer than what is measured here. */
+const ENV = { ...process.env, NODE_EXTRA_CA_CERTS: undefined }
 
 /**
  * @typedef {object} Program
@@ -37,6 +39,6 @@ export async function comparePrograms(programs, rounds) {
 /** @param {Program} program */
 async function start({ file = process.execPath, args }) {
   const startedMs = performance.now()
-  await promisify(execFile)(file, args, { cwd: BENCH_FOLDER, timeout: PATIENCE_MS })
+  await promisify(execFile)(file, args, { cwd: BENCH_FOLDER, env: ENV, timeout: PATIENCE_MS })
   return performance.now() - startedMs
 }

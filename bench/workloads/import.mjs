@@ -1,8 +1,6 @@
 // @ts-check
 /** How much longer a process takes to start that loads a library, and until it has been granted its first lock: what functions and command lines have. */
-import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { promisify } from 'node:util'
 import { contenders } from '../contenders/index.mjs'
 import { measuredOnly } from '../harness/compare.mjs'
 import { missingPackages } from '../harness/packages.mjs'
@@ -26,11 +24,12 @@ const LIMITS_MS = new Map([
   [OURS, 15],
   [CONNECTED, 60],
 ])
-/** As many in a quick run as in a full one: a process that the machine holds up takes three times as long, and of three rounds that may be two. */
-const ROUNDS = 7
+/** The first lock against redlock's, each above bare Node. */
+const FIRST_LOCK_LIMIT = 1
+/** Many rounds even in a quick run: a process that the machine holds up takes three times as long, and of three rounds that may be two. */
 const EFFORT = {
-  full: { rounds: ROUNDS, libraries: LIBRARIES, lockers: LOCKERS },
-  quick: { rounds: ROUNDS, libraries: [], lockers: LOCKERS.slice(0, 1) },
+  full: { rounds: 21, libraries: LIBRARIES, lockers: LOCKERS },
+  quick: { rounds: 7, libraries: [], lockers: LOCKERS.slice(0, 1) },
   tiny: { rounds: 1, libraries: [], lockers: LOCKERS.slice(0, 1) },
 }
 
@@ -52,11 +51,11 @@ export async function run({ server, effort }) {
   const { rounds, libraries, lockers } = EFFORT[effort]
   const present = libraries.filter(({ packages }) => missingPackages(packages).length === 0)
   const loading = `require(${JSON.stringify(MAIN)})`
-  const connecting = (await loadedLater(server.url)).map((file) => `; require(${JSON.stringify(file)})`).join('')
+  const making = `${loading}.createLocksmith({ url: ${JSON.stringify(server.url)} }); process.exit()`
   const imports = [
     { id: 'bare', title: 'bare Node', code: '' },
     { id: OURS, title: 'halocksmith', code: loading },
-    { id: CONNECTED, title: 'halocksmith with its Redis client, which it loads at its first use', code: loading + connecting },
+    { id: CONNECTED, title: 'halocksmith and a locksmith for Redis', code: making },
     ...present,
   ].map(({ id, title: who, code }) => ({ id, title: who, args: ['-e', code] }))
   const { present: locking, notes } = await contenders(lockers)
@@ -78,6 +77,10 @@ export async function run({ server, effort }) {
     const limit = LIMITS_MS.get(id)
     return limit === undefined ? [] : [{ what: `start with ${who}, above bare Node`, measured: aboveBareMs, limit, unit: 'ms' }]
   })
+  const redlockMs = firstLock.find(({ id }) => id === 'redlock')?.aboveBareMs ?? Number.NaN
+  for (const { title: who, aboveBareMs } of firstLock.filter(({ kind }) => kind === 'ours')) {
+    figures.push({ what: `first lock of ${who}, against redlock`, measured: aboveBareMs / redlockMs, limit: FIRST_LOCK_LIMIT, unit: '×' })
+  }
   const absent = libraries.filter((one) => !present.includes(one)).map((one) => `Left out: ${one.title} (not installed).`)
   return {
     tables,
@@ -97,26 +100,6 @@ const locker = await connect(${JSON.stringify(url)})
 const held = await locker.acquire('first of ${id}')
 await held.release()
 process.exit()`
-}
-
-/**
- * The files that it loads when it is first used. Each stands for those that it loads in turn.
- *
- * @param {string} url
- * @returns {Promise<string[]>}
- */
-async function loadedLater(url) {
-  const code = `const { createLocksmith } = require(${JSON.stringify(MAIN)})
-const known = new Set(Object.values(require.cache))
-const cover = (file) => !known.has(file) && known.add(file) && file.children.forEach(cover)
-createLocksmith({ url: ${JSON.stringify(url)} }).acquire('first').then(async (held) => {
-  await held.release()
-  const later = Object.values(require.cache).filter((file) => !known.has(file) && (cover(file), true))
-  console.log(JSON.stringify(later.map(({ id }) => id)))
-  process.exit()
-})`
-  const { stdout } = await promisify(execFile)(process.execPath, ['-e', code])
-  return JSON.parse(stdout)
 }
 
 /** Nothing is measured in workers. */

@@ -32,9 +32,11 @@ import * as postgresOnce from './postgres-once.mjs'
 import * as postgresQueue from './postgres-queue.mjs'
 import * as postgresWaiters from './postgres-waiters.mjs'
 import * as quorum from './quorum.mjs'
+import * as released from './released.mjs'
 import * as scale from './scale.mjs'
 import * as semaphore from './semaphore.mjs'
 import * as serverTime from './server-time.mjs'
+import * as storeCapacity from './store-capacity.mjs'
 import * as stores from './stores.mjs'
 import * as throughput from './throughput.mjs'
 
@@ -73,7 +75,7 @@ import * as throughput from './throughput.mjs'
 
 /** @type {Readonly<Record<string, readonly Workload[]>>} those that one word stands for */
 export const groups = {
-  stores: [stores],
+  stores: [stores, storeCapacity],
   file: [fileCycle, fileCommand, fileHandOver, fileContention, fileWaiters, fileKilled, fileHeld, fileQueue, fileNames],
   postgres: [
     postgresCycle,
@@ -91,6 +93,7 @@ export const groups = {
 export const workloads = [
   latency,
   network,
+  released,
   throughput,
   serverTime,
   oneProcess,

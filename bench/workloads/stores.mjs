@@ -5,6 +5,7 @@ import { compareCrews, makeWorker as makeCrowded } from '../harness/crew.mjs'
 import { contendersOnPostgres } from '../harness/databases.mjs'
 import { compareLoneCycles } from '../harness/lone-cycles.mjs'
 import { makeWorker as makeLone } from '../harness/one-by-one.mjs'
+import * as fileCommand from './file-command.mjs'
 
 export const name = 'stores'
 export const title = 'Three stores side by side'
@@ -14,6 +15,11 @@ const CONTENDERS = [
   ...['halocksmith-postgres', 'advisory-lock'],
   ...['halocksmith', 'redlock', 'redis-semaphore'],
 ]
+/** Programs of `file-command`, as the table names them. */
+const COMMANDS = new Map([
+  ['halocksmith-file', '`halocksmith run`, whole command'],
+  ['flock', '`flock`, whole command'],
+])
 /** Where each client keeps its locks. */
 const STORES = { file: 'a file', pg: 'PostgreSQL', 'node-redis': 'Redis', ioredis: 'Redis' }
 /** So few that each was met before: in PostgreSQL a new one takes a statement more. */
@@ -32,23 +38,29 @@ export async function run(bench) {
   const { present, notes } = await contendersOnPostgres(bench, CONTENDERS, { waitsForDisk: true })
   const alone = await compareLoneCycles(bench, present, { ...effort, names: NAMES, isOnOneCore: false })
   const crowded = await compareCrews(bench, present, { ...effort, workMs: WORK_MS })
+  const commands = await fileCommand.run(bench)
+  const inPrograms = present.map((one, i) => [
+    STORES[one.client],
+    one.title,
+    (alone.all[i]?.p50Us ?? Number.NaN) / 1_000,
+    crowded[i]?.cyclesPerSecond ?? Number.NaN,
+    crowded[i]?.longestWaitMs ?? Number.NaN,
+  ])
+  const inScripts = commands.numbers.programs.flatMap(({ id, totalMs }) => {
+    const who = COMMANDS.get(id)
+    return who === undefined ? [] : [[STORES.file, who, totalMs, Number.NaN, Number.NaN]]
+  })
   const { processes, claims } = effort.crowd
   return {
     tables: [
       {
         title: `Alone: nobody else wants the lock. In a crowd: ${claims} claims in each of ${processes} processes want the same lock, and keep it for ${WORK_MS} ms.`,
         columns: ['locks in', '', 'alone: ms to acquire and release', 'in a crowd: locks a second', 'longest wait, ms'],
-        rows: present.map((one, i) => [
-          STORES[one.client],
-          one.title,
-          (alone.all[i]?.p50Us ?? Number.NaN) / 1_000,
-          crowded[i]?.cyclesPerSecond ?? Number.NaN,
-          crowded[i]?.longestWaitMs ?? Number.NaN,
-        ]),
+        rows: [...inPrograms, ...inScripts],
       },
     ],
     figures: [],
-    notes: [...notes, ...alone.notes],
+    notes: [...new Set([...notes, ...alone.notes, ...commands.notes])],
     numbers: { alone: alone.all, crowded },
   }
 }

@@ -15,6 +15,7 @@ import { hasSqlite } from '../../../scripts/find-sqlite.mjs'
 const WORKLOADS = [
   'latency',
   'network',
+  'released',
   'throughput',
   'server-time',
   'one-process',
@@ -57,11 +58,11 @@ const POSTGRES_WORKLOADS = [
   'postgres-names',
   'postgres-bloat',
 ]
-const ALL = [...WORKLOADS, 'stores', ...FILE_WORKLOADS, ...POSTGRES_WORKLOADS]
+const ALL = [...WORKLOADS, 'stores', 'store-capacity', ...FILE_WORKLOADS, ...POSTGRES_WORKLOADS]
 
 /** Of those, the figures are comparisons with other libraries, or there is none. */
 const NO_FIGURE_ALONE = [
-  ...['network', 'server-time', 'semaphore', 'cluster', 'stores'],
+  ...['network', 'released', 'server-time', 'semaphore', 'cluster', 'stores', 'store-capacity'],
   ...(hasSqlite() ? [] : FILE_WORKLOADS),
   ...(whyNoPostgres() === undefined ? [] : POSTGRES_WORKLOADS),
 ]

@@ -52,6 +52,12 @@ test('it is well-formed, and says when, where and with what it was measured', ()
 })
 
 describe('bars', () => {
+  test('of the three stores keep their order, so that each stands beside its own rivals', () => {
+    const inFile = { ...theirs, id: 'proper-lockfile', p50Us: 300 }
+    const svg = drawChart(report({ stores: { alone: [inFile, { ...ours, p50Us: 100 }, { ...theirs, p50Us: 200 }] } }))
+    expect(barsOf(svg).map(([kind]) => kind)).toEqual(['theirs', 'ours', 'theirs'])
+  })
+
   test('there is one for each number of a panel, the best first, as long as the number is large', () => {
     const contenders = [
       { ...theirs, cyclesPerSecond: 100, longestWaitMs: 1_000 },
