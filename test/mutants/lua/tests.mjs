@@ -17,7 +17,7 @@ const TESTS = [
   ['setnx', ['test/integration/setnx.test.ts']],
   ['mark-voter', [VOTER, FULL_MEMORY]],
   ['includes/voter', [VOTER, DATES]],
-  ['short/acquire', [CONFORMANCE, SCRIPTS, 'test/integration/keys-of-v2.test.ts', CONFLICTS, OTHERS]],
+  ['short/acquire', [CONFORMANCE, SCRIPTS, 'test/integration/keys-of-v2.test.ts', CONFLICTS, FULL_MEMORY, OTHERS]],
   ['', [CONFORMANCE, SCRIPTS, VOTER, FULL_MEMORY, CONFLICTS, DATES, DATA, 'test/long/faults/server-memory.test.ts', OTHERS]],
 ]
 

@@ -52,7 +52,7 @@ export async function runTypeScriptMutants(selection, report) {
     timeoutMS: 5_000,
     reporters: ['progress-append-only'],
     tempDirName: join(tmpdir(), `halocksmith-stryker-${process.pid}`),
-    ignorePatterns: ['bench', 'demo', 'dist', 'docs'],
+    ignorePatterns: ['bench', 'demo', 'docs'],
     // Its own type checks need TypeScript's old API; vitest takes the types away by itself.
     tsconfigFile: 'none.json',
     disableTypeChecks: false,

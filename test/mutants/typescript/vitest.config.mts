@@ -2,15 +2,15 @@ import { defineConfig } from 'vitest/config'
 
 /**
  * The tests that reach the core in one process and take milliseconds: with time that they move by hand where it matters, on a real Redis where a whole
- * locksmith is looked at. None needs the built package.
+ * locksmith is looked at. Of the built package they need nothing but the program of the thread that renews leases.
  */
 export default defineConfig({
   test: {
     include: [
-      'test/unit/{acquire,lease,locks,locksmith,options,util}/**/*.test.ts',
+      'test/unit/{acquire,fence,lease,locks,locksmith,options,util}/**/*.test.ts',
       'test/unit/store/**/*.test.ts',
       'test/conformance/{document,memory}-store.test.ts',
-      'test/integration/{api,downgrade,once,options,reentrant,sharing,using,web-locks,web-locks-arguments,web-locks-steal,web-locks-trouble}.test.ts',
+      'test/integration/{api,downgrade,file/loop,lead,once,once-results,operators,options,reentrant,reentrant-beside,sharing,using,web-locks,web-locks-arguments,web-locks-steal,web-locks-trouble}.test.ts',
     ],
     globalSetup: './test/support/global-setup.ts',
     testTimeout: 20_000,
