@@ -5,10 +5,10 @@ import { read } from '../tidy/tree.js'
 import { run } from './run.js'
 
 const LIBRARY = /^(dist\/.*\.(js|cjs|mjs|d\.ts|d\.cts|d\.mts)|package\.json|LICENSE)$/
-// test/tidy/package.test.ts sees to it that what they link to is there.
-const PAGES = /^([A-Z]+\.md|(bench|docs|model|test)\/.*)$/
+// test/tidy/package.test.ts has the exact list, and sees to it that what they link to is there.
+const PAGES = /^((README|CHANGELOG)\.md|docs\/[^/]+\.(md|png|svg))$/
 
-test('the package has the built library and its pages with what they link to, and nothing else', () => {
+test('the package has the built library and the pages for its users, and nothing else', () => {
   const packed = inject('packed')
   expect(packed.filter((path) => !LIBRARY.test(path) && !PAGES.test(path))).toEqual([])
   expect(packed).toEqual(expect.arrayContaining(['LICENSE', 'README.md', 'CHANGELOG.md', 'package.json']))

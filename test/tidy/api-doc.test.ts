@@ -13,7 +13,7 @@ import * as clients from '../../src/store/redis/clients/index.js'
 import * as testing from '../../src/testing/index.js'
 import { filesIn, read } from './tree.js'
 
-/** docs/api.md has everything that the package offers, and nothing else: exports, options with their defaults, members, errors, events, warnings. */
+/** The pages have everything that the package offers, and nothing else: exports, options with their defaults, members, errors, events, warnings. */
 
 const ERROR_CODE = /\bLOCK_[A-Z_]+\b/g
 const sources = filesIn('src', '.ts')
@@ -150,10 +150,11 @@ const CHECKS: Check[] = [
   ['warning codes', warnings, firstCells('Warnings', 'code')],
 ]
 
-const page = read('docs/api.md')
+/** The reference of the v2 API is for those who upgrade. */
+const page = read('docs/api.md') + read('docs/upgrading.md')
 const sorted = (names: readonly string[]): string[] => [...new Set(names)].sort()
 
-test.each(CHECKS)('docs/api.md has the %s', (_, offered, documented) => {
+test.each(CHECKS)('the pages have the %s', (_, offered, documented) => {
   expect(sorted(documented(page))).toEqual(sorted(offered))
   expect(offered).not.toEqual([])
 })

@@ -27,8 +27,8 @@ const findings = (file: string, text: string): string[] =>
     )
 
 test('nothing unfinished, no paths of one machine', () => {
-  // Checksums may spell anything.
-  const files = projectFiles().filter((file) => !file.endsWith('package-lock.json'))
+  // Checksums and compressed bytes may spell anything.
+  const files = projectFiles().filter((file) => !/package-lock\.json$|\.br$/.test(file))
   expect(files).toContain('package.json')
   expect(files.flatMap((file) => findings(file, read(file)))).toEqual([])
 })

@@ -38,7 +38,7 @@ function loadedAfter(work: string, env: NodeJS.ProcessEnv = {}): string[] {
   return JSON.parse(execFileSync(process.execPath, ['-e', program], { cwd: root, encoding: 'utf8', env: { ...usual, ...env } })) as string[]
 }
 const foundIn = (files: readonly string[], parts: readonly string[]): string[] =>
-  parts.filter((part) => files.some((file) => file.includes(part)))
+  parts.filter((part) => files.some((file) => file.replace(root, '').includes(part)))
 
 test('importing the package loads next to nothing', () => {
   const files = loadedAfter('')

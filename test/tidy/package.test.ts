@@ -1,10 +1,11 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
+import { posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { npm } from '../package/run.js'
 import { deadLinks } from './links.js'
-import { read } from './tree.js'
+import { projectFiles, read } from './tree.js'
 
 // What npm test has built, loaded by its name as a program does. Its types are the business of scripts/check-types.mjs.
 
@@ -94,10 +95,18 @@ test('installing it runs nothing', () => {
 describe('in the package', async () => {
   const [{ files }] = JSON.parse(await npm(root, 'pack', '--dry-run', '--json', '--ignore-scripts'))
   const packed: string[] = files.map(({ path }: { path: string }) => path)
-  const isPacked = (path: string): boolean => packed.some((file) => file === path || file.startsWith(`${path.replace(/\/$/, '')}/`))
+  const pages = packed.filter((file) => file.endsWith('.md'))
 
-  // Where one does not, its target is missing from `files` in package.json.
-  test.each(packed.filter((file) => file.endsWith('.md')))('every link of %s leads somewhere', (page) => {
-    expect(deadLinks(page, read(page), isPacked)).toEqual([])
+  test('are the pages for users, and the pictures that they show', () => {
+    const manual = projectFiles().filter((file) => /^(README|CHANGELOG|docs\/[^/]+)\.md$/.test(file))
+    const shown = manual.flatMap((page) =>
+      Array.from(read(page).matchAll(/!\[[^\]]*\]\(([^)]+)\)/g), ([, path = '']) => posix.join(posix.dirname(page), path)),
+    )
+    const others = packed.filter((file) => !file.startsWith('dist/') && !['package.json', 'LICENSE'].includes(file))
+    expect(others.sort()).toEqual([...new Set([...manual, ...shown])].sort())
+  })
+
+  test.each(pages)('every link of %s leads to a file that is there', (page) => {
+    expect(deadLinks(page, read(page), (path) => packed.includes(path))).toEqual([])
   })
 })
