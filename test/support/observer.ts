@@ -88,6 +88,11 @@ export class Observer {
     await this.seen(name, ({ held }) => held.length === 0, { what: `nobody holds '${name}'`, timeoutMs })
   }
 
+  /** Resolves when nobody holds a name or waits for it. */
+  async unused(name: string): Promise<void> {
+    await this.seen(name, ({ held, pending }) => held.length + pending.length === 0, { what: `nobody uses '${name}'`, timeoutMs: 10_000 })
+  }
+
   /** Resolves when the lease of a process, which does not renew it, ends within `leftMs`. */
   async expiringWithin(name: string, pid: number, leftMs: number): Promise<void> {
     await until(async () => (await this.leaseEnd(name, pid)).expiresInMs <= leftMs, {

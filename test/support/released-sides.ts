@@ -256,7 +256,12 @@ const CONTENDED: [string, (older: boolean) => Recipe, number][] = [
 const OF_TWO_LIMITS: typeof CONTENDED = [['a semaphore with two limits', (older) => ({ kind: 'semaphore', limit: older ? 2 : 4 }), 4]]
 
 /** @param canChangeLimit the older one lets claims with another limit wait */
-export function testContention(sides: () => Sides, canChangeLimit: boolean, expectClean = async (): Promise<void> => {}): void {
+export function testContention(
+  sides: () => Sides,
+  observer: Observer,
+  canChangeLimit: boolean,
+  expectClean = async (): Promise<void> => {},
+): void {
   const contended = canChangeLimit ? [...CONTENDED, ...OF_TWO_LIMITS] : CONTENDED
   test.each(contended)('they contend for %s, and nobody is inside who must not be', async (_what, recipeOf, limit) => {
     const { older, newer } = sides()
@@ -277,6 +282,8 @@ export function testContention(sides: () => Sides, canChangeLimit: boolean, expe
     expectNoTrouble(await reports)
     tail.read()
     expect(checkIntervals(tail.records, limit).violations).toEqual([])
+    // Aborted claims are withdrawn in the background. A reader that is left would be in conflict with the semaphore of the next test.
+    await observer.unused('n')
     await expectClean()
   })
 }

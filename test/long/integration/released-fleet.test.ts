@@ -33,7 +33,7 @@ describe.each(RELEASES)('$commit and this version', (release) => {
   testHandOver(sides, observer)
   const isLikeThis = ON_ALL_STORES.includes(release)
   if (isLikeThis) testTogether(sides, observer)
-  testContention(sides, isLikeThis, () => redis.expectOnlyTokens())
+  testContention(sides, observer, isLikeThis, () => redis.expectOnlyTokens())
 
   describe('names that this version uses as the older can not', () => {
     test('of once: the older waits in the same queue, is woken at once, and sees who is there', async () => {

@@ -18,7 +18,7 @@ describe('in a folder', () => {
   const observer = useObserver(place)
   describe.each(ON_ALL_STORES)('$commit and this version', (release) => {
     const sides = useSides(release, place)
-    testContention(sides, true)
+    testContention(sides, observer, true)
     testDeath(sides, observer, HEIR_MS)
   })
 })
@@ -29,7 +29,7 @@ describe('in PostgreSQL', () => {
   const observer = useObserver(postgres)
   describe.each(ON_ALL_STORES)('$commit and this version', (release) => {
     const sides = useSides(release, postgres)
-    testContention(sides, true)
+    testContention(sides, observer, true)
     testDeath(sides, observer, LEASES_MS + HAND_OFF_MS)
   })
 })
