@@ -31,8 +31,20 @@ export type Verdict =
   /** The seat was kept for the next claim, which did not come. */
   | { readonly is: 'unclaimed' }
 
+/** The store's messages for this session. */
+export interface Messages {
+  /** Whether they arrive. */
+  readonly isReady: boolean
+  /** Subscribes, and resolves when they arrive. Undefined: they do already. */
+  ready(): Promise<void> | undefined
+}
+
 export class Asking {
   private readonly spares = new SpareTokens()
+  /** A claim has needed messages, so there are no more scouts. */
+  private needsMessages = false
+  /** While a scout is under way: its name, and the seats for that name that must not overtake it. */
+  private scouting: { readonly name: string; readonly behind: Seat[] } | undefined
 
   constructor(
     private readonly store: LockStore,
@@ -40,8 +52,7 @@ export class Asking {
     private readonly decide: (seat: Seat, verdict: Verdict) => void,
     private readonly takingBack: TakingBack,
     private readonly outage: Outage,
-    /** Resolves when messages arrive for this session. Undefined: they do already. */
-    private readonly whenListening: () => Promise<void> | undefined,
+    private readonly messages: Messages,
     /** Called from time to time for a claim that has waited for a while. */
     private readonly waitsLong: (pending: PendingClaim) => void,
     /** Adds to a claimant's text how many claims share the seat. */
@@ -52,10 +63,33 @@ export class Asking {
   ask(seat: Seat): void {
     if (seat.asking || seat.over) return
     seat.asking = true
-    const listening = this.store.listensLater === true ? undefined : this.whenListening()
+    if (this.scouting?.name === seat.request.name) this.scouting.behind.push(seat)
+    else if (this.messages.isReady) this.request(seat)
+    else if (this.store.listensLater === true && !this.needsMessages && this.scouting === undefined) this.scout(seat)
+    else this.requestWhenListening(seat)
+  }
+
+  /** Subscribes before asking. Otherwise a grant could be missed, and the server could not tell a waiter from one whose process has ended. */
+  private requestWhenListening(seat: Seat): void {
+    this.needsMessages = true
+    const listening = this.messages.ready()
     if (listening === undefined) this.request(seat)
-    // Subscribe before asking, or a grant between the two would be missed.
     else listening.then(() => this.request(seat)).catch((error) => this.failed(seat, error))
+  }
+
+  /** Asks for the lock only, without a place in the queue. That needs no messages, so a free lock does not wait for the subscription. */
+  private scout(seat: Seat): void {
+    this.scouting = { name: seat.request.name, behind: [] }
+    seat.isScout = true
+    this.request(seat)
+  }
+
+  /** A scout was answered, or has failed. */
+  private endScouting(seat: Seat): void {
+    const behind = this.scouting?.behind ?? []
+    this.scouting = undefined
+    if (behind.length > 0) seat.pending.queue?.askForFailed()
+    for (const next of behind) this.requestWhenListening(next)
   }
 
   private request(seat: Seat): void {
@@ -65,32 +99,49 @@ export class Asking {
     seat.shownInfo = seat.pending.shownInfo
     const claims = seat.pending.queue?.tellClaims(seat) ?? 1
     seat.request.info = claims > 1 ? this.withClaims(seat.shownInfo, claims) : seat.shownInfo
-    this.store.acquire(seat.request).then(
+    const { isScout } = seat
+    this.store.acquire(isScout ? { ...seat.request, queue: false } : seat.request).then(
       (reply) => {
-        seat.asking = false
+        seat.isScout = false
         seat.stray ||= reply.isRepeated === true
-        this.takingBack.answered(seat, reply.status)
-        if (seat.over) return
-        this.answered(seat, reply)
-        if (!seat.askAgain) return
-        seat.askAgain = false
-        this.ask(seat)
+        if (isScout && reply.status === 'busy' && seat.request.queue && !seat.over) this.askForPlace(seat)
+        else this.replied(seat, reply)
+        if (isScout) this.endScouting(seat)
       },
       (error) => {
+        seat.isScout = false
+        // Messages also tell when the server is back.
+        this.needsMessages = true
         // A refusal is an answer. After any other error, the request may still reach the server.
         if (!(error instanceof StoreFailure && error.kind === 'refused')) seat.stray = true
         this.failed(seat, error)
+        if (isScout) this.endScouting(seat)
       },
     )
+  }
+
+  /** A scout has found the lock busy. */
+  private askForPlace(seat: Seat): void {
+    seat.pending.queue?.noteAnswer()
+    // The server has nothing of this seat that would have to be withdrawn.
+    if (!seat.stray) seat.askedAtMs = undefined
+    this.requestWhenListening(seat)
+  }
+
+  private replied(seat: Seat, reply: ClaimReply): void {
+    seat.asking = false
+    this.takingBack.answered(seat, reply.status)
+    if (seat.over) return
+    this.answered(seat, reply)
+    if (!seat.askAgain) return
+    seat.askAgain = false
+    this.ask(seat)
   }
 
   private answered(seat: Seat, reply: ClaimReply): void {
     const { queue, claim } = seat.pending
     seat.failures = 0
-    if (queue !== undefined) {
-      queue.answered = true
-      queue.problem = undefined
-    }
+    queue?.noteAnswer()
     if (reply.status === 'waiting') return this.wait(seat, reply)
     if (reply.status === 'granted') return this.grant(seat, reply, false)
     if (seat.isFree) return this.decide(seat, { is: 'unclaimed' })
@@ -108,8 +159,6 @@ export class Asking {
 
   private wait(seat: Seat, { ticket, nextEndMs, waiters, newTicket, patience = 1 }: Extract<ClaimReply, { status: 'waiting' }>): void {
     const { pending } = seat
-    // If messages do not arrive yet, this begins it, and the claim asks again when they do.
-    void this.whenListening()
     pending.announce()
     seat.request.ticket = ticket
     const queue = pending.queue as NameQueue

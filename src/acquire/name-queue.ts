@@ -121,6 +121,11 @@ export class NameQueue {
     return newTicket + Math.ceil((startedAtMs - atMs) * 1_000)
   }
 
+  noteAnswer(): void {
+    this.answered = true
+    this.problem = undefined
+  }
+
   /** A request for one of the seats has failed. */
   noteFailure(problem: StoreFailure): void {
     this.problem = problem
@@ -231,7 +236,9 @@ export class Seat {
   readonly request: Mutable<ClaimRequest>
   /** A request is under way. */
   asking = false
-  /** When the last request was sent. Undefined: none was. */
+  /** The request under way asks for no place in the queue, because messages do not arrive yet. */
+  isScout = false
+  /** When the last request was sent. Undefined: none was that can have left something on the server. */
   askedAtMs: number | undefined
   /** Something has changed while a request was under way, and its answer may be older than that. */
   askAgain = false

@@ -28,7 +28,7 @@ export class TakingBack {
   /** Gives up a seat that no claim needs any more. */
   leave(seat: Seat): void {
     // A single attempt leaves nothing on the server unless it succeeds. So wait for its answer: a withdrawal now would leave a mark for the id.
-    if (seat.asking && seat.askedAtMs !== undefined && !seat.request.queue) this.unwanted.add(seat)
+    if (seat.asking && seat.askedAtMs !== undefined && (seat.isScout || !seat.request.queue)) this.unwanted.add(seat)
     else this.withdraw(seat)
   }
 

@@ -16,7 +16,7 @@ import { type Clock, systemClock } from '../util/clock.js'
 import { within } from '../util/context.js'
 import { anchor, KeepAlive } from '../util/keep-alive.js'
 import { setImmediate } from '../util/node.js'
-import { Asking, type Verdict } from './asking.js'
+import { Asking, type Messages, type Verdict } from './asking.js'
 import { Checks } from './check-timer.js'
 import { type Claim, type Granted, isSame, type Known, type Patience } from './claim.js'
 import { Deadlines } from './deadlines.js'
@@ -45,8 +45,7 @@ export class WaitingRoom {
     private readonly session: string,
     private readonly clock: Clock,
     private readonly limits: HandOverLimits,
-    /** Resolves when messages arrive for this session. Undefined: they do already. */
-    whenListening: () => Promise<void> | undefined,
+    messages: Messages,
     /** Called from time to time for a claim that has waited for a while. */
     waitsLong: (pending: PendingClaim) => void = () => {},
     /** Adds to a claimant's text how many claims share its seat. */
@@ -64,7 +63,7 @@ export class WaitingRoom {
       (seat, verdict) => this.decide(seat, verdict),
       this.takingBack,
       this.outage,
-      whenListening,
+      messages,
       waitsLong,
       withClaims,
     )

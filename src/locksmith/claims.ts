@@ -92,7 +92,7 @@ export class Claims implements ClaimRunner {
       longWaits.look(pending)
       deadlocks.look(pending)
     }
-    this.room = new WaitingRoom(store, this.session, clock, limits, () => subscription.ready(), waitsLong, withClaims)
+    this.room = new WaitingRoom(store, this.session, clock, limits, subscription, waitsLong, withClaims)
     const handOver = (name: string, tenure: Tenure, nowMs: number) => this.room.handOver(name, tenure, nowMs)
     this.holding = { store, clock, keeper: this.keeper, handOver, releasing: this.releasing }
   }

@@ -1,5 +1,6 @@
 /** Receives the store's messages for a locksmith, and passes them on to its waiting claims and held locks. */
 
+import type { Messages } from '../acquire/asking.js'
 import type { WaitingRoom } from '../acquire/waiting-room.js'
 import type { Keeper } from '../lease/keeper.js'
 import type { LockStore, SessionListener } from '../store/store.js'
@@ -12,9 +13,9 @@ const SOON_MS = 100
 /** When to try again after a failure, if a lock is still held. */
 const TRY_AGAIN_MS = 1_000
 
-export class Subscription {
+export class Subscription implements Messages {
   private beginning: Promise<void> | undefined
-  private isReady = false
+  isReady = false
   private timer: Timer | undefined
   private closed = false
   private end: (() => Promise<void>) | undefined
@@ -58,21 +59,20 @@ export class Subscription {
         if (this.closed) return void end().catch(() => undefined)
         this.end = end
         this.isReady = true
-        if (isLate) this.catchUp()
+        if (isLate) this.verifyLocks()
       },
       (error) => {
         this.beginning = undefined
         throw error
       },
     )
-    // No claim waits for this promise then. The claims' own requests fail too, and say why.
+    // Perhaps no claim waits for this promise. Renewals fail too, and say why.
     if (isLate) beginning.catch(() => this.keeper.isEmpty || this.soon(TRY_AGAIN_MS))
     return beginning
   }
 
-  /** Claims were made before messages arrived: waiting ones ask again, so that they are woken from now on, and held locks may have been taken away. */
-  private catchUp(): void {
-    this.room().onRestored()
+  /** Locks that were granted before messages arrived may have been taken away without a word. */
+  private verifyLocks(): void {
     // A lock that was passed on belongs to another process.
     for (const { id, isPassedOn } of this.keeper.leases) if (!isPassedOn) this.keeper.verify(id)
   }
@@ -91,9 +91,9 @@ export class Subscription {
       },
       othersWait: (id) => room.onOthersWait(id),
       restored: (isFirst = false) => {
+        room.onRestored()
         keeper.recheck()
-        if (isFirst) this.catchUp()
-        else room.onRestored()
+        if (isFirst) this.verifyLocks()
       },
       disconnected: (error, elsewhere) => {
         room.onDisconnected(error)

@@ -260,8 +260,8 @@ export interface LockStore {
    */
   readonly guardRow?: ((name: string) => GuardRow) | undefined
   /**
-   * Whether claims may be made before {@link listen} has resolved, so that a free lock need not wait for a subscription. Claims that wait
-   * by then ask once more. Absent: false.
+   * Whether claims without a place in the queue may be made before {@link listen} has resolved, so that a free lock need not wait for a
+   * subscription. Absent: false.
    */
   readonly listensLater?: boolean | undefined
   /**

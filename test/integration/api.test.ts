@@ -6,7 +6,6 @@ import { errorOf, eventsOf, useLocksmiths, waitersOf } from '../support/locksmit
 import { IN_ORDER } from '../support/mode.mjs'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
-import { untilWakeable } from '../support/wakeable.js'
 
 /** Acquiring, waiting and looking, with two locksmiths as two programs have them. */
 
@@ -150,7 +149,7 @@ describe('waiting', () => {
     const lock = await a.acquire('k')
     const askedMs = performance.now()
     const waiting = b.acquire('k')
-    await untilWakeable(redis)
+    await waitersOf(a, 'k')
     // Another lock is taken and released meanwhile: four commands that are not the waiter's.
     const { calls } = await redis.countCommands(async () => {
       for (let i = 0; i < 2; i++) await a.using('other', () => {})

@@ -1,10 +1,9 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { isCommon, LIBRARIES } from '../support/clients/libraries.js'
-import { useLocksmiths } from '../support/locksmiths.js'
+import { useLocksmiths, waitersOf } from '../support/locksmiths.js'
 import { startProxy } from '../support/servers/proxy.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
-import { untilWakeable } from '../support/wakeable.js'
 
 /** The first lock of a locksmith takes few requests: it is had before messages are heard, and nothing is missed by that. */
 
@@ -38,12 +37,27 @@ test('a first claim that has to wait is woken by a message', async () => {
   const [holder, waiter] = [makeLocksmith(), makeLocksmith()]
   const lock = await holder.acquire('k')
   const waiting = waiter.acquire('k')
-  await untilWakeable(redis)
+  await waitersOf(holder, 'k')
   const { calls } = await redis.countCommands(async () => {
     await lock.release()
     await waiting
   })
   expect(calls.publish).toBe(1)
+})
+
+test('it takes its place in the queue only when messages arrive, so that it is skipped if its process ends', async () => {
+  const proxy = await startProxy(redis)
+  let confirm = () => {}
+  const subscribing = proxy.onCommand('SUBSCRIBE', () => new Promise((resolve) => (confirm = () => resolve('pass'))))
+  const [holder, waiter] = [makeLocksmith(), makeLocksmith({ nodes: [proxy.port] })]
+  const lock = await holder.acquire('k')
+  const waiting = waiter.acquire('k')
+  await subscribing.hit()
+  expect((await holder.query({ name: 'k' })).pending).toEqual([])
+  confirm()
+  await waitersOf(holder, 'k')
+  await lock.release()
+  await waiting
 })
 
 const CALLERS = LIBRARIES.filter((library) => library.of !== undefined && isCommon(library))

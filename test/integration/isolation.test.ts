@@ -6,7 +6,6 @@ import { inMode } from '../support/mode.mjs'
 import { isPattern, RIGHTS, recipe } from '../support/servers/acl-recipe.js'
 import { useRedis } from '../support/servers/redis.js'
 import { runs } from '../support/util/fuzz.js'
-import { untilWakeable } from '../support/wakeable.js'
 
 /** Two applications with different prefixes on one server have nothing to do with each other, also where one prefix begins the other. */
 
@@ -50,7 +49,7 @@ test.each([
   const mine = [makeLocksmith({ prefix: first }), makeLocksmith({ prefix: first })] as const
   const held = await mine[0].acquire('n')
   const waiting = mine[1].acquire('n')
-  await untilWakeable(redis)
+  await waitersOf(mine[0], 'n')
   const inboxes: string[] = await redis.command('PUBSUB', 'CHANNELS')
   const said: string[] = []
   const eavesdropper = await redis.connect()
@@ -59,7 +58,7 @@ test.each([
   const theirs = [makeLocksmith({ prefix: second }), makeLocksmith({ prefix: second })] as const
   const other = await theirs[0].acquire('n')
   const next = theirs[1].acquire('n')
-  await untilWakeable(redis, 2)
+  await waitersOf(theirs[0], 'n')
   await other.release()
   await next
   expect(await theirs[0].forceRelease('n')).toBe(1)

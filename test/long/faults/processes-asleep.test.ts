@@ -6,7 +6,6 @@ import { type LockWorker, spawnLockWorker } from '../../support/processes/lock-w
 import { type ClockState, useMachineClocks } from '../../support/processes/machine-clocks.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
-import { untilWakeable } from '../../support/wakeable.js'
 
 /** P12 and S9: a machine sleeps, a virtual one is paused, or somebody sets the wall clock. The monotonic clock of its processes knows of none. */
 
@@ -80,7 +79,6 @@ test.each(Object.entries(STEPS))('who holds or waits while the wall clock is set
   await one.acquire({ name: 'fixed', handle: 'fixed', options: { ...options, autoExtend: false } })
   await two.acquire({ name: 'n', handle: 'theirs' })
   const [waiting] = await queueUp(observer, 'n', [{ worker: one, handle: 'waited', options: { waitMs: 60_000 } }])
-  await untilWakeable(redis)
   clocks.set(state)
   for (const handle of ['renewed', 'fixed']) {
     await one.look(handle)

@@ -7,7 +7,6 @@ import { useWorkers } from '../../support/processes/processes.js'
 import { withStandstill } from '../../support/processes/standstill.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
-import { untilWakeable } from '../../support/wakeable.js'
 
 /** P3 and P5: a waiter stands still (SIGSTOP) when it is granted the lock. Then it is killed, or goes on and finds the message. */
 
@@ -37,7 +36,6 @@ async function grantToStopped(
 ): Promise<MissedGrant> {
   await holder.acquire({ name, handle: 'first' })
   const [acquired, ...behind] = await queueUp(observer, name, [{ worker: waiter, handle: name, options }, ...others])
-  await untilWakeable(redis, 1 + others.length, name)
   // Behind the answer to its claim on the same connection: it knows its place before it stands still.
   await waiter.query({ name })
   await waiter.process.pause()

@@ -102,10 +102,8 @@ for (const [what, rights, warned] of [
     const second = await waiting
     expect(second.fencingToken).toBeGreaterThan(first.fencingToken)
     expect(await second.release()).toEqual({ released: true })
-    const warnings = () => told.filter((one) => one instanceof Error && one.message.includes(`&${lab.keys.prefix}*`))
-    const expected = warned ? [{ name: 'HalocksmithWarning', code: 'HALOCKSMITH_NO_CHANNEL_RIGHT' }] : []
-    // It subscribes beside the claim, which may be served sooner.
-    await lab.eventually(async () => expect(warnings()).toMatchObject(expected))
+    const warnings = told.filter((one) => one instanceof Error && one.message.includes(`&${lab.keys.prefix}*`))
+    expect(warnings).toMatchObject(warned ? [{ name: 'HalocksmithWarning', code: 'HALOCKSMITH_NO_CHANNEL_RIGHT' }] : [])
   })
 }
 

@@ -8,7 +8,6 @@ import { deniedIn, extrasFor, isPattern, RIGHTS, recipe } from '../../support/se
 import { useRedis } from '../../support/servers/redis.js'
 import { useReplicaSet } from '../../support/servers/replicas.js'
 import { until } from '../../support/util/until.js'
-import { untilWakeable } from '../../support/wakeable.js'
 
 /** The user of docs/redis.md: all that there is works with exactly its rights, and each of them is needed for something. */
 
@@ -63,20 +62,13 @@ const DEEDS: Record<string, (a: Locksmith, b: Locksmith, prefix: string) => Prom
     const other = await a.restore(next.serialize())
     await other.release()
   },
-  'wake who waits': async (a, b, prefix) => {
-    const lock = await a.acquire('woken')
-    const waiting = later(b.acquire('woken'))
-    await untilWakeable(redis, 1, 'woken', prefix)
-    await lock.release()
-    await (await waiting).release()
-  },
-  'several permits, and who waits for too many': async (a, b, prefix) => {
+  'several permits, and who waits for too many': async (a, b) => {
     const semaphore = (locksmith: Locksmith) => locksmith.semaphore('permits', 3)
     const lock = await semaphore(a).acquire({ permits: 2 })
     const second = later(semaphore(b).acquire({ permits: 2 }))
     await waitersOf(a, 'permits')
     const third = later(semaphore(a).acquire({ permits: 3, ttlMs: 60_000 }))
-    await untilWakeable(redis, 2, 'permits', prefix)
+    await waitersOf(a, 'permits', 2)
     await lock.release()
     for (const next of [second, third]) await (await next).release()
   },

@@ -8,7 +8,6 @@ import { inMode } from '../../support/mode.mjs'
 import { TestRedis } from '../../support/servers/redis.js'
 import { useReplicaSet } from '../../support/servers/replicas.js'
 import { until } from '../../support/util/until.js'
-import { untilWakeable } from '../../support/wakeable.js'
 
 /** `minReplicas`: a grant counts when replicas have it, and goes back when they don't. On a primary with two replicas. */
 
@@ -161,7 +160,7 @@ describe('a waiter', () => {
     const redis = await primary()
     const lock = await holder.acquire('a')
     const waiting = waiter.acquire('a')
-    await untilWakeable(redis)
+    await waitersOf(holder, 'a')
     const { calls, result } = await redis.countCommands(async () => {
       await lock.release()
       return waiting

@@ -5,7 +5,7 @@ import type { Tenure } from '../../../src/lease/tenure.js'
 import type { HandOverLimits } from '../../../src/options/locksmith.js'
 import type { Grant } from '../../../src/store/store.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
-import { HAND_OVER } from '../store/claims.js'
+import { HAND_OVER, LISTENING } from '../store/claims.js'
 import { FakeStore, turn } from '../store/fake-store.js'
 
 /** A waiting room on a store that a test answers, at a time that it moves. Whoever imports this has a new one for each test. */
@@ -22,7 +22,7 @@ beforeEach(() => {
   vi.spyOn(Math, 'random').mockReturnValue(0.5)
   clock = new FakeClock()
   store = new FakeStore()
-  room = new WaitingRoom(store, 'session', clock, HAND_OVER, () => undefined)
+  room = new WaitingRoom(store, 'session', clock, HAND_OVER, LISTENING)
 })
 
 afterEach(() => {
@@ -31,7 +31,7 @@ afterEach(() => {
 
 /** Another room in its place, which hands locks on so often. */
 export function openWith(limits: HandOverLimits): void {
-  room = new WaitingRoom(store, 'session', clock, limits, () => undefined)
+  room = new WaitingRoom(store, 'session', clock, limits, LISTENING)
 }
 
 export const grant = (rest: Partial<Grant> = {}) => ({

@@ -38,3 +38,6 @@ export function makeClaims(given: Partial<ClaimsScene> & { pid?: number; limits?
 
 /** Matches the id of a claim, whose text may not have been made yet. */
 export const claimId = (text: string) => ({ asymmetricMatch: (id: unknown) => String(id) === text })
+
+/** For a waiting room whose messages arrive from the start. */
+export const LISTENING = { isReady: true, ready: () => undefined }

@@ -3,7 +3,7 @@ import type { Claim } from '../../../src/acquire/claim.js'
 import { WaitingRoom } from '../../../src/acquire/waiting-room.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { eventsOf } from '../../support/locksmiths.js'
-import { claimId, HAND_OVER } from '../../support/store/claims.js'
+import { claimId, HAND_OVER, LISTENING } from '../../support/store/claims.js'
 import { FakeStore, turn, unreachable } from '../../support/store/fake-store.js'
 
 const CLAIM: Claim = { name: 'a', mode: 'exclusive', permits: 1, limit: 0, ttlMs: 30_000, priority: 0, info: '' }
@@ -17,7 +17,7 @@ beforeEach(() => {
   vi.spyOn(Math, 'random').mockReturnValue(0.5)
   clock = new FakeClock()
   store = new FakeStore()
-  room = new WaitingRoom(store, 'session', clock, HAND_OVER, () => undefined)
+  room = new WaitingRoom(store, 'session', clock, HAND_OVER, LISTENING)
   controller = new AbortController()
 })
 

@@ -1,5 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import type { Messages } from '../../../src/acquire/asking.js'
 import type { Claim, Patience } from '../../../src/acquire/claim.js'
 import { WaitingRoom } from '../../../src/acquire/waiting-room.js'
 import { StoreFailure } from '../../../src/store/store.js'
@@ -17,13 +18,19 @@ let clock: FakeClock
 let store: FakeStore
 let room: WaitingRoom
 let listening: Promise<void> | undefined
+const messages: Messages = {
+  get isReady() {
+    return listening === undefined
+  },
+  ready: () => listening,
+}
 
 beforeEach(() => {
   vi.spyOn(Math, 'random').mockReturnValue(0.5)
   clock = new FakeClock()
   store = new FakeStore()
   listening = undefined
-  room = new WaitingRoom(store, 'session', clock, HAND_OVER, () => listening)
+  room = new WaitingRoom(store, 'session', clock, HAND_OVER, messages)
 })
 
 afterEach(() => {
@@ -264,7 +271,7 @@ describe('the end of the wait', () => {
   ])('an answer %s', async (_, lateMs, end) => {
     let stoodStillMs = 0
     const real = { now: () => clock.now() + stoodStillMs, after: clock.after.bind(clock) }
-    room = new WaitingRoom(store, 'session', real, HAND_OVER, () => listening)
+    room = new WaitingRoom(store, 'session', real, HAND_OVER, messages)
     const entry = enter({ waitMs: 150 })
     const request = store.take('acquire')
     stoodStillMs = lateMs

@@ -1,6 +1,7 @@
-import { beforeEach, expect, test, vi } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
+import { errorOf } from '../../support/locksmiths.js'
 import { FakeStore, turn, unreachable } from '../../support/store/fake-store.js'
 
 /** On a store where claims may be made before messages are heard. */
@@ -75,15 +76,91 @@ test('a lock that is held while the subscription can’t be had tries again', as
   expect(store.listener).toBeDefined()
 })
 
-test('a claim that has to wait subscribes at once, and is made again when messages are heard', async () => {
-  const acquiring = locksmith.acquire('k')
-  await turn()
-  const first = store.take('acquire')
-  expect(store.listener).toBeUndefined()
-  await first.reply({ status: 'waiting', ticket: 5, nextEndMs: clock.now() + 30_000 })
-  expect(store.listener).toBeDefined()
-  await store.take('acquire').reply(granted())
-  expect((await acquiring).state).toBe('held')
+describe('a first claim', () => {
+  /** Lets the subscription take its time. Returns what confirms it. */
+  function delaySubscription(): () => Promise<void> {
+    let confirm = (_: () => Promise<void>): void => {}
+    vi.spyOn(store, 'listen').mockReturnValue(new Promise((resolve) => (confirm = resolve)))
+    return () => {
+      confirm(async () => {})
+      return turn()
+    }
+  }
+
+  /** The open requests: the name, the number of the claim, and whether it asks for a place. */
+  const asked = () =>
+    store.open
+      .map(() => store.take('acquire').args[0])
+      .map(({ name, id, queue }) => `${name} ${id.split('.')[1]} ${queue ? 'place' : 'attempt'}`)
+
+  test('asks for the lock only; if that is busy, for a place when messages arrive', async () => {
+    const confirm = delaySubscription()
+    const acquiring = locksmith.acquire('k')
+    const first = store.take('acquire')
+    expect(first.args[0].queue).toBe(false)
+    expect(store.listen).not.toHaveBeenCalled()
+    await first.reply({ status: 'busy' })
+    expect(store.open).toEqual([])
+    await confirm()
+    const second = store.take('acquire')
+    expect(second.args[0]).toEqual({ ...first.args[0], queue: true })
+    await second.reply(granted())
+    expect((await acquiring).state).toBe('held')
+  })
+
+  test('is not overtaken by later claims for its name, and holds up no others', async () => {
+    locksmith = createLocksmith({ store, handOverLimit: 0 })
+    for (const name of ['k', 'k', 'other']) void locksmith.acquire(name)
+    const first = store.take('acquire')
+    await turn()
+    expect(asked()).toEqual(['other 3 place'])
+    await first.reply({ status: 'busy' })
+    expect(asked()).toEqual(['k 1 place', 'k 2 place'])
+  })
+
+  test('is not overtaken either if its request fails', async () => {
+    locksmith = createLocksmith({ store, handOverLimit: 0 })
+    for (const name of ['k', 'k']) void locksmith.acquire(name)
+    await store.take('acquire').fail(unreachable())
+    expect(asked()).toEqual(['k 1 place', 'k 2 place'])
+  })
+
+  test('that is a single attempt needs no subscription, even if the lock is busy', async () => {
+    const trying = locksmith.tryAcquire('k')
+    await store.take('acquire').reply({ status: 'busy' })
+    expect(await trying).toBeNull()
+    expect([store.listener, store.open]).toEqual([undefined, []])
+  })
+
+  test('whose wait ends during the subscription has timed out, and has nothing to withdraw', async () => {
+    const confirm = delaySubscription()
+    const failing = errorOf(locksmith.acquire('k', { waitMs: 20 }))
+    await store.take('acquire').reply({ status: 'busy' })
+    await clock.advance(20)
+    expect(await failing).toMatchObject({ code: 'LOCK_TIMEOUT' })
+    await confirm()
+    expect(store.open).toEqual([])
+  })
+
+  test.each([
+    ['busy', () => ({ status: 'busy' as const }), []],
+    ['granted', granted, ['release']],
+  ])('that is aborted before the answer "%s" leaves nothing behind', async (_, reply, then) => {
+    const controller = new AbortController()
+    const failing = errorOf(locksmith.acquire('k', { signal: controller.signal }))
+    const first = store.take('acquire')
+    controller.abort()
+    await failing
+    expect(store.open).toEqual([])
+    await first.reply(reply())
+    expect(store.open).toEqual(then)
+  })
+
+  test('whose request was sent twice is not withdrawn before it asks for a place', async () => {
+    void locksmith.acquire('k')
+    await store.take('acquire').reply({ status: 'busy', isRepeated: true })
+    expect(asked()).toEqual(['k 1 place'])
+  })
 })
 
 test('a subscription that is confirmed after close() is ended', async () => {
