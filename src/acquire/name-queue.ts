@@ -164,6 +164,8 @@ export class PendingClaim implements LineEntry<PendingClaim> {
   /** The async context of the caller. Another claim may let this one go on, and its events still belong to this context. */
   readonly context = contextNow()
   stopListening: (() => void) | undefined
+  /** The id of its next seat, if the server refuses its own. */
+  spareId: string | undefined
 
   constructor(
     private claimId: string | ClaimId,
@@ -264,7 +266,7 @@ export class Seat {
     const { name, mode, permits, limit, ttlMs, priority, info, minReplicas, orOutcome, steal, keepForMs } = pending.claim
     this.request = {
       name,
-      id: pending.id,
+      id: pending.spareId ?? pending.id,
       mode,
       permits,
       limit,

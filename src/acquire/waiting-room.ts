@@ -75,7 +75,7 @@ export class WaitingRoom {
       if (this.closed) return reject(refusals.closed(claim.name))
       const { signal, waitMs } = patience
       if (signal?.aborted) return reject(reasonOf(signal))
-      const pending = new PendingClaim(new ClaimId(this.session, ++this.count), claim, patience, this.clock, resolve, reject)
+      const pending = new PendingClaim(this.nextId(), claim, patience, this.clock, resolve, reject)
       if (signal !== undefined)
         pending.stopListening = whenAborted(signal, () => this.giveUp(pending, () => pending.reject(reasonOf(signal))))
       if (waitMs > 0 && waitMs < Number.POSITIVE_INFINITY) this.deadlines.arm(pending, waitMs)
@@ -282,6 +282,8 @@ export class WaitingRoom {
     const { pending } = seat
     this.forget(seat)
     pending.seat = undefined
+    // The request may still reach the server, so its id was withdrawn.
+    if (seat.stray) pending.spareId = String(this.nextId())
     queue.full = true
     pending.announce()
     this.admit(pending, queue)
@@ -357,6 +359,10 @@ export class WaitingRoom {
     pending.stopListening?.()
     pending.queue?.line.remove(pending)
     decide()
+  }
+
+  private nextId(): ClaimId {
+    return new ClaimId(this.session, ++this.count)
   }
 
   private queueOf(name: string): NameQueue {

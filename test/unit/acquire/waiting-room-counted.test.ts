@@ -53,6 +53,19 @@ describe('counted claims', () => {
     expect(store.open).toEqual([])
   })
 
+  test('that stand back after an attempt that was sent twice ask under another id: the first is withdrawn', async () => {
+    const entries = [enter(permit), enter(permit)]
+    const [first, second] = asked()
+    await first?.reply(granted())
+    await second?.reply({ status: 'busy', isRepeated: true })
+    const withdrawn = [store.take('release'), store.take('release')].map(({ args: [, id] }) => id)
+    expect(withdrawn).toEqual(['session.2', 'session.2'])
+    const again = store.take('acquire')
+    expect(again.args[0]).toMatchObject({ id: 'session.3', queue: true })
+    await again.reply(granted())
+    expect(outcomes(entries)).toEqual(['resolved', 'resolved'])
+  })
+
   test('that came into room that was there bring the next, as far as there may be more', async () => {
     const entries = Array.from({ length: 5 }, () => enter(permit))
     const [first, second, third] = asked()
