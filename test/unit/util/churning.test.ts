@@ -1,5 +1,7 @@
+import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ChurningMap, ChurningSet } from '../../../src/util/churning.js'
+import { runs } from '../../support/util/fuzz.js'
 
 describe('a churning map', () => {
   test('does what a Map does', () => {
@@ -42,6 +44,7 @@ describe('a churning map', () => {
         map.delete(-1)
       }
     }
+    map.set(-2, 0)
     const first = inner()
     churn(511)
     expect(inner()).toBe(first)
@@ -53,6 +56,19 @@ describe('a churning map', () => {
     expect(inner()).toBe(second)
     churn(1)
     expect(inner()).not.toBe(second)
+  })
+
+  test('does the same as a Map, whatever comes and goes', () => {
+    const steps = fc.array(fc.record({ isSet: fc.boolean(), key: fc.nat(3), value: fc.nat() }))
+    const property = fc.property(steps, (all) => {
+      const [map, expected] = [new ChurningMap<number, number>(), new Map<number, number>()]
+      for (const { isSet, key, value } of all) {
+        for (const one of [map, expected]) isSet ? one.set(key, value) : one.delete(key)
+        expect([map.size, map.keys(), map.values()]).toEqual([expected.size, [...expected.keys()], [...expected.values()]])
+        for (const any of [0, 1, 2, 3]) expect([map.has(any), map.get(any)]).toEqual([expected.has(any), expected.get(any)])
+      }
+    })
+    fc.assert(property, runs(100))
   })
 
   test('lists what is in it at that moment', () => {
