@@ -5,6 +5,7 @@ import { Tenure } from '../lease/tenure.js'
 import { type ClaimReply, type Grant, type LockStore, StoreFailure } from '../store/store.js'
 import { type Clock, missedMs } from '../util/clock.js'
 import { deadlineMs } from '../util/validity.js'
+import type { Lines } from './lines.js'
 import type { NameQueue, PendingClaim, Seat } from './name-queue.js'
 import type { Outage } from './outage.js'
 import * as refusals from './refusals.js'
@@ -50,6 +51,7 @@ export class Asking {
     private readonly store: LockStore,
     private readonly clock: Clock,
     private readonly decide: (seat: Seat, verdict: Verdict) => void,
+    private readonly lines: Lines,
     private readonly takingBack: TakingBack,
     private readonly outage: Outage,
     private readonly messages: Messages,
@@ -122,7 +124,7 @@ export class Asking {
 
   /** A scout has found the lock busy. */
   private askForPlace(seat: Seat): void {
-    seat.pending.queue?.noteAnswer()
+    this.lines.around(seat.pending)?.noteAnswer()
     // The server has nothing of this seat that would have to be withdrawn.
     if (!seat.stray) seat.askedAtMs = undefined
     this.requestWhenListening(seat)
@@ -139,8 +141,10 @@ export class Asking {
   }
 
   private answered(seat: Seat, reply: ClaimReply): void {
-    const { queue, claim } = seat.pending
+    const { pending } = seat
+    const { claim } = pending
     seat.failures = 0
+    const queue = reply.status === 'granted' ? pending.queue : this.lines.around(pending)
     queue?.noteAnswer()
     if (reply.status === 'waiting') return this.wait(seat, reply)
     if (reply.status === 'granted') return this.grant(seat, reply, false)
@@ -203,7 +207,8 @@ export class Asking {
     if (seat.over) return this.takingBack.failed(seat)
     if (seat.isFree) return this.decide(seat, { is: 'unclaimed' })
     const failure = error instanceof StoreFailure ? error : new StoreFailure('refused', String(error), error)
-    const { queue, claim } = seat.pending
+    const { claim } = seat.pending
+    const queue = this.lines.around(seat.pending)
     if (failure.kind === 'conflict') return this.decide(seat, { is: 'refused', reason: refusals.otherData(claim.name, failure) })
     if (failure.kind === 'refused' || queue === undefined) {
       // The next claim must not take over this seat, because the server refuses this id.

@@ -64,6 +64,7 @@ export class NameQueue {
   }
 
   add(pending: PendingClaim): void {
+    pending.queue = this
     this.line.add(pending)
     // `query` shows how many claims wait. Tell the server soon only if their number has doubled since it was last told.
     if (this.full && this.unseated >= 2 * this.toldClaims) this.check.checkWithin(TELL_CLAIMS_MS)
@@ -152,8 +153,10 @@ export class PendingClaim implements LineEntry<PendingClaim> {
   behind: PendingClaim | undefined
   /** What the server is asked for this claim. Undefined while a claim before it in the line wants the same. */
   seat: Seat | undefined
-  /** The queue in which it waits. Undefined for a single attempt. */
+  /** The queue in which it waits. Undefined for a single attempt, and while it is alone. */
   queue: NameQueue | undefined
+  /** It is undecided, and has needed no queue so far: see `lines.ts`. */
+  isAlone = false
   settled = false
   /** The caller was told that the claim waits. */
   announced = false

@@ -12,15 +12,14 @@ import { type Grant, type LockStore, StoreFailure } from '../store/store.js'
 import { reasonOf, whenAborted } from '../util/abort.js'
 import { ChurningMap } from '../util/churning.js'
 import { ClaimId } from '../util/claim-id.js'
-import { type Clock, systemClock } from '../util/clock.js'
+import type { Clock } from '../util/clock.js'
 import { within } from '../util/context.js'
-import { anchor, KeepAlive } from '../util/keep-alive.js'
 import { setImmediate } from '../util/node.js'
 import { Asking, type Messages, type Verdict } from './asking.js'
-import { Checks } from './check-timer.js'
 import { type Claim, type Granted, isSame, type Known, type Patience } from './claim.js'
 import { Deadlines } from './deadlines.js'
-import { NameQueue, PendingClaim, Seat } from './name-queue.js'
+import { Lines } from './lines.js'
+import { type NameQueue, PendingClaim, Seat } from './name-queue.js'
 import { Outage } from './outage.js'
 import * as refusals from './refusals.js'
 import { TakingBack } from './taking-back.js'
@@ -28,15 +27,12 @@ import { TurnBudget } from './turn-budget.js'
 
 export class WaitingRoom {
   private readonly byId = new ChurningMap<string, Seat>()
-  private readonly byName = new ChurningMap<string, NameQueue>()
+  private readonly lines: Lines
   private readonly takingBack: TakingBack
   private readonly budget = new TurnBudget()
   private readonly outage: Outage
   private readonly asking: Asking
   private readonly deadlines: Deadlines
-  private readonly checks: Checks
-  /** A waiting claim keeps the process alive. Otherwise a script could end without having done its work, and say nothing. */
-  private readonly keepAlive = new KeepAlive(systemClock, anchor())
   private closed = false
   private count = 0
 
@@ -52,15 +48,16 @@ export class WaitingRoom {
     withClaims: (info: string, claims: number) => string = (info) => info,
   ) {
     this.takingBack = new TakingBack(store, clock)
-    this.checks = new Checks(clock)
+    this.lines = new Lines(clock, limits.most > 0, (seat) => this.asking.ask(seat))
     this.deadlines = new Deadlines(store, clock, (pending, refusal) =>
       this.giveUp(pending, () => (refusal === undefined ? pending.resolve(null) : pending.reject(refusal))),
     )
-    this.outage = new Outage(store, clock, () => this.byName.values())
+    this.outage = new Outage(store, clock, () => this.lines.all())
     this.asking = new Asking(
       store,
       clock,
       (seat, verdict) => this.decide(seat, verdict),
+      this.lines,
       this.takingBack,
       this.outage,
       messages,
@@ -81,9 +78,9 @@ export class WaitingRoom {
       if (waitMs > 0 && waitMs < Number.POSITIVE_INFINITY) this.deadlines.arm(pending, waitMs)
       if (waitMs === 0) return this.seat(pending, false)
       if (!this.store.hasAnswered) this.outage.watch()
-      pending.queue = this.queueOf(claim.name)
-      pending.queue.add(pending)
-      this.admit(pending, pending.queue)
+      const queue = this.lines.add(pending)
+      if (queue === undefined) return this.seat(pending, true)
+      this.admit(pending, queue)
       if (pending.seat === undefined) pending.announce()
     })
   }
@@ -93,7 +90,7 @@ export class WaitingRoom {
    * back to the server, because no claim here may have it, or others have waited long enough.
    */
   handOver(name: string, tenure: Tenure, nowMs = this.clock.now()): boolean {
-    const queue = this.byName.get(name)
+    const queue = this.lines.of(name)
     const heir = queue?.line.first
     // Give up the kept seat before the release, which would otherwise grant it.
     if (queue?.free !== undefined) this.giveFree(queue, queue.free)
@@ -109,7 +106,7 @@ export class WaitingRoom {
 
   /** Whether no claim waits, and no request is under way. */
   get isIdle(): boolean {
-    return this.byName.size + this.byId.size + this.takingBack.size === 0
+    return this.lines.isEmpty && this.byId.size + this.takingBack.size === 0
   }
 
   /**
@@ -117,7 +114,7 @@ export class WaitingRoom {
    * each name.
    */
   unseated(name?: string): PendingClaim[] {
-    const queues = name === undefined ? this.byName.values() : [this.byName.get(name)].filter((queue) => queue !== undefined)
+    const queues = name === undefined ? this.lines.all() : [this.lines.of(name)].filter((queue) => queue !== undefined)
     return queues.flatMap(({ line }) => [...line].filter(({ seat }) => seat === undefined))
   }
 
@@ -159,7 +156,7 @@ export class WaitingRoom {
     const seat = this.byId.get(id)
     if (seat === undefined) return
     seat.crowded = true
-    seat.pending.queue?.setCrowded(true)
+    this.lines.around(seat.pending)?.setCrowded(true)
   }
 
   /** The connection is back, and messages may have been missed: asks again for all claims. */
@@ -169,7 +166,7 @@ export class WaitingRoom {
 
   onDisconnected(error: Error): void {
     const problem = new StoreFailure('unreachable', error.message, error)
-    for (const queue of this.byName.values()) queue.problem ??= problem
+    for (const queue of this.lines.all()) queue.problem ??= problem
   }
 
   /** Refuses new claims and rejects those that wait. Resolves when the server has none of them any more. */
@@ -177,7 +174,7 @@ export class WaitingRoom {
     this.closed = true
     // Claims that were handed a lock get it now, and give it back.
     this.budget.flush()
-    for (const queue of this.byName.values()) {
+    for (const queue of this.lines.all()) {
       const { line, free } = queue
       if (free !== undefined) this.giveFree(queue, free)
       // Begin with the last, so that no claim takes over a seat.
@@ -185,8 +182,7 @@ export class WaitingRoom {
     }
     for (const { pending } of this.byId.values()) this.giveUp(pending, () => pending.reject(refusals.closed(pending.claim.name)))
     this.outage.close()
-    this.checks.close()
-    this.keepAlive.close()
+    this.lines.close()
     await this.takingBack.finish()
   }
 
@@ -212,11 +208,7 @@ export class WaitingRoom {
     if (first === undefined) {
       if (queue.seats.size > 0) return
       queue.close()
-      this.byName.delete(queue.name)
-      if (this.byName.size > 0) return
-      this.checks.rest()
-      this.keepAlive.set(false)
-      return
+      return this.lines.remove(queue.name)
     }
     this.admitLater(first, queue)
     if (heir?.settled === false) this.admitLater(heir, queue)
@@ -237,7 +229,7 @@ export class WaitingRoom {
       return pending.announce()
     }
     // Needed for a single attempt too, which has no queue itself.
-    if (pending.claim.inOrder) this.byName.get(pending.claim.name)?.askForFailed()
+    if (pending.claim.inOrder && !pending.isAlone) this.lines.of(pending.claim.name)?.askForFailed()
     const seat = new Seat(pending, place, queue?.ticketOf(pending))
     pending.seat = seat
     this.byId.set(seat.id, seat)
@@ -357,22 +349,14 @@ export class WaitingRoom {
     pending.settled = true
     pending.deadline?.cancel()
     pending.stopListening?.()
+    if (pending.isAlone) this.lines.remove(pending.claim.name)
+    pending.isAlone = false
     pending.queue?.line.remove(pending)
     decide()
   }
 
   private nextId(): ClaimId {
     return new ClaimId(this.session, ++this.count)
-  }
-
-  private queueOf(name: string): NameQueue {
-    let queue = this.byName.get(name)
-    if (queue === undefined) {
-      queue = new NameQueue(name, this.checks, this.limits.most > 0, (seat) => this.asking.ask(seat))
-      this.byName.set(name, queue)
-      this.keepAlive.set(true)
-    }
-    return queue
   }
 }
 

@@ -45,7 +45,7 @@ test('a first claim that has to wait is woken by a message', async () => {
   expect(calls.publish).toBe(1)
 })
 
-test('it takes its place in the queue only when messages arrive, so that it is skipped if its process ends', async () => {
+test('it joins the queue only when messages arrive, which show the server that it lives', async () => {
   const proxy = await startProxy(redis)
   let confirm = () => {}
   const subscribing = proxy.onCommand('SUBSCRIBE', () => new Promise((resolve) => (confirm = () => resolve('pass'))))

@@ -53,7 +53,7 @@ describe('counted claims', () => {
     expect(store.open).toEqual([])
   })
 
-  test('that stand back after an attempt that was sent twice ask under another id: the first is withdrawn', async () => {
+  test('that stand back after an attempt that was withdrawn ask under another id', async () => {
     const entries = [enter(permit), enter(permit)]
     const [first, second] = asked()
     await first?.reply(granted())

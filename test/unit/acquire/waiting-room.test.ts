@@ -2,6 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { Messages } from '../../../src/acquire/asking.js'
 import type { Claim, Patience } from '../../../src/acquire/claim.js'
+import { NameQueue } from '../../../src/acquire/name-queue.js'
 import { WaitingRoom } from '../../../src/acquire/waiting-room.js'
 import { StoreFailure } from '../../../src/store/store.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
@@ -96,6 +97,16 @@ describe('a claim', () => {
       fencingToken: 7,
       tenure: { id: 'session.1', firstToken: 7, pushed: false, stray: false },
     })
+    expectEmpty()
+  })
+
+  test('that meets nobody needs no queue and no timer', async () => {
+    const lineUp = vi.spyOn(NameQueue.prototype, 'add')
+    const entries = [enter(FOREVER), enter(FOREVER, { name: 'b' })]
+    expect(clock.pending).toBe(0)
+    for (const _ of entries) await store.take('acquire').reply(granted())
+    expect(entries.map(({ outcome }) => outcome)).toEqual(['resolved', 'resolved'])
+    expect(lineUp).not.toHaveBeenCalled()
     expectEmpty()
   })
 
