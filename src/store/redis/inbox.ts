@@ -83,8 +83,8 @@ export class Inbox {
 
   /**
    * Has the script send a message to the session, if the client is about to check its connection for messages. That saves the client a
-   * command, which would otherwise be sent every two seconds while somebody waits. To be called together with a claim, so that both travel
-   * in one call.
+   * command, which would otherwise be sent every two seconds while somebody waits. To be called together with a claim that asks again, so
+   * that both travel in one call.
    */
   greet(session: string, name: string): void {
     if (this.client.looksForMessage !== true || this.isMute) return

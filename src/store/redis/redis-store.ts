@@ -147,7 +147,7 @@ export class RedisStore implements LockStore {
     const confirmation = confirmationOf(request.minReplicas, ttlMs)
     const read = confirmation === undefined ? replies.claimReply : confirmedClaim(confirmation)
     const reply = this.send(request.name, text, read, confirmation)
-    if (wake === 'p') this.inbox.greet(session, request.name)
+    if (wake === 'p' && ticket > 0) this.inbox.greet(session, request.name)
     if (wake === 'c' && this.client.isCluster === true) void this.inbox.hearNearby(request, reply)
     return reply
   }

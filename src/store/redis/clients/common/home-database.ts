@@ -131,9 +131,13 @@ export class HomeDatabase {
   /** Changes a command so that it works in that database. */
   inPlace(args: readonly string[]): readonly string[] {
     if (this.database === undefined) return args
-    const [name = '', script = '', ...rest] = args
-    if (name === 'EVALSHA') return [name, this.hashes.get(script) ?? script, ...rest]
-    if (name === 'EVAL') return [name, this.placed(script), ...rest]
+    const [name = '', script = ''] = args
+    if (name === 'EVALSHA' || name === 'EVAL') {
+      // `args.with()` takes several times as long.
+      const changed = args.slice()
+      changed[1] = name === 'EVAL' ? this.placed(script) : (this.hashes.get(script) ?? script)
+      return changed
+    }
     const source = AS_SCRIPT[name]
     if (source === undefined) return args
     return ['EVAL', this.placed(source), name === 'TYPE' ? '1' : '0', ...args.slice(1)]

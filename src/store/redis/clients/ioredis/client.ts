@@ -70,7 +70,10 @@ export class IoredisAdapter extends CallerServer {
   }
 
   protected send(args: readonly string[]): Promise<unknown> {
-    return this.client.call(...(args as [string, ...string[]]))
+    const [name] = args as [string]
+    // The library converts the name to small letters several times for each command, which is faster if it has them already. Not with a
+    // key prefix: some versions would add it then, and the same lock would have another key.
+    return this.client.call(name === 'EVALSHA' && this.keyPrefix === undefined ? 'evalsha' : name, ...args.slice(1))
   }
 
   protected get isOpen(): boolean {
