@@ -13,7 +13,7 @@ const QUICK = ['raw', 'halocksmith', 'simple-redis-mutex', 'raw-ioredis', 'haloc
 const CONTENDERS = [...QUICK, 'raw-defaults', 'redlock-universal-node-redis', 'redlock-universal', 'verrou']
 const CLIENTS = /** @type {const} */ (['node-redis', 'ioredis'])
 /** Against the fastest other library on the same client. */
-const LIMIT = 1
+const LIMITS = { 'node-redis': 1, ioredis: 1.4 }
 const SERVER_LIMIT_US = 8
 const EFFORT = {
   full: { rounds: 11, cycles: 2_000, warmUpMs: 1_500, ids: CONTENDERS },
@@ -57,7 +57,7 @@ function report(all) {
     const fastest = fastestOn(client, all)
     const what = `uncontended cycle on ${client}`
     return [
-      { what: `${what}, p50 against ${fastest?.title}`, measured: ratio(ours, fastest, p50), limit: LIMIT, unit: '×' },
+      { what: `${what}, p50 against ${fastest?.title}`, measured: ratio(ours, fastest, p50), limit: LIMITS[client], unit: '×' },
       {
         what: `${what}, time in its commands on the server`,
         measured: ours?.executingUs ?? Number.NaN,

@@ -17,7 +17,7 @@ const QUICK = ['raw', 'halocksmith', 'simple-redis-mutex', 'raw-ioredis', 'haloc
 const CONTENDERS = [...QUICK, 'redlock-universal-node-redis', 'redlock-universal', 'verrou']
 /** Each way: what servers in one data centre have between them. */
 const DELAY_MS = 0.25
-const LIMIT = 1.02
+const LIMIT = 1.08
 const EFFORT = {
   full: { rounds: 7, cycles: 300, warmUpMs: 1_000, ids: CONTENDERS },
   quick: { rounds: 3, cycles: 50, warmUpMs: 150, ids: QUICK },

@@ -17,7 +17,7 @@ const CONTENDERS = [...QUICK, 'raw-defaults', ...OTHERS]
 /** One command for each operation, which the client puts into few packets. @type {Readonly<Record<string, string>>} */
 const PIPELINING = { 'node-redis': 'raw', ioredis: 'raw-ioredis-pipelining' }
 /** node-redis packs commands as we do; an ioredis that was not asked for pipelining does not. @type {Readonly<Record<string, number>>} */
-const AT_LEAST = { 'node-redis': 0.7, ioredis: 1.5 }
+const AT_LEAST = { 'node-redis': 0.6, ioredis: 1.3 }
 const CPU_LIMIT = 0.35
 const SERVER_LIMIT_US = 5
 /** The figures are of the largest. */

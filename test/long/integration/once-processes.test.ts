@@ -16,7 +16,7 @@ useWorkers()
 const isFrom = (worker: SectionWorker, ...answers: readonly Answer[]) =>
   expect(answers.map(({ value, error }) => value?.by ?? error)).toEqual(answers.map(() => worker.process.pid))
 
-test('10,000 callers in 8 processes: one runs it, and each process asks a few times', async () => {
+test('10,000 callers in 8 processes: one runs it, and each process asks three times', async () => {
   const workers = await spawnSectionWorkers(redis, 8)
   const { result: answers, calls } = await redis.countCommands(async () => {
     const asked = workers.map((worker) => worker.ask({ method: 'once', name: 'cold', callers: 1_250 }))
@@ -34,9 +34,8 @@ test('10,000 callers in 8 processes: one runs it, and each process asks a few ti
   })
   expect(answers.map(({ times }) => times)).toEqual(workers.map(() => 1_250))
   const { subscribe = 0, evalsha = 0, eval: asText = 0 } = calls
-  // For a place in the queue, to hear, that it hears, and for the outcome; and after two seconds of waiting again. Whoever runs it also takes the lock, and
-  // gives it back.
-  expect(subscribe + evalsha + asText).toBeLessThanOrEqual(6 * workers.length + 2)
+  // Whoever runs it also takes the lock, and gives it back.
+  expect(subscribe + evalsha + asText).toBeLessThanOrEqual(3 * workers.length + 2)
 })
 
 test('its process is killed: the next runs it, and all others have that result', async () => {
