@@ -5,6 +5,7 @@ import { Tenure } from '../lease/tenure.js'
 import { type ClaimReply, type Grant, type LockStore, StoreFailure } from '../store/store.js'
 import { type Clock, missedMs } from '../util/clock.js'
 import { deadlineMs } from '../util/validity.js'
+import { Gate, type Messages } from './gate.js'
 import type { Lines } from './lines.js'
 import type { NameQueue, PendingClaim, Seat } from './name-queue.js'
 import type { Outage } from './outage.js'
@@ -32,20 +33,9 @@ export type Verdict =
   /** The seat was kept for the next claim, which did not come. */
   | { readonly is: 'unclaimed' }
 
-/** The store's messages for this session. */
-export interface Messages {
-  /** Whether they arrive. */
-  readonly isReady: boolean
-  /** Subscribes, and resolves when they arrive. Undefined: they do already. */
-  ready(): Promise<void> | undefined
-}
-
 export class Asking {
   private readonly spares = new SpareTokens()
-  /** A claim has needed messages, so there are no more scouts. */
-  private needsMessages = false
-  /** While a scout is under way: its name, and the seats for that name that must not overtake it. */
-  private scouting: { readonly name: string; readonly behind: Seat[] } | undefined
+  private readonly gate: Gate
 
   constructor(
     private readonly store: LockStore,
@@ -54,44 +44,25 @@ export class Asking {
     private readonly lines: Lines,
     private readonly takingBack: TakingBack,
     private readonly outage: Outage,
-    private readonly messages: Messages,
+    messages: Messages,
     /** Called from time to time for a claim that has waited for a while. */
     private readonly waitsLong: (pending: PendingClaim) => void,
     /** Adds to a claimant's text how many claims share the seat. */
     private readonly withClaims: (info: string, claims: number) => string,
-  ) {}
+  ) {
+    this.gate = new Gate(
+      store,
+      messages,
+      (seat) => this.request(seat),
+      (seat, error) => this.failed(seat, error),
+    )
+  }
 
   /** Asks the server for a seat, unless a request is under way. */
   ask(seat: Seat): void {
     if (seat.asking || seat.over) return
     seat.asking = true
-    if (this.scouting?.name === seat.request.name) this.scouting.behind.push(seat)
-    else if (this.messages.isReady) this.request(seat)
-    else if (this.store.listensLater === true && !this.needsMessages && this.scouting === undefined) this.scout(seat)
-    else this.requestWhenListening(seat)
-  }
-
-  /** Subscribes before asking. Otherwise a grant could be missed, and the server could not tell a waiter from one whose process has ended. */
-  private requestWhenListening(seat: Seat): void {
-    this.needsMessages = true
-    const listening = this.messages.ready()
-    if (listening === undefined) this.request(seat)
-    else listening.then(() => this.request(seat)).catch((error) => this.failed(seat, error))
-  }
-
-  /** Asks for the lock only, without a place in the queue. That needs no messages, so a free lock does not wait for the subscription. */
-  private scout(seat: Seat): void {
-    this.scouting = { name: seat.request.name, behind: [] }
-    seat.isScout = true
-    this.request(seat)
-  }
-
-  /** A scout was answered, or has failed. */
-  private endScouting(seat: Seat): void {
-    const behind = this.scouting?.behind ?? []
-    this.scouting = undefined
-    if (behind.length > 0) seat.pending.queue?.askForFailed()
-    for (const next of behind) this.requestWhenListening(next)
+    this.gate.pass(seat)
   }
 
   private request(seat: Seat): void {
@@ -106,18 +77,16 @@ export class Asking {
       (reply) => {
         seat.isScout = false
         seat.stray ||= reply.isRepeated === true
-        if (isScout && reply.status === 'busy' && seat.request.queue && !seat.over) this.askForPlace(seat)
-        else this.replied(seat, reply)
-        if (isScout) this.endScouting(seat)
+        if (isScout && reply.status === 'busy' && seat.request.queue && !seat.over) return this.askForPlace(seat)
+        this.replied(seat, reply)
+        if (isScout) this.gate.returned(seat, false)
       },
       (error) => {
         seat.isScout = false
-        // Messages also tell when the server is back.
-        this.needsMessages = true
         // A refusal is an answer. After any other error, the request may still reach the server.
         if (!(error instanceof StoreFailure && error.kind === 'refused')) seat.stray = true
         this.failed(seat, error)
-        if (isScout) this.endScouting(seat)
+        if (isScout) this.gate.returned(seat, false)
       },
     )
   }
@@ -127,11 +96,12 @@ export class Asking {
     this.lines.around(seat.pending)?.noteAnswer()
     // The server has nothing of this seat that would have to be withdrawn.
     if (!seat.stray) seat.askedAtMs = undefined
-    this.requestWhenListening(seat)
+    this.gate.returned(seat, true)
   }
 
   private replied(seat: Seat, reply: ClaimReply): void {
     seat.asking = false
+    seat.isHeldBack = false
     this.takingBack.answered(seat, reply.status)
     if (seat.over) return
     this.answered(seat, reply)
@@ -204,6 +174,7 @@ export class Asking {
 
   private failed(seat: Seat, error: unknown): void {
     seat.asking = false
+    seat.isHeldBack = false
     if (seat.over) return this.takingBack.failed(seat)
     if (seat.isFree) return this.decide(seat, { is: 'unclaimed' })
     const failure = error instanceof StoreFailure ? error : new StoreFailure('refused', String(error), error)

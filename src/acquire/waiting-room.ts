@@ -15,9 +15,10 @@ import { ClaimId } from '../util/claim-id.js'
 import type { Clock } from '../util/clock.js'
 import { within } from '../util/context.js'
 import { setImmediate } from '../util/node.js'
-import { Asking, type Messages, type Verdict } from './asking.js'
+import { Asking, type Verdict } from './asking.js'
 import { type Claim, type Granted, isSame, type Known, type Patience } from './claim.js'
 import { Deadlines } from './deadlines.js'
+import type { Messages } from './gate.js'
 import { Lines } from './lines.js'
 import { type NameQueue, PendingClaim, Seat } from './name-queue.js'
 import { Outage } from './outage.js'
@@ -110,12 +111,14 @@ export class WaitingRoom {
   }
 
   /**
-   * The claims that wait behind others of this process, so that the server does not know them: all, or those for one name. In order for
-   * each name.
+   * The claims that the server does not know, because they wait behind others of this process, or for messages: all, or those for one name.
+   * In order for each name.
+   *
+   * @param listed the ids that the server has just named
    */
-  unseated(name?: string): PendingClaim[] {
+  unseated(name: string | undefined, listed: (id: string) => boolean): PendingClaim[] {
     const queues = name === undefined ? this.lines.all() : [this.lines.of(name)].filter((queue) => queue !== undefined)
-    return queues.flatMap(({ line }) => [...line].filter(({ seat }) => seat === undefined))
+    return queues.flatMap(({ line }) => [...line].filter(({ seat }) => seat === undefined || (seat.isHeldBack && !listed(seat.id))))
   }
 
   /** The text about the claimant for a waiter that the server knows by this id. Undefined: it is not of this locksmith. */

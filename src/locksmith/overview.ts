@@ -16,7 +16,9 @@ export async function overview(
 ): Promise<StoreOverview> {
   const { held, pending } = await store.query(filter)
   const nowMs = clock.now()
-  const unseated = filter.holdersOnly === true ? [] : room.unseated(filter.name)
+  let ids: Set<string> | undefined
+  const isListed = (id: string) => (ids ??= new Set([...held, ...pending].map((record) => record.id))).has(id)
+  const unseated = filter.holdersOnly === true ? [] : room.unseated(filter.name, isListed)
   // The server knows one waiter for several claims of this process. They are listed one by one here, so show its own text for each.
   const own = await mapInSlices(pending, (record) => {
     const info = room.infoOf(record.id)

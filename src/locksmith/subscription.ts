@@ -1,6 +1,6 @@
 /** Receives the store's messages for a locksmith, and passes them on to its waiting claims and held locks. */
 
-import type { Messages } from '../acquire/asking.js'
+import type { Messages } from '../acquire/gate.js'
 import type { WaitingRoom } from '../acquire/waiting-room.js'
 import type { Keeper } from '../lease/keeper.js'
 import type { LockStore, SessionListener } from '../store/store.js'

@@ -1,7 +1,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import type { Messages } from '../../../src/acquire/asking.js'
 import type { Claim, Patience } from '../../../src/acquire/claim.js'
+import type { Messages } from '../../../src/acquire/gate.js'
 import { NameQueue } from '../../../src/acquire/name-queue.js'
 import { WaitingRoom } from '../../../src/acquire/waiting-room.js'
 import { StoreFailure } from '../../../src/store/store.js'

@@ -113,16 +113,50 @@ describe('a first claim', () => {
     for (const name of ['k', 'k', 'other']) void locksmith.acquire(name)
     const first = store.take('acquire')
     await turn()
-    expect(asked()).toEqual(['other 3 place'])
+    expect(asked()).toEqual(['other 3 attempt'])
     await first.reply({ status: 'busy' })
     expect(asked()).toEqual(['k 1 place', 'k 2 place'])
   })
 
-  test('is not overtaken either if its request fails', async () => {
+  test('whose request fails lets the next one ask, and subscribes for its own next try', async () => {
     locksmith = createLocksmith({ store, handOverLimit: 0 })
-    for (const name of ['k', 'k']) void locksmith.acquire(name)
-    await store.take('acquire').fail(unreachable())
-    expect(asked()).toEqual(['k 1 place', 'k 2 place'])
+    for (const name of ['k', 'k', 'other']) void locksmith.acquire(name)
+    const [first, other] = [store.take('acquire'), store.take('acquire')]
+    const confirm = delaySubscription()
+    await Promise.all([first.fail(unreachable()), other.fail(unreachable())])
+    await clock.advance(100)
+    expect(store.open).toEqual([])
+    await confirm()
+    expect(asked()).toEqual(['k 2 place', 'k 1 place', 'other 3 place'])
+  })
+
+  test.each([
+    ['once', () => locksmith.once('k', () => {})],
+    ['a Web Lock', () => locksmith.locks.request('k', () => {})],
+  ])('of %s waits for the subscription', async (_, claim) => {
+    Object.assign(store, { forget: async () => false })
+    const confirm = delaySubscription()
+    void claim()
+    await vi.waitFor(() => expect(store.listen).toHaveBeenCalled())
+    expect(store.open).toEqual([])
+    await confirm()
+    expect(asked()).toEqual(['k 1 place'])
+  })
+
+  test('is listed as waiting from the subscription on, and only once', async () => {
+    const confirm = delaySubscription()
+    void locksmith.acquire('k')
+    await store.take('acquire').reply({ status: 'busy' })
+    expect((await locksmith.query()).pending).toMatchObject([{ name: 'k', position: 1 }])
+    await confirm()
+    const request = store.take('acquire')
+    expect((await locksmith.query()).pending).toHaveLength(1)
+    const record = { ...request.args[0], position: 1, ageMs: 0 }
+    vi.spyOn(store, 'query').mockResolvedValueOnce({ held: [], pending: [record] })
+    expect((await locksmith.query()).pending).toHaveLength(1)
+    // From the answer on, the server's list is all that counts.
+    await request.reply({ status: 'waiting', ticket: 5, nextEndMs: clock.now() + 30_000 })
+    expect((await locksmith.query()).pending).toEqual([])
   })
 
   test('that is a single attempt needs no subscription, even if the lock is busy', async () => {
