@@ -19,7 +19,7 @@ import { Pruning } from './pruning.js'
 import { ServerTime } from './server-time.js'
 import type { Driver, Row, Session } from './session.js'
 import { prepareTable } from './set-up.js'
-import { type Table, textOf, type Written } from './table.js'
+import { LISTED, type Table, textOf, type Written } from './table.js'
 
 /** How often a change is tried while others are faster. */
 const MOST_ROUNDS = 100
@@ -132,17 +132,16 @@ export class PostgresEngine implements Engine {
     })
   }
 
-  async list({ name, prefix = '' }: StoreFilter, mark: string): Promise<Listed> {
+  async list({ name, prefix = '' }: StoreFilter, mark: string, from?: string): Promise<Listed> {
     const { table, prefix: own } = this.settings
-    const [first, ...rows] = await this.ask(
-      table.list,
-      JSON.stringify([name === undefined ? null : keyOf(own + name), keyOf(own + prefix), mark]),
-    )
+    const key = keyOf(own + (name ?? prefix))
+    const [first, ...rows] = await this.ask(name === undefined ? table.list : table.show, JSON.stringify([mark, key, from ?? key]))
+    const next = rows.length > LISTED ? textOf(rows.pop(), 'name') : undefined
     const texts = await mapInSlices(rows, (row) => ({
       name: nameOf(textOf(row, 'name')).slice(own.length),
       text: joined(textOf(row, 'state'), row.queue),
     }))
-    return { nowMs: Number(textOf(first, 'state')), texts, isListening: () => true }
+    return { nowMs: Number(textOf(first, 'state')), texts, isListening: () => true, next }
   }
 
   async listen(session: string, listener: Listener): Promise<() => Promise<void>> {

@@ -11,6 +11,9 @@ const NOW = '(extract(epoch FROM clock_timestamp()) * 1000)::float8'
 /** How long the rows of a name are kept after its last use. Until then they make `guard` refuse late writes. */
 const KEPT_MS = 3_600_000
 
+/** How many names are listed at a time. A driver reads all that has arrived in one go, and holds up the event loop meanwhile. */
+export const LISTED = 1_000
+
 /** In place of a queue: leave the queue as it is. */
 const KEPT = ''
 
@@ -46,6 +49,9 @@ export class Table {
   readonly find: string
   readonly read: string
   readonly write: string
+  /** Returns the server's time, and the state of one name if it is in use. */
+  readonly show: string
+  /** The same for the next {@link LISTED} names with a prefix, and one more if there is one. */
   readonly list: string
   /** Returns how many pages the table has. */
   readonly pages: string
@@ -67,9 +73,8 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON ${path} TO role_that_locks`
     this.read = `SELECT NULL AS name, ${NOW}::text AS number, NULL AS state, NULL AS queue UNION ALL
       SELECT name, number::text, state, CASE WHEN g->>1 = 'all' THEN queue END FROM json_array_elements($1::text::json) AS g JOIN ${path} ON name = g->>0 AND part = 0`
     this.write = writeSql(path)
-    this.list = `SELECT NULL AS name, ${NOW}::text AS state, NULL AS queue UNION ALL
-      SELECT name, state, queue FROM ${path} WHERE part = 0 AND ends_ms > ${NOW} AND (queue IS NOT NULL OR strpos(left(state, ${MARKED}), $1::text::json->>2) > 0) AND
-      CASE WHEN $1::text::json->>0 IS NULL THEN starts_with(name, $1::text::json->>1) ELSE name = $1::text::json->>0 END`
+    this.show = listSql(path, 'name = $1::text::json->>1')
+    this.list = listSql(path, `name >= $1::text::json->>2 AND starts_with(name, $1::text::json->>1) ORDER BY name LIMIT ${LISTED + 1}`)
     this.pages = `SELECT pg_relation_size('${path.replaceAll("'", "''")}') / 8192 || '' AS pages`
   }
 
@@ -90,6 +95,12 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON ${path} TO role_that_locks`
     })
     return JSON.stringify([step, rows])
   }
+}
+
+function listSql(path: string, which: string): string {
+  return `SELECT NULL AS name, ${NOW}::text AS state, NULL AS queue UNION ALL (
+    SELECT name, state, queue FROM ${path} WHERE part = 0 AND ends_ms > ${NOW}
+    AND (queue IS NOT NULL OR strpos(left(state, ${MARKED}), $1::text::json->>0) > 0) AND ${which})`
 }
 
 /**
