@@ -35,7 +35,7 @@ export type Verdict =
 
 export class Asking {
   private readonly spares = new SpareTokens()
-  private readonly gate: Gate
+  readonly gate: Gate
 
   constructor(
     private readonly store: LockStore,
@@ -101,7 +101,6 @@ export class Asking {
 
   private replied(seat: Seat, reply: ClaimReply): void {
     seat.asking = false
-    seat.isHeldBack = false
     this.takingBack.answered(seat, reply.status)
     if (seat.over) return
     this.answered(seat, reply)
@@ -174,7 +173,6 @@ export class Asking {
 
   private failed(seat: Seat, error: unknown): void {
     seat.asking = false
-    seat.isHeldBack = false
     if (seat.over) return this.takingBack.failed(seat)
     if (seat.isFree) return this.decide(seat, { is: 'unclaimed' })
     const failure = error instanceof StoreFailure ? error : new StoreFailure('refused', String(error), error)

@@ -17,9 +17,16 @@ export interface Messages {
   ready(): Promise<void> | undefined
 }
 
+/** What is held back for one name. */
+interface Held {
+  /** In their order. Empty while only a scout is under way. */
+  readonly seats: Seat[]
+  /** To be called when nothing is held back any more. */
+  readonly listeners: (() => void)[]
+}
+
 export class Gate {
-  /** By name: the seats that are held back, in their order. Empty while only a scout is under way. */
-  private readonly held = new Map<string, Seat[]>()
+  private readonly held = new Map<string, Held>()
 
   constructor(
     private readonly store: Pick<LockStore, 'listensLater'>,
@@ -32,25 +39,28 @@ export class Gate {
   pass(seat: Seat): void {
     const { name } = seat.request
     const others = this.held.size === 0 ? undefined : this.held.get(name)
-    if (others === undefined && this.messages.isReady) return this.request(seat)
-    if (others === undefined && this.mayScout(seat)) {
-      this.held.set(name, [])
-      seat.isScout = true
-      return this.request(seat)
-    }
-    seat.isHeldBack = true
-    if (others === undefined) this.openLater(name, [seat])
-    else others.push(seat)
+    if (others !== undefined) return void others.seats.push(seat)
+    if (this.messages.isReady) return this.request(seat)
+    seat.isScout = this.mayScout(seat)
+    this.held.set(name, { seats: seat.isScout ? [] : [seat], listeners: [] })
+    if (seat.isScout) this.request(seat)
+    else this.openLater(name)
   }
 
   /** A scout was answered, or has failed. @param needsPlace the lock was busy, and its claim waits */
   returned(scout: Seat, needsPlace: boolean): void {
     const { name } = scout.request
-    const seats = this.held.get(name) ?? []
-    scout.isHeldBack = needsPlace
+    const { seats } = this.held.get(name) as Held
     if (needsPlace) seats.unshift(scout)
-    if (seats.length === 0) this.held.delete(name)
-    else this.openLater(name, seats)
+    if (seats.length === 0) this.open(name, () => {})
+    else this.openLater(name)
+  }
+
+  /** Resolves when the present requests for a name, or for all, were sent or have failed. Undefined: none is held back. */
+  opened(name: string | undefined): Promise<unknown> | undefined {
+    const all = name === undefined ? [...this.held.values()] : [this.held.get(name)].filter((held) => held !== undefined)
+    if (all.length === 0) return undefined
+    return Promise.all(all.map(({ listeners }) => new Promise<void>((resolve) => listeners.push(resolve))))
   }
 
   /**
@@ -61,12 +71,7 @@ export class Gate {
     return this.store.listensLater === true && claim.orOutcome !== true && claim.inOrder !== true && failures === 0
   }
 
-  private openLater(name: string, seats: Seat[]): void {
-    this.held.set(name, seats)
-    const open = (each: (seat: Seat) => void): void => {
-      this.held.delete(name)
-      for (const seat of seats) each(seat)
-    }
+  private openLater(name: string): void {
     const send = (seat: Seat): void => {
       try {
         this.request(seat)
@@ -76,8 +81,15 @@ export class Gate {
       }
     }
     void Promise.resolve(this.messages.ready()).then(
-      () => open(send),
-      (error) => open((seat) => this.failed(seat, error)),
+      () => this.open(name, send),
+      (error) => this.open(name, (seat) => this.failed(seat, error)),
     )
+  }
+
+  private open(name: string, each: (seat: Seat) => void): void {
+    const { seats, listeners } = this.held.get(name) as Held
+    this.held.delete(name)
+    for (const seat of seats) each(seat)
+    for (const listener of listeners) listener()
   }
 }

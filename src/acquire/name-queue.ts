@@ -243,8 +243,6 @@ export class Seat {
   asking = false
   /** The request under way asks for no place in the queue, because messages do not arrive yet: see `gate.ts`. */
   isScout = false
-  /** Its request had to wait for messages, and is not answered yet. */
-  isHeldBack = false
   /** When the last request was sent. Undefined: none was that can have left something on the server. */
   askedAtMs: number | undefined
   /** Something has changed while a request was under way, and its answer may be older than that. */

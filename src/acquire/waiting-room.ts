@@ -111,14 +111,17 @@ export class WaitingRoom {
   }
 
   /**
-   * The claims that the server does not know, because they wait behind others of this process, or for messages: all, or those for one name.
-   * In order for each name.
-   *
-   * @param listed the ids that the server has just named
+   * The claims that wait behind others of this process, so that the server does not know them: all, or those for one name. In order for
+   * each name.
    */
-  unseated(name: string | undefined, listed: (id: string) => boolean): PendingClaim[] {
+  unseated(name?: string): PendingClaim[] {
     const queues = name === undefined ? this.lines.all() : [this.lines.of(name)].filter((queue) => queue !== undefined)
-    return queues.flatMap(({ line }) => [...line].filter(({ seat }) => seat === undefined || (seat.isHeldBack && !listed(seat.id))))
+    return queues.flatMap(({ line }) => [...line].filter(({ seat }) => seat === undefined))
+  }
+
+  /** Resolves when the requests that wait for messages were sent: all, or those for one name. Undefined: there are none. */
+  whenAsked(name?: string): Promise<unknown> | undefined {
+    return this.asking.gate.opened(name)
   }
 
   /** The text about the claimant for a waiter that the server knows by this id. Undefined: it is not of this locksmith. */

@@ -14,11 +14,12 @@ export async function overview(
   room: WaitingRoom,
   clock: Clock,
 ): Promise<StoreOverview> {
+  // Claims that were made before this query must be in its answer. Not if the server has never answered: that would only put off the error.
+  const asked = store.hasAnswered && filter.holdersOnly !== true ? room.whenAsked(filter.name) : undefined
+  if (asked !== undefined) await asked
   const { held, pending } = await store.query(filter)
   const nowMs = clock.now()
-  let ids: Set<string> | undefined
-  const isListed = (id: string) => (ids ??= new Set([...held, ...pending].map((record) => record.id))).has(id)
-  const unseated = filter.holdersOnly === true ? [] : room.unseated(filter.name, isListed)
+  const unseated = filter.holdersOnly === true ? [] : room.unseated(filter.name)
   // The server knows one waiter for several claims of this process. They are listed one by one here, so show its own text for each.
   const own = await mapInSlices(pending, (record) => {
     const info = room.infoOf(record.id)

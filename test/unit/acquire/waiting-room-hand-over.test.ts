@@ -71,7 +71,7 @@ describe('the claims of one name', () => {
     enter({ info: 'fourth' })
     enter({ name: 'b' })
     enter({ name: 'b', info: 'behind' })
-    expect(room.unseated(undefined, () => false).map(({ claim }) => [claim.name, claim.info])).toEqual([
+    expect(room.unseated().map(({ claim }) => [claim.name, claim.info])).toEqual([
       ['a', 'second'],
       ['a', 'fourth'],
       ['a', 'third'],
@@ -165,7 +165,7 @@ test('where locks are not handed on, each claim has a place of its own in the qu
   openWith({ most: 0, forMs: 50 })
   const entries = [enter(), enter(), enter()]
   for (let i = 0; i < 3; i++) await store.take('acquire').reply(waiting(i + 1))
-  expect(room.unseated(undefined, () => false)).toEqual([])
+  expect(room.unseated()).toEqual([])
   room.onGranted('session.2', grant())
   await turn()
   expect(outcomes(entries)).toEqual(['undecided', 'resolved', 'undecided'])

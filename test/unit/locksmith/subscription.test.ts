@@ -143,20 +143,24 @@ describe('a first claim', () => {
     expect(asked()).toEqual(['k 1 place'])
   })
 
-  test('is listed as waiting from the subscription on, and only once', async () => {
+  test.each([{}, { name: 'k' }])('reaches the server before a later query for %j', async (filter) => {
     const confirm = delaySubscription()
+    const query = vi.spyOn(store, 'query')
     void locksmith.acquire('k')
+    const asking = locksmith.query(filter)
     await store.take('acquire').reply({ status: 'busy' })
-    expect((await locksmith.query()).pending).toMatchObject([{ name: 'k', position: 1 }])
+    expect(query).not.toHaveBeenCalled()
+    await locksmith.query({ name: 'other' })
+    const acquire = vi.spyOn(store, 'acquire')
     await confirm()
-    const request = store.take('acquire')
-    expect((await locksmith.query()).pending).toHaveLength(1)
-    const record = { ...request.args[0], position: 1, ageMs: 0 }
-    vi.spyOn(store, 'query').mockResolvedValueOnce({ held: [], pending: [record] })
-    expect((await locksmith.query()).pending).toHaveLength(1)
-    // From the answer on, the server's list is all that counts.
-    await request.reply({ status: 'waiting', ticket: 5, nextEndMs: clock.now() + 30_000 })
-    expect((await locksmith.query()).pending).toEqual([])
+    await asking
+    expect(query.mock.invocationCallOrder[1]).toBeGreaterThan(acquire.mock.invocationCallOrder[0] as number)
+  })
+
+  test('holds up no query while the server has never answered', async () => {
+    store.hasAnswered = false
+    void locksmith.acquire('k')
+    expect(await locksmith.query()).toEqual({ held: [], pending: [] })
   })
 
   test('that is a single attempt needs no subscription, even if the lock is busy', async () => {
