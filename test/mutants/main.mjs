@@ -35,6 +35,7 @@ const { runTypeScriptMutants } = await import('./typescript/run.mjs')
 /** @type {Record<string, Record<string, string>>} by file and id, why no test can or need notice */
 const reasons = JSON.parse(readFileSync(new URL('survivors.json', import.meta.url), 'utf8'))
 const reasonFor = (/** @type {import('./mutant.mjs').Mutant} */ { file, id }) => reasons[file]?.[id]
+const mayLive = (/** @type {import('./mutant.mjs').Mutant} */ mutant) => reasonFor(mutant) !== undefined
 
 /** @type {Result[]} */
 const results = []
@@ -46,11 +47,11 @@ const note = (result) => {
 
 const everyLua = luaMutants({ share: 1, only: [] }).map(({ mutant }) => mutant)
 const chosenLua = luaMutants({ share: SHARES.lua * times, only })
-if (chosenLua.length > 0) await runLuaMutants(chosenLua, note, (mutant) => reasonFor(mutant) !== undefined)
+if (chosenLua.length > 0) await runLuaMutants(chosenLua, note, mayLive)
 // Stryker's tests take half a minute to set up.
 const isLua = (/** @type {string} */ part) => everyLua.some(({ id, file }) => id === part || file.startsWith(part))
 const onlyLua = only.length > 0 && only.every(isLua)
-const everyTypeScript = onlyLua ? [] : await runTypeScriptMutants({ share: SHARES.typescript * times, only }, note)
+const everyTypeScript = onlyLua ? [] : await runTypeScriptMutants({ share: SHARES.typescript * times, only }, note, mayLive)
 
 const whole = only.length === 0
 const known = new Set([...everyLua, ...everyTypeScript].map(({ id }) => id))

@@ -22,6 +22,7 @@ const CORE = [
   'src/util/*.ts',
 ]
 
+/** @typedef {import('../mutant.mjs').Mutant} Mutant */
 /** @typedef {import('../mutant.mjs').Result} Result */
 /** @type {Partial<Record<string, import('../mutant.mjs').Outcome>>} what Stryker says of the others: they were not run */
 const OUTCOMES = { Killed: 'killed', Timeout: 'timeout', Survived: 'survived', NoCoverage: 'survived' }
@@ -29,10 +30,27 @@ const OUTCOMES = { Killed: 'killed', Timeout: 'timeout', Survived: 'survived', N
 /**
  * @param {import('../mutant.mjs').Selection} selection
  * @param {(result: Result) => void} report called for each, at the end
- * @returns {Promise<import('../mutant.mjs').Mutant[]>} all that there are, chosen or not
+ * @param {(mutant: Mutant) => boolean} mayLive whether there is a reason why no test notices it
+ * @returns {Promise<Mutant[]>} all that there are, chosen or not
  * @throws Error when a test fails without any mutant
  */
-export async function runTypeScriptMutants(selection, report) {
+export async function runTypeScriptMutants(selection, report, mayLive) {
+  const { all, results } = await run(selection, true)
+  // The word that ends a run at its first failure may come so late that it ends the next one instead, whose mutant then seems to survive.
+  const doubtful = results.filter(({ outcome, mutant }) => outcome === 'survived' && !mayLive(mutant))
+  for (const result of results) if (!doubtful.includes(result)) report(result)
+  if (doubtful.length === 0) return all
+  const again = await run({ share: 0, only: doubtful.map(({ mutant }) => mutant.id) }, false)
+  for (const result of again.results) report(result)
+  return all
+}
+
+/**
+ * @param {import('../mutant.mjs').Selection} selection
+ * @param {boolean} bails whether the tests of a mutant end at the first failure
+ * @returns {Promise<{ all: Mutant[], results: Result[] }>}
+ */
+async function run(selection, bails) {
   const here = (/** @type {string} */ path) => fileURLToPath(new URL(path, import.meta.url))
   // Fewer files to instrument, and only the tests that load them; where an id lies is not known yet.
   const paths = selection.only.map((one) => (one.endsWith('.ts') ? one : `${one.replace(/\/$/, '')}/**/*.ts`))
@@ -42,8 +60,7 @@ export async function runTypeScriptMutants(selection, report) {
     testRunner: 'vitest',
     vitest: { configFile: here('vitest.config.mts') },
     coverageAnalysis: 'perTest',
-    // The word that ends a run at its first failure may come so late that it ends the next one instead, whose mutant then seems to survive.
-    disableBail: true,
+    disableBail: !bails,
     // What runs while a module loads is not reached by any test alone: it would take all of them.
     ignoreStatic: true,
     plugins: [fileURLToPath(import.meta.resolve('@stryker-mutator/vitest-runner')), here('chosen.mjs')],
@@ -60,14 +77,16 @@ export async function runTypeScriptMutants(selection, report) {
     warnings: { unknownOptions: false },
     ...{ selection },
   })
-  const results = await stryker.runMutationTest()
-  return results.map(({ status, killedBy, ...found }) => {
+  /** @type {Result[]} */
+  const results = []
+  const all = (await stryker.runMutationTest()).map(({ status, killedBy, ...found }) => {
     const location = { start: fromZero(found.location.start), end: fromZero(found.location.end) }
     const mutant = mutantOfStryker({ ...found, location }, readFileSync(found.fileName, 'utf8'))
     const outcome = OUTCOMES[status]
-    if (outcome !== undefined) report({ mutant, outcome, by: killedBy?.[0] })
+    if (outcome !== undefined) results.push({ mutant, outcome, by: killedBy?.[0] })
     return mutant
   })
+  return { all, results }
 }
 
 /**
