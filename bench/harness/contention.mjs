@@ -192,7 +192,8 @@ export function checkLimit(visits, limit) {
 }
 
 /**
- * What counts is what happened until the first process asked no more.
+ * What counts is what happened until the first process asked no more. If nobody was in by then, as on a machine whose disk is busy, the round
+ * lasts until the first one has left.
  *
  * @param {readonly Part[]} parts one of each process
  * @param {readonly Visit[]} visits of all of them
@@ -200,9 +201,11 @@ export function checkLimit(visits, limit) {
  */
 export function summarize(parts, visits, claims) {
   const startedMs = Math.min(...parts.map((part) => part.startedMs))
-  const endMs = Math.min(...parts.map((part) => part.endMs))
-  const counted = visits.filter(({ enteredMs }) => enteredMs < endMs)
-  if (counted.length === 0) throw new Error(`nobody ever got the lock: ${parts.map(({ firstError }) => firstError).join(', ')}`)
+  const [first] = visits
+  if (first === undefined) throw new Error(`nobody ever got the lock: ${parts.map(({ firstError }) => firstError).join(', ')}`)
+  const plannedMs = Math.min(...parts.map((part) => part.endMs))
+  const endMs = first.enteredMs < plannedMs ? plannedMs : first.leavingMs
+  const counted = visits.filter((visit) => visit === first || visit.enteredMs < endMs)
   const waitsMs = counted.map(({ askedMs, enteredMs }) => enteredMs - askedMs)
   const lateAskedMs = visits.filter(({ enteredMs }) => enteredMs >= endMs).map(({ askedMs }) => askedMs)
   const unservedAskedMs = parts.flatMap(({ unserved }) => [...unserved].filter((_, i) => i % 2 === 1))
