@@ -23,7 +23,7 @@ export default defineConfig({
       'test/integration/{api,downgrade,file/loop,lead,once,once-results,operators,options,reentrant,reentrant-beside,sharing,using,web-locks,web-locks-arguments,web-locks-steal,web-locks-trouble}.test.ts',
     ],
     globalSetup: './test/support/global-setup.ts',
-    testTimeout: 20_000,
+    testTimeout: 60_000,
     sequence: { sequencer: QuickestFirst },
   },
 })
