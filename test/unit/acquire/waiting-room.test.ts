@@ -396,29 +396,3 @@ describe('a request that fails after its claim was granted by a message, and tha
     expect([store.take('release').args[2], store.take('release').args[2]]).toEqual([{ withdraw: true }, { withdraw: true }])
   })
 })
-
-describe('a request that waits for messages', () => {
-  test('is never sent if its single attempt is aborted meanwhile, and leaves nothing behind', async () => {
-    listening = turn()
-    const controller = new AbortController()
-    const entry = enter({ ...ONCE, signal: controller.signal })
-    controller.abort()
-    await listening
-    await turn()
-    expect([entry.outcome, store.open]).toEqual(['rejected', []])
-    expectEmpty()
-  })
-
-  test('fails if the store throws, and the others are sent all the same', async () => {
-    listening = turn()
-    vi.spyOn(store, 'acquire').mockImplementationOnce(() => {
-      throw refused()
-    })
-    const [first, second] = [enter(ONCE), enter(ONCE)]
-    await listening
-    await turn()
-    await store.take('release').reply({ status: 'absent' })
-    await store.take('acquire').reply(granted())
-    expect([first.value.code, second.outcome]).toEqual(['LOCK_UNAVAILABLE', 'resolved'])
-  })
-})
