@@ -19,6 +19,18 @@ class RenewalCountedFromTheReply extends FaithfulStore {
   }
 }
 
+class LeaseCutShort extends FaithfulStore {
+  override acquire(request: ClaimRequest): Promise<ClaimReply> {
+    return super.acquire({ ...request, ttlMs: Math.ceil(0.8 * request.ttlMs) })
+  }
+}
+
+class RenewalCutShort extends FaithfulStore {
+  override renew(name: string, id: string, ttlMs: number): Promise<RenewReply> {
+    return super.renew(name, id, Math.ceil(0.8 * ttlMs))
+  }
+}
+
 class RenewRecreates extends FaithfulStore {
   override async renew(name: string, id: string, ttlMs: number): Promise<RenewReply> {
     const reply = await super.renew(name, id, ttlMs)
@@ -211,6 +223,8 @@ class ReplicasOfRenewalsIgnored extends FaithfulStore {
 export const BROKEN_LEASES: readonly BrokenStore[] = [
   [ExpiryCountedFromTheReply, 'leases: nobody else gets in before the end'],
   [RenewalCountedFromTheReply, 'leases: a renewal makes the lease last that long from now'],
+  [LeaseCutShort, 'leases: a lease that is not renewed ends'],
+  [RenewalCutShort, 'leases: a renewal makes the lease last that long from now'],
   [RenewRecreates, 'leases: a renewal of what is lost'],
   [RenewSaysHeld, 'leases: a renewal of what is lost'],
   [RenewShortens, 'leases: a renewal never shortens'],

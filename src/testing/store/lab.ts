@@ -20,6 +20,8 @@ export class Lab {
   /** All names that were claimed. */
   readonly names = new Set<string>()
   private readonly sinceMs: number
+  /** How much time the case has let pass on purpose. */
+  private passedMs = 0
   private readonly leave: (() => Promise<void>)[] = []
 
   constructor(
@@ -81,9 +83,19 @@ export class Lab {
   /** Lets at least `ms` pass on the store's clock. */
   async pass(ms: number): Promise<void> {
     const untilMs = this.now() + ms
+    this.passedMs += ms
     if (this.underTest.advance) await this.underTest.advance(ms)
     // A timer may fire a little early.
     while (this.now() < untilMs) await delay(Math.max(1, untilMs - this.now()))
+  }
+
+  /**
+   * Checks that a holder was told a lease until `leastMs` or later. A store that estimates its server's clock from earlier answers is unsure
+   * by as long as they took, so the duration of the requests is tolerated.
+   */
+  assertLasts(validUntilMs: number, leastMs: number, why: string): void {
+    const requestsMs = Math.max(0, this.now() - this.sinceMs - this.passedMs)
+    assert.ok(validUntilMs >= leastMs - requestsMs, `${why}: ${leastMs - validUntilMs} ms are missing`)
   }
 
   /** Sets the date of the store's server wrong. It is corrected after the case. */

@@ -28,7 +28,7 @@ export const leaseCases: StoreCase[] = [
       const session = await lab.session()
       const startMs = lab.now()
       const { id, reply } = await session.take('ends', { ttlMs: 100 })
-      assert.ok(reply.validUntilMs >= startMs + 90, 'it is as long as was asked for, but for the way there')
+      lab.assertLasts(reply.validUntilMs, startMs + 90, 'it is as long as was asked for')
       // It also ends soon after its time.
       await lab.assertTakenUntil('ends', reply.validUntilMs, lab.now() + 2_000)
       assert.equal((await lab.store.renew('ends', id, LONG_MS)).status, 'lost')
@@ -43,7 +43,8 @@ export const leaseCases: StoreCase[] = [
       const sentMs = lab.now()
       const ttlMs = lab.brief(200)
       const validUntilMs = await lab.before(reply.validUntilMs, () => renew(lab, 'renewed', id, ttlMs))
-      assert.ok(validUntilMs >= sentMs + 0.9 * ttlMs && validUntilMs <= lab.now() + ttlMs, 'counted from when the renewal was sent')
+      lab.assertLasts(validUntilMs, sentMs + 0.9 * ttlMs, 'counted from the renewal')
+      assert.ok(validUntilMs <= lab.now() + ttlMs, 'counted from when the renewal was sent')
       await lab.assertTakenUntil('renewed', validUntilMs)
     },
   },

@@ -34,7 +34,8 @@ export const requestCases: StoreCase[] = [
       const first = await session.take('whole', { ttlMs: 150 })
       await lab.pass(50)
       const again = await session.again(first)
-      assert.ok(again.status === 'granted' && again.validUntilMs >= first.reply.validUntilMs + 40, 'the lease begins anew')
+      assert.ok(again.status === 'granted')
+      lab.assertLasts(again.validUntilMs, first.reply.validUntilMs + 40, 'the lease begins anew')
       await lab.assertTakenUntil('whole', again.validUntilMs)
     },
   },
@@ -109,7 +110,7 @@ export const requestCases: StoreCase[] = [
         const again = await session.again(longer)
         return again.status === 'granted' && { sentMs, ...again }
       })
-      assert.ok(validUntilMs >= sentMs + 150, 'what it asked for last counts')
+      lab.assertLasts(validUntilMs, sentMs + 150, 'what it asked for last counts')
       await lab.assertTakenUntil('longer', validUntilMs)
     },
   },
