@@ -1,4 +1,4 @@
-import { beforeAll, expect, type TestContext, test } from 'vitest'
+import { beforeAll, expect, type TestContext, test, vi } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
 import { load, REPLACEABLE } from '../../support/clients/libraries.js'
 import type { Link } from '../../support/servers/proxy.js'
@@ -9,6 +9,8 @@ import { type Lab, useLabs, within } from './lab.js'
  */
 
 const openLab = useLabs()
+// A single attempt has two seconds, and it takes up to one to notice the silence. Tests that run side by side all connect anew in the other.
+vi.setConfig({ maxConcurrency: 3 })
 beforeAll(() => load(REPLACEABLE))
 
 /** Of all connections that there are now. */
