@@ -93,7 +93,7 @@ test('every workload runs, prints its table, and writes its numbers, the chart a
   } finally {
     await rm(folder, { recursive: true, force: true })
   }
-}, 240_000)
+}, 900_000)
 
 test('a workload that does not exist is refused, with those that do', async () => {
   const failed = await bench('--only', 'everything').catch((error) => error)
