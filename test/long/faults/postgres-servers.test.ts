@@ -2,6 +2,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { startBouncer } from '../../support/servers/postgres-bouncer.js'
 import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
+import { eventually } from '../../support/util/until.js'
 
 /** The harness does to servers what it says. */
 
@@ -15,7 +16,8 @@ describe('a server', () => {
     const idle = await database.connect()
     await server.stop(signal)
     expect(server.alive).toBe(false)
-    await expect(idle.query('SELECT 1')).rejects.toThrow()
+    // After SIGKILL, the process of a session answers until it has noticed that the server is gone.
+    await eventually(() => expect(idle.query('SELECT 1')).rejects.toThrow())
     await server.start()
     expect(await database.query('SELECT x FROM t')).toEqual([{ x: 1 }])
   })
