@@ -9,7 +9,7 @@ import { type Lab, useLabs, within } from './lab.js'
  */
 
 const openLab = useLabs()
-// A single attempt has two seconds, and it takes up to one to notice the silence. Tests that run side by side all connect anew in the other.
+// Of the two seconds that a single attempt has, noticing the silence takes one. Too many tests at once could not connect anew in the rest.
 vi.setConfig({ maxConcurrency: 3 })
 beforeAll(() => load(REPLACEABLE))
 
