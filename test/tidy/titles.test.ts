@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { filesIn, read } from './tree.js'
+import { projectFiles, read } from './tree.js'
 
 /** The title of a test is the rule that it shows, in one line of a reporter. What led to the rule belongs into the test. */
 const MAX_LENGTH = 89
@@ -10,7 +10,8 @@ const TITLE = /\(\s*(['"`])((?:\\.|(?!\1)[^\\])*)\1,\s*(?:\{[^}]*\},\s*)?(?:asyn
 const titlesIn = (text: string): string[] => [...text.matchAll(TITLE)].map((found) => found[2] as string)
 
 test(`titles of tests have at most ${MAX_LENGTH} characters`, () => {
-  const titles = filesIn('test', '.test.ts').flatMap((file) => titlesIn(read(file)).map((title) => ({ file, title })))
+  const files = projectFiles().filter((file) => file.endsWith('.test.ts'))
+  const titles = files.flatMap((file) => titlesIn(read(file)).map((title) => ({ file, title })))
   expect(titles.length).toBeGreaterThan(1_000)
   expect(titles.filter(({ title }) => title.length > MAX_LENGTH)).toEqual([])
 })
