@@ -1,8 +1,8 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { isAlive } from '../../../src/cli/processes.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { startBouncer } from '../../support/servers/postgres-bouncer.js'
 import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
-import { eventually } from '../../support/util/until.js'
 
 /** The harness does to servers what it says. */
 
@@ -14,10 +14,11 @@ describe('a server', () => {
     const database = await postgres.database()
     await database.query('CREATE TABLE t AS SELECT 1 AS x')
     const idle = await database.connect()
+    const [{ pid }] = (await idle.query('SELECT pg_backend_pid() AS pid')).rows
     await server.stop(signal)
     expect(server.alive).toBe(false)
-    // After SIGKILL, the process of a session answers until it has noticed that the server is gone.
-    await eventually(() => expect(idle.query('SELECT 1')).rejects.toThrow())
+    expect(isAlive(pid)).toBe(false)
+    await expect(idle.query('SELECT 1')).rejects.toThrow()
     await server.start()
     expect(await database.query('SELECT x FROM t')).toEqual([{ x: 1 }])
   })

@@ -6,6 +6,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
 import { HOST, makeData, own, runProgram, spawnPostgres } from '../../../scripts/postgres-server.mjs'
+import { descendantsOf } from '../../../src/cli/guardian.js'
+import { isAlive } from '../../../src/cli/processes.js'
 import { until } from '../util/until.js'
 import { onOwnPort } from './ports.js'
 import { tlsFile } from './tls.js'
@@ -105,8 +107,12 @@ export class PostgresServer {
 
   /** Ends at once, with its own processes, as in a crash: what was committed is there when it starts again. Resolves when it is gone. */
   async stop(signal: 'SIGQUIT' | 'SIGKILL' = 'SIGQUIT'): Promise<void> {
+    const pid = this.#process?.pid
+    // After SIGQUIT, the server waits for its processes. After SIGKILL, they answer until they have noticed that it is gone.
+    const orphans = signal === 'SIGKILL' && pid !== undefined ? descendantsOf(pid) : []
     this.#process?.kill(signal)
     await this.#exited
+    await until(() => !orphans.some(isAlive), { what: 'the processes of PostgreSQL have ended', timeoutMs: START_MS })
   }
 
   /** From now on it takes writes. For a replica whose primary is gone. */
