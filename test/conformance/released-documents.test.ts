@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path'
 import { describe } from 'vitest'
 import { DocumentStore } from '../../src/store/documents/document-store.js'
 import type { LockStore } from '../../src/store/store.js'
-import { moduleOf, ON_ALL_STORES } from '../support/released.js'
+import { moduleOf, SAMPLE_ON_ALL_STORES } from '../support/released.js'
 import { documentSuite } from '../support/store/document-suite.js'
 import { testCases } from '../support/store/store-cases.js'
 
@@ -37,7 +37,7 @@ function inTurn(older: LockStore, newer: LockStore): LockStore {
   return new Proxy(newer, { get } as ProxyHandler<LockStore>)
 }
 
-describe.each(ON_ALL_STORES)('$commit and this version in turn', (release) => {
+describe.each(SAMPLE_ON_ALL_STORES)('$commit and this version in turn', (release) => {
   const module = join(dirname(moduleOf(release)), 'store/documents/document-store.js')
   const { DocumentStore: Older } = createRequire(import.meta.url)(module) as { DocumentStore: typeof DocumentStore }
 

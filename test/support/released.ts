@@ -20,7 +20,7 @@ const file = (name: string): Buffer => readFileSync(new URL(`../released/${name}
  * The versions whose processes may run beside this one's. The first has state format 1, and serialized locks of version 1; the second has results of `once`
  * and fences as well; those from the fourth on lock in files and in PostgreSQL too.
  */
-export const RELEASES: readonly Released[] = ['da99270', 'b351d6e', 'e4a8312', 'fd05190', '671fe20'].map((commit) => ({
+export const RELEASES: readonly Released[] = ['da99270', 'b351d6e', 'e4a8312', 'fd05190', '671fe20', 'eab4969'].map((commit) => ({
   commit,
   ...JSON.parse(file(`${commit}.json`).toString()),
 }))
@@ -31,6 +31,8 @@ export const WITH_FIXED_LIMITS = RELEASES.slice(0, 3)
 export const WITH_PLAIN_RESULTS = RELEASES.slice(1, 3)
 /** Those that lock in files and in PostgreSQL too, and do all that this version can do there. */
 export const ON_ALL_STORES = RELEASES.slice(3)
+/** Of these, `npm test` takes the oldest and the newest, so that it does not grow with each release. `npm run test:all` takes all. */
+export const SAMPLE_ON_ALL_STORES = ON_ALL_STORES.filter((_, i, all) => process.env.MODE === 'all' || i === 0 || i === all.length - 1)
 
 const unpacked = new Map<string, string>()
 
