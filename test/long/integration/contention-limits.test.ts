@@ -5,6 +5,7 @@ import { cycle, expectNoTrouble, queueUp, spawnCrew, tempFile } from '../../supp
 import type { LockWorker, Recipe } from '../../support/processes/lock-worker.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
+import { until } from '../../support/util/until.js'
 
 /** Programs that do not agree: on the limit of a semaphore, or on how long a lease is. */
 
@@ -103,5 +104,23 @@ test.each([
     expect(await other.tryAcquire({ name })).toBeNull()
     expect(await after.release('after')).toMatchObject({ released: true })
   }
+  await redis.expectOnlyTokens()
+})
+
+test.each([
+  { when: 'last', remains: false },
+  { when: 'first', remains: true },
+])('a long lease, released $when after another ran out, does not keep the key', async ({ remains }) => {
+  const [worker] = (await spawnCrew(redis, 1)) as [LockWorker]
+  const take = (handle: string, ttlMs: number) =>
+    worker.acquire({ name: 'n', recipe: reader, handle, options: { ttlMs, autoExtend: false } })
+  await take('long', 2 * 3_600_000)
+  if (remains) await take('shorter', 30_000)
+  await take('runs out', 300)
+  // Asked without a script of ours, so that the release is the first to find the lease that has run out.
+  const endsMs = Number(await redis.command('HGET', '__halocksmith:{n}', 'ends'))
+  await until(async () => Number((await redis.command('TIME'))[0]) * 1_000 > endsMs, { what: 'the short lease has run out' })
+  expect(await worker.release('long')).toMatchObject({ released: true })
+  if (remains) expect(await worker.release('shorter')).toMatchObject({ released: true })
   await redis.expectOnlyTokens()
 })

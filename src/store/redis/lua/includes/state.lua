@@ -165,7 +165,10 @@ local function sweep(s)
     redis.call('HDEL', s.key, 'gone')
     if gone then redis.call('HSET', s.key, 'gone', text(gone)) end
   end
+  local was_long = s.span > math.max(span, KEEP_TOKEN)
   s.used, s.ends, s.span, s.gone, s.dirty = used, ends, span, gone, true
+  -- `save` can't tell any more that the state was to be kept for a long lease, which is gone.
+  if was_long then keep(s, span) end
   if s.mine and s.mine.expires <= now then s.mine = nil end
   save(s)
 end
