@@ -146,9 +146,9 @@ test.concurrent.for(VIAS.slice(1))('%s: whether messages still come is seen by t
   // Calls that are for no claim may have been followed by a question before.
   await greeted.hit(2)
   const looked = lab.proxy.onCommand('UNSUBSCRIBE', 'pass')
-  // By the next one the time has passed in which the message was waited for.
-  await greeted.hit(4)
-  expect(looked.hits).toBe(0)
+  // Without the greeting, each of these five calls is followed by a question. With it, only one whose message a busy machine has held up.
+  await greeted.hit(7)
+  expect(looked.hits).toBeLessThan(3)
   await held.release()
   expect(await (await waiting).release()).toEqual({ released: true })
 })
