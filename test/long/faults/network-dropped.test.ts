@@ -63,16 +63,14 @@ async function openTheirs(context: TestContext, { connect }: (typeof REPLACEABLE
   return { lab, locksmith, ownerPing }
 }
 
-test.concurrent.for(REPLACEABLE)(
-  '$name: locks are there within seconds, whatever becomes of the caller’s connection',
-  async (library, context) => {
-    const { lab, locksmith } = await openTheirs(context, library)
-    drop(lab)
-    await within(SOON_MS, locksmith.acquire(lab.name))
-    drop(lab)
-    expect(await within(SOON_MS, locksmith.tryAcquire(lab.name))).toBeNull()
-  },
-)
+// One at a time: these open the most connections, and their single attempt has the least time to spare.
+test.for(REPLACEABLE)('$name: locks are there within seconds, whatever becomes of the caller’s connection', async (library, context) => {
+  const { lab, locksmith } = await openTheirs(context, library)
+  drop(lab)
+  await within(SOON_MS, locksmith.acquire(lab.name))
+  drop(lab)
+  expect(await within(SOON_MS, locksmith.tryAcquire(lab.name))).toBeNull()
+})
 
 test.concurrent.for(REPLACEABLE)(
   '$name: who waits is woken again, although the connection for messages was dropped',
