@@ -267,19 +267,28 @@ export class FileEngine implements Engine {
     const { opened, known } = this
     if (this.closed || opened === undefined || (await opened.neighbours.isAlive(process))) return false
     if (await this.isOnlyHidden(process, opened)) return false
-    const entered = await this.transact((sql, { neighbours }) => {
-      // It was only starting when it was checked.
-      if (neighbours.seemsAlive(process)) return undefined
-      const rows = sql.sessionsOf.all(process) as { session: string }[]
-      sql.leaveAll.run(process)
-      neighbours.forget(process)
-      return rows.map(({ session }) => session)
-    })
+    const entered = await this.clearUp(process)
     if (entered === undefined) return false
     const sessions = [...new Set([...entered, ...(known.get(process) ?? [])])]
     known.delete(process)
     if (sessions.length > 0) await this.ended(sessions, entered.length > 0)
+    if (entered.length > 0) await this.clearUp(process)
     return true
+  }
+
+  /**
+   * Deletes the sessions of a process that has ended, and returns them; if it has none, deletes its files. Never both in one change: until
+   * the commit, or for good if this process is killed before it, others would see sessions without a file, and wait in {@link isOnlyHidden}.
+   * Undefined: it was only starting when it was checked.
+   */
+  private clearUp(process: string): Promise<string[] | undefined> {
+    return this.transact((sql, { neighbours }) => {
+      if (neighbours.seemsAlive(process)) return undefined
+      const rows = sql.sessionsOf.all(process) as { session: string }[]
+      if (rows.length > 0) sql.leaveAll.run(process)
+      else neighbours.forget(process)
+      return rows.map(({ session }) => session)
+    })
   }
 
   /** Whether the process is alive after all, and only its file was deleted: a living process creates it again within {@link LOOK_MS}. */

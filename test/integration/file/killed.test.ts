@@ -1,5 +1,9 @@
-import { describe, expect, test } from 'vitest'
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
+import { FileEngine } from '../../../src/store/file/file-engine.js'
+import { OtherDatabase } from '../../support/file/databases.js'
 import { expectWithin, HEIR_MS, spawnCrew, useFolders } from '../../support/file/locks.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 import { waitersOf } from '../../support/locksmiths.js'
@@ -28,6 +32,27 @@ test('a holder is killed: those who wait enter within a second, in their order',
   // The new holder's life is watched as well.
   const last = await expectWithin(HEIR_MS, () => Promise.all([third, next.process.kill()])).then(([lock]) => lock)
   expect(last.fencingToken).toBeGreaterThan(heir.fencingToken)
+})
+
+// Sessions without files look like those of a living process whose folder was cleaned, and everybody would wait a second for it to show itself.
+test('the files of a killed process stay until all can see that its sessions are gone', async () => {
+  const folder = tempFolder()
+  const [holder] = (await spawnCrew(folder, 1)) as [LockWorker]
+  await holder.acquire({ name: 'k', options: LONG })
+  const itsFiles = readdirSync(folder).filter((file) => !file.startsWith('locks.db'))
+  const filesLeft = () => readdirSync(folder).filter((file) => itsFiles.includes(file))
+  const other = new OtherDatabase(join(folder, 'locks.db'))
+  const readSessions = async () => (await other.read('SELECT session FROM sessions')).map(({ session }) => session as string)
+  const sessions = await readSessions()
+  const seen: object[] = []
+  const engine = new FileEngine(folder, '', async () => void seen.push({ sessions: await readSessions(), files: filesLeft() }))
+  onTestFinished(() => engine.close())
+  expect(await engine.haveEnded(sessions)).toBe(false)
+
+  await holder.process.kill()
+  expect(await engine.haveEnded(sessions)).toBe(true)
+  expect(seen).toEqual([{ sessions: [], files: itsFiles }])
+  expect(filesLeft()).toEqual([])
 })
 
 describe('who comes after a death finds the lock free with', () => {
