@@ -219,6 +219,7 @@ export class DocumentStore implements LockStore {
     const messages: Message[] = []
     const state = readState(text, nowMs)
     const before = sessionsOf(state)
+    const [formerNext] = state.queue
     const former = state.holders.map(({ claim, endsMs }) => ({ id: claim.id, endsMs }))
     const rules = new NameRules(name, state, this.around(messages, isListening, isGuarded))
     const gone = before.filter((session) => !isListening(session))
@@ -226,7 +227,8 @@ export class DocumentStore implements LockStore {
     const result = operate(rules, nowMs, state)
     const holders = sessionsOf(state)
     const [next] = state.queue
-    if (next !== undefined && holders.join() !== before.join()) {
+    const hasMovedUp = formerNext !== undefined && next !== formerNext
+    if (next !== undefined && holders.length > 0 && (hasMovedUp || holders.join() !== before.join())) {
       messages.push(messageTo({ is: 'holders', id: next.claim.id, sessions: holders }))
     }
     if (isGuarded && state.queue.length > 0) this.clock.after(GUARDED_MS, () => this.moveOn(name))
@@ -274,12 +276,13 @@ export class DocumentStore implements LockStore {
     if (news.is === 'granted') listener.granted(news.id, this.toMoments(news.grant))
     else if (news.is === 'changed') listener.changed(news.id)
     else if (news.is === 'others wait') listener.othersWait(news.id)
-    else if (news.is === 'holders' && this.behind.has(news.id)) this.wait(news.id, news.sessions)
+    else if (news.is === 'holders' && this.behind.has(news.id)) this.wait(news.id, news.sessions, this.behind.get(news.id))
   }
 
-  private wait(id: string, holders: readonly string[]): void {
+  /** @param known holders that were heard of before. They stay until the next reply, because messages of two processes may overtake each other */
+  private wait(id: string, holders: readonly string[], known: readonly string[] = []): void {
     if (!this.knowsDeath) return
-    this.behind.set(id, holders)
+    this.behind.set(id, [...known.filter((session) => !holders.includes(session)), ...holders])
     this.engine.watch(holders)
   }
 

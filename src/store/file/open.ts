@@ -5,7 +5,10 @@ import { DocumentStore, type DocumentStoreTimes } from '../documents/document-st
 import type { LockStore } from '../store.js'
 import { FileEngine } from './file-engine.js'
 
-/** Waiters are woken, also when a process ends. Asking every second is for the case that a message is lost. */
+/**
+ * Waiters are woken, also when a process ends. Asking every second, and less often further behind, is for the case that a message is lost:
+ * two holders in a row may each be killed between a release and its messages, so that the next waiter knows of neither.
+ */
 const TIMES: DocumentStoreTimes = { claimWindowMs: 5_000, checkEveryMs: 1_000, waiterLifeMs: 10_000 }
 
 /**

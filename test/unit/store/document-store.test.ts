@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest'
+import type { Listener } from '../../../src/store/documents/engine.js'
 import type { ClaimRequest } from '../../../src/store/store.js'
 import { type Documents, openDocuments, TIMES } from '../../support/store/documents.js'
 import { MemoryEngine } from '../../support/store/memory-engine.js'
@@ -8,6 +9,17 @@ import { makeListener } from '../../support/store/session-listener.js'
 
 const USUAL = { name: 'k', mode: 'exclusive', permits: 1, limit: 0, ttlMs: 60_000, priority: 0, ticket: 0, queue: true, info: '' } as const
 const claim = (id: string, more: Partial<ClaimRequest> = {}): ClaimRequest => ({ ...USUAL, id, ...more })
+
+/** Each message overtakes those before it, as those of different processes may. */
+class LateEngine extends MemoryEngine {
+  static readonly FIRST_MS = 50
+  private lateMs = LateEngine.FIRST_MS
+
+  override listen(session: string, listener: Listener): Promise<() => Promise<void>> {
+    const heard = (text: string) => void documents.clock.after(this.lateMs--, () => listener.heard(text))
+    return super.listen(session, { ...listener, heard })
+  }
+}
 
 let documents: Documents
 beforeEach(() => {
@@ -57,6 +69,28 @@ describe('when another process was the first to notice that a holder has ended',
     expect(next.granted).toHaveBeenCalledOnce()
     await documents.tell(['c'], false)
     expect(waiter.changed.mock.calls).toEqual([['b.1']])
+  })
+
+  test('so does who became the next only because the one before it gave up', async () => {
+    const [, , , waiter] = [await join('a'), await join('b'), await join('c'), await join('d')]
+    for (const id of ['a.1', 'b.1', 'c.1', 'd.1']) await documents.store.acquire(claim(id))
+    await documents.store.release('k', 'a.1')
+    await documents.store.release('k', 'c.1', { withdraw: true })
+    await documents.clock.advance(0)
+    await documents.tell(['b'], false)
+    expect(waiter.changed.mock.calls).toEqual([['d.1']])
+  })
+
+  test('so does who has heard of an earlier holder last', async () => {
+    documents = openDocuments(LateEngine)
+    const [, , , waiter] = [await join('a'), await join('b'), await join('c'), await join('d')]
+    for (const id of ['a.1', 'b.1', 'd.1']) await documents.store.acquire(claim(id))
+    await documents.store.release('k', 'a.1')
+    await documents.store.acquire(claim('c.1', { priority: 1 }))
+    await documents.store.release('k', 'b.1')
+    await documents.clock.advance(LateEngine.FIRST_MS)
+    await documents.tell(['c'], false)
+    expect(waiter.changed.mock.calls).toEqual([['d.1']])
   })
 
   test('a session that has ended here hears nothing', async () => {
