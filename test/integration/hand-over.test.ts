@@ -268,13 +268,14 @@ describe('a lock that was handed on', () => {
 
 test('a lock that is to be held for minHoldMs is not handed on before', async () => {
   const locksmith = makeLocksmith()
+  await locksmith.using('warm-up', () => {})
+  const askedNs = nowNs()
   const first = await locksmith.acquire('n', { minHoldMs: 300 })
-  const grantedNs = nowNs()
   const next = locksmith.acquire('n').then((lock) => ({ lock, atNs: nowNs() }))
   await waitersOf(locksmith, 'n', 1)
   await first.release()
   const { lock, atNs } = await next
-  expect(atNs).toBeGreaterThan(grantedNs + ms(290))
+  expect(atNs).toBeGreaterThan(askedNs + ms(290))
   await lock.release()
   await redis.expectOnlyTokens()
 })

@@ -69,13 +69,13 @@ describe('renewal', () => {
 describe('minHoldMs', () => {
   test('lets others in no sooner, though the release resolves at once', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
-    await b.using('warm-up', () => {})
+    await Promise.all([a, b].map((one) => one.using('warm-up', () => {})))
+    const askedAtMs = performance.now()
     const lock = await a.acquire('k', { minHoldMs: 400 })
-    const grantedAtMs = performance.now()
     await expect(lock.release()).resolves.toEqual({ released: true })
     // After a standstill that time may be over, and the attempt succeed.
     if ((await b.tryAcquire('k')) === null) await b.acquire('k')
-    expect(performance.now() - grantedAtMs).toBeGreaterThan(395)
+    expect(performance.now() - askedAtMs).toBeGreaterThan(395)
   })
 
   test('costs nothing once it is over', async () => {
@@ -89,12 +89,12 @@ describe('minHoldMs', () => {
 
   test('holds beyond the lease if need be', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
-    await b.using('warm-up', () => {})
+    await Promise.all([a, b].map((one) => one.using('warm-up', () => {})))
+    const askedAtMs = performance.now()
     const lock = await a.acquire('k', { ttlMs: 500, minHoldMs: 600 })
-    const grantedAtMs = performance.now()
     await lock.release()
     await b.acquire('k')
-    expect(performance.now() - grantedAtMs).toBeGreaterThan(595)
+    expect(performance.now() - askedAtMs).toBeGreaterThan(595)
   })
 })
 

@@ -50,11 +50,14 @@ describe('a lock ends in time with', () => {
     const folder = tempFolder()
     const locksmith = makeLocksmith(folder)
     const [holder] = (await spawnCrew(folder, 1)) as [LockWorker]
-    const { atNs } = await holder.acquire({ name: 'k', handle: 'mine', options })
+    await holder.acquire({ name: 'warm-up' })
+    // A lease counts from its request, and a busy machine may hold up the reply.
+    const askedNs = process.hrtime.bigint()
+    await holder.acquire({ name: 'k', handle: 'mine', options })
     await expectWithin(2 * TTL_MS + HEIR_MS, () => locksmith.acquire('k'))
     const lost = await expectWithin(HEIR_MS, () => holder.lost('mine'))
     expect(lost.error.code).toBe('LOCK_LOST')
-    expect(Number(lost.atNs - atNs) / NS_PER_MS).toBeGreaterThan(1.5 * TTL_MS)
+    expect(Number(lost.atNs - askedNs) / NS_PER_MS).toBeGreaterThan(1.5 * TTL_MS)
   })
 
   test.each(ENDS)('%s, also if its holder is stopped', async (_, options) => {
