@@ -5,6 +5,8 @@ import { defineConfig } from 'vitest/config'
  * them too, and so has whoever names a file (`npm test -- faults/cluster`).
  */
 const LONG = 'test/long/**'
+/** Keeps two cores busy by itself, and beside other files would time their load: `npm run test:all` runs it first, and alone. */
+const ALONE = 'test/long/faults/file-killed.test.ts'
 
 /** What is neither an option nor the value of one, behind the word `run`. */
 const namesFiles = process.argv.slice(3).some((argument, i, all) => !argument.startsWith('-') && !all[i - 1]?.startsWith('-'))
@@ -12,7 +14,7 @@ const namesFiles = process.argv.slice(3).some((argument, i, all) => !argument.st
 export default defineConfig(({ mode }) => ({
   test: {
     include: ['test/{unit,conformance,integration,tidy,long}/**/*.test.ts'],
-    exclude: mode === 'all' || namesFiles ? [] : [LONG],
+    exclude: namesFiles ? [] : [mode === 'all' ? ALONE : LONG],
     // Makes sure that there is a redis-server.
     globalSetup: './test/support/global-setup.ts',
     // A test file is a process: it can be killed, paused and searched for leaks without touching another.
