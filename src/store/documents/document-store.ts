@@ -62,7 +62,7 @@ export class DocumentStore implements LockStore {
   private readonly engine: Engine
   private readonly listeners = new Map<string, SessionListener>()
   private readonly turn = new SharedTurn()
-  /** The waiting claims of this process, each with the sessions that hold its lock. They are woken here when one of those ends. */
+  /** The waiting claims of this process, each with the sessions that may hold its lock. They are woken here when one of those ends. */
   private readonly behind = new Map<string, readonly string[]>()
   private closed = false
 

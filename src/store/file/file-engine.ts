@@ -272,6 +272,7 @@ export class FileEngine implements Engine {
     const sessions = [...new Set([...entered, ...(known.get(process) ?? [])])]
     known.delete(process)
     if (sessions.length > 0) await this.ended(sessions, entered.length > 0)
+    // Once more, for its files.
     if (entered.length > 0) await this.clearUp(process)
     return true
   }
