@@ -1,12 +1,11 @@
 import { chmodSync, chownSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, test } from 'vitest'
-import { tempFolder, useSqlite } from '../support/file/sqlite.js'
+import { tempFolder } from '../support/file/sqlite.js'
 import { useCli } from '../support/processes/cli.js'
 
 /** What the command line keeps of the code that V8 has compiled, for the next call. */
 
-useSqlite()
 let temp: string
 let kept: string
 beforeEach(() => {

@@ -5,13 +5,12 @@ import { pathToFileURL } from 'node:url'
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { createDashboard } from '../../src/dashboard/index.js'
 import { send, useServing } from '../support/dashboard/serving.js'
-import { tempFolder, useSqlite } from '../support/file/sqlite.js'
+import { tempFolder } from '../support/file/sqlite.js'
 import { useLocksmiths } from '../support/locksmiths.js'
 import { useCli } from '../support/processes/cli.js'
 
 /** The command line on locks in a folder, without a server. */
 
-useSqlite()
 let folder: string
 beforeEach(() => {
   folder = join(tempFolder(), 'locks')
@@ -116,7 +115,7 @@ describe('doctor', () => {
       `note: locks are in the folder ${link}, which leads to ${realpathSync(folder)}`,
       expect.stringMatching(/^note: it belongs to this user, and its rights are 7\d\d$/),
       expect.stringMatching(/^note: its .* has \d+ [GM]B free$/),
-      expect.stringMatching(/^note: SQLite 3\S* of (Node.js|better-sqlite3) keeps the locks, in format \d+$/),
+      expect.stringMatching(/^note: SQLite 3\S* of (node:sqlite|@photostructure\/sqlite) keeps the locks, in format \d+$/),
       'note: 1 other uses it now',
       'note: a lock was taken and released',
       expect.stringMatching(/^note: a lock takes [\d.]+ ms$/),

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { LocksmithOptions } from '../../src/index.js'
-import { tempFolder, useSqlite } from '../support/file/sqlite.js'
+import { tempFolder } from '../support/file/sqlite.js'
 import { useWorkers } from '../support/processes/processes.js'
 import { startIndependents } from '../support/servers/independents.js'
 import { usePostgres } from '../support/servers/postgres.js'
@@ -43,6 +43,5 @@ describe('without Redis', () => {
 })
 
 describe('without a server', () => {
-  useSqlite()
   test('in a file', () => expectOneToGoOn({ url: `file:${tempFolder()}` }))
 })

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { describe, expect, test } from 'vitest'
-import { tempFolder, useSqlite } from '../support/file/sqlite.js'
+import { tempFolder } from '../support/file/sqlite.js'
 import { usePostgres } from '../support/servers/postgres.js'
 import { addressOfRole } from '../support/servers/postgres-role.js'
 import { useRedis } from '../support/servers/redis.js'
@@ -56,8 +56,6 @@ test.for(examples.filter((example) => !inFile.includes(example) && !inDatabase.i
 })
 
 describe('with locks in a file', () => {
-  useSqlite()
-
   test.for(inFile)('$where runs, and prints something each time', async ({ code }) => {
     const program = code.replace(FOLDER, JSON.stringify(`file:${tempFolder()}`))
     expect(await run(program)).not.toBe('')

@@ -1,11 +1,9 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestProject } from 'vitest/node'
 import { type FoundServer, findRedisServer, type NoServer } from '../../scripts/find-redis.mjs'
-import { installSqlite } from '../../scripts/find-sqlite.mjs'
 import { processState } from '../../scripts/processes.mjs'
-import { sqliteNote } from './file/sqlite.js'
 import { until } from './util/until.js'
 
 declare module 'vitest' {
@@ -35,10 +33,7 @@ export default async function setup(project: TestProject): Promise<() => Promise
   // Test processes inherit it; scripts/redis-server.mjs and processes.ts leave a note there of every process that they start.
   const runFolder = mkdtempSync(join(tmpdir(), 'halocksmith-run-'))
   process.env.HALOCKSMITH_RUN_FOLDER = runFolder
-  // While other tests run: it may have to be compiled.
-  const sqlite = installSqlite().then((problem = '') => writeFileSync(sqliteNote(), problem))
   return async () => {
-    await sqlite
     delete process.env.HALOCKSMITH_RUN_FOLDER
     const leftovers = await until(async () => processesOf(runFolder).length === 0, { timeoutMs: END_MS }).then(
       () => [],

@@ -1,4 +1,4 @@
-/** SQLite: Node's own from version 22.13 on, or the package `better-sqlite3`. The methods used here are the same in both. */
+/** Loads a SQLite driver: `node:sqlite` where the runtime has it, otherwise an installed package. The methods used here are the same in all. */
 
 import { requireInstalled } from '../../util/installed.js'
 import { StoreFailure } from '../store.js'
@@ -15,16 +15,28 @@ export interface Database {
   close(): void
 }
 
-type Open = (file: string) => Database
+type DatabaseClass = new (file: string) => Database
 
-const PACKAGE = 'better-sqlite3'
+interface Driver {
+  readonly name: string
+  readonly Database: DatabaseClass
+}
 
-let open: Open | undefined
+/** Has the API of `node:sqlite`, and prebuilt binaries inside its package. Version 2 needs Node.js 22. */
+const PREBUILT = '@photostructure/sqlite'
+const BETTER = 'better-sqlite3'
 
-/** @throws StoreFailure neither is available */
+let driver: Driver | undefined
+
+/** @throws StoreFailure no driver is available */
+export function sqliteDriver(): Driver {
+  driver ??= builtinDriver() ?? installedDriver()
+  return driver
+}
+
+/** @throws StoreFailure no driver is available */
 export function openDatabase(file: string): Database {
-  open ??= ofNode() ?? ofPackage()
-  return open(file)
+  return new (sqliteDriver().Database)(file)
 }
 
 /** Whether an error means that another process or thread has locked the database. */
@@ -33,13 +45,13 @@ export function isBusy(error: unknown): boolean {
   return errcode === 5 || errcode === 6 || /^SQLITE_(BUSY|LOCKED)/.test(code ?? '') || /database( table)? is locked/.test(message ?? '')
 }
 
-function ofNode(): Open | undefined {
+function builtinDriver(): Driver | undefined {
   const { emitWarning } = process
   // Node warns that its SQLite is experimental, which would appear in the output of every program that locks.
   process.emitWarning = () => {}
   try {
-    const { DatabaseSync } = process.getBuiltinModule('node:sqlite') as unknown as { DatabaseSync: new (file: string) => Database }
-    return (file) => new DatabaseSync(file)
+    const { DatabaseSync } = process.getBuiltinModule('node:sqlite') as unknown as { DatabaseSync: DatabaseClass }
+    return { name: 'node:sqlite', Database: DatabaseSync }
   } catch {
     return undefined
   } finally {
@@ -47,9 +59,13 @@ function ofNode(): Open | undefined {
   }
 }
 
-function ofPackage(): Open {
-  const { found: Database, problem } = requireInstalled<new (file: string) => Database>(PACKAGE)
-  if (Database !== undefined) return (file) => new Database(file)
-  const remedy = `Node.js ${process.versions.node} has no SQLite: use version 22.13 or later, or npm install ${PACKAGE}@12`
-  throw new StoreFailure('refused', `locks in a file need SQLite. ${remedy}`, problem)
+function installedDriver(): Driver {
+  const prebuilt = requireInstalled<{ DatabaseSync: DatabaseClass }>(PREBUILT)
+  if (prebuilt.found !== undefined) return { name: PREBUILT, Database: prebuilt.found.DatabaseSync }
+  const better = requireInstalled<DatabaseClass>(BETTER)
+  if (better.found !== undefined) return { name: BETTER, Database: better.found }
+  const remedy = `Run "npm install ${PREBUILT}@1", or use Node.js 22.13 or later`
+  // If a package is installed and failed to load, its error is the useful cause.
+  const cause = (prebuilt.problem as { code?: string }).code === 'MODULE_NOT_FOUND' ? better.problem : prebuilt.problem
+  throw new StoreFailure('refused', `the SQLite store needs a driver, and Node.js ${process.versions.node} has none. ${remedy}`, cause)
 }

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { Lives } from './lives.js'
-import { openDatabase } from './sqlite.js'
+import { openDatabase, sqliteDriver } from './sqlite.js'
 
 export interface Users {
   /** How many locksmiths use the folder now. */
@@ -32,7 +32,7 @@ export function databaseOf(folder: string): DatabaseFacts {
   try {
     const read = (sql: string): unknown => Object.values(db.prepare(sql).get() as object)[0]
     return {
-      sqlite: `${read('SELECT sqlite_version()')} of ${db.constructor.name === 'DatabaseSync' ? 'Node.js' : 'better-sqlite3'}`,
+      sqlite: `${read('SELECT sqlite_version()')} of ${sqliteDriver().name}`,
       format: Number(read('PRAGMA user_version')),
       sharesMemory: read('PRAGMA journal_mode') === 'wal',
     }

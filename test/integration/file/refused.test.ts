@@ -39,5 +39,5 @@ test('a Node.js without SQLite, and no package that has it', async ({ skip }) =>
   cpSync(DIST, join(folder, 'dist'), { recursive: true })
   const program = `require('./dist/main.cjs').createLocksmith({ url: 'file:locks' }).acquire('k').catch(({ code, message }) => console.log(code, message))`
   const { stdout } = await promisify(execFile)(process.execPath, ['-e', program], { cwd: folder })
-  expect(stdout).toMatch(/^LOCK_UNAVAILABLE .*Node\.js \S+ has no SQLite: use version 22\.13 or later, or npm install better-sqlite3/)
+  expect(stdout).toMatch(/^LOCK_UNAVAILABLE .*Node\.js \S+ has none\. Run "npm install @photostructure\/sqlite@1"/)
 })

@@ -4,7 +4,7 @@ import type { Locksmith } from '../../../src/index.js'
 import { StoreFailure } from '../../../src/memory.js'
 import { instrumentLocks } from '../../../src/opentelemetry/index.js'
 import { TestStore } from '../../../src/testing/index.js'
-import { tempFolder, useSqlite } from '../../support/file/sqlite.js'
+import { tempFolder } from '../../support/file/sqlite.js'
 import { errorOf, useLocksmiths, waitersOf } from '../../support/locksmiths.js'
 import { Metrics } from '../../support/opentelemetry.js'
 import { useRedis } from '../../support/servers/redis.js'
@@ -115,8 +115,6 @@ test('the time since a renewal grows from the first one that fails', async () =>
 })
 
 describe('a lock in a file', () => {
-  useSqlite()
-
   test('is not renewed, so that no renewal is ever late', async () => {
     const url = `file:${tempFolder()}`
     const lock = await makeLocksmith({ url }).acquire('a')

@@ -2,18 +2,17 @@ import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { fileSuite, openAs } from '../../support/file/file-suite.js'
-import { tempFolder, useSqlite } from '../../support/file/sqlite.js'
+import { tempFolder } from '../../support/file/sqlite.js'
 import { testCases } from '../../support/store/store-cases.js'
 
 // Folders that a container or virtual machine has in common with its host: processes can't share memory by their files.
 
-useSqlite()
 testCases('a folder that another system sees too', fileSuite('shared'))
 
 const CHANGE_BOOT = `
 const [file, reservedMs] = process.argv.slice(1)
 const sqlite = process.getBuiltinModule?.('node:sqlite')
-const db = sqlite ? new sqlite.DatabaseSync(file) : new (require('better-sqlite3'))(file)
+const db = new (sqlite ?? require('@photostructure/sqlite')).DatabaseSync(file)
 db.prepare('UPDATE machine SET boot = ?, reserved_ms = ?').run('another', Number(reservedMs))
 db.close()`
 

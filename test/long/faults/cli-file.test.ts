@@ -4,13 +4,12 @@ import { join } from 'node:path'
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { processState } from '../../../scripts/processes.mjs'
 import { hasTerminal, Terminal } from '../../../scripts/terminal.mjs'
-import { tempFolder, useSqlite } from '../../support/file/sqlite.js'
+import { tempFolder } from '../../support/file/sqlite.js'
 import { type CliCall, MAIN, useCli } from '../../support/processes/cli.js'
 import { until } from '../../support/util/until.js'
 
 /** A `halocksmith run` on a folder that is killed: its lock is kept until the command has ended, and not for longer. */
 
-useSqlite()
 const place = { url: '' }
 beforeEach(() => {
   place.url = `file:${join(tempFolder(), 'locks')}`

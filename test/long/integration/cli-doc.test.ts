@@ -2,7 +2,6 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, describe, expect, test } from 'vitest'
-import { useSqlite } from '../../support/file/sqlite.js'
 import { type CliEnd, useCli } from '../../support/processes/cli.js'
 import { useRedis } from '../../support/servers/redis.js'
 
@@ -49,7 +48,6 @@ const all = blocks.map(commandsOf)
 test.each(all.filter((commands) => !commands.includes(FOLDER)))('%s', run)
 
 describe('in a folder', () => {
-  useSqlite()
   test.each(all.filter((commands) => commands.includes(FOLDER)))('%s', run)
 })
 

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { tempFolder, useSqlite } from '../../support/file/sqlite.js'
+import { tempFolder } from '../../support/file/sqlite.js'
 import { type CliEnd, MAIN, useCli } from '../../support/processes/cli.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { useRedis } from '../../support/servers/redis.js'
@@ -124,7 +124,6 @@ function onAnother(place: () => string): void {
 }
 
 describe('in a folder', () => {
-  useSqlite()
   let folder = ''
   onAnother(() => (folder ||= `file:${tempFolder()}`))
 })

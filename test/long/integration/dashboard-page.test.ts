@@ -5,7 +5,7 @@ import type { Locksmith } from '../../../src/index.js'
 import { faintTexts, useBrowser } from '../../support/dashboard/browser.js'
 import { exampleReply } from '../../support/dashboard/example.js'
 import { proxyTo, useServing } from '../../support/dashboard/serving.js'
-import { tempFolder, useSqlite } from '../../support/file/sqlite.js'
+import { tempFolder } from '../../support/file/sqlite.js'
 import { free, useLocksmiths, waitersOf } from '../../support/locksmiths.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { eventually } from '../../support/util/until.js'
@@ -52,8 +52,6 @@ test('a lock appears, a waiter joins, the holder goes', async () => {
 })
 
 describe('a lock in a file', () => {
-  useSqlite()
-
   test('lasts while its process lives', async () => {
     const locksmith = make({ url: `file:${tempFolder()}` })
     await locksmith.acquire('invoice:42')

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { openDatabase } from '../../../src/store/file/sqlite.js'
 import { send } from '../../support/dashboard/serving.js'
-import { tempFolder, useSqlite } from '../../support/file/sqlite.js'
+import { tempFolder } from '../../support/file/sqlite.js'
 import { useLocksmiths, waitersOf } from '../../support/locksmiths.js'
 import { usePrograms } from '../../support/processes/programs.js'
 import { usePostgres } from '../../support/servers/postgres.js'
@@ -67,8 +67,6 @@ ofLinux('5,000 locks and 100,000 results do not hold up who serves the page', ()
   }, 300_000)
 
   describe('in a file', () => {
-    useSqlite()
-
     test('and there', async () => {
       const folder = tempFolder()
       await fill(`file:${folder}`, async () => {

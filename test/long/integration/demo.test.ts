@@ -10,7 +10,6 @@ import { workerLines } from '../../../demo/lines.mjs'
 import { Screen } from '../../../demo/screen.mjs'
 import { judge, judgeJob } from '../../../demo/verdict.mjs'
 import { freePort, startRedis } from '../../../scripts/redis-server.mjs'
-import { useSqlite } from '../../support/file/sqlite.js'
 import { until } from '../../support/util/until.js'
 
 const PROGRAM = fileURLToPath(new URL('../../../demo/main.mjs', import.meta.url))
@@ -114,8 +113,6 @@ afterEach(async () => {
 
 describe('the demo shows that it works', { timeout: 60_000 }, () => {
   describe('with a file,', () => {
-    useSqlite()
-
     test('where the lock of a killed process is free at once', async () => {
       const run = start()
       await expectSuccess(run)

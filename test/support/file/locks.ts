@@ -6,14 +6,12 @@ import { MODE } from '../mode.mjs'
 import { type LockWorker, spawnLockWorker } from '../processes/lock-worker.js'
 import { withStandstill } from '../processes/standstill.js'
 import { until } from '../util/until.js'
-import { useSqlite } from './sqlite.js'
 
 /** After a holder's death the next one has its lock within this time, whatever the lease. */
 export const HEIR_MS = 1_000
 
 /** Lets the tests of a file lock in folders; the locksmiths are closed after each test. */
 export function useFolders(): (folder: string, options?: LocksmithOptions) => Locksmith {
-  useSqlite()
   // Nothing is sent in batches to a file, and the option is refused. Processes inherit it.
   const { batchLimit: _, ...mode } = MODE
   process.env.HALOCKSMITH_TEST_OPTIONS = JSON.stringify(mode)

@@ -4,9 +4,9 @@ import { isBuiltin } from 'node:module'
 import { args, describeError, onMessage, send } from '../processes/workers/channel.mjs'
 
 process.removeAllListeners('warning')
-const name = isBuiltin('node:sqlite') ? 'node:sqlite' : 'better-sqlite3'
-const found = await import(name)
-const db = new (found.DatabaseSync ?? found.default)(args.file)
+const name = isBuiltin('node:sqlite') ? 'node:sqlite' : '@photostructure/sqlite'
+const { DatabaseSync } = await import(name)
+const db = new DatabaseSync(args.file)
 db.exec('PRAGMA busy_timeout = 10000')
 
 onMessage(({ type, sql }) => {

@@ -1,25 +1,7 @@
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeEach, onTestFinished } from 'vitest'
-import { until } from '../util/until.js'
-
-/** Compiling takes a minute where other tests want the machine too. */
-const INSTALL_MS = 300_000
-
-/** The file in which the run says, once that is known, why there is no SQLite; empty: there is. */
-export function sqliteNote(): string {
-  return join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'sqlite')
-}
-
-/** Lets the tests of a file or suite lock in files. Where there is no SQLite and none can be installed, they are skipped and say why. */
-export function useSqlite(): void {
-  beforeEach(async ({ skip }) => {
-    await until(async () => existsSync(sqliteNote()), { timeoutMs: INSTALL_MS })
-    const problem = readFileSync(sqliteNote(), 'utf8')
-    if (problem !== '') skip(problem)
-  }, INSTALL_MS)
-}
+import { afterAll, onTestFinished } from 'vitest'
 
 /** The path of a new folder, which is removed when the test has finished. */
 export function tempFolder(name = 'locks'): string {
