@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path'
 import { describe } from 'vitest'
 import { DocumentStore } from '../../src/store/documents/document-store.js'
 import type { LockStore } from '../../src/store/store.js'
-import { moduleOf, SAMPLE_ON_ALL_STORES } from '../support/released.js'
+import { moduleOf, ON_ALL_STORES } from '../support/released.js'
 import { documentSuite } from '../support/store/document-suite.js'
 import { testCases } from '../support/store/store-cases.js'
 
@@ -28,16 +28,14 @@ function inTurn(older: LockStore, newer: LockStore): LockStore {
     const value = Reflect.get(newer, member)
     if (typeof value !== 'function') return value
     return (...args: unknown[]) => {
-      // fd05190 frees all holders, whichever was meant.
-      const isNew = member === 'forceRelease' && args[1] !== undefined
-      const store = isNew ? newer : (stores[calls++ % 2] as LockStore)
+      const store = stores[calls++ % 2] as LockStore
       return (Reflect.get(store, member) as (...args: unknown[]) => unknown).apply(store, args)
     }
   }
   return new Proxy(newer, { get } as ProxyHandler<LockStore>)
 }
 
-describe.each(SAMPLE_ON_ALL_STORES)('$commit and this version in turn', (release) => {
+describe.each(ON_ALL_STORES)('$commit and this version in turn', (release) => {
   const module = join(dirname(moduleOf(release)), 'store/documents/document-store.js')
   const { DocumentStore: Older } = createRequire(import.meta.url)(module) as { DocumentStore: typeof DocumentStore }
 

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest'
 import { createLocksmith, type HeldLock, type Locksmith } from '../../src/index.js'
 import { TestStore } from '../../src/testing/index.js'
 import { errorOf, useLocksmiths, waitersOf } from '../support/locksmiths.js'
-import { moduleOf, type Released, SAMPLE_ON_ALL_STORES, WITH_PLAIN_RESULTS } from '../support/released.js'
+import { moduleOf, ON_ALL_STORES, type Released, WITH_PLAIN_RESULTS } from '../support/released.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
@@ -142,7 +142,7 @@ describe.each(SERVERS)('with locks in %s', (_, make) => {
 
 const locksmithOf = (release: Released): Locksmith => createRequire(import.meta.url)(moduleOf(release)).createLocksmith({ url: redis.url })
 
-describe.each(SAMPLE_ON_ALL_STORES)('processes of $commit and this one', (release) => {
+describe.each(ON_ALL_STORES)('processes of $commit and this one', (release) => {
   test.each(RESULTS)('give each other %s', async (_what, value, expected = value) => {
     const [older, newer, name] = [locksmithOf(release), makeLocksmith(), fresh()]
     await older.once(name, { keepMs: 60_000 }, () => value)

@@ -5,7 +5,7 @@ import { useFolders } from '../support/file/locks.js'
 import { tempFolder, useFolder } from '../support/file/sqlite.js'
 import { errorOf } from '../support/locksmiths.js'
 import { useObserver } from '../support/observer.js'
-import { SAMPLE_ON_ALL_STORES } from '../support/released.js'
+import { ON_ALL_STORES } from '../support/released.js'
 import { testAtRest, testHandOver, testTogether, useSides } from '../support/released-sides.js'
 
 /** Processes of a released version and of this one lock in one folder. */
@@ -14,7 +14,7 @@ useFolders()
 const place = { url: `file:${useFolder()}` }
 const observer = useObserver(place)
 
-describe.each(SAMPLE_ON_ALL_STORES)('$commit and this version', (release) => {
+describe.each(ON_ALL_STORES)('$commit and this version', (release) => {
   const sides = useSides(release, place)
   testHandOver(sides, observer)
   testTogether(sides, observer)

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { errorOf } from '../support/locksmiths.js'
 import { useObserver } from '../support/observer.js'
-import { SAMPLE_ON_ALL_STORES } from '../support/released.js'
+import { ON_ALL_STORES } from '../support/released.js'
 import { testAtRest, testHandOver, testTogether, useSides } from '../support/released-sides.js'
 import { usePostgres } from '../support/servers/postgres.js'
 import { useLocksInPostgres } from '../support/servers/postgres-locks.js'
@@ -12,7 +12,7 @@ const postgres = usePostgres()
 useLocksInPostgres()
 const observer = useObserver(postgres)
 
-describe.each(SAMPLE_ON_ALL_STORES)('$commit and this version', (release) => {
+describe.each(ON_ALL_STORES)('$commit and this version', (release) => {
   const sides = useSides(release, postgres)
   testHandOver(sides, observer)
   testTogether(sides, observer)

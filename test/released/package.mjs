@@ -39,5 +39,8 @@ export function unpack(packed, into) {
     writeFileSync(join(folder, path), text)
   }
   symlinkSync(MODULES, join(folder, 'node_modules'))
+  // On Node.js 20, 28a67e6 looks only for better-sqlite3, which has to be compiled. The prebuilt driver has the same methods.
+  mkdirSync(join(folder, 'dist/node_modules'))
+  writeFileSync(join(folder, 'dist/node_modules/better-sqlite3.js'), "module.exports = require('@photostructure/sqlite').DatabaseSync")
   return join(folder, 'dist/index.mjs')
 }

@@ -269,7 +269,6 @@ export function testContention(
     const witnessFile = tempFile('witness')
     const tail = new Tail(witnessFile)
     onTestFinished(() => tail.close())
-    // With a pause, or a process of fd05190 would read no messages while it locks in a file.
     const job = { names: ['n'], claims: 4, forMs: 600_000, thinkMs: 1, witnessFile }
     const reports = cycle(workers, (i) => ({ ...job, recipe: recipeOf(i === 0) }))
     const turns = () => {

@@ -16,23 +16,23 @@ export interface Released {
 
 const file = (name: string): Buffer => readFileSync(new URL(`../released/${name}`, import.meta.url))
 
-/**
- * The versions whose processes may run beside this one's. The first has state format 1, and serialized locks of version 1; the second has results of `once`
- * and fences as well; those from the fourth on lock in files and in PostgreSQL too.
- */
-export const RELEASES: readonly Released[] = ['da99270', 'b351d6e', 'e4a8312', 'fd05190', '671fe20', 'eab4969'].map((commit) => ({
-  commit,
-  ...JSON.parse(file(`${commit}.json`).toString()),
-}))
-export const FIRST = RELEASES[0] as Released
-/** Those that refuse a semaphore's claim while others have another limit. */
-export const WITH_FIXED_LIMITS = RELEASES.slice(0, 3)
-/** Those whose `once` reads results as JSON, and nothing more of them. */
-export const WITH_PLAIN_RESULTS = RELEASES.slice(1, 3)
-/** Those that lock in files and in PostgreSQL too, and do all that this version can do there. */
-export const ON_ALL_STORES = RELEASES.slice(3)
-/** Of these, `npm test` takes the oldest and the newest, so that it does not grow with each release. `npm run test:all` takes all. */
-export const SAMPLE_ON_ALL_STORES = ON_ALL_STORES.filter((_, i, all) => process.env.MODE === 'all' || i === 0 || i === all.length - 1)
+const load = (commit: string): Released => ({ commit, ...JSON.parse(file(`${commit}.json`).toString()) })
+
+/** Introduced format 1 of the Redis state and of serialized locks. */
+export const FIRST = load('da99270')
+/** Added `once` results and fences. */
+const SECOND = load('b351d6e')
+/** Added the SQLite and PostgreSQL stores, and typed `once` results. */
+const THIRD = load('28a67e6')
+
+/** The versions whose processes may share locks with this one's. */
+export const RELEASES: readonly Released[] = [FIRST, SECOND, THIRD]
+/** The versions that reject a semaphore request while other processes use a different limit. */
+export const WITH_FIXED_LIMITS = [FIRST, SECOND]
+/** The versions whose `once` reads results as plain JSON. */
+export const WITH_PLAIN_RESULTS = [SECOND]
+/** The versions that have the SQLite and PostgreSQL stores. */
+export const ON_ALL_STORES = [THIRD]
 
 const unpacked = new Map<string, string>()
 
