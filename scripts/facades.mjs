@@ -7,7 +7,7 @@
 //
 // The entry points are those of package.json, their exports those of the compiled modules: nothing here has to be kept in step by hand.
 
-import { readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 
@@ -29,6 +29,8 @@ export function writeFacades(root, dist) {
     const undeclared = values.filter((name) => !declared.has(name))
     if (undeclared.length > 0) throw new Error(`${module}: exported, but not in its types: ${undeclared.join(', ')}`)
     declared.delete('default')
+    // Runtimes find the named exports of a CommonJS file by parsing it, and Deno does not follow a joined module. This line never runs.
+    appendFileSync(join(dist, `${module}.js`), `0 && (module.exports = { ${values.join(', ')} })\n`)
     const files = entry === '.' ? mainFacade(values, [...declared]) : esmFacade(module, values)
     for (const [file, text] of Object.entries(files)) writeFileSync(join(dist, file), NOTE + text)
   }
