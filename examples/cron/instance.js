@@ -1,7 +1,7 @@
 import { createLocksmith, isLockError } from 'halocksmith'
 
 const instance = process.argv[2]
-const locksmith = createLocksmith({ url: process.env.REDIS_URL })
+const locksmith = createLocksmith({ url: process.env.REDIS_URL || 'file:locks' })
 
 async function report() {
   // For a nightly report: everyMs: 86_400_000.

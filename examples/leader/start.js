@@ -5,7 +5,7 @@ import { createLocksmith } from 'halocksmith'
 const workers = ['one', 'two'].map((name) => fork('worker.js', [name]))
 
 async function stopLeader() {
-  const locksmith = createLocksmith({ url: process.env.REDIS_URL })
+  const locksmith = createLocksmith({ url: process.env.REDIS_URL || 'file:locks' })
   const { held } = await locksmith.query({ name: 'leader' })
   await locksmith.close()
   workers.find(({ pid }) => pid === held[0]?.pid)?.kill('SIGTERM')

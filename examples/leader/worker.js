@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { createLocksmith } from 'halocksmith'
 
 const worker = process.argv[2]
-const locksmith = createLocksmith({ url: process.env.REDIS_URL })
+const locksmith = createLocksmith({ url: process.env.REDIS_URL || 'file:locks' })
 for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => locksmith.close())
 
 await locksmith.lead('leader', async (lock) => {

@@ -4,7 +4,7 @@ import { migrate } from './migrate.js'
 
 const instance = process.argv[2]
 
-const locksmith = createLocksmith({ url: process.env.REDIS_URL })
+const locksmith = createLocksmith({ url: process.env.REDIS_URL || 'file:locks' })
 await locksmith.using('migration', { waitMs: 600_000 }, () => migrate(instance))
 await locksmith.close()
 

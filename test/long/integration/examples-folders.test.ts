@@ -14,14 +14,14 @@ const root = fileURLToPath(new URL('../../..', import.meta.url))
 const redis = useRedis()
 const startProgram = usePrograms()
 
-/** `npm start` in a folder that has the package. */
-function makeProject(example: string): () => Program {
+/** `npm start` in a folder that has the package. With an empty `redisUrl`, the example locks in a file. */
+function makeProject(example: string, redisUrl: string): () => Program {
   const cwd = mkdtempSync(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'example-'))
   onTestFinished(() => rmSync(cwd, { recursive: true }))
-  cpSync(join(root, 'examples', example), cwd, { recursive: true, filter: (path) => !/node_modules|database\.json/.test(path) })
+  cpSync(join(root, 'examples', example), cwd, { recursive: true, filter: (path) => !/node_modules|database\.json|\/locks$/.test(path) })
   mkdirSync(join(cwd, 'node_modules'))
   symlinkSync(root, join(cwd, 'node_modules/halocksmith'), 'junction')
-  return () => startProgram('npm', ['start', '--silent'], { cwd, env: { REDIS_URL: redis.url }, isGroup: true })
+  return () => startProgram('npm', ['start', '--silent'], { cwd, env: { REDIS_URL: redisUrl }, isGroup: true })
 }
 
 /** As Ctrl-C does it. */
@@ -34,8 +34,8 @@ async function interrupt(program: Program): Promise<void> {
 const linesUntil = (program: Program, text: string, count = 1): Promise<unknown> =>
   until(() => program.lines.filter((line) => line.includes(text)).length >= count, { what: `${count} × ${text}`, timeoutMs: 30_000 })
 
-test('cron: of three instances one writes the report, and the others skip it', async () => {
-  const program = makeProject('cron')()
+test('cron, without a server: of three instances one writes the report, and the others skip it', async () => {
+  const program = makeProject('cron', '')()
   await linesUntil(program, 'writes the report')
   const writtenAtMs = performance.now()
   await linesUntil(program, 'writes the report', 2)
@@ -48,7 +48,7 @@ test('cron: of three instances one writes the report, and the others skip it', a
 })
 
 test('migration: one instance migrates, then all servers start; a restart has nothing to do', async () => {
-  const start = makeProject('migration')
+  const start = makeProject('migration', redis.url)
   const program = start()
   await linesUntil(program, 'listens at', 3)
   const [first] = (program.lines[0] as string).split(':')
@@ -65,7 +65,7 @@ test('migration: one instance migrates, then all servers start; a restart has no
 })
 
 test('leader: when the leader gets a SIGTERM, it stops, and the other one leads', async () => {
-  const program = makeProject('leader')()
+  const program = makeProject('leader', redis.url)()
   await linesUntil(program, 'stops')
   // Long before a lease would end.
   await until(() => program.lines.filter((line) => line.endsWith('leads')).length === 2, { what: 'the other one leads' })
