@@ -47,10 +47,14 @@ if (options !== undefined) {
 /** @param {Options} options */
 async function main({ effort, chosen, group, names, cycles, json, docs, nodeOptions }) {
   lookAtBuild()
+  const redis = await findRedisServer()
+  if (redis.path === null) {
+    console.error(`The benchmark cannot run: ${redis.reason}.`)
+    process.exitCode = 1
+    return
+  }
   // To see that it runs, what is there is enough; what can't be had is left out.
   if (effort !== 'tiny') installPackages(BENCH_FOLDER, (line) => console.error(line))
-  const redis = await findRedisServer({ install: 'quiet', log: (line) => console.error(line) })
-  if (redis.path === null) throw new Error(redis.reason)
   const machine = describeMachine(redis.version)
   const { version } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'))
   console.log(`# halocksmith ${version}, measured\n\n${machineLine(machine)}${effort === 'full' ? '' : `; ${effort} run`}`)

@@ -1,18 +1,20 @@
 // @ts-check
-/** Decides where the locks of the demo are: in a file, a given Redis, one that is started for it, or the memory of this process. */
+/** Opens the store of the demo: a SQLite file, Redis, PostgreSQL, or the memory of this process. Installs nothing. */
 import { randomBytes } from 'node:crypto'
 import { isBuiltin } from 'node:module'
 import { join } from 'node:path'
-import { createClient } from '@redis/client'
 import { createLocksmith } from 'halocksmith'
 import { MemoryStore } from 'halocksmith/memory'
-import { findRedisServer, startRedis } from '../scripts/redis-server.mjs'
+import { findRedisServer } from '../scripts/find-redis.mjs'
+import { findPostgres, NO_POSTGRES, startTemporaryPostgres } from '../scripts/postgres-server.mjs'
+import { startRedis } from '../scripts/redis-server.mjs'
 import { LOCK } from './work.mjs'
 
 /** Short, so that the wait for the lease of a killed worker can be watched without getting bored. */
 const LEASE_MS = 2_000
 /** What is usual: nobody waits for it where a lock ends with its process. */
 const LONG_LEASE_MS = 30_000
+const CLEANUP_TIMEOUT_MS = 10_000
 
 /**
  * @typedef {object} LockServer
@@ -28,32 +30,57 @@ const ON_A_SERVER = { processes: true, seesDeath: false, leaseMs: LEASE_MS }
 /**
  * @param {import('./settings.mjs').Settings} settings
  * @param {string} folder for what the demo writes; it is removed at the end
- * @param {(line: string) => void} say told what is being done when it may take a while
  * @param {import('./story.mjs').Undo} undo
  * @returns {Promise<LockServer>}
- * @throws Error when the given Redis can't be used
+ * @throws Error when the server is not installed, does not start, or cannot be reached
  */
-export async function openLockServer({ store, url }, folder, say, undo) {
-  if (store === 'memory') return inMemory('you asked for that')
+export async function openLockServer({ store, url }, folder, undo) {
+  if (store === 'memory') return inMemory()
   if (store === 'file') return inFile(folder)
-  if (url !== undefined) return given(url, undo)
-  const found = await findRedisServer({ install: 'quiet', log: say })
-  if (found.path === null) return inMemory(found.reason)
-  const starting = startRedis({ redis: found })
-  // Noted before it has started: it may be interrupted in the middle.
-  undo.push(() =>
-    starting.then(
-      (redis) => redis.stop(),
-      () => {},
-    ),
-  )
-  try {
-    const redis = await starting
-    const what = `${found.version}, ${found.how}, started here on port ${redis.port}`
-    return { ...ON_A_SERVER, what, options: { url: redis.url, ttlMs: LEASE_MS } }
-  } catch (error) {
-    return inMemory(`${found.version} did not start: ${/** @type {Error} */ (error).message}`)
-  }
+  if (store === 'redis') return url === undefined ? installedRedis(undo) : givenRedis(url, undo)
+  return url === undefined ? installedPostgres(undo) : givenPostgres(url, undo)
+}
+
+/**
+ * @param {import('./story.mjs').Undo} undo
+ * @returns {Promise<LockServer>}
+ */
+async function installedRedis(undo) {
+  const found = await findRedisServer()
+  if (found.path === null) throw notInstalled(found.reason, 'REDIS_URL=redis://host:6379 npm run demo -- redis')
+  const { url, port } = await stopAtEnd(startRedis({ redis: found }), undo)
+  return { ...ON_A_SERVER, what: `${found.version}, started here on port ${port}`, options: { url, ttlMs: LEASE_MS } }
+}
+
+/**
+ * @param {import('./story.mjs').Undo} undo
+ * @returns {Promise<LockServer>}
+ */
+async function installedPostgres(undo) {
+  if (findPostgres() === undefined) throw notInstalled(NO_POSTGRES, 'DATABASE_URL=postgres://user@host/database npm run demo -- postgres')
+  const { address } = await stopAtEnd(startTemporaryPostgres({ fsync: 'off' }), undo)
+  const what = `PostgreSQL, started here on port ${new URL(address).port}`
+  return { ...ON_A_SERVER, what, options: { url: `${address}/postgres`, ttlMs: LEASE_MS } }
+}
+
+/**
+ * @param {string} reason
+ * @param {string} command runs the demo on an existing server
+ */
+function notInstalled(reason, command) {
+  return new Error(`${reason}.\nOr use a running server:\n  ${command}\nOr use no server:\n  npm run demo`)
+}
+
+/**
+ * Registers the clean-up before the server has started, because the demo may be interrupted meanwhile.
+ *
+ * @template {{ stop(): Promise<void> }} Server
+ * @param {Promise<Server>} starting
+ * @param {import('./story.mjs').Undo} undo
+ */
+function stopAtEnd(starting, undo) {
+  undo.push(async () => (await starting.catch(() => undefined))?.stop())
+  return starting
 }
 
 /**
@@ -63,22 +90,52 @@ export async function openLockServer({ store, url }, folder, say, undo) {
  * @param {import('./story.mjs').Undo} undo
  * @returns {Promise<LockServer>}
  */
-async function given(url, undo) {
+async function givenRedis(url, undo) {
   const prefix = `__halocksmith:demo-${randomBytes(6).toString('hex')}:`
   const options = { url, prefix, ttlMs: LEASE_MS }
-  /** @type {import('halocksmith').Locksmith | undefined} */
-  let probe
-  try {
-    probe = createLocksmith(options)
-    await probe.query({ name: LOCK })
-  } catch (error) {
-    throw new Error(`REDIS_URL can't be used: ${/** @type {Error} */ (error).message}`, { cause: error })
-  } finally {
-    await probe?.close()
-  }
+  await probe('REDIS_URL', options)
   undo.push(() => removeKeys(url, prefix))
-  const what = `the Redis at ${new URL(url).host}, because REDIS_URL is set`
-  return { ...ON_A_SERVER, what, options }
+  return { ...ON_A_SERVER, what: `the Redis at ${new URL(url).host}, because REDIS_URL is set`, options }
+}
+
+/**
+ * A database that others may be using: the locks get a table of their own, which is dropped at the end.
+ *
+ * @param {string} url
+ * @param {import('./story.mjs').Undo} undo
+ * @returns {Promise<LockServer>}
+ */
+async function givenPostgres(url, undo) {
+  if (!/^postgres(ql)?:\/\//.test(url)) throw new Error("DATABASE_URL can't be used: it must start with postgres:// or postgresql://")
+  const table = `public.halocksmith_demo_${randomBytes(6).toString('hex')}`
+  const options = { url, postgres: { table }, ttlMs: LEASE_MS }
+  // The probe may create the table, so the clean-up also covers an interruption during it.
+  const probing = probe('DATABASE_URL', options)
+  undo.push(() =>
+    probing.then(
+      () => dropTable(url, table),
+      () => {},
+    ),
+  )
+  await probing
+  return { ...ON_A_SERVER, what: 'the PostgreSQL at DATABASE_URL', options }
+}
+
+/**
+ * @param {string} variable the environment variable that has the URL
+ * @param {import('halocksmith').LocksmithOptions} options
+ */
+async function probe(variable, options) {
+  /** @type {import('halocksmith').Locksmith | undefined} */
+  let locksmith
+  try {
+    locksmith = createLocksmith(options)
+    await locksmith.query({ name: LOCK })
+  } catch (error) {
+    throw new Error(`${variable} can't be used: ${/** @type {Error} */ (error).message}`, { cause: error })
+  } finally {
+    await locksmith?.close()
+  }
 }
 
 /**
@@ -86,18 +143,14 @@ async function given(url, undo) {
  * @returns {LockServer}
  */
 function inFile(folder) {
-  const sqlite = isBuiltin('node:sqlite') ? `Node.js ${process.versions.node}` : 'better-sqlite3'
-  const what = `none, a file does its work, with the SQLite of ${sqlite}`
+  const what = `none, the locks are in a SQLite file (${isBuiltin('node:sqlite') ? 'node:sqlite' : '@photostructure/sqlite'})`
   const options = { url: `file:${join(folder, 'locks')}`, ttlMs: LONG_LEASE_MS }
   return { processes: true, seesDeath: true, leaseMs: LONG_LEASE_MS, what, options }
 }
 
-/**
- * @param {string} why
- * @returns {LockServer}
- */
-function inMemory(why) {
-  const what = `none, the memory store does its work: ${why}`
+/** @returns {LockServer} */
+function inMemory() {
+  const what = 'none, the memory store does its work: you asked for that'
   return { ...ON_A_SERVER, processes: false, what, options: { store: new MemoryStore(), ttlMs: LEASE_MS } }
 }
 
@@ -108,6 +161,7 @@ function inMemory(why) {
  * @param {string} prefix
  */
 async function removeKeys(url, prefix) {
+  const { createClient } = await import('@redis/client')
   const client = createClient({ url, socket: { reconnectStrategy: false } })
   client.on('error', () => {})
   await client.connect()
@@ -117,5 +171,21 @@ async function removeKeys(url, prefix) {
     }
   } finally {
     client.destroy()
+  }
+}
+
+/**
+ * @param {string} url
+ * @param {string} table
+ */
+async function dropTable(url, table) {
+  const { default: pg } = await import('pg')
+  const client = new pg.Client({ connectionString: url, connectionTimeoutMillis: CLEANUP_TIMEOUT_MS, query_timeout: CLEANUP_TIMEOUT_MS })
+  client.on('error', () => {})
+  await client.connect()
+  try {
+    await client.query(`DROP TABLE IF EXISTS ${table}`)
+  } finally {
+    await client.end()
   }
 }

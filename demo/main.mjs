@@ -5,7 +5,6 @@
  */
 import { constants } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
-import { hasSqlite } from '../scripts/find-sqlite.mjs'
 import { Screen } from './screen.mjs'
 import { readSettings } from './settings.mjs'
 import { demonstrate } from './story.mjs'
@@ -30,7 +29,7 @@ process.exit(isTidy ? exitCode : 1)
 /** @returns {Promise<number>} the exit code */
 async function tell() {
   try {
-    const settings = readSettings(process.argv.slice(2), process.env, hasSqlite())
+    const settings = readSettings(process.argv.slice(2), process.env)
     return (await demonstrate(settings, screen, undo)) ? 0 : 1
   } catch (error) {
     // A terminal sends Ctrl-C to all processes, so what fails because of it may be heard of first; then nothing is printed any more.

@@ -29,7 +29,7 @@ export async function demonstrate(settings, screen, undo) {
   // Both at once, so that nothing can come between; and removed at the very end, however that comes.
   const folder = mkdtempSync(join(tmpdir(), 'halocksmith-demo-'))
   process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }))
-  const server = await openLockServer(settings, folder, (line) => screen.print(`  ${line}`), undo)
+  const server = await openLockServer(settings, folder, undo)
   screen.print(`Lock server: ${server.what}.`)
   screen.print(`Workers: ${WORKERS} ${server.processes ? 'processes' : 'in this process'}, each with a locksmith of its own.`)
   const stage = { screen, increments, server, ...(await prepare(server, folder, undo)) }

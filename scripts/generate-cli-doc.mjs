@@ -5,12 +5,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { installSqlite } from './find-sqlite.mjs'
 import { Terminal } from './terminal.mjs'
 
 const page = fileURLToPath(new URL('../docs/cli.md', import.meta.url))
-const problem = await installSqlite()
-if (problem !== undefined) throw new Error(problem)
 const folder = mkdtempSync(join(tmpdir(), 'halocksmith-cli-doc-'))
 /** @type {Terminal[]} */
 const terminals = []

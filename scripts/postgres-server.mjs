@@ -1,23 +1,30 @@
 // @ts-check
 /**
- * Starts PostgreSQL servers for tests and benchmarks: on 127.0.0.1 only, in a folder of their own, and never outliving the process that started them.
+ * Starts PostgreSQL servers for the demo, the tests and the benchmark: on 127.0.0.1 only, in a folder of their own, and never outliving the process that started them.
  */
 
 import { execFile, execFileSync, spawn } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
 import { closeSync, existsSync, openSync, readdirSync, realpathSync } from 'node:fs'
-import { chown, writeFile } from 'node:fs/promises'
+import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { guard } from './redis-server.mjs'
+import { freePort, guard } from './redis-server.mjs'
 
 export const HOST = '127.0.0.1'
-export const NO_POSTGRES = "there is no PostgreSQL: Debian's package is postgresql"
+export const NO_POSTGRES =
+  'there is no PostgreSQL server (initdb, postgres) on PATH. Install one, such as the package postgresql (Debian, Homebrew)'
 
 /** Debian puts the server's programs here, by version, and not on the path. */
 const DEBIAN = '/usr/lib/postgresql'
 /** As whom they run where root starts them: the first that is there. */
 const USERS = ['postgres', 'nobody']
 const RUN_MS = 60_000
+const START_MS = 20_000
+const STOP_MS = 10_000
+const POLL_MS = 20
 
 /** @returns {string | undefined} the folder with the programs of one version: the first on the path, else the newest of Debian's */
 export function findPostgres() {
@@ -109,6 +116,63 @@ export function spawnPostgres(folder, port, settings) {
     child.once('exit', end).once('error', end)
   })
   return { child, gone }
+}
+
+/**
+ * @typedef {object} TemporaryPostgres
+ * @property {string} address the URL of the superuser, without a database
+ * @property {number} pid of the postmaster
+ * @property {() => Promise<void>} stop ends the server and its connections at once, and removes its folder
+ */
+
+/**
+ * Starts an empty server in a temporary folder, and resolves when it accepts connections.
+ *
+ * @param {Readonly<Record<string, string | number>>} settings as in `postgresql.conf`
+ * @returns {Promise<TemporaryPostgres>}
+ */
+export async function startTemporaryPostgres(settings) {
+  const folder = await mkdtemp(join(tmpdir(), 'halocksmith-postgres-'))
+  /** @type {ReturnType<typeof spawnPostgres> | undefined} */
+  let server
+  const stop = async () => {
+    server?.child.kill('SIGQUIT')
+    const timer = setTimeout(() => server?.child.kill('SIGKILL'), STOP_MS)
+    await server?.gone
+    clearTimeout(timer)
+    await rm(folder, { recursive: true, force: true })
+  }
+  try {
+    const password = randomUUID()
+    await own(folder)
+    await makeData(folder, password)
+    const port = await freePort()
+    server = spawnPostgres(folder, port, settings)
+    const address = `postgres://postgres:${password}@${HOST}:${port}`
+    await untilReady(address, server.child)
+    return { address, pid: server.child.pid ?? 0, stop }
+  } catch (error) {
+    await stop()
+    throw error
+  }
+}
+
+/**
+ * @param {string} address
+ * @param {import('node:child_process').ChildProcess} child
+ */
+async function untilReady(address, child) {
+  const { default: pg } = await import('pg')
+  for (const endMs = performance.now() + START_MS; ; await delay(POLL_MS)) {
+    const client = new pg.Client({ connectionString: `${address}/postgres`, connectionTimeoutMillis: START_MS })
+    client.on('error', () => {})
+    try {
+      await client.connect()
+      return await client.end()
+    } catch (error) {
+      if (child.exitCode !== null || performance.now() > endMs) throw error
+    }
+  }
 }
 
 /** @param {string} program */

@@ -21,7 +21,7 @@ import { freePort, startRedis } from './redis-server.mjs'
  * @property {string} [password] of primary and replicas
  * @property {string} [sentinelPassword] of the sentinels
  * @property {readonly string[]} [args] settings of primary and replicas
- * @property {import('./find-redis.mjs').FoundServer} [redis] the program; default: what `findRedisServer({ install: 'never' })` finds
+ * @property {import('./find-redis.mjs').FoundServer} [redis] the program; default: what `findRedisServer()` finds
  */
 
 const HOST = '127.0.0.1'
@@ -38,7 +38,7 @@ const LOG_LENGTH = 4_000
  * @param {ReplicaSetOptions} [options]
  */
 export async function startReplicaSet(options = {}) {
-  const redis = options.redis ?? (await findRedisServer({ install: 'never' }))
+  const redis = options.redis ?? (await findRedisServer())
   if (redis.path === null) throw new Error(redis.reason)
   const set = new ReplicaSet({ replicas: 2, sentinels: 0, name: 'mymaster', downAfterMs: 500, failoverTimeoutMs: 2_000, ...options, redis })
   try {

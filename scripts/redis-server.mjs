@@ -14,8 +14,6 @@ import { BareRedis } from './bare-redis.mjs'
 import { findRedisServer } from './find-redis.mjs'
 import { processState } from './processes.mjs'
 
-export { findRedisServer } from './find-redis.mjs'
-
 /** @typedef {import('./find-redis.mjs').FoundServer} FoundServer */
 
 /**
@@ -23,7 +21,7 @@ export { findRedisServer } from './find-redis.mjs'
  * @property {number} [port] default: a free one, and another when someone else was faster
  * @property {readonly string[]} [args] settings that go behind our own, and override them: `['--maxmemory', '8mb']`
  * @property {string} [folder] the server's working folder, which then stays; default: a temporary one, gone after `stop()`
- * @property {FoundServer} [redis] the program; default: what `findRedisServer({ install: 'never' })` finds
+ * @property {FoundServer} [redis] the program; default: what `findRedisServer()` finds
  * @property {string} [password] sets `requirepass`; default: none
  * @property {string} [config] the text of a configuration file, for what must stand in one; the server may write to it
  * @property {number} [timeoutMs] how long the server may take to answer, or to end; default 10,000. It usually takes 40
@@ -61,7 +59,7 @@ let hooked = false
  * @throws Error when there is no server program, or it does not start; the message has the end of its log
  */
 export async function startRedis({ port, args = [], folder, redis, password, config, timeoutMs = 10_000 } = {}) {
-  const found = redis ?? (await findRedisServer({ install: 'never' }))
+  const found = redis ?? (await findRedisServer())
   if (found.path === null) throw new Error(found.reason)
   for (let attempt = 1; ; attempt++) {
     const server = new RedisServer(found, port ?? (await freePort()), args, folder, password, config, timeoutMs)

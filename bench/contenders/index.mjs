@@ -1,7 +1,6 @@
 // @ts-check
 /** What can be measured: one file each. A library is loaded only in the processes that measure it. */
 import { join } from 'node:path'
-import { hasSqlite } from '../../scripts/find-sqlite.mjs'
 import { missingPackages } from '../harness/packages.mjs'
 
 /**
@@ -146,8 +145,7 @@ function onIoredis(kind, title, packages, load) {
  * @returns {Entry}
  */
 function inSqlite(kind, title, load) {
-  const objection = async () => (hasSqlite() ? undefined : `Node.js ${process.versions.node} has no SQLite; version 22.13 and later have`)
-  return { kind, title, client: 'file', packages: [], load, objection }
+  return { kind, title, client: 'file', packages: [], load }
 }
 
 /**

@@ -11,12 +11,10 @@ export function clientVersion() {
   return versionOf('@redis/client', LIBRARY_FOLDER) ?? 'of unknown version'
 }
 
-/** @returns {string | undefined} what locks in a file are kept with: Node's own, or else the package that the tests compile in a hurry */
+/** @returns {string} the SQLite driver in use: the built-in one, or else the development dependency */
 export function sqliteVersion() {
   const { sqlite } = process.versions
-  if (sqlite !== undefined) return `SQLite ${sqlite}`
-  const version = versionOf('better-sqlite3', LIBRARY_FOLDER)
-  return version === undefined ? undefined : `better-sqlite3 ${version} (compiled for tests: slow)`
+  return sqlite === undefined ? `@photostructure/sqlite ${versionOf('@photostructure/sqlite', LIBRARY_FOLDER)}` : `SQLite ${sqlite}`
 }
 
 /** @param {readonly string[]} names */

@@ -4,14 +4,9 @@
  * started them.
  */
 import { spawnSync } from 'node:child_process'
-import { randomUUID } from 'node:crypto'
-import { mkdtemp, rm } from 'node:fs/promises'
 import { createRequire } from 'node:module'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
-import { findPostgres, HOST, makeData, NO_POSTGRES, notRoot, own, spawnPostgres } from '../../scripts/postgres-server.mjs'
-import { freePort } from '../../scripts/redis-server.mjs'
+import { findPostgres, NO_POSTGRES, notRoot, startTemporaryPostgres } from '../../scripts/postgres-server.mjs'
 
 /**
  * @typedef {object} StartOptions
@@ -19,8 +14,6 @@ import { freePort } from '../../scripts/redis-server.mjs'
  */
 
 const START_MS = 20_000
-const STOP_MS = 10_000
-const POLL_MS = 20
 const SETTINGS = {
   max_connections: '300',
   shared_preload_libraries: 'pg_stat_statements',
@@ -57,56 +50,28 @@ export function postgresVersion() {
  * @param {StartOptions} [options]
  */
 export async function startPostgres({ waitsForDisk = false } = {}) {
-  const folder = await mkdtemp(join(tmpdir(), 'halocksmith-postgres-'))
-  const password = randomUUID()
-  try {
-    await own(folder)
-    await makeData(folder, password)
-  } catch (error) {
-    await rm(folder, { recursive: true, force: true })
-    throw error
-  }
-  const port = await freePort()
-  const process = spawnPostgres(folder, port, { ...SETTINGS, fsync: waitsForDisk ? 'on' : 'off' })
-  const server = new PostgresServer(process, folder, `postgres://postgres:${password}@${HOST}:${port}`)
-  try {
-    await server.whenItAnswers()
-    return server
-  } catch (error) {
-    await server.stop()
-    throw error
-  }
+  return new PostgresServer(await startTemporaryPostgres({ ...SETTINGS, fsync: waitsForDisk ? 'on' : 'off' }))
 }
 
 /** {@link startPostgres} makes it. */
 export class PostgresServer {
-  #child
-  #folder
-  #address
-  #gone
+  #server
   /** @type {Map<string, import('pg').Client>} */
   #clients = new Map()
 
-  /**
-   * @param {ReturnType<typeof spawnPostgres>} process
-   * @param {string} folder
-   * @param {string} address without a database
-   */
-  constructor({ child, gone }, folder, address) {
-    this.#child = child
-    this.#folder = folder
-    this.#address = address
-    this.#gone = gone
+  /** @param {import('../../scripts/postgres-server.mjs').TemporaryPostgres} server */
+  constructor(server) {
+    this.#server = server
   }
 
   /** Of the process that starts one for each connection. */
   get pid() {
-    return this.#child.pid ?? 0
+    return this.#server.pid
   }
 
   /** @param {string} [database] default: the one that is there from the beginning */
   urlOf(database = 'postgres') {
-    return `${this.#address}/${database}`
+    return `${this.#server.address}/${database}`
   }
 
   /**
@@ -152,24 +117,9 @@ export class PostgresServer {
     return (await this.ask(sql, [database]))[0].calls
   }
 
-  async whenItAnswers() {
-    for (const endMs = performance.now() + START_MS; ; await delay(POLL_MS)) {
-      try {
-        await this.ask('SELECT 1')
-        return
-      } catch (error) {
-        if (this.#child.exitCode !== null || performance.now() > endMs) throw error
-      }
-    }
-  }
-
   /** At once, with the processes of its connections; its folder is removed. */
   async stop() {
     for (const client of this.#clients.values()) client.end().catch(() => {})
-    this.#child.kill('SIGQUIT')
-    const patience = setTimeout(() => this.#child.kill('SIGKILL'), STOP_MS)
-    await this.#gone
-    clearTimeout(patience)
-    await rm(this.#folder, { recursive: true, force: true })
+    await this.#server.stop()
   }
 }

@@ -1,9 +1,11 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { delimiter, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import type { TestProject } from 'vitest/node'
 import { type FoundServer, findRedisServer, type NoServer } from '../../scripts/find-redis.mjs'
 import { processState } from '../../scripts/processes.mjs'
+import { unpackRedis } from '../../scripts/unpack-redis.mjs'
 import { until } from './util/until.js'
 
 declare module 'vitest' {
@@ -15,15 +17,16 @@ declare module 'vitest' {
 
 /** How long a server may take to end after the process that it belonged to. */
 const END_MS = 2_000
+const CACHE = fileURLToPath(new URL('../../node_modules/.cache/halocksmith', import.meta.url))
 
 /**
- * Runs once, before all tests: sees to it that there is a Redis server, fetching one if need be. Without one, tests that need it are
- * skipped and say why; on CI the run fails.
+ * Runs once, before all tests, and looks for a Redis server. Without one, the tests that need it are skipped with the reason; in CI the
+ * run fails.
  *
  * After all tests it fails the run if a process is left that a test has started, and ends it.
  */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
-  const found = await findRedisServer({ install: 'quiet', log: (line) => console.log(`redis: ${line}`) })
+  const found = await provideRedis(CACHE)
   if (found.path === null) {
     if (process.env.CI) throw new Error(found.reason)
     console.warn(`redis: ${found.reason}`)
@@ -47,6 +50,18 @@ export default async function setup(project: TestProject): Promise<() => Promise
       throw new Error(`processes were left running: ${leftovers.map(({ pid, file }) => `${pid} (${file})`).join(', ')}`)
     }
   }
+}
+
+/** The installed server, or else Debian's, unpacked into `cacheFolder` and added to the PATH that test processes inherit. */
+export async function provideRedis(cacheFolder: string): Promise<FoundServer | NoServer> {
+  const installed = await findRedisServer()
+  if (installed.path !== null) return installed
+  try {
+    process.env.PATH = `${process.env.PATH}${delimiter}${await unpackRedis(cacheFolder)}`
+  } catch (error) {
+    return { path: null, reason: `${installed.reason}. Unpacking Debian's package failed: ${(error as Error).message}` }
+  }
+  return findRedisServer()
 }
 
 /** The processes that are noted in `folder`, or in a folder there, and still run. */

@@ -7,7 +7,6 @@ import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { renewPage } from '../../../bench/harness/page.mjs'
 import { whyNoPostgres } from '../../../bench/harness/postgres-server.mjs'
-import { hasSqlite } from '../../../scripts/find-sqlite.mjs'
 
 // That the benchmark runs and says what it measured. What it measures is no business of a test: the machine may be busy. The libraries
 // that it compares with need not be there.
@@ -63,7 +62,6 @@ const ALL = [...WORKLOADS, 'stores', 'store-capacity', ...FILE_WORKLOADS, ...POS
 /** Of those, the figures are comparisons with other libraries, or there is none. */
 const NO_FIGURE_ALONE = [
   ...['network', 'released', 'server-time', 'semaphore', 'cluster', 'stores', 'store-capacity'],
-  ...(hasSqlite() ? [] : FILE_WORKLOADS),
   ...(whyNoPostgres() === undefined ? [] : POSTGRES_WORKLOADS),
 ]
 

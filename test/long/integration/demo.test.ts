@@ -1,15 +1,17 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
 import { workerLines } from '../../../demo/lines.mjs'
 import { Screen } from '../../../demo/screen.mjs'
 import { judge, judgeJob } from '../../../demo/verdict.mjs'
-import { freePort, startRedis } from '../../../scripts/redis-server.mjs'
+import { freePort } from '../../../scripts/redis-server.mjs'
+import { usePostgres } from '../../support/servers/postgres.js'
+import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
 const PROGRAM = fileURLToPath(new URL('../../../demo/main.mjs', import.meta.url))
@@ -20,12 +22,14 @@ const MARK = 'DEMO_TEST_RUN'
 /** The demo as a process of its own, with few increments and a folder for its temporary files. */
 class Run {
   output = ''
-  readonly folder = mkdtempSync(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'demo-test-'))
+  readonly folder = mkdtempSync(join(tmpdir(), 'demo-test-'))
   readonly child: ChildProcess
   private readonly ended: Promise<number | null>
 
   constructor(env: NodeJS.ProcessEnv = {}, args: string[] = []) {
-    const { REDIS_URL: _, DEMO_STORE: __, ...inherited } = process.env
+    // Started by root, PostgreSQL runs as another user.
+    chmodSync(this.folder, 0o755)
+    const { REDIS_URL: _, DEMO_STORE: __, DATABASE_URL: ___, ...inherited } = process.env
     const own = { TMPDIR: this.folder, HALOCKSMITH_RUN_FOLDER: this.folder, DEMO_INCREMENTS: '5', [MARK]: this.folder }
     this.child = spawn(process.execPath, [PROGRAM, ...args], { env: { ...inherited, ...own, ...env }, stdio: ['ignore', 'pipe', 'pipe'] })
     for (const stream of [this.child.stdout, this.child.stderr]) stream?.setEncoding('utf8').on('data', (text) => (this.output += text))
@@ -111,53 +115,95 @@ afterEach(async () => {
   }
 })
 
-describe('the demo shows that it works', { timeout: 60_000 }, () => {
-  describe('with a file,', () => {
-    test('where the lock of a killed process is free at once', async () => {
-      const run = start()
-      await expectSuccess(run)
-      expect(run.output).toContain('Lock server: none, a file does its work, with the SQLite of ')
-      expect(run.output).toMatch(/the queue went on \d+ ms after the kill, without waiting for the lease/)
-    })
-  })
+/** A folder to use as PATH. It has no server and no compiler, only package managers that record each call in a file beside them. */
+function barePath(): { PATH: string; calls: () => string[] } {
+  const PATH = mkdtempSync(join(tmpdir(), 'demo-path-'))
+  onTestFinished(() => rmSync(PATH, { recursive: true }))
+  for (const name of ['apt-get', 'brew', 'sudo', 'npm']) writeFileSync(join(PATH, name), '#!/bin/sh\n: > "$0.called"\n', { mode: 0o755 })
+  return { PATH, calls: () => readdirSync(PATH).filter((file) => file.endsWith('.called')) }
+}
 
-  test('with a Redis that it starts and stops', async () => {
-    const run = start({}, ['redis'])
+describe('the demo without a server', () => {
+  test('uses a file by default, installs nothing, and ignores DATABASE_URL', async () => {
+    const { PATH, calls } = barePath()
+    const run = start({ PATH, DATABASE_URL: 'unrelated' })
     await expectSuccess(run)
-    expect(run.output).toMatch(/Lock server: (redis|valkey)-server \S+, .*, started here on port \d+\./)
+    expect(run.output).toContain('Lock server: none, the locks are in a SQLite file')
+    expect(run.output).toMatch(/the queue went on \d+ ms after the kill, without waiting for the lease/)
+    expect(calls()).toEqual([])
   })
 
-  test('with the memory store', async () => {
+  test('says how to get Redis when asked for it, and installs nothing', async () => {
+    const { PATH, calls } = barePath()
+    const run = start({ PATH }, ['redis'])
+    expect(await run.exitCode()).toBe(1)
+    expect(run.output).toMatch(/no redis-server.*Install one.*REDIS_URL=/s)
+    expect(calls()).toEqual([])
+  })
+
+  test('runs on the memory store', async () => {
     const run = start({ DEMO_STORE: 'memory' })
     await expectSuccess(run)
     expect(run.output).toContain('Lock server: none, the memory store does its work: you asked for that.')
   })
+})
 
-  test('with a Redis that others use, which it leaves as it was, also when interrupted', async () => {
-    const redis = await startRedis()
-    try {
-      await redis.command('SET', 'theirs', '1')
-      const interrupted = start({ REDIS_URL: redis.url })
-      await interrupted.until('was killed while holding')
-      interrupted.child.kill('SIGINT')
-      expect(await interrupted.exitCode(), interrupted.output).toBe(130)
-      expect((await interrupted.lines()).at(-1)).toBe('Interrupted: tidying up.')
-      expect(await interrupted.leftOver()).toEqual([])
-      expect(await redis.command('KEYS', '*')).toEqual(['theirs'])
+describe('the demo on Redis', () => {
+  const redis = useRedis()
 
-      const run = start({ REDIS_URL: redis.url })
-      await expectSuccess(run)
-      expect(run.output).toContain(`Lock server: the Redis at 127.0.0.1:${redis.port}, because REDIS_URL is set.`)
-      expect(await redis.command('KEYS', '*')).toEqual(['theirs'])
-    } finally {
-      await redis.stop()
-    }
+  test('starts and stops the installed server', async () => {
+    const run = start({}, ['redis'])
+    await expectSuccess(run)
+    expect(run.output).toMatch(/Lock server: (redis|valkey)-server \S+, started here on port \d+\./)
+  })
+
+  test('leaves the server at REDIS_URL as it was, also when interrupted', async () => {
+    await redis.command('SET', 'theirs', '1')
+    const interrupted = start({ REDIS_URL: redis.url })
+    await interrupted.until('was killed while holding')
+    interrupted.child.kill('SIGINT')
+    expect(await interrupted.exitCode(), interrupted.output).toBe(130)
+    expect((await interrupted.lines()).at(-1)).toBe('Interrupted: tidying up.')
+    expect(await interrupted.leftOver()).toEqual([])
+    expect(await redis.keys()).toEqual(['theirs'])
+
+    const run = start({ REDIS_URL: redis.url })
+    await expectSuccess(run)
+    expect(run.output).toContain(`Lock server: the Redis at 127.0.0.1:${redis.port}, because REDIS_URL is set.`)
+    expect(await redis.keys()).toEqual(['theirs'])
+  })
+})
+
+describe('the demo on PostgreSQL', () => {
+  const postgres = usePostgres()
+
+  test('starts and stops the installed server', async () => {
+    const run = start({}, ['postgres'])
+    await expectSuccess(run)
+    expect(run.output).toMatch(/Lock server: PostgreSQL, started here on port \d+\./)
+  })
+
+  test('locks in the database at DATABASE_URL, and leaves no table there', async () => {
+    const database = await postgres.database()
+    const tables = () => database.query("SELECT tablename FROM pg_tables WHERE tablename LIKE 'halocksmith%'")
+    const run = start({ DATABASE_URL: database.url() }, ['postgres'])
+    await run.until('was killed while holding')
+    expect(await tables()).toHaveLength(1)
+    await expectSuccess(run)
+    expect(await tables()).toEqual([])
   })
 })
 
 describe('the demo says why it can not be carried out:', () => {
   test.each([
     ['a Redis that is not there', async () => ({ REDIS_URL: `redis://user:secret@127.0.0.1:${await freePort()}` }), [], 'ECONNREFUSED'],
+    [
+      'a PostgreSQL that is not there',
+      async () => ({ DATABASE_URL: `postgres://user:secret@127.0.0.1:${await freePort()}/app` }),
+      ['postgres'],
+      'ECONNREFUSED',
+    ],
+    ['the URL of another database', () => ({ DATABASE_URL: 'file:dev.db' }), ['postgres'], 'postgres:// or postgresql://'],
     ['an address that is none', () => ({ REDIS_URL: 'nonsense' }), [], "REDIS_URL can't be used"],
     ['a number that is none', () => ({ DEMO_INCREMENTS: 'many' }), [], 'DEMO_INCREMENTS must be'],
     ['an unknown option', () => ({}), ['--fast'], '--fast is not an option'],

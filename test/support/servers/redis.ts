@@ -50,7 +50,7 @@ export function useRedis({ shared = false, env, ...options }: UseOptions = {}): 
     return redis
   }
   beforeAll(async () => {
-    redis.server = await startRedis({ ...options, redis: { ...program, env: { ...program.env, ...env } } })
+    redis.server = await startRedis({ ...options, redis: { ...program, env } })
   })
   if (!shared) beforeEach(() => redis.flush())
   afterEach(() => redis.disconnect())
