@@ -27,6 +27,7 @@ const MARKS: Record<Finding['level'], [string, Style]> = {
   warning: ['warning', 'yellow'],
   problem: ['problem', 'red'],
 }
+const UNCHECKED_MARK: [string, Style] = ['skipped', 'dim']
 
 export function checkNothing({ positionals }: Parsed): void {
   if (positionals.length > 0) throw new UsageError('doctor takes options only: say where the locks are with --url')
@@ -61,8 +62,8 @@ async function lookAtServers(locksmith: Locksmith, settings: RedisSettings): Pro
   }
 }
 
-function describe({ level, what, risk, remedy }: Finding): string {
-  const [mark, style] = MARKS[level]
+function describe({ level, what, risk, remedy, unchecked }: Finding): string {
+  const [mark, style] = unchecked ? UNCHECKED_MARK : MARKS[level]
   const lines = [what, risk, remedy].filter((text) => text !== undefined).map((text) => plainLines(text, INDENT))
   return `${painter(screen())(style, mark.padEnd(7))}  ${lines.join(`\n${INDENT}`)}`
 }

@@ -4,16 +4,24 @@ export interface Finding {
   /** `note`: nothing to do. `warning`: something may go wrong. `problem`: something is wrong now. */
   readonly level: 'note' | 'warning' | 'problem'
   readonly what: string
-  /** What may come of it. Absent for notes. */
+  /** What may come of it. Absent for notes, unless they are `unchecked`. */
   readonly risk?: string
-  /** What to do about it. Absent for notes. */
+  /** What to do about it. Absent for notes, unless they are `unchecked`. */
   readonly remedy?: string
+  /** Marks a note about a check that could not be made. */
+  readonly unchecked?: true
 }
 
 export const note = (what: string): Finding => ({ level: 'note', what })
 export const warning = (what: string, risk: string, remedy: string): Finding => ({ level: 'warning', what, risk, remedy })
 export const problem = (what: string, risk: string, remedy: string): Finding => ({ level: 'problem', what, risk, remedy })
 /**
- * Something could not be checked: a right is missing, or the server does not tell. Without this warning it would look as if all were well.
+ * A check could not be made, for example because a permission is missing. That is no evidence of a fault, so it does not affect the exit
+ * code: managed servers forbid many commands that locks do not need.
  */
-export const unseen = (what: string, risk: string, remedy: string): Finding => warning(`could not check ${what}`, risk, remedy)
+export const unseen = (what: string, risk: string, remedy: string): Finding => ({
+  ...note(`could not check ${what}`),
+  risk,
+  remedy,
+  unchecked: true,
+})

@@ -11,7 +11,7 @@ import { BySentinels } from '../../store/redis/topology/by-sentinels.js'
 import { decide, isUndecided, show, type Topology } from '../../store/redis/topology/decide.js'
 import { systemClock } from '../../util/clock.js'
 import { majorityOf } from '../../util/majority.js'
-import { type Finding, note, problem, warning } from './finding.js'
+import { type Finding, note, problem, unseen, warning } from './finding.js'
 
 export interface Server extends NamedNode {
   /** Its reply to `INFO`, or why it gave none. */
@@ -45,7 +45,7 @@ export async function openServers({ servers, sentinelName }: RedisSettings): Pro
     // If the servers refuse nothing but INFO, locks may still work.
     const mayNotAsk = silent.length > 0 && silent.every(({ answer }) => isDenied(answer as ClientError))
     const finding = mayNotAsk
-      ? warning(found.reason, 'Its settings can not be looked at.', 'Grant the user +info.')
+      ? infoDenied(found.reason)
       : problem(
           `no locks can be had here: ${found.reason}`,
           'Whoever asks for one waits, or fails.',
@@ -87,6 +87,11 @@ export async function openServers({ servers, sentinelName }: RedisSettings): Pro
     }
   }
   return { servers: await Promise.all(answering.map(withInfo)), findings, canLock: true }
+}
+
+/** The finding for a server that forbids `INFO`. */
+export function infoDenied(reason: string): Finding {
+  return unseen(`the server's settings: ${reason}`, 'It may evict locks, or forget them in a restart.', 'Grant the user +info.')
 }
 
 function connect({ options, describe }: RedisTarget): NamedNode {

@@ -1,9 +1,10 @@
 /** Checks the settings and the state of one server. */
 
+import { isDenied } from '../../store/redis/clients/common/library-errors.js'
 import { wallMs } from '../../util/node.js'
 import { showDuration } from '../duration.js'
 import { type Finding, note, problem, unseen, warning } from './finding.js'
-import type { Server } from './servers.js'
+import { infoDenied, type Server } from './servers.js'
 
 /** Clocks that differ by less are no finding. */
 const CLOCKS_MS = 1_000
@@ -14,6 +15,7 @@ const CLOCKS = 'Locks do not depend on it, but if clocks differ, times in logs a
 
 export async function settingsOf({ client, describe, info }: Server): Promise<Finding[]> {
   if (typeof info !== 'string') {
+    if (isDenied(info)) return [infoDenied(`${describe}: ${info.message}`)]
     return [
       warning(
         `no answer from ${describe}: ${info.message}`,

@@ -16,6 +16,7 @@ interface Finding {
   what: string
   risk?: string
   remedy?: string
+  unchecked?: true
 }
 
 /** Its exit code, and all that is more than a note. */
@@ -70,24 +71,21 @@ describe('missing rights', () => {
   const url = (user: string) => redis.url.replace('//', `//${user}:secret@`)
 
   test('none, with those of the guide', async () => {
-    await redis.command('ACL', 'SETUSER', 'guide', 'on', '>secret', ...recipe, '+config|get')
+    await redis.command('ACL', 'SETUSER', 'guide', 'on', '>secret', ...recipe)
     expect(await doctor(url('guide'))).toEqual({ code: 0, found: [] })
   })
 
   test.each([
-    ['config', /could not check whether .* writes each change to disk/],
-    ['scan', /could not check (whether .* has locks of halocksmith 2|which locks are held)/],
-  ])('are told, and never taken for right: %s', async (command, what) => {
+    ['config', /^could not check whether .* writes each change to disk/],
+    ['scan', /^could not check (whether .* has locks of halocksmith 2|which locks are held)/],
+    ['info', /^could not check the server's settings/],
+  ])('a check that needs %s is reported as skipped, with exit code 0', async (command, what) => {
     await redis.command('ACL', 'SETUSER', 'half', 'reset', 'on', '>secret', ...recipe, '+config|get', `-${command}`)
-    const { code, found } = await doctor(url('half'))
-    expect(code).toBe(1)
-    for (const one of found) expect(one).toMatchObject({ level: 'warning', what: expect.stringMatching(what) })
-    expect(found).not.toEqual([])
-  })
-
-  test('to look at the settings', async () => {
-    await redis.command('ACL', 'SETUSER', 'blind', 'on', '>secret', ...recipe, '-info')
-    expect(await doctor(url('blind'))).toEqual(warning(/info/i))
+    const { code, out } = await start(['doctor', '--json', '--url', url('half')]).ended
+    const skipped = (JSON.parse(out) as Finding[]).filter(({ unchecked }) => unchecked)
+    expect(code, out).toBe(0)
+    expect(skipped).not.toEqual([])
+    for (const one of skipped) expect(one).toMatchObject({ level: 'note', what: expect.stringMatching(what), remedy: expect.any(String) })
   })
 
   test('to lock', async () => {
@@ -96,6 +94,16 @@ describe('missing rights', () => {
     expect(RIGHTS).toContain('+evalsha')
     await redis.command('ACL', 'SETUSER', 'idle', 'on', '>secret', ...others, '+config|get')
     expect(await doctor(url('idle'))).toEqual(problem(/no lock could be taken: .*(NOPERM|permission)/))
+  })
+})
+
+describe('a server that has CONFIG disabled', () => {
+  const managed = useRedis({ shared: true, args: ['--appendonly', 'yes', '--appendfsync', 'always', '--rename-command', 'CONFIG', ''] })
+
+  test('gets exit code 0', async () => {
+    const { code, out } = await start(['doctor', '--url', managed.url]).ended
+    expect(out).toMatch(/^skipped {2}could not check /m)
+    expect(code, out).toBe(0)
   })
 })
 

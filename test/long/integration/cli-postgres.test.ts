@@ -153,9 +153,15 @@ describe('doctor', () => {
     expect(await doctor()).toEqual({ code: 2, found: [IS, 'problem: this role lacks rights on the table: INSERT, DELETE'] })
   })
 
+  test('a connection limit that leaves no room for the measurements', async () => {
+    await postgres.run('ALTER ROLE app CONNECTION LIMIT 3')
+    onTestFinished(async () => void (await postgres.run('ALTER ROLE app CONNECTION LIMIT -1')))
+    expect(await doctor()).toEqual({ code: 0, found: expect.arrayContaining([expect.stringMatching(/^note: could not check how soon/)]) })
+  })
+
   test('what this role may not look at', async () => {
     await pretend('VIEW fake.pg_stat_replication AS SELECT 1 AS pid')
-    expect(await doctor()).toEqual({ code: 1, found: [IS, 'warning: could not check whether it has replicas', ...WORKS] })
+    expect(await doctor()).toEqual({ code: 0, found: [IS, 'note: could not check whether it has replicas', ...WORKS] })
   })
 
   test('a wrong password, and no server', async () => {
