@@ -5,15 +5,12 @@
 
 import { types } from 'node:util'
 import { isError } from '../util/node.js'
-import { isMachine, isWritable, NoDataError } from './once-values.js'
+import { isWritable } from './once-values.js'
 
 /** The type of a member, and the path to it. */
 export type Leaf = readonly [kind: string, ...path: (string | number)[]]
 
-/**
- * @returns undefined: JSON changes more than such members
- * @throws NoDataError the value contains something that is no data
- */
+/** @returns undefined: JSON changes more than such members */
 export function leavesOf(value: unknown): Leaf[] | undefined {
   const leaves: Leaf[] = []
   const path: (string | number)[] = []
@@ -25,7 +22,6 @@ export function leavesOf(value: unknown): Leaf[] | undefined {
     const { toJSON } = given as { toJSON?: unknown }
     if (!isAsked && typeof toJSON === 'function' && !isError(given)) return visit(toJSON.call(given, ''), true)
     if (isMore(given)) return false
-    if (isMachine(given, path.length === 0)) throw new NoDataError(`it has a ${given.constructor?.name} in it`)
     for (const key of Array.isArray(given) ? given.keys() : Object.keys(given)) {
       const member = (given as Record<string | number, unknown>)[key]
       if (!isWritable(member)) continue

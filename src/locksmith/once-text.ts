@@ -12,10 +12,13 @@
 import { isError } from '../util/node.js'
 import { fromBlanks, IN_JSON, IN_WORDS, toBlanks } from './once-blanks.js'
 import { leavesOf, withLeaves } from './once-leaves.js'
-import { errorFrom, factsOf, NoDataError, readValue, writeValue } from './once-values.js'
+import { errorFrom, factsOf, isMachine, NoDataError, readValue, writeValue } from './once-values.js'
 
 /** Longer results are not sent, because a server does nothing else while it handles one. */
 const LONGEST_BYTES = 1_048_576
+/** The blanks have a limit of their own. It leaves room for the types of any JSON of {@link LONGEST_BYTES}, at four blanks for a byte. */
+const LONGEST_TYPED_BYTES = 8 * LONGEST_BYTES
+const ONLY_JSON = 'so they get only what JSON.stringify() makes of it'
 /** Behind JSON: the result has more in it, which is too long to send. */
 const INCOMPLETE = ' '
 /** How the reason begins if a result is too long, also from older versions. */
@@ -32,7 +35,7 @@ export type Told =
 
 export interface ResultText {
   readonly text: string
-  /** Why others don't have the result. */
+  /** Why others don't have the result, or not all of it. */
   readonly problem?: string
 }
 
@@ -44,23 +47,37 @@ export function writeError(error: unknown): string {
 export function writeResult(value: unknown): ResultText {
   if (value === undefined) return { text: 'u' }
   const [json, reason = ''] = jsonOf(value)
+  return json === undefined ? writeWithoutJson(value, reason) : writeWithJson(value, json)
+}
+
+function writeWithJson(value: unknown, json: string): ResultText {
+  const bytes = Buffer.byteLength(json)
+  if (bytes > LONGEST_BYTES) return problem(`it has ${bytes} bytes as JSON, and may have ${LONGEST_BYTES}`)
   let more: string | undefined
   try {
-    const leaves = json === undefined ? undefined : leavesOf(value)
-    if (leaves === undefined) more = writeValue(value)
+    const leaves = leavesOf(value)
+    if (leaves === undefined) more = writeValue(value, true)
     else if (leaves.length > 0) more = JSON.stringify({ leaves })
   } catch (error) {
-    if (error instanceof NoDataError) return problem(error.message)
-    // The value may be nested too deeply for this, but not for JSON.
+    // Other errors mean that the value is nested too deeply for this, but not for JSON.
+    return { text: `r${json}`, ...(error instanceof NoDataError && { problem: `${error.message}, ${ONLY_JSON}` }) }
   }
-  if (json === undefined && more === undefined) return problem(reason)
-  const bytes = Buffer.byteLength(json ?? '')
-  if (bytes > LONGEST_BYTES) return problem(tooLong(bytes))
-  if (more === undefined) return { text: `r${json}` }
-  const rest = toBlanks(more, json === undefined ? IN_WORDS : IN_JSON)
-  const fits = bytes + rest.length <= LONGEST_BYTES
-  if (json === undefined) return fits ? { text: `x${reason}\n${rest}` } : problem(tooLong(Buffer.byteLength(more)))
-  return fits ? { text: `r${json}${rest}` } : { text: `r${json}${INCOMPLETE}`, problem: tooLong(bytes + rest.length) }
+  const rest = more === undefined ? '' : toBlanks(more, IN_JSON)
+  if (rest.length > LONGEST_TYPED_BYTES) return { text: `r${json}${INCOMPLETE}`, problem: typedTooLong(rest.length) }
+  const isNoData = typeof value === 'object' && value !== null && more?.startsWith('[') !== true && isMachine(value, true)
+  return { text: `r${json}${rest}`, ...(isNoData && { problem: `it is a ${value.constructor?.name}, ${ONLY_JSON}` }) }
+}
+
+/** @param reason why `JSON.stringify` rejects the value */
+function writeWithoutJson(value: unknown, reason: string): ResultText {
+  let table: string
+  try {
+    table = writeValue(value, false)
+  } catch (error) {
+    return problem(error instanceof NoDataError ? error.message : reason)
+  }
+  const rest = toBlanks(table, IN_WORDS)
+  return rest.length > LONGEST_TYPED_BYTES ? problem(typedTooLong(rest.length)) : { text: `x${reason}\n${rest}` }
 }
 
 export function readOutcome(outcome: string): Told {
@@ -112,6 +129,6 @@ function problem(reason: string): ResultText {
   return { text: `x${reason}`, problem: reason }
 }
 
-function tooLong(bytes: number): string {
-  return `it has ${bytes} bytes as JSON, and may have ${LONGEST_BYTES}`
+function typedTooLong(bytes: number): string {
+  return `it has ${bytes} bytes of data that JSON can't represent, and may have ${LONGEST_TYPED_BYTES}`
 }

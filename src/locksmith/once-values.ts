@@ -14,10 +14,13 @@ import { isError } from '../util/node.js'
 /** The value is no data, but for example a function, a socket, or a response that was not read. */
 export class NoDataError extends Error {}
 
-/** @throws NoDataError the value is or contains something that is no data */
-export function writeValue(value: unknown): string {
+/**
+ * @param hasJson `JSON.stringify` accepts the value. Then all objects that it serializes count as data
+ * @throws NoDataError the value is or contains something that is no data
+ */
+export function writeValue(value: unknown, hasJson: boolean): string {
   if (!isWritable(value)) throw new NoDataError(`it is a ${typeof value}`)
-  const writer = new Writer()
+  const writer = new Writer(hasJson)
   writer.add(value)
   return JSON.stringify(writer.table)
 }
@@ -78,6 +81,8 @@ class Writer {
   /** The objects that contain the present one, the outermost first. */
   private readonly around: object[] = []
 
+  constructor(private readonly hasJson: boolean) {}
+
   add(value: unknown): number {
     // A Map does not tell 0 from -0.
     const key = Object.is(value, -0) ? this : value
@@ -118,8 +123,13 @@ class Writer {
     }
     if (types.isAnyArrayBuffer(value)) return ['bytes', 'ArrayBuffer', Buffer.from(value).toString('base64')]
     if (isError(value)) return ['Error', factsOf(value)]
-    if (isMachine(value, this.around.length === 1)) throw new NoDataError(`it has a ${value.constructor?.name} in it`)
+    if (isMachine(value, this.around.length === 1) && !this.isInJson()) throw new NoDataError(`it has a ${value.constructor?.name} in it`)
     return undefined
+  }
+
+  /** Whether the current object is also in the value's JSON, which omits the contents of a Map or a Set. */
+  private isInJson(): boolean {
+    return this.hasJson && !this.around.some((one) => types.isMap(one) || types.isSet(one))
   }
 
   private members(given: object): unknown {

@@ -1,9 +1,12 @@
+import { createHash } from 'node:crypto'
+import { EventEmitter } from 'node:events'
 import { createRequire } from 'node:module'
 import { setTimeout as delay } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, test } from 'vitest'
 import { createLocksmith, type HeldLock, type Locksmith } from '../../src/index.js'
 import { TestStore } from '../../src/testing/index.js'
-import { errorOf, useLocksmiths, waitersOf } from '../support/locksmiths.js'
+import { errorOf, eventsOf, useLocksmiths, waitersOf } from '../support/locksmiths.js'
 import { moduleOf, ON_ALL_STORES, type Released, WITH_PLAIN_RESULTS } from '../support/released.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
@@ -141,6 +144,39 @@ describe.each(SERVERS)('with locks in %s', (_, make) => {
 })
 
 const locksmithOf = (release: Released): Locksmith => createRequire(import.meta.url)(moduleOf(release)).createLocksmith({ url: redis.url })
+
+describe('results that JSON.stringify() accepts are shared with all versions', () => {
+  class Job extends EventEmitter {
+    readonly at = new Date(1)
+  }
+  const job = structuredClone(new Job())
+  const rows = Array.from({ length: 20_000 }, (_, id) => ({ id, at: new Date(id * 1_234_567) }))
+  // Hashes do not compress, and the Set has the whole value stored a second time.
+  const hashes = Array.from({ length: 22_000 }, (_, i) => createHash('sha256').update(`${i}`).digest('base64'))
+
+  test.each<[string, unknown, unknown?, string?]>([
+    ['20,000 rows with a date', rows],
+    ['1 MB of JSON beside a Set', { hashes, tags: new Set(['a']) }],
+    ['an EventEmitter beside a date', { job: new Job() }, { job }],
+    ['an EventEmitter beside a Set', { job: new Job(), tags: new Set([1]) }, { job, tags: new Set([1]) }],
+    ['a Response, with a warning', new Response('text'), {}, 'Response'],
+    ['a Map of EventEmitters, with a warning', { id: 1, jobs: new Map([[1, new Job()]]) }, { id: 1, jobs: {} }, 'Job'],
+  ])('%s', async (_what, value, expected = value, warned = undefined) => {
+    const name = fresh()
+    const warnings = await eventsOf('halocksmith:warning', async () => {
+      await makeLocksmith().once(name, { keepMs: 60_000 }, () => value)
+    })
+    expect(warnings).toMatchObject(warned === undefined ? [] : [{ code: 'ONCE_RESULT', message: expect.stringContaining(warned) }])
+    const expectResult = async (reader: Locksmith, result: unknown, version: string) => {
+      // A diff of such large values would take minutes.
+      expect(isDeepStrictEqual(await reader.once(name, () => 'never'), result), version).toBe(true)
+      await reader.close()
+    }
+    await expectResult(makeLocksmith(), expected, 'this version')
+    for (const release of ON_ALL_STORES) await expectResult(locksmithOf(release), expected, release.commit)
+    for (const release of WITH_PLAIN_RESULTS) await expectResult(locksmithOf(release), JSON.parse(JSON.stringify(value)), release.commit)
+  })
+})
 
 describe.each(ON_ALL_STORES)('processes of $commit and this one', (release) => {
   test.each(RESULTS)('give each other %s', async (_what, value, expected = value) => {

@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto'
-import { Socket } from 'node:net'
 import { describe, expect, test } from 'vitest'
 import type { Locksmith } from '../../src/index.js'
 import { createLocksmith } from '../../src/index.js'
@@ -45,6 +44,10 @@ function work<T>(result: () => T) {
     return result()
   }
   return { fn, end: () => end(), runs: () => runs }
+}
+
+class Client {
+  readonly pool = { owner: this }
 }
 
 let count = 0
@@ -150,8 +153,7 @@ describe.each(SERVERS)('once, with locks in %s', (_, make) => {
 
   test.each([
     ['a function', () => () => 1, 'function'],
-    ['a socket', () => new Socket(), 'Socket'],
-    ['an answer that was not read', () => new Response('text'), 'Response'],
+    ['a client that refers to itself', () => new Client(), 'Client'],
   ])('a result that can not be sent, %s, is still its own caller’s', async (_what, result, reason) => {
     const name = fresh()
     const [one, another] = [make(), make()]
@@ -165,7 +167,7 @@ describe.each(SERVERS)('once, with locks in %s', (_, make) => {
 
   test.each([
     ['as JSON', () => ({ text: 'x'.repeat(1_048_576) })],
-    ['with what JSON loses', () => ({ parts: new Map([['one', randomBytes(400_000)]]) })],
+    ['with what JSON loses', () => ({ parts: new Map([['one', randomBytes(2_200_000)]]) })],
   ])('a result that is too long %s is made by whoever needs it, one at a time', async (_how, result) => {
     const name = fresh()
     const all = [make(), make()]

@@ -1,6 +1,7 @@
 /** What processes of a released version and of this one owe each other during a rolling deploy, wherever their locks are. */
 
 import { createRequire } from 'node:module'
+import { isDeepStrictEqual } from 'node:util'
 import { afterAll, afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { createLocksmith, type LockInfo, type Locksmith, type LocksmithOptions } from '../../src/index.js'
 import { expectWithin } from './file/locks.js'
@@ -117,6 +118,15 @@ export function testHandOver(sides: () => Sides, observer: Observer): void {
 
 /** What they do besides since all stores do the same. */
 export function testTogether(sides: () => Sides, observer: Observer): void {
+  test('a waiter of either version gets a result of this one that exceeds 1 MiB only with its types', async () => {
+    const { older, newer } = sides()
+    const value = Array.from({ length: 20_000 }, (_, id) => ({ id, at: new Date(id * 1_234_567) }))
+    for (const side of [older, newer]) {
+      const [, waited] = await runBeside(observer, newer.make(), side.make(), async () => value)
+      expect(isDeepStrictEqual(waited, { value })).toBe(true)
+    }
+  })
+
   test('this one frees one of two holders, of either version, and the other keeps its permit', async () => {
     const { older, newer } = sides()
     const locksmith = newer.make()
