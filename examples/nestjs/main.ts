@@ -18,7 +18,7 @@ class Invoices {
 
 @Module({
   // When the application is closed, methods that run may finish for ten seconds.
-  imports: [HalocksmithModule.forRoot({ url: process.env.REDIS_URL || 'file:locks', drainMs: 10_000 })],
+  imports: [HalocksmithModule.forRoot({ url: process.env.REDIS_URL, drainMs: 10_000 })],
   providers: [Invoices],
 })
 class AppModule {}
