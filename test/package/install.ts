@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { TestProject } from 'vitest/node'
-import { npm } from './run.js'
+import { projectFiles } from '../tidy/tree.js'
+import { npm, run } from './run.js'
 
 declare module 'vitest' {
   interface ProvidedContext {
@@ -49,6 +50,15 @@ async function install(project: TestProject, folder: string): Promise<void> {
   project.provide('packed', files.map(({ path }: { path: string }) => path).sort())
   project.provide('app', app)
   project.provide('appWithTools', appWithTools)
+}
+
+/** Commits the project's files, as they are now, to a new repository. */
+export async function createRepository(repository: string): Promise<void> {
+  for (const file of projectFiles()) await cp(join(root, file), join(repository, file))
+  await run(repository, 'git', 'init', '--quiet')
+  await run(repository, 'git', 'add', '--all')
+  const author = ['-c', 'user.name=test', '-c', 'user.email=test@localhost', '-c', 'commit.gpgsign=false']
+  await run(repository, 'git', ...author, 'commit', '--quiet', '--message=test')
 }
 
 /** A project with the programs of `app/`, and the package from wherever `address` says. */

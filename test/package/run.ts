@@ -1,13 +1,16 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 
+/** The environment without the test runner's variables, which change what other programs do. */
+export function userEnv(): NodeJS.ProcessEnv {
+  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(VITEST.*|NODE_ENV|NODE_OPTIONS|TEST)$/.test(name)))
+}
+
 /** Runs a program in a folder, and resolves to what it prints. @throws Error when it fails, with that */
 export async function run(cwd: string, program: string, ...args: string[]): Promise<string> {
-  // What this test runner puts there changes what others do.
-  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(VITEST.*|NODE_ENV|NODE_OPTIONS|TEST)$/.test(name)))
   const shell = process.platform === 'win32' && program === 'npm'
   try {
-    const { stdout } = await promisify(execFile)(program, args, { cwd, env, shell, maxBuffer: 2 ** 26 })
+    const { stdout } = await promisify(execFile)(program, args, { cwd, env: userEnv(), shell, maxBuffer: 2 ** 26 })
     return stdout
   } catch (error) {
     const { stdout = '', stderr = '' } = error as { stdout?: string; stderr?: string }

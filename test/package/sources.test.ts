@@ -1,44 +1,20 @@
-import { cpSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
-import { afterAll, beforeAll, beforeEach, describe, expect, inject, test } from 'vitest'
-import { useRedis } from '../support/servers/redis.js'
-import { projectFiles } from '../tidy/tree.js'
-import { installApp } from './install.js'
+import { fileURLToPath } from 'node:url'
+import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest'
+import { createRepository } from './install.js'
 import { npm, run, runNode } from './run.js'
 
 // What users get who take the sources and not a package: dist/ is not among them, so whatever packs them has to build it.
+// runtimes.test.ts installs them from a git URL.
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'halocksmith-sources-')))
 const repository = join(folder, 'repository')
 
-beforeAll(async () => {
-  for (const file of projectFiles()) cpSync(join(root, file), join(repository, file))
-  await run(repository, 'git', 'init', '--quiet')
-  await run(repository, 'git', 'add', '--all')
-  const author = ['-c', 'user.name=test', '-c', 'user.email=test@localhost', '-c', 'commit.gpgsign=false']
-  await run(repository, 'git', ...author, 'commit', '--quiet', '--message=test')
-})
+beforeAll(() => createRepository(repository))
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
-
-describe('installed from its git address', () => {
-  const app = join(folder, 'app')
-  const redis = useRedis()
-
-  beforeAll(async () => {
-    // npm 12 wants to be told that this is meant.
-    await installApp(app, `git+${pathToFileURL(repository)}`, '--allow-git=root')
-  }, 300_000)
-  beforeEach(() => {
-    process.env.REDIS_URL = redis.url
-  })
-
-  test.each(['commonjs.cjs', 'module.mjs', 'exports.mjs'])('%s runs', async (program) => {
-    expect(await runNode(app, program)).toBe('done\n')
-  })
-})
 
 describe('in a fresh clone, npm pack', () => {
   const clone = join(folder, 'clone')

@@ -1,0 +1,37 @@
+// Reads one JSON request per line from stdin, and writes one JSON reply per line. It runs on every supported runtime.
+
+import process from 'node:process'
+import { createInterface } from 'node:readline'
+import { setTimeout as delay } from 'node:timers/promises'
+import { createLocksmith } from 'halocksmith'
+
+const locksmith = createLocksmith(JSON.parse(process.argv[2]))
+const locks = new Map()
+
+function keep(name, lock) {
+  locks.set(name, lock)
+  return lock?.fencingToken ?? null
+}
+
+const methods = {
+  reachUptime: (uptimeMs) => delay(Math.max(0, uptimeMs - performance.now())),
+  acquire: async (name, options) => keep(name, await locksmith.acquire(name, options)),
+  tryAcquire: async (name) => keep(name, await locksmith.tryAcquire(name)),
+  block: (durationMs) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, durationMs),
+  // extend() asks the store, so the answer does not depend on what this process believes.
+  async confirm(name) {
+    await locks.get(name).extend()
+    return locks.get(name).state
+  },
+  release: (name) => locks.get(name).release(),
+}
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const [method, ...args] = JSON.parse(line)
+  try {
+    console.log(JSON.stringify({ value: await methods[method](...args) }))
+  } catch (error) {
+    console.log(JSON.stringify({ error: `${error.code}: ${error.message}` }))
+  }
+}
+await locksmith.close()
