@@ -1,20 +1,24 @@
 /** Connects to PostgreSQL by `pg` or postgres.js. Of a caller's pool only the settings are used; its connections are left to the caller. */
 
-import { connect as connectSocket } from 'node:net'
-import { URL } from 'node:url'
+import { connect as connectSocket, isIPv6 } from 'node:net'
 import { requireInstalled } from '../../util/installed.js'
 import { StoreFailure } from '../store.js'
+import { clientFailure } from './failures.js'
 import type { Driver, Row, Session, SessionEvents } from './session.js'
 
 export const CONNECT_MS = 5_000
 
 interface PgClient {
-  connect(): Promise<void>
+  readonly host?: string
+  readonly port?: number
+  connect(callback: (error?: Error | null) => void): void
   query(query: { text: string; values: unknown[]; name?: string }): Promise<{ rows: Row[] }>
   on(event: string, listener: (value: never) => void): unknown
-  unref(): void
+  /** Absent in old versions of `pg`. */
+  unref?(): void
   end(): Promise<void>
-  readonly connection: { readonly stream: { destroy(): void } }
+  /** Absent in the client of `pg-native`. */
+  readonly connection?: { readonly stream?: { readonly destroyed?: boolean; destroy(): void } }
   /** The server's process for this connection, as it was named at the beginning. */
   readonly processID: number | null
 }
@@ -39,51 +43,82 @@ export function driverOf(client: unknown): Driver | undefined {
   if (isPostgresJs) {
     let turn = 0
     const { host, port } = (given as PostgresJs).options as unknown as Address
-    return {
-      connect: (events) => connectPostgresJs(given as PostgresJs, turn++, events),
-      where: host.map((one, i) => `${one}:${port[i]}`).join(),
-    }
+    const where = host.map((one, i) => `${one}:${port[i]}`).join()
+    return { connect: (events) => connectPostgresJs(given as PostgresJs, where, turn++, events), where }
   }
   if (typeof given !== 'object' || given === null || typeof given.options !== 'object' || typeof given.Client !== 'function')
     return undefined
-  const { Client, options } = given as PgPool
-  const {
-    connectionString,
-    host = process.env.PGHOST ?? 'localhost',
-    port = 5432,
-  } = options as { connectionString?: string; host?: string; port?: number }
-  return {
-    connect: (events) => connectPg(Client, options, events),
-    where: connectionString === undefined ? `${host}:${port}` : hostOf(connectionString),
-  }
+  return pgDriver(() => given as PgPool)
 }
 
 /** How to connect to an address by `pg`. Connecting rejects with a StoreFailure if that is not installed. */
 export function driverFor(url: string): Driver {
-  const connect = (events: SessionEvents) => {
+  return pgDriver(() => {
     const { found, problem } = requireInstalled<{ Client: PgClientClass }>('pg')
     if (found === undefined) throw new StoreFailure('refused', 'locks in PostgreSQL need the package pg: npm install pg', problem)
-    return connectPg(found.Client, { connectionString: url }, events)
+    return { Client: found.Client, options: { connectionString: url } }
+  })
+}
+
+/** @param getPool called for each connection, because programs rotate passwords by changing the pool's options */
+function pgDriver(getPool: () => PgPool): Driver {
+  const driver = {
+    // Known once `pg` has resolved it from the options, the URL and the environment.
+    where: 'its server',
+    connect: async (events: SessionEvents) => {
+      const client = newPgClient(getPool(), driver.where)
+      if (client.host !== undefined) driver.where = `${isIPv6(client.host) ? `[${client.host}]` : client.host}:${client.port}`
+      return connectPg(client, driver.where, events)
+    },
   }
-  return { connect, where: hostOf(url) }
+  return driver
 }
 
-function hostOf(url: string): string {
-  return URL.canParse(url) ? new URL(url).host : 'its server'
+function newPgClient({ Client, options }: PgPool, where: string): PgClient {
+  const descriptorsOf = Object.getOwnPropertyDescriptors
+  // Copies descriptors, because the pool makes its password non-enumerable.
+  const settings = Object.defineProperties(
+    {},
+    {
+      ...descriptorsOf({ application_name: 'halocksmith' }),
+      ...descriptorsOf(options),
+      ...descriptorsOf({ connectionTimeoutMillis: CONNECT_MS, keepAlive: true }),
+    },
+  )
+  try {
+    return new Client(settings)
+  } catch (error) {
+    throw clientFailure(error, where)
+  }
 }
 
-async function connectPg(Client: PgClientClass, settings: object, events: SessionEvents): Promise<Session> {
-  const client = new Client({ application_name: 'halocksmith', ...settings, connectionTimeoutMillis: CONNECT_MS, keepAlive: true })
+/** Connects with a callback, as the pool does: a subclass of Client need not return a promise. */
+function logIn(client: PgClient, where: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const fail = (error: Error) => {
+      // Errors of the server have a severity, and network errors destroy the socket. Any other error arose in the client.
+      const isClientSide = !('severity' in Object(error)) && client.connection?.stream?.destroyed === false
+      reject(isClientSide ? clientFailure(error, where) : error)
+    }
+    client.on('error', fail)
+    client.connect((error) => (error ? fail(error) : resolve()))
+  })
+}
+
+async function connectPg(client: PgClient, where: string, events: SessionEvents): Promise<Session> {
   client.on('error', events.ended)
   client.on('end', () => events.ended(new Error('the connection was closed')))
   client.on('notification', ({ channel, payload = '' }: { channel: string; payload?: string }) => events.notified(channel, payload))
   const close = () => {
     client.end().catch(() => undefined)
-    client.connection.stream.destroy()
+    client.connection?.stream?.destroy()
   }
-  await client.connect()
-  client.unref()
-  const { rows } = await client.query({ text: 'SELECT pg_backend_pid()::text AS pid', values: [] }).catch((error) => {
+  const open = async () => {
+    await logIn(client, where)
+    client.unref?.()
+    return client.query({ text: 'SELECT pg_backend_pid()::text AS pid', values: [] })
+  }
+  const { rows } = await open().catch((error) => {
     // Otherwise each attempt to connect would leave a connection behind.
     close()
     throw error
@@ -113,13 +148,28 @@ async function connectPg(Client: PgClientClass, settings: object, events: Sessio
   }
 }
 
+/** Codes of the errors with which postgres.js itself ends a login. */
+const LOGIN_ERRORS = /^(SASL_|AUTH_|AUTHENTICATION_|CHANNEL_BINDING_)/
+
 /** Makes a new instance with the settings of the caller's, so that the connection is ours alone. */
-async function connectPostgresJs({ options }: PostgresJs, turn: number, events: SessionEvents): Promise<Session> {
+async function connectPostgresJs({ options }: PostgresJs, where: string, turn: number, events: SessionEvents): Promise<Session> {
   const { found, problem } = requireInstalled<(settings: object) => PostgresJs>('postgres')
   if (found === undefined) throw new StoreFailure('refused', 'the package postgres, of which the client is, can’t be found', problem)
   let isOpen = false
+  let failLogin: (failure: StoreFailure) => void
+  const loginFailed = new Promise<never>((_, reject) => {
+    failLogin = reject
+  })
+  // Version 3 leaves an error of such a function unhandled, so it must not get one. Closing the session ends its login.
+  const reportingErrors = (credential: unknown) => {
+    if (typeof credential !== 'function') return credential
+    return () =>
+      new Promise((resolve) => void (async () => credential())().then(resolve, (error) => failLogin(clientFailure(error, where))))
+  }
   const sql = found({
     ...options,
+    user: reportingErrors(options.user),
+    pass: reportingErrors(options.pass),
     ...{ max: 1, idle_timeout: null, max_lifetime: null, fetch_types: false, connect_timeout: CONNECT_MS / 1_000, onnotice: () => {} },
     transform: { undefined: undefined, column: {}, value: {}, row: {} },
     socket: options.socket ?? ((settings: Address) => openSocket(settings, turn)),
@@ -134,9 +184,9 @@ async function connectPostgresJs({ options }: PostgresJs, turn: number, events: 
       sql.end({ timeout: 0 }).catch(() => undefined)
     },
   }
-  await session.ask('SELECT 1', '').catch((error) => {
+  await Promise.race([session.ask('SELECT 1', ''), loginFailed]).catch((error) => {
     session.close()
-    throw error
+    throw LOGIN_ERRORS.test(error?.code) ? clientFailure(error, where) : error
   })
   isOpen = true
   return session

@@ -23,6 +23,20 @@ const CAUSES: Readonly<Record<string, readonly [StoreFailureKind, string]>> = {
   '57014': ['unreachable', 'the server broke off a statement'],
 }
 
+/** Codes of network errors, after which a password function may succeed at the next attempt. */
+const NETWORK_ERRORS: ReadonlySet<unknown> = new Set([
+  ...['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH', 'ENOTFOUND', 'EAI_AGAIN'],
+  ...['UND_ERR_CONNECT_TIMEOUT', 'UND_ERR_SOCKET'],
+])
+
+/** For an error that the driver or a password function raised while connecting, such as a missing password. */
+export function clientFailure(error: unknown, where: string): StoreFailure {
+  const { code, cause, message = String(error) } = Object(error) as { code?: unknown; cause?: { code?: unknown }; message?: string }
+  const kind = NETWORK_ERRORS.has(code) || NETWORK_ERRORS.has(cause?.code) ? 'unreachable' : 'refused'
+  const remedy = 'Check the password or the function that returns it, and the TLS settings (sslmode, certificates)'
+  return new StoreFailure(kind, `PostgreSQL at ${where}: the client could not log in (${message}). ${remedy}`, error)
+}
+
 /** Whether others were faster (serialization failure, deadlock), so that the same change may now succeed. */
 export function isConflict(error: unknown): boolean {
   const { replyCode } = error as Partial<StoreFailure>

@@ -8,7 +8,7 @@ test('a connection is closed if the server refuses its first statement', async (
     readonly processID = 1
     readonly on = () => this
     readonly unref = () => {}
-    readonly connect = async () => {}
+    readonly connect = (done: () => void) => done()
     readonly end = async () => {}
     readonly query = () => Promise.reject(new Error('canceling statement due to statement timeout'))
   }
