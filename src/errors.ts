@@ -182,11 +182,16 @@ function short(text: string): string {
   return text.length > MOST_SHOWN ? `${text.slice(0, MOST_SHOWN)}…` : text
 }
 
-/** Removes user and password, if the text is a URL. A regular expression would take quadratic time if there is no `@`. */
+/** Removes user, password and query, which may have a password too, if the text is a URL. A regular expression would take quadratic time if there is no `@`. */
 function withoutLogin(text: string): string {
   const from = text.indexOf('//')
+  if (from === -1) return text
+  const query = text.indexOf('?', from)
   const to = text.lastIndexOf('@')
-  return from === -1 || to < from ? text : `${text.slice(0, from)}//***${text.slice(to)}`
+  // Either the ? is part of a password, or the @ is part of the query.
+  if (query !== -1 && query < to) return `${text.slice(0, from)}//***`
+  const shown = query === -1 ? text : `${text.slice(0, query)}?***`
+  return to < from ? shown : `${text.slice(0, from)}//***${shown.slice(to)}`
 }
 
 /** A value for a message, short and unambiguous. Must not run the caller's code, such as `toString()`. */

@@ -89,6 +89,9 @@ describe('LockOptionError', () => {
 
   test.each([
     ['redis://me:secret@h', 'redis://***@h'],
+    ['postgres://h/db?password=secret', 'postgres://h/db?***'],
+    ['postgres://me:secret@h/db?sslpassword=secret', 'postgres://***@h/db?***'],
+    ['postgres://h/db?user=me@home&password=secret', 'postgres://***'],
     ['x//a//secret@secret@h//b', 'x//***@h//b'],
     ['a@b//c', 'a@b//c'],
     ['//@', '//***@'],

@@ -49,9 +49,11 @@ export function readAddresses(text: string, option: 'url' | 'node', before: Serv
 function readUrl(scheme: string, rest: string, refuse: Refuse): ServerSettings[] {
   if (!Object.hasOwn(SCHEMES, scheme))
     refuse(`must begin with ${Object.keys(SCHEMES).join('://, ')}://, postgres:// or file:, or be 'host:port'`)
+  const tls = SCHEMES[scheme]
+  // There is no login before the path, so an @ belongs to the path or the query.
+  if (tls === undefined && rest.startsWith('/')) return [readPath(rest, {}, refuse)]
   const [login, places] = splitLogin(rest, refuse)
   const user = login === undefined ? {} : readLogin(login, refuse)
-  const tls = SCHEMES[scheme]
   if (tls === undefined) return [readPath(places, user, refuse)]
   return readPlaces(places, user, refuse).map((one) => {
     if (tls && one.tls === false) refuse(`begins with ${scheme}://, which is with TLS, and has a parameter that says the opposite`)

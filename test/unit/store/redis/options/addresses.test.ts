@@ -34,6 +34,8 @@ describe('one server', () => {
     ['` cache:7000 `', 'cache:7000'],
     ['unix:///run/redis.sock', '/run/redis.sock'],
     ['unix:///run/a%20b.sock', '/run/a b.sock'],
+    ['unix:///run/redis@main.sock', '/run/redis@main.sock'],
+    ['unix:///run/redis.sock?password=a@/b', { at: '/run/redis.sock', password: 'a@/b' }],
     ['unix://me:pw@/run/redis.sock?db=2', { at: '/run/redis.sock', username: 'me', password: 'pw', database: 2 }],
     ['/run/redis.sock', '/run/redis.sock'],
     ['/run/redis.sock?db=2', { at: '/run/redis.sock', database: 2 }],

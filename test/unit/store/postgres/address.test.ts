@@ -1,0 +1,54 @@
+import pg from 'pg'
+import { expect, test } from 'vitest'
+import { addressOf } from '../../../../src/store/postgres/address.js'
+
+/** What the driver would connect to. */
+function parse(connectionString: string) {
+  const { host, port, user, password, database } = new pg.Client({ connectionString })
+  return { host, port, user, password, database }
+}
+
+test.each([
+  'postgres://db:5432/shop?user=app@project',
+  'postgres://[::1]:5432/shop?user=app@project',
+  'postgres://app:secret@db/shop?application_name=api@v2',
+  'postgres://app:secret@db?application_name=api@v2:80/a',
+  'postgres://app:secret@db/shop?password=a@b/c&user=me@home',
+  'postgres://app:secret@db:5432/my@shop',
+  'postgres://app:secret@db/shop#me@home',
+  'postgres://app@server:secret@db/shop',
+  'postgres://app:a@b%21@db/shop',
+  'postgres://app:a:b%40c@db/shop',
+  'postgres://app:a+b:c@db/shop?options=-c search_path=app',
+  'postgres://app:@db/shop',
+  'postgres://app:secret@/shop?host=/cloudsql/project:region:db',
+  'postgres://app:secret@/shop?host=/run/db@main/sockets',
+  'postgres://app@/shop?host=/run/postgresql',
+  'postgres://app:secret@%2Frun%2Fpostgresql/shop',
+  'postgresql:///shop?host=/run/postgresql',
+])('%s means the same as to the driver', (url) => {
+  expect(parse(addressOf('url', url))).toEqual(parse(url))
+})
+
+test.each(['a@b', 'a:b', 'a/b', 'a#b', 'a?b', 'a?b=c', 'a%b', '%ab', 'a/%41', 'p@:/#%?w', 'päß wörd'])(
+  'the password %s works without percent-encoding',
+  (password) => {
+    const url = addressOf('url', `postgres://app:${password}@db:5433/shop?application_name=api`)
+    expect(parse(url)).toEqual({ host: 'db', port: 5433, user: 'app', password, database: 'shop' })
+  },
+)
+
+test.each([
+  'postgres://app:p@secret#word@db/shop',
+  'postgres://app:/secret@db:5432/shop',
+  'postgres://app:123?secret@db/shop',
+  'postgres://app:a/secret@db/shop?application_name=api@v2',
+  'postgres://app:a/secret@db/my@shop',
+  'postgres://app:secret@db:99999/shop?application_name=api@v2',
+  'postgres://app:secret@one:5432,two:5432?application_name=api@v2',
+  'postgres://app:secret@db:99999/shop',
+])('%s is rejected without showing the password', (url) => {
+  expect(() => addressOf('url', url)).toThrow(
+    expect.objectContaining({ code: 'LOCK_OPTION', message: expect.not.stringMatching(/secret/) }),
+  )
+})
