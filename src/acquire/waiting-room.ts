@@ -15,6 +15,7 @@ import { ClaimId } from '../util/claim-id.js'
 import type { Clock } from '../util/clock.js'
 import { within } from '../util/context.js'
 import { setImmediate } from '../util/node.js'
+import { RecentMap } from '../util/recent-map.js'
 import { Asking, type Verdict } from './asking.js'
 import { type Claim, type Granted, isSame, type Known, type Patience } from './claim.js'
 import { Deadlines } from './deadlines.js'
@@ -26,7 +27,12 @@ import * as refusals from './refusals.js'
 import { TakingBack } from './taking-back.js'
 import { TurnBudget } from './turn-budget.js'
 
+/** How many ids are remembered for {@link WaitingRoom.maybeRevoked}. Each matters only until the store has answered one renewal. */
+const MOST_REVOKED = 1_000
+
 export class WaitingRoom {
+  /** Ids of grants that the store may have revoked (`forceRelease`, `steal`). They are not handed off. */
+  private readonly maybeRevoked = new RecentMap<string, true>(MOST_REVOKED)
   private readonly byId = new ChurningMap<string, Seat>()
   private readonly lines: Lines
   private readonly takingBack: TakingBack
@@ -96,6 +102,7 @@ export class WaitingRoom {
     // Give up the kept seat before the release, which would otherwise grant it.
     if (queue?.free !== undefined) this.giveFree(queue, queue.free)
     if (queue === undefined || heir === undefined || !isSame(tenure.asked, heir.claim)) return false
+    if (this.maybeRevoked.get(tenure.id)) return false
     const fencingToken = tenure.handOff(nowMs, heir.priority, queue.crowdedSinceMs, this.limits, this.store.claimWindowMs)
     if (fencingToken === undefined) return false
     heir.announce()
@@ -151,9 +158,9 @@ export class WaitingRoom {
   /** The server has sent word of a change. Asks again if the claim is undecided. False: the message may be about a lock that was just granted. */
   onChanged(id: string): boolean {
     const seat = this.byId.get(id)
-    if (seat === undefined) return false
-    const isNews = !seat.asking
-    this.asking.askAnew(seat)
+    const isNews = seat !== undefined && !seat.asking
+    if (!isNews) this.maybeRevoked.set(id, true)
+    if (seat !== undefined) this.asking.askAnew(seat)
     return isNews
   }
 
@@ -167,7 +174,7 @@ export class WaitingRoom {
 
   /** The connection is back, and messages may have been missed: asks again for all claims. */
   onRestored(): void {
-    for (const id of this.byId.keys()) this.onChanged(id)
+    for (const seat of this.byId.values()) this.asking.askAnew(seat)
   }
 
   onDisconnected(error: Error): void {

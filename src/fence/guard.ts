@@ -8,7 +8,7 @@ import { type Statement, toTransaction } from './transactions.js'
 /** A held lock has its {@link GuardedName} under this symbol, which all copies of this library share. */
 const GUARDED = Symbol.for('halocksmith.guarded')
 
-type GuardedName = GuardRow & { readonly fencingToken: number }
+type GuardedName = GuardRow & { readonly fencingToken: number; readonly isSealed?: true }
 
 /** The members of a held lock that are used here. */
 interface Part extends HeldLock {
@@ -38,6 +38,8 @@ export async function guard(lock: HeldLock, transaction: object): Promise<void> 
     throw isOutdated(error) ? lost(lock, error) : error
   })
   if (found.length < names.length) throw lost(lock)
+  // The database does not see shares. If one ended before the row was locked, the next may have begun.
+  for (const part of partsOf(lock)) if (part.hold !== undefined && part.state === 'released') part.assertHeld()
   // Proves that this is a transaction. One has a number after its first write, and after locking the row at the latest. If there is none
   // now, each statement ran alone.
   if (found[0]?.[NUMBER] === null && (await run(ASK_NUMBER))[0]?.[NUMBER] === null) throw refusal()
@@ -45,16 +47,30 @@ export async function guard(lock: HeldLock, transaction: object): Promise<void> 
 
 /** @throws LockLostError this process knows that it no longer holds the lock. @throws LockOptionError the lock can't be guarded */
 function guardedNames(lock: HeldLock): GuardedName[] {
-  const { locks = [lock as Part] } = (lock ?? {}) as Part
-  return locks.map((part) => {
+  return partsOf(lock).map((part) => {
     const single = part?.hold ?? part
     if (typeof single?.[GUARDED] !== 'function') throw new LockOptionError('lock', lock, 'must be a held lock')
     // A shared lock may be released before the outer one.
     if (part.state === 'released') part.assertHeld()
     const name = single[GUARDED]()
     if (name === undefined) throw new LockOptionError('lock', lock, ELSEWHERE)
+    if (name.isSealed !== true) disableHandoff(single)
     return name
   })
+}
+
+function partsOf(lock: HeldLock): readonly Part[] {
+  return (lock as Part | undefined)?.locks ?? [lock]
+}
+
+/**
+ * For a lock from an earlier version of this package, which would be handed to a local waiter before the commit. Its `release()` goes to
+ * the database unless its `missedMs` is 0.
+ */
+function disableHandoff(lock: Part): void {
+  if (!('missedMs' in lock) || Object.hasOwn(lock, 'missedMs')) return
+  const inherited = () => Reflect.get(Object.getPrototypeOf(lock), 'missedMs', lock)
+  Object.defineProperty(lock, 'missedMs', { get: () => Math.max(inherited(), Number.MIN_VALUE) })
 }
 
 const ELSEWHERE =

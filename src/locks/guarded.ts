@@ -2,7 +2,14 @@
 
 import { LockOptionError } from '../errors.js'
 import type { Lease } from '../lease/lease.js'
+import type { LockableRow } from '../store/postgres/table.js'
 import type { GuardRow, LockStore } from '../store/store.js'
+import { pause } from '../util/bounded.js'
+import type { Clock } from '../util/clock.js'
+import { anchor } from '../util/keep-alive.js'
+
+/** How often to check whether a guarded transaction has ended. */
+const POLL_MS = 20
 
 /**
  * The method of a lock that says it. All copies of this library share this symbol, because a program may have the lock from one of them and `guard()`
@@ -12,15 +19,22 @@ export const GUARDED = Symbol.for('halocksmith.guarded')
 
 /** The lock is still held while the row's number is not larger than the token. */
 export interface GuardedName extends GuardRow {
-  /** The token of this name alone. A lock on several names has a larger one, and the token of a later holder could lie between the two. */
+  /**
+   * The token that the database granted. A lock on several names has a larger one, and so has a lock after a local handoff; the token of a
+   * later holder could lie between the two.
+   */
   readonly fencingToken: number
+  /** Tells `guard()` that this lock has disabled its local handoff. Locks of earlier versions do not. */
+  readonly isSealed: true
 }
 
 /**
+ * Disables the local handoff, because only the database knows when the transaction ends.
+ *
  * @returns undefined: the store has no such row
  * @throws LockOptionError the lock is a semaphore with a limit above 1
  */
-export function guardedName({ tenure, terms, fencingToken }: Lease, store: LockStore): GuardedName | undefined {
+export function guardedName({ tenure, terms }: Lease, store: LockStore): GuardedName | undefined {
   const { mode, limit } = tenure.asked
   if (mode === 'counted' && limit > 1) {
     throw new LockOptionError(
@@ -33,5 +47,28 @@ export function guardedName({ tenure, terms, fencingToken }: Lease, store: LockS
     )
   }
   const row = store.guardRow?.(terms.name)
-  return row && { ...row, fencingToken }
+  if (row === undefined) return undefined
+  tenure.seal()
+  return { table: row.table, key: row.key, fencingToken: tenure.firstToken, isSealed: true }
+}
+
+/**
+ * Waits until no transaction guards the name. The database checks this by itself only when it grants the name to a new holder.
+ *
+ * @param shouldWait called after each check that found a transaction
+ * @returns false: a transaction still guards the name
+ * @throws StoreFailure the database did not answer
+ */
+export async function untilUnguarded(row: LockableRow | undefined, clock: Clock, shouldWait: () => boolean): Promise<boolean> {
+  const keepAlive = anchor()
+  keepAlive(true)
+  try {
+    while (await row?.isLocked?.()) {
+      if (!shouldWait()) return false
+      await pause(clock, POLL_MS)
+    }
+    return true
+  } finally {
+    keepAlive(false)
+  }
 }

@@ -8,7 +8,7 @@ import { checkTtlMs } from '../options/acquire.js'
 import { letGo } from '../store/let-go.js'
 import { type LockStore, OptionFailure, type SectionOutcome, StoreFailure } from '../store/store.js'
 import { type Clock, missedMs } from '../util/clock.js'
-import { GUARDED, type GuardedName, guardedName } from './guarded.js'
+import { GUARDED, type GuardedName, guardedName, untilUnguarded } from './guarded.js'
 import { releaseOptions } from './release-options.js'
 import { serializeLock } from './serialized.js'
 
@@ -63,7 +63,8 @@ export interface HeldLock extends AsyncDisposable {
    * Makes the writer of a read-write lock a reader. Nobody else can write in between, and waiting readers may enter. Does nothing to a reader.
    *
    * @throws LockLostError the lock was lost or released
-   * @throws LockUnavailableError the server did not answer: you still have the lock, as a writer or as a reader
+   * @throws LockUnavailableError the server did not answer, or a transaction that called `guard()` stayed open for 5 seconds: you still
+   * have the lock, as a writer or as a reader
    * @throws LockConflictError somebody uses the name as a semaphore
    * @throws LockOptionError the lock is a semaphore, or is on several independent servers
    */
@@ -93,6 +94,8 @@ export interface ClaimedLock extends HeldLock {
 
 /** How long a caller waits for a release if the server does not answer. */
 const RELEASE_PATIENCE_MS = 5_000
+/** How long a downgrade waits for the end of a guarded transaction. */
+const COMMIT_WAIT_MS = 5_000
 
 /** What held locks of one locksmith share. */
 export interface Holding {
@@ -120,6 +123,8 @@ export class SingleHeldLock implements ClaimedLock {
   private unused = false
   /** The server did not answer the release, so it is not known whether the lock was held until then. */
   isUncertain = false
+  /** How often `guard()` was called with this lock. */
+  guardCount = 0
 
   constructor(lease: Lease, holding: Holding) {
     this.#lease = lease
@@ -182,9 +187,14 @@ export class SingleHeldLock implements ClaimedLock {
         'is for the writer of a read-write lock, and this is a semaphore with a limit',
       )
     }
-    const { store } = this.#holding
+    const { store, clock } = this.#holding
     if (store.downgrade === undefined) throw new LockOptionError('store', HIDDEN, 'must have downgrade(): without it, a writer stays one')
     try {
+      // Readers must not enter before the writer's commit.
+      const untilMs = clock.now() + COMMIT_WAIT_MS
+      if (store.guardRow !== undefined && !(await this.untilUnguarded(() => clock.now() < untilMs))) {
+        throw new StoreFailure('refused', 'a transaction that called guard() is still open. Commit it before you call downgrade()')
+      }
       const reply = await store.downgrade(name, this.#lease.id, tenure.lastToken)
       if (reply.status === 'conflict') throw otherLimit(name, reply.limit)
       if (reply.status === 'lost') this.#holding.keeper.foundLost(this.#lease)
@@ -278,7 +288,14 @@ export class SingleHeldLock implements ClaimedLock {
   /** @throws LockLostError the lock was lost or released; and the errors of {@link guardedName} */
   [GUARDED](): GuardedName | undefined {
     this.assertNotLost()
+    this.guardCount += 1
     return guardedName(this.#lease, this.#holding.store)
+  }
+
+  /** See {@link untilUnguarded}. */
+  untilUnguarded(shouldWait: () => boolean): Promise<boolean> {
+    const { store, clock } = this.#holding
+    return untilUnguarded(store.guardRow?.(this.name), clock, shouldWait)
   }
 
   /** How much of `minHoldMs` is left: nobody else may have the name for so long. */

@@ -11,7 +11,9 @@ import type { ClaimedLock, HeldLock, ReleaseOutcome, SingleHeldLock } from '../l
 import { acquisitionOrder, MultiHeldLock } from '../locks/multi-held-lock.js'
 import { EXCLUSIVE } from '../locks/mutex.js'
 import type { Shape } from '../locks/recipe.js'
+import { reasonOf } from '../util/abort.js'
 import type { Clock, Timer } from '../util/clock.js'
+import { nextMoment } from '../util/moments.js'
 import { warn } from '../warnings.js'
 import { type Asked, type Turn, Turns } from './turns.js'
 
@@ -52,6 +54,8 @@ const sections = new AsyncLocalStorage<Section>()
 const shares = new WeakMap<SingleHeldLock, number>()
 /** For a lock, the turns of the claims directly inside the section that acquired it. */
 const outermost = new WeakMap<SingleHeldLock, Turns>()
+/** For a lock, when the last share ended during which `guard()` was called: see {@link nextMoment}. */
+const guardedShareEndedAt = new WeakMap<SingleHeldLock, number>()
 
 /** A claim that has waited for its turn for so long may wait for ever: for a call that waits for it too. */
 const LONG_MS = 5_000
@@ -127,6 +131,7 @@ async function share(owner: object, name: string, inside: ClaimInside, waitMs: n
   const place = placeFor(owner, name, shape)
   if (place === undefined) return undefined
   const { hold, turns, around } = place
+  const untilMs = clock.now() + waitMs
   let late: Timer | undefined
   const onWaiting = () => {
     late = clock.after(LONG_MS, () => tellLate(name))
@@ -138,9 +143,12 @@ async function share(owner: object, name: string, inside: ClaimInside, waitMs: n
   if (turn === null) return null
   // The section does not have the lock any more. So claim the name in the usual way.
   if (turn === 'ended') return undefined
-  if (isOver(hold)) {
+  // A claim that was made later may be part of the guarded transaction, and would wait for itself.
+  const followsGuard = (guardedShareEndedAt.get(hold) ?? 0) > inside.at
+  const isFree = !followsGuard || (await waitForCommit(hold, turn, inside, () => !isGone() && clock.now() < untilMs))
+  if (!isFree || isOver(hold)) {
     turn.end()
-    return undefined
+    return isGone() ? undefined : null
   }
   if (!grow(turn, around)) {
     turn.end()
@@ -151,6 +159,29 @@ async function share(owner: object, name: string, inside: ClaimInside, waitMs: n
     )
   }
   return new SharedHold(hold, turn)
+}
+
+/**
+ * Waits for the transaction that an earlier share has guarded. Ends the turn if it rejects.
+ *
+ * @returns false: the transaction is still open
+ */
+async function waitForCommit(hold: SingleHeldLock, turn: Turn, inside: ClaimInside, shouldWait: () => boolean): Promise<boolean> {
+  const { name } = hold
+  const { signal } = inside.patience
+  const late = inside.clock.after(LONG_MS, () => tellLate(name))
+  try {
+    const hasEnded = await hold.untilUnguarded(() => !signal?.aborted && shouldWait())
+    if (signal?.aborted) throw reasonOf(signal)
+    return hasEnded
+  } catch (error) {
+    turn.end()
+    if (signal?.aborted) throw reasonOf(signal)
+    const message = `could not check whether a transaction guards the lock ${JSON.stringify(name)}: ${(error as Error).message}`
+    throw new LockUnavailableError(message, { key: name, cause: error })
+  } finally {
+    late.cancel()
+  }
 }
 
 /**
@@ -228,6 +259,7 @@ class SharedHold implements ClaimedLock {
   readonly name: string
   readonly names: readonly string[]
   private isReleased = false
+  private readonly guardCountAtStart: number
 
   constructor(
     readonly hold: SingleHeldLock,
@@ -235,6 +267,7 @@ class SharedHold implements ClaimedLock {
   ) {
     this.name = hold.name
     this.names = Object.freeze([hold.name])
+    this.guardCountAtStart = hold.guardCount
     shares.set(hold, (shares.get(hold) ?? 0) + 1)
   }
 
@@ -273,6 +306,7 @@ class SharedHold implements ClaimedLock {
     if (this.isReleased) return { released: false, reason: 'already released' }
     const { state } = this.hold
     this.isReleased = true
+    if (this.hold.guardCount > this.guardCountAtStart) guardedShareEndedAt.set(this.hold, nextMoment())
     this.turn.end()
     shares.set(this.hold, (shares.get(this.hold) ?? 0) - 1)
     if (state === 'released') return { released: false, reason: 'already released' }

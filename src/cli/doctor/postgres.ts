@@ -25,7 +25,7 @@ const NOT_WOKEN = warning(
 const LOOKS = 5
 
 const SETTINGS = `SELECT current_setting('server_version') AS version, current_database()::text AS database, pg_is_in_recovery()::text AS replica,
-  current_setting('synchronous_commit') AS commits, current_setting('synchronous_standby_names') AS standbys`
+  current_setting('synchronous_standby_names') AS standbys`
 const REPLICAS = `SELECT count(*)::text AS replicas FROM pg_stat_replication
   WHERE state IS DISTINCT FROM 'backup' AND application_name IS DISTINCT FROM 'pg_basebackup'
     AND pid NOT IN (SELECT active_pid FROM pg_replication_slots WHERE slot_type = 'logical' AND active_pid IS NOT NULL)`
@@ -83,9 +83,10 @@ async function open({ driver }: PostgresSettings, sessions: Session[]): Promise<
 
 /** @param counted the number of replicas. Empty: this role may not see it */
 function replicationOf(settings: Row | undefined, [counted]: readonly Row[]): Finding[] {
-  const [commits, standbys] = ['commits', 'standbys'].map((column) => textOf(settings, column))
+  const standbys = textOf(settings, 'standbys')
   const replicas = textOf(counted, 'replicas')
-  const isWaiting = standbys !== '' && commits !== 'local'
+  // `synchronous_commit` does not matter: lock statements override its weaker values.
+  const isWaiting = standbys !== ''
   const risk = 'After a failover the latest locks may be gone, and others enter while their holders go on.'
   if (counted === undefined) {
     const remedy = 'Have an administrator run: GRANT SELECT ON pg_stat_replication, pg_replication_slots TO the role'

@@ -19,7 +19,7 @@ import { Pruning } from './pruning.js'
 import { ServerTime } from './server-time.js'
 import type { Driver, Row, Session } from './session.js'
 import { prepareTable } from './set-up.js'
-import { LISTED, type Table, textOf, type Written } from './table.js'
+import { LISTED, type LockableRow, type Table, textOf, type Written } from './table.js'
 
 /** How often a change is tried while others are faster. */
 const MOST_ROUNDS = 100
@@ -115,7 +115,17 @@ export class PostgresEngine implements Engine {
     return this.ears.isHeard !== false
   }
 
-  readonly guardRow = (name: string) => ({ table: this.settings.table.path, key: keyOf(this.settings.prefix + name) })
+  readonly guardRow = (name: string): LockableRow => {
+    const { table, prefix } = this.settings
+    const key = keyOf(prefix + name)
+    const isLocked = () =>
+      this.ask(table.guarded, key).then(
+        (rows) => rows.length > 0,
+        // The row was changed meanwhile, so its state is unknown.
+        (error) => isConflict(error) || Promise.reject(error),
+      )
+    return { table: table.path, key, isLocked }
+  }
 
   get behindMs(): number {
     return this.time.isKnown ? this.time.behindMs : 0

@@ -1,6 +1,7 @@
 /** The table for locks, and the statements that read and change it. */
 
 import { MARKED } from '../documents/engine.js'
+import type { GuardRow } from '../store.js'
 import type { Row } from './session.js'
 
 /** The format of the table's content, which the table's comment names. */
@@ -16,6 +17,12 @@ export const LISTED = 1_000
 
 /** In place of a queue: leave the queue as it is. */
 const KEPT = ''
+
+/** The row that `guard()` locks, with a way to find out when its transaction has ended. */
+export interface LockableRow extends GuardRow {
+  /** Whether a transaction has locked the row. Absent: the store cannot tell. */
+  readonly isLocked?: () => Promise<boolean>
+}
 
 /** A change of the state of a name. */
 export interface Written {
@@ -49,6 +56,8 @@ export class Table {
   readonly find: string
   readonly read: string
   readonly write: string
+  /** Returns a row if a transaction guards the name. Does not wait for that transaction. */
+  readonly guarded: string
   /** Returns the server's time, and the state of one name if it is in use. */
   readonly show: string
   /** The same for the next {@link LISTED} names with a prefix, and one more if there is one. */
@@ -73,6 +82,8 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON ${path} TO role_that_locks`
     this.read = `SELECT NULL AS name, ${NOW}::text AS number, NULL AS state, NULL AS queue UNION ALL
       SELECT name, number::text, state, CASE WHEN g->>1 = 'all' THEN queue END FROM json_array_elements($1::text::json) AS g JOIN ${path} ON name = g->>0 AND part = 0`
     this.write = writeSql(path)
+    const guardRow = `SELECT name FROM ${path} WHERE part = 1 AND name = $1::text`
+    this.guarded = `${guardRow} AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED)`
     this.show = listSql(path, 'name = $1::text::json->>1')
     this.list = listSql(path, `name >= $1::text::json->>2 AND starts_with(name, $1::text::json->>1) ORDER BY name LIMIT ${LISTED + 1}`)
     this.pages = `SELECT pg_relation_size('${path.replaceAll("'", "''")}') / 8192 || '' AS pages`
@@ -108,7 +119,8 @@ function listSql(path: string, which: string): string {
  *
  * - A name that a transaction guards is left out and returned as `guarded`, so that it does not hold up the others.
  * - Rows are locked in the order of names, so that two processes never wait for each other.
- * - The commit waits for the disk even if the role has `synchronous_commit` off: a grant must not be forgotten.
+ * - The commit waits until the primary and its synchronous standbys have flushed it, so that a grant survives a crash or a failover.
+ *   `synchronous_commit` values `off`, `local` and `remote_write` do not ensure that. Only `remote_apply` is stronger than `on`.
  */
 function writeSql(path: string): string {
   return `WITH given AS MATERIALIZED (
@@ -132,7 +144,7 @@ function writeSql(path: string): string {
     ON CONFLICT (name, part) DO UPDATE SET number = excluded.number)
   SELECT ${NOW}::text AS now, array_to_json(ARRAY(SELECT name FROM put))::text AS done, array_to_json(ARRAY(SELECT name FROM guarded))::text AS guarded,
     (SELECT count(pg_notify(m->>0, m->>1))::text FROM given JOIN put USING (name), jsonb_array_elements(messages) AS m) AS told,
-    CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END AS commits`
+    CASE WHEN current_setting('synchronous_commit') <> 'remote_apply' THEN set_config('synchronous_commit', 'on', true) END AS commits`
 }
 
 /** A column as text. Empty: it is NULL, or there is no row. */

@@ -117,8 +117,8 @@ describe('doctor', () => {
     expect(await doctor()).toEqual({ code: 1, found: [IS, 'warning: it has replicas, and does not wait for them', ...WORKS] })
   })
 
-  test('replicas that are waited for, of which none is there', async () => {
-    const names = `CASE $1 WHEN 'synchronous_standby_names' THEN 'second' ELSE pg_catalog.current_setting($1) END`
+  test.each(['on', 'local'])('replicas that are waited for, of which none is there, with synchronous_commit = %s', async (commits) => {
+    const names = `CASE $1 WHEN 'synchronous_standby_names' THEN 'second' WHEN 'synchronous_commit' THEN '${commits}' ELSE pg_catalog.current_setting($1) END`
     await pretend(`FUNCTION fake.current_setting(text) RETURNS text RETURN ${names}`)
     expect(await doctor()).toEqual({ code: 2, found: [IS, 'problem: it waits for replicas, and none is connected: second'] })
   })

@@ -114,14 +114,14 @@ test('locks that are handed on inside a process', async () => {
   const second = await waiting[0]!
   await write(second)
   await expect(write(first)).rejects.toMatchObject({ code: 'LOCK_LOST' })
+  const granted = () => postgres.run(`SELECT number FROM halocksmith WHERE part = 1 AND name = '${prefix}${name}'`)
+  // The first lock was not guarded, so it was handed off without the server.
+  expect(await granted()).toEqual([`${first.fencingToken}`])
   await second.release()
   const third = await waiting[1]!
   await write(third)
   expect(await amount()).toBe(2)
-  // The server was asked for one lock only.
-  expect(await postgres.run(`SELECT number FROM halocksmith WHERE part = 1 AND name = '${prefix}${name}'`)).toEqual([
-    `${first.fencingToken}`,
-  ])
+  expect(await granted()).toEqual([`${third.fencingToken}`])
   await third.release()
   await (await other.acquire(name)).release()
   await expect(write(third)).rejects.toMatchObject({ code: 'LOCK_LOST' })
