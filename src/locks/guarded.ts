@@ -3,13 +3,15 @@
 import { LockOptionError } from '../errors.js'
 import type { Lease } from '../lease/lease.js'
 import type { LockableRow } from '../store/postgres/table.js'
-import type { GuardRow, LockStore } from '../store/store.js'
+import { type GuardRow, type LockStore, StoreFailure } from '../store/store.js'
 import { pause } from '../util/bounded.js'
 import type { Clock } from '../util/clock.js'
 import { anchor } from '../util/keep-alive.js'
 
 /** How often to check whether a guarded transaction has ended. */
 const POLL_MS = 20
+/** How long a downgrade waits for that. */
+const DOWNGRADE_WAIT_MS = 5_000
 
 /**
  * The method of a lock that says it. All copies of this library share this symbol, because a program may have the lock from one of them and `guard()`
@@ -71,4 +73,11 @@ export async function untilUnguarded(row: LockableRow | undefined, clock: Clock,
   } finally {
     keepAlive(false)
   }
+}
+
+/** For a downgrade: readers must not enter before the writer's commit. @throws StoreFailure the transaction stays open */
+export async function waitForWriterCommit(row: LockableRow, clock: Clock): Promise<void> {
+  const untilMs = clock.now() + DOWNGRADE_WAIT_MS
+  if (await untilUnguarded(row, clock, () => clock.now() < untilMs)) return
+  throw new StoreFailure('refused', 'a transaction that called guard() is still open. Commit it before you call downgrade()')
 }

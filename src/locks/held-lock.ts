@@ -1,6 +1,6 @@
 /** What a successful acquire returns: the part of a lock that callers use. The lease behind it does the work. */
 
-import { HIDDEN, isLockError, LockConflictError, LockLostError, LockOptionError, LockUnavailableError } from '../errors.js'
+import { HIDDEN, isLockError, LockOptionError, LockUnavailableError } from '../errors.js'
 import type { Keeper } from '../lease/keeper.js'
 import type { Lease, LeaseState } from '../lease/lease.js'
 import type { Tenure } from '../lease/tenure.js'
@@ -8,7 +8,8 @@ import { checkTtlMs } from '../options/acquire.js'
 import { letGo } from '../store/let-go.js'
 import { type LockStore, OptionFailure, type SectionOutcome, StoreFailure } from '../store/store.js'
 import { type Clock, missedMs } from '../util/clock.js'
-import { GUARDED, type GuardedName, guardedName, untilUnguarded } from './guarded.js'
+import { GUARDED, type GuardedName, guardedName, untilUnguarded, waitForWriterCommit } from './guarded.js'
+import { notHeld, otherLimit, text } from './messages.js'
 import { releaseOptions } from './release-options.js'
 import { serializeLock } from './serialized.js'
 
@@ -94,8 +95,6 @@ export interface ClaimedLock extends HeldLock {
 
 /** How long a caller waits for a release if the server does not answer. */
 const RELEASE_PATIENCE_MS = 5_000
-/** How long a downgrade waits for the end of a guarded transaction. */
-const COMMIT_WAIT_MS = 5_000
 
 /** What held locks of one locksmith share. */
 export interface Holding {
@@ -156,7 +155,7 @@ export class SingleHeldLock implements ClaimedLock {
   }
 
   assertHeld(): void {
-    if (this.#lease.remainingMs === 0) throw this.#lease.lossError ?? this.notHeld()
+    if (this.#lease.remainingMs === 0) throw this.#lease.lossError ?? notHeld(this.name, this.state)
   }
 
   async extend(ttlMs: number = this.#lease.terms.ttlMs): Promise<void> {
@@ -190,11 +189,7 @@ export class SingleHeldLock implements ClaimedLock {
     const { store, clock } = this.#holding
     if (store.downgrade === undefined) throw new LockOptionError('store', HIDDEN, 'must have downgrade(): without it, a writer stays one')
     try {
-      // Readers must not enter before the writer's commit.
-      const untilMs = clock.now() + COMMIT_WAIT_MS
-      if (store.guardRow !== undefined && !(await this.untilUnguarded(() => clock.now() < untilMs))) {
-        throw new StoreFailure('refused', 'a transaction that called guard() is still open. Commit it before you call downgrade()')
-      }
+      if (store.guardRow !== undefined) await waitForWriterCommit(store.guardRow(name), clock)
       const reply = await store.downgrade(name, this.#lease.id, tenure.lastToken)
       if (reply.status === 'conflict') throw otherLimit(name, reply.limit)
       if (reply.status === 'lost') this.#holding.keeper.foundLost(this.#lease)
@@ -392,26 +387,11 @@ export class SingleHeldLock implements ClaimedLock {
   /** Does not throw if the lock may have been lost: then the server has to say. */
   private assertNotLost(): void {
     const { state } = this.#lease
-    if (state === 'lost' || state === 'released') throw this.#lease.lossError ?? this.notHeld()
+    if (state === 'lost' || state === 'released') throw this.#lease.lossError ?? notHeld(this.name, this.state)
   }
-
-  private notHeld(): LockLostError {
-    const { name, state } = this
-    const what =
-      state === 'released' ? 'was released' : 'may have been lost while this machine was paused, and the server has not answered yet'
-    return new LockLostError(`the lock ${JSON.stringify(name)} ${what}`, { key: name })
-  }
-}
-
-function otherLimit(name: string, limit: number): LockConflictError {
-  return new LockConflictError(`others use the name ${JSON.stringify(name)} with the limit ${limit}: it can't have readers`, { key: name })
 }
 
 /** Nobody waits for the task. If it fails, the lease ends by itself. */
 function inBackground(task: Promise<unknown>): void {
   task.catch(() => undefined)
-}
-
-function text(error: unknown): string {
-  return error instanceof StoreFailure ? error.message : String(error)
 }
