@@ -9,34 +9,21 @@ export function isPostgresAddress(url: unknown): boolean {
 }
 
 /**
- * Returns the URL for the driver, which alone decides on host, user and database. Only a password that was typed without percent-encoding
- * is changed.
+ * Returns the URL for the driver to parse. Changes only a password that was typed without percent-encoding.
  *
  * @throws LockOptionError it is not a PostgreSQL URL, or it is not clear where its password ends
  */
 export function addressOf(option: string, given: unknown): string {
   const text = (isUrl(given) ? given.href : `${given}`).trim().replace(/^(['"])(.*)\1$/, '$2')
   if (!isPostgresAddress(text)) throw new LockOptionError(option, HIDDEN, 'must begin with postgres://')
-  const isValid = driverAccepts(text)
-  const authorityStart = text.indexOf('//') + 2
-  const authorityEnd = authorityStart + text.slice(authorityStart).search(/[/?#]|$/)
-  const passwordStart = text.indexOf(':', authorityStart) + 1
-  const lastAt = text.lastIndexOf('@')
-  const mayHavePassword = passwordStart > 0 && passwordStart <= authorityEnd && text[authorityStart] !== '['
-  if (mayHavePassword && lastAt > authorityEnd && isAmbiguous(text.slice(passwordStart, lastAt), text.slice(lastAt + 1), isValid)) {
-    throw new LockOptionError(option, HIDDEN, AMBIGUOUS)
-  }
-  const passwordEnd = isValid ? text.lastIndexOf('@', authorityEnd) : lastAt
-  const url =
-    mayHavePassword && passwordEnd >= passwordStart
-      ? text.slice(0, passwordStart) + encoded(text.slice(passwordStart, passwordEnd)) + text.slice(passwordEnd)
-      : text
+  const [start, end] = findPassword(option, text) ?? [0, 0]
+  const url = text.slice(0, start) + encoded(text.slice(start, end)) + text.slice(end)
   if (!driverAccepts(url)) throw new LockOptionError(option, HIDDEN, 'must be like postgres://user:password@host:5432/database')
   return url
 }
 
 const AMBIGUOUS =
-  'is ambiguous, because an @ follows a /, ? or #. Percent-encode the password with encodeURIComponent(), and write an @ in a parameter as %40'
+  'is not a valid URL, and it is not clear which @ ends the password. Check the host and port, percent-encode the password with encodeURIComponent(), and write an @ in a parameter as %40'
 
 /** `pg` accepts what the URL standard does, and also spaces and an empty host after the user: `postgres://user@/db?host=/socket`. */
 function driverAccepts(text: string): boolean {
@@ -44,19 +31,40 @@ function driverAccepts(text: string): boolean {
   return URL.canParse(url) || URL.canParse(url.replace('@/', '@host/'))
 }
 
+/** Returns where the password starts and ends. Undefined: there is none before the host. */
+function findPassword(option: string, text: string): [start: number, end: number] | undefined {
+  const authorityStart = text.indexOf('//') + 2
+  const authorityEnd = authorityStart + text.slice(authorityStart).search(/[/?#]|$/)
+  const start = text.indexOf(':', authorityStart) + 1
+  if (start === 0 || start > authorityEnd || text[authorityStart] === '[') return undefined
+  const end = driverAccepts(text) ? endInValidUrl(text, authorityEnd) : endInInvalidUrl(option, text, start)
+  return end < start ? undefined : [start, end]
+}
+
 /**
- * Whether an `@` after the end of the authority may both end a password and belong to the path, query or fragment. The wrong choice
- * would send the login to another host, and show a part of the password in errors.
- *
- * @param password the text between the first colon and that `@`
- * @param rest the text after it
+ * Agrees with the driver, except for `user:p@ss/word@host/db` and the like. There it would send the login to the host `ss`, for a database
+ * named `word@host/db`. An `@` in the value of a parameter never ends the password.
  */
-function isAmbiguous(password: string, rest: string, isValid: boolean): boolean {
-  const hasPortOrDatabase = /^[^?#]*[:/]/.test(rest)
-  // `user:p@ss#word@host/db`, in which the driver would take `ss` for the host.
-  if (isValid) return hasPortOrDatabase && !/^[^?#]*\?[^#=]*=[^#]*$/.test(password)
-  // `user:a/b@host/db?user=me@home` and `user:a/b@host/my@db`.
-  return follows(password, '/?=') || follows(password, '@?=') || (follows(password, '@/') && !hasPortOrDatabase)
+function endInValidUrl(text: string, authorityEnd: number): number {
+  const query = text.indexOf('?')
+  const firstValue = query === -1 ? -1 : text.indexOf('=', query)
+  const at = text.lastIndexOf('@', firstValue === -1 ? text.length : firstValue)
+  return hasPortOrDatabase(text.slice(at + 1)) ? at : text.lastIndexOf('@', authorityEnd)
+}
+
+/** The last `@`, unless that may be in the query or the database name: `user:a/b@host/db?user=me@home`, `user:a/b@host/my@db`. */
+function endInInvalidUrl(option: string, text: string, start: number): number {
+  const at = text.lastIndexOf('@')
+  const password = text.slice(start, Math.max(start, at))
+  const mayBeInQuery = follows(password, '/?=') || follows(password, '@?=')
+  const mayBeInPath = follows(password, '@/') && !hasPortOrDatabase(text.slice(at + 1))
+  if (mayBeInQuery || mayBeInPath) throw new LockOptionError(option, HIDDEN, AMBIGUOUS)
+  return at
+}
+
+/** @param rest the text after an `@` */
+function hasPortOrDatabase(rest: string): boolean {
+  return /^[^?#=]*[:/]/.test(rest)
 }
 
 /** Whether the text has these characters in this order. */

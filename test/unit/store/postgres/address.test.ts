@@ -30,18 +30,28 @@ test.each([
   expect(parse(addressOf('url', url))).toEqual(parse(url))
 })
 
-test.each(['a@b', 'a:b', 'a/b', 'a#b', 'a?b', 'a?b=c', 'a%b', '%ab', 'a/%41', 'p@:/#%?w', 'päß wörd'])(
-  'the password %s works without percent-encoding',
-  (password) => {
-    const url = addressOf('url', `postgres://app:${password}@db:5433/shop?application_name=api`)
-    expect(parse(url)).toEqual({ host: 'db', port: 5433, user: 'app', password, database: 'shop' })
-  },
-)
+test.each([
+  'a@b',
+  'a:b',
+  'a/b',
+  'a#b',
+  'a?b',
+  'a?b=c',
+  'a%b',
+  '%ab',
+  'a/%41',
+  'p@:/#%?w',
+  'p@ss/word',
+  'p@ss#word',
+  '/abc',
+  '123?a',
+  'päß wörd',
+])('the password %s works without percent-encoding', (password) => {
+  const url = addressOf('url', `postgres://app:${password}@db:5433/shop?application_name=api`)
+  expect(parse(url)).toEqual({ host: 'db', port: 5433, user: 'app', password, database: 'shop' })
+})
 
 test.each([
-  'postgres://app:p@secret#word@db/shop',
-  'postgres://app:/secret@db:5432/shop',
-  'postgres://app:123?secret@db/shop',
   'postgres://app:a/secret@db/shop?application_name=api@v2',
   'postgres://app:a/secret@db/my@shop',
   'postgres://app:secret@db:99999/shop?application_name=api@v2',
