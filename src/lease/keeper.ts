@@ -103,14 +103,6 @@ export class Keeper {
     this.due.remove(lease)
   }
 
-  /** For a lock that nobody can release any more: lets its lease end, even if it would otherwise last as long as this process. */
-  forget(lease: Lease): void {
-    this.drop(lease)
-    const { name, ttlMs } = lease.terms
-    if (this.store.knowsDeath !== true || lease.isPassedOn) return
-    this.store.renew(name, lease.id, ttlMs, undefined, undefined, { session: undefined }).catch(() => undefined)
-  }
-
   /** Leaves a lease to the process that will restore it. Renews it once more, so that it lasts as long as possible. */
   passOn(lease: Lease): void {
     lease.passOn()

@@ -370,7 +370,8 @@ export class Claims implements ClaimRunner {
     this.keeper.keep(lease)
     const lock = new SingleHeldLock(lease, this.holding)
     // Not for a section: it may still be at work, for example on a timer, although nothing refers to its lock.
-    if (terms.isSection !== true || this.defaults.isOfV2) dropWhenForgotten(lock, lease, this.keeper)
+    // Nor on a store that releases locks when their process exits: there a program may hold one for its lifetime without a reference.
+    if ((terms.isSection !== true || this.defaults.isOfV2) && this.store.knowsDeath !== true) dropWhenForgotten(lock, lease, this.keeper)
     return lock
   }
 

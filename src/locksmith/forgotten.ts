@@ -13,7 +13,7 @@ let warned = false
 
 const registry = new FinalizationRegistry<Kept>(({ lease, keeper }) => {
   if (!keeper.keeps(lease)) return
-  keeper.forget(lease)
+  keeper.drop(lease)
   lease.tell('halocksmith:dropped', {})
   if (warned || lease.isPassedOn) return
   warned = true

@@ -8,7 +8,7 @@ import { useWorkers } from '../../support/processes/processes.js'
 /** A process that lives keeps what it has, however long it says nothing; unless it wanted an end. */
 
 const makeLocksmith = useFolders()
-useWorkers()
+const spawnWorker = useWorkers()
 
 const TTL_MS = 300
 const NS_PER_MS = 1e6
@@ -105,4 +105,16 @@ describe('a lock that was passed on by serialize()', () => {
     await first.process.kill()
     await expectWithin(TTL_MS + HEIR_MS, () => locksmith.acquire('k'))
   })
+})
+
+test('a lock lasts as long as its process even if the lock object is garbage-collected', async () => {
+  const folder = tempFolder()
+  const program = new URL('../../support/file/single-instance.cjs', import.meta.url)
+  const first = spawnWorker(program, {}, { execArgv: ['--expose-gc'], env: { LOCKS: `file:${folder}` } })
+  await first.next('collected')
+  const locksmith = makeLocksmith(folder)
+  expect((await locksmith.query()).held).toMatchObject([{ name: 'instance', expiresInMs: Number.POSITIVE_INFINITY }])
+  expect(first.output).toBe('')
+  await first.kill()
+  expect(await locksmith.tryAcquire('instance')).not.toBeNull()
 })

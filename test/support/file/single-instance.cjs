@@ -1,0 +1,17 @@
+// @ts-check
+/** Acquires a lock, keeps no reference to it or its locksmith, and reports when the lock object has been collected. Needs --expose-gc. */
+const { createLocksmith } = require('halocksmith')
+
+async function acquire() {
+  const lock = await createLocksmith({ url: process.env.LOCKS, ttlMs: 200 }).tryAcquire('instance')
+  return new WeakRef(/** @type {object} */ (lock))
+}
+
+void acquire().then((lock) => {
+  let turnsLeft = 5
+  setInterval(() => {
+    globalThis.gc?.()
+    // Finalizers run in a later turn of the event loop.
+    if (lock.deref() === undefined && turnsLeft-- === 0) process.send?.({ type: 'collected' })
+  }, 20)
+})
