@@ -42,7 +42,10 @@ export class Script {
    * Whether the script still runs. False also if another process has its id by now. Notes the script's child processes for {@link left}.
    */
   get isRunning(): boolean {
-    if (!isAlive(this.pid) || startOf(this.pid) !== this.started) return false
+    if (!isAlive(this.pid)) return false
+    // A start time that cannot be read does not show that the process is another one.
+    const started = startOf(this.pid)
+    if (started !== undefined && this.started !== undefined && started !== this.started) return false
     this.children = read(this.pid, `task/${this.pid}/children`).split(' ').map(Number).filter(Boolean)
     return true
   }
