@@ -8,7 +8,7 @@
 
 import { type SpawnOptions, spawn } from 'node:child_process'
 import { parentPort, workerData } from 'node:worker_threads'
-import { machineMs } from '../util/node.js'
+import { processMs } from '../util/node.js'
 import { endingSignalOf } from './processes.js'
 
 /** What to start. */
@@ -17,7 +17,7 @@ export interface Order {
   readonly options: Pick<SpawnOptions, 'stdio' | 'env'>
 }
 
-/** What the thread reports: the command has begun, with the time by the machine's clock; it has ended; or it could not be started. */
+/** What the thread reports: the command has begun, with the time by `processMs`; it has ended; or it could not be started. */
 export type Report =
   | { readonly pid: number; readonly begunMs: number }
   | { readonly code: number | null; readonly signal: NodeJS.Signals | null; readonly signalNumber: number }
@@ -32,7 +32,7 @@ const fail = ({ code, errno, message }: NodeJS.ErrnoException): void =>
 
 parentPort?.once('message', ({ command: [file = '', ...args], options }: Order) => {
   try {
-    const begunMs = machineMs()
+    const begunMs = processMs()
     const child = spawn(file, args, options)
     let signalNumber = 0
     child.once('error', fail)

@@ -15,7 +15,7 @@
 
 import { pause } from '../util/bounded.js'
 import { systemClock } from '../util/clock.js'
-import { machineMs } from '../util/node.js'
+import { processMs } from '../util/node.js'
 import { groupOf } from './processes.js'
 import { FOR_COMMANDS, type Testimony, Witness } from './witness.js'
 
@@ -26,7 +26,7 @@ const ALL_SENT_MS = 100
  */
 const REPEATED_MS = 50
 
-/** A signal that has arrived, and when by the machine's clock. */
+/** A signal that has arrived, and when by `processMs`. */
 export interface Come {
   readonly signal: NodeJS.Signals
   readonly atMs: number
@@ -74,13 +74,13 @@ export class Signals {
 
   private come(signal: NodeJS.Signals): void {
     if (TO_END.includes(signal)) this.toEnd = signal
-    const atMs = machineMs()
+    const atMs = processMs()
     this.last = this.last.then(() => this.look(signal, atMs))
   }
 
   private async look(signal: NodeJS.Signals, atMs: number): Promise<void> {
     if (this.inGroup === undefined) return
-    await pause(systemClock, atMs + ALL_SENT_MS - machineMs())
+    await pause(systemClock, atMs + ALL_SENT_MS - processMs())
     const toGroupMs = await this.inGroup.toldOf(signal, atMs - REPEATED_MS)
     if (toGroupMs.length === 0) return this.deal({ signal, atMs, wasSent: () => false })
     const nextMs = toGroupMs.find((oneMs) => oneMs > (this.dealtMs.get(signal) ?? 0))

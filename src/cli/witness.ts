@@ -7,7 +7,7 @@ import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
 import type { Socket } from 'node:net'
 import { bounded } from '../util/bounded.js'
 import { systemClock } from '../util/clock.js'
-import { machineMs } from '../util/node.js'
+import { processMs } from '../util/node.js'
 import { isTerminal } from './terminal.js'
 
 /** Signals that mean something to a command. Others concern this process alone, such as those that stop it. */
@@ -85,7 +85,7 @@ export class Testimony {
   }
 
   private note(signal: string): void {
-    this.hits = [...this.hits.slice(1 - REMEMBERED), { signal, atMs: machineMs() }]
+    this.hits = [...this.hits.slice(1 - REMEMBERED), { signal, atMs: processMs() }]
   }
 }
 

@@ -8,7 +8,7 @@ import type { ThreadSource } from '../options/renew-in-thread.js'
 import { openStore, resolveStoreOptions } from '../store/choose.js'
 import { LIBRARY } from '../store/redis/clients/own/wire.js'
 import { systemClock } from '../util/clock.js'
-import { machineMs } from '../util/node.js'
+import { elapsedSinceMs, type Timestamp } from '../util/node.js'
 import { type Listed, Renewer, type Report } from './renewer.js'
 
 /** What the thread is given. */
@@ -17,19 +17,20 @@ export interface ThreadData {
   /** The session of the locks' claims. */
   readonly session: string
   readonly port: MessagePort
-  /** How far the other thread's clock is ahead of the machine's clock, in ms. */
-  readonly aheadMs: number
+  /** When the other thread started this one: as a timestamp, and by its own clock, which may have a different origin. */
+  readonly startedAt: Timestamp
+  readonly startedAtMs: number
   /** The version of halocksmith. */
   readonly version: string
 }
 
-const { source, session, port, aheadMs, version } = workerData as ThreadData
+const { source, session, port, startedAt, startedAtMs, version } = workerData as ThreadData
 // Beside a bundle there may still be the file of an earlier one.
 if (version !== LIBRARY.version) throw new Error(`its program is of version ${LIBRARY.version}, and not of ${version}: bundle it again`)
 const { store } = openStore('servers' in source ? source : resolveStoreOptions(source))
 
 /** How far this thread's clock is behind the other's. That stays the same, even if the machine sleeps. */
-const laterMs = aheadMs - (systemClock.now() - machineMs())
+const laterMs = startedAtMs + elapsedSinceMs(startedAt) - systemClock.now()
 
 const renewer = new Renewer(store, session, systemClock, (report) => {
   const { renewed } = report

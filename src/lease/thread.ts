@@ -12,7 +12,7 @@ import { LIBRARY } from '../store/redis/clients/own/wire.js'
 import { ChurningMap, ChurningSet } from '../util/churning.js'
 import type { Clock, Timer } from '../util/clock.js'
 import { outside } from '../util/context.js'
-import { machineMs } from '../util/node.js'
+import { timestamp } from '../util/node.js'
 import { warn } from '../warnings.js'
 import type { ThreadData } from './halocksmith-thread.js'
 import type { Lease } from './lease.js'
@@ -117,7 +117,7 @@ export class RenewingThread {
     const { port1, port2 } = new MessageChannel()
     const nowMs = this.clock.now()
     const { source, session } = this
-    const workerData: ThreadData = { source, session, port: port2, aheadMs: nowMs - machineMs(), version: LIBRARY.version }
+    const workerData: ThreadData = { source, session, port: port2, startedAt: timestamp(), startedAtMs: nowMs, version: LIBRARY.version }
     const worker = new Worker(findCode(), { workerData, transferList: [port2], name: NAME, ...nodeOptions() })
     worker.unref()
     let reason = 'it ended'

@@ -114,11 +114,17 @@ abstract class NodeClock implements Clock {
 /** How often the clocks are compared while a timer is pending. After the machine has slept, timers would be late by the time of its sleep. */
 const LOOK_EVERY_MS = 1_000
 
+/** The uptime, on the system whose monotonic clock stops during sleep. */
+function sleepingUptimeMs(): number {
+  return process.platform === 'linux' ? node.uptimeMs() : Number.NaN
+}
+
 class SystemClock extends NodeClock {
   readonly timers: Timers = node
-  private readonly time = new MachineTime({ monotonicMs: node.monotonicMs, wallMs: node.wallMs, uptimeMs: node.uptimeMs }, () => {
+  private readonly time = new MachineTime({ monotonicMs: node.monotonicMs, wallMs: node.wallMs, uptimeMs: sleepingUptimeMs }, () => {
     this.rearm()
     storeClock.rearm()
+    machineClock.rearm()
   })
   private looking: ReturnType<typeof node.setInterval> | undefined
   /** The last two. If the event loop was blocked, the latest may be after that, and the one before it is needed. */
@@ -128,8 +134,13 @@ class SystemClock extends NodeClock {
     return this.time.now()
   }
 
-  missedMs(sinceMs: number, withSleep?: boolean): number {
-    return this.time.missedMs(sinceMs, withSleep)
+  missedMs(sinceMs: number): number {
+    return this.time.missedMs(sinceMs)
+  }
+
+  /** {@link Clock.missedMs} for a clock that does not count sleep. */
+  missedBy(clock: Clock, sinceMs: number): number {
+    return this.time.missedMs(this.now() - (clock.now() - sinceMs), true)
   }
 
   override after(delayMs: number, fire: () => void, early?: boolean): Timer {
@@ -180,7 +191,7 @@ class ProcessClock extends NodeClock {
 /** `performance.now()`, and how much of the machine's sleep it has missed. */
 class StoreClock extends ProcessClock {
   missedMs(sinceMs: number): number {
-    return systemClock.missedMs(systemClock.now() - (this.now() - sinceMs), true)
+    return systemClock.missedBy(this, sinceMs)
   }
 }
 
@@ -190,10 +201,17 @@ class MachineClock extends NodeClock {
   now(): number {
     return node.machineMs()
   }
+
+  missedMs(sinceMs: number): number {
+    return systemClock.missedBy(this, sinceMs)
+  }
 }
 
-/** For locks in a file. It shows the same time in all processes of this machine, and stands still for all of them while the machine sleeps. */
-export const machineClock: Clock = new MachineClock()
+/**
+ * For the SQLite store. It reports sleep as missed time and does not count it: tokens of local handoffs are derived from this clock, and
+ * must not get ahead of the store's time.
+ */
+export const machineClock: Clock & { rearm(): void } = new MachineClock()
 
 /** For everything that waits for a server: real time, which neither a change of the date nor fake timers affect. */
 export const systemClock = new SystemClock()

@@ -11,6 +11,8 @@
  * server.
  */
 
+import { uptimeResolutionMs } from './node.js'
+
 /** The clocks of a machine. */
 export interface MachineClocks {
   /** Can't be set, and may stand still during sleep. */
@@ -24,7 +26,7 @@ export interface MachineClocks {
 /** Smaller differences may come from the time between two readings. */
 const TOLERANCE_MS = 50
 /** If reading all clocks took longer than this, they are read again. */
-const ONE_MOMENT_MS = 5
+const ONE_MOMENT_MS = 1
 const MOST_READINGS = 10
 /** Added to a sleep, because the uptime is rounded. */
 const ROUNDING_MS = 10
@@ -54,7 +56,7 @@ export class MachineTime {
     /** Called when time was missed, from within {@link now}. */
     private readonly missed: () => void,
   ) {
-    const { aheadMs, asleepMs } = this.read()
+    const { aheadMs, asleepMs } = readClocks(this.clocks)
     this.aheadMs = aheadMs
     this.asleepMs = asleepMs
   }
@@ -76,10 +78,12 @@ export class MachineTime {
   }
 
   private catchUp(): number {
-    const { monotonicMs, aheadMs, asleepMs } = this.read()
-    const missedMs = asleepMs - this.asleepMs
-    const sleptMs = missedMs > TOLERANCE_MS ? missedMs + ROUNDING_MS : 0
-    const steppedMs = aheadMs - this.aheadMs - sleptMs
+    const { monotonicMs, aheadMs, asleepMs, resolutionMs } = readClocks(this.clocks)
+    const [byWallMs, byUptimeMs] = [aheadMs - this.aheadMs, asleepMs - this.asleepMs]
+    // The uptime shows whether the machine slept. If the wall clock agrees, it is the more precise measure of how long.
+    const missedMs = Math.abs(byWallMs - byUptimeMs) <= resolutionMs ? byWallMs : byUptimeMs
+    const sleptMs = byUptimeMs > Math.max(TOLERANCE_MS, resolutionMs) ? missedMs + ROUNDING_MS : 0
+    const steppedMs = byWallMs - sleptMs
     const doubtfulMs = steppedMs > TOLERANCE_MS ? steppedMs : 0
     this.aheadMs = aheadMs
     this.asleepMs = asleepMs
@@ -99,14 +103,27 @@ export class MachineTime {
     const sleptMs = first.sleptMs + second.sleptMs
     this.gaps.unshift({ atMs: second.atMs, sleptMs, doubtfulMs: first.doubtfulMs + second.doubtfulMs })
   }
+}
 
-  /** Reads all clocks at one moment, or again if the process was interrupted in between. */
-  private read(): { monotonicMs: number; aheadMs: number; asleepMs: number } {
-    for (let readings = 1; ; readings++) {
-      const monotonicMs = this.clocks.monotonicMs()
-      const aheadMs = this.clocks.wallMs() - monotonicMs
-      const asleepMs = this.clocks.uptimeMs() - monotonicMs
-      if (this.clocks.monotonicMs() - monotonicMs < ONE_MOMENT_MS || readings === MOST_READINGS) return { monotonicMs, aheadMs, asleepMs }
+/** The clocks at one moment. */
+export interface ClockReading {
+  readonly monotonicMs: number
+  /** The wall clock minus the monotonic clock. */
+  readonly aheadMs: number
+  /** The uptime minus the monotonic clock. */
+  readonly asleepMs: number
+  /** The precision of the uptime. */
+  readonly resolutionMs: number
+}
+
+/** Reads all clocks at one moment, or again if the process was interrupted in between. */
+export function readClocks(clocks: MachineClocks): ClockReading {
+  for (let readings = 1; ; readings++) {
+    const monotonicMs = clocks.monotonicMs()
+    const aheadMs = clocks.wallMs() - monotonicMs
+    const uptimeMs = clocks.uptimeMs()
+    if (clocks.monotonicMs() - monotonicMs < ONE_MOMENT_MS || readings === MOST_READINGS) {
+      return { monotonicMs, aheadMs, asleepMs: uptimeMs - monotonicMs, resolutionMs: uptimeResolutionMs(uptimeMs) }
     }
   }
 }

@@ -35,10 +35,18 @@ export const monotonicMs: () => number = performance.now.bind(performance)
 
 const hrtime = real('hrtime', process.hrtime)
 
-/** Milliseconds by the monotonic clock that all processes of a machine share. */
+/**
+ * Milliseconds by `process.hrtime()`. Never compare readings of two processes or threads: in Bun and Deno, each has its own origin. Use
+ * {@link processMs} or {@link elapsedSinceMs} for that.
+ */
 export function machineMs(): number {
   const [seconds, nanoseconds] = hrtime()
   return seconds * 1_000 + nanoseconds / 1_000_000
+}
+
+/** Milliseconds that the threads of a process can compare, if the system clock was not set between their starts. */
+export function processMs(): number {
+  return performance.timeOrigin + monotonicMs()
 }
 
 /** The CPU time of this process, in all its threads. */
@@ -59,14 +67,35 @@ export function dateOf(atMs: number): string {
   return `${new RealDate(atMs).toISOString().slice(0, 19)}Z`
 }
 
-/** Milliseconds since the machine was started, rounded to 10, with the time of its sleep. NaN where {@link monotonicMs} counts that too. */
+/** Milliseconds since the machine was started, including sleep. NaN: this process may not read it. */
 export function uptimeMs(): number {
-  if (process.platform !== 'linux') return Number.NaN
   try {
     return os.uptime() * 1_000
   } catch {
     return Number.NaN
   }
+}
+
+/** How precise a reading of {@link uptimeMs} is. It is in whole seconds in Bun and Deno, on macOS, and where `/proc/uptime` is hidden. */
+export function uptimeResolutionMs(readingMs: number): number {
+  return readingMs % 1_000 === 0 ? 1_000 : 20
+}
+
+/** A moment that another thread can relate to its own clocks. */
+export interface Timestamp {
+  readonly wallMs: number
+  readonly uptimeMs: number
+}
+
+export function timestamp(): Timestamp {
+  return { uptimeMs: uptimeMs(), wallMs: wallMs() }
+}
+
+/** The time since a timestamp, by the system clock. The uptime limits the error if that clock was set in between. */
+export function elapsedSinceMs(then: Timestamp): number {
+  const now = timestamp()
+  const [byWallMs, byUptimeMs] = [now.wallMs - then.wallMs, now.uptimeMs - then.uptimeMs]
+  return Math.max(0, Math.abs(byWallMs - byUptimeMs) > uptimeResolutionMs(now.uptimeMs) ? byUptimeMs : byWallMs)
 }
 
 /** Whether a value is an error, also of another realm: in Jest, Node's errors are not of the program's class Error. */

@@ -215,9 +215,11 @@ export class DocumentStore implements LockStore {
     return result
   }
 
-  private step<Result>(name: string, { text, nowMs, isListening, isGuarded }: Present, operate: Operation<Result>): Change<Result> {
+  private step<Result>(name: string, present: Present, operate: Operation<Result>): Change<Result> {
+    const { text, nowMs, minTokenMs = 0, isListening, isGuarded } = present
     const messages: Message[] = []
     const state = readState(text, nowMs)
+    if (minTokenMs > nowMs) state.lastToken = Math.max(state.lastToken, tokenTimeUs(minTokenMs))
     const before = sessionsOf(state)
     const [formerNext] = state.queue
     const former = state.holders.map(({ claim, endsMs }) => ({ id: claim.id, endsMs }))

@@ -28,6 +28,8 @@ export interface Present {
   readonly text: string | undefined
   /** Milliseconds since 1970 by the engine's clock, which all processes share. */
   readonly nowMs: number
+  /** A time that new fencing tokens must exceed, because {@link nowMs} may be behind the tokens of deleted texts. Absent: 0. */
+  readonly minTokenMs?: number
   isListening(session: string): boolean
   /** A transaction relies on the present holder, so that nobody else may be granted the name. Absent: false. */
   readonly isGuarded?: boolean

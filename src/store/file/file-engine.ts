@@ -54,27 +54,28 @@ export class FileEngine implements Engine {
   }
 
   momentOf(timeMs: number): number {
-    return this.opened === undefined ? timeMs : this.opened.file.momentOf(timeMs)
+    return this.opened === undefined ? timeMs : this.opened.file.clock.toLocalMs(timeMs)
   }
 
   async change<Result>(name: string, step: (present: Present) => Change<Result>): Promise<Result> {
     const key = keyOf(this.prefix + name)
     let outgoing: [Message, string | undefined][] = []
     const result = await this.transact((sql, { file }) => {
-      const nowMs = file.now()
+      const nowMs = file.clock.now()
       const row = sql.get.get(key) as { state: string } | undefined
       const processes = new Map<string, string | undefined>()
       const isListening = (session: string) => {
         if (!processes.has(session)) processes.set(session, processOf(sql, session))
         return processes.get(session) !== undefined
       }
-      const { result, text, endsMs, messages } = step({ text: row?.state, nowMs, isListening })
+      const { result, text, endsMs, messages } = step({ text: row?.state, nowMs, minTokenMs: file.clock.minTokenMs, isListening })
       if (text === null) {
         sql.remove.run(key)
+        file.clock.record(nowMs)
       } else if (text !== undefined) {
         const isLasting = endsMs === Number.POSITIVE_INFINITY
         sql.put.run(key, text, isLasting ? null : endsMs)
-        if (!isLasting) sql.prune.run(nowMs)
+        if (!isLasting && sql.prune.run(nowMs).changes > 0) file.clock.record(nowMs)
       }
       outgoing = messages.map((message) => [message, processOf(sql, message.session)])
       return result
@@ -94,7 +95,7 @@ export class FileEngine implements Engine {
       const found = rows.filter((row) => row.state !== undefined && (row.name as string).startsWith(key)) as Row[]
       const sessions = new Set((sql.sessions.all() as { session: string }[]).map(({ session }) => session))
       return {
-        nowMs: file.now(),
+        nowMs: file.clock.now(),
         texts: found.map((row) => ({ name: this.nameOf(row.name), text: row.state })),
         isListening: (session: string) => sessions.has(session),
         // Names are sorted, so those with the same beginning follow each other.
@@ -225,12 +226,12 @@ export class FileEngine implements Engine {
   private isInOrder(): boolean {
     const { opened } = this
     opened?.file.checkJournal()
-    if (opened === undefined || !opened.file.isThere || !opened.file.isTimeReserved || !opened.neighbours.isSeen) return false
+    if (opened === undefined || !opened.file.isThere || !opened.file.clock.isCurrent || !opened.neighbours.isSeen) return false
     return Array.from(this.listeners.keys()).every((session) => processOf(opened.file.sql, session) === opened.neighbours.id)
   }
 
   private putInOrder(sql: Sql, { file, neighbours }: Opened): void {
-    file.now()
+    file.clock.now()
     if (!neighbours.isSeen) neighbours.begin((error) => this.warnOfSilence(error))
     for (const session of this.listeners.keys()) {
       if (processOf(sql, session) === neighbours.id) continue
@@ -323,7 +324,11 @@ export class FileEngine implements Engine {
 
   private heard(line: string): void {
     const message = messageIn(line)
-    if (message !== undefined) this.listeners.get(message.session)?.heard(message.text)
+    if (message === undefined) return
+    const deliver = () => this.listeners.get(message.session)?.heard(message.text)
+    // A grant expires by the store's time. After a sleep, this process must catch up before it converts that time.
+    if (this.opened?.file.clock.hasMissedTime !== true) deliver()
+    else this.transact((_, { file }) => file.clock.now()).then(deliver, () => undefined)
   }
 
   private warnOfSilence(error: Error): void {

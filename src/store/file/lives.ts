@@ -53,6 +53,11 @@ export class Lives {
     }
   }
 
+  /** Whether any process whose id passes the filter is alive. */
+  isAnyAlive(filter: (id: string) => boolean = () => true): boolean {
+    return this.list().some((id) => filter(id) && this.look(id) === 'alive')
+  }
+
   /** The ids of all files. */
   list(): string[] {
     return readdirSync(this.folder).flatMap((file) => (file.endsWith(SUFFIX) ? [file.slice(0, -SUFFIX.length)] : []))

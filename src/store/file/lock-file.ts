@@ -3,12 +3,16 @@
  * which SQLite then undoes.
  */
 
-import { existsSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { machineMs, wallMs } from '../../util/node.js'
 import { MARKED } from '../documents/engine.js'
 import { StoreFailure } from '../store.js'
+import { bootIdentity } from './boot.js'
 import { type FolderKind, grantAsFolder } from './folder.js'
+import { Lives } from './lives.js'
+import type { MachineRow } from './older-version.js'
+import { type ClockContext, SharedClock } from './shared-clock.js'
 import { type Database, isBusy, openDatabase, type Statement } from './sqlite.js'
 
 /** The format of the file's content. Other formats are refused; a version that changes it has to convert this one. */
@@ -23,8 +27,6 @@ const JOURNAL = '-wal'
  * whole millisecond.
  */
 const SPIN_MS = 0.3
-/** How far ahead time is reserved in the file. After a restart it goes on behind that, even if the machine's date is wrong. */
-const RESERVE_MS = 10_000
 /** How many names are listed at a time. Meanwhile nobody can change the file, and this process does nothing else. */
 const TOGETHER = 250
 /** How many expired names are deleted whenever one is written that will expire. */
@@ -57,23 +59,14 @@ const STATEMENTS = {
   enter: 'INSERT OR REPLACE INTO sessions VALUES (?, ?)',
   leave: 'DELETE FROM sessions WHERE session = ?',
   leaveAll: 'DELETE FROM sessions WHERE process = ?',
-  reserve: 'UPDATE machine SET reserved_ms = ?',
 } as const
 
 export type Sql = Readonly<Record<keyof typeof STATEMENTS, Statement>>
-
-interface Machine {
-  readonly boot: string
-  readonly base_ms: number
-  readonly reserved_ms: number
-}
 
 /** Returned when another process is changing the file. */
 export const BUSY = Symbol('busy')
 
 export class LockFile {
-  private baseMs = 0
-  private reservedMs = 0
   private isWhole = true
   /** The files that were opened, by their inodes, because the path may lead to others later. */
   private readonly place: string
@@ -83,6 +76,7 @@ export class LockFile {
     private readonly path: string,
     private readonly db: Database,
     readonly sql: Sql,
+    readonly clock: SharedClock,
   ) {
     this.place = placeOf(path)
     this.journal = placeOf(path + JOURNAL)
@@ -103,13 +97,13 @@ export class LockFile {
       db.exec(`PRAGMA journal_mode = ${journal}; PRAGMA synchronous = NORMAL; BEGIN IMMEDIATE`)
       // Another process may have made the tables since.
       if (isEmpty && checkFormat(db, folder)) db.exec(TABLES)
-      const machine = beginTime(db, folder, kind)
+      const lives = new Lives(folder, '')
+      const context: ClockContext = { boot: bootIdentity(), isShared: kind === 'shared', isAnyAlive: (filter) => lives.isAnyAlive(filter) }
+      if (context.isShared) rejectOtherSystem(db, folder, context)
+      const clock = new SharedClock(db, context)
       db.exec('COMMIT')
       const sql = Object.fromEntries(Object.entries(STATEMENTS).map(([name, text]) => [name, db.prepare(text)])) as unknown as Sql
-      const file = new LockFile(path, db, sql)
-      file.baseMs = machine.base_ms
-      file.reservedMs = machine.reserved_ms
-      return file
+      return new LockFile(path, db, sql, clock)
     } catch (error) {
       db.close()
       throw error
@@ -128,34 +122,6 @@ export class LockFile {
    */
   checkJournal(): void {
     this.isWhole &&= placeOf(this.path + JOURNAL) === this.journal
-  }
-
-  /** Whether {@link now} need not reserve time yet. Reserving it regularly also shows another operating system that this one uses the folder. */
-  get isTimeReserved(): boolean {
-    return this.timeOf(machineMs()) <= this.reservedMs
-  }
-
-  /**
-   * Converts a time of {@link machineMs} to the file's time, which is the same for all processes: milliseconds since 1970 by the date at
-   * which it began. It never jumps when the date is set.
-   */
-  timeOf(atMs: number): number {
-    return this.baseMs + atMs
-  }
-
-  /** The reverse of {@link timeOf}. */
-  momentOf(timeMs: number): number {
-    return timeMs - this.baseMs
-  }
-
-  /** The file's time now. Call it within a change. Even after a restart of the machine, time never falls back behind it. */
-  now(): number {
-    const nowMs = this.timeOf(machineMs())
-    if (nowMs > this.reservedMs) {
-      this.reservedMs = nowMs + RESERVE_MS
-      this.sql.reserve.run(this.reservedMs)
-    }
-    return nowMs
   }
 
   /** Makes a change in a transaction. @param patiently wait up to {@link SPIN_MS} for another process to finish its change */
@@ -210,34 +176,13 @@ function checkFormat(db: Database, folder: string): boolean {
   return false
 }
 
-/**
- * Reads the file's time, or begins it anew after a restart of the machine: by the date, or later if that is behind the last time reserved. The
- * processes of before the restart are gone, so their sessions are deleted.
- */
-function beginTime(db: Database, folder: string, kind: FolderKind): Machine {
-  const boot = bootId()
-  const nowMs = machineMs()
-  const known = db.prepare('SELECT * FROM machine').get() as Machine | undefined
-  // Not all systems have a boot id. Without one, a clock that went back shows a restart.
-  if (known !== undefined && known.boot === boot && known.reserved_ms - RESERVE_MS <= known.base_ms + nowMs) return known
-  const reservedMs = known?.reserved_ms ?? 0
-  if (kind === 'shared' && known !== undefined && known.boot !== boot && reservedMs > wallMs()) {
-    const why = 'another system locks there, such as the host of this container, and the two can’t exclude each other'
-    throw new StoreFailure('unreachable', `locks in ${folder}: ${why}. Use a folder that is only on one of them, such as a volume`)
-  }
-  const machine = { boot, base_ms: Math.max(wallMs(), reservedMs) - nowMs, reserved_ms: reservedMs }
-  db.exec('DELETE FROM sessions; DELETE FROM machine')
-  db.prepare('INSERT INTO machine VALUES (?, ?, ?)').run(boot, machine.base_ms, reservedMs)
-  return machine
-}
-
-/** An id that is new after each start of the machine. Empty: the system has none. */
-function bootId(): string {
-  try {
-    return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
-  } catch {
-    return ''
-  }
+/** @throws StoreFailure another operating system is using the directory, and its file locks are not visible here */
+function rejectOtherSystem(db: Database, folder: string, { boot, isAnyAlive }: ClockContext): void {
+  const last = db.prepare('SELECT * FROM machine').get() as MachineRow | undefined
+  // A visible file lock proves that the last user is on this system, whatever boot id it saw.
+  if (last === undefined || last.boot === boot.id || last.reserved_ms <= wallMs() || isAnyAlive()) return
+  const why = 'another system locks there, such as the host of this container, and the two can’t exclude each other'
+  throw new StoreFailure('unreachable', `locks in ${folder}: ${why}. Use a folder that is only on one of them, such as a volume`)
 }
 
 function placeOf(path: string): string {

@@ -2,6 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { Lives } from './lives.js'
+import { PROCESS_ID_PREFIX } from './older-version.js'
 import { Post } from './post.js'
 
 /** How many others a process checks when it opens the folder. Those that were killed leave files behind. */
@@ -9,7 +10,7 @@ const LOOKED_AT = 8
 
 export class Neighbours {
   /** The id of this process or thread in this folder. */
-  readonly id = randomBytes(9).toString('base64url')
+  readonly id = PROCESS_ID_PREFIX + randomBytes(8).toString('base64url')
   private readonly lives: Lives
   private readonly post: Post
   /** Processes that hold a lock for which somebody here waits. */

@@ -66,7 +66,8 @@ export class Post {
         resolve(true)
         socket.destroy()
       })
-      socket.on('error', () => resolve(false))
+      // EAGAIN: the listener's backlog is full, as it may be while that process is stopped.
+      socket.on('error', ({ code }: NodeJS.ErrnoException) => resolve(code === 'EAGAIN'))
     })
   }
 

@@ -4,7 +4,7 @@ import { requireInstalled } from '../../util/installed.js'
 import { StoreFailure } from '../store.js'
 
 export interface Statement {
-  run(...values: unknown[]): unknown
+  run(...values: unknown[]): { readonly changes: number | bigint }
   get(...values: unknown[]): unknown
   all(...values: unknown[]): unknown[]
 }

@@ -42,7 +42,8 @@ test('the files of a killed process stay until all can see that its sessions are
   const itsFiles = readdirSync(folder).filter((file) => !file.startsWith('locks.db'))
   const filesLeft = () => readdirSync(folder).filter((file) => itsFiles.includes(file))
   const other = new OtherDatabase(join(folder, 'locks.db'))
-  const readSessions = async () => (await other.read('SELECT session FROM sessions')).map(({ session }) => session as string)
+  const readSessions = async () =>
+    (await other.read("SELECT session FROM sessions WHERE session != ''")).map(({ session }) => session as string)
   const sessions = await readSessions()
   const seen: object[] = []
   const engine = new FileEngine(folder, '', async () => void seen.push({ sessions: await readSessions(), files: filesLeft() }))

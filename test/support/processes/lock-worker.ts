@@ -95,6 +95,11 @@ export class LockWorker {
     return this.call('tryAcquire', request)
   }
 
+  /** Resolves to whether the job ran. */
+  tryOnce(name: string, options: { everyMs: number } | { keepMs: number }): Promise<boolean> {
+    return this.call('tryOnce', { name, options })
+  }
+
   /** Aborts an acquire that was called with this handle. */
   abort(handle: string, reason = 'aborted by the test'): Promise<void> {
     return this.call('abort', { handle, reason })

@@ -89,6 +89,7 @@ const methods = {
   look: ({ handle }) => look(handle),
   serialize: ({ handle }) => lockOf(handle).serialize(),
   restore: async ({ handle = `#${++lastHandle}`, serialized }) => keep(handle, await locksmith.restore(serialized)),
+  tryOnce: async ({ name, options }) => (await locksmith.tryOnce(name, options, () => {})).ran,
   query: ({ filter }) => locksmith.query(filter),
   forceRelease: ({ name }) => locksmith.forceRelease(name),
   close: () => locksmith.close(),

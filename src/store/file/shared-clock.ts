@@ -1,0 +1,201 @@
+/**
+ * The time of a SQLite store: milliseconds of elapsed real time, which all processes share and which never goes back.
+ *
+ * No clock of the operating system is enough by itself. A monotonic clock has a different origin in each Bun or Deno process, and stops
+ * during sleep. The system clock can be set. The uptime is coarse, and restarts with the machine. So each process counts with its own
+ * monotonic clock plus an offset, and the `clock` table records how the store's time relates to the other two. A process derives its
+ * offset from that record when it opens the store, and again when its monotonic clock and the system clock move apart.
+ *
+ * The time says nothing about which processes are alive: `lives.ts` does.
+ */
+
+import { type ClockReading, readClocks } from '../../util/machine-time.js'
+import { machineMs, uptimeMs, wallMs } from '../../util/node.js'
+import type { BootIdentity } from './boot.js'
+import {
+  exactOlderOffsetMs,
+  isOlderProcess,
+  type MachineRow,
+  machineRowFor,
+  OLDER_LATENESS_MS,
+  OLDER_SCHEMA,
+  RESERVE_MS,
+} from './older-version.js'
+import type { Database, Statement } from './sqlite.js'
+
+/** Clocks that differ by no more than this agree: the system clock is read in whole milliseconds. Less than the safety margin of a lease. */
+const TOLERANCE_MS = 5
+/** How often an open store records its time. Less than {@link RESERVE_MS}, so that no token is further ahead of the record than that. */
+const CHECKPOINT_MS = 9_000
+/** A system clock that was this far behind had not been set at all, so that its offset is useless after a reboot. */
+const UNSET_CLOCK_MS = 365 * 86_400_000
+
+const SCHEMA = `
+CREATE TABLE clock (
+  time_ms REAL NOT NULL, checkpoint_ms REAL NOT NULL, min_token_ms REAL NOT NULL, wall_offset_ms REAL NOT NULL,
+  uptime_offset_ms REAL, uptime_resolution_ms REAL NOT NULL, uptime_origin TEXT NOT NULL, has_older INTEGER NOT NULL);
+INSERT INTO clock VALUES (0, 0, 0, 0, NULL, 0, '', 1);
+${OLDER_SCHEMA}`
+
+interface ClockRow extends MachineRow {
+  /** The store's time is at least this. */
+  readonly time_ms: number
+  /** When the offsets were recorded. */
+  readonly checkpoint_ms: number
+  /** See {@link SharedClock.minTokenMs}. */
+  readonly min_token_ms: number
+  /** The store's time minus the system clock. */
+  readonly wall_offset_ms: number
+  /** The store's time minus the uptime. Null: the uptime could not be read. */
+  readonly uptime_offset_ms: number | null
+  readonly uptime_resolution_ms: number
+  /** See {@link BootIdentity.uptimeOrigin}. */
+  readonly uptime_origin: string
+  /** 1 if a process of the older version may have used the store since the last checkpoint. */
+  readonly has_older: number
+}
+
+export interface ClockContext {
+  readonly boot: BootIdentity
+  /** Whether another operating system may use the directory too. */
+  readonly isShared: boolean
+  /** Whether a process that has the store open, and whose id passes the filter, is alive. */
+  readonly isAnyAlive: (filter?: (id: string) => boolean) => boolean
+}
+
+export class SharedClock {
+  /**
+   * New fencing tokens must be later than this time. It is ahead of {@link now} when the store's time had to be estimated, because tokens
+   * may have been issued up to the end of the last reservation.
+   */
+  minTokenMs = 0
+  /** The store's time minus {@link machineMs}. */
+  private offsetMs = Number.NEGATIVE_INFINITY
+  /** The store's time minus the system clock, as this process last saw it recorded. */
+  private wallOffsetMs = 0
+  private readonly sql: Readonly<Record<'read' | 'record' | 'checkpoint' | 'machine', Statement>>
+
+  /** Call it in a write transaction, before this process counts as alive. */
+  constructor(
+    db: Database,
+    private readonly context: ClockContext,
+  ) {
+    if (db.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'clock'").get() === undefined) db.exec(SCHEMA)
+    this.sql = {
+      read: db.prepare('SELECT * FROM clock, machine'),
+      record: db.prepare('UPDATE clock SET time_ms = max(time_ms, ?)'),
+      checkpoint: db.prepare(`UPDATE clock SET time_ms = ?, checkpoint_ms = ?, min_token_ms = ?, wall_offset_ms = ?,
+        uptime_offset_ms = ?, uptime_resolution_ms = ?, uptime_origin = ?, has_older = ?`),
+      machine: db.prepare('UPDATE machine SET boot = ?, base_ms = ?, reserved_ms = ?'),
+    }
+    this.synchronize(this.read())
+  }
+
+  /** The store's time. Call it in a write transaction. */
+  now(): number {
+    const row = this.read()
+    const nowMs = this.catchUp(row)
+    this.wallOffsetMs = row.wall_offset_ms
+    return needsCheckpoint(row, nowMs) ? this.synchronize(row) : nowMs
+  }
+
+  /** Whether {@link now} has nothing to write. Needs no transaction. */
+  get isCurrent(): boolean {
+    return !needsCheckpoint(this.read(), machineMs() + this.offsetMs)
+  }
+
+  /** Whether the system clock has jumped ahead since the last call of {@link now}, so that {@link toLocalMs} may be wrong. */
+  get hasMissedTime(): boolean {
+    return wallMs() + this.wallOffsetMs - machineMs() - this.offsetMs > TOLERANCE_MS
+  }
+
+  /** Makes sure that no process reads an earlier time from now on. Call it when a state is deleted, and with it its last fencing token. */
+  record(nowMs: number): void {
+    this.sql.record.run(nowMs)
+  }
+
+  /** Converts a time of the store to a time of {@link machineMs}. */
+  toLocalMs(timeMs: number): number {
+    return timeMs - this.offsetMs
+  }
+
+  private read(): ClockRow {
+    return this.sql.read.get() as ClockRow
+  }
+
+  /** Moves this process's time forward to what other processes have recorded, and returns it. */
+  private catchUp(row: ClockRow): number {
+    const olderOffsetMs = row.has_older === 1 ? exactOlderOffsetMs(row, this.context.boot) : undefined
+    const isExact = olderOffsetMs !== undefined && olderOffsetMs > this.offsetMs - TOLERANCE_MS
+    if (isExact) this.offsetMs = olderOffsetMs
+    // The older version records no time when it deletes a state. Without its exact time, only its reservation bounds its tokens.
+    this.minTokenMs = Math.max(this.minTokenMs, row.min_token_ms, row.has_older === 1 && !isExact ? row.reserved_ms : 0)
+    const localMs = machineMs()
+    this.offsetMs = Math.max(this.offsetMs, row.time_ms - localMs, row.reserved_ms - RESERVE_MS - localMs)
+    return Math.max(localMs + this.offsetMs, row.time_ms)
+  }
+
+  /** Derives this process's offset from the recorded ones, and writes a checkpoint. Returns the store's time. */
+  private synchronize(row: ClockRow): number {
+    const { boot, isShared } = this.context
+    const hasOlder = this.context.isAnyAlive(isOlderProcess)
+    const clocks = readClocks({ monotonicMs: machineMs, wallMs, uptimeMs })
+    this.offsetMs = Math.max(this.offsetMs, this.deriveOffsetMs(row, clocks, hasOlder))
+    const nowMs = this.catchUp(hasOlder ? { ...row, has_older: 1 } : row)
+    // Rounded down, and kept while it is right: otherwise the rounding errors of many processes would add up.
+    const measuredMs = this.offsetMs - clocks.aheadMs - 1
+    this.wallOffsetMs = Math.abs(measuredMs - row.wall_offset_ms) < TOLERANCE_MS - 1 ? row.wall_offset_ms : measuredMs
+    const uptime = [Number.isNaN(clocks.asleepMs) ? null : this.offsetMs - clocks.asleepMs, clocks.resolutionMs, boot.uptimeOrigin]
+    this.sql.checkpoint.run(nowMs, nowMs, this.minTokenMs, this.wallOffsetMs, ...uptime, hasOlder ? 1 : 0)
+    if (!hasOlder) this.sql.machine.run(...machineRowFor(nowMs, this.offsetMs, boot, isShared))
+    return nowMs
+  }
+
+  /** @param hasOlder a process of the older version is alive */
+  private deriveOffsetMs(row: ClockRow, clocks: ClockReading, hasOlder: boolean): number {
+    const { boot, isAnyAlive } = this.context
+    const isOpening = this.offsetMs === Number.NEGATIVE_INFINITY
+    const olderOffsetMs = exactOlderOffsetMs(row, boot)
+    // The older version cannot skip the time of a sleep. While it is in use its clock applies, or its leases would expire early.
+    if (hasOlder && !isOpening) return this.offsetMs
+    if (isOpening && (hasOlder || row.has_older === 1) && olderOffsetMs !== undefined) return olderOffsetMs
+
+    const { timeMs, isCertain } = estimate(row, clocks, boot.uptimeOrigin, () => !isOpening || isAnyAlive())
+    if (isOpening && !isCertain) this.minTokenMs = row.checkpoint_ms + RESERVE_MS
+    const isAheadOfOlder = hasOlder && timeMs > row.reserved_ms + OLDER_LATENESS_MS
+    const offsetMs = (isAheadOfOlder ? row.reserved_ms - RESERVE_MS : timeMs) - clocks.monotonicMs
+    // Processes that have the same monotonic clock get exactly the same time.
+    return olderOffsetMs !== undefined && Math.abs(olderOffsetMs - offsetMs) <= TOLERANCE_MS ? olderOffsetMs : offsetMs
+  }
+}
+
+function needsCheckpoint(row: ClockRow, nowMs: number): boolean {
+  return nowMs > row.checkpoint_ms + CHECKPOINT_MS || Math.abs(nowMs - wallMs() - row.wall_offset_ms) > TOLERANCE_MS
+}
+
+/**
+ * Estimates the store's time from the system clock and the uptime. They agree unless the system clock was set, the machine was rebooted,
+ * or the uptime has another origin here.
+ *
+ * @param isInUse whether a process has had the store open since the checkpoint, which rules out a reboot
+ */
+function estimate(
+  row: ClockRow,
+  clocks: ClockReading,
+  uptimeOrigin: string,
+  isInUse: () => boolean,
+): { timeMs: number; isCertain: boolean } {
+  const errorMs = row.uptime_resolution_ms + clocks.resolutionMs
+  const byUptimeMs = clocks.monotonicMs + clocks.asleepMs + (row.uptime_offset_ms ?? Number.NaN)
+  const dateMs = clocks.monotonicMs + clocks.aheadMs
+  const byWallMs = dateMs + row.wall_offset_ms
+  if (Math.abs(byWallMs - byUptimeMs) <= errorMs) return { timeMs: byWallMs, isCertain: true }
+
+  const isSameBoot = uptimeOrigin !== '' && row.uptime_origin !== '' ? uptimeOrigin === row.uptime_origin : isInUse()
+  const wallEstimateMs = !isSameBoot && row.wall_offset_ms > UNSET_CLOCK_MS ? dateMs : byWallMs
+  // A clock that shows an earlier time than the store has reached is wrong.
+  const possibleMs = [wallEstimateMs, byUptimeMs].filter((timeMs) => timeMs >= row.time_ms - errorMs)
+  // Within one boot, the earlier estimate expires nothing too soon. Only the system clock knows how long the machine was off.
+  const timeMs = isSameBoot && possibleMs.length > 0 ? Math.min(...possibleMs) : possibleMs[0]
+  return { timeMs: timeMs ?? row.time_ms, isCertain: false }
+}

@@ -1,0 +1,10 @@
+// @ts-check
+/** Preloaded into a process, hides the boot id from it, as `node --permission` and systemd's `ProcSubset=pid` do. */
+const fs = require('node:fs')
+
+const { readFileSync } = fs
+Object.assign(fs, {
+  readFileSync: (/** @type {string} */ path, /** @type {any} */ options) =>
+    readFileSync(String(path).endsWith('/boot_id') ? '/proc/hidden' : path, options),
+})
+require('node:module').syncBuiltinESMExports()
