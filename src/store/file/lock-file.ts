@@ -45,7 +45,6 @@ FROM pragma_application_id, pragma_user_version`
 const STATEMENTS = {
   begin: 'BEGIN IMMEDIATE',
   commit: 'COMMIT',
-  rollback: 'ROLLBACK',
   get: 'SELECT state FROM names WHERE name = ?',
   put: 'INSERT OR REPLACE INTO names VALUES (?, ?, ?)',
   remove: 'DELETE FROM names WHERE name = ?',
@@ -105,6 +104,8 @@ export class LockFile {
       const sql = Object.fromEntries(Object.entries(STATEMENTS).map(([name, text]) => [name, db.prepare(text)])) as unknown as Sql
       return new LockFile(path, db, sql, clock)
     } catch (error) {
+      // @photostructure/sqlite closes the connection only when its statements are garbage-collected, and would keep the write lock.
+      rollBack(db)
       db.close()
       throw error
     }
@@ -135,11 +136,7 @@ export class LockFile {
       sql.commit.run()
       return result
     } catch (error) {
-      try {
-        if (begun) sql.rollback.run()
-      } catch {
-        // SQLite has already rolled back, as it does when the disk is full.
-      }
+      if (begun) rollBack(this.db)
       if (isBusy(error)) return BUSY
       throw error
     }
@@ -158,6 +155,14 @@ export class LockFile {
 
   close(): void {
     this.db.close()
+  }
+}
+
+function rollBack(db: Database): void {
+  try {
+    db.exec('ROLLBACK')
+  } catch {
+    // No transaction is open. SQLite also rolls back by itself, for example when the disk is full.
   }
 }
 

@@ -129,9 +129,13 @@ describe('on a disk of its own', () => {
   test.for(['empty', 'used before'])('that can only be read, locks are refused: %s', async (state, { skip }) => {
     const disk = mount(skip)
     const folder = join(disk, 'locks')
-    const before = makeLocksmith(folder)
-    if (state === 'used before') await before.using('k', () => {})
-    await before.close()
+    if (state === 'used before') {
+      // In another process, because the driver for Node.js 20 keeps its files open until garbage collection.
+      const before = await spawnLockWorker({ locksmith: { url: `file:${folder}` } })
+      await before.acquire({ name: 'k' })
+      await before.close()
+      await before.process.kill()
+    }
     execFileSync('mount', ['-o', 'remount,ro', disk])
     await expectRefusal(() => makeLocksmith(folder).acquire('k'), folder, /can only be read/, /another folder/)
   })
