@@ -54,8 +54,8 @@ export async function lookAtDatabase(locksmith: Locksmith, place: PostgresSettin
     const about = [
       is,
       ...replicationOf(settings, await first.ask(REPLICAS, '').catch(() => [])),
-      ...(await clockOf(first)),
-      ...(await poolerOf(first, await open(place, sessions))),
+      ...(await clockOf(first).catch(skipped('the server’s clock', 'Leases follow that clock.'))),
+      ...(await poolerOf(first, await open(place, sessions)).catch(skipped('for a pooler', 'A pooler may drop notifications.'))),
       ...(await rightsOf(first, path)),
     ]
     if (about.some(({ level }) => level === 'problem')) return about
@@ -69,6 +69,11 @@ export async function lookAtDatabase(locksmith: Locksmith, place: PostgresSettin
     for (const session of sessions) session.close()
     stay(false)
   }
+}
+
+/** Reports the error of an optional check, such as a function that this role may not execute. */
+function skipped(what: string, risk: string): (error: Error) => Finding[] {
+  return ({ message }) => [unseen(`${what}: ${message}`, risk, REMEDY)]
 }
 
 async function open({ driver }: PostgresSettings, sessions: Session[]): Promise<Session | undefined> {
