@@ -1,9 +1,9 @@
 // @ts-check
 /** Acquires a lock, keeps no reference to it or its locksmith, and reports when the lock object has been collected. Needs --expose-gc. */
-const { createLocksmith } = require('halocksmith')
+const halocksmith = require('halocksmith')
 
 async function acquire() {
-  const lock = await createLocksmith({ url: process.env.LOCKS, ttlMs: 200 }).tryAcquire('instance')
+  const lock = await halocksmith.createLocksmith({ url: process.env.LOCKS, ttlMs: 200 }).tryAcquire('instance')
   return new WeakRef(/** @type {object} */ (lock))
 }
 
