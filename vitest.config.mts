@@ -1,38 +1,45 @@
 import { defineConfig } from 'vitest/config'
 
-/**
- * Minutes of faults, the same cases for each client library and topology, and what starts many processes or a browser: `npm run test:all` has
- * them too, and so has whoever names a file (`npm test -- faults/cluster`).
- */
-const LONG = 'test/long/**'
-/** Keeps two cores busy by itself, and beside other files would time their load: `npm run test:all` runs it first, and alone. */
-const ALONE = 'test/long/faults/file-killed.test.ts'
+/** A project for the tests in these folders of `test/`. CONTRIBUTING.md says which command runs which. */
+function project(name: string, folders: string, options: object = {}) {
+  return {
+    test: {
+      name,
+      include: [`test/${folders}/**/*.test.ts`],
+      // A test file is a process: it can be killed, paused and searched for leaks without touching another.
+      pool: 'forks',
+      // Tests mostly wait, so more of them run at once than there are cores.
+      maxWorkers: 4,
+      // These only catch hangs.
+      testTimeout: 60_000,
+      hookTimeout: 60_000,
+      // A test that passes at the second attempt has shown a fault, not passed.
+      retry: 0,
+      ...options,
+    },
+  }
+}
 
-/** What is neither an option nor the value of one, behind the word `run`. */
-const namesFiles = process.argv.slice(3).some((argument, i, all) => !argument.startsWith('-') && !all[i - 1]?.startsWith('-'))
-
-export default defineConfig(({ mode }) => ({
+export default defineConfig({
   test: {
-    include: ['test/{unit,conformance,integration,tidy,long}/**/*.test.ts'],
-    exclude: namesFiles ? [] : [mode === 'all' ? ALONE : LONG],
-    // Makes sure that there is a redis-server.
+    projects: [
+      // Starting a process takes longer than most files of unit tests, so they share processes.
+      project('unit', 'unit', { isolate: false, setupFiles: './test/support/reset-modules.ts' }),
+      project('integration', '{conformance,integration}'),
+      project('tidy', 'tidy'),
+      project('ci', 'ci'),
+      project('matrix', 'matrix'),
+      // These depend on real time or keep both cores busy, so each runs alone.
+      project('timing', 'timing', { maxWorkers: 1, sequence: { groupOrder: 1 } }),
+    ],
     globalSetup: './test/support/global-setup.ts',
-    // A test file is a process: it can be killed, paused and searched for leaks without touching another.
-    pool: 'forks',
-    // Most tests wait for something most of the time: more of them at once than there are cores.
-    maxWorkers: 4,
-    // What has a limit of its own ends before these, on a slow machine too.
-    testTimeout: 60_000,
-    hookTimeout: 60_000,
-    // A test that passes at the second attempt has shown a fault, not passed.
-    retry: 0,
     reporters: ['default', './test/support/summary-reporter.ts'],
     coverage: {
       include: ['src/**/*.ts'],
-      // The command line runs in processes of its own, which are not looked into.
+      // The command line runs in child processes, which are not instrumented.
       exclude: ['src/**/*.generated.ts', 'src/cli/**'],
-      reporter: ['text', 'html'],
+      reporter: ['text-summary', 'html'],
       thresholds: { lines: 95, branches: 90 },
     },
   },
-}))
+})

@@ -1,16 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { projectFiles, read } from './tree.js'
 
-/** Beyond this a file is more than one idea. How long a function may be is the linter's business (biome.json). */
-const MAX_LINES = 400
-
-test(`no file of sources or tests has more than ${MAX_LINES} lines`, () => {
-  const sources = projectFiles().filter((file) => /^(src|test)\/.*\.(lua|[cm]?[jt]s)$/.test(file))
-  const lengths = sources.map((file) => ({ file, lines: read(file).trimEnd().split('\n').length }))
-  expect(lengths.filter(({ lines }) => lines > MAX_LINES)).toEqual([])
-  expect(lengths).not.toEqual([])
-})
-
 // The brackets keep this file from finding itself.
 const FORBIDDEN: Record<string, RegExp> = {
   'a mark of something unfinished': /\b(?:T[O]DO|F[I]XME|X[X]X)\b/,

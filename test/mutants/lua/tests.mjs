@@ -8,17 +8,17 @@ const SCRIPTS = 'test/integration/scripts.test.ts'
 const VOTER = 'test/integration/scripts-voter.test.ts'
 const FULL_MEMORY = 'test/integration/scripts-full-memory.test.ts'
 const DATES = 'test/conformance/store-dates.test.ts'
-const CONFLICTS = 'test/integration/conflicts.test.ts'
-const DATA = 'test/long/faults/server-data.test.ts'
-const OTHERS = 'test/integration/other-servers.test.ts'
+const CONFLICTS = 'test/ci/integration/conflicts.test.ts'
+const DATA = 'test/ci/faults/server-data.test.ts'
+const OTHERS = 'test/ci/integration/other-servers.test.ts'
 
 /** @type {readonly (readonly [string, readonly string[]])[]} beginnings of paths below lua/, the first that fits counts */
 const TESTS = [
   ['setnx', ['test/integration/setnx.test.ts']],
   ['mark-voter', [VOTER, FULL_MEMORY]],
   ['includes/voter', [VOTER, DATES]],
-  ['short/acquire', [CONFORMANCE, SCRIPTS, 'test/integration/keys-of-v2.test.ts', CONFLICTS, FULL_MEMORY, OTHERS]],
-  ['', [CONFORMANCE, SCRIPTS, VOTER, FULL_MEMORY, CONFLICTS, DATES, DATA, 'test/long/faults/server-memory.test.ts', OTHERS]],
+  ['short/acquire', [CONFORMANCE, SCRIPTS, 'test/ci/integration/keys-of-v2.test.ts', CONFLICTS, FULL_MEMORY, OTHERS]],
+  ['', [CONFORMANCE, SCRIPTS, VOTER, FULL_MEMORY, CONFLICTS, DATES, DATA, 'test/matrix/faults/server-memory.test.ts', OTHERS]],
 ]
 
 /** @param {string} path below lua/ */

@@ -5,7 +5,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
 class QuickestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification) =>
-      ['unit', 'conformance', 'integration'].findIndex((kind) => moduleId.includes(`/test/${kind}/`))
+      ['unit', 'conformance', 'integration'].findIndex((kind) => moduleId.includes(`/${kind}/`))
     return files.toSorted((a, b) => rank(a) - rank(b))
   }
 }
@@ -20,7 +20,7 @@ export default defineConfig({
       'test/unit/{acquire,fence,lease,locks,locksmith,options,util}/**/*.test.ts',
       'test/unit/store/**/*.test.ts',
       'test/conformance/{document,memory}-store.test.ts',
-      'test/integration/{api,downgrade,file/loop,lead,once,once-results,operators,options,reentrant,reentrant-beside,sharing,using,web-locks,web-locks-arguments,web-locks-steal,web-locks-trouble}.test.ts',
+      'test/{,ci/}integration/{api,downgrade,file/loop,lead,once,once-results,operators,options,reentrant,reentrant-beside,sharing,using,web-locks,web-locks-arguments,web-locks-steal,web-locks-trouble}.test.ts',
     ],
     globalSetup: './test/support/global-setup.ts',
     testTimeout: 60_000,

@@ -1,0 +1,69 @@
+import fc from 'fast-check'
+import { expect, onTestFinished, test } from 'vitest'
+import { createLocksmith, type Locksmith } from '../../../src/index.js'
+import { errorOf } from '../../support/locksmiths.js'
+import { Bytes, type FakeReply, startFakeServer } from '../../support/servers/fake-server.js'
+import { hostileReply, runs } from '../../support/util/fuzz.js'
+
+/**
+ * A server that says anything. It can grant what it likes, for that is its business; but it can't end a process, nor hold it up for longer than a
+ * request may take.
+ */
+
+async function open(reply: FakeReply): Promise<Locksmith> {
+  const { port, close } = await startFakeServer(reply)
+  const locksmith = createLocksmith({ url: `redis://127.0.0.1:${port}` })
+  onTestFinished(() => locksmith.close().then(close))
+  return locksmith
+}
+
+const NOW_US = 1_700_000_000_000_000
+
+test('replies of every kind are refused with the cause', async () => {
+  let said: unknown
+  const locksmith = await open(() => said)
+  const property = fc.asyncProperty(hostileReply, fc.boolean(), async (reply, isWrapped) => {
+    said = isWrapped ? [NOW_US, reply] : reply
+    const error = await errorOf(locksmith.tryAcquire('a'))
+    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'a', cause: expect.any(Error) })
+  })
+  await fc.assert(property, runs(60))
+})
+
+test('a grant counts when it is well formed, and for no longer than was asked for', async () => {
+  let said = ''
+  const locksmith = await open(() => `${NOW_US}\n${said}`)
+  said = `1 7 ${Number.MAX_SAFE_INTEGER} 0`
+  const lock = await locksmith.acquire('a', { ttlMs: 5_000 })
+  expect(lock.fencingToken).toBe(7)
+  expect(lock.remainingMs).toBeLessThan(5_000)
+  for (said of ['1 -7 5000 0', '1 7 -5000 0', '1 7 5000', '1 9007199254740993 5000 0', '1 7 5e3 0', '0 -1 5 1', '1']) {
+    expect(await errorOf(locksmith.acquire('b'))).toMatchObject({ code: 'LOCK_UNAVAILABLE', cause: expect.any(Error) })
+  }
+})
+
+test.concurrent.for([
+  'hello\r\n',
+  '\0\0\0\0',
+  '$-5\r\n',
+  '$99999999999999\r\n',
+  '*99999999999\r\n',
+  '*1\r\n'.repeat(200_000),
+  ':abc\r\n',
+  ',x\r\n',
+  '#x\r\n',
+  '=2\r\nab\r\n',
+  `(${'9'.repeat(10_000)}\r\n`,
+  '>0\r\n',
+  '>1\r\n%1\r\n+a\r\n+b\r\n',
+  '>3\r\n$7\r\nmessage\r\n$1\r\nx\r\n$1\r\ny\r\n',
+  '+OK\r\n'.repeat(50),
+  '-\r\n',
+  '',
+])('what is no reply at all, %.30j, is given up in time', async (bytes) => {
+  const { port, close } = await startFakeServer(() => new Bytes(bytes))
+  const locksmith = createLocksmith({ url: `redis://127.0.0.1:${port}` })
+  expect(await errorOf(locksmith.tryAcquire('a'))).toMatchObject({ code: 'LOCK_UNAVAILABLE', cause: expect.any(Error) })
+  await locksmith.close()
+  close()
+})

@@ -1,0 +1,166 @@
+import fc from 'fast-check'
+import { describe, expect, test } from 'vitest'
+import { createLocksmith, type Locksmith } from '../../../src/index.js'
+import { MemoryStore } from '../../../src/memory.js'
+import { useLocksmiths } from '../../support/locksmiths.js'
+import { inMode } from '../../support/mode.mjs'
+import { useRedis } from '../../support/servers/redis.js'
+import { character, runs } from '../../support/util/fuzz.js'
+
+/** Names that break naive key making: each is a lock of its own, and comes back exactly as it was given. */
+
+const redis = useRedis()
+const makeLocksmith = useLocksmiths(redis)
+
+const NAMES = [
+  ...['', ' ', '  ', '\t', '\n', 'a\nb', 'a\r\nb', '\0', 'a\0b', '\x7f', '\u2028'],
+  ...['{', '}', '{}', '}{', '{a}', 'a}', 'a{', 'a%7D', 'a%7B', 'a%', 'a%25', 'a%257D', '%', '%%', '%7B%7D', '{a}:queue', '{a}:waiters'],
+  ...['a', 'A', 'a ', ' a', ':queue', 'inbox:x', '*', '?', '[a]', 'a*', '\\', '\\*', '"', "'", '`', '$(x)', '-', '--', '1', '0', '1.5'],
+  ...['__proto__', 'constructor', 'hasOwnProperty', 'toString', 'token', 'mode', 'used', 'undefined', 'null', 'x 1 2 3', 'A s.1 x 1'],
+  ...['ä', 'a\u0308', '\u00e4', '\u{1F512}', '\u{1F468}\u200D\u{1F469}', '\ufeff', '\uffff', 'ﬁ', 'İ', '日本', '\u202Eabc'],
+  ...['x'.repeat(511), 'x'.repeat(512), 'ä'.repeat(256), '\u{1F512}'.repeat(128), '%'.repeat(512), '{'.repeat(512)],
+]
+/** 'ä' stands there twice, as composed by the editor and by its escape. */
+const UNIQUE = [...new Set(NAMES)]
+
+test('they are many, and different', () => {
+  expect(UNIQUE.length).toBeGreaterThan(70)
+})
+
+describe('names of every kind', () => {
+  test('lock independently of each other, and exclude their own kind', async () => {
+    const [a, b] = [makeLocksmith(), makeLocksmith()]
+    const locks = await Promise.all(UNIQUE.map((name) => a.tryAcquire(name)))
+    expect(locks.map((lock) => lock?.name)).toEqual(UNIQUE)
+    expect(await Promise.all(UNIQUE.map((name) => b.tryAcquire(name)))).toEqual(UNIQUE.map(() => null))
+    expect(await redis.keys()).toHaveLength(UNIQUE.length)
+    const outcomes = await Promise.all(locks.map((lock) => lock?.release()))
+    expect(outcomes).toEqual(UNIQUE.map(() => ({ released: true })))
+    await redis.expectOnlyTokens()
+  })
+
+  test('are found by a query exactly as they were given, alone and all together', async () => {
+    const [a, b] = [makeLocksmith(), makeLocksmith()]
+    await Promise.all(UNIQUE.map((name) => a.acquire(name)))
+    const all = await b.query()
+    expect(all.held.map(({ name }) => name).toSorted()).toEqual(UNIQUE.toSorted())
+    for (const name of UNIQUE) expect((await b.query({ name })).held.map((info) => info.name)).toEqual([name])
+  })
+
+  test('are found by what they begin with, and no others', async () => {
+    const locksmith = makeLocksmith()
+    await Promise.all(UNIQUE.map((name) => locksmith.acquire(name)))
+    for (const prefix of ['', 'a', 'a%', 'a%7', '{', '%', '*', '[', '\\', '__', '\0', '\u{1F512}', 'ä', 'x'.repeat(500)]) {
+      const { held } = await locksmith.query({ prefix })
+      expect(held.map(({ name }) => name).toSorted()).toEqual(UNIQUE.filter((name) => name.startsWith(prefix)).toSorted())
+    }
+  })
+
+  test('are handed from one to the next, and freed by force', async () => {
+    const [a, b] = [makeLocksmith(), makeLocksmith()]
+    await Promise.all(
+      UNIQUE.map(async (name) => {
+        const first = await a.acquire(name)
+        const second = b.acquire(name, { waitMs: 10_000 })
+        await first.release()
+        const lock = await second
+        expect(lock.fencingToken).toBeGreaterThan(first.fencingToken)
+        expect(await a.forceRelease(name)).toBe(1)
+      }),
+    )
+    await redis.expectOnlyTokens()
+  })
+
+  test('survive being handed over to another locksmith', async () => {
+    const [a, b] = [makeLocksmith(), makeLocksmith()]
+    const lock = await a.acquire(UNIQUE)
+    const restored = await b.restore(lock.serialize())
+    expect(restored.names).toEqual(UNIQUE.toSorted())
+    await expect(restored.release()).resolves.toEqual({ released: true })
+  })
+
+  test('work as semaphores and read-write locks', async () => {
+    const locksmith = makeLocksmith()
+    for (const name of ['', '{}', '\0', '__proto__', '\u{1F512}']) {
+      await locksmith.semaphore(name, 2).using(async () => {
+        expect(await locksmith.semaphore(name, 2).tryAcquire({ permits: 2 })).toBeNull()
+      })
+      await locksmith.readWriteLock(name).write.using(async () => {
+        expect(await locksmith.readWriteLock(name).read.tryAcquire()).toBeNull()
+      })
+    }
+  })
+})
+
+test.each(['', 'p', '{tag}:', 'a*[b]?\\', 'ä ', '\n'])('with the prefix %j too', async (prefix) => {
+  const locksmith = makeLocksmith({ prefix })
+  const names = ['', '{}', 'a', 'a}', '*', '\u{1F512}']
+  const locks = await Promise.all(names.map((name) => locksmith.acquire(name)))
+  expect((await locksmith.query()).held.map(({ name }) => name).toSorted()).toEqual(names.toSorted())
+  expect((await locksmith.query({ prefix: 'a' })).held.map(({ name }) => name).toSorted()).toEqual(['a', 'a}'])
+  for (const lock of locks) await expect(lock.release()).resolves.toEqual({ released: true })
+})
+
+describe('what is said about a claim', () => {
+  test.each<Record<string, string>>([
+    { a: '' },
+    { '': 'x' },
+    { a: '<script>' },
+    { a: '\0\n\r' },
+    { a: '\ud800' },
+    { a: '\u{1F512}' },
+    { a: 'x'.repeat(4_000) },
+  ])('comes back as it was: %j', async (metadata) => {
+    const locksmith = makeLocksmith({ name: '"\n<b>\u{1F512}' })
+    const lock = await locksmith.acquire('k', { metadata })
+    const waiting = locksmith.acquire('k', { metadata })
+    const { held } = await locksmith.query({ name: 'k' })
+    expect(held[0]).toMatchObject({ metadata, label: '"\n<b>\u{1F512}' })
+    await lock.release()
+    await (await waiting).release()
+  })
+})
+
+/** What has a meaning in keys, patterns, scripts and messages. */
+const MEANING = [...'%{}:*?[]\\ \n\0"\'257BDbd.-', ':queue', ':waiters', 'inbox:', 'token', '__proto__', '\u{1F512}', 'ä']
+const anyName = fc.oneof(fc.string({ unit: fc.constantFrom(...MEANING), maxLength: 8 }), fc.string({ unit: character, maxLength: 20 }))
+const anyNames = fc.uniqueArray(
+  anyName.filter((text) => Buffer.from(text).toString() === text),
+  { minLength: 2, maxLength: 12 },
+)
+
+const ENGINES: Record<string, () => [Locksmith, Locksmith]> = {
+  Redis: () => [makeLocksmith(), makeLocksmith()],
+  'the memory store': () => {
+    const store = new MemoryStore()
+    return [createLocksmith(inMode({ store })), createLocksmith(inMode({ store }))]
+  },
+}
+
+describe.each(Object.keys(ENGINES))('names that nobody thought of, on %s', (engine) => {
+  test('different names are different locks, and each comes back as it was given', async () => {
+    const [a, b] = (ENGINES[engine] as () => [Locksmith, Locksmith])()
+    const property = fc.asyncProperty(anyNames, async (all) => {
+      const half = Math.floor(all.length / 2)
+      const locks = await Promise.all(all.map((one, i) => (i < half ? a : b).tryAcquire(one)))
+      expect(locks.map((lock) => lock?.name)).toEqual(all)
+      expect(await Promise.all(all.map((one, i) => (i < half ? b : a).tryAcquire(one)))).toEqual(all.map(() => null))
+      expect((await a.query()).held.map((info) => info.name).sort()).toEqual(all.toSorted())
+      expect(await a.forceRelease(all[0] as string)).toBe(1)
+      const outcomes = await Promise.all(locks.slice(1).map((lock) => lock?.release()))
+      expect(outcomes).toEqual(outcomes.map(() => ({ released: true })))
+    })
+    await fc.assert(property, runs(25))
+  })
+
+  test('metadata come back as they were given', async () => {
+    const [a, b] = (ENGINES[engine] as () => [Locksmith, Locksmith])()
+    const property = fc.asyncProperty(fc.dictionary(fc.string({ unit: character }), fc.string({ unit: character })), async (metadata) => {
+      const lock = await a.acquire('k', { metadata })
+      const [info] = (await b.query({ name: 'k' })).held
+      expect(Object.entries(info?.metadata ?? {})).toEqual(Object.entries(metadata))
+      await lock.release()
+    })
+    await fc.assert(property, runs(50))
+  })
+})

@@ -1,0 +1,197 @@
+import { type DynamicModule, Injectable, Module, type ModuleMetadata, type Provider } from '@nestjs/common'
+import { NestFactory } from '@nestjs/core'
+import { afterEach, describe, expect, test } from 'vitest'
+import type { Locksmith } from '../../../../src/index.js'
+import {
+  currentLock,
+  getLocksmithToken,
+  HalocksmithModule,
+  InjectLocksmith,
+  Locked,
+  type LocksmithOptionsFactory,
+  type LocksmithSource,
+} from '../../../../src/nestjs/index.js'
+import { TestStore } from '../../../../src/testing/index.js'
+import { nodeRedis } from '../../../support/clients/libraries.js'
+import { errorOf } from '../../../support/locksmiths.js'
+import { useRedis } from '../../../support/servers/redis.js'
+import { until } from '../../../support/util/until.js'
+
+const closing: (() => Promise<void>)[] = []
+afterEach(() => Promise.all(closing.splice(0).map((close) => close())))
+
+async function start(metadata: ModuleMetadata, options: { moduleIdGeneratorAlgorithm?: 'reference' | 'deep-hash' } = {}) {
+  @Module(metadata)
+  class AppModule {}
+  const app = await NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false, ...options })
+  closing.push(() => app.close())
+  return app
+}
+
+const store = new TestStore()
+
+/** Who holds a lock is shown with the label of the locksmith that they have it from. */
+const labelOf = async (locksmith: Locksmith): Promise<string | undefined> =>
+  locksmith.using('label', async () => (await locksmith.query({ name: 'label' })).held[0]?.label)
+
+@Injectable()
+class Config implements LocksmithOptionsFactory {
+  createLocksmithOptions(): LocksmithSource {
+    return { store, name: 'from the configuration' }
+  }
+}
+
+@Module({ providers: [Config], exports: [Config] })
+class ConfigModule {}
+
+describe('forRootAsync', () => {
+  const imports = [ConfigModule]
+  test.each([
+    ['useFactory', { imports, inject: [Config], useFactory: async (config: Config) => config.createLocksmithOptions() }],
+    ['useClass', { useClass: Config }],
+    ['useExisting', { imports, useExisting: Config }],
+  ])('takes the options of %s', async (_, options) => {
+    const app = await start({ imports: [HalocksmithModule.forRootAsync(options)] })
+    expect(await labelOf(app.get(getLocksmithToken()))).toBe('from the configuration')
+  })
+
+  test('needs one of them', () => {
+    expect(() => HalocksmithModule.forRootAsync({})).toThrow('useFactory, useClass and useExisting')
+    expect(() => HalocksmithModule.forRootAsync({ useClass: Config, useExisting: Config })).toThrow('exactly one')
+  })
+
+  test('does not take a factory that returns nothing for the default server', async () => {
+    const useFactory = (() => {}) as unknown as () => LocksmithSource
+    expect(await errorOf(start({ imports: [HalocksmithModule.forRootAsync({ useFactory })] }))).toMatchObject({ code: 'LOCK_OPTION' })
+  })
+})
+
+test.each([{ drainMs: -1 }, { drainMs: '5' }, { timeout: 5 }])('wrong options fail the start: %j', async (options) => {
+  const error = await errorOf(start({ imports: [HalocksmithModule.forRoot({ store, ...(options as object) })] }))
+  expect(error).toMatchObject({ code: 'LOCK_OPTION', option: Object.keys(options)[0] })
+})
+
+test('an application can have several locksmiths, by their names', async () => {
+  @Injectable()
+  class Reports {
+    @InjectLocksmith('reports') readonly locksmith!: Locksmith
+
+    constructor(@InjectLocksmith() readonly main: Locksmith) {}
+
+    @Locked('report', { locksmith: 'reports' })
+    async write(): Promise<number> {
+      return (await this.locksmith.query({ name: currentLock().name })).held.length
+    }
+
+    @Locked('report')
+    async read(): Promise<number> {
+      return (await this.locksmith.query({ name: currentLock().name })).held.length
+    }
+  }
+  const app = await start({
+    imports: [
+      HalocksmithModule.forRoot({ store, name: 'a' }),
+      HalocksmithModule.forRoot({ store: new TestStore(), name: 'b', locksmith: 'reports' }),
+    ],
+    providers: [Reports],
+  })
+  const reports = app.get(Reports)
+  expect([await labelOf(reports.main), await labelOf(reports.locksmith)]).toEqual(['a', 'b'])
+  expect([await reports.write(), await reports.read()]).toEqual([1, 0])
+})
+
+test('all modules see the locksmith, unless isGlobal is false', async () => {
+  @Injectable()
+  class Feature {
+    constructor(@InjectLocksmith() readonly locksmith: Locksmith) {}
+  }
+  @Module({ providers: [Feature] })
+  class FeatureModule {}
+  const app = await start({ imports: [HalocksmithModule.forRoot({ store }), FeatureModule] })
+  expect(app.get(Feature, { strict: false }).locksmith).toBe(app.get(getLocksmithToken()))
+
+  const error = await errorOf(start({ imports: [HalocksmithModule.forRoot({ store, isGlobal: false }), FeatureModule] }))
+  expect(error.message).toContain("can't resolve dependencies of the Feature")
+})
+
+describe('modules without names, each for the module that imports it', () => {
+  /** A module that shows its locksmith as the provider `name`. */
+  function feature(name: string, locksmithModule: DynamicModule): new () => object {
+    const shown: Provider = { provide: name, useFactory: (locksmith: Locksmith) => locksmith, inject: [getLocksmithToken()] }
+    @Module({ imports: [locksmithModule], providers: [shown] })
+    class FeatureModule {}
+    return FeatureModule
+  }
+  const make = (options: LocksmithSource) => HalocksmithModule.forRoot({ ...options, isGlobal: false })
+  const makeAsync = (options: LocksmithSource) => HalocksmithModule.forRootAsync({ isGlobal: false, useFactory: () => options })
+
+  test.each(['reference', 'deep-hash'] as const)(
+    'have locksmiths of their own, where Nest goes by the %s',
+    async (moduleIdGeneratorAlgorithm) => {
+      const shared = make({ store, name: 'shared' })
+      const imports = [
+        feature('a', make({ store, name: 'a' })),
+        feature('b', make({ store, name: 'b' })),
+        feature('c', makeAsync({ store, name: 'c' })),
+        feature('d', makeAsync({ store, name: 'd' })),
+        feature('e', shared),
+        feature('f', shared),
+      ]
+      const app = await start({ imports }, { moduleIdGeneratorAlgorithm })
+      const get = (name: string) => app.get<Locksmith>(name, { strict: false })
+      const labels = []
+      for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) labels.push(await labelOf(get(name)))
+      expect(labels).toEqual(['a', 'b', 'c', 'd', 'shared', 'shared'])
+      expect(get('e')).toBe(get('f'))
+    },
+  )
+})
+
+describe('with a server', () => {
+  const redis = useRedis()
+
+  test('a module opens nothing before it is used, and leaves nothing open', async () => {
+    for (let reload = 0; reload < 3; reload += 1) {
+      HalocksmithModule.forRoot({ url: redis.url })
+      const app = await start({ imports: [HalocksmithModule.forRoot({ url: redis.url })] })
+      await app.get<Locksmith>(getLocksmithToken()).acquire('a')
+      await app.close()
+    }
+    await until(async () => (await redis.clientList()).length === 0, { what: 'no connection is left' })
+  })
+
+  test('a client in place of the options is used', async () => {
+    const client = await nodeRedis('redis-6', { url: redis.url, name: 'mine' })
+    try {
+      const modules = [HalocksmithModule.forRoot(client), HalocksmithModule.forRootAsync({ useFactory: () => client })]
+      for (const module of modules) {
+        const app = await start({ imports: [module] })
+        await app.get<Locksmith>(getLocksmithToken()).using('a', async () => expect(await redis.keys()).toEqual(['__halocksmith:{a}']))
+        await app.close()
+        await redis.flush()
+      }
+    } finally {
+      client.destroy()
+    }
+  })
+
+  test('options may be an object of a class, whose getters count', async () => {
+    class Settings {
+      readonly #prefix = 'mine:'
+      readonly drainMs = 0
+      get url() {
+        return redis.url
+      }
+      get prefix() {
+        return this.#prefix
+      }
+    }
+    const modules = [HalocksmithModule.forRoot(new Settings()), HalocksmithModule.forRootAsync({ useFactory: () => new Settings() })]
+    for (const module of modules) {
+      const app = await start({ imports: [module] })
+      await app.get<Locksmith>(getLocksmithToken()).using('a', async () => expect(await redis.keys()).toEqual(['mine:{a}']))
+      await app.close()
+      await redis.flush()
+    }
+  })
+})

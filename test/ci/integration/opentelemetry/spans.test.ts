@@ -1,0 +1,95 @@
+import { SpanStatusCode, trace } from '@opentelemetry/api'
+import { registerInstrumentations } from '@opentelemetry/instrumentation'
+import { expect, onTestFinished, test } from 'vitest'
+import { HalocksmithInstrumentation, type InstrumentLocksOptions, instrumentLocks } from '../../../../src/opentelemetry/index.js'
+import { errorOf, useLocksmiths, waitersOf } from '../../../support/locksmiths.js'
+import { serverWaiters } from '../../../support/mode.mjs'
+import { Metrics, useTracing } from '../../../support/opentelemetry.js'
+import { useRedis } from '../../../support/servers/redis.js'
+import { until } from '../../../support/util/until.js'
+import { read } from '../../../tidy/tree.js'
+
+const redis = useRedis()
+const makeLocksmith = useLocksmiths(redis)
+const startTracing = useTracing()
+
+function traced(options: InstrumentLocksOptions = {}) {
+  const tracing = startTracing()
+  onTestFinished(instrumentLocks(options))
+  return tracing
+}
+
+/** Does something in a span of its own, as a request does; resolves to the span's id. */
+async function inRequest(name: string, work: () => Promise<unknown>): Promise<string> {
+  return trace.getTracer('test').startActiveSpan(name, async (span) => {
+    await work()
+    span.end()
+    return span.spanContext().spanId
+  })
+}
+
+test('each request has the spans of its own waiting and holding, with true times', async () => {
+  const { spans } = traced({ nameOf: (name) => name.replace(/\d+/, '*') })
+  const [first, second] = [makeLocksmith(), makeLocksmith()]
+  const lock = await first.acquire('invoice:1')
+  const ids = ['one', 'two'].map((name) => inRequest(name, () => second.using('invoice:1', () => {})))
+  await waitersOf(first, 'invoice:1', serverWaiters(1, 2))
+  await lock.release()
+  for (const id of await Promise.all(ids)) {
+    const children = spans().filter(({ parentSpanContext }) => parentSpanContext?.spanId === id)
+    expect(children.map(({ name }) => name)).toEqual(['wait for lock', 'hold lock'])
+    const [wait, hold] = children
+    expect(wait?.attributes).toEqual({ 'halocksmith.lock.name': 'invoice:*', 'halocksmith.wait.outcome': 'granted' })
+    expect(hold?.attributes).toEqual({ 'halocksmith.lock.name': 'invoice:*', 'halocksmith.fencing_token': expect.any(Number) })
+    const request = spans().find((span) => span.spanContext().spanId === id)
+    const ms = ([seconds, nanos]: readonly [number, number]) => seconds * 1_000 + nanos / 1e6
+    expect(ms(wait?.duration ?? [0, 0])).toBeGreaterThan(1)
+    // Clocks are read one after the other, in whole milliseconds.
+    expect(ms(wait?.startTime ?? [0, 0])).toBeGreaterThan(ms(request?.startTime ?? [0, 0]) - 2)
+    expect(ms(wait?.endTime ?? [0, 0])).toBeLessThan(ms(request?.endTime ?? [0, 0]) + 2)
+  }
+})
+
+test('what went wrong is an error, without the name of the lock', async () => {
+  const { spans } = traced()
+  const locksmith = makeLocksmith()
+  const lock = await locksmith.acquire('secret')
+  await errorOf(makeLocksmith().acquire('secret', { waitMs: 500 }))
+  await locksmith.forceRelease('secret')
+  await until(() => lock.state === 'lost')
+  const failed = spans().filter(({ status }) => status.code === SpanStatusCode.ERROR)
+  expect(failed.map(({ name, attributes }) => [name, attributes['error.type']])).toEqual([
+    ['wait for lock', 'LOCK_TIMEOUT'],
+    ['hold lock', 'LOCK_LOST'],
+  ])
+  const shown = spans().map(({ name, attributes, status, events }) => ({ name, attributes, status, events }))
+  expect(JSON.stringify(shown)).not.toContain('secret')
+})
+
+test('a lock that is still held has its span when the instrumentation ends', async () => {
+  const { spans } = startTracing()
+  const stop = instrumentLocks()
+  await makeLocksmith().acquire('a')
+  expect(spans().map(({ name }) => name)).toEqual(['wait for lock'])
+  stop()
+  expect(spans().map(({ name }) => name)).toEqual(['wait for lock', 'hold lock'])
+})
+
+test('it can be registered with others, and gets the providers that are set later', async () => {
+  const { spans } = startTracing()
+  const [before, metrics] = [new Metrics(), new Metrics()]
+  const instrumentation = new HalocksmithInstrumentation({ nameOf: (name) => name })
+  expect(instrumentation.instrumentationVersion).toBe(JSON.parse(read('package.json')).version)
+  const unregister = registerInstrumentations({ instrumentations: [instrumentation], meterProvider: before.provider })
+  expect(instrumentation.getConfig().enabled).toBe(true)
+  instrumentation.setMeterProvider(metrics.provider)
+  await makeLocksmith().using('a', () => {})
+  instrumentation.setConfig({ nameOf: () => 'b' })
+  await makeLocksmith().using('a', () => {})
+  unregister()
+  await makeLocksmith().using('a', () => {})
+  expect(await before.sum('halocksmith_grants_total')).toBe(0)
+  for (const name of ['a', 'b']) expect(await metrics.sum('halocksmith_grants_total', { halocksmith_lock_name: name })).toBe(1)
+  expect(spans()).toHaveLength(4)
+  expect(instrumentation.getConfig().enabled).toBe(false)
+})
