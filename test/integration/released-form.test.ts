@@ -39,7 +39,7 @@ describe.each(RELEASES)('beside $commit, the scripts', ({ operations }) => {
   /** Redis has sharded channels from version 7 on. */
   async function needs({ sharded }: Scenario, skip: (reason: string) => never): Promise<void> {
     const [spublish] = await redis.command('COMMAND', 'INFO', 'SPUBLISH')
-    if (sharded && spublish === null) skip('the server has no sharded channels')
+    if (sharded && spublish === null) skip('not applicable: the server has no sharded channels')
   }
 
   test.for(scenarios)('write, answer and publish the same: %s', async ([, scenario, recorded], { skip }) => {

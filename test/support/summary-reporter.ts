@@ -1,10 +1,15 @@
 import { relative } from 'node:path'
 import { stripVTControlCharacters } from 'node:util'
-import type { Reporter, SerializedError, TestCase, TestModule, TestSuite } from 'vitest/node'
+import type { Reporter, SerializedError, TestCase, TestModule } from 'vitest/node'
+
+/** Begins the note of a test that is skipped by design, and not because something is missing. */
+const NOT_APPLICABLE = 'not applicable: '
 
 /**
- * Says at the very end, on a line alone and without colours, `N passed, N failed, N skipped`, and before it why what was skipped was, and what
- * failed, a line each. Whatever makes the run fail counts as failed, be it a file that does not load or an error that no test caught.
+ * Ends the output with the tests that could not run and why, the failures, and the line `N passed, N failed, N skipped`. Whatever makes the
+ * run fail counts as failed, including a file that does not load and an unhandled error.
+ *
+ * In CI, a test that could not run is a failure too: a missing server, browser or driver must not pass unnoticed.
  */
 export default class SummaryReporter implements Reporter {
   onTestRunEnd(modules: readonly TestModule[], unhandledErrors: readonly SerializedError[]): void {
@@ -12,15 +17,29 @@ export default class SummaryReporter implements Reporter {
     const inState = (state: 'passed' | 'failed' | 'skipped') => tests.filter((test) => test.result().state === state)
     const brokenSuites = modules.flatMap((module) => [module, ...module.children.allSuites()]).filter((suite) => suite.errors().length > 0)
 
-    const skipped = inState('skipped').map((test) => `skipped: ${test.fullName} (${reason(test)})`)
+    const skipped = inState('skipped')
+    const notRun = notRunLines(skipped)
     const failed = [
       ...inState('failed').map((test) => failure(`${test.module.relativeModuleId} > ${test.fullName}`, test.result().errors)),
       ...brokenSuites.map((suite) => failure(suite.type === 'module' ? suite.relativeModuleId : suite.fullName, suite.errors())),
       ...unhandledErrors.map((error) => `${failure(`outside of any test, ${whileRunning(error)}`, [error])}${origin(error)}`),
+      ...(process.env.CI && notRun.length > 0 ? ['failed: in CI, all tests must run'] : []),
     ]
+    if (failed.length > 0) process.exitCode = 1
     const counts = `${inState('passed').length} passed, ${failed.length} failed, ${skipped.length} skipped`
-    process.stdout.write(['', ...skipped, ...failed, counts, ''].join('\n'))
+    process.stdout.write(['', ...notRun, ...failed, counts, ''].join('\n'))
   }
+}
+
+/** One line for each reason given to `context.skip(note)`. A test without a note was filtered out, or is for another platform. */
+function notRunLines(skipped: readonly TestCase[]): string[] {
+  const counts = new Map<string, number>()
+  for (const test of skipped) {
+    const result = test.result()
+    const note = result.state === 'skipped' ? result.note : undefined
+    if (note && !note.startsWith(NOT_APPLICABLE)) counts.set(note, (counts.get(note) ?? 0) + 1)
+  }
+  return [...counts].map(([note, count]) => `Not run: ${count} ${count === 1 ? 'test' : 'tests'}: ${note}`)
 }
 
 function failure(what: string, errors: readonly SerializedError[] = []): string {
@@ -43,15 +62,4 @@ function origin({ stack = '' }: SerializedError): string {
     .slice(0, 5)
     .map((line) => `\n  ${line.trim()}`)
     .join('')
-}
-
-/** The note given to `context.skip(note)`; a suite that is skipped as a whole says why in its name. */
-function reason(test: TestCase): string {
-  const result = test.result()
-  return (result.state === 'skipped' && result.note) || (skippedSuite(test.parent) ? 'with its suite' : 'no reason given')
-}
-
-function skippedSuite(parent: TestSuite | TestModule): boolean {
-  if (parent.type === 'module') return false
-  return parent.options.mode === 'skip' || skippedSuite(parent.parent)
 }

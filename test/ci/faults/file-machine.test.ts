@@ -46,7 +46,7 @@ describe('in namespaces of their own', () => {
     try {
       execFileSync('unshare', ['--pid', '--fork', '--mount', '--mount-proc', '--net', 'true'], { stdio: 'pipe' })
     } catch (error) {
-      skip(`there can be no containers here: ${error}`)
+      skip(`not applicable: there can be no containers here: ${error}`)
     }
   })
 

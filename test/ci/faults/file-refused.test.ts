@@ -68,7 +68,7 @@ describe('refused is', () => {
 })
 
 /** Only root can start programs of others, and mount. */
-const needRoot = ({ skip }: TestContext) => skip(process.getuid?.() !== 0, 'needs root')
+const needRoot = ({ skip }: TestContext) => skip(process.getuid?.() !== 0, 'not applicable: needs root')
 
 describe('for another user', () => {
   beforeEach(needRoot)
@@ -120,7 +120,7 @@ describe('on a disk of its own', () => {
     try {
       execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'none', folder], { stdio: 'pipe' })
     } catch (error) {
-      skip(`nothing can be mounted here: ${error}`)
+      skip(`not applicable: nothing can be mounted here: ${error}`)
     }
     onTestFinished(() => void execFileSync('umount', ['--lazy', folder]))
     return folder

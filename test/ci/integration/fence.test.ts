@@ -242,7 +242,7 @@ describe('a script', () => {
 
 describe.each(LIBRARIES)('$name', ({ connect, skip }) => {
   test('is used for all of it, and left as it was', async (context) => {
-    if (skip !== undefined) context.skip(skip)
+    if (skip !== undefined) context.skip(`not applicable: ${skip}`)
     const { raw, client: port, countListeners, ownerPing, dispose } = await connect(redis.port)
     ending.push(dispose, () => port.close())
     // GLIDE may connect only now.

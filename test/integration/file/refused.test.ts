@@ -34,7 +34,7 @@ test.each([
 })
 
 test('a Node.js without SQLite, and no package that has it', async ({ skip }) => {
-  if (isBuiltin('node:sqlite')) skip('this Node.js has SQLite')
+  if (isBuiltin('node:sqlite')) skip('not applicable: this Node.js has SQLite')
   const folder = tempFolder()
   cpSync(DIST, join(folder, 'dist'), { recursive: true })
   const program = `require('./dist/main.cjs').createLocksmith({ url: 'file:locks' }).acquire('k').catch(({ code, message }) => console.log(code, message))`

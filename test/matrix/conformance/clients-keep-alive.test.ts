@@ -28,7 +28,7 @@ afterEach(async () => {
 // Where Linux tells of each connection which timer it has, and when that is due.
 const CONNECTIONS = '/proc/net/tcp'
 beforeEach(({ skip }) => {
-  if (!existsSync(CONNECTIONS)) skip('the system does not tell')
+  if (!existsSync(CONNECTIONS)) skip('not applicable: the system does not tell')
 })
 
 /** Of the connections to a port: the seconds until the system sees to them, or undefined where it does not. */

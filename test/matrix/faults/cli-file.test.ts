@@ -84,7 +84,7 @@ describe('SIGKILL', () => {
   })
 
   test('of a call whose command belongs to another user, which nobody can end', async ({ skip }) => {
-    skip(process.getuid?.() !== 0, 'needs root')
+    skip(process.getuid?.() !== 0, 'not applicable: needs root')
     const alone = 'setpriv --bounding-set=-kill --inh-caps=-kill'
     const other = 'setpriv --reuid=65534 --regid=65534 --clear-groups'
     const running = shell(

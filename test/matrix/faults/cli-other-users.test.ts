@@ -13,7 +13,7 @@ const redis = useRedis()
 const { call, shell } = useCli(redis)
 
 /** Only root can start programs of others. It has to do without the right to signal them, as in many containers. */
-beforeEach(({ skip }) => skip(process.getuid?.() !== 0, 'needs root'))
+beforeEach(({ skip }) => skip(process.getuid?.() !== 0, 'not applicable: needs root'))
 const WITHOUT_KILL = `exec setpriv --bounding-set=-kill --inh-caps=-kill '${process.execPath}' '${MAIN}'`
 const RUN = `${WITHOUT_KILL} run`
 const AS_OTHER = 'setpriv --reuid=65534 --regid=65534 --clear-groups'

@@ -33,7 +33,7 @@ describe('a command that ends with a core dump', () => {
   test('leaves its dump', async ({ skip }) => {
     const alone = await said(`sh -c 'kill -SEGV $$'; true`)
     const isFile = process.platform === 'linux' && !readFileSync('/proc/sys/kernel/core_pattern', 'latin1').startsWith('|')
-    skip(!isFile || !alone.includes('dumped'), 'this machine makes no files of core dumps')
+    skip(!isFile || !alone.includes('dumped'), 'not applicable: this machine makes no files of core dumps')
     const { out } = await shell(
       `cd "$(mktemp -d)"; ulimit -c unlimited; halocksmith run x -- sh -c 'kill -SEGV $$'; ls | grep -c core; rm -r "$PWD"`,
     ).ended
@@ -51,7 +51,7 @@ describe('a real-time signal', () => {
   })
 
   test('is a failure: the job counts as not done', async ({ skip }) => {
-    skip(process.platform !== 'linux', 'there are none')
+    skip(process.platform !== 'linux', 'not applicable: there are none')
     const once = (line: string) => call('run', '--once', '--keep', '1m', 'x', '--', 'bash', '-c', line)
     expect(await once(`kill -${rtmin()} $$; sleep 1`)).toMatchObject({ code: 128 + rtmin() })
     expect(await once('echo ran')).toMatchObject({ code: 0, out: 'ran\n' })

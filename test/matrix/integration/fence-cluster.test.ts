@@ -26,7 +26,7 @@ const ODD = ['', '{}', '}a{', 'a{b', '{}{a}', '\0\n', 'ä}', '{{a}}b']
 
 describe.each(CLUSTER_LIBRARIES)('$name', ({ connect, skip }) => {
   test('keeps earlier holders out on every node', async (context) => {
-    if (skip !== undefined) context.skip(skip)
+    if (skip !== undefined) context.skip(`not applicable: ${skip}`)
     const { raw, client: port, countListeners, dispose } = await connect(cluster.seeds)
     ending.push(dispose, () => port.close())
     const before = countListeners?.()

@@ -23,7 +23,7 @@ export function testClients<Where>(libraries: readonly Library<Where>[], { where
     for (const one of clientConformance({ make, command, select, resends, silent, unordered, isCluster }, wake)) {
       const reason = skip ?? one.skip
       test(one.name, async (context) => {
-        if (reason !== undefined) context.skip(reason)
+        if (reason !== undefined) context.skip(`not applicable: ${reason}`)
         await one.run()
       })
     }

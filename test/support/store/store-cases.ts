@@ -12,7 +12,7 @@ export const TIMES = { claimWindowMs: 400, checkEveryMs: 100, waiterLifeMs: 2_50
 /** Cases of an engine's contract. One after the other: their leases are short, and a process that plays several at once lets them end. */
 export function testCases(name: string, cases: readonly ConformanceCase[]): void {
   describe(name, () => {
-    for (const one of cases) test(one.name, ({ skip }) => (one.skip === undefined ? one.run() : skip(one.skip)))
+    for (const one of cases) test(one.name, ({ skip }) => (one.skip === undefined ? one.run() : skip(`not applicable: ${one.skip}`)))
   })
 }
 

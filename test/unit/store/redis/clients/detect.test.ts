@@ -15,7 +15,7 @@ test.each(USABLE)('%s', async (_, make, library) => {
 })
 
 test('haredis, which has no methods for commands yet', async ({ skip }) => {
-  if (Number(process.versions.node.split('.')[0]) >= 23) skip('haredis calls util.isArray, which Node has no more')
+  if (Number(process.versions.node.split('.')[0]) >= 23) skip('not applicable: haredis calls util.isArray, which Node has no more')
   const port = toRedisClient(legacy('haredis', { log_level: 0 }))
   expect(port).toMatchObject({ library: 'legacy', wake: 'none', isUp: false })
   await expect(port.command(['PING'])).rejects.toMatchObject({ code: 'CONNECTION' })
