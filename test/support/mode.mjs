@@ -1,7 +1,7 @@
 // @ts-check
 /**
- * Options that all locksmiths of the tests are made with, unless a test says otherwise: `npm run test:modes` runs the tests with batching
- * or local hand-over switched off. Child processes inherit them.
+ * Options that all locksmiths of the tests are made with, unless a test says otherwise: `npm run test:matrix` also runs tests with batching
+ * and local handoff switched off. Child processes inherit them.
  */
 
 /** @type {Readonly<Record<string, unknown>>} */

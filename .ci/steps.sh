@@ -1,0 +1,56 @@
+# Shared by .ci/run and .ci/matrix: runs named steps, times them, and prints a summary.
+
+set -uo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+# With this set, a test that lacks a server, browser or driver fails instead of being skipped.
+export CI=true
+exec </dev/null
+
+# Packages of conda-forge.
+readonly NEWEST_NODE=nodejs=26.10.0
+readonly VALKEY=valkey-server=9.1.0
+
+scratch=$(mktemp -d)
+# PostgreSQL runs as an unprivileged user, who must be able to reach its programs.
+chmod 755 "$scratch"
+trap 'rm -rf "$scratch"' EXIT
+
+summary=()
+failures=0
+
+minutes() {
+  printf '%d:%02d' $(($1 / 60)) $(($1 % 60))
+}
+
+# step NAME COMMAND…: a failure does not stop later steps.
+step() {
+  local name=$1 start=$SECONDS result=ok
+  shift
+  printf '\n== %s\n' "$name"
+  if ! "$@" 2>&1 | tee -a "$scratch/log"; then
+    result=FAILED
+    ((++failures))
+  fi
+  summary+=("$(printf '%-6s %6s  %s' "$result" "$(minutes $((SECONDS - start)))" "$name")")
+  printf '== %s\n' "${summary[-1]}"
+}
+
+# with 'PACKAGE…' COMMAND…: runs the command with these packages of conda-forge first on PATH. Fails if they cannot be installed.
+with() {
+  local packages prefix=$scratch/${1//[^a-z0-9.]/-}
+  read -ra packages <<<"$1"
+  shift
+  [ -d "$prefix" ] || micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "${packages[@]}" || return
+  PATH="$prefix/bin:$PATH" "$@"
+}
+
+# Repeats the failed tests and each step's duration, adds up the test counts, and returns whether all steps passed.
+finish() {
+  printf '\n'
+  grep -ah '^failed: ' "$scratch/log"
+  printf '%s\n' "${summary[@]}"
+  printf '%13s  total\n' "$(minutes $SECONDS)"
+  awk -v steps=$failures '/^[0-9]+ passed, [0-9]+ failed, [0-9]+ skipped$/ { passed += $1; failed += $3; skipped += $5 }
+    END { printf "%d passed, %d failed, %d skipped\n", passed, failed ? failed : steps, skipped }' "$scratch/log"
+  [ $failures -eq 0 ]
+}
