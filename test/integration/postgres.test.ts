@@ -2,13 +2,11 @@ import { expect, test } from 'vitest'
 import { LISTED } from '../../src/store/postgres/table.js'
 import { testBetweenProcesses } from '../support/processes/between-processes.js'
 import { usePostgres } from '../support/servers/postgres.js'
-import { HAND_OFF_MS, useLocksInPostgres } from '../support/servers/postgres-locks.js'
+import { useLocksInPostgres } from '../support/servers/postgres-locks.js'
 
 const postgres = usePostgres()
 const makeLocksmith = useLocksInPostgres()
-/** Killed, a process holds its lock until the lease ends. */
-const LEASE_MS = 2_000
-testBetweenProcesses(postgres, () => makeLocksmith({ url: postgres.url }), LEASE_MS + HAND_OFF_MS)
+testBetweenProcesses(postgres, () => makeLocksmith({ url: postgres.url }), false)
 
 test.each([LISTED, 2 * LISTED + 1])('a query lists each of %i locks once, and none with another prefix', async (count) => {
   const locksmith = makeLocksmith({ url: postgres.url })

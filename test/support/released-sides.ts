@@ -4,20 +4,17 @@ import { createRequire } from 'node:module'
 import { isDeepStrictEqual } from 'node:util'
 import { afterAll, afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { createLocksmith, type LockInfo, type Locksmith, type LocksmithOptions } from '../../src/index.js'
-import { expectWithin } from './file/locks.js'
 import { Tail } from './file/tail.js'
 import { checkIntervals } from './histories/history.js'
-import { percentile } from './histories/statistics.js'
 import type { Observer } from './observer.js'
 import { cycle, expectNoTrouble, queueUp, tempFile } from './processes/contention.js'
 import { type LockWorker, type Recipe, type RemoteLock, type RemoteRequest, spawnLockWorker } from './processes/lock-worker.js'
+import { stopPolling } from './processes/polling.js'
 import { killWorkers } from './processes/processes.js'
 import { moduleOf, type Released } from './released.js'
+import { settles } from './util/settles.js'
 import { until } from './util/until.js'
 
-/** A waiter that nobody wakes asks again after a second, or two. */
-export const PUSHED_MS = 300
-const ROUNDS = 5
 /** Who contend have done so when the lock has gone from one version to the other as often. */
 const TURNS = 40
 
@@ -84,18 +81,14 @@ export function testHandOver(sides: () => Sides, observer: Observer): void {
   describe.each(ORDERS)('%s first', (_first, inOrder) => {
     test.each(RECIPES)('hand over %s by a push', async (_what, recipe, other) => {
       const [{ worker: holder }, { worker: waiter }] = inOrder(sides())
-      const tookMs: number[] = []
-      for (let round = 0; round < ROUNDS; round++) {
-        const held = await holder.acquire({ name: 'n', recipe })
-        const waiting = waiter.acquire({ name: 'n', recipe: other })
-        await observer.queued('n', 1)
-        const { atNs } = await holder.release(held.handle)
-        const next = await waiting
-        tookMs.push(Number(next.atNs - atNs) / 1e6)
-        expect(next.fencingToken).toBeGreaterThan(held.fencingToken)
-        expect(await waiter.release(next.handle)).toMatchObject({ released: true })
-      }
-      expect(percentile(tookMs, 50)).toBeLessThan(PUSHED_MS)
+      await stopPolling(waiter)
+      const held = await holder.acquire({ name: 'n', recipe })
+      const waiting = waiter.acquire({ name: 'n', recipe: other })
+      await observer.queued('n', 1)
+      await holder.release(held.handle)
+      const next = await settles(waiting)
+      expect(next.fencingToken).toBeGreaterThan(held.fencingToken)
+      expect(await waiter.release(next.handle)).toMatchObject({ released: true })
     })
 
     test('take over locks that the other gives on as text, and release them by force', async () => {
@@ -297,22 +290,21 @@ export function testContention(
   })
 }
 
-/** @param heirMs within which whoever is next has the lock of processes that were killed; their leases are of a second */
-export function testDeath(sides: () => Sides, observer: Observer, heirMs: number): void {
+/** @param detectsDeath whether the store notices the end of a process; otherwise its lease has to expire */
+export function testDeath(sides: () => Sides, observer: Observer, detectsDeath: boolean): void {
   test.each(ORDERS)('%s is killed, as holder and as waiter: the other has the lock', async (_first, inOrder) => {
     const [first, { worker: heir }] = inOrder(sides())
     const [holder, waiter] = (await Promise.all([first.spawn(), first.spawn()])) as [LockWorker, LockWorker]
-    const claim = { name: 'k', options: { ttlMs: 1_000 } }
+    if (detectsDeath) await stopPolling(heir)
+    const claim = { name: 'k', options: { ttlMs: detectsDeath ? 600_000 : 2_000 } }
     const { fencingToken } = await holder.acquire(claim)
     const [, next] = await queueUp(
       observer,
       'k',
       [waiter, heir].map((worker) => ({ worker, options: claim.options })),
     )
-    const lock = await expectWithin(heirMs, async () => {
-      await Promise.all([holder.process.kill(), waiter.process.kill()])
-      return next as Promise<RemoteLock>
-    })
+    await Promise.all([holder.process.kill(), waiter.process.kill()])
+    const lock = await settles(next as Promise<RemoteLock>)
     expect(lock.fencingToken).toBeGreaterThan(fencingToken)
     await heir.release(lock.handle)
   })

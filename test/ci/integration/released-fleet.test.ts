@@ -1,15 +1,16 @@
 import { beforeEach, describe, expect, test } from 'vitest'
 import { checkIntervals, readHistory } from '../../support/histories/history.js'
-import { percentile } from '../../support/histories/statistics.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { useObserver } from '../../support/observer.js'
 import { cycle, expectNoTrouble, tempFile } from '../../support/processes/contention.js'
 import { type LockWorker, type RemoteLock, spawnLockWorker } from '../../support/processes/lock-worker.js'
+import { stopPolling } from '../../support/processes/polling.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { moduleOf, ON_ALL_STORES, RELEASES } from '../../support/released.js'
-import { PUSHED_MS, testContention, testHandOver, testTogether, useSides } from '../../support/released-sides.js'
+import { testContention, testHandOver, testTogether, useSides } from '../../support/released-sides.js'
 import { startIndependents } from '../../support/servers/independents.js'
 import { useRedis } from '../../support/servers/redis.js'
+import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
 /** A rolling deploy: processes of a released version and of this one, as it was built, lock side by side. */
@@ -18,8 +19,6 @@ const redis = useRedis()
 const observer = useObserver(redis)
 const makeLocksmith = useLocksmiths(redis)
 useWorkers('file')
-
-const ROUNDS = 7
 
 const aborted = (signal: AbortSignal) =>
   new Promise<void>((resolve) => (signal.aborted ? resolve() : signal.addEventListener('abort', () => resolve(), { once: true })))
@@ -36,10 +35,10 @@ describe.each(RELEASES)('$commit and this version', (release) => {
   testContention(sides, observer, isLikeThis, () => redis.expectOnlyTokens())
 
   describe('names that this version uses as the older can not', () => {
-    test('of once: the older waits in the same queue, is woken at once, and sees who is there', async () => {
+    test('of once: the older waits in the same queue, is woken, and sees who is there', async () => {
       const [one, other] = [makeLocksmith({ name: 'one' }), makeLocksmith()]
-      const tookMs: number[] = []
-      for (let round = 0; round < ROUNDS; round++) {
+      await stopPolling(released)
+      for (let round = 0; round < 2; round++) {
         const name = `once${round}`
         const taken = await released.acquire({ name })
         let end = () => {}
@@ -58,17 +57,14 @@ describe.each(RELEASES)('$commit and this version', (release) => {
         const { held, pending } = await released.query({ name })
         expect(held).toMatchObject([{ name, label: 'one', mode: 'exclusive', pid: process.pid }])
         expect(pending.map(({ pid }) => pid).sort()).toEqual([released.process.pid, process.pid].sort())
-        const endedNs = process.hrtime.bigint()
         end()
         expect(await running).toBe('result')
-        const results = await Promise.all(waiting)
+        const results = await settles(Promise.all(waiting))
         const lock = results[round % 2] as RemoteLock
         expect(results[1 - (round % 2)]).toBe('result')
-        tookMs.push(Number(lock.atNs - endedNs) / 1e6)
         expect(await other.once(name, () => 'never'), 'also while the older holds it').toBe('result')
         expect(await released.release(lock.handle)).toMatchObject({ released: true })
       }
-      expect(percentile(tookMs, 50)).toBeLessThan(PUSHED_MS)
       expect(await released.query()).toEqual({ held: [], pending: [] })
     })
 

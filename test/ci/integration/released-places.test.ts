@@ -1,16 +1,13 @@
 import { describe } from 'vitest'
-import { HEIR_MS, useFolders } from '../../support/file/locks.js'
+import { useFolders } from '../../support/file/locks.js'
 import { useFolder } from '../../support/file/sqlite.js'
 import { useObserver } from '../../support/observer.js'
 import { ON_ALL_STORES } from '../../support/released.js'
 import { testContention, testDeath, useSides } from '../../support/released-sides.js'
 import { usePostgres } from '../../support/servers/postgres.js'
-import { HAND_OFF_MS, useLocksInPostgres } from '../../support/servers/postgres-locks.js'
+import { useLocksInPostgres } from '../../support/servers/postgres-locks.js'
 
 /** A rolling deploy under load, with locks in a folder and in PostgreSQL: nobody is inside who must not be, whoever is killed. */
-
-/** The lease of the holder, and the time within which a dead waiter would have had to take its grant. */
-const LEASES_MS = 1_000 + 5_000
 
 describe('in a folder', () => {
   useFolders()
@@ -19,7 +16,7 @@ describe('in a folder', () => {
   describe.each(ON_ALL_STORES)('$commit and this version', (release) => {
     const sides = useSides(release, place)
     testContention(sides, observer, true)
-    testDeath(sides, observer, HEIR_MS)
+    testDeath(sides, observer, true)
   })
 })
 
@@ -30,6 +27,6 @@ describe('in PostgreSQL', () => {
   describe.each(ON_ALL_STORES)('$commit and this version', (release) => {
     const sides = useSides(release, postgres)
     testContention(sides, observer, true)
-    testDeath(sides, observer, LEASES_MS + HAND_OFF_MS)
+    testDeath(sides, observer, false)
   })
 })

@@ -13,8 +13,9 @@ import { onOwnPort } from '../servers/ports.js'
 import { RedisProxy, type SeenCommand } from '../servers/proxy.js'
 import { isTrace, TestRedis } from '../servers/redis.js'
 import { type ResourceTracker, trackResources } from '../util/leaks.js'
+import { settles } from '../util/settles.js'
 import { eventually, until } from '../util/until.js'
-import { Diary, within } from './watch.js'
+import { Diary } from './watch.js'
 
 export * from './watch.js'
 
@@ -206,7 +207,7 @@ export class Lab {
    * Every name that was asked for can be had, so that nothing is held by nobody; then nothing is left but last tokens, and
    * marks of withdrawn ids, which expire.
    */
-  async expectClean(withinMs = 5_000): Promise<void> {
+  async expectClean(withinMs = 10_000): Promise<void> {
     const witness = createLocksmith({ url: this.server.url, prefix: this.keys.prefix })
     try {
       for (const name of (await this.redis.keys()).flatMap((key) => this.keys.nameOf(key) ?? [])) {
@@ -236,7 +237,7 @@ export class Lab {
       await this.#proxy.pass()
       if (this.own) this.server.resume()
       if (!this.server.alive) await this.server.start()
-      for (const closeOne of this.#closers) await within(10_000, closeOne())
+      for (const closeOne of this.#closers) await settles(closeOne())
       if (check) await this.expectClean()
     } finally {
       this.#proxy.close()

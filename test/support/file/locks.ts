@@ -1,5 +1,3 @@
-/** Locks in folders, for the process of a test and for others that it starts. */
-
 import { afterEach, expect } from 'vitest'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
 import { MODE } from '../mode.mjs'
@@ -34,7 +32,10 @@ export function spawnCrew(folder: string, count: number, options: LocksmithOptio
 /** Far beyond any bound that a test sets: what is not there by then never comes. */
 const HANGS_MS = 10_000
 
-/** Resolves to what `work` does, which takes no longer than this on a machine that runs. */
+/**
+ * Resolves to what `work` does, which takes no longer than this on a machine that runs. Only for a time limit that the library promises:
+ * `settles()` catches a hang, and `stopPolling()` shows a wake-up.
+ */
 export async function expectWithin<T>(mostMs: number, work: () => Promise<T>): Promise<T> {
   const sinceMs = performance.now()
   const { result, standstillMs } = await withStandstill(() => settled(work(), mostMs + HANGS_MS))

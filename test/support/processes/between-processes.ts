@@ -2,24 +2,23 @@
 
 import { beforeEach, expect, test } from 'vitest'
 import halocksmith, { type LockFunction, type Locksmith, type Release } from '../../../src/index.js'
-import { expectWithin } from '../file/locks.js'
 import { waitersOf } from '../locksmiths.js'
 import type { Place } from '../observer.js'
+import { settles } from '../util/settles.js'
 import { until } from '../util/until.js'
 import { type LockWorker, spawnLockWorker } from './lock-worker.js'
+import { stopPolling } from './polling.js'
 import { useWorkers } from './processes.js'
 import { SectionWorker } from './section-worker.js'
 
-/** Whoever is next has a lock within this time after its release. */
-const HAND_OFF_MS = 1_000
 /** Where nothing but the lease tells that a process has ended. */
 const TTL_MS = 2_000
 
 /**
  * @param make makes a locksmith there, which is closed after the test
- * @param heirMs within which the next one has the lock of a process that was killed
+ * @param detectsDeath whether the store notices the end of a process; otherwise its lease has to expire
  */
-export function testBetweenProcesses(place: Place, make: () => Locksmith, heirMs: number): void {
+export function testBetweenProcesses(place: Place, make: () => Locksmith, detectsDeath: boolean): void {
   const spawnWorker = useWorkers('file')
   let locksmith: Locksmith
   let other: LockWorker
@@ -30,25 +29,27 @@ export function testBetweenProcesses(place: Place, make: () => Locksmith, heirMs
   })
 
   test('a mutex is handed from one to the other, with a larger token', async () => {
+    await stopPolling(other)
     const lock = await locksmith.acquire('m')
     expect(await other.tryAcquire({ name: 'm' })).toBeNull()
     const waiting = other.acquire({ name: 'm', handle: 'mine' })
     await waitersOf(locksmith, 'm')
-    const [next] = await expectWithin(HAND_OFF_MS, () => Promise.all([waiting, lock.release()]))
+    const [next] = await settles(Promise.all([waiting, lock.release()]))
     expect(next.fencingToken).toBeGreaterThan(lock.fencingToken)
     const back = locksmith.acquire('m')
     await waitersOf(locksmith, 'm')
-    await expectWithin(HAND_OFF_MS, () => Promise.all([back, other.release('mine')]))
+    await settles(Promise.all([back, other.release('mine')]))
   })
 
   test('a semaphore has its permits in both together', async () => {
+    await stopPolling(other)
     const recipe = { kind: 'semaphore', limit: 3 } as const
     await other.acquire({ name: 's', recipe })
     const lock = await locksmith.semaphore('s', 3).acquire({ permits: 2 })
     expect(await other.tryAcquire({ name: 's', recipe })).toBeNull()
     const waiting = other.acquire({ name: 's', recipe })
     await waitersOf(locksmith, 's')
-    await expectWithin(HAND_OFF_MS, () => Promise.all([waiting, lock.release()]))
+    await settles(Promise.all([waiting, lock.release()]))
   })
 
   test('readers share, and a writer is alone', async () => {
@@ -107,7 +108,8 @@ export function testBetweenProcesses(place: Place, make: () => Locksmith, heirMs
   })
 
   test('once runs in one of both, and lead in one at a time', async () => {
-    const sections = new SectionWorker(spawnWorker('section-worker.mjs', { locksmith: { url: place.url, ttlMs: TTL_MS } }))
+    const ttlMs = detectsDeath ? 600_000 : TTL_MS
+    const sections = new SectionWorker(spawnWorker('section-worker.mjs', { locksmith: { url: place.url, ttlMs } }))
     await sections.process.next('ready')
     let end = (_: string) => {}
     const running = locksmith.once('result', () => new Promise<string>((resolve) => (end = resolve)))
@@ -119,8 +121,9 @@ export function testBetweenProcesses(place: Place, make: () => Locksmith, heirMs
     expect((await asked.answered).answers).toEqual([{ value: 'of the one that ran', times: 1 }])
 
     await sections.ask({ method: 'lead', name: 'leader' }).begins()
+    if (detectsDeath) await stopPolling()
     const leading = locksmith.lead('leader', () => {})
     await waitersOf(locksmith, 'leader')
-    await expectWithin(heirMs, () => Promise.all([leading, sections.process.kill()]))
+    await settles(Promise.all([leading, sections.process.kill()]))
   })
 }

@@ -144,6 +144,11 @@ export class LockWorker {
     return this.call('forceRelease', { name })
   }
 
+  /** See `stopPolling()`. */
+  suspendLongTimers(suspended: boolean): Promise<void> {
+    return this.call('suspendLongTimers', { suspended })
+  }
+
   /** Lets go of the lock object without releasing it, for the garbage collector. */
   forget(handle: string): Promise<void> {
     return this.call('forget', { handle })

@@ -10,6 +10,7 @@ import { inMode } from '../../mode.mjs'
 import { block } from './block.mjs'
 import { args, describeError, leave, onMessage, send } from './channel.mjs'
 import { runCycles } from './cycles.mjs'
+import { suspendLongTimers } from './long-timers.mjs'
 import { acquireFrom, recipeFor } from './recipes.mjs'
 import { fencedWrite } from './witness.mjs'
 
@@ -97,6 +98,7 @@ const methods = {
   leave,
   exit: () => process.exit(),
 
+  suspendLongTimers: ({ suspended }) => suspendLongTimers(suspended),
   block: ({ ms }) => block(ms),
   occupy: async ({ request, ms, computes, file }) => {
     const { handle } = await acquire('acquire', request)
