@@ -37,7 +37,15 @@ CREATE TABLE clock (
 INSERT INTO clock VALUES (0, 0, 0, 0, NULL, 0, '', 1);
 ${OLDER_SCHEMA}`
 
-interface ClockRow extends MachineRow {
+interface UptimeRecord {
+  /** The store's time minus the uptime. Null: the uptime could not be read. */
+  readonly uptime_offset_ms: number | null
+  readonly uptime_resolution_ms: number
+  /** See {@link BootIdentity.uptimeOrigin}. */
+  readonly uptime_origin: string
+}
+
+interface ClockRow extends MachineRow, UptimeRecord {
   /** The store's time is at least this. */
   readonly time_ms: number
   /** When the offsets were recorded. */
@@ -46,11 +54,6 @@ interface ClockRow extends MachineRow {
   readonly min_token_ms: number
   /** The store's time minus the system clock. */
   readonly wall_offset_ms: number
-  /** The store's time minus the uptime. Null: the uptime could not be read. */
-  readonly uptime_offset_ms: number | null
-  readonly uptime_resolution_ms: number
-  /** See {@link BootIdentity.uptimeOrigin}. */
-  readonly uptime_origin: string
   /** 1 if a process of the older version may have used the store since the last checkpoint. */
   readonly has_older: number
 }
@@ -73,6 +76,8 @@ export class SharedClock {
   private offsetMs = Number.NEGATIVE_INFINITY
   /** The store's time minus the system clock, as this process last saw it recorded. */
   private wallOffsetMs = 0
+  /** What this process last recorded. Unlike another process's record, it is certain to have this process's origin. */
+  private uptime: UptimeRecord | undefined
   private readonly sql: Readonly<Record<'read' | 'record' | 'checkpoint' | 'machine', Statement>>
 
   /** Call it in a write transaction, before this process counts as alive. */
@@ -145,8 +150,9 @@ export class SharedClock {
     // Rounded down, and kept while it is right: otherwise the rounding errors of many processes would add up.
     const measuredMs = this.offsetMs - clocks.aheadMs - 1
     this.wallOffsetMs = Math.abs(measuredMs - row.wall_offset_ms) < TOLERANCE_MS - 1 ? row.wall_offset_ms : measuredMs
-    const uptime = [Number.isNaN(clocks.asleepMs) ? null : this.offsetMs - clocks.asleepMs, clocks.resolutionMs, boot.uptimeOrigin]
-    this.sql.checkpoint.run(nowMs, nowMs, this.minTokenMs, this.wallOffsetMs, ...uptime, hasOlder ? 1 : 0)
+    const uptimeOffsetMs = Number.isNaN(clocks.asleepMs) ? null : this.offsetMs - clocks.asleepMs
+    this.uptime = { uptime_offset_ms: uptimeOffsetMs, uptime_resolution_ms: clocks.resolutionMs, uptime_origin: boot.uptimeOrigin }
+    this.sql.checkpoint.run(nowMs, nowMs, this.minTokenMs, this.wallOffsetMs, ...Object.values(this.uptime), hasOlder ? 1 : 0)
     if (!hasOlder) this.sql.machine.run(...machineRowFor(nowMs, this.offsetMs, boot, isShared))
     return nowMs
   }
@@ -154,18 +160,20 @@ export class SharedClock {
   /** @param hasOlder a process of the older version is alive */
   private deriveOffsetMs(row: ClockRow, clocks: ClockReading, hasOlder: boolean): number {
     const { boot, isAnyAlive } = this.context
-    const isOpening = this.offsetMs === Number.NEGATIVE_INFINITY
+    const isOpening = this.uptime === undefined
     const olderOffsetMs = exactOlderOffsetMs(row, boot)
     // The older version cannot skip the time of a sleep. While it is in use its clock applies, or its leases would expire early.
     if (hasOlder && !isOpening) return this.offsetMs
     if (isOpening && (hasOlder || row.has_older === 1) && olderOffsetMs !== undefined) return olderOffsetMs
 
-    const { timeMs, isCertain } = estimate(row, clocks, boot.uptimeOrigin, () => !isOpening || isAnyAlive())
-    if (isOpening && !isCertain) this.minTokenMs = row.checkpoint_ms + RESERVE_MS
+    const { timeMs, errorMs } = estimate({ ...row, ...this.uptime }, clocks, boot.uptimeOrigin, () => !isOpening || isAnyAlive())
+    if (isOpening && errorMs > 0) this.minTokenMs = row.checkpoint_ms + RESERVE_MS
     const isAheadOfOlder = hasOlder && timeMs > row.reserved_ms + OLDER_LATENESS_MS
     const offsetMs = (isAheadOfOlder ? row.reserved_ms - RESERVE_MS : timeMs) - clocks.monotonicMs
     // Processes that have the same monotonic clock get exactly the same time.
-    return olderOffsetMs !== undefined && Math.abs(olderOffsetMs - offsetMs) <= TOLERANCE_MS ? olderOffsetMs : offsetMs
+    if (olderOffsetMs !== undefined && Math.abs(olderOffsetMs - offsetMs) <= Math.max(TOLERANCE_MS, errorMs)) return olderOffsetMs
+    // A running process already has a precise time, and skips only what has certainly passed.
+    return isOpening ? offsetMs : offsetMs - errorMs
   }
 }
 
@@ -178,18 +186,14 @@ function needsCheckpoint(row: ClockRow, nowMs: number): boolean {
  * or the uptime has another origin here.
  *
  * @param isInUse whether a process has had the store open since the checkpoint, which rules out a reboot
+ * @returns `errorMs` is 0 if the two agree, and otherwise the precision of the uptime
  */
-function estimate(
-  row: ClockRow,
-  clocks: ClockReading,
-  uptimeOrigin: string,
-  isInUse: () => boolean,
-): { timeMs: number; isCertain: boolean } {
+function estimate(row: ClockRow, clocks: ClockReading, uptimeOrigin: string, isInUse: () => boolean): { timeMs: number; errorMs: number } {
   const errorMs = row.uptime_resolution_ms + clocks.resolutionMs
   const byUptimeMs = clocks.monotonicMs + clocks.asleepMs + (row.uptime_offset_ms ?? Number.NaN)
   const dateMs = clocks.monotonicMs + clocks.aheadMs
   const byWallMs = dateMs + row.wall_offset_ms
-  if (Math.abs(byWallMs - byUptimeMs) <= errorMs) return { timeMs: byWallMs, isCertain: true }
+  if (Math.abs(byWallMs - byUptimeMs) <= errorMs) return { timeMs: byWallMs, errorMs: 0 }
 
   const isSameBoot = uptimeOrigin !== '' && row.uptime_origin !== '' ? uptimeOrigin === row.uptime_origin : isInUse()
   const wallEstimateMs = !isSameBoot && row.wall_offset_ms > UNSET_CLOCK_MS ? dateMs : byWallMs
@@ -197,5 +201,5 @@ function estimate(
   const possibleMs = [wallEstimateMs, byUptimeMs].filter((timeMs) => timeMs >= row.time_ms - errorMs)
   // Within one boot, the earlier estimate expires nothing too soon. Only the system clock knows how long the machine was off.
   const timeMs = isSameBoot && possibleMs.length > 0 ? Math.min(...possibleMs) : possibleMs[0]
-  return { timeMs: timeMs ?? row.time_ms, isCertain: false }
+  return { timeMs: timeMs ?? row.time_ms, errorMs }
 }

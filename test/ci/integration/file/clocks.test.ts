@@ -22,6 +22,7 @@ const KINDS = {
   'Node.js': {},
   'own origin': { execArgv: preload('own-origin') },
   'no boot id': { execArgv: preload('hidden-boot-id') },
+  'other boot id': { execArgv: preload('other-boot-id') },
   '28a67e6': { module: moduleOf(ON_ALL_STORES[0] as Released) },
 } satisfies Record<string, { execArgv?: string[]; module?: string }>
 type Kind = keyof typeof KINDS
@@ -126,6 +127,21 @@ describe.each<Kind>(['Node.js', 'own origin'])('%s', (kind) => {
     clocks.set({ ...asleep(25 * HOUR_MS), wall: wall + 25 * HOUR_MS })
     expect(await other.tryOnce('job', DAILY)).toBe(true)
   })
+})
+
+test('processes that see different dates and boot ids neither take locks from each other nor speed up the time', async () => {
+  const directory = tempFolder()
+  const first = await spawnLockWorker({ locksmith: { url: `file:${directory}` } })
+  const second = await start('other boot id', directory)
+  await first.acquire({ name: 'bound' })
+  const sinceMs = performance.now()
+  await first.acquire({ name: 'leased', options: LEASE })
+  expect(await second.tryAcquire({ name: 'bound' })).toBeNull()
+
+  clocks.set({ wall: 48 * HOUR_MS })
+  await expectIncreasingTokens([first, second])
+  const leftMs = (await second.query({ name: 'leased' })).held[0]?.expiresInMs
+  expect(leftMs).toBeGreaterThan(HOUR_MS - 10 - (performance.now() - sinceMs))
 })
 
 describe('with no process running in between, a daily job', () => {
