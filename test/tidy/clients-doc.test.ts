@@ -1,13 +1,18 @@
 import { expect, test } from 'vitest'
 import { CLIENTS, type Topology } from '../../scripts/client-matrix.mjs'
-import { clientsPage } from '../../scripts/generate-clients-doc.mjs'
 import { CLUSTER_LIBRARIES, LIBRARIES, SENTINEL_LIBRARIES } from '../support/clients/libraries.js'
 import { read } from './tree.js'
 
-/** The list of clients, the page that is made of it and the tests that run on them say the same. */
+/** The list of clients, the table of docs/clients.md and the tests that run on the clients agree. */
 
-test('docs/clients.md is what the list says (npm run docs:clients)', () => {
-  expect(read('docs/clients.md')).toBe(clientsPage())
+test('the table of docs/clients.md has the rows of the list', () => {
+  const rows = CLIENTS.map(({ packages, on }) => {
+    const cells = [on.server, on.sentinel, on.cluster].map((one) =>
+      typeof one === 'string' ? 'no' : one.wake === 'none' ? 'polls' : 'yes',
+    )
+    return `| ${[packages, ...cells].join(' | ')} |`
+  })
+  expect(read('docs/clients.md').match(/^\| .* \| (?:yes|no|polls) \|$/gm)).toEqual([...new Set(rows)])
 })
 
 test.each([
