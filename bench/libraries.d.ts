@@ -1,9 +1,7 @@
 // The packages of this folder alone, which need not be installed for its types to be checked: what they export is of any type.
 declare module '@verrou/core'
 declare module '@verrou/core/drivers/redis'
-declare module 'graphile-worker'
 declare module 'ioredis'
-declare module 'pg-boss'
 declare module 'proper-lockfile'
 declare module 'redis'
 declare module 'redis-semaphore'

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { createLocksmith } from 'halocksmith'
 import { MemoryStore } from 'halocksmith/memory'
 import { findRedisServer } from '../scripts/find-redis.mjs'
-import { findPostgres, NO_POSTGRES, startTemporaryPostgres } from '../scripts/postgres-server.mjs'
+import { findPostgres, NO_POSTGRES, Postgres } from '../scripts/postgres-server.mjs'
 import { startRedis } from '../scripts/redis-server.mjs'
 import { LOCK } from './work.mjs'
 
@@ -58,9 +58,12 @@ async function installedRedis(undo) {
  */
 async function installedPostgres(undo) {
   if (findPostgres() === undefined) throw notInstalled(NO_POSTGRES, 'DATABASE_URL=postgres://user@host/database npm run demo -- postgres')
-  const { address } = await stopAtEnd(startTemporaryPostgres({ fsync: 'off' }), undo)
-  const what = `PostgreSQL, started here on port ${new URL(address).port}`
-  return { ...ON_A_SERVER, what, options: { url: `${address}/postgres`, ttlMs: LEASE_MS } }
+  const server = new Postgres({ fsync: 'off' })
+  await stopAtEnd(
+    server.create().then(() => ({ stop: () => server.dispose() })),
+    undo,
+  )
+  return { ...ON_A_SERVER, what: `PostgreSQL, started here on port ${server.port}`, options: { url: server.url(), ttlMs: LEASE_MS } }
 }
 
 /**

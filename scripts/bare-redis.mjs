@@ -1,33 +1,22 @@
 // @ts-check
 /**
  * A connection to Redis with nothing around it, no reconnect, no retry, no timeout: what tests use to look at a server from outside the
- * library, and what the benchmark calls the raw limit. Commands of one tick go out in one write.
+ * library. Commands of one tick go out in one write.
  */
 import { connect } from 'node:net'
 import { encodeCommand, ReplyError, RespParser } from './resp.mjs'
 
 /** @typedef {import('./resp.mjs').Reply} Reply */
 
-/**
- * @typedef {object} BareOptions
- * @property {number} [port] default 6379
- * @property {string} [host] default `127.0.0.1`
- * @property {string} [password] default: none is sent
- * @property {number} [timeoutMs] how long connecting may take; default 5,000
- */
-
+const HOST = '127.0.0.1'
+const CONNECT_TIMEOUT_MS = 5_000
 const MESSAGE_KINDS = new Set(['message', 'pmessage', 'smessage'])
-/** Answered requests are cut off the front of their list only now and then: `shift` moves all others each time. */
-const CUT_AFTER = 10_000
 
 export class BareRedis {
   #socket
   #parser = new RespParser()
   /** @type {{ resolve: (reply: Reply) => void, reject: (error: Error) => void }[]} */
   #pending = []
-  #answered = 0
-  /** @type {(string | Buffer)[]} */
-  #unsent = []
   /** @type {Map<string, (payload: string, channel: string) => void>} */
   #listeners = new Map()
   /** @type {Error | undefined} */
@@ -52,13 +41,16 @@ export class BareRedis {
   }
 
   /**
-   * @param {BareOptions} [options]
+   * @param {{ port: number, password?: string }} options
    * @returns {Promise<BareRedis>}
    * @throws Error when the server cannot be reached; ReplyError when it refuses the password
    */
-  static async connect({ port = 6379, host = '127.0.0.1', password, timeoutMs = 5_000 } = {}) {
-    const socket = connect({ port, host })
-    const timer = setTimeout(() => socket.destroy(new Error(`no connection to ${host}:${port} within ${timeoutMs} ms`)), timeoutMs)
+  static async connect({ port, password }) {
+    const socket = connect({ port, host: HOST })
+    const timer = setTimeout(
+      () => socket.destroy(new Error(`no connection to port ${port} within ${CONNECT_TIMEOUT_MS} ms`)),
+      CONNECT_TIMEOUT_MS,
+    )
     try {
       await new Promise((resolve, reject) => socket.once('connect', resolve).once('error', reject))
     } finally {
@@ -84,8 +76,9 @@ export class BareRedis {
    */
   command(...args) {
     if (this.#ended) return Promise.reject(this.#ended)
-    if (this.#unsent.length === 0) queueMicrotask(() => this.#flush())
-    this.#unsent.push(encodeCommand(args))
+    this.#socket.cork()
+    queueMicrotask(() => this.#socket.uncork())
+    this.#socket.write(encodeCommand(args))
     return new Promise((resolve, reject) => this.#pending.push({ resolve, reject }))
   }
 
@@ -116,14 +109,6 @@ export class BareRedis {
     this.#socket.destroy()
   }
 
-  #flush() {
-    const parts = this.#unsent
-    this.#unsent = []
-    if (this.#ended) return
-    const binary = parts.some((part) => typeof part === 'object')
-    this.#socket.write(binary ? Buffer.concat(parts.map((part) => (typeof part === 'string' ? Buffer.from(part) : part))) : parts.join(''))
-  }
-
   /** @type {(value: Reply, kind: string) => void} */
   #onFrame = (value, kind) => {
     if ((kind === '*' || kind === '>') && Array.isArray(value) && MESSAGE_KINDS.has(value[0])) {
@@ -131,21 +116,16 @@ export class BareRedis {
       this.#listeners.get(value[1])?.(value.at(-1), value.at(-2))
       return
     }
-    const request = this.#pending[this.#answered]
-    if (!request) return
-    if (++this.#answered === this.#pending.length || this.#answered > CUT_AFTER) {
-      this.#pending = this.#pending.slice(this.#answered)
-      this.#answered = 0
-    }
-    if (value instanceof ReplyError) request.reject(value)
-    else request.resolve(value)
+    const request = this.#pending.shift()
+    if (value instanceof ReplyError) request?.reject(value)
+    else request?.resolve(value)
   }
 
   /** @param {Error} reason */
   #end(reason) {
     if (this.#ended) return
     this.#ended = reason
-    for (const request of this.#pending.splice(0).slice(this.#answered)) request.reject(reason)
+    for (const request of this.#pending.splice(0)) request.reject(reason)
     this.#tellClosed(reason)
   }
 }

@@ -5,12 +5,12 @@
 
 import { execFile, execFileSync, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { closeSync, existsSync, openSync, readdirSync, realpathSync } from 'node:fs'
+import { closeSync, existsSync, openSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
+import { poll } from './poll.mjs'
 import { freePort, guard } from './redis-server.mjs'
 
 export const HOST = '127.0.0.1'
@@ -22,9 +22,8 @@ const DEBIAN = '/usr/lib/postgresql'
 /** As whom they run where root starts them: the first that is there. */
 const USERS = ['postgres', 'nobody']
 const RUN_MS = 60_000
-const START_MS = 20_000
-const STOP_MS = 10_000
-const POLL_MS = 20
+/** A slow machine may need this long for a server that has much to recover. */
+export const START_MS = 30_000
 
 /** @returns {string | undefined} the folder with the programs of one version: the first on the path, else the newest of Debian's */
 export function findPostgres() {
@@ -76,102 +75,129 @@ export async function runProgram(program, args, folder, env = {}) {
   await promisify(execFile)(fileOf(program), args, { ...notRoot(), cwd: folder, env: { ...process.env, ...env }, timeout: RUN_MS })
 }
 
-/**
- * Makes the data of an empty server, whose owner is `postgres`, in `data` below a folder.
- *
- * @param {string} folder
- * @param {string} password
- */
-export async function makeData(folder, password) {
-  const file = join(folder, 'password')
-  await writeFile(file, password, { mode: 0o600 })
-  await own(file)
-  const access = ['-U', 'postgres', '-A', 'scram-sha-256', `--pwfile=${file}`]
-  await runProgram('initdb', ['-D', join(folder, 'data'), ...access, '-E', 'UTF8', '--locale=C', '--no-sync'], folder)
-}
+/** A server in a temporary folder. Its superuser is `postgres`. */
+export class Postgres {
+  port = 0
+  folder = ''
+  /** @type {import('node:child_process').ChildProcess | undefined} */
+  #child
+  /** @type {Promise<unknown>} */
+  #gone = Promise.resolve()
 
-/**
- * Starts a server on the data in a folder; it writes to `log` there. Ask it until it answers.
- *
- * @param {string} folder
- * @param {number} port
- * @param {Readonly<Record<string, string | number>>} settings as in `postgresql.conf`
- * @returns {{ child: import('node:child_process').ChildProcess, gone: Promise<void> }}
- */
-export function spawnPostgres(folder, port, settings) {
-  // Where it exists, a socket of the system's own folder might be refused to whoever is not its package's user.
-  const all = Object.entries({ unix_socket_directories: '', ...settings }).flatMap(([name, value]) => ['-c', `${name}=${value}`])
-  const log = openSync(join(folder, 'log'), 'a')
-  const args = ['-D', join(folder, 'data'), '-h', HOST, '-p', `${port}`, ...all]
-  // In a group of its own, which Ctrl-C does not reach: when it ends is up to this process, or to the guardian.
-  const child = spawn(fileOf('postgres'), args, { ...notRoot(), cwd: folder, stdio: ['ignore', log, log], detached: true })
-  closeSync(log)
-  const guardian = guard(child.pid ?? 0, folder)
-  /** @type {Promise<void>} */
-  const gone = new Promise((resolve) => {
-    const end = () => {
-      guardian.kill('SIGKILL')
-      resolve()
-    }
-    child.once('exit', end).once('error', end)
-  })
-  return { child, gone }
-}
-
-/**
- * @typedef {object} TemporaryPostgres
- * @property {string} address the URL of the superuser, without a database
- * @property {number} pid of the postmaster
- * @property {() => Promise<void>} stop ends the server and its connections at once, and removes its folder
- */
-
-/**
- * Starts an empty server in a temporary folder, and resolves when it accepts connections.
- *
- * @param {Readonly<Record<string, string | number>>} settings as in `postgresql.conf`
- * @returns {Promise<TemporaryPostgres>}
- */
-export async function startTemporaryPostgres(settings) {
-  const folder = await mkdtemp(join(tmpdir(), 'halocksmith-postgres-'))
-  /** @type {ReturnType<typeof spawnPostgres> | undefined} */
-  let server
-  const stop = async () => {
-    server?.child.kill('SIGQUIT')
-    const timer = setTimeout(() => server?.child.kill('SIGKILL'), STOP_MS)
-    await server?.gone
-    clearTimeout(timer)
-    await rm(folder, { recursive: true, force: true })
+  /** @param {Record<string, string | number>} settings as in `postgresql.conf` */
+  constructor(settings, password = String(randomUUID())) {
+    this.settings = settings
+    this.password = password
   }
-  try {
-    const password = randomUUID()
-    await own(folder)
-    await makeData(folder, password)
-    const port = await freePort()
-    server = spawnPostgres(folder, port, settings)
-    const address = `postgres://postgres:${password}@${HOST}:${port}`
-    await untilReady(address, server.child)
-    return { address, pid: server.child.pid ?? 0, stop }
-  } catch (error) {
-    await stop()
-    throw error
-  }
-}
 
-/**
- * @param {string} address
- * @param {import('node:child_process').ChildProcess} child
- */
-async function untilReady(address, child) {
-  const { default: pg } = await import('pg')
-  for (const endMs = performance.now() + START_MS; ; await delay(POLL_MS)) {
-    const client = new pg.Client({ connectionString: `${address}/postgres`, connectionTimeoutMillis: START_MS })
-    client.on('error', () => {})
+  /** Of the postmaster, while it runs. */
+  get pid() {
+    return this.#child?.pid
+  }
+
+  get data() {
+    return join(this.folder, 'data')
+  }
+
+  /** @param {{ user?: string, password?: string, port?: number, database?: string }} [login] */
+  url({ user = 'postgres', password = this.password, port = this.port, database = 'postgres' } = {}) {
+    return `postgres://${encodeURIComponent(user)}:${encodeURIComponent(password)}@${HOST}:${port}/${encodeURIComponent(database)}`
+  }
+
+  /** Creates its folder and data, and starts it. @param {() => Promise<void>} [fill] writes the data; default: an empty database */
+  async create(fill = () => this.initialize()) {
+    this.folder = await mkdtemp(join(tmpdir(), 'halocksmith-postgres-'))
     try {
-      await client.connect()
-      return await client.end()
+      await own(this.folder)
+      await fill()
+      this.port ||= await freePort()
+      await this.start()
+      return this
     } catch (error) {
-      if (child.exitCode !== null || performance.now() > endMs) throw error
+      await this.dispose()
+      throw error
     }
+  }
+
+  async initialize() {
+    const file = join(this.folder, 'password')
+    await writeFile(file, this.password, { mode: 0o600 })
+    await own(file)
+    const access = ['-U', 'postgres', '-A', 'scram-sha-256', `--pwfile=${file}`]
+    await runProgram('initdb', ['-D', this.data, ...access, '-E', 'UTF8', '--locale=C', '--no-sync'], this.folder)
+  }
+
+  /** Resolves when it answers. */
+  async start() {
+    const answers = async () => {
+      // For a moment after a kill, what is left of the old server keeps the new one from starting.
+      if (this.#child === undefined) this.#spawn()
+      return (await this.query('SHOW data_directory'))[0].data_directory === this.data
+    }
+    await poll('PostgreSQL answers', answers, START_MS).catch((error) => {
+      throw new Error(`${error.message}\n${readFileSync(join(this.folder, 'log'), 'utf8').slice(-2_000)}`, { cause: error.cause })
+    })
+  }
+
+  /** Ends it at once, as in a crash. Its data stays. @param {'SIGQUIT' | 'SIGKILL'} [signal] */
+  async stop(signal = 'SIGQUIT') {
+    this.#child?.kill(signal)
+    const timer = setTimeout(() => this.#child?.kill('SIGKILL'), START_MS)
+    await this.#gone
+    clearTimeout(timer)
+  }
+
+  /** Stops it, and removes its folder. */
+  async dispose() {
+    await this.stop()
+    await rm(this.folder, { recursive: true, force: true, maxRetries: 10 })
+  }
+
+  /** A connection that the caller ends. @param {Parameters<Postgres['url']>[0]} [login] */
+  async connect(login) {
+    const { default: pg } = await import('pg')
+    const client = new pg.Client({ connectionString: this.url(login), connectionTimeoutMillis: START_MS, application_name: 'the test' })
+    // A pending query rejects with the same error.
+    client.on('error', () => {})
+    await client.connect()
+    return client
+  }
+
+  /**
+   * Runs one statement, or several without values, on a connection of its own.
+   *
+   * @param {string} text
+   * @param {readonly unknown[]} [values]
+   * @param {Parameters<Postgres['url']>[0]} [login]
+   * @returns {Promise<any[]>} the rows
+   */
+  async query(text, values, login) {
+    const client = await this.connect(login)
+    const { rows } = await client.query(text, /** @type {unknown[]} */ (values)).finally(() => client.end())
+    return rows
+  }
+
+  #spawn() {
+    // The system's folder for sockets may be writable only by the package's user.
+    const settings = Object.entries({ unix_socket_directories: '', ...this.settings }).flatMap(([name, value]) => [
+      '-c',
+      `${name}=${value}`,
+    ])
+    const log = openSync(join(this.folder, 'log'), 'a')
+    const args = ['-D', this.data, '-h', HOST, '-p', `${this.port}`, ...settings]
+    // In a group of its own, which Ctrl-C does not reach: when it ends is up to this process, or to the guardian.
+    const child = spawn(fileOf('postgres'), args, { ...notRoot(), cwd: this.folder, stdio: ['ignore', log, log], detached: true })
+    closeSync(log)
+    const guardian = child.pid === undefined ? undefined : guard(child.pid, this.folder)
+    // The test run looks there for processes that were left over.
+    const note = process.env.HALOCKSMITH_RUN_FOLDER && join(process.env.HALOCKSMITH_RUN_FOLDER, `postgres-${child.pid}.pid`)
+    if (note) writeFileSync(note, `${child.pid}`)
+    this.#child = child
+    this.#gone = new Promise((resolve) => child.once('exit', resolve).once('error', resolve)).then(() => {
+      guardian?.kill('SIGKILL')
+      this.#child = undefined
+      if (note) rmSync(note, { force: true })
+    })
   }
 }
 

@@ -1,32 +1,28 @@
 // @ts-check
 /**
- * Starts a Redis Cluster for the tests and the benchmark: servers of `redis-server.mjs`, joined, with their slots spread over the primaries.
+ * Starts a Redis Cluster for the tests: servers of `redis-server.mjs`, joined, with their slots spread over the primaries.
  * It fails over within two or three seconds.
  */
-import { createServer } from 'node:net'
-import { setTimeout as delay } from 'node:timers/promises'
+import { poll } from './poll.mjs'
 import { processState } from './processes.mjs'
-import { freePort, RedisServer, startRedis } from './redis-server.mjs'
+import { freePort, isFree, RedisServer, startRedis } from './redis-server.mjs'
 
 /**
  * @typedef {object} ClusterOptions
- * @property {number} [primaries] default 3, the fewest that can agree on a failover
  * @property {number} [replicas] default: one for each primary
  * @property {number} [nodeTimeoutMs] after this silence a node counts as failed; default 1,000
- * @property {readonly string[]} [args] more settings, for every node
- * @property {string} [password] of every node; default: none
  * @property {import('./redis-server.mjs').FoundServer} [redis] the program; default: what is found
  */
 
-/** @typedef {{ id: string, host: string, port: number, isPrimary: boolean, isSelf: boolean, failed: boolean, primaryId: string, slots: [number, number][] }} NodeInfo */
+/** @typedef {{ id: string, port: number, isPrimary: boolean, failed: boolean, slots: [number, number][] }} NodeInfo */
 
 const SLOTS = 16_384
+/** The fewest that can agree on a failover. */
+const PRIMARIES = 3
 /** The bus is 10,000 above the port, and must stay below the ports that systems hand to outgoing connections. */
 const BUS = 10_000
 const HIGHEST_PORT = 22_700
 const ATTEMPTS = 20
-const POLL_MS = 20
-const PATIENCE_MS = 20_000
 /** While a slot is moved, a node that a busy machine keeps waiting is not replaced: the slot would never arrive. */
 const MOVING_TIMEOUT_MS = 60_000
 
@@ -36,18 +32,15 @@ const MOVING_TIMEOUT_MS = 60_000
  * @param {ClusterOptions} [options]
  * @returns {Promise<RedisCluster>}
  */
-export async function startCluster({ primaries = 3, replicas = primaries, nodeTimeoutMs = 1_000, args = [], password, redis } = {}) {
+export async function startCluster({ replicas = PRIMARIES, nodeTimeoutMs = 1_000, redis } = {}) {
   const settings = ['--cluster-enabled', 'yes', '--cluster-config-file', 'nodes.conf', '--cluster-node-timeout', `${nodeTimeoutMs}`]
   settings.push('--cluster-replica-validity-factor', '0', '--cluster-allow-replica-migration', 'no')
-  if (password !== undefined) settings.push('--masterauth', password)
-  settings.push(...args)
-  const count = primaries + replicas
-  const started = await Promise.allSettled(Array.from({ length: count }, () => startNode(settings, password, redis)))
+  const started = await Promise.allSettled(Array.from({ length: PRIMARIES + replicas }, () => startNode(settings, redis)))
   const nodes = started.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []))
   const cluster = new RedisCluster(nodes, nodeTimeoutMs)
   try {
     for (const one of started) if (one.status === 'rejected') throw one.reason
-    await cluster.join(primaries)
+    await cluster.join()
     return cluster
   } catch (error) {
     await cluster.stop()
@@ -56,24 +49,16 @@ export async function startCluster({ primaries = 3, replicas = primaries, nodeTi
 }
 
 /** @returns {Promise<RedisServer>} */
-async function startNode(/** @type {readonly string[]} */ args, /** @type {string | undefined} */ password, /** @type {any} */ redis) {
+async function startNode(/** @type {readonly string[]} */ args, /** @type {ClusterOptions['redis']} */ redis) {
   for (let attempt = 1; ; attempt++) {
     const port = await freePort()
     try {
       if (port > HIGHEST_PORT || !(await isFree(port + BUS))) throw Object.assign(new Error('taken'), { code: 'EADDRINUSE' })
-      return await startRedis({ port, args, password, redis })
+      return await startRedis({ port, args, redis })
     } catch (error) {
       if (/** @type {NodeJS.ErrnoException} */ (error).code !== 'EADDRINUSE' || attempt === ATTEMPTS) throw error
     }
   }
-}
-
-/** @returns {Promise<boolean>} */
-function isFree(/** @type {number} */ port) {
-  const probe = createServer()
-  return new Promise((resolve) => {
-    probe.once('error', () => resolve(false)).listen(port, '127.0.0.1', () => probe.close(() => resolve(true)))
-  })
 }
 
 export class RedisCluster {
@@ -95,34 +80,27 @@ export class RedisCluster {
   }
 
   /** Makes a cluster of the nodes. */
-  async join(/** @type {number} */ primaries) {
+  async join() {
     const [first, ...others] = this.nodes
     await Promise.all(this.nodes.map((node, i) => node.command('CLUSTER', 'SET-CONFIG-EPOCH', i + 1)))
     await Promise.all(others.map((node) => first?.command('CLUSTER', 'MEET', node.host, node.port)))
-    await Promise.all(this.nodes.slice(0, primaries).map((node, i) => addSlots(node, share(i, primaries), share(i + 1, primaries))))
-    await this.#until('all nodes know one another', async () => {
+    await Promise.all(this.nodes.slice(0, PRIMARIES).map((node, i) => addSlots(node, share(i), share(i + 1))))
+    await poll('all nodes know one another', async () => {
       const known = await Promise.all(this.nodes.map(async (node) => (await nodesKnownTo(node)).length))
       return known.every((count) => count === this.nodes.length)
     })
     const ids = await Promise.all(this.nodes.map((node) => node.command('CLUSTER', 'MYID')))
-    await Promise.all(this.nodes.slice(primaries).map((node, i) => this.#replicate(node, ids[i % primaries])))
+    const replicate = (/** @type {RedisServer} */ node, /** @type {number} */ i) => node.command('CLUSTER', 'REPLICATE', ids[i % PRIMARIES])
+    await Promise.all(this.nodes.slice(PRIMARIES).map((node, i) => poll('a replica knows its primary', () => replicate(node, i))))
     await this.whenOk()
   }
 
-  /**
-   * Resolves when every living node sees every slot served, and every living replica follows its primary.
-   *
-   * @param {number} [timeoutMs]
-   */
-  async whenOk(timeoutMs = PATIENCE_MS) {
-    await this.#until(
-      'the cluster is whole',
-      async () => {
-        const answers = await Promise.all(this.#living.map((node) => healthy(node, this.nodes.length)))
-        return answers.every(Boolean)
-      },
-      timeoutMs,
-    )
+  /** Resolves when every living node sees every slot served, and every living replica follows its primary. */
+  async whenOk() {
+    await poll('the cluster is whole', async () => {
+      const answers = await Promise.all(this.#living.map((node) => healthy(node, this.nodes.length)))
+      return answers.every(Boolean)
+    })
   }
 
   /**
@@ -158,18 +136,6 @@ export class RedisCluster {
   }
 
   /**
-   * The replicas of the primary that serves a key.
-   *
-   * @returns {Promise<RedisServer[]>}
-   */
-  async replicasOf(/** @type {string | number} */ keyOrSlot) {
-    const owner = await this.ownerOf(keyOrSlot)
-    const known = await nodesKnownTo(owner)
-    const id = known.find(({ isSelf }) => isSelf)?.id
-    return this.nodes.filter((node) => node.alive && known.some((one) => one.port === node.port && one.primaryId === id))
-  }
-
-  /**
    * Moves a slot with its keys to another primary, as resharding does, and resolves when all nodes know it. `between`: called before and
    * after the keys are moved, while the slot belongs to both: answers are ASK for a key that is not at the old owner (any more).
    *
@@ -197,29 +163,14 @@ export class RedisCluster {
     await to.command('CLUSTER', 'SETSLOT', slot, 'IMPORTING', fromId)
     await from.command('CLUSTER', 'SETSLOT', slot, 'MIGRATING', toId)
     await beforeKeys?.()
-    await this.migrateKeys(slot, from, to)
+    await migrateKeys(slot, from, to)
     await afterKeys?.()
     await to.command('CLUSTER', 'SETSLOT', slot, 'NODE', toId)
     await from.command('CLUSTER', 'SETSLOT', slot, 'NODE', toId)
-    await this.#until('all nodes know the slot in its new place', async () => {
+    await poll('all nodes know the slot in its new place', async () => {
       const views = await Promise.all(this.#living.map(nodesKnownTo))
       return views.every((known) => known.some((one) => one.id === toId && has(one, slot)))
     })
-  }
-
-  /**
-   * Moves the keys of a slot, without the slot.
-   *
-   * @param {number} slot
-   * @param {RedisServer} from
-   * @param {RedisServer} to
-   */
-  async migrateKeys(slot, from, to) {
-    for (;;) {
-      const keys = /** @type {string[]} */ (await from.command('CLUSTER', 'GETKEYSINSLOT', slot, 100))
-      if (keys.length === 0) return
-      await from.command('MIGRATE', to.host, to.port, '', 0, 5_000, 'KEYS', ...keys)
-    }
   }
 
   /** Ends all of it. */
@@ -241,34 +192,19 @@ export class RedisCluster {
   async #setNodeTimeout(/** @type {number} */ ms) {
     await Promise.all(this.#living.map((node) => node.command('CONFIG', 'SET', 'cluster-node-timeout', ms)))
   }
+}
 
-  /** A node can only follow one that it knows already. */
-  async #replicate(/** @type {RedisServer} */ node, /** @type {string} */ primaryId) {
-    await this.#until('a replica knows its primary', () =>
-      node.command('CLUSTER', 'REPLICATE', primaryId).then(
-        () => true,
-        () => false,
-      ),
-    )
-  }
-
-  /**
-   * @param {string} what
-   * @param {() => Promise<boolean>} condition
-   * @param {number} [timeoutMs]
-   */
-  async #until(what, condition, timeoutMs = PATIENCE_MS) {
-    const endMs = performance.now() + timeoutMs
-    while (!(await condition().catch(() => false))) {
-      if (performance.now() > endMs) throw new Error(`not within ${timeoutMs} ms: ${what}`)
-      await delay(POLL_MS)
-    }
+async function migrateKeys(/** @type {number} */ slot, /** @type {RedisServer} */ from, /** @type {RedisServer} */ to) {
+  for (;;) {
+    const keys = /** @type {string[]} */ (await from.command('CLUSTER', 'GETKEYSINSLOT', slot, 100))
+    if (keys.length === 0) return
+    await from.command('MIGRATE', to.host, to.port, '', 0, 5_000, 'KEYS', ...keys)
   }
 }
 
 /** The first slot of a primary's share. */
-function share(/** @type {number} */ index, /** @type {number} */ of) {
-  return Math.round((SLOTS / of) * index)
+function share(/** @type {number} */ index) {
+  return Math.round((SLOTS / PRIMARIES) * index)
 }
 
 /** In a form that version 6 knows too. */
@@ -297,18 +233,15 @@ async function nodesKnownTo(/** @type {RedisServer} */ node) {
 }
 
 function parseNode(/** @type {string} */ line) {
-  const [id = '', address = '', flags = '', primaryId = '', , , , , ...slots] = line.split(' ')
-  const [, host = '', port = ''] = /^(.*):(\d+)@/.exec(address) ?? []
+  const [id = '', address = '', flags = '', , , , , , ...slots] = line.split(' ')
+  const [, port = ''] = /:(\d+)@/.exec(address) ?? []
   const set = new Set(flags.split(','))
   return {
     id,
-    host,
     port: Number(port),
     isPrimary: set.has('master'),
-    isSelf: set.has('myself'),
     failed: set.has('fail'),
     handshake: set.has('handshake') || set.has('noaddr'),
-    primaryId,
     // A slot that is on its way stands in brackets.
     slots: slots.filter((range) => !range.startsWith('[')).map(parseRange),
   }

@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { BareRedis } from './bare-redis.mjs'
-import { findRedisServer } from './find-redis.mjs'
+import { poll } from './poll.mjs'
 import { freePort, startRedis } from './redis-server.mjs'
 
 /** @typedef {import('./redis-server.mjs').RedisServer} RedisServer */
@@ -15,9 +15,7 @@ import { freePort, startRedis } from './redis-server.mjs'
  * @typedef {object} ReplicaSetOptions
  * @property {number} [replicas] how many beside the primary; default 2
  * @property {number} [sentinels] default 0; three can lose one
- * @property {string} [name] what the sentinels call the primary; default `mymaster`
  * @property {number} [downAfterMs] how long a server may be silent before a sentinel counts it as down; default 500
- * @property {number} [failoverTimeoutMs] default 2,000; twice that passes before sentinels fail over again by themselves
  * @property {string} [password] of primary and replicas
  * @property {string} [sentinelPassword] of the sentinels
  * @property {readonly string[]} [args] settings of primary and replicas
@@ -25,9 +23,8 @@ import { freePort, startRedis } from './redis-server.mjs'
  */
 
 const HOST = '127.0.0.1'
-/** How long anything here may take. A failover takes a second, and a few where the sentinels voted for several leaders. */
-const PATIENCE_MS = 20_000
-const POLL_MS = 20
+/** Twice this time passes before sentinels fail over again by themselves. */
+const FAILOVER_TIMEOUT_MS = 2_000
 const SENTINEL_ATTEMPTS = 5
 /** How much of the log of a server that ended is shown. */
 const LOG_LENGTH = 4_000
@@ -38,9 +35,7 @@ const LOG_LENGTH = 4_000
  * @param {ReplicaSetOptions} [options]
  */
 export async function startReplicaSet(options = {}) {
-  const redis = options.redis ?? (await findRedisServer())
-  if (redis.path === null) throw new Error(redis.reason)
-  const set = new ReplicaSet({ replicas: 2, sentinels: 0, name: 'mymaster', downAfterMs: 500, failoverTimeoutMs: 2_000, ...options, redis })
+  const set = new ReplicaSet({ replicas: 2, sentinels: 0, downAfterMs: 500, ...options })
   try {
     await set.start()
     return set
@@ -56,12 +51,13 @@ export class ReplicaSet {
   nodes = []
   /** @type {RedisServer[]} */
   sentinels = []
+  /** What the sentinels call the primary. */
+  name = 'mymaster'
   #options
 
-  /** @param {ReplicaSetOptions & { replicas: number, sentinels: number, name: string, redis: import('./find-redis.mjs').FoundServer }} options */
+  /** @param {ReplicaSetOptions & { replicas: number, sentinels: number }} options */
   constructor(options) {
     this.#options = options
-    this.name = options.name
   }
 
   /** `host:port` of each, as a list of nodes is given. */
@@ -216,7 +212,8 @@ export class ReplicaSet {
 
   /** @param {RedisServer} primary @returns {Promise<void>} */
   async #startSentinels(primary, attempt = 1) {
-    const { sentinels, downAfterMs, failoverTimeoutMs, password, sentinelPassword, redis, name } = this.#options
+    const { sentinels, downAfterMs, password, sentinelPassword, redis } = this.#options
+    const { name } = this
     if (sentinels === 0) return
     const quorum = Math.floor(sentinels / 2) + 1
     /** @type {{ port: number, id: string }[]} */
@@ -232,7 +229,7 @@ export class ReplicaSet {
         `sentinel myid ${id}`,
         `sentinel monitor ${name} ${HOST} ${primary.port} ${quorum}`,
         `sentinel down-after-milliseconds ${name} ${downAfterMs}`,
-        `sentinel failover-timeout ${name} ${failoverTimeoutMs}`,
+        `sentinel failover-timeout ${name} ${FAILOVER_TIMEOUT_MS}`,
         `sentinel parallel-syncs ${name} ${this.nodes.length}`,
         ...(password === undefined ? [] : [`sentinel auth-pass ${name} ${password}`]),
         ...(sentinelPassword === undefined ? [] : [`sentinel sentinel-pass ${sentinelPassword}`]),
@@ -314,22 +311,4 @@ function fields(flat) {
   const map = {}
   for (let i = 0; i < flat.length; i += 2) map[/** @type {string} */ (flat[i])] = /** @type {string} */ (flat[i + 1])
   return map
-}
-
-/**
- * @template T
- * @param {string} what
- * @param {() => Promise<T>} look
- * @returns {Promise<Exclude<T, false | undefined>>}
- */
-async function poll(what, look) {
-  const deadline = performance.now() + PATIENCE_MS
-  /** @type {unknown} */
-  let problem
-  for (;;) {
-    const found = await look().catch((error) => void (problem = error))
-    if (found) return /** @type {Exclude<T, false | undefined>} */ (found)
-    if (performance.now() > deadline) throw new Error(`not within ${PATIENCE_MS} ms: ${what}`, { cause: problem })
-    await delay(POLL_MS)
-  }
 }

@@ -4,7 +4,7 @@
  * process that started them, however that one ends.
  */
 import { spawn } from 'node:child_process'
-import { closeSync, existsSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { closeSync, existsSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -12,6 +12,7 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { BareRedis } from './bare-redis.mjs'
 import { findRedisServer } from './find-redis.mjs'
+import { poll } from './poll.mjs'
 import { processState } from './processes.mjs'
 
 /** @typedef {import('./find-redis.mjs').FoundServer} FoundServer */
@@ -20,16 +21,14 @@ import { processState } from './processes.mjs'
  * @typedef {object} StartOptions
  * @property {number} [port] default: a free one, and another when someone else was faster
  * @property {readonly string[]} [args] settings that go behind our own, and override them: `['--maxmemory', '8mb']`
- * @property {string} [folder] the server's working folder, which then stays; default: a temporary one, gone after `stop()`
  * @property {FoundServer} [redis] the program; default: what `findRedisServer()` finds
  * @property {string} [password] sets `requirepass`; default: none
  * @property {string} [config] the text of a configuration file, for what must stand in one; the server may write to it
- * @property {number} [timeoutMs] how long the server may take to answer, or to end; default 10,000. It usually takes 40
  */
 
 const HOST = '127.0.0.1'
-/** A server that is asked for its word may stand still, or be busy for good: no question waits longer. */
-const COMMAND_TIMEOUT_MS = 10_000
+/** How long a server may take to start, to answer a command, or to end. */
+const TIMEOUT_MS = 10_000
 const POLL_MS = 3
 const PORT_ATTEMPTS = 10
 /**
@@ -44,10 +43,6 @@ const HIGHEST_PORT = 32_000
  */
 const GUARDIAN = `trap '' INT TERM HUP; read -r _; kill -9 "$1"; [ -z "$2" ] || rm -rf "$2"`
 
-/** @type {Set<RedisServer>} */
-const running = new Set()
-let hooked = false
-
 /**
  * Starts a server and resolves when it answers.
  *
@@ -58,11 +53,11 @@ let hooked = false
  * @returns {Promise<RedisServer>}
  * @throws Error when there is no server program, or it does not start; the message has the end of its log
  */
-export async function startRedis({ port, args = [], folder, redis, password, config, timeoutMs = 10_000 } = {}) {
+export async function startRedis({ port, redis, ...options } = {}) {
   const found = redis ?? (await findRedisServer())
   if (found.path === null) throw new Error(found.reason)
   for (let attempt = 1; ; attempt++) {
-    const server = new RedisServer(found, port ?? (await freePort()), args, folder, password, config, timeoutMs)
+    const server = new RedisServer(found, port ?? (await freePort()), options)
     try {
       await server.start()
       return server
@@ -82,62 +77,50 @@ export async function startRedis({ port, args = [], folder, redis, password, con
 export async function freePort() {
   for (let attempt = 0; attempt < PORT_ATTEMPTS; attempt++) {
     const port = LOWEST_PORT + Math.floor(Math.random() * (HIGHEST_PORT - LOWEST_PORT))
-    const probe = createServer()
-    const free = await new Promise((resolve) => probe.once('error', () => resolve(false)).listen(port, HOST, () => resolve(true)))
-    if (!free) continue
-    await new Promise((resolve) => probe.close(resolve))
-    return port
+    if (await isFree(port)) return port
   }
   throw new Error(`no free port found between ${LOWEST_PORT} and ${HIGHEST_PORT}`)
+}
+
+/** @returns {Promise<boolean>} whether this port of 127.0.0.1 can be bound now */
+export function isFree(/** @type {number} */ port) {
+  const probe = createServer()
+  return new Promise((resolve) => probe.once('error', () => resolve(false)).listen(port, HOST, () => probe.close(() => resolve(true))))
 }
 
 /** A server that belongs to this process. {@link startRedis} makes it. */
 export class RedisServer {
   host = HOST
-  /** Its working folder; empty after `stop()`, when it was a temporary one. */
-  folder
+  /** Its working folder; empty after `stop()`. */
+  folder = ''
+  alive = false
   #found
   #args
-  #ownFolder
   #password
   #config
-  #timeoutMs
   /** @type {import('node:child_process').ChildProcess | undefined} */
   #child
-  /** @type {import('node:child_process').ChildProcess | undefined} */
-  #guardian
   /** @type {Promise<void>} */
   #gone = Promise.resolve()
 
   /**
    * @param {FoundServer} found
    * @param {number} port
-   * @param {readonly string[]} args
-   * @param {string | undefined} folder
-   * @param {string | undefined} password
-   * @param {string | undefined} config
-   * @param {number} timeoutMs
+   * @param {StartOptions} options
    */
-  constructor(found, port, args, folder, password, config, timeoutMs) {
+  constructor(found, port, { args = [], password, config }) {
     this.#found = found
     /** Stays the same through `restart`. */
     this.port = port
     /** With the password, if there is one. */
     this.url = `redis://${password === undefined ? '' : `:${encodeURIComponent(password)}@`}${HOST}:${port}`
     this.#args = args
-    this.#ownFolder = folder === undefined
-    this.folder = folder ?? ''
     this.#password = password
     this.#config = config
-    this.#timeoutMs = timeoutMs
   }
 
   get pid() {
     return this.#child?.pid ?? 0
-  }
-
-  get alive() {
-    return running.has(this)
   }
 
   /** What the server printed since it was last started. */
@@ -152,12 +135,12 @@ export class RedisServer {
   /** Starts it, the first time or after `kill`, and resolves when it answers. */
   async start() {
     this.folder ||= await mkdtemp(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'halocksmith-redis-'))
-    const deadline = performance.now() + this.#timeoutMs
+    const deadline = performance.now() + TIMEOUT_MS
     this.#launch()
     try {
       while (!(await this.#answers())) {
         if (!this.alive) throw this.#startError()
-        if (performance.now() > deadline) throw new Error(`redis-server on port ${this.port} gave no answer within ${this.#timeoutMs} ms`)
+        if (performance.now() > deadline) throw new Error(`redis-server on port ${this.port} gave no answer within ${TIMEOUT_MS} ms`)
         await delay(POLL_MS)
       }
     } catch (error) {
@@ -169,7 +152,7 @@ export class RedisServer {
   /** Kills it, waits until it is gone, removes its temporary folder. Harmless when it is gone already. */
   async stop() {
     await this.kill('SIGKILL')
-    if (!this.#ownFolder || this.folder === '') return
+    if (this.folder === '') return
     await rm(this.folder, { recursive: true, force: true })
     this.folder = ''
   }
@@ -183,16 +166,9 @@ export class RedisServer {
     if (!this.alive) return
     this.#child?.kill(signal)
     const giveUp = new AbortController()
-    await Promise.race([this.#gone, delay(this.#timeoutMs, undefined, { signal: giveUp.signal }).catch(() => {})])
+    await Promise.race([this.#gone, delay(TIMEOUT_MS, undefined, { signal: giveUp.signal }).catch(() => {})])
     giveUp.abort()
-    if (processState(this.pid) !== 'gone') throw new Error(`redis-server ${this.pid} is there ${this.#timeoutMs} ms after ${signal}`)
-  }
-
-  /** Kills it without waiting: for the end of this process, when nothing can be awaited any more. */
-  killNow() {
-    this.#child?.kill('SIGKILL')
-    // The guardian does it too; whoever is later finds nothing.
-    if (this.#ownFolder) rmSync(this.folder, { recursive: true, force: true })
+    if (processState(this.pid) !== 'gone') throw new Error(`redis-server ${this.pid} is there ${TIMEOUT_MS} ms after ${signal}`)
   }
 
   /** SIGSTOP: its connections stay, and it answers nothing. Resolves when it stands still. */
@@ -226,13 +202,7 @@ export class RedisServer {
 
   /** For a new replica it may be saving already, and a second time at once is refused. */
   async #save() {
-    for (const untilMs = performance.now() + COMMAND_TIMEOUT_MS; ; await delay(POLL_MS)) {
-      try {
-        return await this.command('SAVE')
-      } catch (error) {
-        if (!/already in progress/.test(String(error)) || performance.now() > untilMs) throw error
-      }
-    }
+    await poll('the server saves its data', () => this.command('SAVE'), TIMEOUT_MS)
   }
 
   /**
@@ -244,7 +214,7 @@ export class RedisServer {
    */
   async command(...args) {
     const client = await BareRedis.connect({ port: this.port, password: this.#password })
-    const timer = setTimeout(() => client.close(), COMMAND_TIMEOUT_MS)
+    const timer = setTimeout(() => client.close(), TIMEOUT_MS)
     try {
       return await client.command(...args)
     } finally {
@@ -268,17 +238,15 @@ export class RedisServer {
     this.#child = child
     child.on('error', () => {})
     if (child.pid === undefined) return
+    this.alive = true
+    const guardian = guard(child.pid, this.folder)
     this.#gone = new Promise((resolve) => {
       child.once('exit', () => {
-        running.delete(this)
-        this.#guardian?.kill('SIGKILL')
+        this.alive = false
+        guardian.kill('SIGKILL')
         resolve()
       })
     })
-    running.add(this)
-    if (!hooked) process.on('exit', () => running.forEach((server) => server.killNow()))
-    hooked = true
-    this.#guardian = guard(child.pid, this.#ownFolder ? this.folder : '')
     // Neither the server nor its guardian keeps this process alive: when it is done, they end.
     child.unref()
   }

@@ -1,6 +1,6 @@
 // @ts-check
 /**
- * RESP, the protocol of Redis, versions 2 and 3: the little of it that the harness and the benchmark need. The library has
+ * RESP, the protocol of Redis, versions 2 and 3: the little of it that the harness needs. The library has
  * its own in src/store/redis/clients/own/resp.ts, so that neither hides a mistake of the other.
  */
 
@@ -30,22 +30,13 @@ export class ReplyError extends Error {
  * One command, as an array of bulk strings.
  *
  * @param {readonly (string | number | Buffer)[]} args
- * @returns {string | Buffer}
  */
 export function encodeCommand(args) {
-  if (args.some((arg) => typeof arg === 'object')) {
-    const parts = args.flatMap((arg) => {
-      const bytes = Buffer.isBuffer(arg) ? arg : Buffer.from(String(arg))
-      return [Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from('\r\n')]
-    })
-    return Buffer.concat([Buffer.from(`*${args.length}\r\n`), ...parts])
-  }
-  let text = `*${args.length}\r\n`
-  for (const arg of args) {
-    const part = String(arg)
-    text += `$${Buffer.byteLength(part)}\r\n${part}\r\n`
-  }
-  return text
+  const parts = args.flatMap((arg) => {
+    const bytes = Buffer.isBuffer(arg) ? arg : Buffer.from(String(arg))
+    return [Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from('\r\n')]
+  })
+  return Buffer.concat([Buffer.from(`*${args.length}\r\n`), ...parts])
 }
 
 /** Cuts a stream of bytes into frames, wherever the chunks of the stream happen to begin and end. */

@@ -1,6 +1,6 @@
 // @ts-check
 /**
- * proper-lockfile: a folder that one process can make, and whose date says that it lives. It asks again as often as it is told; each attempt is a
+ * proper-lockfile: a folder that one process can make, and whose date says that it lives. Here it polls every 1 to 10 ms; each attempt is a
  * call of its own, as its own retries could not be given up.
  */
 import { mkdir } from 'node:fs/promises'
@@ -14,11 +14,9 @@ const LEAST_STALE_MS = 2_000
 
 /**
  * @param {string} url
- * @param {number} fromMs
- * @param {number} toMs the time between two attempts is anything between these, so that nobody is always late
  * @returns {Promise<import('./index.mjs').Locker>}
  */
-async function open(url, fromMs, toMs) {
+export async function connect(url) {
   const folder = url.slice('file:'.length)
   await mkdir(folder, { recursive: true })
   let waves = 0
@@ -32,7 +30,8 @@ async function open(url, fromMs, toMs) {
           return { release: await lock(file, options) }
         } catch (error) {
           if (wave !== waves || /** @type {NodeJS.ErrnoException} */ (error).code !== 'ELOCKED') throw error
-          await delay(fromMs + (toMs - fromMs) * Math.random())
+          // At random, so that no process is always late.
+          await delay(1 + 9 * Math.random())
         }
       }
     },
@@ -43,22 +42,4 @@ async function open(url, fromMs, toMs) {
       waves++
     },
   }
-}
-
-/**
- * As soon as it can be had, whatever that costs.
- *
- * @param {string} url
- */
-export function connect(url) {
-  return open(url, 1, 10)
-}
-
-/**
- * As somebody would set it who has other things to do on the machine.
- *
- * @param {string} url
- */
-export function connectPatient(url) {
-  return open(url, 50, 150)
 }

@@ -1,20 +1,53 @@
 // @ts-check
-/** The raw limit: the two commands without which there is no lock, on the same client library with the same settings as our own. */
-import { createClient } from '@redis/client'
-import { rawLocker } from './raw-locker.mjs'
+/** The raw limit: the two commands that every lock on Redis needs. It can't wait, renew or report a loss. */
+import { randomUUID } from 'node:crypto'
 
-/**
- * Speaks RESP 3 and has no time limit for commands, as our own client.
- *
- * @param {string} url
- */
-export function rawClient(url) {
+const RELEASE = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end`
+const TTL_MS = '30000'
+
+/** On node-redis, with RESP 3 and no timeout for commands. @param {string} url */
+export async function connect(url) {
+  const { createClient } = await import('@redis/client')
   const client = createClient({ url, RESP: 3, disableOfflineQueue: true, commandOptions: { timeout: 0 }, maintNotifications: 'disabled' })
   client.on('error', () => {})
-  return client
+  await client.connect()
+  return locker(
+    (args) => client.sendCommand(args),
+    () => client.destroy(),
+  )
 }
 
 /** @param {string} url */
-export function connect(url) {
-  return rawLocker(rawClient(url))
+export async function connectIoredis(url, settings = {}) {
+  const { default: Redis } = await import('ioredis')
+  const client = new Redis(url, settings)
+  return locker(
+    (args) => client.call(...args),
+    () => client.disconnect(),
+  )
+}
+
+/** @param {string} url */
+export function connectPipelined(url) {
+  return connectIoredis(url, { enableAutoPipelining: true })
+}
+
+/**
+ * @param {(args: string[]) => Promise<unknown>} send
+ * @param {() => void} disconnect
+ * @returns {Promise<import('./index.mjs').Locker>}
+ */
+async function locker(send, disconnect) {
+  const sha = String(await send(['SCRIPT', 'LOAD', RELEASE]))
+  const session = randomUUID()
+  let count = 0
+  return {
+    async acquire(name) {
+      const key = `raw:${name}`
+      const value = `${session}.${++count}`
+      if ((await send(['SET', key, value, 'NX', 'PX', TTL_MS])) !== 'OK') throw new Error(`${name} is busy`)
+      return { release: () => send(['EVALSHA', sha, '1', key, value]) }
+    },
+    close: async () => disconnect(),
+  }
 }

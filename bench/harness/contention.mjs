@@ -8,7 +8,6 @@ import { jainIndex, percentile } from './stats.mjs'
  * @typedef {object} Contention
  * @property {string} name
  * @property {number} claims how many of this process want it
- * @property {number} [limit] of a semaphore; without it, it is a mutex
  * @property {number} workMs how long each holds it; 0: it is released at once
  * @property {number} durationMs after that nobody asks again; whoever waits then still gets it, but it no longer counts
  */
@@ -51,8 +50,8 @@ const GRACE_MS = 2_000
  * @param {Contention} contention
  * @returns {Promise<Part>}
  */
-export async function contend(locker, { name, claims, limit, workMs, durationMs }) {
-  const ask = () => (limit === undefined ? locker.acquire(name) : askPermit(locker, name, limit))
+export async function contend(locker, { name, claims, workMs, durationMs }) {
+  const ask = () => locker.acquire(name)
   /** @type {number[]} */
   const notes = []
   /** Since when each claim waits; 0: it does not. */
@@ -92,16 +91,6 @@ export async function contend(locker, { name, claims, limit, workMs, durationMs 
   const { user, system } = process.cpuUsage(cpuBefore)
   const spent = { tookMs: sharedNowMs() - startedMs, cpuMs: (user + system) / 1_000 }
   return { notes: Float64Array.from(notes), unserved: Float64Array.from(unserved), errors, firstError, startedMs, endMs, ...spent }
-}
-
-/**
- * @param {import('../contenders/index.mjs').Locker} locker
- * @param {string} name
- * @param {number} limit
- */
-function askPermit(locker, name, limit) {
-  if (!locker.acquirePermit) throw new Error('it has no semaphore')
-  return locker.acquirePermit(name, limit)
 }
 
 /**
@@ -155,40 +144,23 @@ export function visitsOf(parts) {
 /**
  * Whether the lock did its work, by the clock and by the tokens. The clock is a witness that the lock knows nothing of.
  *
+ * @param {string} id of the contender
  * @param {readonly Visit[]} visits in the order in which they began
  * @throws Error when two held it at once, or a token did not grow: nothing measured with such a lock means anything
  */
-export function checkExclusion(visits) {
+export function checkExclusion(id, visits) {
   visits.forEach((visit, i) => {
     const before = visits[i - 1]
     if (before === undefined) return
     if (visit.enteredMs < before.leavingMs) {
-      throw new Error(`${visit.claimant} got in ${(before.leavingMs - visit.enteredMs).toFixed(3)} ms before ${before.claimant} left`)
+      throw new Error(
+        `${id}: ${visit.claimant} got in ${(before.leavingMs - visit.enteredMs).toFixed(3)} ms before ${before.claimant} left`,
+      )
     }
     if (visit.fencingToken !== 0 && visit.fencingToken <= before.fencingToken) {
-      throw new Error(`the fencing token went from ${before.fencingToken} to ${visit.fencingToken}`)
+      throw new Error(`${id}: the fencing token went from ${before.fencingToken} to ${visit.fencingToken}`)
     }
   })
-}
-
-/**
- * The same for a semaphore.
- *
- * @param {readonly Visit[]} visits
- * @param {number} limit
- */
-export function checkLimit(visits, limit) {
-  const changes = visits.flatMap(({ enteredMs, leavingMs }) => [
-    { ms: enteredMs, by: 1 },
-    { ms: leavingMs, by: -1 },
-  ])
-  // Who leaves in the same moment in which another enters was there before.
-  changes.sort((a, b) => a.ms - b.ms || a.by - b.by)
-  let inside = 0
-  for (const { by } of changes) {
-    inside += by
-    if (inside > limit) throw new Error(`${inside} were in at once, and the limit is ${limit}`)
-  }
 }
 
 /**
@@ -223,10 +195,6 @@ export function summarize(parts, visits, claims) {
       0,
     ),
     jain: jainOf(shares, claimants),
-    jainOfProcesses: jainOf(
-      countBy(counted, ({ process }) => process),
-      parts.length,
-    ),
     neverIn: claimants - shares.length,
     errors: parts.reduce((sum, { errors }) => sum + errors, 0),
     clientCpuPercent: parts.reduce((sum, { cpuMs, tookMs }) => sum + cpuMs / tookMs, 0) * 100,

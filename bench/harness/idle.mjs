@@ -1,205 +1,117 @@
 // @ts-check
-/** What it costs that many wait for a name that nobody releases, and how soon all have had it when somebody does. */
+/** What many waiters cost while a name stays held, and how soon all have had the lock after its release. */
 import { setTimeout as delay } from 'node:timers/promises'
-import { connect, placeOf } from '../contenders/index.mjs'
+import { connect } from '../contenders/index.mjs'
 import { sharedNowMs } from './clock.mjs'
 import { contend } from './contention.mjs'
-import { jainIndex } from './stats.mjs'
-import { commandsInScripts, Traffic } from './traffic.mjs'
+import { metered } from './stores.mjs'
 import { callAll, stopAll } from './workers.mjs'
 
-/** By then all claims must have reached the server, if nothing else is said. */
-export const SETTLE_MS = 10_000
-/** So long is waited where the server can't tell how many wait. */
+/** The longest wait for all waiters to reach the store. */
+const SETTLE_MS = 20_000
+/** The wait where the store can't tell how many waiters it has. */
 const BLIND_SETTLE_MS = 1_000
 const POLL_MS = 50
-/** They all wait when the server knows of as many so many times in a row. */
+/** All have arrived when the store reports the same number this many times in a row. */
 const SAME_POLLS = 6
-/** So long after the release it is watched who gets the name. */
+/** How long after the release waiters are counted as they get the lock. */
 export const DRAIN_MS = 4_000
-const HOT = 'held'
-/** What waits has its turn in between. */
-const RENEW_EVERY_MS = 20
 
 /**
- * @param {import('../workloads/index.mjs').Bench} bench
+ * @param {import('../main.mjs').Bench} bench
  * @param {import('../contenders/index.mjs').Contender} contender
- * @param {object} crowd
- * @param {number} crowd.processes
- * @param {number} crowd.waiters
- * @param {number} crowd.windowMs
- * @param {number} [crowd.known] how many of them the server is to know, if it can be had; default: one of each process, as the others may wait
- *   for it, and without those nothing is measured
- * @param {number} [crowd.settleMs] so long is waited for these at most
- * @param {() => Promise<number>} [crowd.count] how much a server other than the bench's was asked for since it started
- * @param {number} [crowd.renewals] how often the holder then renews the lock; default: as it needs it
+ * @param {{ processes: number, waiters: number, queued: number, windowMs: number }} crowd `queued`: how many of the waiters the store
+ *   will know; those of one locksmith share a place in the queue
  */
-export async function watchIdle(
-  { server, startWorkers },
-  contender,
-  { processes, waiters, windowMs, known, settleMs = SETTLE_MS, count = async () => 0, renewals = 0 },
-) {
-  const { id } = contender
-  const workers = await startWorkers(new Array(processes + 1).fill({ id, url: placeOf(contender, server) }))
+export async function watchIdle({ store, startWorkers }, contender, { processes, waiters, queued, windowMs }) {
+  const workers = await startWorkers(new Array(processes + 1).fill({ contender, name: `${waiters} waiters of ${contender.id}` }))
   const [holder, ...others] = /** @type {[typeof workers[0], ...typeof workers]} */ (workers)
-  const probe = { name: `probe of ${id}`, claims: 2, workMs: 1, durationMs: 100 }
-  const inside = await commandsInScripts(server, async () => {
-    await callAll(others, 'contend', probe)
+  const meter = await store.meter(async () => {
+    // Each request of `connectSessions` opens a locksmith, which would add to the load that is measured.
+    if (queued < waiters) await callAll(others, 'probe')
     await holder.call('hold')
-    // Who waits for long looks who holds the name.
-    await holder.call('waiting')
+    await callAll(others, 'wait', waiters / processes)
+    await settle(holder, queued)
   })
-  const traffic = await Traffic.open(server, inside)
-
-  await callAll(others, 'wait', waiters / processes)
-  const { waiting, isSteady } = await settle(holder, known ?? processes, settleMs)
-  if (known === undefined && !isSteady) throw new Error(`${waiting} claims wait after ${settleMs} ms, and not all do yet`)
-
-  await callAll(others, 'spent')
-  const before = await traffic.look()
-  const countBefore = await count()
-  const startedMs = sharedNowMs()
-  await delay(windowMs)
-  const counted = (await count()) - countBefore
-  const { sent, inside: called, serverCpuMs, byName } = await traffic.since(before)
-  const windowMsTaken = sharedNowMs() - startedMs
-  const windowS = windowMsTaken / 1_000
-  traffic.close()
-  /** @type {{ errors: number, cpuMs: number }[]} */
-  const spent = await callAll(others, 'spent')
-  const sum = (/** @type {'errors' | 'cpuMs'} */ what) => spent.reduce((total, one) => total + one[what], 0)
-
+  const waiting = await holder.call('waiting')
+  const { requests, tookMs, cpuMs } = await metered(meter, async () => {
+    const sumCpuMs = async () => (await callAll(others, 'cpuMs')).reduce((sum, ms) => sum + ms, 0)
+    const [cpuBeforeMs, startedMs] = [await sumCpuMs(), sharedNowMs()]
+    await delay(windowMs)
+    return { cpuMs: (await sumCpuMs()) - cpuBeforeMs, tookMs: sharedNowMs() - startedMs }
+  })
+  const releasedMs = await holder.call('release')
   /** @type {number[]} */
-  const renewalsMs = await holder.call('renew', renewals)
-  const drained = await drain(holder, others, waiters)
+  const enteredMs = (await callAll(others, 'entered')).flat()
+  if (Math.min(...enteredMs) < releasedMs) throw new Error(`${contender.id}: a waiter got the lock while it was held`)
   await stopAll(workers)
   return {
     waiting,
-    windowS,
-    sentPerSecond: sent / windowS,
-    insidePerSecond: called / windowS,
-    countedPerSecond: counted / windowS,
-    errorsPerSecond: sum('errors') / windowS,
-    serverCpuPercent: (serverCpuMs / windowMsTaken) * 100,
-    clientCpuPercent: (sum('cpuMs') / windowMsTaken) * 100,
-    renewalsMs,
-    ...drained,
-    byName,
-  }
-}
-
-/**
- * Resolves when all wait, as far as the server can tell: it need not know of all, as those of one process may wait for each other.
- *
- * @param {import('./workers.mjs').Worker} holder
- * @param {number} known
- * @param {number} settleMs
- * @returns {Promise<{ waiting: number | null, isSteady: boolean }>} how many it knows, where it can tell; not steady: it took too long
- */
-async function settle(holder, known, settleMs) {
-  const endMs = sharedNowMs() + settleMs
-  for (let same = 0, before = 0; ; ) {
-    const waiting = await holder.call('waiting')
-    if (waiting === null) await delay(BLIND_SETTLE_MS)
-    same = waiting >= known && waiting === before ? same + 1 : 0
-    const isSteady = waiting === null || same >= SAME_POLLS
-    if (isSteady || sharedNowMs() > endMs) return { waiting, isSteady }
-    before = waiting
-    await delay(POLL_MS)
-  }
-}
-
-/**
- * Lets go, and watches the waiters get in, each once.
- *
- * @param {import('./workers.mjs').Worker} holder
- * @param {readonly import('./workers.mjs').Worker[]} others
- * @param {number} waiters
- */
-async function drain(holder, others, waiters) {
-  const releasedMs = await holder.call('release')
-  /** @type {number[]} */
-  const enteredMs = (await callAll(others, 'entered', DRAIN_MS)).flat()
-  if (Math.min(...enteredMs) < releasedMs) throw new Error('a waiter got in while the name was held')
-  const all = enteredMs.length === waiters
-  return {
+    requestsPerSecond: (requests / tookMs) * 1_000,
+    clientCpuPercent: (cpuMs / tookMs) * 100,
     entered: enteredMs.length,
-    drainedMs: all ? Math.max(...enteredMs) - releasedMs : undefined,
-    // Each can get in once only.
-    jain: jainIndex(Array.from({ length: waiters }, (_, i) => (i < enteredMs.length ? 1 : 0))),
+    drainedMs: enteredMs.length === waiters ? Math.max(...enteredMs) - releasedMs : undefined,
   }
 }
 
 /**
- * In a worker.
- *
- * @param {{ id: string, url: string }} setup
+ * @param {import('./workers.mjs').Worker} holder
+ * @param {number} queued
  */
-export async function makeWorker({ id, url }) {
-  const locker = await connect(id, url)
+async function settle(holder, queued) {
+  const endMs = sharedNowMs() + SETTLE_MS
+  for (let same = 0, before = 0; same < SAME_POLLS && sharedNowMs() < endMs; await delay(POLL_MS)) {
+    const waiting = await holder.call('waiting')
+    if (Number.isNaN(waiting)) return delay(BLIND_SETTLE_MS)
+    same = waiting >= queued && waiting === before ? same + 1 : 0
+    before = waiting
+  }
+}
+
+/** @param {{ contender: import('../contenders/index.mjs').Contender, name: string }} setup */
+export async function makeWorker({ contender, name }) {
+  const locker = await connect(contender)
   /** @type {import('../contenders/index.mjs').Held | undefined} */
   let held
-  let errors = 0
-  let cpu = process.cpuUsage()
-  let closing = false
+  let isOver = false
   /** @type {Promise<void>[]} */
-  const entries = []
+  let claims = []
   /** @type {number[]} */
   const enteredMs = []
   const claim = async () => {
-    while (!closing) {
+    while (!isOver) {
       try {
-        const one = await locker.acquire(HOT)
+        const lock = await locker.acquire(name)
         enteredMs.push(sharedNowMs())
-        await one.release()
+        await lock.release()
         return
       } catch {
-        errors++
+        // Most libraries give up after some attempts. A program that needs the lock asks again.
         await delay(0)
       }
     }
   }
   return {
-    contend: (/** @type {import('./contention.mjs').Contention} */ contention) => contend(locker, contention),
+    probe: () => contend(locker, { name: `probe of ${name}`, claims: 2, workMs: 1, durationMs: 100 }),
     async hold() {
-      held = await locker.acquire(HOT)
+      held = await locker.acquire(name)
     },
-    waiting: () => locker.waiting?.(HOT) ?? null,
-    /** @param {number} times */
-    async renew(times) {
-      const tookMs = []
-      for (let i = 0; i < times; i++) {
-        const startedMs = performance.now()
-        await held?.extend?.()
-        tookMs.push(performance.now() - startedMs)
-        await delay(RENEW_EVERY_MS)
-      }
-      return tookMs
+    wait(/** @type {number} */ count) {
+      claims = Array.from({ length: count }, claim)
     },
-    /** Since it was asked before. */
-    spent() {
-      const { user, system } = process.cpuUsage(cpu)
-      const spent = { errors, cpuMs: (user + system) / 1_000 }
-      errors = 0
-      cpu = process.cpuUsage()
-      return spent
+    waiting: () => locker.waiting?.(name) ?? Number.NaN,
+    cpuMs() {
+      const { user, system } = process.cpuUsage()
+      return (user + system) / 1_000
     },
     async release() {
       const releasedMs = sharedNowMs()
       await held?.release()
       return releasedMs
     },
-    /** @param {number} claims */
-    wait(claims) {
-      for (let i = 0; i < claims; i++) entries.push(claim())
-    },
-    /**
-     * @param {number} patienceMs
-     * @returns {Promise<number[]>} when each got in, of those who did by then
-     */
-    async entered(patienceMs) {
-      await Promise.race([Promise.all(entries), delay(patienceMs)])
-      closing = true
+    async entered() {
+      await Promise.race([Promise.all(claims), delay(DRAIN_MS)])
+      isOver = true
       return enteredMs
     },
     close: () => locker.close(),

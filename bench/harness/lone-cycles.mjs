@@ -1,75 +1,74 @@
 // @ts-check
-/** How long an acquire and a release take when nobody else wants the name: contenders with one process each, measured in turns. */
-import { placeOf } from '../contenders/index.mjs'
-import { keepOnOneCore } from './one-core.mjs'
-import { interleave } from './rounds.mjs'
-import { mediansOf, percentile } from './stats.mjs'
-import { commandsInScripts, Traffic } from './traffic.mjs'
+/** Uncontended cycles, one after the other: each contender has one process, and they take turns. */
+import { connect } from '../contenders/index.mjs'
+import { compare, interleave } from './rounds.mjs'
+import { percentile } from './stats.mjs'
+import { metered } from './stores.mjs'
 
-/** The contenders take turns after so many cycles, many times in a round. */
+/** The contenders take turns after this many cycles. */
 const SLICE = 100
-/** A process that stood still is slow at first: so many cycles before each slice are not counted. */
+/** A process that was idle is slow at first, so this many cycles before each slice are not counted. */
 const REWARM_CYCLES = 10
 
-/** @typedef {import('./one-by-one.mjs').Cycles & Pick<import('./traffic.mjs').Spent, 'serverCpuMs' | 'executingUs' | 'sent'>} Slice */
-/** @typedef {{ worker: import('./workers.mjs').Worker, traffic: Traffic }} Crew */
-/** @typedef {ReturnType<typeof roundOf>} Round */
-/** @typedef {import('../contenders/index.mjs').Contender & ReturnType<typeof typical>} Measured */
-
 /**
- * The workers are those of `one-by-one.mjs`.
- *
- * @param {import('../workloads/index.mjs').Bench} bench
- * @param {readonly import('../contenders/index.mjs').Contender[]} present
- * @param {{ rounds: number, cycles: number, warmUpMs: number, isOnOneCore?: boolean, names?: number }} effort `isOnOneCore`: default true. `names`:
- *   how many are used in turn; default: many
- * @returns {Promise<{ all: Measured[], notes: string[] }>}
+ * @param {import('../main.mjs').Bench} bench
+ * @param {readonly import('./workers.mjs').Worker[]} workers one for each contender
+ * @param {string} title
+ * @param {{ rounds: number, cycles: number, warmUpMs: number, names: number }} effort `names`: how many are used in turn
  */
-export async function compareLoneCycles({ server, startWorkers }, present, { rounds, cycles, warmUpMs, isOnOneCore = true, names }) {
-  const workers = await startWorkers(present.map((contender) => ({ id: contender.id, url: placeOf(contender, server), names })))
-  const notes = isOnOneCore ? await keepOnOneCore([server.pid, ...workers.map(({ pid }) => pid)]) : []
-  // One after the other, for they share the core.
-  for (const worker of workers) await worker.call('warmUp', warmUpMs)
-  /** @type {Crew[]} */
-  const crews = []
+export async function compareLoneCycles({ store, contenders }, workers, title, { rounds, cycles, warmUpMs, names }) {
+  const rewarm = { cycles: REWARM_CYCLES, names }
+  const runners = []
   for (const worker of workers) {
-    const inside = await commandsInScripts(server, () => worker.call('measure', REWARM_CYCLES))
-    crews.push({ worker, traffic: await Traffic.open(server, inside) })
+    for (const endMs = performance.now() + warmUpMs; performance.now() < endMs; ) await worker.call('measure', rewarm)
+    runners.push({ worker, meter: await store.meter(() => worker.call('measure', rewarm)) })
   }
-  /** @param {Crew} crew */
-  const measureSlice = async ({ worker, traffic }) => {
-    await worker.call('measure', REWARM_CYCLES)
-    const before = await traffic.look()
-    const measured = await worker.call('measure', Math.min(SLICE, cycles))
-    const { serverCpuMs, executingUs, sent } = await traffic.since(before)
-    return { ...measured, serverCpuMs, executingUs, sent }
-  }
-  /** @type {Round[][]} */
-  const measured = present.map(() => [])
+  /** @type {{ durationsMs: number[], clientCpuUs: number, requests: number, executingUs: number }[][][]} by contender, round and slice */
+  const measured = workers.map(() => [])
   for (let round = 0; round < rounds; round++) {
-    const slices = await interleave(Math.ceil(cycles / SLICE), crews, measureSlice)
-    slices.forEach((of, i) => measured[i]?.push(roundOf(of)))
+    const slices = await interleave(Math.ceil(cycles / SLICE), runners, async ({ worker, meter }) => {
+      await worker.call('measure', rewarm)
+      return metered(meter, () => worker.call('measure', { cycles: Math.min(SLICE, cycles), names }))
+    })
+    slices.forEach((ofOne, i) => measured[i]?.push(ofOne))
   }
-  for (const { traffic } of crews) traffic.close()
-  return { all: present.map((contender, i) => ({ ...contender, ...typical(measured[i] ?? []) })), notes }
+  /** @typedef {(slices: (typeof measured)[0][0]) => number} Column */
+  /** @type {(q: number) => Column} */
+  const durationUs = (q) => (slices) =>
+    1_000 *
+    percentile(
+      slices.flatMap(({ durationsMs }) => durationsMs),
+      q,
+    )
+  /** @type {(key: 'clientCpuUs' | 'requests' | 'executingUs') => Column} */
+  const perCycle = (key) => (slices) => slices.reduce((sum, slice) => sum + slice[key], 0) / cycles
+  return compare(title, contenders, measured, {
+    'p50 µs': durationUs(0.5),
+    'p99 µs': durationUs(0.99),
+    'client CPU µs': perCycle('clientCpuUs'),
+    requests: perCycle('requests'),
+    'µs in requests on the server': perCycle('executingUs'),
+  })
 }
 
-/** @param {readonly Slice[]} slices */
-function roundOf(slices) {
-  const durationsMs = slices.flatMap((slice) => [...slice.durationsMs])
-  const mean = (/** @type {(slice: Slice) => number} */ of) => slices.reduce((sum, slice) => sum + of(slice), 0) / durationsMs.length
+/** @param {import('../contenders/index.mjs').Contender} contender */
+export async function makeWorker(contender) {
+  const locker = await connect(contender)
+  let count = 0
   return {
-    p50Us: percentile(durationsMs, 0.5) * 1_000,
-    p99Us: percentile(durationsMs, 0.99) * 1_000,
-    longestMs: percentile(durationsMs, 1),
-    clientCpuUs: mean(({ clientCpuMs }) => clientCpuMs) * 1_000,
-    serverCpuUs: mean(({ serverCpuMs }) => serverCpuMs) * 1_000,
-    executingUs: mean(({ executingUs }) => executingUs),
-    commandsPerCycle: mean(({ sent }) => sent),
+    /** @param {{ cycles: number, names: number }} slice */
+    async measure({ cycles, names }) {
+      const durationsMs = []
+      const cpuBefore = process.cpuUsage()
+      for (let i = 0; i < cycles; i++) {
+        const startedMs = performance.now()
+        const held = await locker.acquire(`${contender.id}-${count++ % names}`)
+        await held.release()
+        durationsMs.push(performance.now() - startedMs)
+      }
+      const { user, system } = process.cpuUsage(cpuBefore)
+      return { durationsMs, clientCpuUs: user + system }
+    },
+    close: () => locker.close(),
   }
-}
-
-/** @param {readonly Round[]} rounds */
-function typical(rounds) {
-  return { ...mediansOf(rounds, ['p50Us', 'p99Us', 'longestMs', 'clientCpuUs', 'serverCpuUs', 'executingUs', 'commandsPerCycle']), rounds }
 }

@@ -1,8 +1,6 @@
 // @ts-check
 /** Many locks held by one process. */
 
-/** Nobody is to renew or lose one while something else is measured: a third of it is longer than any measurement. */
-const TTL_MS = 3_600_000
 /** So many are asked for at once. */
 const AT_ONCE = 500
 
@@ -10,10 +8,10 @@ const AT_ONCE = 500
  * @param {import('../contenders/index.mjs').Locker} locker
  * @param {string} prefix
  * @param {number} locks
- * @param {number} [ttlMs] default: they need no renewal
+ * @param {number} ttlMs
  * @returns {Promise<import('../contenders/index.mjs').Held[]>}
  */
-export async function acquireMany(locker, prefix, locks, ttlMs = TTL_MS) {
+export async function acquireMany(locker, prefix, locks, ttlMs) {
   /** @type {import('../contenders/index.mjs').Held[]} */
   const held = []
   while (held.length < locks) {

@@ -10,19 +10,18 @@ const LINGER_MS = 5
  * while something is under way this process looks at the clock again and again. It keeps a core busy with that, and must be a process of its
  * own.
  *
- * @param {readonly number[]} ports of servers on this machine
+ * @param {number} port of a server on this machine
  * @param {number} delayMs
- * @returns {Promise<{ urls: string[], close: () => Promise<void> }>} an address for each server, by which it is further away
+ * @returns {Promise<{ port: number, close: () => Promise<void> }>} the port that leads to the server with a delay
  */
-export async function openNetwork(ports, delayMs) {
+export async function openNetwork(port, delayMs) {
   /** @type {Set<import('node:net').Socket>} */
   const sockets = new Set()
-  const send = makeLine(delayMs)
-  const listeners = await Promise.all(ports.map((port) => listen(port, send, sockets)))
+  const listener = await listen(port, makeLine(delayMs), sockets)
   return {
-    urls: listeners.map((listener) => `redis://127.0.0.1:${/** @type {import('node:net').AddressInfo} */ (listener.address()).port}`),
+    port: /** @type {import('node:net').AddressInfo} */ (listener.address()).port,
     async close() {
-      for (const listener of listeners) listener.close()
+      listener.close()
       for (const socket of sockets) socket.destroy()
     },
   }

@@ -12,17 +12,15 @@ const ANOTHER_CORE = '1'
 /**
  * @param {readonly number[]} pids with all their threads
  * @param {readonly number[]} [others] are to keep out of their way, on another core
- * @returns {Promise<string[]>} notes: empty when it was done
+ * @returns {Promise<string>} a sentence for the title of the table
  */
 export async function keepOnOneCore(pids, others = []) {
   try {
     for (const pid of pids) await keepOn(CORE, pid)
     for (const pid of others) await keepOn(ANOTHER_CORE, pid)
-    return []
+    return 'Client and server on one core.'
   } catch (error) {
-    return [
-      `client and server are not kept on one core, so that these ratios say little: ${/** @type {Error} */ (error).message.split('\n')[0]}`,
-    ]
+    return `Not on one core, so the ratios say little: ${/** @type {Error} */ (error).message.split('\n')[0]}`
   }
 }
 

@@ -1,23 +1,31 @@
 // @ts-check
-/** What is installed, and in which version. */
+/** Where the built package is, and which versions are measured. */
+import { readFileSync } from 'node:fs'
+import { cpus, loadavg } from 'node:os'
 import { fileURLToPath } from 'node:url'
-import { versionOf } from '../../scripts/own-packages.mjs'
+import { versionOf, wantedPackages } from '../../scripts/own-packages.mjs'
 
-export const BENCH_FOLDER = fileURLToPath(new URL('..', import.meta.url))
-const LIBRARY_FOLDER = fileURLToPath(new URL('../..', import.meta.url))
+const ROOT = new URL('../../', import.meta.url)
+const { bin, exports } = JSON.parse(readFileSync(new URL('package.json', ROOT), 'utf8'))
 
-/** @returns {string} of the client that the library brings */
-export function clientVersion() {
-  return versionOf('@redis/client', LIBRARY_FOLDER) ?? 'of unknown version'
+export const BENCH_FOLDER = fileURLToPath(new URL('bench', ROOT))
+export const CLI = fileURLToPath(new URL(bin.halocksmith, ROOT))
+
+/**
+ * The URL of a public entry point. This folder is a package of its own, so the name `halocksmith` does not resolve here.
+ *
+ * @param {string} subpath a key of `exports`
+ * @param {'import' | 'require'} [condition]
+ */
+export function entryPoint(subpath, condition = 'import') {
+  return new URL(exports[subpath][condition].default, ROOT).href
 }
 
-/** @returns {string} the SQLite driver in use: the built-in one, or else the development dependency */
-export function sqliteVersion() {
-  const { sqlite } = process.versions
-  return sqlite === undefined ? `@photostructure/sqlite ${versionOf('@photostructure/sqlite', LIBRARY_FOLDER)}` : `SQLite ${sqlite}`
-}
-
-/** @param {readonly string[]} names */
-export function missingPackages(names) {
-  return names.filter((name) => versionOf(name, BENCH_FOLDER) === undefined)
+export function describeMachine() {
+  const libraries = Object.keys(wantedPackages(BENCH_FOLDER)).flatMap((name) => {
+    const version = versionOf(name, BENCH_FOLDER)
+    return version === undefined ? [] : [`${name} ${version}`]
+  })
+  const machine = `${cpus().length} cores (${cpus()[0]?.model.trim()}, ${process.platform}), load ${loadavg()[0]?.toFixed(1)} before`
+  return `Measured ${new Date().toISOString().slice(0, 10)}: ${machine}; ${[`Node ${process.versions.node}`, ...libraries].join(', ')}.`
 }

@@ -1,156 +1,135 @@
 // @ts-check
-/** What very many locks that are held and renewed, and claims that wait, take of a server: for those who plan. */
+/** What each store carries, with the processes that lock there: for those who plan. */
+import { cpus } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
-import { BareRedis } from '../../scripts/bare-redis.mjs'
-import { connect } from '../contenders/index.mjs'
+import { connect, ours } from '../contenders/index.mjs'
 import { sharedNowMs } from '../harness/clock.mjs'
+import { fly } from '../harness/flight.mjs'
 import { acquireMany, nameOf, releaseMany } from '../harness/many.mjs'
-import { usedRedisBytes } from '../harness/steady.mjs'
-import { Traffic } from '../harness/traffic.mjs'
+import { metered } from '../harness/stores.mjs'
 import { callAll, stopAll } from '../harness/workers.mjs'
 
-export const name = 'capacity'
-export const title = 'Very many locks and waiters on one server'
-/** Its figures are for planning, and change with what others measure. */
-export const isForPlanning = true
-
-const ID = 'halocksmith'
-/** Of a lease, by default. */
 const TTL_MS = 30_000
+const IN_FLIGHT = 64
 const EFFORT = {
-  // A lease is renewed after a third of it: a window has all renewals once. With the usual leases the processes that renew so many would need more
-  // than this machine has.
-  full: { processes: 4, locks: 1_000_000, waiters: 100_000, ttlMs: 4 * TTL_MS, windowMs: 40_000 },
-  quick: { processes: 2, locks: 20_000, waiters: 2_000, ttlMs: 6_000, windowMs: 2_000 },
-  tiny: { processes: 2, locks: 200, waiters: 40, ttlMs: 3_000, windowMs: 100 },
+  // A lease is renewed after a third of it: a window has all renewals once.
+  full: { processes: 4, locks: 10_000, waiters: 1_000, warmUpMs: 1_000, busyMs: 3_000, windowMs: 11_000, singleMs: 30_000 },
+  tiny: { processes: 2, locks: 40, waiters: 10, warmUpMs: 20, busyMs: 50, windowMs: 50, singleMs: 50 },
 }
-/** What carries out scripts; the commands that these call are counted too, and are none of a client. */
-const SCRIPT_CALLS = ['eval', 'evalsha', 'fcall']
-/** So many wait for each name: a process asks every two seconds for each name that it waits for, however many of its claims do. */
-const WAITERS_EACH = 20
-const AT_ONCE = 500
 const POLL_MS = 5
+const MONTH_MS = 30 * 86_400_000
+const WANTED = 'wanted'
 
-/** @typedef {import('../harness/workers.mjs').Worker} Worker */
-/** @typedef {{ processes: number, locks: number, waiters: number, ttlMs: number, windowMs: number }} Effort */
-
-/** @param {import('./index.mjs').Bench} bench */
+/** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
   const effort = EFFORT[bench.effort]
-  const held = await measureHeld(bench, effort)
-  const waiting = await measureWaiting(bench, effort)
-  const measured = Object.entries({ 'locks held': held, 'claims that wait': waiting })
-  const rows = measured.map(([what, one]) => {
-    return [what, one.count, one.redisBytes, one.callsPerSecond, one.serverCpuPercent, one.perCore]
-  })
-  return {
-    tables: [
-      {
-        title: `${effort.processes} processes with leases of ${effort.ttlMs / 1_000} s, which they renew. ${WAITERS_EACH} claims wait for each name.`,
-        columns: [
-          '',
-          'measured with',
-          'bytes of Redis each',
-          'calls/s',
-          'server CPU %',
-          `one core carries, with leases of ${TTL_MS / 1_000} s`,
-        ],
-        rows,
-      },
-    ],
-    figures: [{ what: `${held.count.toLocaleString('en')} locks held: lost`, measured: held.lost, limit: 0, unit: '' }],
-    numbers: { ...effort, held, waiting },
+  const { heldRequests, waitingRequests } = await measureSingle(bench, effort)
+  const { cyclesPerSecond, heldPercent, waitingPercent } = await measure(bench, effort)
+  const cells = {
+    [`cycles a second, until ${cpus().length} cores are busy`]: cyclesPerSecond,
+    [`${effort.locks} locks held: % of a core`]: heldPercent,
+    [`${effort.waiters} claims that wait: % of a core`]: waitingPercent,
+    'a month of one lock held: requests': heldRequests,
+    'of one claim that waits: requests': waitingRequests,
   }
+  const title = `${effort.processes} processes, with leases of ${TTL_MS / 1_000} s. % of a core: of store and processes together.`
+  return [{ title, columns: Object.keys(cells), rows: [Object.values(cells)] }]
 }
 
 /**
- * @param {import('./index.mjs').Bench} bench
- * @param {Effort} effort
+ * @param {import('../main.mjs').Bench} bench
+ * @param {typeof EFFORT.full} effort
  */
-async function measureHeld({ server, startWorkers }, { processes, locks, ttlMs, windowMs }) {
-  const workers = await startWorkers(new Array(processes).fill({ url: server.url }))
-  await callAll(workers, 'warmUp')
-  const redis = await BareRedis.connect({ port: server.port })
-  const before = await usedRedisBytes(redis)
-  const count = locks / processes
-  await callAll(workers, 'hold', { count, ttlMs })
-  const redisBytes = ((await usedRedisBytes(redis)) - before) / locks
-  const spent = await watch(server, windowMs)
-  const lost = (await callAll(workers, 'lost')).reduce((sum, one) => sum + one, 0)
-  redis.close()
-  await stopAll(workers)
-  // With the usual lease each is renewed more often, or more seldom.
-  const perCore = (locks / spent.serverCpuPercent) * 100 * (TTL_MS / ttlMs)
-  return { count: locks, redisBytes, ...spent, perCore, lost }
+async function measure(bench, { processes, locks, waiters, warmUpMs, busyMs, windowMs }) {
+  const workers = await bench.startWorkers(new Array(processes).fill(ours(bench)))
+  await callAll(workers, 'fly', warmUpMs)
+  /** @type {import('../harness/flight.mjs').Flight[]} */
+  const flights = await callAll(workers, 'fly', busyMs)
+  const cyclesPerSecond = flights.reduce((sum, { cycles, tookMs }) => sum + cycles / (tookMs / 1_000), 0)
+
+  await Promise.all(workers.map((worker, i) => worker.call('hold', { prefix: `held ${i}`, count: locks / processes })))
+  const heldPercent = await busyPercent(windowMs)
+  await callAll(workers, 'release')
+
+  const [holder, ...others] = /** @type {[typeof workers[0], ...typeof workers]} */ (workers)
+  await holder.call('hold', { prefix: WANTED, count: waiters })
+  await Promise.all(others.map((other, first) => other.call('wait', { first, step: others.length, count: waiters })))
+  const waitingPercent = await busyPercent(windowMs)
+  await stopAll(others)
+  await holder.stop()
+  return { cyclesPerSecond, heldPercent, waitingPercent }
 }
 
 /**
- * For names that another process holds.
+ * One lock that is held, and then one claim that waits for it, each in a process of its own.
  *
- * @param {import('./index.mjs').Bench} bench
- * @param {Effort} effort
+ * @param {import('../main.mjs').Bench} bench
+ * @param {typeof EFFORT.full} effort
  */
-async function measureWaiting({ startServer, startWorkers }, { processes, waiters: count, windowMs }) {
-  const server = await startServer()
-  const setups = new Array(processes + 1).fill({ url: server.url })
-  const [holder, ...waiters] = /** @type {[Worker, ...Worker[]]} */ (await startWorkers(setups))
-  await callAll([holder, ...waiters], 'warmUp')
-  const names = count / WAITERS_EACH
-  await holder.call('hold', { count: names })
-  const redis = await BareRedis.connect({ port: server.port })
-  const before = await usedRedisBytes(redis)
-  await callAll(waiters, 'wait', { names, count: count / processes })
-  const redisBytes = ((await usedRedisBytes(redis)) - before) / count
-  const spent = await watch(server, windowMs)
-  redis.close()
-  await stopAll([...waiters, holder])
-  await server.stop()
-  return { count, redisBytes, ...spent, perCore: (count / spent.serverCpuPercent) * 100 }
+async function measureSingle(bench, { singleMs }) {
+  const workers = await bench.startWorkers([ours(bench), ours(bench)])
+  const [holder, other] = /** @type {[typeof workers[0], typeof workers[0]]} */ (workers)
+  const meter = await bench.store.meter(() => callAll(workers, 'probe'))
+  const perMonth = async () => {
+    const startedMs = sharedNowMs()
+    const { requests } = await metered(meter, () => delay(singleMs, {}))
+    return (requests / (sharedNowMs() - startedMs)) * MONTH_MS
+  }
+  await holder.call('hold', { prefix: WANTED, count: 1 })
+  const heldRequests = await perMonth()
+  await other.call('wait', { first: 0, step: 1, count: 1 })
+  const waitingRequests = (await perMonth()) - heldRequests
+  await other.stop()
+  await holder.stop()
+  return { heldRequests, waitingRequests }
 }
 
 /**
- * @param {import('../../scripts/redis-server.mjs').RedisServer} server
+ * How much of a core the machine was busy, with whatever ran on it.
+ *
  * @param {number} windowMs
  */
-async function watch(server, windowMs) {
-  const traffic = await Traffic.open(server)
-  const before = await traffic.look()
-  const startedMs = sharedNowMs()
+async function busyPercent(windowMs) {
+  const busyMs = () => cpus().reduce((sum, { times }) => sum + times.user + times.sys + times.nice + times.irq, 0)
+  const [startedMs, before] = [sharedNowMs(), busyMs()]
   await delay(windowMs)
-  const { byName, serverCpuMs } = await traffic.since(before)
-  const tookMs = sharedNowMs() - startedMs
-  traffic.close()
-  const calls = SCRIPT_CALLS.reduce((sum, of) => sum + (byName[of] ?? 0), 0)
-  return { callsPerSecond: calls / (tookMs / 1_000), serverCpuPercent: (serverCpuMs / tookMs) * 100, byName }
+  return ((busyMs() - before) / (sharedNowMs() - startedMs)) * 100
 }
 
-/** @param {{ url: string }} setup */
-export async function makeWorker({ url }) {
-  const locker = await connect(ID, url)
+/** @param {import('../contenders/index.mjs').Contender} contender */
+export async function makeWorker(contender) {
+  const locker = await connect(contender)
   /** @type {import('../contenders/index.mjs').Held[]} */
   let held = []
   return {
-    async warmUp() {
-      await releaseMany(await acquireMany(locker, `warm-up of ${process.pid}`, 100))
+    /** Holds a lock and waits for it, so that the meter sees the commands of both. */
+    async probe() {
+      const name = `probe ${process.pid}`
+      const first = await locker.acquire(name)
+      const second = locker.acquire(name)
+      while ((await locker.waiting?.(name)) === 0) await delay(POLL_MS)
+      await first.release()
+      await (await second).release()
     },
-    /** @param {{ count: number, ttlMs?: number }} locks those with a lease of their own are renewed, and have names that no other process wants */
-    async hold({ count, ttlMs }) {
-      held = await acquireMany(locker, ttlMs === undefined ? 'name' : `name of ${process.pid}`, count, ttlMs)
+    fly: (/** @type {number} */ durationMs) => fly(locker, `busy ${process.pid}`, IN_FLIGHT, durationMs),
+    /** @param {{ prefix: string, count: number }} locks */
+    async hold({ prefix, count }) {
+      held = await acquireMany(locker, prefix, count, TTL_MS)
     },
-    lost: () => held.filter(({ state }) => state === 'lost').length,
+    release: () => releaseMany(held),
     /**
-     * Resolves when the server knows that all of them wait. So many claims at once would not be answered in time, and ask again.
+     * Resolves when all of them wait. Each claim is for another name: those of one process that want the same ask together.
      *
-     * @param {{ names: number, count: number }} claims nobody lets go of them; when the process ends, the claims have not failed
+     * @param {{ first: number, step: number, count: number }} which of the wanted names
      */
-    async wait({ names, count }) {
-      for (let i = 0; i < count; i++) {
-        const of = nameOf('name', i % names)
-        locker.acquire(of).catch(() => {})
-        if ((i + 1) % AT_ONCE === 0 || i + 1 === count) while ((await locker.waiting?.(of)) === 0) await delay(POLL_MS)
+    async wait({ first, step, count }) {
+      let last = ''
+      for (let i = first; i < count; i += step) {
+        last = nameOf(WANTED, i)
+        locker.acquire(last).catch(() => {})
       }
+      while ((await locker.waiting?.(last)) === 0) await delay(POLL_MS)
     },
-    // Everything ends with the process.
-    close: () => {},
+    close: () => locker.close(),
   }
 }

@@ -1,56 +1,26 @@
 // @ts-check
-/** What it costs the server that many wait for a name that nobody releases. */
-import { contenders } from '../contenders/index.mjs'
+/** What many waiters cost while one name stays held. */
+import { thoseThatWait } from '../contenders/index.mjs'
 import { DRAIN_MS, watchIdle } from '../harness/idle.mjs'
-import { NONE } from '../harness/table.mjs'
 
 export { makeWorker } from '../harness/idle.mjs'
 
-export const name = 'idle-waiters'
-export const title = 'Waiters on a name that stays held'
-
-const CONTENDERS = ['halocksmith', 'halocksmith-ioredis', 'redlock', 'redlock-tuned', 'redis-semaphore', 'redis-semaphore-tuned']
-CONTENDERS.push('simple-redis-mutex', 'redlock-universal', 'verrou')
-/** Those that have a figure, and what is said of it. */
-const OURS = { halocksmith: '', 'halocksmith-ioredis': ', on ioredis' }
-const LIMIT = 6
+/** These send something only every ten seconds, so they are watched for longer. */
+const QUIET = ['halocksmith', 'halocksmith-ioredis', 'simple-redis-mutex']
 const EFFORT = {
-  // A lease of 30 s is renewed every 10 s. Those that ask again and again need not be watched for so long.
-  full: { processes: 8, waiters: 1_000, windowMs: 22_000, othersWindowMs: 3_000, ids: CONTENDERS },
-  quick: { processes: 8, waiters: 1_000, windowMs: 1_500, othersWindowMs: 500, ids: CONTENDERS.slice(0, 1) },
-  tiny: { processes: 2, waiters: 40, windowMs: 100, othersWindowMs: 100, ids: CONTENDERS.slice(0, 1) },
+  full: { processes: 8, waiters: 1_000, quietMs: 22_000, pollingMs: 3_000 },
+  tiny: { processes: 1, waiters: 4, quietMs: 50, pollingMs: 50 },
 }
-/** Those that do something once in ten seconds only, if at all. */
-const SELDOM = ['halocksmith', 'halocksmith-ioredis', 'simple-redis-mutex']
 
-/** @param {import('./index.mjs').Bench} bench */
+/** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
-  const { processes, waiters, windowMs, othersWindowMs, ids } = EFFORT[bench.effort]
-  const { present, notes } = await contenders(ids)
-  /** @type {(import('../contenders/index.mjs').Contender & Awaited<ReturnType<typeof watchIdle>>)[]} */
-  const measured = []
-  for (const contender of present) {
-    const crowd = { processes, waiters, windowMs: SELDOM.includes(contender.id) ? windowMs : othersWindowMs }
-    measured.push({ ...contender, ...(await watchIdle(bench, contender, crowd)) })
+  const { processes, waiters, quietMs, pollingMs } = EFFORT[bench.effort]
+  const rows = []
+  for (const contender of thoseThatWait(bench)) {
+    const windowMs = QUIET.includes(contender.id) ? quietMs : pollingMs
+    const idle = await watchIdle(bench, contender, { processes, waiters, queued: processes, windowMs })
+    rows.push([contender.title, idle.requestsPerSecond, idle.clientCpuPercent, idle.drainedMs ?? Number.NaN])
   }
-  const rows = measured.map((one) => {
-    const { windowS, sentPerSecond, insidePerSecond, errorsPerSecond, serverCpuPercent, clientCpuPercent, drainedMs, jain } = one
-    const drained = drainedMs ?? NONE
-    return [one.title, windowS, sentPerSecond, insidePerSecond, errorsPerSecond, serverCpuPercent, clientCpuPercent, drained, jain]
-  })
-  const columns = ['', 'seconds', 'commands/s', 'inside scripts, /s', 'errors/s', 'server CPU %', 'client CPU %']
-  columns.push('ms from the release until all had it', 'Jain index then')
-  const many = waiters.toLocaleString('en')
-  const what = `${many} waiters on one held name, all commands`
-  const figures = Object.entries(OURS).flatMap(([id, how]) => {
-    const one = measured.find((other) => other.id === id)
-    return one === undefined ? [] : [{ what: what + how, measured: one.sentPerSecond, limit: LIMIT, unit: 'a second' }]
-  })
-  const explained = `${many} waiters in ${processes} processes; the renewals of the holder included. \`-\`: not all had it after ${DRAIN_MS / 1_000} s.`
-  return {
-    tables: [{ title: explained, columns, rows }],
-    figures,
-    notes,
-    numbers: { waiters, contenders: measured },
-  }
+  const title = `${waiters} waiters in ${processes} processes. \`-\`: not all had the lock after ${DRAIN_MS} ms.`
+  return [{ title, columns: ['', 'requests/s', 'client CPU %', 'ms from the release until all had it'], rows }]
 }

@@ -1,0 +1,150 @@
+// @ts-check
+/** The three stores behind one interface. Servers are started on loopback. */
+import { mkdtemp, rm } from 'node:fs/promises'
+import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { Postgres } from '../../scripts/postgres-server.mjs'
+import { startRedis } from '../../scripts/redis-server.mjs'
+
+/**
+ * Reads what the server has done so far: commands or statements that clients sent, and the time that it took to execute them.
+ *
+ * @typedef {() => Promise<{ requests: number, executingUs: number }>} Meter
+ */
+
+/**
+ * @typedef {object} Store
+ * @property {string} name
+ * @property {string} version
+ * @property {readonly number[]} pids of its server
+ * @property {(id: string) => Promise<string>} place the URL for a contender; call it once for each
+ * @property {(exercise: () => Promise<unknown>) => Promise<Meter>} meter `exercise` does once what will be measured
+ * @property {() => Promise<void>} stop
+ */
+
+export const STORES = ['file', 'postgres', 'redis']
+
+/**
+ * @param {string} name
+ * @param {{ fsync: boolean }} options of PostgreSQL
+ * @returns {Promise<Store>}
+ */
+export function startStore(name, { fsync }) {
+  if (name === 'file') return fileStore()
+  return name === 'postgres' ? postgresStore(fsync) : redisStore()
+}
+
+/**
+ * Runs `work`, and adds to its result what the server did meanwhile.
+ *
+ * @template {object} Result
+ * @param {Meter} meter
+ * @param {() => Promise<Result>} work
+ */
+export async function metered(meter, work) {
+  const before = await meter()
+  const result = await work()
+  const after = await meter()
+  return { ...result, requests: after.requests - before.requests, executingUs: after.executingUs - before.executingUs }
+}
+
+/** @returns {Promise<Store>} */
+async function fileStore() {
+  const folder = await mkdtemp(join(tmpdir(), 'halocksmith-bench-'))
+  return {
+    name: 'file',
+    version: process.versions.sqlite ? `SQLite ${process.versions.sqlite}` : '@photostructure/sqlite',
+    pids: [],
+    place: async (id) => `file:${join(folder, id)}`,
+    async meter(exercise) {
+      await exercise()
+      return async () => ({ requests: 0, executingUs: 0 })
+    },
+    stop: () => rm(folder, { recursive: true, force: true }),
+  }
+}
+
+/**
+ * @param {boolean} fsync
+ * @returns {Promise<Store>}
+ */
+async function postgresStore(fsync) {
+  // The `queue` workload has 1,000 locksmiths, each with a connection.
+  const settings = { fsync: fsync ? 'on' : 'off', max_connections: 1_100, shared_preload_libraries: 'pg_stat_statements' }
+  const server = await new Postgres(settings).create()
+  const admin = await server.connect()
+  await admin.query('CREATE EXTENSION pg_stat_statements')
+  const totals = `SELECT coalesce(sum(calls), 0)::float8 AS requests, coalesce(sum(total_exec_time), 0) * 1000 AS "executingUs"
+    FROM pg_stat_statements JOIN pg_database ON pg_database.oid = dbid WHERE datname <> 'postgres' AND toplevel`
+  return {
+    name: 'postgres',
+    version: `PostgreSQL ${(await admin.query('SHOW server_version')).rows[0].server_version}, fsync ${settings.fsync}`,
+    pids: [/** @type {number} */ (server.pid)],
+    async place(id) {
+      await admin.query(`CREATE DATABASE "${id}"`)
+      return server.url({ database: id })
+    },
+    async meter(exercise) {
+      await exercise()
+      return async () => (await admin.query(totals)).rows[0]
+    },
+    stop: () => admin.end().finally(() => server.dispose()),
+  }
+}
+
+/** @returns {Promise<Store>} */
+async function redisStore() {
+  const server = await startRedis()
+  const info = await server.command('INFO', 'server')
+  const [, program, version] = /(valkey)_version:(\S+)/.exec(info) ?? /(redis)_version:(\S+)/.exec(info) ?? []
+  return {
+    name: 'redis',
+    version: `${program}-server ${version}`,
+    pids: [server.pid],
+    place: async () => server.url,
+    async meter(exercise) {
+      // `INFO commandstats` also counts the commands that scripts call, and the meter's own.
+      const uncounted = new Set(['info', ...(await commandsInScripts(server, exercise))])
+      return async () => {
+        const stats = [...(await server.command('INFO', 'commandstats')).matchAll(/^cmdstat_(\S+?):calls=(\d+),usec=(\d+)/gm)]
+        const sum = (/** @type {number} */ group) => stats.reduce((all, one) => all + (uncounted.has(one[1]) ? 0 : Number(one[group])), 0)
+        return { requests: sum(2), executingUs: sum(3) }
+      }
+    },
+    stop: () => server.stop(),
+  }
+}
+
+/**
+ * Finds the commands that scripts call, by MONITOR. That slows the server down, so `exercise` must not be measured.
+ *
+ * @param {import('../../scripts/redis-server.mjs').RedisServer} server
+ * @param {() => Promise<unknown>} exercise
+ * @throws Error when clients and scripts use the same command, so that its calls can't be told apart
+ */
+async function commandsInScripts(server, exercise) {
+  const endMark = 'end of the exercise'
+  const monitor = connect({ port: server.port, host: server.host })
+  const lines = createInterface({ input: monitor })[Symbol.asyncIterator]()
+  /** @type {[Set<string>, Set<string>]} */
+  const [inside, sent] = [new Set(), new Set()]
+  const read = async () => {
+    for await (const line of lines) {
+      if (line.includes(endMark)) return
+      const [, origin, name] = /^\+[\d.]+ \[\d+ ([^\]]+)\] "([^"]+)"/.exec(line) ?? []
+      if (name !== undefined) (origin === 'lua' ? inside : sent).add(name.toLowerCase())
+    }
+  }
+  try {
+    monitor.write('MONITOR\r\n')
+    await lines.next()
+    await Promise.all([read(), exercise().then(() => server.command('ECHO', endMark))])
+  } finally {
+    monitor.destroy()
+  }
+  sent.delete('info')
+  for (const name of inside) if (sent.has(name)) throw new Error(`Both clients and scripts send ${name}, so it can't be counted`)
+  return inside
+}
