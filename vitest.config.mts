@@ -1,8 +1,10 @@
 import { defineConfig } from 'vitest/config'
+import { requireAsImport } from './scripts/require-as-import.mjs'
 
 /** A project for the tests in these folders of `test/`. CONTRIBUTING.md says which command runs which. */
 function project(name: string, folders: string, options: object = {}) {
   return {
+    plugins: [requireAsImport],
     test: {
       name,
       include: [`test/${folders}/**/*.test.ts`],

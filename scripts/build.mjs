@@ -1,6 +1,5 @@
 // @ts-check
-// Builds dist/: the modules of Lua scripts and of the dashboard's page, CommonJS code and types (tsc), which modules load others at their
-// first use, Node's own modules without `require`, then the ES module facades.
+// Builds dist/: the modules of Lua scripts and of the dashboard's page, types (tsc), CommonJS code (rolldown), then the ES module facades.
 //
 //   node scripts/build.mjs [--quiet]
 //
@@ -19,11 +18,9 @@ import { fileURLToPath } from 'node:url'
 import { writeFacades } from './facades.mjs'
 import { writeScripts } from './generate-lua.mjs'
 import { writePage } from './generate-page.mjs'
-import { joinModules } from './join.mjs'
-import { loadLater } from './later.mjs'
 
-/** What dist/ is made of, beside src/; package.json also says by which version of the compiler. */
-const SETTINGS = ['package.json', 'tsconfig.json', 'scripts/build.mjs', 'scripts/facades.mjs', 'scripts/join.mjs', 'scripts/later.mjs']
+/** What dist/ is made of, beside src/; package.json also says by which versions of the tools. */
+const SETTINGS = ['package.json', 'tsconfig.json', 'scripts/build.mjs', 'scripts/bundle.mjs', 'scripts/facades.mjs']
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const dist = join(root, 'dist')
@@ -41,19 +38,19 @@ if (existsSync(main) && existsSync(note) && readFileSync(note, 'utf8') === diges
   utimesSync(main, new Date(), new Date())
   say('dist/ is up to date')
 } else {
-  build()
+  await build()
   say(`built dist/ in ${((performance.now() - startedMs) / 1000).toFixed(1)} s`)
 }
 
-function build() {
+async function build() {
   const work = join(root, `dist.${process.pid}`)
   process.on('exit', () => rmSync(work, { recursive: true, force: true }))
-  const { status } = spawnSync(process.execPath, [compiler(), '-p', root, '--outDir', work], { stdio: 'inherit' })
+  const { status } = spawnSync(process.execPath, [compiler(), '-p', root, '--outDir', work, '--emitDeclarationOnly'], { stdio: 'inherit' })
   if (status !== 0) process.exit(status ?? 1)
 
-  loadLater(work)
-  keepOutRequire(work)
-  joinModules(work)
+  // Imported only now, so that `compiler` can explain missing development dependencies.
+  const { bundle } = await import('./bundle.mjs')
+  await bundle(root, work)
   writeFacades(root, work)
   const old = `${work}.old`
   rmSync(note, { force: true })
@@ -61,20 +58,6 @@ function build() {
   renameSync(work, dist)
   writeFileSync(note, digest)
   rmSync(old, { recursive: true, force: true })
-}
-
-/**
- * Has Node's own modules taken by a function that ES modules have too: a bundler that makes one of the package leaves `require("node:net")` as it is, and the
- * bundle would not start.
- *
- * @param {string} work
- */
-function keepOutRequire(work) {
-  for (const path of readdirSync(work, { recursive: true, encoding: 'utf8' })) {
-    if (!path.endsWith('.js')) continue
-    const file = join(work, path)
-    writeFileSync(file, readFileSync(file, 'utf8').replace(/\brequire\("(node:[\w/]+)"\)/g, 'process.getBuiltinModule("$1")'))
-  }
 }
 
 /** Where Node finds it, which in a workspace is further up. */

@@ -1,13 +1,13 @@
 // @ts-check
 // Writes what makes one CommonJS implementation importable in every way, with the right types (docs/internals/decisions.md).
 //
-// tsc has written for each entry point, say fence/index: index.js (CommonJS) and index.d.ts, which compilers read as CommonJS too.
+// Each entry point, say fence/index, already has index.js (CommonJS) and index.d.ts, which compilers read as CommonJS too.
 // - index.mjs, index.d.mts: the same exports as an ES module
 // - main.cjs, main.d.cts, for the package itself: require('halocksmith') is the default export, with all others as its properties
 //
 // The entry points are those of package.json, their exports those of the compiled modules: nothing here has to be kept in step by hand.
 
-import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 
@@ -17,7 +17,7 @@ const NOTE = '// Written by scripts/facades.mjs.\n'
 
 /**
  * @param {string} root the package
- * @param {string} dist where tsc has written to
+ * @param {string} dist the folder with the code and the types
  */
 export function writeFacades(root, dist) {
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
@@ -29,8 +29,6 @@ export function writeFacades(root, dist) {
     const undeclared = values.filter((name) => !declared.has(name))
     if (undeclared.length > 0) throw new Error(`${module}: exported, but not in its types: ${undeclared.join(', ')}`)
     declared.delete('default')
-    // Runtimes find the named exports of a CommonJS file by parsing it, and Deno does not follow a joined module. This line never runs.
-    appendFileSync(join(dist, `${module}.js`), `0 && (module.exports = { ${values.join(', ')} })\n`)
     const files = entry === '.' ? mainFacade(values, [...declared]) : esmFacade(module, values)
     for (const [file, text] of Object.entries(files)) writeFileSync(join(dist, file), NOTE + text)
   }

@@ -5,7 +5,8 @@
 
 import { resolve } from 'node:path'
 import { runnerImport } from 'vite'
+import { requireAsImport } from './require-as-import.mjs'
 
 // The program sees its own arguments only.
 const [file = ''] = process.argv.splice(2, 1)
-await runnerImport(resolve(file), { configFile: false, logLevel: 'warn' })
+await runnerImport(resolve(file), { configFile: false, logLevel: 'warn', plugins: [requireAsImport] })

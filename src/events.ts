@@ -2,7 +2,9 @@
 
 import { type Channel, channel, subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { LockOptionError } from './errors.js'
-import { shownId } from './util/claim-id.js'
+import { lazy } from './util/lazy.js'
+
+const claimIds = lazy((): typeof import('./util/claim-id.js') => require('./util/claim-id.js'))
 
 interface OfClaim {
   /** The lock's name. */
@@ -98,7 +100,7 @@ export function isObserved(event: LockEventName): boolean {
  */
 export function publish<K extends LockEventName>(event: K, message: LockEvents[K]): void {
   if (!channels[event].hasSubscribers) return
-  channels[event].publish('id' in message ? { ...message, id: shownId(message.id) } : message)
+  channels[event].publish('id' in message ? { ...message, id: claimIds().shownId(message.id) } : message)
 }
 
 /**

@@ -4,10 +4,14 @@
  * `require('halocksmith')` is the factory of the v2 API, with all other exports as properties. `import` has it as the default export too.
  */
 
-// Loaded at once, because it keeps Node's timers as they are now. Most other files are loaded when they are first used.
+// Loaded at once, because it keeps Node's timers as they are now.
 import './util/node.js'
+import type { CloseOptions, Locksmith } from './locksmith/locksmith.js'
+import type { LocksmithOptions } from './options/locksmith.js'
 import type { NodeAddress } from './store/redis/options/servers.js'
-import { type HalocksmithOptions, type LockFunction, makeLockFunction } from './v2/lock-function.js'
+import { lazy, preloadInJest } from './util/lazy.js'
+import type { HalocksmithOptions, LockFunction } from './v2/lock-function.js'
+import type { GivenOptions } from './v2/options.js'
 
 export {
   isLockError,
@@ -29,14 +33,28 @@ export type { Mutex } from './locks/mutex.js'
 export type { ReadWriteLock } from './locks/read-write-lock.js'
 export type { CriticalSection } from './locks/recipe.js'
 export type { Semaphore, SemaphoreOptions } from './locks/semaphore.js'
-export { type CloseOptions, createLocksmith, type Locksmith, type QueryFilter } from './locksmith/locksmith.js'
+export type { CloseOptions, Locksmith, QueryFilter } from './locksmith/locksmith.js'
 export type { WebLock, WebLockCallback, WebLockInfo, WebLockManager, WebLockMode, WebLockOptions } from './locksmith/web-locks.js'
 export type { AcquireOptions } from './options/acquire.js'
 export type { LocksmithOptions } from './options/locksmith.js'
 export type { OnceOptions } from './options/once.js'
 export type { NodeAddress } from './store/redis/options/servers.js'
 export type { LockStore } from './store/store.js'
-export { HALocksmith, type HalocksmithOptions, type LockCallback, type LockFunction, type Release } from './v2/lock-function.js'
+export type { HalocksmithOptions, LockCallback, LockFunction, Release } from './v2/lock-function.js'
+
+const core = lazy((): typeof import('./locksmith/locksmith.js') => require('./locksmith/locksmith.js'))
+const v2 = lazy((): typeof import('./v2/lock-function.js') => require('./v2/lock-function.js'))
+preloadInJest()
+
+/**
+ * Makes a locksmith, which connects at its first use. A waiting claim keeps the process alive; a held lock does not.
+ *
+ * @throws LockOptionError an option is wrong or unknown, or can't be combined with another
+ */
+export function createLocksmith(options?: LocksmithOptions): Locksmith
+export function createLocksmith(options?: LocksmithOptions, second?: unknown): Locksmith {
+  return core().createLocksmith(options, second)
+}
 
 /**
  * Makes a lock function of the v2 API: `lock([key], (err, release) => …)`, which returns a promise if there is no callback. See {@link LockFunction}.
@@ -44,5 +62,30 @@ export { HALocksmith, type HalocksmithOptions, type LockCallback, type LockFunct
  * @throws LockOptionError an option is wrong
  */
 export default function halocksmith(options?: HalocksmithOptions | string | number | readonly NodeAddress[]): LockFunction {
-  return makeLockFunction(options)
+  return v2().makeLockFunction(options)
+}
+
+/** The class of halocksmith 2: an object whose `lock` is the lock function. */
+export class HALocksmith {
+  /** Locks a key. See {@link LockFunction}. */
+  readonly lock: LockFunction
+
+  /**
+   * Takes the same options as `halocksmith()`.
+   *
+   * @throws LockOptionError an option is wrong
+   */
+  constructor(options?: GivenOptions) {
+    this.lock = v2().makeLockFunction(options)
+  }
+
+  /** As `lock.locksmith`. */
+  get locksmith(): Locksmith {
+    return this.lock.locksmith
+  }
+
+  /** As `lock.close()`. */
+  close(options?: CloseOptions): Promise<void> {
+    return this.lock.close(options)
+  }
 }

@@ -124,7 +124,7 @@ export class Guardian {
       return
     }
     // Detached, so that it gets no signal that is sent to the command's group.
-    const args = [this.mark, String(Math.ceil(graceMs / 1_000)), process.execPath, join(__dirname, 'stand-in.js')]
+    const args = [this.mark, String(Math.ceil(graceMs / 1_000)), process.execPath, join(__dirname, '../cli/stand-in.js')]
     const shell: ChildProcess = spawn('/bin/sh', ['-c', SCRIPT, 'halocksmith', ...args], {
       stdio: ['pipe', 'pipe', 'ignore'],
       detached: true,

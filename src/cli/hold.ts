@@ -38,7 +38,7 @@ export async function hold(_: Locksmith, parsed: Parsed, options: LocksmithOptio
   if (!sendSignal(pid, 0)) say(`process ${pid} belongs to another user, and can't be ended: it would go on if the lock were lost`)
   // Detached, so that it gets no signal that is meant for the script. It has no input or output of the script, so that nobody who reads
   // them waits for it.
-  const keeper = spawn(process.execPath, [join(__dirname, 'keeper.js'), plan.name], {
+  const keeper = spawn(process.execPath, [join(__dirname, '../cli/keeper.js'), plan.name], {
     detached: true,
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
   })

@@ -1,6 +1,137 @@
-/** The program in the background that `halocksmith hold` starts. */
+/** Keeps the lock of `halocksmith hold` until a script has ended, and ends the script if the lock is lost. */
 
-import { useCompiled } from './compiled.js'
+import { closeSync, constants, openSync } from 'node:fs'
+import { hostname } from 'node:os'
+import type { LockTimeoutError } from '../errors.js'
+import { onLockEvent } from '../events.js'
+import type { HeldLock } from '../locks/held-lock.js'
+import { createLocksmith, type Locksmith } from '../locksmith/locksmith.js'
+import { AbortController, setTimeout } from '../util/node.js'
+import { busy, tellWait } from './busy.js'
+import { EXIT } from './exit-codes.js'
+import { Guardian } from './guardian.js'
+import type { HoldAnswer, HoldTask } from './hold.js'
+import { Renewal } from './lease.js'
+import { mute, tellWarnings } from './notices.js'
+import { folderFor, passOn, releasePassed } from './passed-on.js'
+import type { HoldPlan } from './plan.js'
+import { Script } from './script.js'
+import { isTerminal, say } from './terminal.js'
+import { tellGrants } from './verbose.js'
+import { FOR_COMMANDS } from './witness.js'
 
-useCompiled('keeper')
-void import('./keeping.js')
+/** How often to look whether the script still runs. The next holder enters so much later at most. */
+const LOOK_EVERY_MS = 100
+
+const pause = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS))
+const answer = (message: HoldAnswer): Promise<void> =>
+  new Promise((resolve) => process.send?.(message, undefined, undefined, () => resolve()))
+
+async function keep({ plan, lease, pid, options, isVerbose }: HoldTask): Promise<void> {
+  const script = new Script(pid)
+  const locksmith = createLocksmith(options)
+  if (isVerbose) tellGrants()
+  onLockEvent('halocksmith:waiting', () => void tellWait(locksmith, plan.name))
+  try {
+    if (await hasIt(locksmith, plan, pid)) return await answer({ outcome: { code: EXIT.done } })
+    const claim = { ttlMs: lease.leaseMs, metadata: { script: String(pid) }, ...(plan.waitMs !== undefined && { waitMs: plan.waitMs }) }
+    const lock = await acquire(locksmith, plan, { ...claim, signal: unlessLeft(script) })
+    const folder = folderFor(options, locksmith)
+    const passed = folder && (await passOn(lock, folder))
+    const renewal = new Renewal(lock, lease)
+    if (!(await renewal.begin())) return await answer({ outcome: { code: EXIT.lost, message: (lock.signal.reason as Error).message } })
+    // The guardian comes before the script goes on, because this process can be killed at any moment.
+    const guardian = new Guardian(plan.graceMs, undefined, passed)
+    guardian.watch(pid)
+    if (await isTaken()) await stay(lock, renewal, guardian, script)
+    else guardian.dismiss()
+    renewal.end()
+    await releasePassed(lock)
+  } catch (error) {
+    await answer(failureOf(error, plan))
+  } finally {
+    await locksmith.close()
+    if (process.connected) process.disconnect()
+  }
+}
+
+/** Whether the script has the lock already. As with `flock`, it may ask for it again; otherwise it would wait for itself for ever. */
+async function hasIt(locksmith: Locksmith, { name, mode }: HoldPlan, pid: number): Promise<boolean> {
+  const { held } = await locksmith.query({ name }).catch(() => ({ held: [] }))
+  const own = held.filter(({ host, metadata }) => host === hostname() && metadata?.script === String(pid))
+  return own.some((one) => one.mode === 'exclusive' || mode !== 'alone')
+}
+
+function acquire(locksmith: Locksmith, { name, mode, slots }: HoldPlan, claim: object): Promise<HeldLock> {
+  if (mode === 'slots') return locksmith.semaphore(name, slots).acquire(claim)
+  return mode === 'shared' ? locksmith.readWriteLock(name).read.acquire(claim) : locksmith.acquire(name, claim)
+}
+
+/** Returns a signal that aborts when nobody waits for the lock any more. */
+function unlessLeft(script: Script): AbortSignal {
+  const leaving = new AbortController()
+  process.once('disconnect', () => leaving.abort())
+  const look = async (): Promise<void> => {
+    while (process.connected && script.isRunning) await pause()
+    leaving.abort()
+  }
+  void look()
+  return leaving.signal
+}
+
+/** Tells the script that it has the lock. Resolves to whether it has heard that. */
+function isTaken(): Promise<boolean> {
+  return new Promise((resolve) => {
+    process.once('message', () => resolve(true)).once('disconnect', () => resolve(false))
+    void answer({ outcome: { code: EXIT.done } })
+  })
+}
+
+/** Keeps the lock until the script has ended, and what it was running. If the lock is lost, ends them. */
+async function stay(lock: HeldLock, renewal: Renewal, guardian: Guardian, script: Script): Promise<void> {
+  errorsTo('/dev/null')
+  let loss: string | undefined
+  lock.signal.addEventListener('abort', () => {
+    loss ??= (lock.signal.reason as Error).message
+  })
+  void renewal.keep().then((isFailing) => {
+    if (isFailing) loss ??= `the lock ${JSON.stringify(lock.name)} can't be renewed, and would be lost soon`
+  })
+  while (loss === undefined && script.isRunning) await pause()
+  for (let { left } = script; loss === undefined && left.length > 0; { left } = script) {
+    guardian.watch(...left)
+    await pause()
+  }
+  if (loss === undefined) return guardian.dismiss()
+  mute('LOCK_LOST')
+  errorsTo(`/proc/${script.pid}/fd/2`)
+  say(`ending the script: ${loss}`)
+  errorsTo('/dev/null')
+  await guardian.stop()
+}
+
+/**
+ * Sends our errors elsewhere. As long as we have the file of the script's errors open, whoever reads it waits for us. The new file gets the
+ * number 2, because that is the lowest one that is free.
+ */
+function errorsTo(path: string): void {
+  closeSync(2)
+  try {
+    openSync(path, constants.O_WRONLY | constants.O_APPEND | constants.O_NONBLOCK | constants.O_NOCTTY)
+  } catch {
+    openSync('/dev/null', 'w')
+  }
+}
+
+function failureOf(error: unknown, plan: HoldPlan): HoldAnswer {
+  const { code, option, message } = error as LockTimeoutError & { option?: string }
+  return code === 'LOCK_TIMEOUT' ? { outcome: busy(plan, error as LockTimeoutError) } : { error: { code, option, message } }
+}
+
+// systemd, for example, sends SIGTERM to all processes at once. The script may take its time then, and needs the lock until it has ended.
+for (const signal of FOR_COMMANDS) process.on(signal, () => {})
+process.removeAllListeners('warning')
+// Cron would mail each warning that a script waits.
+if (!isTerminal(2)) mute('WAITING')
+tellWarnings()
+process.once('message', (task) => void keep(task as HoldTask))

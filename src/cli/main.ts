@@ -1,12 +1,10 @@
 #!/usr/bin/env node
-/** Where the command line begins. This file loads little, because only what is loaded after `useCompiled` comes from the cache. */
+/** The entry point of the command line. It loads the rest only after it has started the thread for `run`. */
 
-import { useCompiled } from './compiled.js'
 import { noteInheritedFiles } from './inherited-files.js'
 import { prepare } from './starter.js'
 
 noteInheritedFiles()
 // Start the thread for the command now: that takes about as long as everything else until the command begins.
 if (process.argv[2] === 'run') prepare()
-useCompiled(process.argv[2] ?? '')
-void import('./program.js')
+void import('./program.js').then(({ runProgram }) => runProgram(process.argv.slice(2)))

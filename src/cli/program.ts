@@ -2,8 +2,8 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { createLocksmith } from '../locksmith/locksmith.js'
 import { COMMANDS, optionsOf } from './commands.js'
-import { keepCompiled } from './compiled.js'
 import { EXIT } from './exit-codes.js'
 import { endBy, leaveOnSignals, signalToLeave } from './leaving.js'
 import { mute, tellWarnings } from './notices.js'
@@ -33,8 +33,6 @@ async function main(args: readonly string[]): Promise<Outcome> {
   const { check, start } = await command.load()
   check(parsed)
   const options = serverOptions(parsed)
-  // Not from the package's index, which would load the v2 API too.
-  const { createLocksmith } = await import('../locksmith/locksmith.js')
   // Node.js would print the library's warnings too, with the process id.
   process.removeAllListeners('warning')
   // Cron would mail each warning that a job waits.
@@ -87,9 +85,11 @@ function finish({ code, signal, output, message }: Outcome): void {
   // Cron mails whatever a job prints. So only people at a terminal are told that all is well.
   if (message !== undefined && (code !== EXIT.done || isTerminal(2))) say(message)
   if (signal !== undefined) return endBy(signal)
-  if (code !== EXIT.usage) keepCompiled()
   // Everything is written and released, so don't wait until connections have closed.
   process.exit()
 }
 
-void main(process.argv.slice(2)).catch(failed).then(finish)
+/** Runs the command that the arguments name, and ends the process. */
+export function runProgram(args: readonly string[]): Promise<void> {
+  return main(args).catch(failed).then(finish)
+}

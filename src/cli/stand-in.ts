@@ -16,7 +16,7 @@ async function standIn({ options, lock }: Passed): Promise<void> {
   await locksmith.close()
 }
 
-// As in `keeping.ts`: the command may need some time after such a signal.
+// As in `keeper.ts`: the command may need some time after such a signal.
 for (const signal of FOR_COMMANDS) process.on(signal, () => {})
 // Nobody is left to hear of an error. The lock ends with its lease.
 void standIn(JSON.parse(process.env[PASSED] as string)).catch(() => process.exit(1))

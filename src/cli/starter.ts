@@ -29,7 +29,7 @@ export function prepare(): Worker {
     Atomics.notify(ended, 0)
   }
   process.on('SIGCHLD', count)
-  thread = new Worker(join(__dirname, 'command-thread.js'), {
+  thread = new Worker(join(__dirname, '../cli/command-thread.js'), {
     workerData: { ended },
     // Without NODE_OPTIONS, which may name files that every program of Node.js has to load.
     env: {},

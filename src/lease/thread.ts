@@ -183,14 +183,14 @@ function isEqual(one: Listed, other: Listed): boolean {
 }
 
 /**
- * Finds the thread's program: beside this file, beside a bundled program, or in the installed package.
+ * Finds the thread's program: beside this code if it is bundled, in this package, beside the main program, or in the installed package.
  *
  * @throws Error it is in none of these places
  */
 function findCode(): string {
   const program = resolve(process.argv[1] ?? 'program.js')
   const folders = [
-    typeof __dirname === 'string' ? __dirname : '',
+    ...(typeof __dirname === 'string' ? [__dirname, join(__dirname, '../lease')] : []),
     dirname(program),
     installedIn(program),
     installedIn(resolve('program.js')),
@@ -202,7 +202,7 @@ function findCode(): string {
   throw new Error(`its program is not in the bundle. Bundle halocksmith/dist/lease/${NAME}.js too, as ${NAME}.js beside your program`)
 }
 
-/** This file's folder in the package that `program` would load. Empty: there is none, or it has another version. */
+/** The folder of the thread's program in the package that `program` would load. Empty: there is none, or it has another version. */
 function installedIn(program: string): string {
   try {
     const found = createRequire(program).resolve('halocksmith/package.json')

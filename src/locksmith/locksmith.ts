@@ -3,7 +3,6 @@
 import { hostname } from 'node:os'
 import { checkObject, checkWhole, LONGEST_MS, readOf, refuseUnknown } from '../checks.js'
 import { HIDDEN, LockClosedError, LockConflictError, LockOptionError, LockUnavailableError } from '../errors.js'
-import { RenewingThread } from '../lease/thread.js'
 import type { HeldLock } from '../locks/held-lock.js'
 import { holderInfo, type LockInfo, waiterInfo } from '../locks/lock-info.js'
 import { EXCLUSIVE, type Mutex, makeMutex } from '../locks/mutex.js'
@@ -17,11 +16,15 @@ import type { OnceOptions } from '../options/once.js'
 import { type OpenStore, openStore } from '../store/choose.js'
 import { canForgetOne, canReleaseOne, OptionFailure, StoreFailure } from '../store/store.js'
 import { storeClock } from '../util/clock.js'
+import { lazy } from '../util/lazy.js'
 import { isError } from '../util/node.js'
 import { mapInSlices } from '../util/slices.js'
 import { type Abandoned, closeWhenAbandoned } from './abandoned.js'
 import { Claims } from './claims.js'
-import { makeWebLocks, type WebLockManager } from './web-locks.js'
+import type { WebLockManager } from './web-locks.js'
+
+const thread = lazy((): typeof import('../lease/thread.js') => require('../lease/thread.js'))
+const webLocks = lazy((): typeof import('./web-locks.js') => require('./web-locks.js'))
 
 /** Which locks to look at. Default: all under the locksmith's `prefix` option. */
 export interface QueryFilter {
@@ -143,12 +146,7 @@ export interface Locksmith extends AsyncDisposable {
   close(options?: CloseOptions): Promise<void>
 }
 
-/**
- * Makes a locksmith, which connects at its first use. A waiting claim keeps the process alive; a held lock does not.
- *
- * @throws LockOptionError an option is wrong or unknown, or can't be combined with another
- */
-export function createLocksmith(options?: LocksmithOptions): Locksmith
+/** Implements `createLocksmith` of the package, which documents it. */
 export function createLocksmith(options?: LocksmithOptions, second?: unknown): Locksmith {
   // An object only: `clients.map(createLocksmith)` passes a number.
   if (typeof second === 'object' && second !== null) {
@@ -221,7 +219,7 @@ class StoreLocksmith implements Locksmith {
     const claimant = { label: setup.label, host: hostname(), pid: process.pid }
     const clock = setup.store.clock ?? storeClock
     const { source, remedy } = setup.renewInThread
-    const makeThread = source && ((session: string) => new RenewingThread(source, session, clock))
+    const makeThread = source && ((session: string) => new (thread().RenewingThread)(source, session, clock))
     const claims = new Claims(setup.store, clock, setup.defaults, claimant, setup.handOver, { makeThread, remedy }, setup.detectDeadlocks)
     this.#claims = claims
     // These refer to the locksmith, so that it is not collected while somebody has a mutex of it.
@@ -293,7 +291,7 @@ class StoreLocksmith implements Locksmith {
   }
 
   get locks(): WebLockManager {
-    this.#locks ??= makeWebLocks(this.#claims, () => this.query())
+    this.#locks ??= webLocks().makeWebLocks(this.#claims, () => this.query())
     return this.#locks
   }
 

@@ -2,16 +2,13 @@
 
 import { checkObject } from '../checks.js'
 import { LockOptionError } from '../errors.js'
+import { lazy } from '../util/lazy.js'
 import { warn } from '../warnings.js'
 import { folderOf } from './file/address.js'
-import { openFolder } from './file/open.js'
 import { missingInStore, type Recognize } from './misplaced.js'
 import { isPostgresAddress } from './postgres/address.js'
-import { openPostgres } from './postgres/open.js'
-import { isPostgresClient, type PostgresOptions, resolvePostgres } from './postgres/options.js'
+import type { PostgresOptions } from './postgres/options.js'
 import type { PostgresSettings } from './postgres/postgres-engine.js'
-import { recognizeClient } from './redis/clients/detect.js'
-import { openRedis } from './redis/open.js'
 import {
   checkPrefix,
   DEFAULT_PREFIX,
@@ -21,6 +18,12 @@ import {
   resolveRedisOptions,
 } from './redis/options/redis-options.js'
 import type { LockStore } from './store.js'
+
+const file = lazy((): typeof import('./file/open.js') => require('./file/open.js'))
+const postgres = lazy((): typeof import('./postgres/open.js') => require('./postgres/open.js'))
+const postgresOptions = lazy((): typeof import('./postgres/options.js') => require('./postgres/options.js'))
+const redisClients = lazy((): typeof import('./redis/clients/detect.js') => require('./redis/clients/detect.js'))
+const redis = lazy((): typeof import('./redis/open.js') => require('./redis/open.js'))
 
 /** Options that say where locks are kept. */
 export interface StoreOptions extends RedisOptions {
@@ -51,8 +54,8 @@ export interface OpenStore {
 
 /** Recognizes clients of all libraries, to find those that were passed in the wrong place. */
 export const recognize: Recognize = (value) => {
-  if (isPostgresClient(value)) return 'client'
-  return typeof value === 'function' ? undefined : recognizeClient(value)
+  if (postgresOptions().isPostgresClient(value)) return 'client'
+  return typeof value === 'function' ? undefined : redisClients().recognizeClient(value)
 }
 
 /** @throws LockOptionError an option is wrong, or can't be combined with another */
@@ -64,8 +67,8 @@ export function resolveStoreOptions(options: StoreOptions): Place {
     warn('NO_EFFECT', `${unset} is undefined: locks are kept on 127.0.0.1:6379. If that is meant, leave the option out`)
   }
   if (options.store !== undefined) return checkStore(options.store, options)
-  if (isPostgresAddress(options.url) || (options.client !== undefined && isPostgresClient(options.client))) {
-    return resolvePostgres(options, options.postgres, prefixOf(options, 'PostgreSQL'))
+  if (isPostgresAddress(options.url) || (options.client !== undefined && postgresOptions().isPostgresClient(options.client))) {
+    return postgresOptions().resolvePostgres(options, options.postgres, prefixOf(options, 'PostgreSQL'))
   }
   if (options.postgres !== undefined)
     throw new LockOptionError('postgres', options.postgres, 'needs a url that begins with postgres://, or a client')
@@ -75,8 +78,8 @@ export function resolveStoreOptions(options: StoreOptions): Place {
 
 export function openStore(place: Place): OpenStore {
   if ('acquire' in place) return { store: place, ownsStore: false }
-  if ('folder' in place) return { store: openFolder(place.folder, place.prefix), ownsStore: true }
-  return { store: 'table' in place ? openPostgres(place) : openRedis(place), ownsStore: true }
+  if ('folder' in place) return { store: file().openFolder(place.folder, place.prefix), ownsStore: true }
+  return { store: 'table' in place ? postgres().openPostgres(place) : redis().openRedis(place), ownsStore: true }
 }
 
 /** The prefix of names in a store that is not Redis. @throws LockOptionError an option that only Redis has was given */

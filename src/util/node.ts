@@ -3,10 +3,11 @@
  * or those of a browser environment such as jsdom.
  */
 
-import * as os from 'node:os'
+import { uptime } from 'node:os'
 import { performance } from 'node:perf_hooks'
-import * as timers from 'node:timers'
 import { transferableAbortController, types } from 'node:util'
+
+const timers = process.getBuiltinModule('node:timers')
 
 interface Fake {
   readonly clock?: Readonly<Record<string, unknown>>
@@ -70,7 +71,7 @@ export function dateOf(atMs: number): string {
 /** Milliseconds since the machine was started, including sleep. NaN: this process may not read it. */
 export function uptimeMs(): number {
   try {
-    return os.uptime() * 1_000
+    return uptime() * 1_000
   } catch {
     return Number.NaN
   }

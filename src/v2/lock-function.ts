@@ -77,31 +77,6 @@ export function makeLockFunction(options?: GivenOptions): LockFunction {
   return lock
 }
 
-/** The class of halocksmith 2: an object whose `lock` is the lock function. */
-export class HALocksmith {
-  /** Locks a key. See {@link LockFunction}. */
-  readonly lock: LockFunction
-
-  /**
-   * Takes the same options as `halocksmith()`.
-   *
-   * @throws LockOptionError an option is wrong
-   */
-  constructor(options?: GivenOptions) {
-    this.lock = makeLockFunction(options)
-  }
-
-  /** As `lock.locksmith`. */
-  get locksmith(): Locksmith {
-    return this.lock.locksmith
-  }
-
-  /** As `lock.close()`. */
-  close(options?: CloseOptions): Promise<void> {
-    return this.lock.close(options)
-  }
-}
-
 async function acquire({ locksmith, ttlMs, waitMs, isShared }: Settings, given: unknown): Promise<Release> {
   // halocksmith 2 accepted other keys than texts too, such as numbers.
   const key = checkName(

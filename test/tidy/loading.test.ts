@@ -7,33 +7,26 @@ import { expect, test } from 'vitest'
 
 const root = dirname(fileURLToPath(new URL('..', import.meta.url)))
 
-/** What a locksmith loads that has a server, and has locked nothing. */
+/** What a locksmith with a Redis URL loads before its first lock. */
 const OF_SERVERS = ['/clients/own/', '/options/addresses/', '/topology/']
 /** What every locksmith loads. */
-const OF_LOCKSMITHS = ['/acquire/', '/lease/', '/locks/', '/options/', '/store/', 'choose.js', 'claims.js']
-/** What it is for each program to ask for. */
+const OF_LOCKSMITHS = ['/acquire/', '/lease/', '/locks/', '/options/', '/store/', 'choose.ts', 'claims.ts']
+/** What only some programs need. */
 const LATER = [
   ...['@redis/client', '/dashboard/', '/fence/', '/nestjs/', '/opentelemetry/', '@opentelemetry', '/cli/', '/testing/'],
-  ...[
-    '/clients/glide/',
-    '/clients/ioredis/',
-    '/clients/legacy/',
-    'cluster.js',
-    'sentinel.js',
-    '/redis/quorum/',
-    'promoter.js',
-    'setnx-store.js',
-  ],
-  ...['once.js', 'lead.js', 'reentrant.js', 'web-locks.js', 'semaphore.js', 'read-write-lock.js'],
+  ...['/clients/glide/', '/clients/ioredis/', '/clients/legacy/', 'cluster.ts', 'sentinel.ts', '/redis/quorum/'],
+  ...['promoter.ts', 'setnx-store.ts', 'file-engine.ts', 'postgres-engine.ts', 'lease/thread.ts'],
+  ...['once.ts', 'lead.ts', 'reentrant.ts', 'web-locks.ts'],
 ]
-/** Of Node's own modules those that take it long. */
+/** Node's modules that are slow to load. */
 const OF_NODE = ['NativeModule crypto', 'NativeModule http', 'NativeModule net', 'NativeModule tls']
 
-/** The modules that are loaded when a program has done `work`, also those that are in one file with others. */
+/** What is loaded after a program has done `work`: files, the sources that the bundler's comments in them name, and Node's modules. */
 function loadedAfter(work: string, env: NodeJS.ProcessEnv = {}): string[] {
   const program = `(async () => { const main = require('halocksmith'); ${work}
-    const joined = Object.values(require.cache).flatMap(({ exports }) => [...(exports?.loaded?.keys?.() ?? [])])
-    console.log(JSON.stringify([...Object.keys(require.cache), ...joined.map((name) => '/' + name + '.js'), ...process.moduleLoadList])) })()`
+    const files = Object.keys(require.cache)
+    const sources = files.flatMap((file) => require('node:fs').readFileSync(file, 'utf8').match(/(?<=^\\/\\/ )src\\/.*\\.ts$/gm) ?? [])
+    console.log(JSON.stringify([...files, ...sources, ...process.moduleLoadList])) })()`
   const { JEST_WORKER_ID: _, ...usual } = process.env
   return JSON.parse(execFileSync(process.execPath, ['-e', program], { cwd: root, encoding: 'utf8', env: { ...usual, ...env } })) as string[]
 }
@@ -43,7 +36,7 @@ const foundIn = (files: readonly string[], parts: readonly string[]): string[] =
 test('importing the package loads next to nothing', () => {
   const files = loadedAfter('')
   expect(foundIn(files, [...LATER, ...OF_LOCKSMITHS, ...OF_SERVERS, ...OF_NODE])).toEqual([])
-  expect(files.filter((file) => file.startsWith(root)).length).toBeLessThan(10)
+  expect(files.filter((file) => file.startsWith(root)).length).toBeLessThan(5)
 })
 
 test('making a locksmith loads what fits its server', () => {
@@ -52,15 +45,18 @@ test('making a locksmith loads what fits its server', () => {
   expect(foundIn(files, OF_SERVERS)).toEqual(OF_SERVERS)
 })
 
+test.each([
+  ['file:unused', 'file-engine.ts'],
+  ['postgres://127.0.0.1/unused', 'postgres-engine.ts'],
+])('a locksmith for %s loads no other store', (url, engine) => {
+  expect(foundIn(loadedAfter(`main.createLocksmith({ url: '${url}' })`), [...LATER, '/clients/', '/topology/'])).toEqual([engine])
+})
+
 test('using one in memory loads nothing for servers', () => {
   const work = `const { MemoryStore } = require('halocksmith/memory')
     const locksmith = main.createLocksmith({ store: new MemoryStore() }); await locksmith.using('a', () => 1)`
   expect(foundIn(loadedAfter(work), [...LATER, '/clients/', '/topology/'])).toEqual([])
-  expect(foundIn(loadedAfter(`${work}; await locksmith.once('a', () => 1); locksmith.locks`), LATER)).toEqual([
-    'once.js',
-    'web-locks.js',
-    'read-write-lock.js',
-  ])
+  expect(foundIn(loadedAfter(`${work}; await locksmith.once('a', () => 1); locksmith.locks`), LATER)).toEqual(['once.ts', 'web-locks.ts'])
 })
 
 test('a caller’s client loads its own adapter', () => {
@@ -68,6 +64,7 @@ test('a caller’s client loads its own adapter', () => {
   expect(foundIn(loadedAfter(`try { ${work} } catch {}`), LATER)).toEqual(['/clients/glide/'])
 })
 
-test('in Jest all is loaded at once, for it may forget modules in between', () => {
-  expect(foundIn(loadedAfter('', { JEST_WORKER_ID: '1' }), OF_LOCKSMITHS)).toEqual(OF_LOCKSMITHS)
+test('in Jest all is loaded at once, because it may reset modules later', () => {
+  const expected = [...OF_LOCKSMITHS, ...OF_SERVERS, 'file-engine.ts', 'postgres-engine.ts', '/clients/ioredis/']
+  expect(foundIn(loadedAfter('', { JEST_WORKER_ID: '1' }), expected)).toEqual(expected)
 })

@@ -1,5 +1,6 @@
 import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
+import { requireAsImport } from '../../../scripts/require-as-import.mjs'
 
 /** Unit tests first: a mutant is done with at the first failure, and there it comes without a wait. */
 class QuickestFirst extends BaseSequencer {
@@ -15,6 +16,7 @@ class QuickestFirst extends BaseSequencer {
  * locksmith is looked at. Of the built package they need nothing but the program of the thread that renews leases.
  */
 export default defineConfig({
+  plugins: [requireAsImport],
   test: {
     include: [
       'test/unit/{acquire,fence,lease,locks,locksmith,options,util}/**/*.test.ts',

@@ -2,18 +2,24 @@
 
 import { readOf } from '../../../checks.js'
 import { LockOptionError } from '../../../errors.js'
+import { lazy } from '../../../util/lazy.js'
 import type { RedisClient } from './client.js'
-import { GlideAdapter } from './glide/client.js'
-import { GlideClusterAdapter } from './glide/cluster.js'
 import type { GlideClient } from './glide/wire.js'
-import { IoredisAdapter } from './ioredis/client.js'
-import { type IoredisCluster, IoredisClusterAdapter } from './ioredis/cluster.js'
+import type { IoredisCluster } from './ioredis/cluster.js'
 import type { IoredisClient } from './ioredis/wire.js'
-import { LegacyAdapter, type LegacyClient } from './legacy/client.js'
-import { NodeRedisAdapter } from './node-redis/client.js'
-import { type NodeRedisCluster, NodeRedisClusterAdapter } from './node-redis/cluster.js'
-import { type NodeRedisSentinel, NodeRedisSentinelAdapter } from './node-redis/sentinel.js'
+import type { LegacyClient } from './legacy/client.js'
+import type { NodeRedisCluster } from './node-redis/cluster.js'
+import type { NodeRedisSentinel } from './node-redis/sentinel.js'
 import type { NodeRedisClient } from './node-redis/wire.js'
+
+const glideClient = lazy((): typeof import('./glide/client.js') => require('./glide/client.js'))
+const glideCluster = lazy((): typeof import('./glide/cluster.js') => require('./glide/cluster.js'))
+const ioredisClient = lazy((): typeof import('./ioredis/client.js') => require('./ioredis/client.js'))
+const ioredisCluster = lazy((): typeof import('./ioredis/cluster.js') => require('./ioredis/cluster.js'))
+const legacyClient = lazy((): typeof import('./legacy/client.js') => require('./legacy/client.js'))
+const nodeRedisClient = lazy((): typeof import('./node-redis/client.js') => require('./node-redis/client.js'))
+const nodeRedisCluster = lazy((): typeof import('./node-redis/cluster.js') => require('./node-redis/cluster.js'))
+const nodeRedisSentinel = lazy((): typeof import('./node-redis/sentinel.js') => require('./node-redis/sentinel.js'))
 
 const ACCEPTED = 'a client of redis, @redis/client, ioredis, iovalkey or @valkey/valkey-glide'
 
@@ -62,22 +68,26 @@ function kindOf(client: Methods): Kind | undefined {
   if (client.has('command', 'keepProcessAlive')) return { adapter: (port: RedisClient) => port }
   if (client.has('then')) return refused('a promise', `await it, and pass ${ACCEPTED}`)
   if (client.has('customCommand')) {
-    if (client.has('invokeScriptWithRoute')) return { adapter: (glide: GlideClient) => new GlideClusterAdapter(glide) }
-    return { adapter: (glide: GlideClient) => new GlideAdapter(glide) }
+    if (client.has('invokeScriptWithRoute')) return { adapter: (glide: GlideClient) => new (glideCluster().GlideClusterAdapter)(glide) }
+    return { adapter: (glide: GlideClient) => new (glideClient().GlideAdapter)(glide) }
   }
   if (client.has('callBuffer', 'defineCommand')) {
-    if (client.value('isCluster') === true) return { adapter: (cluster: IoredisCluster) => new IoredisClusterAdapter(cluster) }
-    return { adapter: (ioredis: IoredisClient) => new IoredisAdapter(ioredis) }
+    if (client.value('isCluster') === true)
+      return { adapter: (cluster: IoredisCluster) => new (ioredisCluster().IoredisClusterAdapter)(cluster) }
+    return { adapter: (ioredis: IoredisClient) => new (ioredisClient().IoredisAdapter)(ioredis) }
   }
   if (client.has('execute') && client.knows('totalClients')) {
     return refused('a node-redis pool', `a pool can't hear messages: pass ${ACCEPTED}`)
   }
   if (client.has('sendCommand') && (client.knows('isOpen') || client.has('sSubscribe'))) {
-    if (client.has('getSentinelNode')) return { adapter: (sentinel: NodeRedisSentinel) => new NodeRedisSentinelAdapter(sentinel) }
-    if (client.has('getSlotRandomNode')) return { adapter: (cluster: NodeRedisCluster) => new NodeRedisClusterAdapter(cluster) }
-    return { adapter: (nodeRedis: NodeRedisClient) => new NodeRedisAdapter(nodeRedis) }
+    if (client.has('getSentinelNode'))
+      return { adapter: (sentinel: NodeRedisSentinel) => new (nodeRedisSentinel().NodeRedisSentinelAdapter)(sentinel) }
+    if (client.has('getSlotRandomNode'))
+      return { adapter: (cluster: NodeRedisCluster) => new (nodeRedisCluster().NodeRedisClusterAdapter)(cluster) }
+    return { adapter: (nodeRedis: NodeRedisClient) => new (nodeRedisClient().NodeRedisAdapter)(nodeRedis) }
   }
-  if (client.has('send_command') || client.knows('haredis_version')) return { adapter: (legacy: LegacyClient) => new LegacyAdapter(legacy) }
+  if (client.has('send_command') || client.knows('haredis_version'))
+    return { adapter: (legacy: LegacyClient) => new (legacyClient().LegacyAdapter)(legacy) }
   if (client.has('sendCommand', 'multi'))
     return refused("a node-redis client's legacy() view", 'pass the client that legacy() was called on')
   if (client.has('send', 'duplicate') && client.knows('connected')) {

@@ -3,7 +3,11 @@
  * `clientConformance` of `halocksmith/testing` checks it.
  */
 
+import { preloadInJest } from '../../../util/lazy.js'
+
 export type { ChannelListener, ClientErrorCode, ClientWarning, ConnectionListener, RedisClient, WakeKind } from './client.js'
 export { ClientError, replyError } from './client.js'
 export { slotOf } from './common/cluster-map.js'
 export { toRedisClient } from './detect.js'
+
+preloadInJest()

@@ -1,23 +1,24 @@
 /** Makes the store that fits a list of nodes. */
 
-// Imported eagerly: a claim is already waiting when this module loads, and most nodes are a single server.
-import '../redis-store.js'
 import type { Clock } from '../../../util/clock.js'
+import { lazy } from '../../../util/lazy.js'
 import type { LockStore } from '../../store.js'
 import type { RedisClient } from '../clients/client.js'
 import { secretsOf } from '../clients/own/client.js'
-import { createOwnedClusterClient } from '../clients/own/cluster.js'
 import { promoterChannel } from '../keys.js'
 import { hostAndPort, type RedisTarget, targetAt, withoutAddress } from '../options/servers.js'
-import { QuorumStore } from '../quorum/quorum-store.js'
 import { RedisStore } from '../redis-store.js'
-import { AmongNodes } from './among-nodes.js'
 import type { NamedNode, SetNode } from './ask.js'
-import { BySentinels } from './by-sentinels.js'
 import type { Topology } from './decide.js'
-import { createFollowingClient } from './following.js'
 import type { Finder } from './lookout.js'
-import { Promoter } from './promoter.js'
+import type { Promoter } from './promoter.js'
+
+const cluster = lazy((): typeof import('../clients/own/cluster.js') => require('../clients/own/cluster.js'))
+const quorum = lazy((): typeof import('../quorum/quorum-store.js') => require('../quorum/quorum-store.js'))
+const amongNodes = lazy((): typeof import('./among-nodes.js') => require('./among-nodes.js'))
+const bySentinels = lazy((): typeof import('./by-sentinels.js') => require('./by-sentinels.js'))
+const following = lazy((): typeof import('./following.js') => require('./following.js'))
+const promoter = lazy((): typeof import('./promoter.js') => require('./promoter.js'))
 
 export interface NodesStoreOptions {
   /** The option that has the nodes, for errors. With `sentinels` they must be sentinels, and one answer is enough. */
@@ -55,15 +56,15 @@ export class StoreMaker {
       case 'single':
         return { kind, store: new RedisStore({ client: (nodes[0] as NamedNode).client, prefix, batchLimit, clock }) }
       case 'quorum':
-        return { kind, store: new QuorumStore({ nodes, prefix, batchLimit, clock }) }
+        return { kind, store: new (quorum().QuorumStore)({ nodes, prefix, batchLimit, clock }) }
       case 'replicas': {
         const set = nodes.map((node, i) => ({ ...node, target: targets[i] as RedisTarget }))
-        return { kind, store: this.follow(new AmongNodes(set, clock, this.makePromoter(set)), targets) }
+        return { kind, store: this.follow(new (amongNodes().AmongNodes)(set, clock, this.makePromoter(set)), targets) }
       }
       case 'sentinels': {
         const [name] = sentinelName === undefined ? topology.watches : [sentinelName]
         const at = (host: string, port: number) => targetAt(primary, host, port)
-        const finder = new BySentinels({ sentinels: nodes, name: name as string, targetAt: at }, clock)
+        const finder = new (bySentinels().BySentinels)({ sentinels: nodes, name: name as string, targetAt: at }, clock)
         return { kind, store: this.follow(finder, [...targets, primary]) }
       }
       case 'cluster':
@@ -77,7 +78,7 @@ export class StoreMaker {
     const [target] = this.options.nodes as [RedisTarget]
     const seeds = nodes.flatMap(({ describe }) => hostAndPort(describe) ?? [])
     const describe = nodes.map((node) => node.describe).join(', ')
-    return createOwnedClusterClient({ seeds, options: withoutAddress(target), describe, clock: this.clock })
+    return cluster().createOwnedClusterClient({ seeds, options: withoutAddress(target), describe, clock: this.clock })
   }
 
   private follow(finder: Finder, targets: readonly RedisTarget[]): RedisStore {
@@ -85,7 +86,7 @@ export class StoreMaker {
     const { clock } = this
     const secrets = targets.flatMap(({ options }) => secretsOf(options))
     const { options } = targets.at(-1) as RedisTarget
-    const client = createFollowingClient({ finder, options, secrets, doubtAfterMs: this.options.promoteAfterMs, clock })
+    const client = following().createFollowingClient({ finder, options, secrets, doubtAfterMs: this.options.promoteAfterMs, clock })
     return new RedisStore({ client, prefix, batchLimit, clock })
   }
 
@@ -93,6 +94,6 @@ export class StoreMaker {
     const { promoteAfterMs: afterMs, prefix } = this.options
     if (afterMs === undefined) return undefined
     const tell = (message: string) => this.warn('FAILOVER', message)
-    return new Promoter({ nodes, channel: promoterChannel(prefix), afterMs, clock: this.clock, tell })
+    return new (promoter().Promoter)({ nodes, channel: promoterChannel(prefix), afterMs, clock: this.clock, tell })
   }
 }

@@ -1,0 +1,117 @@
+// @ts-check
+// Bundles src/ as CommonJS with rolldown (docs/internals/decisions.md).
+//
+// Entry points, programs and lazy modules keep their paths. The code that they share is in dist/chunks/.
+
+import { readFileSync } from 'node:fs'
+import { dirname, join, relative, resolve } from 'node:path'
+import { build } from 'rolldown'
+
+/** Modules that are started by their path, as a process or a thread. */
+const PROGRAMS = ['cli/main', 'cli/keeper', 'cli/stand-in', 'lease/halocksmith-thread']
+/** Bundled by itself: a command waits for this thread, which loads one small file sooner than the shared chunks. */
+const COMMAND_THREAD = 'cli/command-thread'
+
+/**
+ * Chunks, by the modules that they start from. Each also has the static imports of these, unless an earlier chunk has them. Without this,
+ * rolldown writes many small chunks, and Node takes longer to find them than to run them.
+ */
+const CHUNKS = {
+  base: ['errors', 'events', 'util/node'],
+  'cli-start': ['cli/inherited-files', 'cli/starter'],
+  core: ['locksmith/locksmith', 'util/at-exit'],
+  redis: ['store/redis/open'],
+  nodes: ['store/redis/topology/nodes-store'],
+  documents: ['store/documents/document-store', 'store/documents/engine', 'util/installed'],
+  file: ['store/file/open'],
+  cli: ['cli/program'],
+  'cli-list': ['cli/list'],
+  'cli-run': ['cli/plan', 'cli/run', 'cli/verbose'],
+}
+
+/**
+ * @param {string} root the package
+ * @param {string} dist where to write to
+ */
+export async function bundle(root, dist) {
+  const src = join(root, 'src')
+  const { exports, peerDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const entryPoints = Object.values(exports).flatMap((entry) => entry.import?.default.slice('./dist/'.length, -'.mjs'.length) ?? [])
+  /** @param {string} module */
+  const fileOf = (module) => join(src, `${module}.ts`)
+  const groups = Object.entries(CHUNKS).map(([name, modules]) => ({
+    name,
+    test: (/** @type {string} */ id) => modules.map(fileOf).includes(id),
+  }))
+
+  /**
+   * @param {string[]} modules
+   * @param {import('rolldown').OutputOptions['codeSplitting']} codeSplitting
+   * @returns {import('rolldown').BuildOptions}
+   */
+  const options = (modules, codeSplitting) => ({
+    cwd: root,
+    input: Object.fromEntries(modules.map((module) => [module, fileOf(module)])),
+    platform: 'node',
+    external: Object.keys(peerDependencies),
+    makeAbsoluteExternalsRelative: true,
+    // Overrides `sideEffects: false` of package.json, which is meant for users' bundlers.
+    treeshake: { moduleSideEffects: (_id, isExternal) => !isExternal },
+    transform: { target: 'es2022' },
+    plugins: [lazyModules(src), builtinsWithoutRequire],
+    onLog: (level, log, report) => report(level === 'warn' ? 'error' : level, log),
+    output: {
+      dir: dist,
+      format: 'cjs',
+      exports: 'named',
+      esModule: true,
+      strict: true,
+      // A real import() fails in Jest.
+      dynamicImportInCjs: false,
+      // Code finds the package's other files from `__dirname`, which must be one level below dist/.
+      chunkFileNames: 'chunks/[name].js',
+      codeSplitting,
+      keepNames: true,
+      minifyInternalExports: false,
+      // Nothing is minified. V8 reads a file faster if it has only ASCII.
+      minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
+      // The types have the documentation.
+      comments: false,
+      generatedCode: { symbols: false },
+    },
+  })
+  await build(options([...entryPoints, ...PROGRAMS], { groups }))
+  await build(options([COMMAND_THREAD], false))
+}
+
+/**
+ * Makes each module that is loaded with `require` an entry of its own, and keeps the call. By default rolldown would load its code at once.
+ *
+ * @param {string} src
+ * @returns {import('rolldown').Plugin}
+ */
+function lazyModules(src) {
+  return {
+    name: 'lazy-modules',
+    resolveId(path, importer, { kind }) {
+      if (kind !== 'require-call' || importer === undefined) return null
+      const id = resolve(dirname(importer), path)
+      this.emitFile({ type: 'chunk', id: id.replace(/\.js$/, '.ts'), fileName: relative(src, id).replaceAll('\\', '/') })
+      return { id, external: true }
+    },
+  }
+}
+
+/**
+ * Loads Node's modules with `process.getBuiltinModule`. esbuild leaves `require("node:net")` as it is, which fails in a bundle that is an ES
+ * module. rolldown has no option for this.
+ *
+ * @type {import('rolldown').Plugin}
+ */
+const builtinsWithoutRequire = {
+  name: 'builtins-without-require',
+  renderChunk: (code, { imports }) =>
+    imports
+      .filter((id) => id.startsWith('node:'))
+      .reduce((text, id) => text.replaceAll(`require("${id}")`, `process.getBuiltinModule("${id}")`), code),
+}
