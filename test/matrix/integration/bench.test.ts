@@ -16,7 +16,7 @@ test.concurrent.for(['file', 'postgres', 'redis'])('every workload prints figure
   const redis = inject('redisProgram')
   if (store === 'redis' && redis.path === null) context.skip(redis.reason)
   if (store === 'postgres' && findPostgres() === undefined) context.skip(NO_POSTGRES)
-  const { stdout } = await bench('--tiny', '--store', store)
+  const { stdout } = await bench('--tiny', '--no-fsync', '--store', store)
   const sections = stdout.split('\n## ').slice(1)
   const expected = WORKLOADS.filter((name) => store !== 'file' || name !== 'network')
   context.expect(sections.map((section) => section.split(' ')[0]).sort()).toEqual(expected.sort())
