@@ -6,6 +6,7 @@ import { toRedisClient } from '../../../src/store/redis/clients/detect.js'
 import { byName, everythingIn, LIBRARIES, nodeRedis, type Raw } from '../../support/clients/libraries.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
+import { ONE_PER_ADAPTER, representsAdapter } from '../adapters.js'
 
 /** What callers do to, and set on, the clients that they hand over. */
 
@@ -198,7 +199,7 @@ describe('a message connection of our own', () => {
   })
 
   test.each(['ioredis-5', 'ioredis-6', 'iovalkey'])('%s, without its ways of sending again', async (module) => {
-    const raw = ioredis(module, { commandTimeout: 50, keyPrefix: 'app:', enableAutoPipelining: true })
+    const raw = ioredis(module, { commandTimeout: 5_000, keyPrefix: 'app:', enableAutoPipelining: true })
     await new Promise((resolve) => raw.once('ready', resolve))
     const client = port(raw, () => {})
     const listener = recorder()
@@ -246,7 +247,7 @@ test('a message connection that gets no answer is given up', async () => {
 })
 
 // A GLIDE client keeps its connection for three seconds after it was closed; glide.test.ts has this for it.
-test.each(LIBRARIES.filter(({ skip, silent, wake }) => !skip && !silent && wake !== 'none'))(
+test.each(LIBRARIES.filter((one) => !one.skip && !one.silent && (one.of === undefined || representsAdapter(one))))(
   '$name closed while it subscribes leaves no connection behind',
   async ({ connect }) => {
     const { client: warm, dispose: end } = await connect(redis.port)
@@ -274,7 +275,7 @@ test.each(LIBRARIES.filter(({ skip, silent, wake }) => !skip && !silent && wake 
 
 describe('whoever hears messages leaves the caller’s connection as it was', () => {
   const server = useRedis({ args: ['--client-output-buffer-limit', 'pubsub 1mb 0 0'] })
-  const THEIRS = LIBRARIES.filter(({ name, skip, wake }) => skip === undefined && wake !== 'none' && !name.startsWith('our own'))
+  const THEIRS = [...ONE_PER_ADAPTER, byName(LIBRARIES, 'redis 5, RESP3')]
 
   test.each(THEIRS)('$name: large values can be read', async ({ connect }) => {
     await server.command('SET', 'large', 'x'.repeat(LARGE))

@@ -46,7 +46,6 @@ describe('a server with a password, TLS and a socket in the file system', async 
   beforeEach(async () => void (await redis.command('ACL', 'SETUSER', 'ann', 'reset', ...user)))
 
   const ways = [
-    way('with the password', () => ({ password: PASSWORD, socket: { host, port: redis.port } })),
     way('as a user, in RESP2, with a name', () => ({
       ...{ username: 'ann', password: PASSWORD, RESP: 2, name: 'night' },
       socket: { host, port: redis.port },

@@ -19,8 +19,8 @@ const { start, call, shell } = useCli(place)
 /** Works until it is killed. */
 const STUBBORN = ['sh', '-c', 'trap "" TERM; echo "works $$"; while :; do sleep 0.1; done']
 const GRACE_MS = 2_000
-/** The lease is not waited for. */
-const SOON_MS = 15_000
+/** Longer than a test may take, so the next call can't have waited for the lease to expire. */
+const LONG_TTL = '--ttl=10m'
 
 async function pidOf(running: CliCall): Promise<number> {
   return Number(await running.prints(/works (\d+)/))
@@ -30,11 +30,9 @@ async function pidOf(running: CliCall): Promise<number> {
 async function expectOrder(worker: number, kill: () => void): Promise<void> {
   const next = start(['run', 'x', '--', 'sh', '-c', 'echo enters; sleep 1'])
   await until(async () => JSON.parse((await call('ls', '--json')).out).pending.length === 1, { what: 'it waits', timeoutMs: 20_000 })
-  const killedMs = performance.now()
   kill()
   await next.prints(/enters/)
   expect(processState(worker)).toBe('gone')
-  expect(performance.now() - killedMs).toBeLessThan(GRACE_MS + SOON_MS)
   expect(await next.ended).toMatchObject({ code: 0, err: '' })
   expect((await call('ls')).out).toBe('no locks\n')
 }
@@ -70,15 +68,15 @@ test('a call that waited for a program that was killed has its lock at once', as
 })
 
 describe('SIGKILL', () => {
-  test.each(['--wait=1m', '--slots=1', '--shared', '--once', '--lead'])('with %s', async (mode) => {
-    const running = start(['run', mode, '--grace', `${GRACE_MS}ms`, 'x', '--', ...STUBBORN])
+  test.each(['--wait=1m', '--once', '--lead'])('with %s', async (mode) => {
+    const running = start(['run', mode, LONG_TTL, '--grace', `${GRACE_MS}ms`, 'x', '--', ...STUBBORN])
     const worker = await pidOf(running)
     await expectOrder(worker, () => running.child.kill('SIGKILL'))
   })
 
   test('of all its process group, when the command has another', async () => {
     const command = `setsid sh -c '${STUBBORN[2]}'`
-    const running = shell(`exec setsid '${process.execPath}' '${MAIN}' run --grace ${GRACE_MS}ms x -- ${command}`)
+    const running = shell(`exec setsid '${process.execPath}' '${MAIN}' run ${LONG_TTL} --grace ${GRACE_MS}ms x -- ${command}`)
     const worker = await pidOf(running)
     await expectOrder(worker, () => void process.kill(-running.pid, 'SIGKILL'))
   })

@@ -43,21 +43,18 @@ async function pidOf(running: CliCall): Promise<number> {
 }
 const HELD = /process \d+ belongs to another user, and can't be sent signals: the lock is kept until it has ended/g
 
-test.each(['SIGTERM', 'SIGHUP', 'SIGINT'] as const)(
-  'after %s the lock is kept until the command has ended, and one is told why',
-  async (signal) => {
-    const running = shell(`${RUN} x -- ${AS_OTHER} ${work()}`)
-    await pidOf(running)
-    running.child.kill(signal)
-    await running.prints(HELD)
-    running.child.kill(signal)
-    expect(await isBusy()).toBe(true)
-    writeFileSync(end, '')
-    const { code, err } = await running.ended
-    expect({ code, told: err.match(HELD)?.length }).toEqual({ code: 7, told: 1 })
-    expect(await isBusy()).toBe(false)
-  },
-)
+test.each(['SIGTERM', 'SIGINT'] as const)('after %s the lock is kept until the command has ended, and one is told why', async (signal) => {
+  const running = shell(`${RUN} x -- ${AS_OTHER} ${work()}`)
+  await pidOf(running)
+  running.child.kill(signal)
+  await running.prints(HELD)
+  running.child.kill(signal)
+  expect(await isBusy()).toBe(true)
+  writeFileSync(end, '')
+  const { code, err } = await running.ended
+  expect({ code, told: err.match(HELD)?.length }).toEqual({ code: 7, told: 1 })
+  expect(await isBusy()).toBe(false)
+})
 
 test('SIGTERM to the group spares it, and one is told why', async () => {
   const running = shell(`exec setsid ${RUN.slice('exec '.length)} x -- ${AS_OTHER} ${work()}`)

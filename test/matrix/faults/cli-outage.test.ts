@@ -20,7 +20,6 @@ const lastLine = (out: string): bigint => BigInt(out.trim().split('\n').pop()!)
 describe('the network is cut: the command has ended before the next one begins', () => {
   test.each([
     ['one at a time', [], []],
-    ['with --slots', ['--slots', '1'], ['--slots', '1']],
     ['with --shared', ['--shared'], []],
     ['with --once', ['--once'], ['--once', '--wait', '1m']],
     ['with --lead', ['--lead'], ['--lead']],

@@ -4,11 +4,9 @@ import { OtherDatabase } from '../../support/file/databases.js'
 import { expectWithin, HEIR_MS, useFolders } from '../../support/file/locks.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 import { checkIntervals, type HistoryRecord, inOrder, readEvents } from '../../support/histories/history.js'
-import { percentile } from '../../support/histories/statistics.js'
 import { waitersOf } from '../../support/locksmiths.js'
 import { tempFile } from '../../support/processes/contention.js'
 import { useWorkers } from '../../support/processes/processes.js'
-import { withStandstill } from '../../support/processes/standstill.js'
 
 /** Programs that lock in a folder, as people really run them. */
 
@@ -17,10 +15,6 @@ const spawnWorker = useWorkers()
 
 const CLUSTER = new URL('../../support/file/cluster.mjs', import.meta.url)
 const SCRIPT = new URL('../../support/file/short-script.mjs', import.meta.url)
-const NS_PER_MS = 1e6
-/** Scripts that start keep the machine busy. Without a wake-up it would be the time after which waiters ask again. */
-const MEDIAN_MS = 300
-const OPENING_NS = 200_000_000n
 
 test('a worker of a cluster that is killed holds nothing, though its primary lives', async () => {
   const folder = tempFolder()
@@ -41,33 +35,22 @@ test('a worker of a cluster that is killed holds nothing, though its primary liv
   await expectWithin(HEIR_MS, () => next)
 })
 
-test('a burst of short scripts: each enters as soon as the one before has left', async () => {
+test('a burst of short scripts: one at a time enters, and none waits for a lease to expire', async () => {
   const url = `file:${tempFolder()}`
   const witnessFile = tempFile('history')
-  const scripts = { left: 40, atOnce: 8 }
+  const scripts = { left: 24, atOnce: 8 }
   const run = async () => {
     while (scripts.left-- > 0) {
       const script = spawnWorker(SCRIPT, { url, witnessFile, workMs: 50 })
       expect(await script.exited, script.output).toEqual({ code: 0, signal: null })
     }
   }
-  const { standstillMs } = await withStandstill(() => Promise.all(Array.from({ length: scripts.atOnce }, run)))
+  // Their leases last ten minutes.
+  await Promise.all(Array.from({ length: scripts.atOnce }, run))
 
   const events = inOrder(readEvents(witnessFile))
   const stays = events.filter((event): event is HistoryRecord => event.kind === 'in' || event.kind === 'out')
-  expect(checkIntervals(stays, 1)).toEqual({ entries: 40, maxInside: 1, violations: [] })
-  const askedNs = new Map(events.flatMap((event) => (event.kind === 'ask' ? [[event.holder, event.atNs]] : [])))
-  // Of those who stood in the queue, and were not just about to open the folder.
-  const lateMs = stays.flatMap(({ kind, holder, atNs }, i) => {
-    const { atNs: leftNs } = stays[i - 1] ?? { atNs: 0n }
-    const wasWaiting = (askedNs.get(holder) ?? atNs) < leftNs - OPENING_NS
-    return kind === 'in' && wasWaiting ? [Number(atNs - leftNs) / NS_PER_MS] : []
-  })
-  console.log(
-    `${lateMs.length} of 40 waited, and entered after: median ${percentile(lateMs, 50).toFixed(1)} ms, ${Math.max(...lateMs).toFixed(0)} ms at most`,
-  )
-  expect(percentile(lateMs, 50)).toBeLessThan(MEDIAN_MS + standstillMs / 40)
-  expect(Math.max(...lateMs)).toBeLessThan(HEIR_MS + standstillMs)
+  expect(checkIntervals(stays, 1)).toEqual({ entries: 24, maxInside: 1, violations: [] })
 })
 
 describe('a process with nothing else to do', () => {

@@ -5,6 +5,7 @@ import { within } from '../../support/faults/watch.js'
 import { useCluster } from '../../support/servers/cluster.js'
 import { type Link, type RedisProxy, startProxy } from '../../support/servers/proxy.js'
 import { until } from '../../support/util/until.js'
+import { representsAdapter } from '../adapters.js'
 
 /** C12 on a Cluster, whose nodes announce themselves where the test can have the network forget connections. */
 
@@ -42,7 +43,7 @@ async function announce(ports: readonly number[]): Promise<void> {
   )
 }
 
-const LIBRARIES = [OUR_CLUSTER, ...CLUSTER_LIBRARIES].map((library) => [library.name, library] as const)
+const LIBRARIES = [OUR_CLUSTER, ...CLUSTER_LIBRARIES.filter(representsAdapter)].map((library) => [library.name, library] as const)
 
 async function make({ connect }: Library<readonly Seed[]>): Promise<Locksmith> {
   const { client, dispose } = await connect(proxies.map(({ host, port }) => ({ host, port })))

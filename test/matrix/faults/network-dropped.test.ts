@@ -1,8 +1,9 @@
 import { beforeAll, expect, type TestContext, test, vi } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
-import { load, REPLACEABLE } from '../../support/clients/libraries.js'
+import { load } from '../../support/clients/libraries.js'
 import { type Lab, useLabs, within } from '../../support/faults/lab.js'
 import type { Link } from '../../support/servers/proxy.js'
+import { ONE_PER_ADAPTER } from '../adapters.js'
 
 /**
  * C12: a load balancer or a firewall has forgotten a connection. What is sent there is lost, and nobody is told; a new connection works at once.
@@ -11,7 +12,7 @@ import type { Link } from '../../support/servers/proxy.js'
 const openLab = useLabs()
 // Of the two seconds that a single attempt has, noticing the silence takes one. Too many tests at once could not connect anew in the rest.
 vi.setConfig({ maxConcurrency: 3 })
-beforeAll(() => load(REPLACEABLE))
+beforeAll(() => load(ONE_PER_ADAPTER))
 
 /** Of all connections that there are now. */
 const drop = ({ proxy }: Lab, which: (link: Link) => boolean = () => true): void => proxy.blackHole(which)
@@ -51,7 +52,7 @@ test.concurrent('a lock that is held is extended, and released', async (context)
   expect(lab.diary.all('lost')).toEqual([])
 })
 
-async function openTheirs(context: TestContext, { connect }: (typeof REPLACEABLE)[number]) {
+async function openTheirs(context: TestContext, { connect }: (typeof ONE_PER_ADAPTER)[number]) {
   const lab = await openLab(context)
   const { client, ownerPing, dispose } = await connect(lab.proxy.port)
   const locksmith = await lab.locksmith({ client })
@@ -64,15 +65,18 @@ async function openTheirs(context: TestContext, { connect }: (typeof REPLACEABLE
 }
 
 // One at a time: these open the most connections, and their single attempt has the least time to spare.
-test.for(REPLACEABLE)('$name: locks are there within seconds, whatever becomes of the caller’s connection', async (library, context) => {
-  const { lab, locksmith } = await openTheirs(context, library)
-  drop(lab)
-  await within(SOON_MS, locksmith.acquire(lab.name))
-  drop(lab)
-  expect(await within(SOON_MS, locksmith.tryAcquire(lab.name))).toBeNull()
-})
+test.for(ONE_PER_ADAPTER)(
+  '$name: locks are there within seconds, whatever becomes of the caller’s connection',
+  async (library, context) => {
+    const { lab, locksmith } = await openTheirs(context, library)
+    drop(lab)
+    await within(SOON_MS, locksmith.acquire(lab.name))
+    drop(lab)
+    expect(await within(SOON_MS, locksmith.tryAcquire(lab.name))).toBeNull()
+  },
+)
 
-test.concurrent.for(REPLACEABLE)(
+test.concurrent.for(ONE_PER_ADAPTER)(
   '$name: who waits is woken again, although the connection for messages was dropped',
   async (library, context) => {
     const { lab, locksmith } = await openTheirs(context, library)

@@ -1,7 +1,8 @@
 import { createRequire } from 'node:module'
 import { beforeAll, expect, test } from 'vitest'
-import { load, REPLACEABLE } from '../../support/clients/libraries.js'
+import { load } from '../../support/clients/libraries.js'
 import { failure, type Lab, useLabs, within } from '../../support/faults/lab.js'
+import { ONE_PER_ADAPTER } from '../adapters.js'
 
 /**
  * C11: an address behind which another server is the primary now, by DNS or a load balancer. The former one runs on as a replica, and keeps its
@@ -9,7 +10,7 @@ import { failure, type Lab, useLabs, within } from '../../support/faults/lab.js'
  */
 
 const openLab = useLabs()
-beforeAll(() => load(REPLACEABLE))
+beforeAll(() => load(ONE_PER_ADAPTER))
 
 /** Resolves when new connections lead to the new primary, which has all that the former one had. */
 async function failOver(former: Lab, next: Lab): Promise<void> {
@@ -97,7 +98,7 @@ test.concurrent('a program that starts during the failover', async (context) => 
   await lab.redis.command('REPLICAOF', 'NO', 'ONE')
 })
 
-test.concurrent.for(REPLACEABLE)(
+test.concurrent.for(ONE_PER_ADAPTER)(
   '$name: a client of the caller’s that stays at the former primary holds no lock up',
   async ({ connect }, context) => {
     const [lab, next] = [await openLab(context, {}), await openLab(context, {})]
@@ -121,7 +122,7 @@ test.concurrent.for(REPLACEABLE)(
   },
 )
 
-test.concurrent.for(['ioredis-6', 'ioredis-5', 'iovalkey'])(
+test.concurrent.for(['ioredis-6', 'ioredis-5'])(
   '%s with reconnectOnError: the library connects anew, for its owner as well',
   async (module, context) => {
     for (const answer of [true, 2]) {

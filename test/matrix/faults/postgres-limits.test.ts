@@ -15,11 +15,12 @@ useWorkers()
 
 const MAKES_TABLES = ['CREATE ON SCHEMA public']
 
-/** A database with these settings. */
-async function databaseWith(...settings: string[]): Promise<TestDatabase> {
+/** A database, and a role with these settings. They do not apply to the test's own statements, which may be slow. */
+async function roleWith(...settings: string[]): Promise<{ database: TestDatabase; app: Login }> {
   const database = await postgres.database()
-  for (const setting of settings) await database.query(`ALTER DATABASE "${database.name}" SET ${setting}`)
-  return database
+  const app = await database.user(MAKES_TABLES)
+  for (const setting of settings) await database.query(`ALTER ROLE "${app.user}" SET ${setting}`)
+  return { database, app }
 }
 
 /** Sessions of others than the test, now and since the database was made. */
@@ -30,15 +31,15 @@ async function sessionsOf(database: TestDatabase): Promise<{ now: number; ever: 
 }
 
 test('sessions that idle are ended: waiters are woken all the same, and none pile up', async () => {
-  const database = await databaseWith("idle_session_timeout = '200ms'")
-  const [a, b] = [makeLocksmith({ url: database.url() }), makeLocksmith({ url: database.url() })]
+  const { database, app } = await roleWith("idle_session_timeout = '200ms'")
+  const [a, b] = [makeLocksmith({ url: database.url(app) }), makeLocksmith({ url: database.url(app) })]
   const lock = await a.acquire('k')
   const waiting = b.acquire('k')
   await waitersOf(a, 'k')
   const before = await sessionsOf(database)
   // As often as a session of the test is ended for doing nothing, one of the locksmiths' might be.
   for (let time = 0; time < 10; time++) {
-    const idle = await database.connect()
+    const idle = await database.connect(app)
     await new Promise((resolve) => idle.once('end', resolve))
   }
   const after = await sessionsOf(database)
@@ -48,11 +49,11 @@ test('sessions that idle are ended: waiters are woken all the same, and none pil
 })
 
 test('statements are ended soon: a claim that another transaction holds up waits all the same', async () => {
-  const database = await databaseWith("statement_timeout = '100ms'", "lock_timeout = '50ms'")
-  const locksmith = makeLocksmith({ url: database.url() })
+  const { database, app } = await roleWith("statement_timeout = '100ms'", "lock_timeout = '50ms'")
+  const locksmith = makeLocksmith({ url: database.url(app) })
   await locksmith.using('k', () => {})
   const other = await database.connect()
-  await other.query('SET statement_timeout = 0; BEGIN; SELECT FROM halocksmith FOR UPDATE')
+  await other.query('BEGIN; SELECT FROM halocksmith FOR UPDATE')
   const waiting = locksmith.acquire('k')
   const heldUp = async () => (await database.query("SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock'")).length
   await until(heldUp, { what: 'its statement is held up' })
@@ -76,8 +77,7 @@ describe('with every connection in use', () => {
   }
 
   test('a claim waits until there is room, or says why it got none', async () => {
-    const database = await databaseWith()
-    const app = await database.user(MAKES_TABLES)
+    const { database, app } = await roleWith()
     const clients = await fill(database, app)
     const locksmith = makeLocksmith({ url: database.url(app) })
     const waiting = locksmith.acquire('k')
@@ -90,8 +90,7 @@ describe('with every connection in use', () => {
   })
 
   test('who is connected already goes on, and has its connection back after it was ended', async () => {
-    const database = await databaseWith()
-    const app = await database.user(MAKES_TABLES)
+    const { database, app } = await roleWith()
     const locksmith = makeLocksmith({ url: database.url(app) })
     const lock = await locksmith.acquire('k', { ttlMs: 20_000 })
     const clients = await fill(database, app)
@@ -105,7 +104,7 @@ describe('with every connection in use', () => {
 })
 
 test('a locksmith needs two connections, whatever it holds and waits for', async () => {
-  const database = await databaseWith()
+  const database = await postgres.database()
   const [a, b] = [makeLocksmith({ url: database.url() }), makeLocksmith({ url: database.url() })]
   const names = Array.from({ length: 200 }, (_, i) => `${i}`)
   const locks = await Promise.all(names.map((name) => a.acquire(name)))

@@ -5,6 +5,7 @@ import { spawnLockWorker } from '../../support/processes/lock-worker.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { Contenders, HAND_OFF_MS, useLocksInPostgres } from '../../support/servers/postgres-locks.js'
+import { until } from '../../support/util/until.js'
 
 /** What people set for their own statements, and what they store. */
 
@@ -40,7 +41,7 @@ describe('what does not fit a message or an index', () => {
     const result = 'long '.repeat(10_000)
     let end = () => {}
     const running = a.once('result', () => new Promise<string>((resolve) => (end = () => resolve(result))))
-    await expect.poll(async () => (await a.query({ name: 'result' })).held.length).toBe(1)
+    await until(async () => (await a.query({ name: 'result' })).held.length === 1, { what: 'the callback runs' })
     const waiting = b.once('result', async () => 'ran again')
     await waitersOf(a, 'result')
     end()

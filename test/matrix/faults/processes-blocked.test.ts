@@ -41,7 +41,7 @@ async function occupy(
   return { looked }
 }
 
-test('for a minute: the lock is kept, wherever it is', async ({ skip }) => {
+test('for more than two leases: the lock is kept, wherever it is', async ({ skip }) => {
   const { nodes } = await startIndependents(3, skip)
   const places: Record<string, LocksmithOptions> = {
     'a server': { url: redis.url },
@@ -53,8 +53,8 @@ test('for a minute: the lock is kept, wherever it is', async ({ skip }) => {
   const found = await Promise.all(
     Object.entries(places).map(async ([place, options]) => {
       const worker = await spawn(options)
-      const { state, aborted } = await worker.occupy({ name: 'minute', handle: 'minute' }, 60_000)
-      const { released } = await worker.release('minute')
+      const { state, aborted } = await worker.occupy({ name: 'long', handle: 'long' }, 2.5 * TTL_MS)
+      const { released } = await worker.release('long')
       await worker.close()
       return [place, { state, aborted, released }]
     }),
@@ -64,7 +64,7 @@ test('for a minute: the lock is kept, wherever it is', async ({ skip }) => {
   // The thread has gone with its connections.
   const programs = async () => (await redis.clientList()).filter(({ fields }) => fields.name !== 'observer')
   await until(async () => (await programs()).length <= 1, { what: 'only the observer is connected' })
-}, 180_000)
+})
 
 test('also a lock that it has waited for is kept', async () => {
   const [busy, other] = await Promise.all([spawn({ url: redis.url, ttlMs: 30_000 }), spawn({ url: redis.url })])
@@ -107,12 +107,12 @@ test('a lock that is taken away meanwhile is lost as soon as the event loop goes
 
 test('the longest hold, and a lease of a fixed length, end all the same', async () => {
   const [long, fixed] = await Promise.all([spawn({ url: redis.url }), spawn({ url: redis.url })])
-  const options = { ttlMs: 2_000, maxHoldMs: 5_000 }
+  const options = { ttlMs: 4_000, maxHoldMs: 8_000 }
   const [first, second] = await Promise.all([
-    occupy(long, 'longest', 7_000, options),
-    occupy(fixed, 'fixed', 7_000, { ttlMs: 2_000, autoExtend: false }),
+    occupy(long, 'longest', 10_000, options),
+    occupy(fixed, 'fixed', 10_000, { ttlMs: 4_000, autoExtend: false }),
   ])
-  await observer.free('fixed', 4_000)
+  await observer.free('fixed')
   expect(await observer.holders('longest')).toEqual([long.process.pid])
   await observer.free('longest')
   for (const { looked } of [first, second]) expect(await looked).toMatchObject({ state: 'lost', aborted: true })

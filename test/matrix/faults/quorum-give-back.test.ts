@@ -16,8 +16,9 @@ test('a lost give-back is repeated: two claims with half of the servers each bot
   const locksmiths = [group.make({ nodes: near.nodes }), group.make({ nodes: far.nodes })]
   for (const locksmith of locksmiths) await (await locksmith.acquire('warm')).release()
   // Each has the first word with a server of its own.
-  near.proxies[1]?.delay({ toServerMs: 30 })
-  far.proxies[0]?.delay({ toServerMs: 30 })
+  const isGranted = async (server: RedisServer) => (await server.command('HGET', '__halocksmith:{split}', 'used')) !== null
+  const split = until(async () => (await Promise.all(group.servers.map(isGranted))).every(Boolean), { what: 'both servers have granted' })
+  for (const proxy of [near.proxies[1], far.proxies[0]]) proxy?.onCommand(/ A \S+ /, () => split.then(() => 'pass' as const), { times: 1 })
   const lost = [near.proxies[0], far.proxies[1]].map((proxy) => proxy?.onCommand(GIVES_BACK, 'cut before', { times: 1 }))
   const tokens = locksmiths.map((locksmith) => locksmith.using('split', { waitMs: 15_000 }, async ({ fencingToken }) => fencingToken))
   expect(new Set(await Promise.all(tokens)).size).toBe(2)

@@ -1,16 +1,15 @@
 import { expect, type TestContext, test } from 'vitest'
-import { LIBRARIES, type Raw } from '../../support/clients/libraries.js'
+import type { Raw } from '../../support/clients/libraries.js'
 import { type Selecting, waysToSelect } from '../../support/clients/selecting.js'
 import { type Lab, type OwnServer, useLabs } from '../../support/faults/lab.js'
 import { until } from '../../support/util/until.js'
+import { ONE_PER_ADAPTER } from '../adapters.js'
 
 /** C13: the program selects another database on the client that it has passed to a locksmith. */
 
 const openLab = useLabs()
 
-/** Those that can't be made a second time have nothing that could take their place. With other settings they do the same. */
-const THEIRS = LIBRARIES.filter(({ name, of, skip, wake }) => skip === undefined && wake !== 'none' && name === of)
-const CASES = THEIRS.flatMap(({ name, connect }) =>
+const CASES = ONE_PER_ADAPTER.flatMap(({ name, connect }) =>
   Object.entries(waysToSelect(name)).map(([way, select]) => ({ name, way, select, connect })),
 )
 type Case = (typeof CASES)[number]
@@ -78,7 +77,7 @@ test.concurrent.for(CASES)('$name, by $way: while a lock is held, it and all oth
   await locksmith.close()
 })
 
-test.concurrent.for(THEIRS)(
+test.concurrent.for(ONE_PER_ADAPTER)(
   '$name: while its owner blocks the connection, the first lock is taken there',
   async ({ name, connect }, context) => {
     const lab = await openLab(context, {})

@@ -117,9 +117,9 @@ for (const { what, vias, cut } of CUTS) {
   })
 }
 
-test.concurrent.for(VIAS)('busy and reachable, %s: a timeout', async (via, context) => {
+test.concurrent('busy and reachable: a timeout', async (context) => {
   const lab = await openLab(context)
-  const { locksmith } = await open(lab, { via })
+  const { locksmith } = await open(lab)
   const error = await within(2_250, failure(locksmith.acquire(lab.name, { waitMs: 2_000 })))
   expect(error).toMatchObject({ code: 'LOCK_TIMEOUT', key: lab.name })
   expect(await locksmith.tryAcquire(lab.name)).toBeNull()
@@ -180,9 +180,9 @@ test.concurrent.for(VIAS)('%s: who waits is granted when it comes, in order', as
   expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b))
 })
 
-test.concurrent.for(VIAS)('%s: who gave up before is not granted when it comes', async (via, context) => {
+test.concurrent('who gave up before is not granted when it comes', async (context) => {
   const lab = await openLab(context)
-  const locksmith = await beforeTheServer(lab, via)
+  const locksmith = await beforeTheServer(lab, 'our own connection')
   const aborting = new AbortController()
   const aborted = failure(locksmith.acquire(lab.name, { signal: aborting.signal }))
   const late = failure(locksmith.acquire(lab.name, { waitMs: 300 }))

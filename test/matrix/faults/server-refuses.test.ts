@@ -104,9 +104,9 @@ for (const refusal of REFUSALS) {
   })
 }
 
-/** So much data, and a server so slow to read it, that it answers for four seconds with nothing else than that, unless it is told to hurry. */
+/** So much data, and a server so slow to read it, that it answers for twenty seconds with nothing else than that, unless it is told to hurry. */
 const LOADS_SLOWLY = ['--key-load-delay', '14000', '--loading-process-events-interval-bytes', '1024']
-const FILLER = Array.from({ length: 300 }, (_, i) => [`filler ${i}`, 'x'.repeat(1_000)]).flat()
+const FILLER = Array.from({ length: 1_500 }, (_, i) => [`filler ${i}`, 'x'.repeat(1_000)]).flat()
 
 test.concurrent.for(VIAS)('LOADING, %s: told, or waited for; what was held is held again', async (via, context) => {
   const lab = await openLab(context, { args: ['--rdbcompression', 'no'] })

@@ -88,7 +88,9 @@ const MISSING: Record<string, { rights: string[]; names: RegExp }> = {
 }
 
 for (const [what, { rights, names }] of Object.entries(MISSING)) {
-  test.concurrent.for(VIAS)(`%s: a user without the right to ${what}`, async (via, context) => {
+  // Adapters only see two kinds of refusal: of the command, and from inside the script.
+  const vias = ['evalsha', 'a command that it calls later'].includes(what) ? VIAS : VIAS.slice(0, 1)
+  test.concurrent.for(vias)(`%s: a user without the right to ${what}`, async (via, context) => {
     const lab = await openLab(context, ADMIN)
     const error = await refused(lab, await as(lab, via, await addUser(lab, ...rights)))
     expect(error.message).toMatch(names)

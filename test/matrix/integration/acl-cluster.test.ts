@@ -66,7 +66,7 @@ async function waitOnce(a: Locksmith, b: Locksmith, name: string): Promise<void>
   await turns
 }
 
-test('each right of the guide is needed', { timeout: 40_000 }, async () => {
+test('each right of the guide is needed', async () => {
   const extras = extrasFor('Cluster')
   const missed: string[] = []
   for (const extra of extras) {
@@ -90,7 +90,7 @@ test('each right of the guide is needed', { timeout: 40_000 }, async () => {
 })
 
 describe.each(Object.keys(CLIENTS))('%s', (library) => {
-  test('works with the rights of the guide, and is refused nothing', { timeout: 40_000 }, async () => {
+  test('works with the rights of the guide, and is refused nothing', async () => {
     await addUser([...RIGHTS, ...extrasFor('Cluster'), ...extrasFor('`minReplicas')])
     await Promise.all(cluster.servers.nodes.map((node) => node.command('ACL', 'LOG', 'RESET')))
     const [a, b] = [await open(library), await open(library)]
@@ -116,7 +116,7 @@ describe.each(Object.keys(CLIENTS))('%s', (library) => {
     expect(await denied()).toEqual([])
   })
 
-  test('grants count when a replica of the name’s primary has them', { timeout: 40_000 }, async () => {
+  test('grants count when a replica of the name’s primary has them', async () => {
     await addUser(['+@all'])
     const locksmith = await open(library, { minReplicas: 1 })
     const names = await cluster.namesApart()

@@ -45,7 +45,7 @@ async function useAll(options: LocksmithOptions): Promise<void> {
   await b.forceRelease('f')
 }
 
-test('independent servers', { timeout: 30_000 }, async ({ skip }) => {
+test('independent servers', async ({ skip }) => {
   const redis = inject('redisProgram')
   if (redis.path === null) return skip(redis.reason)
   const servers = await Promise.all([0, 1, 2].map(() => startRedis({ redis })))
@@ -58,14 +58,14 @@ test('independent servers', { timeout: 30_000 }, async ({ skip }) => {
 // The primary stays what it is, also when the machine keeps it waiting.
 const set = useReplicaSet({ replicas: 2, sentinels: 3, downAfterMs: 60_000 })
 
-test('a primary and its replicas', { timeout: 30_000 }, async () => {
+test('a primary and its replicas', async () => {
   const { nodes } = set.set
   await addUser(nodes, [...recipe.filter(isPattern), ...RIGHTS, ...extrasFor('`minReplicas')])
   await useAll({ nodes: set.set.addresses, redis: LOGIN, minReplicas: 1 })
   expect(await denied(nodes)).toEqual([])
 })
 
-test('sentinels', { timeout: 30_000 }, async () => {
+test('sentinels', async () => {
   const { nodes, sentinels } = set.set
   await addUser(nodes, [...recipe.filter(isPattern), ...RIGHTS])
   await addUser(sentinels, ['resetchannels', '-@all', ...extrasFor('Sentinel: on the sentinels')])
@@ -90,7 +90,7 @@ const WAYS: Record<string, () => LocksmithOptions> = {
   'sentinels as URLs': () => ({ sentinels: set.set.sentinelAddresses.map(withLogin) }),
 }
 
-test.each(Object.keys(WAYS))('a password that is wrong is not shown: %s', { timeout: 20_000 }, async (way) => {
+test.each(Object.keys(WAYS))('a password that is wrong is not shown: %s', async (way) => {
   const locksmith = open((WAYS[way] as () => LocksmithOptions)())
   const errors = [await errorOf(locksmith.acquire('a', { waitMs: 500 })), await errorOf(locksmith.query())]
   for (const error of errors) {

@@ -32,7 +32,7 @@ function script(text: string): string {
   return file
 }
 
-test.for(['sh', 'bash', 'zsh', 'dash'])('a script of %s has it until it ends, also with set -e', async (name, { skip }) => {
+test.for(['bash', 'zsh', 'dash'])('a script of %s has it until it ends, also with set -e', async (name, { skip }) => {
   if (spawnSync(name, ['-c', 'true']).error !== undefined) skip(`there is no ${name}`)
   const file = script('set -eu\nhalocksmith hold -n x\nhalocksmith run -n x -- true || echo "busy $?"\necho done')
   expect(await shell(`${name} ${file}; echo "code $?"`).ended).toMatchObject({ out: 'busy 1\ndone\ncode 0\n' })

@@ -4,6 +4,7 @@ import { SOME_CLUSTER_LIBRARIES } from '../../support/clients/libraries.js'
 import { useCluster } from '../../support/servers/cluster.js'
 import { eventually, until } from '../../support/util/until.js'
 import { request } from '../../support/web-locks.js'
+import { representsAdapter } from '../adapters.js'
 
 /** Locks on a Cluster, for each client that there is: names in different slots, all primitives, wake-ups, and nothing left at the end. */
 
@@ -15,7 +16,10 @@ afterEach(async () => {
   for (const close of closing.splice(0).reverse()) await close()
 })
 
-describe.each(SOME_CLUSTER_LIBRARIES)('$name', (library) => {
+// conformance/clients-cluster-nodes.test.ts has the other versions and modes.
+const LIBRARIES = SOME_CLUSTER_LIBRARIES.filter((library) => library.of === undefined || representsAdapter(library))
+
+describe.each(LIBRARIES)('$name', (library) => {
   const client = async (): Promise<unknown> => {
     const { raw, dispose } = await library.connect(cluster.seeds)
     closing.push(dispose)

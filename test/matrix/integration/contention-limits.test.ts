@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
+import { stepClockBack } from '../../support/faults/stepped-clock.js'
 import { checkIntervals, readHistory } from '../../support/histories/history.js'
 import { useObserver } from '../../support/observer.js'
 import { cycle, expectNoTrouble, queueUp, spawnCrew, tempFile } from '../../support/processes/contention.js'
 import type { LockWorker, Recipe } from '../../support/processes/lock-worker.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
-import { until } from '../../support/util/until.js'
 
 /** Programs that do not agree: on the limit of a semaphore, or on how long a lease is. */
 
@@ -16,6 +16,11 @@ useWorkers()
 const of = (limit: number): Recipe => ({ kind: 'semaphore', limit })
 const reader: Recipe = { kind: 'read' }
 const conflict = { name: 'LockConflictError', code: 'LOCK_CONFLICT' }
+
+/** Longer than a test may take. */
+const SHORT_MS = 60_000
+/** Moves the server's clock past the short leases on a name. Their holders do not notice, and so send nothing. */
+const expireShortLeases = (name: string) => stepClockBack(redis, `__halocksmith:{${name}}`, -2 * SHORT_MS)
 
 test('readers of a name that is a semaphore are told of the conflict, and nobody else', async () => {
   const [one, two] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
@@ -77,15 +82,14 @@ test.each([
   for (const end of ['released', 'expired', 'renewed', 'killed']) {
     const name = end
     await before.acquire({ name, recipe, handle: 'before', options: long })
-    // What is renewed must last until then.
-    const ttlMs = end === 'renewed' ? 30_000 : 300
-    await short.acquire({ name, recipe, handle: 'short', options: { ttlMs, autoExtend: false } })
+    await short.acquire({ name, recipe, handle: 'short', options: { ttlMs: SHORT_MS, autoExtend: false } })
     await after.acquire({ name, recipe, handle: 'after', options: long })
     if (end === 'released') await short.release('short')
     if (end === 'killed') await short.process.kill()
+    if (end === 'expired' || end === 'killed') await expireShortLeases(name)
     if (end === 'renewed') {
-      await short.extend('short', 2 * ttlMs)
-      await observer.renewed(name, short.process.pid, ttlMs)
+      await short.extend('short', 2 * SHORT_MS)
+      await observer.renewed(name, short.process.pid, SHORT_MS)
       await short.release('short')
     }
     await observer.heldByOnly(name, [before.process.pid, after.process.pid])
@@ -115,11 +119,10 @@ test.each([
   const take = (handle: string, ttlMs: number) =>
     worker.acquire({ name: 'n', recipe: reader, handle, options: { ttlMs, autoExtend: false } })
   await take('long', 2 * 3_600_000)
-  if (remains) await take('shorter', 30_000)
-  await take('runs out', 300)
-  // Asked without a script of ours, so that the release is the first to find the lease that has run out.
-  const endsMs = Number(await redis.command('HGET', '__halocksmith:{n}', 'ends'))
-  await until(async () => Number((await redis.command('TIME'))[0]) * 1_000 > endsMs, { what: 'the short lease has run out' })
+  if (remains) await take('shorter', 10 * SHORT_MS)
+  await take('runs out', SHORT_MS)
+  // No script of the library runs in between, so the release is the first to find the expired lease.
+  await expireShortLeases('n')
   expect(await worker.release('long')).toMatchObject({ released: true })
   if (remains) expect(await worker.release('shorter')).toMatchObject({ released: true })
   await redis.expectOnlyTokens()

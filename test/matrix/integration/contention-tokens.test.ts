@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { stepClockBack } from '../../support/faults/stepped-clock.js'
 import { useObserver } from '../../support/observer.js'
 import { queueUp, spawnCrew, useCrew } from '../../support/processes/contention.js'
 import type { LockWorker } from '../../support/processes/lock-worker.js'
@@ -84,10 +85,11 @@ test('a lock that has ended, or was released, is not brought back', async () => 
   const [one] = (await spawnCrew(redis, 1)) as [LockWorker]
   const [two, other] = crewOf(2) as [LockWorker, LockWorker]
   await one.acquire({ name: 'released', handle: 'released' })
-  await one.acquire({ name: 'ended', handle: 'ended', options: { ttlMs: 1_000 } })
+  await one.acquire({ name: 'ended', handle: 'ended' })
   const [ended, released] = await Promise.all([one.serialize('ended'), one.serialize('released')])
   await one.release('released')
   await one.process.kill()
+  await stepClockBack(redis, '__halocksmith:{ended}', -60_000)
   await observer.free('ended')
   for (const serialized of [ended, released]) {
     await expect(two.restore(serialized)).rejects.toMatchObject({ name: 'LockLostError', code: 'LOCK_LOST' })

@@ -18,7 +18,7 @@ describe.each(DISPENSABLE)('a server without %s', (command) => {
     const options: LocksmithOptions = by === 'url' ? {} : { nodes: [redis.port] }
     const [a, b] = [makeLocksmith(options), makeLocksmith(options)]
     const lock = await a.acquire('k')
-    const next = b.acquire('k', { waitMs: 4_000 })
+    const next = b.acquire('k', { waitMs: 20_000 })
     await waitersOf(a, 'k')
     await lock.release()
     await (await next).release()

@@ -3,12 +3,13 @@ import { expect, test } from 'vitest'
 import { fence } from '../../../src/fence/index.js'
 import { SENTINEL_LIBRARIES } from '../../support/clients/libraries.js'
 import { useReplicaSet } from '../../support/servers/replicas.js'
+import { representsAdapter } from '../adapters.js'
 
 /** A fence is written to the primary that sentinels name, and is there after a failover. */
 
 const replicas = useReplicaSet({ replicas: 1, sentinels: 3 })
 
-test.each(SENTINEL_LIBRARIES)('$name', async ({ connect }) => {
+test.each(SENTINEL_LIBRARIES.filter(representsAdapter))('$name', async ({ connect }) => {
   const { raw, client: port, countListeners, dispose } = await connect(replicas.set)
   try {
     const before = countListeners?.()

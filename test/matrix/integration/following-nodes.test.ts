@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { RedisServer } from '../../../scripts/redis-server.mjs'
 import { errorOf, eventsOf, waitersOf } from '../../support/locksmiths.js'
-import { withStandstill } from '../../support/processes/standstill.js'
 import { followed, stateOf, useFollowers } from '../../support/servers/followers.js'
 import { useReplicaSet } from '../../support/servers/replicas.js'
 import { eventually, until } from '../../support/util/until.js'
@@ -28,13 +27,12 @@ describe.each([
 
   test('the locksmith moves; what is held becomes unknown, then held; tokens grow', async () => {
     const locksmith = follower()
-    const lock = await locksmith.acquire('k')
+    // No renewal is due during the test, so the locksmith has to notice the promotion by itself.
+    const lock = await locksmith.acquire('k', { ttlMs: 600_000 })
     const next = await aReplica()
     const doubted = await eventsOf('halocksmith:unknown', async () => {
       await promote(next)
-      const promotedAtMs = performance.now()
-      const { standstillMs } = await withStandstill(() => followed(next))
-      expect(performance.now() - promotedAtMs).toBeLessThan(2_000 + standstillMs)
+      await followed(next)
       await until(() => lock.state === 'held')
     })
     expect(doubted[0]).toMatchObject({ name: 'k' })

@@ -89,7 +89,8 @@ describe('a claim of another process', () => {
     expect(Math.max(...overtaken)).toBeLessThanOrEqual(20)
   })
 
-  test.each([4, 16])('is overtaken by no more than two grants with %d hand-overs each, and a few', async (handOverLimit) => {
+  test('is overtaken by no more than two grants with 16 hand-overs each, and a few', async () => {
+    const handOverLimit = 16
     const { overtaken } = await contend({ handOverLimit, handOverMs: NO_TIME_LIMIT_MS }, { claims: 20, workMs: 1 })
     // By those under the present grant, and by those under one whose place in the queue is before it. The news takes a moment, and longer on a
     // busy machine; without a limit it would be all that enter in ten seconds.

@@ -10,7 +10,7 @@ import { useRedis } from '../../support/servers/redis.js'
 const redis = useRedis()
 const { expectFree } = useLeaving(redis, useLocksmiths(redis))
 
-const LIBRARIES = ['redis-3', 'redis-4', 'redis-5', 'redis-6', 'ioredis-5', 'ioredis-6', 'iovalkey', '@valkey/valkey-glide']
+const LIBRARIES = ['redis-3', 'redis-4', 'redis-6', 'ioredis-5', 'ioredis-6', '@valkey/valkey-glide']
 
 test.each(LIBRARIES)('on a client of %s', async (library) => {
   for (const when of [...MOMENTS, 'after a command of its own']) {

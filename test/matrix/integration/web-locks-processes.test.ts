@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { useLocksmiths, waitersOf } from '../../support/locksmiths.js'
 import { useWorkers, type Worker } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
+import { until } from '../../support/util/until.js'
 
 /** Programs written for `navigator.locks`, each in a process of its own. */
 
@@ -9,7 +10,8 @@ const redis = useRedis()
 const spawnWorker = useWorkers()
 const makeLocksmith = useLocksmiths(redis)
 
-const spawnPage = () => spawnWorker('web-locks.mjs', { locksmith: { url: redis.url, ttlMs: 2_000 } })
+/** By default no renewal is due during a test, so only a message can report a stolen lock. */
+const spawnPage = (ttlMs = 600_000) => spawnWorker('web-locks.mjs', { locksmith: { url: redis.url, ttlMs } })
 const ask = (page: Worker, id: string, options = {}) => page.send({ type: 'request', id, name: 'a', options })
 
 test('requests of one turn of a fresh process are granted in order, and later ones follow', async () => {
@@ -32,9 +34,10 @@ test('requests of one turn of a fresh process are granted in order, and later on
 })
 
 test('a process hears at once of a stolen lock; that of a killed one goes to the next', async () => {
-  const [one, other, third] = [spawnPage(), spawnPage(), spawnPage()]
+  const [one, other, third] = [spawnPage(), spawnPage(), spawnPage(3_000)]
   ask(one, 'victim')
   await one.next('granted')
+  await until(async () => (await redis.command('PUBSUB', 'CHANNELS')).length === 1, { what: 'the holder has subscribed' })
   ask(other, 'waits')
   await waitersOf(makeLocksmith(), 'a')
   ask(third, 'thief', { steal: true })

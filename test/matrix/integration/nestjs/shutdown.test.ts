@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type DynamicModule, Global, Injectable, Module } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
@@ -31,6 +32,15 @@ class Jobs {
   async run(forMs: number): Promise<boolean> {
     this.signal = currentLock().signal
     await sleep(forMs)
+    return this.database.isOpen
+  }
+
+  /** The same, but it runs until its signal is aborted. */
+  @Locked('job')
+  async runUntilAborted(): Promise<boolean> {
+    this.signal = currentLock().signal
+    await once(this.signal, 'abort')
+    await sleep(50)
     return this.database.isOpen
   }
 }
@@ -75,10 +85,9 @@ test('without drainMs, its signal tells it at once', async () => {
   class AppModule {}
   const app = await NestFactory.createApplicationContext(AppModule, { logger: false })
   const jobs = app.get(Jobs)
-  const running = jobs.run(200)
+  const running = jobs.runUntilAborted()
   await until(() => jobs.signal !== undefined, { what: 'the method runs' })
   const closed = app.close()
-  await new Promise((resolve) => jobs.signal?.addEventListener('abort', resolve))
   expect(await running).toBe(true)
   await closed
 })
