@@ -1,12 +1,13 @@
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { OtherDatabase } from '../../support/file/databases.js'
-import { expectWithin, HEIR_MS, useFolders } from '../../support/file/locks.js'
+import { useFolders } from '../../support/file/locks.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 import { checkIntervals, type HistoryRecord, inOrder, readEvents } from '../../support/histories/history.js'
 import { waitersOf } from '../../support/locksmiths.js'
 import { tempFile } from '../../support/processes/contention.js'
 import { useWorkers } from '../../support/processes/processes.js'
+import { settles } from '../../support/util/settles.js'
 
 /** Programs that lock in a folder, as people really run them. */
 
@@ -26,13 +27,13 @@ test('a worker of a cluster that is killed holds nothing, though its primary liv
   program.send({ type: 'ask' })
   await waitersOf(locksmith, 'k')
   program.send({ type: 'kill', pid })
-  const heir = await expectWithin(HEIR_MS, () => program.next('has it'))
+  const heir = await settles(program.next('has it'))
 
   // And for who is no part of the cluster.
   const next = locksmith.acquire('k')
   await waitersOf(locksmith, 'k')
   program.send({ type: 'kill', pid: heir.pid })
-  await expectWithin(HEIR_MS, () => next)
+  await settles(next)
 })
 
 test('a burst of short scripts: one at a time enters, and none waits for a lease to expire', async () => {
@@ -62,7 +63,7 @@ describe('a process with nothing else to do', () => {
     const program = run(folder, scenario)
     expect(await program.exited).toEqual({ code: 0, signal: null })
     expect(program.output).toBe('')
-    await expectWithin(HEIR_MS, () => makeLocksmith(folder).acquire('k'))
+    await settles(makeLocksmith(folder).acquire('k'))
   })
 
   test.each(['waits for a busy lock', 'waits in a worker thread'])('lives on while it %s', async (scenario) => {

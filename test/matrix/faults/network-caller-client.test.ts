@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest'
 import type { Raw } from '../../support/clients/libraries.js'
-import { abortedBefore, endOf, failure, type Lab, useLabs, type Via, within } from '../../support/faults/lab.js'
+import { abortedBefore, endOf, failure, type Lab, useLabs, type Via } from '../../support/faults/lab.js'
 import { listenerCounts } from '../../support/util/leaks.js'
+import { settles } from '../../support/util/settles.js'
 
 /** C9: a client that its owner handed over, and closes; and what is left of us in it when we are closed. */
 
@@ -45,11 +46,11 @@ for (const { via, ending } of CASES) {
     expect(await mine.release()).toEqual({ released: false, reason: 'lost' })
 
     for (const claim of [waiting, failure(locksmith.acquire(lab.name)), failure(locksmith.tryAcquire(lab.name))]) {
-      const error = await within(5_000, claim)
+      const error = await settles(claim)
       expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringMatching(CLOSED) })
       expect(error.cause).toBeInstanceOf(Error)
     }
-    await within(5_000, locksmith.close())
+    await settles(locksmith.close())
     await lab.inboxesAre(1)
     await theirs.release()
   })
@@ -59,7 +60,7 @@ for (const { via, ending } of CASES) {
     const client = await lab.client(via)
     const locksmith = await lab.locksmith({ client })
     await end(client)
-    const error = await within(5_000, failure(locksmith.acquire(lab.name)))
+    const error = await settles(failure(locksmith.acquire(lab.name)))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringMatching(CLOSED) })
   })
 }
@@ -70,7 +71,7 @@ test.concurrent.for(THEIRS)('%s: a release that comes after the client was close
   const locksmith = await lab.locksmith({ client, ttlMs: 3_000 })
   const lock = await locksmith.acquire(lab.name)
   await ENDINGS[via][via === 'redis 6' ? 'destroy' : 'disconnect']?.(client)
-  const error = await within(5_000, failure(lock.release()))
+  const error = await settles(failure(lock.release()))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name, message: expect.stringMatching(CLOSED) })
 })
 

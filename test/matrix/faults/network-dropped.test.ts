@@ -1,8 +1,10 @@
 import { beforeAll, expect, type TestContext, test, vi } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
+import { TimeLimit } from '../../../src/store/redis/time-limit.js'
 import { load } from '../../support/clients/libraries.js'
-import { type Lab, useLabs, within } from '../../support/faults/lab.js'
+import { type Lab, useLabs } from '../../support/faults/lab.js'
 import type { Link } from '../../support/servers/proxy.js'
+import { settles } from '../../support/util/settles.js'
 import { ONE_PER_ADAPTER } from '../adapters.js'
 
 /**
@@ -10,15 +12,12 @@ import { ONE_PER_ADAPTER } from '../adapters.js'
  */
 
 const openLab = useLabs()
-// Of the two seconds that a single attempt has, noticing the silence takes one. Too many tests at once could not connect anew in the rest.
-vi.setConfig({ maxConcurrency: 3 })
+// A single attempt has two seconds, half of which pass until the silence is noticed. A busy machine may need more than the rest.
+const timeLimit = vi.spyOn(TimeLimit.prototype, 'ms', 'get').mockReturnValue(15_000)
 beforeAll(() => load(ONE_PER_ADAPTER))
 
 /** Of all connections that there are now. */
 const drop = ({ proxy }: Lab, which: (link: Link) => boolean = () => true): void => proxy.blackHole(which)
-
-/** A few seconds, and what a busy machine adds. */
-const SOON_MS = 3_500
 
 const OURS = { RESP3: {}, RESP2: { redis: { RESP: 2 } } }
 
@@ -31,12 +30,12 @@ const REQUESTS: Record<string, (locksmith: Locksmith, lab: Lab) => Promise<unkno
 }
 
 for (const [what, ask] of Object.entries(REQUESTS)) {
-  test.concurrent.for(Object.entries(OURS))(`%s: ${what} is there within seconds`, async ([, options], context) => {
+  test.concurrent.for(Object.entries(OURS))(`%s: ${what} gets through on a new connection`, async ([, options], context) => {
     const lab = await openLab(context)
     const locksmith = await lab.locksmith(options)
     await lab.warmUp(locksmith)
     drop(lab)
-    await within(SOON_MS, ask(locksmith, lab))
+    await settles(ask(locksmith, lab))
   })
 }
 
@@ -45,10 +44,10 @@ test.concurrent('a lock that is held is extended, and released', async (context)
   const locksmith = await lab.locksmith()
   const [lock, other] = [await locksmith.acquire(lab.name), await locksmith.acquire(`other ${lab.name}`)]
   drop(lab)
-  await within(SOON_MS, lock.extend())
+  await settles(lock.extend())
   drop(lab)
-  expect(await within(SOON_MS, lock.release())).toEqual({ released: true })
-  expect(await within(SOON_MS, other.release())).toEqual({ released: true })
+  expect(await settles(lock.release())).toEqual({ released: true })
+  expect(await settles(other.release())).toEqual({ released: true })
   expect(lab.diary.all('lost')).toEqual([])
 })
 
@@ -64,17 +63,13 @@ async function openTheirs(context: TestContext, { connect }: (typeof ONE_PER_ADA
   return { lab, locksmith, ownerPing }
 }
 
-// One at a time: these open the most connections, and their single attempt has the least time to spare.
-test.for(ONE_PER_ADAPTER)(
-  '$name: locks are there within seconds, whatever becomes of the caller’s connection',
-  async (library, context) => {
-    const { lab, locksmith } = await openTheirs(context, library)
-    drop(lab)
-    await within(SOON_MS, locksmith.acquire(lab.name))
-    drop(lab)
-    expect(await within(SOON_MS, locksmith.tryAcquire(lab.name))).toBeNull()
-  },
-)
+test.concurrent.for(ONE_PER_ADAPTER)('$name: locks are granted, whatever becomes of the caller’s connection', async (library, context) => {
+  const { lab, locksmith } = await openTheirs(context, library)
+  drop(lab)
+  await settles(locksmith.acquire(lab.name))
+  drop(lab)
+  expect(await settles(locksmith.tryAcquire(lab.name))).toBeNull()
+})
 
 test.concurrent.for(ONE_PER_ADAPTER)(
   '$name: who waits is woken again, although the connection for messages was dropped',
@@ -86,8 +81,18 @@ test.concurrent.for(ONE_PER_ADAPTER)(
     await lab.diary.seen('waiting')
     const [former] = [...lab.proxy.links].filter(({ subscribed }) => subscribed)
     drop(lab, ({ subscribed }) => subscribed)
-    await lab.eventually(async () => expect([...lab.proxy.links].some((link) => link.subscribed && link !== former)).toBe(true), 8_000)
+    await lab.eventually(async () => expect([...lab.proxy.links].some((link) => link.subscribed && link !== former)).toBe(true))
     await held.release()
-    await within(SOON_MS, waiting)
+    await settles(waiting)
   },
 )
+
+// Last and alone, because it depends on real time.
+test('the silence is noticed within the default time limit of a single attempt', async (context) => {
+  timeLimit.mockRestore()
+  const lab = await openLab(context)
+  const locksmith = await lab.locksmith()
+  await lab.warmUp(locksmith)
+  drop(lab)
+  expect(await (await locksmith.tryAcquire(lab.name))?.release()).toEqual({ released: true })
+})

@@ -1,7 +1,8 @@
 import { createRequire } from 'node:module'
 import { beforeAll, expect, test } from 'vitest'
 import { load } from '../../support/clients/libraries.js'
-import { failure, type Lab, useLabs, within } from '../../support/faults/lab.js'
+import { failure, type Lab, useLabs } from '../../support/faults/lab.js'
+import { settles } from '../../support/util/settles.js'
 import { ONE_PER_ADAPTER } from '../adapters.js'
 
 /**
@@ -43,10 +44,10 @@ test.concurrent.for(Object.entries(WAYS))(
     await lab.diary.seen('waiting')
     await failOver(lab, next)
 
-    expect(await within(10_000, left.release())).toEqual({ released: true })
-    expect(await within(10_000, held.release())).toEqual({ released: true })
-    expect((await within(10_000, waiting)).fencingToken).toBeGreaterThan(held.fencingToken)
-    await within(10_000, locksmith.acquire(`new ${lab.name}`))
+    expect(await settles(left.release())).toEqual({ released: true })
+    expect(await settles(held.release())).toEqual({ released: true })
+    expect((await settles(waiting)).fencingToken).toBeGreaterThan(held.fencingToken)
+    await settles(locksmith.acquire(`new ${lab.name}`))
     await lab.eventually(() => kept.extend())
     kept.assertHeld()
     await Promise.all([locksmith.close(), other.close()])
@@ -67,7 +68,7 @@ test.concurrent('while the failover goes on, a connection is made once a second 
   await lab.eventually(async () => expect(Math.max(...Array.from(lab.proxy.links, ({ id }) => id))).toBeGreaterThanOrEqual(9))
   expect(performance.now() - startedMs).toBeGreaterThan(2_900)
   lab.proxy.leadTo(next.server)
-  for (const lock of waiting) await (await within(10_000, lock)).release()
+  for (const lock of waiting) await (await settles(lock)).release()
   await locksmith.close()
   await lab.redis.command('REPLICAOF', 'NO', 'ONE')
 })
@@ -81,8 +82,8 @@ test.concurrent('a name for the primary and one for its replica, which change pl
   const lock = await locksmith.acquire(lab.name)
   await failOver(lab, next)
   next.proxy.leadTo(lab.server)
-  expect(await within(15_000, lock.release())).toEqual({ released: true })
-  await (await within(10_000, locksmith.acquire(lab.name))).release()
+  expect(await settles(lock.release())).toEqual({ released: true })
+  await (await settles(locksmith.acquire(lab.name))).release()
   await locksmith.close()
   await lab.redis.command('REPLICAOF', 'NO', 'ONE')
 })
@@ -107,14 +108,14 @@ test.concurrent.for(ONE_PER_ADAPTER)(
     const held = await locksmith.acquire(lab.name)
     await lab.warmUp(other)
     await failOver(lab, next)
-    expect(await within(10_000, held.release())).toEqual({ released: true })
-    const theirs = await within(10_000, other.acquire(lab.name))
+    expect(await settles(held.release())).toEqual({ released: true })
+    const theirs = await settles(other.acquire(lab.name))
     // Woken by a message from the new primary, which nobody hears at the former one.
     const waiting = locksmith.acquire(lab.name)
     await lab.diary.seen('waiting')
     await next.eventually(async () => expect(await next.redis.command('PUBSUB', 'CHANNELS', `${lab.keys.prefix}*`)).toHaveLength(2))
     await theirs.release()
-    expect(await (await within(5_000, waiting)).release()).toEqual({ released: true })
+    expect(await (await settles(waiting)).release()).toEqual({ released: true })
     await Promise.all([locksmith.close(), other.close()])
     await dispose()
     await next.redis.command('WAIT', 1, 5_000)
@@ -139,7 +140,7 @@ test.concurrent.for(['ioredis-6', 'ioredis-5'])(
       const locksmith = await lab.locksmith({ client })
       await lab.warmUp(locksmith)
       await failOver(lab, next)
-      await (await within(10_000, locksmith.acquire(lab.name))).release()
+      await (await settles(locksmith.acquire(lab.name))).release()
       await lab.eventually(async () => expect(await client.set('its own', '1')).toBe('OK'))
       expect(seen).toHaveLength(1)
       await locksmith.close()

@@ -2,12 +2,13 @@ import { inspect } from 'node:util'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { HOST } from '../../../scripts/postgres-server.mjs'
 import { freePort } from '../../../scripts/redis-server.mjs'
-import { expectWithin } from '../../support/file/locks.js'
 import { errorOf, waitersOf } from '../../support/locksmiths.js'
+import { stopPolling } from '../../support/processes/polling.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'
-import { expectNoSecret, expectRefusal, HAND_OFF_MS, useLocksInPostgres } from '../../support/servers/postgres-locks.js'
+import { expectNoSecret, expectRefusal, useLocksInPostgres } from '../../support/servers/postgres-locks.js'
 import { PASSWORD } from '../../support/servers/postgres-server.js'
 import { tlsFile } from '../../support/servers/tls.js'
+import { settles } from '../../support/util/settles.js'
 
 /** What people write into an address, rightly or wrongly. */
 
@@ -25,13 +26,14 @@ describe('over TLS', () => {
   }
 
   test.each([`sslmode=verify-full&${CA}`, 'sslmode=no-verify'])('?%s: locks, and messages', async (parameters) => {
+    await stopPolling()
     const database = await postgres.database()
     const [a, b] = [0, 1].map(() => makeLocksmith({ url: `${database.url()}?${parameters}` })) as [ReturnType<typeof makeLocksmith>, any]
     const lock = await a.acquire('k')
     const waiting = b.acquire('k')
     await waitersOf(a, 'k')
     expect(new Set(await encrypted(database))).toEqual(new Set([true]))
-    await expectWithin(HAND_OFF_MS, () => Promise.all([lock.release(), waiting]))
+    await settles(Promise.all([lock.release(), waiting]))
   })
 
   test('a server that nobody vouches for is refused', async () => {
@@ -62,7 +64,7 @@ describe('a password', () => {
 
   test('that is wrong is said to be, and not told', async () => {
     const url = (await postgres.database()).url({ password: 'a wrong one' })
-    const error = await expectWithin(5_000, () => errorOf(makeLocksmith({ url }).acquire('k')))
+    const error = await settles(errorOf(makeLocksmith({ url }).acquire('k')))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringMatching(/password/) })
     expectNoSecret(error, 'a wrong one')
   })

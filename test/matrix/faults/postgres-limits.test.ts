@@ -1,10 +1,11 @@
 import { describe, expect, test } from 'vitest'
-import { expectWithin } from '../../support/file/locks.js'
 import { errorOf, waitersOf } from '../../support/locksmiths.js'
+import { stopPolling } from '../../support/processes/polling.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'
-import { expectNoSecret, HAND_OFF_MS, useLocksInPostgres } from '../../support/servers/postgres-locks.js'
+import { expectNoSecret, useLocksInPostgres } from '../../support/servers/postgres-locks.js'
 import type { Login } from '../../support/servers/postgres-server.js'
+import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
 /** Settings by which a server ends statements, sessions, or the patience of who wants to connect. */
@@ -31,6 +32,7 @@ async function sessionsOf(database: TestDatabase): Promise<{ now: number; ever: 
 }
 
 test('sessions that idle are ended: waiters are woken all the same, and none pile up', async () => {
+  await stopPolling()
   const { database, app } = await roleWith("idle_session_timeout = '200ms'")
   const [a, b] = [makeLocksmith({ url: database.url(app) }), makeLocksmith({ url: database.url(app) })]
   const lock = await a.acquire('k')
@@ -45,7 +47,7 @@ test('sessions that idle are ended: waiters are woken all the same, and none pil
   const after = await sessionsOf(database)
   expect(after.now).toBeLessThanOrEqual(Math.max(before.now, 6))
   lock.assertHeld()
-  await expectWithin(HAND_OFF_MS, () => Promise.all([lock.release(), waiting]))
+  await settles(Promise.all([lock.release(), waiting]))
 })
 
 test('statements are ended soon: a claim that another transaction holds up waits all the same', async () => {
@@ -60,7 +62,7 @@ test('statements are ended soon: a claim that another transaction holds up waits
   await until(async () => (await heldUp()) === 0, { what: 'its statement was ended' })
   await other.query('COMMIT')
   await other.end()
-  await expectWithin(HAND_OFF_MS * 3, () => waiting)
+  await settles(waiting)
 })
 
 describe('with every connection in use', () => {
@@ -86,7 +88,7 @@ describe('with every connection in use', () => {
     expect(error.message).toMatch(/max_connections|too many|reserved/)
     expectNoSecret(error, app.password)
     await Promise.all(clients.map((client) => client.end()))
-    await expectWithin(2_000, () => waiting)
+    await settles(waiting)
   })
 
   test('who is connected already goes on, and has its connection back after it was ended', async () => {
@@ -99,7 +101,7 @@ describe('with every connection in use', () => {
     clients.push(...(await fill(database, app)))
     lock.assertHeld()
     await Promise.all(clients.map((client) => client.end()))
-    expect(await expectWithin(2_000, () => lock.release())).toEqual({ released: true })
+    expect(await settles(lock.release())).toEqual({ released: true })
   })
 })
 

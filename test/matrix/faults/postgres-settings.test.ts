@@ -1,10 +1,11 @@
 import { describe, expect, test } from 'vitest'
-import { expectWithin } from '../../support/file/locks.js'
 import { errorOf, waitersOf } from '../../support/locksmiths.js'
 import { spawnLockWorker } from '../../support/processes/lock-worker.js'
+import { stopPolling } from '../../support/processes/polling.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { usePostgres } from '../../support/servers/postgres.js'
-import { Contenders, HAND_OFF_MS, useLocksInPostgres } from '../../support/servers/postgres-locks.js'
+import { Contenders, useLocksInPostgres } from '../../support/servers/postgres-locks.js'
+import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
 /** What people set for their own statements, and what they store. */
@@ -36,6 +37,7 @@ test.each(['repeatable read', 'serializable'])('transactions that are %s by defa
 
 describe('what does not fit a message or an index', () => {
   test('the result of once, however long, reaches who waits for it', async () => {
+    await stopPolling()
     const database = await postgres.database()
     const [a, b] = [makeLocksmith({ url: database.url() }), makeLocksmith({ url: database.url() })]
     const result = 'long '.repeat(10_000)
@@ -45,7 +47,7 @@ describe('what does not fit a message or an index', () => {
     const waiting = b.once('result', async () => 'ran again')
     await waitersOf(a, 'result')
     end()
-    expect(await expectWithin(HAND_OFF_MS, () => Promise.all([running, waiting]))).toEqual([result, result])
+    expect(await settles(Promise.all([running, waiting]))).toEqual([result, result])
   })
 
   test('a long name is a lock like any other, or refused', async () => {
@@ -53,7 +55,7 @@ describe('what does not fit a message or an index', () => {
     const locksmith = makeLocksmith({ url: database.url() })
     // No two parts of it are alike, so that it can't be compressed.
     const name = Array.from({ length: 3_000 }, (_, i) => Math.sin(i).toString(36).slice(-8)).join('')
-    const outcome = await expectWithin(5_000, () => locksmith.acquire(name).catch((error) => error))
+    const outcome = await settles(locksmith.acquire(name).catch((error) => error))
     if (outcome instanceof Error) expect(outcome).toMatchObject({ code: expect.stringMatching(/LOCK_(OPTION|UNAVAILABLE)/) })
     else expect(await errorOf(locksmith.acquire(name, { waitMs: 100 }))).toMatchObject({ code: 'LOCK_TIMEOUT' })
   })
@@ -73,6 +75,6 @@ test('a program that closes nothing ends by itself, and its waiter goes on', asy
   await program.acquire({ name: 'k', handle: 'mine' })
   await program.release('mine')
   program.leave()
-  expect(await expectWithin(2_000, () => program.process.exited)).toMatchObject({ code: 0 })
+  expect(await settles(program.process.exited)).toMatchObject({ code: 0 })
   expect(program.process.output).toBe('')
 })

@@ -1,6 +1,7 @@
 import { afterEach, expect, test, vi } from 'vitest'
-import { type Lab, useLabs, within } from '../../support/faults/lab.js'
+import { type Lab, useLabs } from '../../support/faults/lab.js'
 import { startIndependents } from '../../support/servers/independents.js'
+import { settles } from '../../support/util/settles.js'
 
 /** S9: somebody sets the wall clock of a process. Not concurrent: all of the process has that clock. */
 
@@ -41,9 +42,9 @@ test.for(Object.entries(STEPS))(
     await lab.proxy.onCommand(lab.carries('R'), 'pass').hit(2)
     expect([lock.state, signal.aborted]).toEqual(['held', false])
     expect(lock.remainingMs).toBeLessThanOrEqual(TTL_MS)
-    await expect(within(2_000, other.acquire(lab.name, { waitMs: 100 }))).rejects.toMatchObject({ code: 'LOCK_TIMEOUT' })
+    await expect(settles(other.acquire(lab.name, { waitMs: 100 }))).rejects.toMatchObject({ code: 'LOCK_TIMEOUT' })
     expect(await lock.release()).toEqual({ released: true })
-    const next = await within(10_000, waiting)
+    const next = await settles(waiting)
     expect(next.fencingToken).toBeGreaterThan(lock.fencingToken)
     expect(next.remainingMs).toBeGreaterThan(0)
     expect(await next.release()).toEqual({ released: true })

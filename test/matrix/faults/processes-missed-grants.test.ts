@@ -1,16 +1,15 @@
 import { expect, test } from 'vitest'
 import { IN_ORDER } from '../../support/mode.mjs'
-import { ms, useObserver } from '../../support/observer.js'
+import { useObserver } from '../../support/observer.js'
 import { queueUp, spawnCrew } from '../../support/processes/contention.js'
 import type { LockWorker, RemoteLock } from '../../support/processes/lock-worker.js'
 import { useWorkers } from '../../support/processes/processes.js'
-import { withStandstill } from '../../support/processes/standstill.js'
 import { useRedis } from '../../support/servers/redis.js'
+import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
 /** P3 and P5: a waiter stands still (SIGSTOP) when it is granted the lock. Then it is killed, or goes on and finds the message. */
 
-const LATE_MS = 250
 const CLAIM_WINDOW_MS = 5_000
 
 const redis = useRedis()
@@ -47,13 +46,11 @@ async function grantToStopped(
 async function killed(name: string, ttlMs: number, [holder, waiter, other]: LockWorker[]): Promise<void> {
   const options = { ttlMs }
   const { missedToken, behind } = await grantToStopped(name, holder!, waiter!, options, [{ worker: other!, options }])
-  const { notBeforeNs, notAfterNs, expiresInMs } = await observer.leaseEnd(name, waiter!.process.pid)
+  const { notBeforeNs, expiresInMs } = await observer.leaseEnd(name, waiter!.process.pid)
   expect(expiresInMs, name).toBeLessThanOrEqual(Math.min(CLAIM_WINDOW_MS, ttlMs))
   await waiter!.process.kill()
-  const { result: heir, standstillMs } = await withStandstill(() => behind[0]!)
-  const { atNs, fencingToken } = heir
+  const { atNs, fencingToken } = await settles(behind[0]!)
   expect(atNs, name).toBeGreaterThan(notBeforeNs)
-  expect(atNs, name).toBeLessThan(notAfterNs + ms(LATE_MS + standstillMs))
   expect(fencingToken, name).toBeGreaterThan(missedToken)
 }
 

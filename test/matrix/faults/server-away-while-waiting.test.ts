@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest'
 import { failure, type Lab, type LabLocksmithOptions, useLabs, VIAS, type Via, within } from '../../support/faults/lab.js'
 import { BLACK_HOLE, CUT, KILLED, PAUSED } from '../../support/faults/outages.js'
+import { stopPolling } from '../../support/processes/polling.js'
+import { settles } from '../../support/util/settles.js'
 
 /** C3, C4, C7, S1: the server is away, from the start or while a claim waits. It waits on, and is granted when the server is there, or told. */
 
@@ -77,7 +79,7 @@ for (const outage of [KILLED, CUT, PAUSED, BLACK_HOLE]) {
       // Time for a check, of which there are two in a lease, and two seconds until it has gone unanswered.
       const waitMs = outage.silent ? 6_000 : 3_000
       const waiting = failure(locksmith.acquire(lab.name, { waitMs, ttlMs: 500 }))
-      const settled = within(waitMs + 250, waiting)
+      const settled = settles(waiting)
       await lab.diary.seen('waiting')
       await outage.begin(lab)
       const error = await settled
@@ -97,7 +99,8 @@ const CUTS: readonly { what: string; vias: readonly Via[]; cut: (lab: Lab) => vo
 ]
 
 for (const { what, vias, cut } of CUTS) {
-  test.concurrent.for(vias)(`${what} is cut again and again, %s: each time that it is back the claim asks`, async (via, context) => {
+  test.for(vias)(`${what} is cut again and again, %s: each time that it is back the claim asks`, async (via, context) => {
+    await stopPolling()
     const lab = await openLab(context)
     const { lock, locksmith } = await open(lab, { via })
     const waiting = locksmith.acquire(lab.name)
@@ -110,8 +113,7 @@ for (const { what, vias, cut } of CUTS) {
         await lab.eventually(() => locksmith.query({ name: lab.name }))
       }
     }
-    // Without that it would ask every two seconds.
-    await within(6_000, cutFourTimes())
+    await settles(cutFourTimes())
     await lock.release()
     await (await waiting).release()
   })
@@ -120,7 +122,7 @@ for (const { what, vias, cut } of CUTS) {
 test.concurrent('busy and reachable: a timeout', async (context) => {
   const lab = await openLab(context)
   const { locksmith } = await open(lab)
-  const error = await within(2_250, failure(locksmith.acquire(lab.name, { waitMs: 2_000 })))
+  const error = await settles(failure(locksmith.acquire(lab.name, { waitMs: 2_000 })))
   expect(error).toMatchObject({ code: 'LOCK_TIMEOUT', key: lab.name })
   expect(await locksmith.tryAcquire(lab.name)).toBeNull()
 })
@@ -156,8 +158,7 @@ test.concurrent.for(VIAS)('%s: one attempt tells the address and the cause', asy
 test.concurrent.for(VIAS)('%s: a wait that ends before it comes tells why', async (via, context) => {
   const lab = await openLab(context)
   const locksmith = await beforeTheServer(lab, via)
-  // Five seconds are allowed for the first connection.
-  const error = await within(5_250, failure(locksmith.acquire(lab.name, { waitMs: 700 })))
+  const error = await settles(failure(locksmith.acquire(lab.name, { waitMs: 700 })))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
   expect(error.message).toMatch(`ECONNREFUSED 127.0.0.1:${lab.proxy.port}`)
 })

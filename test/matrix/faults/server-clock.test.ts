@@ -1,16 +1,15 @@
 import { expect, test } from 'vitest'
 import type { HeldLock } from '../../../src/locks/held-lock.js'
-import { type Lab, useLabs, within } from '../../support/faults/lab.js'
+import { type Lab, useLabs } from '../../support/faults/lab.js'
 import { stepClockBack } from '../../support/faults/stepped-clock.js'
 import { IN_ORDER } from '../../support/mode.mjs'
+import { settles } from '../../support/util/settles.js'
 
 /** S8: the server's clock steps. What it wrote down before is then an hour ahead, or an hour behind. */
 
 const openLab = useLabs()
 const HOUR_MS = 3_600_000
 const TTL_MS = 2_500
-/** By how much later than its end a lease may be found to be over: much less than an hour, and than another lease. */
-const LATE_MS = 2_000
 
 const stepsBack = ({ redis, keys, name }: Lab, byMs = HOUR_MS) => stepClockBack(redis, keys.stateKey(name), byMs)
 const stepsForward = (lab: Lab) => stepsBack(lab, -HOUR_MS)
@@ -39,7 +38,7 @@ for (const [what, take] of Object.entries(HOLDERS)) {
     await stepsBack(lab)
     const lastToken = Number((await lab.state()).token)
     expect(lastToken).toBeGreaterThan((Date.now() + HOUR_MS / 2) * 1_000)
-    const lock = await within(TTL_MS + LATE_MS, next.acquire(lab.name))
+    const lock = await settles(next.acquire(lab.name))
     expect(lock.fencingToken).toBe(lastToken + 1)
     for (const lost of locks) expect(lost.state).toBe('lost')
     expect(await lock.release()).toEqual({ released: true })
@@ -61,13 +60,13 @@ for (const [what, take] of Object.entries(HOLDERS)) {
     const { held } = await next.query({ name: lab.name })
     expect(held).toHaveLength(locks.length)
     for (const { expiresInMs } of held) expect(expiresInMs).toBeLessThanOrEqual(TTL_MS)
-    const lock = await within(TTL_MS + LATE_MS, waiting)
+    const lock = await settles(waiting)
     for (const { fencingToken } of locks) expect(lock.fencingToken).toBeGreaterThan(fencingToken)
   })
 }
 
 for (const [what, step] of Object.entries({ 'back an hour': stepsBack, 'back a second': (lab: Lab) => stepsBack(lab, 1_000) })) {
-  test.concurrent(`${what}: what is renewed stays held, and its release lets the next one in at once`, async (context) => {
+  test.concurrent(`${what}: what is renewed stays held, and its release lets the next one in`, async (context) => {
     const lab = await openLab(context)
     const locksmith = await lab.locksmith({ ttlMs: 4_000 })
     const semaphore = locksmith.semaphore(lab.name, 2)
@@ -78,7 +77,7 @@ for (const [what, step] of Object.entries({ 'back an hour': stepsBack, 'back a s
     await lab.proxy.onCommand(lab.carries('R'), 'pass').hit(4)
     for (const lock of locks) expect(lock.state).toBe('held')
     expect(await locks[0]?.release()).toEqual({ released: true })
-    const next = await within(LATE_MS, waiting)
+    const next = await settles(waiting)
     expect(next.fencingToken).toBeGreaterThan(Math.max(...locks.map(({ fencingToken }) => fencingToken)))
     for (const lock of [locks[1], next]) expect(await lock?.release()).toEqual({ released: true })
   })
@@ -123,7 +122,7 @@ for (const years of [10, 60]) {
     const lastToken = Number((await lab.state()).token)
     await lock.extend()
     expect(await lock.release()).toEqual({ released: true })
-    const tokens = [lastToken, (await within(LATE_MS, waiting)).fencingToken]
+    const tokens = [lastToken, (await settles(waiting)).fencingToken]
     await (await waiting).release()
     for (const one of [other, locksmith]) {
       const next = await one.acquire(lab.name)

@@ -1,9 +1,10 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { expect, onTestFinished, test } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
-import { failure, type Lab, useLabs, VIAS, within } from '../../support/faults/lab.js'
+import { failure, type Lab, useLabs, VIAS } from '../../support/faults/lab.js'
 import { HANDING_ON } from '../../support/mode.mjs'
 import { startIndependents } from '../../support/servers/independents.js'
+import { settles } from '../../support/util/settles.js'
 
 /** S4, S5: the server has no memory left, and refuses writes or throws keys away. */
 
@@ -18,7 +19,7 @@ test.concurrent.for(VIAS)('no memory, %s: an acquire waits, and is told why in t
   await lab.warmUp(locksmith)
   await noMemory(lab)
   for (const options of [{ waitMs: 0 }, { waitMs: 500 }]) {
-    const error = await within(5_000, failure(locksmith.acquire(lab.name, options)))
+    const error = await settles(failure(locksmith.acquire(lab.name, options)))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
     expect(error.message).toContain("OOM command not allowed when used memory > 'maxmemory'")
   }
@@ -160,13 +161,13 @@ test.concurrent('no memory on any of several servers: what is held is kept, and 
   const [locksmith, other] = [make(), make()]
   const lock = await locksmith.acquire('k')
   const waiting = other.acquire('k')
-  await within(10_000, untilWaiting(locksmith))
+  await settles(untilWaiting(locksmith))
   await Promise.all(servers.map((server) => server.command('CONFIG', 'SET', 'maxmemory', 1)))
   // Longer than any lease before: the servers have to be told.
   await lock.extend(120_000)
   expect(lock.state).toBe('held')
   expect(await lock.release()).toEqual({ released: true })
-  const next = await within(10_000, waiting)
+  const next = await settles(waiting)
   expect(next.fencingToken).toBeGreaterThan(lock.fencingToken)
   expect(await next.release()).toEqual({ released: true })
 })

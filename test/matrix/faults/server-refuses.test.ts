@@ -2,7 +2,8 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { freePort } from '../../../scripts/redis-server.mjs'
-import { failure, type Lab, useLabs, VIAS, within } from '../../support/faults/lab.js'
+import { failure, type Lab, useLabs, VIAS } from '../../support/faults/lab.js'
+import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
 /** S6: the server answers, but not now. Each is tried again until the wait or the lease is over, and told by its code. */
@@ -74,7 +75,7 @@ for (const refusal of REFUSALS) {
       const patient = locksmith.acquire(lab.name, { waitMs: 15_000 })
       const impatient = failure(locksmith.acquire(lab.name, { waitMs: 1_500 }))
       const once = failure(locksmith.tryAcquire(lab.name))
-      for (const error of [await within(5_000, impatient), await within(5_000, once)]) {
+      for (const error of [await settles(impatient), await settles(once)]) {
         expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
         expect(error.message).toContain(code)
       }
@@ -116,7 +117,7 @@ test.concurrent.for(VIAS)('LOADING, %s: told, or waited for; what was held is he
   const restarting = lab.server.restart({ keepData: true, args: LOADS_SLOWLY })
   await until(async () => /LOADING/.test(String(await lab.redis.command('DBSIZE').catch(String))))
   const patient = locksmith.acquire(lab.name, { waitMs: 15_000 })
-  const error = await within(5_000, failure(locksmith.acquire(lab.name, { waitMs: 1_500 })))
+  const error = await settles(failure(locksmith.acquire(lab.name, { waitMs: 1_500 })))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
   // ioredis does not count as connected until the server has loaded.
   if (via !== 'ioredis 6') expect(error.message).toContain('LOADING')
@@ -135,7 +136,7 @@ test.concurrent.for(VIAS)('too many clients, %s: told, or waited for', async (vi
   await set(lab, 'maxclients', 1)
   await lab.redis.killClients()
   const patient = locksmith.acquire(lab.name, { waitMs: 15_000 })
-  const error = await within(5_000, failure(locksmith.acquire(lab.name, { waitMs: 2_500 })))
+  const error = await settles(failure(locksmith.acquire(lab.name, { waitMs: 2_500 })))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
   // ioredis does not tell.
   if (via !== 'ioredis 6') expect(error.message).toContain('max number of clients')

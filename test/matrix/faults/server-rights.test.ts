@@ -12,6 +12,7 @@ import {
   type Via,
   within,
 } from '../../support/faults/lab.js'
+import { settles } from '../../support/util/settles.js'
 
 /** S11: the server does not know us, or does not let us. It is told at once, with the right that is missing, and without a secret. */
 
@@ -42,7 +43,7 @@ afterAll(() => {
 /** The error that an acquire is told of at once. */
 async function refused(lab: Lab, options: LabLocksmithOptions): Promise<Error> {
   const locksmith = await lab.locksmith(options)
-  const error = await within(10_000, failure(locksmith.acquire(lab.name, FOR_EVER)))
+  const error = await settles(failure(locksmith.acquire(lab.name, FOR_EVER)))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
   expect(everythingIn(error)).not.toContain(PASSWORD)
   // The next attempt to connect is five seconds away: who comes meanwhile does not wait for it.
@@ -133,7 +134,7 @@ test.concurrent.for(VIAS)('%s: a user that is removed while it holds and waits: 
   await lab.diary.seen('waiting')
   await lab.redis.command('ACL', 'DELUSER', 'app')
   const deadlineMs = performance.now() + lock.remainingMs
-  const error = await within(10_000, waiting)
+  const error = await settles(waiting)
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('WRONGPASS') })
   expect(everythingIn(error)).not.toContain(PASSWORD)
   // A renewal may have been under way when it was removed.

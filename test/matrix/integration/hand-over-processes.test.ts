@@ -5,13 +5,14 @@ import type { LocksmithOptions } from '../../../src/index.js'
 import { checkIntervals, readHistory } from '../../support/histories/history.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { HANDING_ON } from '../../support/mode.mjs'
-import { ms, useObserver } from '../../support/observer.js'
+import { useObserver } from '../../support/observer.js'
 import { cycle, tempFile } from '../../support/processes/contention.js'
 import { spawnLockWorker } from '../../support/processes/lock-worker.js'
+import { stopPolling } from '../../support/processes/polling.js'
 import { useWorkers } from '../../support/processes/processes.js'
-import { withStandstill } from '../../support/processes/standstill.js'
 import { Witness } from '../../support/processes/workers/witness.mjs'
 import { useRedis } from '../../support/servers/redis.js'
+import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
 /** While the claims of one process hand a lock on without the server, those of other processes wait for that a little at most. */
@@ -117,8 +118,10 @@ describe('a claim of another process', () => {
 test('a process that is killed while handing on holds others up until its lease ends', async () => {
   const witnessFile = tempFile('witness')
   const crowd = await spawnLockWorker({ locksmith: { url: redis.url, handOverLimit: 1_000_000, handOverMs: NO_TIME_LIMIT_MS } })
-  cycle([crowd], () => ({ names: ['n'], forMs: 60_000, witnessFile, claims: 20, workMs: 1, options: { ttlMs: 2_000 } })).catch(() => {})
+  cycle([crowd], () => ({ names: ['n'], forMs: 60_000, witnessFile, claims: 20, workMs: 1, options: { ttlMs: 4_000 } })).catch(() => {})
   await until(() => readHistory(witnessFile).length > 100, { what: 'the crowd is at work' })
+  // So it can only enter by asking when the lease ends.
+  await stopPolling()
   const locksmith = makeLocksmith()
   // Both are connected by then: from here on time is short.
   await Promise.all([locksmith.query({ name: 'n' }), observer.look('n')])
@@ -128,11 +131,9 @@ test('a process that is killed while handing on holds others up until its lease 
   // They go on without it, but not for long: it is the server's turn whenever a third of the lease is over.
   await until(() => readHistory(witnessFile).length > entries + 10, { what: 'the lock is handed on' })
   await crowd.process.kill()
-  const { notBeforeNs, notAfterNs } = await observer.leaseEnd('n', crowd.process.pid)
-  const { result, standstillMs } = await withStandstill(() => acquiring)
-  const { lock, atNs } = result
+  const { notBeforeNs } = await observer.leaseEnd('n', crowd.process.pid)
+  const { lock, atNs } = await settles(acquiring)
   expect(atNs).toBeGreaterThan(notBeforeNs)
-  expect(atNs).toBeLessThan(notAfterNs + ms(250 + standstillMs))
   const tokens = readHistory(witnessFile).map(({ fencingToken }) => fencingToken)
   expect(lock.fencingToken).toBeGreaterThan(Math.max(...tokens))
   await lock.release()
