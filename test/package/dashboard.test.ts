@@ -1,7 +1,8 @@
-import { cp, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { expect, inject, test } from 'vitest'
-import { npm, runNode } from './run.js'
+import { inject, test } from 'vitest'
+import { createProject } from './project.js'
+import { runNode } from './run.js'
 
 // Frameworks that are not installed here, as docs/dashboard.md has most of them.
 
@@ -36,6 +37,12 @@ async function check(port) {
 }
 `
 
+const EXPRESS = `import express from 'express'
+  const app = express()
+  app.use(express.json())
+  app.use('/locks', dashboard)
+  const server = app.listen(0, '127.0.0.1', () => check(server.address().port))`
+
 const HONO = `import { Hono } from 'hono'
   import { serve } from '@hono/node-server'
   import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
@@ -47,16 +54,10 @@ const HONO = `import { Hono } from 'hono'
   serve({ fetch: app.fetch, port: 0, hostname: '127.0.0.1' }, ({ port }) => check(port))`
 
 const PROGRAMS: Record<string, { readonly packages: readonly string[]; readonly code: string }> = {
-  'Express 4': {
-    packages: ['express@4'],
-    code: `import express from 'express'
-      const app = express()
-      app.use(express.json())
-      app.use('/locks', dashboard)
-      const server = app.listen(0, '127.0.0.1', () => check(server.address().port))`,
-  },
+  'Express 4': { packages: ['express-4 as express'], code: EXPRESS },
+  'Express 5': { packages: ['express-5 as express'], code: EXPRESS },
   'Fastify 5': {
-    packages: ['fastify@5'],
+    packages: ['fastify'],
     code: `import { fastify as create } from 'fastify'
       const fastify = create()
       fastify.all('/locks/*', (request, reply) => {
@@ -66,10 +67,10 @@ const PROGRAMS: Record<string, { readonly packages: readonly string[]; readonly 
       await fastify.listen({ port: 0, host: '127.0.0.1' })
       await check(fastify.server.address().port)`,
   },
-  'Hono 4': { packages: ['hono@4', '@hono/node-server@2'], code: HONO },
-  'Hono 4 with its older server': { packages: ['hono@4', '@hono/node-server@1'], code: HONO },
+  'Hono 4': { packages: ['hono', 'hono-server-2 as @hono/node-server'], code: HONO },
+  'Hono 4 with its older server': { packages: ['hono', 'hono-server-1 as @hono/node-server'], code: HONO },
   'Koa 3': {
-    packages: ['koa@3'],
+    packages: ['koa'],
     code: `import Koa from 'koa'
       const app = new Koa()
       app.use((ctx, next) => {
@@ -81,11 +82,9 @@ const PROGRAMS: Record<string, { readonly packages: readonly string[]; readonly 
   },
 }
 
-test.each(Object.keys(PROGRAMS))('it is served by %s', async (framework) => {
+test.concurrent.for(Object.keys(PROGRAMS))('it is served by %s', async (framework, { expect }) => {
   const { packages, code } = PROGRAMS[framework] as (typeof PROGRAMS)[string]
-  const project = join(inject('app'), '..', `dashboard-${framework.replaceAll(' ', '-')}`)
-  await cp(inject('app'), project, { recursive: true })
-  await npm(project, 'install', '--ignore-scripts', ...packages)
+  const project = await createProject(inject('app'), packages)
   await writeFile(join(project, 'dashboard.mjs'), COMMON + code)
   expect(await runNode(project, 'dashboard.mjs')).toBe('done\n')
 })

@@ -1,33 +1,40 @@
 /** Installs pinned versions of the supported runtimes, so that tests do not depend on the Node.js that runs them. */
 
-import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { npm, run } from './run.js'
+import type { TestProject } from 'vitest/node'
+import { installConda, installPinned } from '../support/install.js'
+import { locatePackage } from './project.js'
 
-export const RUNTIMES = ['Node.js 20', 'Node.js 24', 'Bun', 'Deno'] as const
-export type Runtime = (typeof RUNTIMES)[number]
+const NODE_VERSIONS = { 'Node.js 20': '20.20.2', 'Node.js 22': '22.22.3', 'Node.js 24': '24.16.0', 'Node.js 26': '26.10.0' }
 
-/**
- * Bun and Deno publish their binaries on npm, and `runtimes/package.json` pins them. The Node.js project does not, so Node.js comes from
- * conda-forge, which needs `micromamba` on the PATH.
- *
- * @returns the path of each executable
- */
-export async function installRuntimes(folder: string): Promise<Record<Runtime, string>> {
-  await cp(fileURLToPath(new URL('runtimes', import.meta.url)), folder, { recursive: true })
-  await npm(folder, 'ci', '--ignore-scripts')
-  const { platform, arch } = process
-  return {
-    'Node.js 20': await installNode(folder, '20.20.2'),
-    'Node.js 24': await installNode(folder, '24.16.0'),
-    Bun: join(folder, `node_modules/@oven/bun-${platform}-${arch === 'arm64' ? 'aarch64' : arch}/bin/bun`),
-    Deno: join(folder, `node_modules/@deno/${platform}-${arch}${platform === 'linux' ? '-glibc' : ''}/deno`),
+export type Runtime = keyof typeof NODE_VERSIONS | 'Bun' | 'Deno'
+
+declare module 'vitest' {
+  interface ProvidedContext {
+    /** The path of each executable. */
+    runtimes: Record<Runtime, string>
   }
 }
 
-async function installNode(folder: string, version: string): Promise<string> {
-  const prefix = join(folder, `node-${version}`)
-  await run(folder, 'micromamba', 'create', '--quiet', '--yes', '--prefix', prefix, '--channel', 'conda-forge', `nodejs=${version}`)
-  return join(prefix, 'bin/node')
+/** Runs once, before all tests. It also installs `libraries/`, which several test files would otherwise install at the same time. */
+export default async function setup(project: TestProject): Promise<void> {
+  const [nodes, others] = await Promise.all([installNodes(), installBunAndDeno(), locatePackage('fastify')])
+  project.provide('runtimes', { ...nodes, ...others } as Record<Runtime, string>)
+}
+
+/** The Node.js project publishes no binaries on npm, so they come from conda-forge. */
+async function installNodes(): Promise<Partial<Record<Runtime, string>>> {
+  const executables: Record<string, string> = {}
+  for (const [name, version] of Object.entries(NODE_VERSIONS)) executables[name] = join(await installConda(`nodejs=${version}`), 'node')
+  return executables
+}
+
+async function installBunAndDeno(): Promise<Partial<Record<Runtime, string>>> {
+  const modules = await installPinned(fileURLToPath(new URL('runtimes', import.meta.url)))
+  const { platform, arch } = process
+  return {
+    Bun: join(modules, `@oven/bun-${platform}-${arch === 'arm64' ? 'aarch64' : arch}/bin/bun`),
+    Deno: join(modules, `@deno/${platform}-${arch}${platform === 'linux' ? '-glibc' : ''}/deno`),
+  }
 }

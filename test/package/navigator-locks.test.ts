@@ -1,14 +1,14 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, inject, test } from 'vitest'
-import { useRedis } from '../support/servers/redis.js'
 import { read } from '../tidy/tree.js'
+import { requireRedis } from './required-servers.js'
 import { run } from './run.js'
 
 // What docs/web-locks.md has for code that calls `navigator.locks`, on each version of Node.js: from 21 on they have a `navigator`, and from 24 on one
 // with locks.
 
-const redis = useRedis()
+const redis = requireRedis()
 beforeEach(() => {
   process.env.REDIS_URL = redis.url
 })
@@ -31,7 +31,7 @@ const HEADS = {
   cjs: "const { createLocksmith } = require('halocksmith')",
 }
 
-test.each([20, 22, 24, 26])('navigator.locks is that of all processes on Node.js %i', async (version) => {
+test.each([20, 22, 24, 26] as const)('navigator.locks is that of all processes on Node.js %i', async (version) => {
   expect(shown).toContain("'locks'")
   for (const [ending, head] of Object.entries(HEADS)) {
     const file = join(inject('app'), `navigator-${version}.${ending}`)
@@ -40,6 +40,6 @@ test.each([20, 22, 24, 26])('navigator.locks is that of all processes on Node.js
       file,
       [head, made, `if (!process.version.startsWith('v${version}.')) throw new Error(process.version)`, shown, USE].join('\n'),
     )
-    expect(await run(inject('app'), 'npx', '--yes', '--package', `node@${version}`, 'node', file)).toBe('report\n')
+    expect(await run(inject('app'), inject('runtimes')[`Node.js ${version}`], file)).toBe('report\n')
   }
 })

@@ -2,6 +2,11 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { userEnv } from './run.js'
 
+/** The deadline for acquiring a lock. */
+export const WAIT_MS = 20_000
+/** Monotonic clocks start at zero in each Bun and Deno process. A holder of this age has a clock well ahead of a new process's. */
+export const HOLDER_UPTIME_MS = 1_500
+
 /** A process that runs `app/remote.mjs`. It ends at the latest when the test process does, because its stdin closes. */
 export class Remote {
   readonly #child: ChildProcessWithoutNullStreams
@@ -9,8 +14,11 @@ export class Remote {
   readonly #closed: Promise<unknown>
   #stderr = ''
 
-  /** @param command the runtime and its flags */
-  constructor(app: string, [program, ...flags]: readonly [string, ...string[]], options: object) {
+  /**
+   * @param command the runtime and its flags
+   * @param options for `createLocksmith`, or the path of a module that exports them (see `Program` in setups.ts)
+   */
+  constructor(app: string, [program, ...flags]: readonly [string, ...string[]], options: object | string) {
     this.#child = spawn(program, [...flags, 'remote.mjs', JSON.stringify(options)], { cwd: app, env: userEnv() })
     this.#replies = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]()
     this.#closed = new Promise((resolve) => this.#child.once('close', resolve))
@@ -18,7 +26,7 @@ export class Remote {
     for (const emitter of [this.#child, this.#child.stdin]) emitter.on('error', (error: Error) => (this.#stderr += `${error.message}\n`))
   }
 
-  /** Calls a method of the program. Only one call may be pending. */
+  /** Calls a method of the program. It handles calls one at a time, in order. */
   async call(method: string, ...args: unknown[]): Promise<any> {
     this.#child.stdin.write(`${JSON.stringify([method, ...args])}\n`)
     const line = await this.#replies.next()

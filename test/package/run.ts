@@ -7,10 +7,15 @@ export function userEnv(): NodeJS.ProcessEnv {
 }
 
 /** Runs a program in a folder, and resolves to what it prints. @throws Error when it fails, with that */
-export async function run(cwd: string, program: string, ...args: string[]): Promise<string> {
+export function run(cwd: string, program: string, ...args: string[]): Promise<string> {
+  return runWithEnv({}, cwd, program, ...args)
+}
+
+/** Like {@link run}, with additional environment variables. */
+export async function runWithEnv(env: NodeJS.ProcessEnv, cwd: string, program: string, ...args: string[]): Promise<string> {
   const shell = process.platform === 'win32' && program === 'npm'
   try {
-    const { stdout } = await promisify(execFile)(program, args, { cwd, env: userEnv(), shell, maxBuffer: 2 ** 26 })
+    const { stdout } = await promisify(execFile)(program, args, { cwd, env: { ...userEnv(), ...env }, shell, maxBuffer: 2 ** 26 })
     return stdout
   } catch (error) {
     const { stdout = '', stderr = '' } = error as { stdout?: string; stderr?: string }

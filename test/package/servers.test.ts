@@ -1,28 +1,27 @@
-import { cp, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
-import { beforeAll, expect, inject, test } from 'vitest'
+import { expect, inject, test } from 'vitest'
 import { freePort } from '../../scripts/redis-server.mjs'
 import { useLocksmiths } from '../support/locksmiths.js'
 import { usePrograms } from '../support/processes/programs.js'
 import { programOf } from '../support/recipes.js'
-import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
-import { npm } from './run.js'
+import { createProject } from './project.js'
+import { requireRedis } from './required-servers.js'
 
 // The recipes for web servers, which are not installed here.
 
-const redis = useRedis()
+const redis = requireRedis({ shared: false })
 const makeLocksmith = useLocksmiths(redis)
 const startProgram = usePrograms()
 
-const project = join(inject('app'), '../servers')
-beforeAll(async () => {
-  await cp(inject('app'), project, { recursive: true })
-  await npm(project, 'install', 'express@5', 'fastify@5')
-}, 300_000)
-
-test.each(['Fastify', 'Express'])('%s: a request runs under the lock, and may finish when the server is stopped', async (title) => {
+test.each([
+  ['Fastify', 5, 'fastify'],
+  ['Express', 4, 'express-4 as express'],
+  ['Express', 5, 'express-5 as express'],
+])('%s %i: a request runs under the lock, and may finish when the server is stopped', async (title, _version, pinned) => {
+  const project = await createProject(inject('app'), [pinned])
   const port = await freePort()
   // Longer than a locksmith that is closed would wait.
   const slow = '() => new Promise((resolve) => setTimeout(resolve, 3_000, `report ${params.id}`))'

@@ -7,7 +7,7 @@ import { createRepository } from './install.js'
 import { npm, run, runNode } from './run.js'
 
 // What users get who take the sources and not a package: dist/ is not among them, so whatever packs them has to build it.
-// runtimes.test.ts installs them from a git URL.
+// readme.test.ts installs them from a git URL.
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'halocksmith-sources-')))

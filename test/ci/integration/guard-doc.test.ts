@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { addUser, LIBRARIES, LIBRARIES_FOLDER, urlOf, useLibrary } from '../../support/databases/libraries.js'
+import { addUser, LIBRARIES, urlOf, useLibrary } from '../../support/databases/libraries.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 
@@ -21,7 +21,7 @@ test('the program writes, and ends', async () => {
   const cwd = tempFolder('program')
   mkdirSync(join(cwd, 'node_modules'))
   symlinkSync(root, join(cwd, 'node_modules/halocksmith'), 'junction')
-  symlinkSync(join(LIBRARIES_FOLDER, 'node_modules/pg'), join(cwd, 'node_modules/pg'), 'junction')
+  symlinkSync(join(root, 'node_modules/pg'), join(cwd, 'node_modules/pg'), 'junction')
   const env = { ...process.env, DATABASE_URL: urlOf(postgres) }
   const { stderr } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program], { cwd, env, timeout: 50_000 })
   expect(stderr).toBe('')

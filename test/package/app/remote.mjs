@@ -5,7 +5,9 @@ import { createInterface } from 'node:readline'
 import { setTimeout as delay } from 'node:timers/promises'
 import { createLocksmith } from 'halocksmith'
 
-const locksmith = createLocksmith(JSON.parse(process.argv[2]))
+const given = JSON.parse(process.argv[2])
+const { options, transaction, close } = typeof given === 'string' ? await import(given) : { options: given }
+const locksmith = createLocksmith(options)
 const locks = new Map()
 
 function keep(name, lock) {
@@ -23,6 +25,15 @@ const methods = {
     await locks.get(name).extend()
     return locks.get(name).state
   },
+  async guard(name) {
+    const { guard } = await import('halocksmith/fence')
+    let outcome = 'not run'
+    await transaction(async (tx) => {
+      await guard(locks.get(name), tx)
+      outcome = 'committed'
+    })
+    return outcome
+  },
   release: (name) => locks.get(name).release(),
 }
 
@@ -35,3 +46,4 @@ for await (const line of createInterface({ input: process.stdin })) {
   }
 }
 await locksmith.close()
+await close?.()

@@ -1,12 +1,12 @@
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
-import { afterAll, beforeAll, beforeEach } from 'vitest'
-import { installPackages } from '../../../scripts/own-packages.mjs'
+import { afterAll, beforeAll } from 'vitest'
+import { installPinned } from '../install.js'
 import type { TestPostgres } from '../servers/postgres.js'
 
-/** What people run transactions with. The packages are installed here, by the first test that wants them: nobody else needs them. */
+/** What people run transactions with. The first test that needs the packages installs them. */
 
-export const LIBRARIES_FOLDER = fileURLToPath(new URL('.', import.meta.url))
+const LIBRARIES_FOLDER = fileURLToPath(new URL('.', import.meta.url))
 
 /** A transaction, as the library passes it, and a way to run a statement in it. */
 export type Work = (transaction: any, run: (statement: string) => Promise<unknown>) => Promise<void>
@@ -130,20 +130,16 @@ export function urlOf({ port }: TestPostgres): string {
 const INSTALLING_MS = 300_000
 
 /**
- * Opens a library for the tests of a suite, which are skipped where its packages can't be installed.
+ * Opens a library for the tests of a suite. They fail if its packages cannot be installed.
  *
- * @param folder of its package.json
+ * @param install resolves to the `node_modules` directory that contains the library
  */
-export function useLibrary(postgres: TestPostgres, open: Open, folder = LIBRARIES_FOLDER): OpenLibrary {
+export function useLibrary(postgres: TestPostgres, open: Open, install = () => installPinned(LIBRARIES_FOLDER)): OpenLibrary {
   const library = {} as OpenLibrary
-  const problems: string[] = []
   beforeAll(async () => {
-    if (postgres.port === 0 || !installPackages(folder, (line) => problems.push(line))) return
-    Object.assign(library, await open(createRequire(`${folder}package.json`), urlOf(postgres)))
+    if (postgres.port === 0) return
+    Object.assign(library, await open(createRequire(await install()), urlOf(postgres)))
   }, INSTALLING_MS)
-  beforeEach(({ skip }) => {
-    if (library.transact === undefined) skip(`its packages could not be installed: ${problems.join('; ')}`)
-  })
   afterAll(() => library.close?.())
   return library
 }

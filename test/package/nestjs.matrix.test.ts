@@ -1,0 +1,16 @@
+import { inject, test } from 'vitest'
+import { runNestPrograms } from './nestjs.js'
+import { createProject } from './project.js'
+import { requireRedis } from './required-servers.js'
+import { npm } from './run.js'
+
+// Each version of NestJS has its own order in which it ends an application; version 12 has ES modules only.
+
+const redis = requireRedis({ shared: false })
+
+test.each([10, 11, 12])('programs run on NestJS %i, with Express and with Fastify', async (version) => {
+  const project = await createProject(inject('app'))
+  const packages = ['common', 'core', 'platform-express', 'platform-fastify'].map((name) => `@nestjs/${name}@${version}`)
+  await npm(project, 'install', '--prefer-offline', '--ignore-scripts', ...packages, 'reflect-metadata@0.2', 'rxjs@7')
+  await runNestPrograms(project, redis.url, { fastify: true })
+})

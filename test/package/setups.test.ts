@@ -1,0 +1,3 @@
+import { testSetups } from './test-setups.js'
+
+testSetups('ci')
