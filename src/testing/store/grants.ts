@@ -179,8 +179,10 @@ export const grantCases: StoreCase[] = [
       await Promise.all(Array.from({ length: 1_200 }, () => gone.wait('gone')))
       const next = await living.wait('gone')
       await gone.leave()
-      await lab.store.release('gone', id)
-      await lab.assertTaken('gone')
+      await lab.before(lab.now() + lab.store.claimWindowMs, async () => {
+        await lab.store.release('gone', id)
+        await lab.assertTaken('gone')
+      })
       await living.enters(next)
     },
   },

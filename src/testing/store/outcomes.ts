@@ -85,10 +85,12 @@ const cases: Omit<StoreCase, 'skip'>[] = [
       const { id } = await here.take('work', EITHER)
       const first = await there.wait('work', EITHER)
       const next = await here.wait('work')
-      await lab.store.release('work', id, { outcome: { text: 'done', keepMs: 0 } })
-      assert.equal(await learns(lab, there, first), 'done')
-      const { held, pending } = await lab.peer.query({ name: 'work' })
-      assert.deepEqual([held.map((one) => one.id), pending], [[next.id], []])
+      await lab.before(lab.now() + lab.store.claimWindowMs, async () => {
+        await lab.store.release('work', id, { outcome: { text: 'done', keepMs: 0 } })
+        assert.equal(await learns(lab, there, first), 'done')
+        const { held, pending } = await lab.peer.query({ name: 'work' })
+        assert.deepEqual([held.map((one) => one.id), pending], [[next.id], []])
+      })
       await here.enters(next)
       assert.deepEqual(await lab.peer.release('work', first.id), { status: 'absent' })
     },

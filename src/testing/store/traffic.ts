@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { setImmediate } from '../../util/node.js'
 import { counted, type Lab, READER, type StoreCase } from './lab.js'
-import type { Claimed, Overrides, Session, Waiting } from './session.js'
+import { type Claimed, type Overrides, type Session, TooSlow, type Waiting } from './session.js'
 
 /** Random numbers from 0 to 1 that are the same in each run (mulberry32). */
 function seeded(seed: number): () => number {
@@ -57,7 +57,14 @@ async function takeTurn(lab: Lab, session: Session, name: string, claim: Overrid
       await session.store.release(name, id, { withdraw: true })
       return
     }
-    token = (await session.enters({ request, id, reply } as Claimed<Waiting>)).fencingToken
+    try {
+      token = (await session.enters({ request, id, reply } as Claimed<Waiting>)).fencingToken
+    } catch (error) {
+      if (!(error instanceof TooSlow)) throw error
+      // Its grant has ended before it could confirm it. Among so many, that is one more way to give up.
+      await session.store.release(name, id, { withdraw: true })
+      return
+    }
   } else {
     assert.equal(reply.status, 'granted')
     token = reply.status === 'granted' ? reply.fencingToken : Number.NaN
