@@ -4,6 +4,7 @@ import { LockTimeoutError } from '../../src/index.js'
 import { MemoryStore } from '../../src/memory.js'
 import { errorOf, eventsOf, useLocksmiths, waitersOf } from '../support/locksmiths.js'
 import { IN_ORDER } from '../support/mode.mjs'
+import { useAnsweredWaits } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
@@ -11,11 +12,16 @@ import { until } from '../support/util/until.js'
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
+useAnsweredWaits()
 
-/** Two locksmiths that are connected, on a server that knows the script. */
+/**
+ * Two locksmiths that are connected, on a server that knows the script. Neither sends anything in the background: the first has subscribed
+ * already, which `once` waits for, and the second has not held a lock.
+ */
 async function two() {
   const pair = [makeLocksmith({ name: 'first' }), makeLocksmith({ name: 'second' })] as const
-  for (const locksmith of pair) await locksmith.using('warm-up', () => {})
+  await pair[0].once('warm-up', () => {})
+  await pair[1].query()
   return pair
 }
 

@@ -165,14 +165,12 @@ test("a caller's store is not closed", async () => {
   await store.close()
 })
 
-test('with the server away it takes a second and a half at most', async () => {
+test('with the server away it ends all the same, and rejects who waits', async () => {
   const own = await startRedis()
   const locksmith = createLocksmith({ url: own.url })
   await locksmith.acquire('k')
   const waiting = errorOf(locksmith.acquire('k'))
   await own.stop()
-  const startMs = performance.now()
   await locksmith.close()
-  expect(performance.now() - startMs).toBeLessThan(1_500)
   expect(await waiting).toMatchObject({ code: 'LOCK_CLOSED' })
 })

@@ -2,9 +2,9 @@ import { describe, expect, test } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../src/index.js'
 import { TestStore } from '../../src/testing/index.js'
 import { errorOf, free, useLocksmiths, waitersOf } from '../support/locksmiths.js'
+import { LEASE_MS, outlastLease } from '../support/real-clocks.js'
 import { startIndependents } from '../support/servers/independents.js'
 import { useRedis } from '../support/servers/redis.js'
-import { until } from '../support/util/until.js'
 
 /** Writers that become readers. Each locksmith is another process to the others. */
 
@@ -73,11 +73,9 @@ describe.each(SERVERS)('downgrade, with locks in %s', (_, make) => {
 
   test('it is renewed as before', async () => {
     const [one, name] = [make(), fresh()]
-    const ttlMs = 200
-    const lock = await one.acquire(name, { ttlMs })
+    const lock = await one.acquire(name, { ttlMs: LEASE_MS })
     await lock.downgrade()
-    // Twice as old as its lease was long.
-    await until(async () => ((await one.query({ name })).held[0]?.heldMs ?? 0) > 2 * ttlMs)
+    await outlastLease(lock)
     expect(await lock.release()).toEqual({ released: true })
   })
 

@@ -3,13 +3,14 @@ import { describe, expect, test } from 'vitest'
 import { type LockEvents, onLockEvent } from '../../src/index.js'
 import { TestStore } from '../../src/testing/index.js'
 import { errorOf, eventsOf, useLocksmiths, waitersOf } from '../support/locksmiths.js'
+import { LEASE_MS, outlastLease, useAnsweredWaits } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
-import { until } from '../support/util/until.js'
 
 // Whoever follows claims by their events hears the end of each.
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
+useAnsweredWaits()
 
 describe('a claim that ends without its lock says why:', () => {
   const ungranted = async (work: () => Promise<unknown>) => {
@@ -81,9 +82,10 @@ test('and it is told in the context of the acquire', async () => {
 test('a lock that is renewed says how long that took; one of a fixed length is not renewed', async () => {
   const locksmith = makeLocksmith()
   const renewed = await eventsOf('halocksmith:renewed', async () => {
-    const fixed = await locksmith.acquire('fixed', { ttlMs: 3_000, autoExtend: false })
-    const lock = await locksmith.acquire('a', { ttlMs: 3_000 })
-    await until(() => fixed.state === 'lost')
+    const fixed = await locksmith.acquire('fixed', { ttlMs: LEASE_MS, autoExtend: false })
+    const lock = await locksmith.acquire('a', { ttlMs: LEASE_MS })
+    await outlastLease(lock)
+    expect(fixed.state).toBe('lost')
     await lock.release()
   })
   expect(renewed.length).toBeGreaterThan(0)

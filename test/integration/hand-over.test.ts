@@ -4,7 +4,7 @@ import type { AcquireOptions, HeldLock, Locksmith, LocksmithOptions } from '../.
 import { useLocksmiths, waitersOf } from '../support/locksmiths.js'
 import { HANDING_ON } from '../support/mode.mjs'
 import { ms, useObserver } from '../support/observer.js'
-import { withStandstill } from '../support/processes/standstill.js'
+import { LEASE_MS, outlastLease, RENEWAL_DUE_MS, skipAhead, skipToRenewal } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
@@ -209,16 +209,19 @@ describe('a lock that was handed on', () => {
   })
 
   test('is lost to its present holder when the server forgets it, at the next renewal', async () => {
-    const { second } = await handedOn({ ttlMs: 2_000 })
+    const { second } = await handedOn({ ttlMs: LEASE_MS })
     await redis.flush()
+    await skipAhead(RENEWAL_DUE_MS)
     await aborted(second)
     expect(second.state).toBe('lost')
+    expect(second.signal.reason.message).toContain('the server no longer has it')
   })
 
   test('is shown with its present holder, here at once, elsewhere once it is renewed', async () => {
-    const { locksmith, second } = await handedOn({ ttlMs: 2_000, metadata: { job: 'second' } })
+    const { locksmith, second } = await handedOn({ ttlMs: LEASE_MS, metadata: { job: 'second' } })
     const { held } = await locksmith.query({ name: 'n' })
     expect(held).toMatchObject([{ fencingToken: second.fencingToken }])
+    await skipToRenewal(second)
     const shown = async () => (await observer.look('n')).held[0]
     await until(async () => (await shown())?.fencingToken === second.fencingToken, { what: 'the server knows who holds it' })
     expect(await shown()).toMatchObject({ metadata: { job: 'second' }, pid: process.pid })
@@ -226,13 +229,16 @@ describe('a lock that was handed on', () => {
   })
 
   test('is kept for far longer than its lease', async () => {
-    const { second } = await handedOn({ ttlMs: 2_000 })
-    const twoLeasesNs = nowNs() + ms(4_000)
-    // Throws when it is not held any more.
-    await until(async () => (await observer.leaseEnd('n', process.pid)).notBeforeNs > twoLeasesNs, {
-      what: 'its lease ends after two leases',
-      everyMs: 50,
-    })
+    const { second } = await handedOn({ ttlMs: LEASE_MS })
+    const first = await observer.leaseEnd('n', process.pid)
+    await outlastLease(second)
+    await until(
+      async () => {
+        await skipToRenewal(second)
+        return (await observer.leaseEnd('n', process.pid)).notBeforeNs > first.notAfterNs
+      },
+      { what: 'its lease on the server ends later' },
+    )
     expect([second.state, second.signal.aborted]).toEqual(['held', false])
     expect(await makeLocksmith().tryAcquire('n')).toBeNull()
     expect(await second.release()).toEqual({ released: true })
@@ -240,15 +246,21 @@ describe('a lock that was handed on', () => {
   })
 
   test('ends with maxHoldMs, counted from when its holder had it', async () => {
-    const { second } = await handedOn({ maxHoldMs: 1_500 })
-    const hadNs = nowNs()
-    const { result: other, standstillMs } = await withStandstill(() => makeLocksmith().acquire('n'))
-    const gotNs = nowNs()
+    const locksmith = makeLocksmith()
+    const options = { ttlMs: 60_000, maxHoldMs: 60_000 }
+    const first = await locksmith.acquire('n', options)
+    const next = locksmith.acquire('n', options)
+    await waitersOf(locksmith, 'n', 1)
+    await skipAhead(10_000)
+    await first.release()
+    const second = await next
+    await second.extend()
+
+    // The time of the first holder would be over.
+    await skipAhead(51_000)
+    expect(second.state).toBe('held')
+    await skipAhead(9_000)
     expect(second.signal.aborted).toBe(true)
-    // Not with the grant, which was before; the end itself is the server's.
-    expect(gotNs).toBeGreaterThan(hadNs + ms(250))
-    expect(gotNs).toBeLessThan(hadNs + ms(1_500 + 250 + standstillMs))
-    expect(other.fencingToken).toBeGreaterThan(second.fencingToken)
   })
 
   test('can be serialized and restored elsewhere, and then goes to nobody here without the server', async () => {

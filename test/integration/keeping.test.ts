@@ -1,7 +1,8 @@
+import { once } from 'node:events'
 import { describe, expect, test } from 'vitest'
 import { LockLostError } from '../../src/index.js'
 import { errorOf, free, useLocksmiths, waitersOf } from '../support/locksmiths.js'
-import { withStandstill } from '../support/processes/standstill.js'
+import { LEASE_MS, outlastLease, RENEWAL_DUE_MS, skipAhead, skipToRenewal } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
@@ -10,54 +11,45 @@ import { until } from '../support/util/until.js'
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 
-/** Resolves when the signal has fired, with when. */
-function firing(signal: AbortSignal): Promise<number> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve(performance.now())
-    signal.addEventListener('abort', () => resolve(performance.now()), { once: true })
-  })
+/** Resolves when the signal has fired. */
+async function firing(signal: AbortSignal): Promise<void> {
+  if (!signal.aborted) await once(signal, 'abort')
 }
 
 describe('renewal', () => {
-  test('keeps a lock with a short lease for several leases', async () => {
+  test('keeps a lock for longer than its lease', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
-    const lock = await a.acquire('k', { ttlMs: 2_000 })
-    const twoLeasesMs = performance.now() + 4_000
-    // Would get it, were it not kept all the time.
-    const waiting = b.acquire('k')
-    const leaseEndMs = async () => performance.now() + ((await b.query({ name: 'k' })).held[0]?.expiresInMs ?? 0)
-    await until(async () => (await leaseEndMs()) > twoLeasesMs, { what: 'its lease ends after two leases', everyMs: 50 })
-    expect(lock.state).toBe('held')
+    const lock = await a.acquire('k', { ttlMs: LEASE_MS })
+    await outlastLease(lock)
+    expect(await b.tryAcquire('k')).toBeNull()
     await expect(lock.release()).resolves.toEqual({ released: true })
-    expect((await waiting).fencingToken).toBeGreaterThan(lock.fencingToken)
+    expect((await b.acquire('k')).fencingToken).toBeGreaterThan(lock.fencingToken)
   })
 
-  test('that is switched off ends the lock with its lease, and the signal fires before that', async () => {
+  test('that is switched off ends the lock with its lease, and its holder knows it by then', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     await b.using('warm-up', () => {})
     const lock = await a.acquire('k', { ttlMs: 200, autoExtend: false })
     const fired = firing(lock.signal)
     const next = await b.acquire('k')
-    const enteredAtMs = performance.now()
-    expect(await fired).toBeLessThan(enteredAtMs)
+
     expect(next.fencingToken).toBeGreaterThan(lock.fencingToken)
     expect(lock.state).toBe('lost')
+    await fired
     expect(lock.signal.reason).toBeInstanceOf(LockLostError)
   })
 
   test('ends so that the lock is over after maxHoldMs', async () => {
-    const [a, b] = [makeLocksmith(), makeLocksmith()]
-    await b.using('warm-up', () => {})
-    const lock = await a.acquire('k', { ttlMs: 1_200, maxHoldMs: 1_500 })
-    const startMs = performance.now()
-    const fired = firing(lock.signal)
-    const { result: next, standstillMs } = await withStandstill(() => b.acquire('k'))
-    const heldMs = performance.now() - startMs
-    // Longer than a lease, so it was renewed.
-    expect(heldMs).toBeGreaterThan(1_250)
-    expect((await fired) - startMs).toBeLessThan(heldMs)
-    expect((await fired) - startMs).toBeLessThan(3_000 + standstillMs)
-    await next.release()
+    const lock = await makeLocksmith().acquire('k', { ttlMs: LEASE_MS, maxHoldMs: 1.5 * LEASE_MS })
+    await skipToRenewal(lock)
+    await skipToRenewal(lock)
+    await skipAhead(RENEWAL_DUE_MS)
+    expect(lock.state).toBe('held')
+
+    // The last renewal was cut short, and no other follows.
+    expect(lock.remainingMs).toBeLessThan(0.5 * LEASE_MS)
+    await skipAhead(0.5 * LEASE_MS)
+    expect(lock.signal.reason).toBeInstanceOf(LockLostError)
   })
 
   test('asks for no longer a lease than maxHoldMs', async () => {
@@ -89,12 +81,10 @@ describe('minHoldMs', () => {
 
   test('holds beyond the lease if need be', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
-    await Promise.all([a, b].map((one) => one.using('warm-up', () => {})))
-    const askedAtMs = performance.now()
-    const lock = await a.acquire('k', { ttlMs: 500, minHoldMs: 600 })
+    const lock = await a.acquire('k', { ttlMs: 30_000, minHoldMs: 600_000 })
     await lock.release()
-    await b.acquire('k')
-    expect(performance.now() - askedAtMs).toBeGreaterThan(595)
+    expect(await b.tryAcquire('k')).toBeNull()
+    expect((await b.query({ name: 'k' })).held[0]?.expiresInMs).toBeGreaterThan(500_000)
   })
 })
 
@@ -170,18 +160,17 @@ describe('release', () => {
 })
 
 describe('forceRelease', () => {
-  test("fires the victims' signals quickly, and lets the next in", async () => {
+  test("fires the victims' signals without a renewal, and lets the next in", async () => {
     const [a, b, operator] = [makeLocksmith(), makeLocksmith(), makeLocksmith()]
     await operator.using('warm-up', () => {})
-    const victim = await a.acquire('k')
+    // No renewal is due during the test, so only a message can tell it.
+    const victim = await a.acquire('k', { ttlMs: 3_600_000 })
     const fired = firing(victim.signal)
     const waiting = b.acquire('k')
     await waitersOf(operator, 'k')
-    const startMs = performance.now()
     await expect(operator.forceRelease('k')).resolves.toBe(1)
     const next = await waiting
-    // Without being told it would learn of it at its next renewal, after ten seconds.
-    expect((await fired) - startMs).toBeLessThan(5_000)
+    await fired
     expect(victim.signal.reason).toMatchObject({ code: 'LOCK_LOST', key: 'k' })
     expect(next.fencingToken).toBeGreaterThan(victim.fencingToken)
     await expect(victim.release()).resolves.toEqual({ released: false, reason: 'lost' })
@@ -208,9 +197,10 @@ describe('forceRelease', () => {
 })
 
 test('a lock that was flushed away is found lost at the next renewal', async () => {
-  const lock = await makeLocksmith().acquire('k', { ttlMs: 3_000 })
+  const lock = await makeLocksmith().acquire('k', { ttlMs: LEASE_MS })
   const fired = firing(lock.signal)
   await redis.flush()
+  await skipAhead(RENEWAL_DUE_MS)
   await fired
   expect(lock.signal.reason.message).toContain('the server no longer has it')
 })

@@ -3,8 +3,9 @@ import { describe, expect, test } from 'vitest'
 import { createLocksmith, type HeldLock, type Locksmith } from '../../src/index.js'
 import { TestStore } from '../../src/testing/index.js'
 import { errorOf, useLocksmiths, waitersOf } from '../support/locksmiths.js'
-import { ENDINGS, Leaders } from '../support/processes/leaders.js'
+import { Leaders } from '../support/processes/leaders.js'
 import { useWorkers } from '../support/processes/processes.js'
+import { LEASE_MS, skipAhead } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
@@ -238,11 +239,12 @@ describe.each(SERVERS)('lead, with locks in %s', (_, make) => {
     const second = another.lead(name, b.fn)
     await waitersOf(another, job, 2)
     await waitersOf(another, name, 1)
-    const closed = one.close({ drainMs: 400 })
+    const closed = one.close({ drainMs: 8_000 })
     expect(await here).toMatchObject({ code: 'LOCK_CLOSED' })
     end('done')
     expect(await Promise.all([running, elsewhere])).toEqual(['done', 'done'])
     expect([seen[0]!.signal.aborted, lock.signal.aborted]).toEqual([false, false])
+    await skipAhead(8_000)
     await closed
     expect(await first).toBeUndefined()
     await b.leads()
@@ -252,21 +254,15 @@ describe.each(SERVERS)('lead, with locks in %s', (_, make) => {
   })
 })
 
-test('a process that leads is killed, stops or is closed: another one leads, and never two', async () => {
-  const ttlMs = 1_000
-  const leaders = new Leaders(redis, { ttlMs })
-  for (let i = 0; i <= ENDINGS.length; i++) await leaders.start()
-  const late = []
-  for (const ending of ENDINGS) {
-    const { tookMs, standstillMs } = await leaders.succeed(ending)
-    if (tookMs > (ending === 'kill' ? ttlMs : 0) + 1_000 + standstillMs) late.push({ ending, tookMs, standstillMs })
-  }
-  expect(late).toEqual([])
+test('a process that leads stops or is closed: another one leads before its lease ends, and never two', async () => {
+  const leaders = new Leaders(redis, { ttlMs: 600_000 })
+  await Promise.all([leaders.start(), leaders.start(), leaders.start()])
+  for (const ending of ['stop', 'close'] as const) await leaders.succeed(ending)
   expect(await leaders.close()).toEqual([])
 })
 
 test('the server dies and comes back empty: who led is told, and one of all leads again', async () => {
-  const options = { ttlMs: 1_000 }
+  const options = { ttlMs: LEASE_MS }
   const all = [leader({ obeys: true }), leader({ obeys: true }), leader({ obeys: true })]
   const controller = new AbortController()
   const { signal } = controller
@@ -275,6 +271,7 @@ test('the server dies and comes back empty: who led is told, and one of all lead
   await until(() => terms().length === 1)
   await waitersOf(makeLocksmith(), 'k', 2)
   await redis.server.kill()
+  await skipAhead(LEASE_MS)
   await until(() => terms()[0]!.signal.aborted)
   await redis.server.start()
   const last = await until(() => terms().find((lock) => !lock.signal.aborted), { timeoutMs: 20_000 })

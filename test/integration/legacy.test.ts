@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest'
 import halocksmith, { HALocksmith, type LockFunction, type Release } from '../../src/index.js'
 import { errorOf, useLocksmiths, waitersOf } from '../support/locksmiths.js'
 import { useWorkers } from '../support/processes/processes.js'
+import { useAnsweredWaits } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 import { useLegacy } from '../support/v2/legacy.js'
@@ -11,6 +12,7 @@ import { useLegacy } from '../support/v2/legacy.js'
 const redis = useRedis()
 const spawnWorker = useWorkers()
 const makeLocksmith = useLocksmiths(redis)
+const waitsMs = useAnsweredWaits()
 const makeLock = useLegacy(redis)
 
 /** What a callback was called with, and a promise of it. */
@@ -150,7 +152,9 @@ describe('seconds', () => {
 describe('waiting', () => {
   test('with 0 retries is exactly one attempt', async () => {
     const [a, b] = [makeLock(), makeLock({ retries: 0 })]
-    await b('warm-up')
+    // A holder subscribes in the background unless it has done so, as for `once`.
+    await a.locksmith.once('warm-up', () => {})
+    await b.locksmith.query()
     await a('k')
     const { result, calls } = await redis.countCommands(() => call(b, 'k'))
     expect(result.args).toHaveLength(1)
@@ -168,15 +172,16 @@ describe('waiting', () => {
     const [a, b] = [makeLock(), makeLock(options)]
     await b('warm-up')
     await a('k')
+    waitsMs.clear()
     const startMs = performance.now()
     const { error } = await call(b, 'k')
     expect(performance.now() - startMs).toBeGreaterThanOrEqual(ms - 1)
-    expect(performance.now() - startMs).toBeLessThan(ms + 3_000)
+    expect([...waitsMs]).toEqual(ms === 0 ? [] : [ms])
     expect(error).toMatchObject({ message: 'maximum retries hit while aquiring lock for: k', code: 'LOCK_TIMEOUT' })
   })
 
   test('does not poll', async () => {
-    const [a, b] = [makeLock(), makeLock({ retries: 1_000, retryTimeout: 1 })]
+    const [a, b] = [makeLock(), makeLock({ retries: 60_000, retryTimeout: 1 })]
     await b('warm-up')
     const release = await a('k')
     const { calls } = await redis.countCommands(async () => {

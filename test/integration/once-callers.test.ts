@@ -1,8 +1,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../src/index.js'
+import { createLocksmith, type HeldLock, type Locksmith, type LocksmithOptions } from '../../src/index.js'
 import { FakeClock, TestStore } from '../../src/testing/index.js'
 import { errorOf, useLocksmiths, waitersOf } from '../support/locksmiths.js'
+import { LEASE_MS, outlastLease } from '../support/real-clocks.js'
 import { isLastToken, useRedis } from '../support/servers/redis.js'
 import { useReplicaSet } from '../support/servers/replicas.js'
 import { activeResources, expectNoMoreResources } from '../support/util/leaks.js'
@@ -190,13 +191,17 @@ describe.each(STORES)('with locks in %s', (_, make) => {
     const [one, another] = [make(), make()]
     const name = fresh()
     const { by, ran, runs, end } = sections()
-    const startMs = performance.now()
-    const first = one.once(name, { ttlMs: 400 }, by('one'))
+    const locks: HeldLock[] = []
+    const first = one.once(name, { ttlMs: LEASE_MS }, (lock) => {
+      locks.push(lock)
+      return by('one')()
+    })
     await ran(1)
     vi.useFakeTimers()
-    const others = [one, another].map((locksmith) => locksmith.once(name, { ttlMs: 400 }, by('other')))
+    const others = [one, another].map((locksmith) => locksmith.once(name, { ttlMs: LEASE_MS }, by('other')))
     vi.useRealTimers()
-    await until(() => performance.now() - startMs > 1_000)
+    await waitersOf(one, name, 2)
+    await outlastLease(locks[0]!)
     end()
     expect(await Promise.all([first, ...others])).toEqual(['one', 'one', 'one'])
     expect(runs).toEqual(['one'])

@@ -4,6 +4,7 @@ import type { Locksmith } from '../../src/index.js'
 import { createLocksmith } from '../../src/index.js'
 import { TestStore } from '../../src/testing/index.js'
 import { errorOf, eventsOf, useLocksmiths } from '../support/locksmiths.js'
+import { useAnsweredWaits } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
@@ -11,6 +12,7 @@ import { until } from '../support/util/until.js'
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
+useAnsweredWaits()
 const store = new TestStore()
 
 const SERVERS: [string, () => Locksmith][] = [

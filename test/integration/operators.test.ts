@@ -4,7 +4,7 @@ import { MemoryStore } from '../../src/memory.js'
 import { useLocksmiths, waitersOf } from '../support/locksmiths.js'
 import { inMode } from '../support/mode.mjs'
 import { useRedis } from '../support/servers/redis.js'
-import { eventually } from '../support/util/until.js'
+import { eventually, until } from '../support/util/until.js'
 
 /** What people on call see and do, from a program of their own. */
 
@@ -23,7 +23,7 @@ describe('a release by force of one holder', () => {
     const hanging = JSON.parse(JSON.stringify(shown.find(({ fencingToken }) => fencingToken === held[1]?.fencingToken)))
     expect(await operator.forceRelease('encode', hanging)).toBe(1)
     expect(await operator.forceRelease('encode', hanging)).toBe(0)
-    await expect.poll(() => held.map(({ signal }) => signal.aborted)).toEqual([false, true, false])
+    await eventually(() => expect(held.map(({ signal }) => signal.aborted)).toEqual([false, true, false]))
     await next
     for (const lock of [held[0], held[2]]) expect(await lock?.release()).toEqual({ released: true })
   })
@@ -37,7 +37,7 @@ describe('a release by force of one holder', () => {
     const { held } = await worker.query({ name: 'job' })
     expect(held[0]?.fencingToken).toBe(lock.fencingToken)
     expect(await worker.forceRelease('job', held[0])).toBe(1)
-    await expect.poll(() => lock.signal.aborted).toBe(true)
+    await until(() => lock.signal.aborted)
   })
 
   test('is refused if that is no holder of the name, before anybody loses a lock', async () => {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import type { HeldLock, Locksmith } from '../../src/index.js'
 import { eventsOf, free, useLocksmiths } from '../support/locksmiths.js'
+import { LEASE_MS, outlastLease, RENEWAL_DUE_MS, skipAhead } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
@@ -22,10 +23,8 @@ const WAYS: [string, (one: Locksmith) => Promise<string>][] = [
     'close() that lets running work finish',
     async (one) => {
       const text = (await one.acquire('job')).serialize()
-      const startedMs = performance.now()
-      await one.close({ drainMs: 30_000 })
-      // Nothing is at work here under a lock that was passed on.
-      expect(performance.now() - startedMs).toBeLessThan(10_000)
+      // Nothing is at work here under a lock that was passed on, so this does not wait.
+      await one.close({ drainMs: 3_600_000 })
       return text
     },
   ],
@@ -96,13 +95,19 @@ describe('from serialize() on', () => {
   })
 
   test('its first process renews it no more, and is told when it can not count on it any longer', async () => {
-    const [one, other] = [makeLocksmith(), makeLocksmith()]
+    const one = makeLocksmith()
+    const serverEnd = () => one.query({ name: 'job' }).then(() => redis.command('HGET', '__halocksmith:{job}', 'ends'))
     const dropped = await eventsOf('halocksmith:dropped', async () => {
       const lost = await eventsOf('halocksmith:lost', async () => {
-        const lock = await one.acquire('job', { ttlMs: 300 })
+        const lock = await one.acquire('job', { ttlMs: LEASE_MS })
         const aborted = new Promise((resolve) => lock.signal.addEventListener('abort', resolve))
         lock.serialize()
-        await (await other.acquire('job')).release()
+        const end = await serverEnd()
+        expect(end).not.toBeNull()
+        for (let passedMs = 0; passedMs <= LEASE_MS; passedMs += RENEWAL_DUE_MS) {
+          await skipAhead(RENEWAL_DUE_MS)
+          expect(await serverEnd()).toBe(end)
+        }
         await aborted
         expect(lock.signal.reason).toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('passed on by serialize()') })
         expect(() => lock.assertHeld()).toThrow('passed on by serialize()')
@@ -114,9 +119,10 @@ describe('from serialize() on', () => {
 
   test('release() still frees it, also when its own lease would have ended long ago', async () => {
     const [one, worker, other] = [makeLocksmith(), makeLocksmith(), makeLocksmith()]
-    const lock = await one.acquire('job', { ttlMs: 200 })
+    const lock = await one.acquire('job', { ttlMs: LEASE_MS })
     const restored = await worker.restore(lock.serialize())
-    await until(() => lock.state === 'lost')
+    await outlastLease(restored)
+    expect(lock.state).toBe('lost')
     expect(await other.tryAcquire('job')).toBeNull()
     expect(await lock.release()).toEqual({ released: true })
     await until(() => restored.state === 'lost')
@@ -125,9 +131,10 @@ describe('from serialize() on', () => {
 
   test('the same locksmith can restore it, and then releases it with all others', async () => {
     const [one, other] = [makeLocksmith(), makeLocksmith()]
-    const lock = await one.acquire('job', { ttlMs: 200 })
+    const lock = await one.acquire('job', { ttlMs: LEASE_MS })
     const restored = await one.restore(lock.serialize())
-    await until(() => lock.state === 'lost')
+    await outlastLease(restored)
+    expect(lock.state).toBe('lost')
     expect(restored.state).toBe('held')
     expect(await other.tryAcquire('job')).toBeNull()
     await one.close()

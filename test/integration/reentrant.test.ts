@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { createLocksmith, type HeldLock, type Locksmith } from '../../src/index.js'
 import { TestStore } from '../../src/testing/index.js'
 import { errorOf, free, useLocksmiths, waitersOf } from '../support/locksmiths.js'
+import { useAnsweredWaits } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
@@ -9,6 +10,7 @@ import { until } from '../support/util/until.js'
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
+useAnsweredWaits()
 const store = new TestStore()
 
 const SERVERS: [string, () => Locksmith][] = [

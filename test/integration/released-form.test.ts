@@ -1,8 +1,9 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { BareRedis } from '../../scripts/bare-redis.mjs'
 import * as halocksmith from '../../src/index.js'
 import { sha1 } from '../../src/store/redis/message.js'
 import { scriptFor } from '../../src/store/redis/script.js'
+import { systemClock } from '../../src/util/clock.js'
 import { carryOutAll, load, SCENARIOS, type Scenario, type Step } from '../released/operations.mjs'
 import { locksAsOfV2, locksOf, type Programs, votersOf } from '../released/programs.mjs'
 import { useLocksmiths } from '../support/locksmiths.js'
@@ -29,7 +30,11 @@ function seenOnce<Seen>(look: () => Promise<Seen>): () => Promise<Seen> {
     return seen
   }
 }
-const locksOfNow = seenOnce(async () => locksOf(halocksmith, await server()))
+const locksOfNow = seenOnce(async () => {
+  // A serialized lock says how much of its `minHoldMs` is left, so no time may pass.
+  const now = vi.spyOn(systemClock, 'now').mockReturnValue(systemClock.now())
+  return locksOf(halocksmith, await server()).finally(() => now.mockRestore())
+})
 const locksOfNowAsOfV2 = seenOnce(async () => locksAsOfV2(halocksmith, await server()))
 
 describe.each(RELEASES)('beside $commit, the scripts', ({ operations }) => {

@@ -3,6 +3,7 @@ import { scriptFor } from '../../src/store/redis/script.js'
 import { readMemory, writeMemory } from '../../src/store/redis/voter-memory.js'
 import { useRedis } from '../support/servers/redis.js'
 import { acquire, STATE, scriptsOn } from '../support/store/scripts.js'
+import { until } from '../support/util/until.js'
 
 /** What one of several independent servers knows of itself, and whether it votes: the scripts alone, on a real server. */
 
@@ -86,7 +87,7 @@ describe('the last save', () => {
       await redis.command('HDEL', KEY, 'saved')
       await redis.command('SAVE')
       const saved: number = await redis.command('LASTSAVE')
-      while (!sameSecond && (await seconds()) <= saved) {}
+      if (!sameSecond) await until(async () => (await seconds()) > saved, { everyMs: 20 })
       await vote()
       if (!sameSecond || (await seconds()) === saved) return String(saved)
     }

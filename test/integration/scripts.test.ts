@@ -101,7 +101,7 @@ describe('the state of a name that is in use all the time is kept for an hour', 
     await call(...others, 'Q')
     await forgetSoon()
     await call(`L h.1 0 0 ${token + 1}`)
-    expect(await keptMs()).toBeGreaterThan(HOUR_MS - 1_000)
+    expect(await keptMs()).toBeGreaterThan(HOUR_MS - 10_000)
   })
 
   test('at its first grant in ten seconds', async () => {
@@ -202,21 +202,16 @@ test('when all leases are over, so is the limit', async () => {
 })
 
 test('when the last waiter is gone from a free name, so is its limit', async () => {
-  const replies = new Set<string>()
-  const ask = async () => {
-    const reply = await first(acquire('o.1', { mode: 'c', limit: 0, queue: '0' }))
-    replies.add(reply.slice(0, 1))
-    return reply
-  }
-  // Sent together: the lease must last until somebody else asked.
-  await Promise.all([
-    call(acquire('h.1', { mode: 'c', limit: 1, ttlMs: 100 }), acquire('w.1', { mode: 'c', limit: 1 })),
-    redis.command('DEL', `${STATE}:queue`, `${STATE}:waiters`),
-    ask(),
-  ])
-  await until(async () => (await ask()).startsWith('1 ') || !(await isHeld('h.1')))
-  // In conflict while somebody holds it, then granted at once.
-  expect([...replies]).toEqual(['3', '1'])
+  const ask = () => first(acquire('o.1', { mode: 'c', limit: 0, queue: '0' }))
+  await call(acquire('h.1', { mode: 'c', limit: 1 }), acquire('w.1', { mode: 'c', limit: 1 }))
+  await redis.command('DEL', `${STATE}:queue`, `${STATE}:waiters`)
+  expect(await ask()).toBe('3 1')
+
+  // The lease has ended.
+  const endsMs = `${Date.now() - 1_000}`
+  const record = String(await redis.command('HGET', STATE, 'h.1')).split(' ')
+  await redis.command('HSET', STATE, 'h.1', record.with(1, endsMs).join(' '), 'ends', endsMs)
+  expect(await ask()).toMatch(/^1 /)
 })
 
 test('a forgotten outcome stays for as long as those who waited for it may ask, and no longer', async () => {

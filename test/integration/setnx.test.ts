@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from 'vitest'
 import type { Locksmith } from '../../src/index.js'
 import { errorOf, useLocksmiths, waitersOf } from '../support/locksmiths.js'
-import { withStandstill } from '../support/processes/standstill.js'
+import { LEASE_MS, RENEWAL_DUE_MS, skipAhead, useAnsweredWaits } from '../support/real-clocks.js'
 import { isLastToken, useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 import { useLegacy } from '../support/v2/legacy.js'
@@ -11,6 +11,7 @@ import { LockOfV2 } from '../support/v2/lock-of-v2.js'
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
+useAnsweredWaits()
 const makeLegacy = useLegacy(redis)
 const KEY = '__halocksmith:a'
 const olds: LockOfV2[] = []
@@ -152,15 +153,11 @@ describe('after a crash', () => {
   })
 
   test('of ours: another of ours takes over as soon as the lease has ended', async () => {
-    const { result, standstillMs } = await withStandstill(async () => {
-      const lock = await beside().acquire('a', { ttlMs: 200, autoExtend: false })
-      return [lock, await beside({ pollMs: 60_000 }).acquire('a')] as const
-    })
-    const [lock, next] = result
-    const laterMs = (next.fencingToken - lock.fencingToken) / 1_000
-    expect(laterMs).toBeGreaterThanOrEqual(200)
-    // The text of the first stands a second or two longer.
-    expect(laterMs - standstillMs).toBeLessThan(1_000)
+    const lock = await beside().acquire('a', { ttlMs: 200, autoExtend: false })
+    // The text stands longer than the lease: here for an hour, so that waiting for it would never end.
+    await redis.command('SET', KEY, `${Math.floor(Date.now() / 1_000) + 3_600}.${lock.fencingToken}`)
+    const next = await beside({ pollMs: 60_000 }).acquire('a', { waitMs: 30_000 })
+    expect((next.fencingToken - lock.fencingToken) / 1_000).toBeGreaterThanOrEqual(200)
     await next.release()
     expect(await value()).toBeNull()
   })
@@ -181,6 +178,9 @@ describe('what a process of halocksmith 2 does to our text', () => {
 
   test('one that releases twice deletes it: ours still stay out, and the next renewal restores it', async () => {
     const [ours, other, theirs] = [beside(), beside(), await old()]
+    // Subscribing in the background would renew the lock, and restore the text too early.
+    await ours.using('warm-up', () => {})
+    await skipAhead(1_000)
     await theirs.acquire()
     await theirs.release()
     const lock = await ours.acquire('a')
@@ -281,7 +281,7 @@ describe('what it refuses', () => {
 describe('all else works as ever', () => {
   test('loss, a kept name, a withdrawn wait, force, query', async () => {
     const [ours, other] = [beside(), beside()]
-    const lock = await ours.acquire('a', { metadata: { who: 'me' }, ttlMs: 2_000 })
+    const lock = await ours.acquire('a', { metadata: { who: 'me' }, ttlMs: LEASE_MS })
     expect(await other.query({ name: 'a' })).toMatchObject({
       held: [{ fencingToken: lock.fencingToken, metadata: { who: 'me' } }],
       pending: [],
@@ -292,12 +292,15 @@ describe('all else works as ever', () => {
     expect((await waiting).message).toBe('enough')
     expect(await other.forceRelease('a')).toBe(1)
     expect(await value()).toBeNull()
+    await skipAhead(RENEWAL_DUE_MS)
     await until(() => lock.state === 'lost', { what: 'the loss is noticed' })
-    const kept = await other.acquire('a', { minHoldMs: 1_000 })
+    const kept = await other.acquire('a', { minHoldMs: 600_000 })
     await kept.release()
     expect(await ours.tryAcquire('a')).toBeNull()
     expect(await (await old()).attempt()).toBe(false)
-    await (await ours.acquire('a')).release()
+
+    await (await other.acquire('b', { minHoldMs: 100 })).release()
+    await (await ours.acquire('b')).release()
   })
 
   test('force takes the lock of a process of halocksmith 2 too', async () => {

@@ -1,11 +1,13 @@
 import { describe, expect, test } from 'vitest'
 import { errorOf, useLocksmiths, waitersOf } from '../support/locksmiths.js'
+import { LEASE_MS, outlastLease, useAnsweredWaits } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 
 /** One acquire of several names: all of them or none, and no two can block each other for ever. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
+useAnsweredWaits()
 
 describe('several names', () => {
   test('are held as one lock, each once', async () => {
@@ -52,8 +54,9 @@ describe('several names', () => {
 
   test('are kept and extended together', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
-    const lock = await a.acquire(['x', 'y'], { ttlMs: 2_400 })
-    expect(await errorOf(b.acquire(['y'], { waitMs: 2_700 }))).toMatchObject({ code: 'LOCK_TIMEOUT' })
+    const lock = await a.acquire(['x', 'y'], { ttlMs: LEASE_MS })
+    await outlastLease(lock)
+    expect(await b.tryAcquire(['y'])).toBeNull()
     await lock.extend(60_000)
     expect(lock.remainingMs).toBeGreaterThan(50_000)
   })
@@ -79,7 +82,7 @@ describe('when not all can be had', () => {
     await waitersOf(a, 'y')
     controller.abort('reason')
     expect(await errorOf(acquiring)).toBe('reason')
-    await a.acquire('x', { waitMs: 2_000 })
+    await a.acquire('x', { waitMs: 20_000 })
     await waitersOf(a, 'y', 0)
   })
 
@@ -104,7 +107,7 @@ test('opposite orders of overlapping names never block each other', async () => 
   await Promise.all(
     Array.from({ length: 60 }, async (_, i) => {
       const names = orders[i % orders.length] as string[]
-      await locksmiths[i % locksmiths.length]!.using(names, { waitMs: 15_000 }, async () => {
+      await locksmiths[i % locksmiths.length]!.using(names, async () => {
         if (names.some((name) => inside.includes(name))) overlaps += 1
         inside.push(...names)
         await new Promise((resolve) => setImmediate(resolve))

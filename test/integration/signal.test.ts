@@ -1,8 +1,10 @@
 import { getEventListeners } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import type { Locksmith } from '../../src/index.js'
+import { createOwnedClient } from '../../src/store/redis/clients/own/client.js'
+import { RedisStore } from '../../src/store/redis/redis-store.js'
 import { errorOf, useLocksmiths, waitersOf } from '../support/locksmiths.js'
-import { withStandstill } from '../support/processes/standstill.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
@@ -98,9 +100,18 @@ function randomFrom(seed: number): () => number {
   }
 }
 
+/** A locksmith whose waiters never ask again by themselves, and whose grants never end: only a message moves its queue on. */
+function withoutChecks(): Locksmith {
+  const hourMs = 3_600_000
+  const client = createOwnedClient({ options: { socket: { host: redis.host, port: redis.port } }, describe: redis.url })
+  const store = new RedisStore({ client, prefix: 'p:', checkEveryMs: hourMs, claimWindowMs: 3 * hourMs, waiterLifeMs: 3 * hourMs })
+  onTestFinished(() => store.close())
+  return makeLocksmith({ store, ttlMs: 3 * hourMs })
+}
+
 describe('just as it is granted', () => {
   test.each(['waiting', 'free'])('nobody is left holding, and the queue moves on: the lock is %s', async (how) => {
-    const [a, b, c] = [makeLocksmith(), makeLocksmith(), makeLocksmith()]
+    const [a, b, c] = [withoutChecks(), withoutChecks(), withoutChecks()]
     for (const locksmith of [a, b, c]) await locksmith.using('k', () => {})
     const random = randomFrom(how === 'free' ? 7 : 42)
     const outcomes = { granted: 0, aborted: 0 }
@@ -124,10 +135,7 @@ describe('just as it is granted', () => {
         expect(outcome.state).toBe('held')
         await expect(outcome.release()).resolves.toEqual({ released: true })
       }
-      const startMs = performance.now()
-      const { standstillMs } = await withStandstill(async () => (await c.acquire('k', { waitMs: 5_000 })).release())
-      // Sooner than the regular check would have moved the queue on.
-      expect(performance.now() - startMs - standstillMs).toBeLessThan(1_500)
+      await (await c.acquire('k')).release()
     }
     expect(outcomes.granted).toBeGreaterThan(0)
     expect(outcomes.aborted).toBeGreaterThan(0)

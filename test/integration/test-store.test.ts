@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import { createLocksmith, type HeldLock, type Locksmith } from '../../src/index.js'
 import { FakeClock, TestStore } from '../../src/testing/index.js'
 import { errorOf, useLocksmiths } from '../support/locksmiths.js'
+import { LEASE_MS, RENEWAL_DUE_MS, skipAhead } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
@@ -19,7 +20,6 @@ interface Stage {
 }
 
 const CHANNELS = ['waiting', 'granted', 'released', 'unknown', 'held', 'lost', 'warning'].map((event) => `halocksmith:${event}`)
-const TTL_MS = 2_000
 
 /** Everything that a program could tell two stages by, but for ids, tokens and times. */
 async function play({ locksmith, lose, goDown }: Stage): Promise<unknown[]> {
@@ -28,12 +28,12 @@ async function play({ locksmith, lose, goDown }: Stage): Promise<unknown[]> {
   for (const channel of CHANNELS) subscribe(channel, listener)
   const note = ({ name, state, signal }: HeldLock) => seen.push([name, state, signal.reason?.code, signal.reason?.message])
   try {
-    const taken = await locksmith.acquire('taken', { ttlMs: TTL_MS })
+    const taken = await locksmith.acquire('taken', { ttlMs: LEASE_MS })
     taken.signal.addEventListener('abort', () => note(taken))
     await lose('taken', taken)
     seen.push(await taken.release(), await errorOf(taken.extend()).then(({ message }) => message))
 
-    const cut = await locksmith.acquire('cut', { ttlMs: TTL_MS })
+    const cut = await locksmith.acquire('cut', { ttlMs: LEASE_MS })
     cut.signal.addEventListener('abort', () => note(cut))
     await goDown(cut)
     note(cut)
@@ -50,7 +50,7 @@ test('a TestStore that is told to fail looks like a server that fails', async ()
   const told = await play({
     locksmith: createLocksmith({ store }),
     lose: (name) => store.loseLock(name),
-    goDown: () => store.disconnect().then(() => clock.advance(TTL_MS)),
+    goDown: () => store.disconnect().then(() => clock.advance(LEASE_MS)),
   })
 
   const operator = locksmiths()
@@ -58,7 +58,13 @@ test('a TestStore that is told to fail looks like a server that fails', async ()
   const real = await play({
     locksmith: locksmiths(),
     lose: (name, lock) => operator.forceRelease(name).then(() => lost(lock)),
-    goDown: (lock) => redis.server.kill().then(() => lost(lock)),
+    async goDown(lock) {
+      await redis.server.kill()
+      await skipAhead(RENEWAL_DUE_MS)
+      await until(() => lock.state === 'unknown', { what: 'a renewal has failed' })
+      await skipAhead(lock.remainingMs)
+      await lost(lock)
+    },
   })
   await redis.server.start()
 

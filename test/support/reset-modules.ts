@@ -3,9 +3,14 @@ import { afterAll, vi } from 'vitest'
 // Runs before each file that shares its process with others. Each gets new modules, so that state such as "warn only once" does not leak.
 vi.resetModules()
 
-afterAll(() => {
+afterAll(async () => {
   vi.useRealTimers()
   vi.restoreAllMocks()
   vi.unstubAllGlobals()
   vi.unstubAllEnvs()
+  // A locksmith that was left open must not publish events or warnings while a later file listens.
+  const { machineClock, memoryClock, storeClock, systemClock } = await import('../../src/util/clock.js')
+  for (const clock of [machineClock, memoryClock, storeClock, systemClock]) {
+    for (const timer of [...(clock as typeof systemClock).pending.values()]) timer.cancel()
+  }
 })

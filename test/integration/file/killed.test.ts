@@ -4,11 +4,13 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
 import { FileEngine } from '../../../src/store/file/file-engine.js'
 import { OtherDatabase } from '../../support/file/databases.js'
-import { expectWithin, HEIR_MS, spawnCrew, useFolders } from '../../support/file/locks.js'
+import { spawnCrew, useFolders } from '../../support/file/locks.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 import { waitersOf } from '../../support/locksmiths.js'
 import type { LockWorker } from '../../support/processes/lock-worker.js'
+import { stopPolling } from '../../support/processes/polling.js'
 import { useWorkers } from '../../support/processes/processes.js'
+import { settles } from '../../support/util/settles.js'
 
 /** A process that was killed holds nothing and waits for nothing, whatever its leases. */
 
@@ -17,20 +19,21 @@ useWorkers()
 
 const LONG = { ttlMs: 600_000 }
 
-test('a holder is killed: those who wait enter within a second, in their order', async () => {
+test('a holder is killed: those who wait are woken, and enter in their order', async () => {
   const folder = tempFolder()
   const locksmith = makeLocksmith(folder)
   const [holder, next] = (await spawnCrew(folder, 2)) as [LockWorker, LockWorker]
+  await stopPolling(next)
   const { fencingToken } = await holder.acquire({ name: 'k', options: LONG })
   const second = next.acquire({ name: 'k', options: LONG })
   await waitersOf(locksmith, 'k', 1)
   const third = locksmith.acquire('k')
   await waitersOf(locksmith, 'k', 2)
 
-  const heir = await expectWithin(HEIR_MS, () => Promise.all([second, holder.process.kill()])).then(([lock]) => lock)
+  const heir = await settles(Promise.all([second, holder.process.kill()])).then(([lock]) => lock)
   expect(heir.fencingToken).toBeGreaterThan(fencingToken)
   // The new holder's life is watched as well.
-  const last = await expectWithin(HEIR_MS, () => Promise.all([third, next.process.kill()])).then(([lock]) => lock)
+  const last = await settles(Promise.all([third, next.process.kill()])).then(([lock]) => lock)
   expect(last.fencingToken).toBeGreaterThan(heir.fencingToken)
 })
 
@@ -62,7 +65,7 @@ describe('who comes after a death finds the lock free with', () => {
     query: async (locksmith) => (await locksmith.query({ name: 'k' })).held.length === 0,
     tryAcquire: async (locksmith) => (await locksmith.tryAcquire('k')) !== null,
     tryUsing: async (locksmith) => (await locksmith.tryUsing('k', () => {})).ran,
-    acquire: (locksmith) => expectWithin(HEIR_MS, () => locksmith.acquire('k')).then(() => true),
+    acquire: (locksmith) => settles(locksmith.acquire('k')).then(() => true),
   }
 
   test.each(Object.keys(ATTEMPTS))('%s', async (method) => {
@@ -80,6 +83,7 @@ test('a waiter that was killed is passed over', async () => {
   const folder = tempFolder()
   const locksmith = makeLocksmith(folder)
   const [first, second] = (await spawnCrew(folder, 2)) as [LockWorker, LockWorker]
+  await stopPolling(second)
   const lock = await locksmith.acquire('k')
   first.acquire({ name: 'k', options: LONG }).catch(() => {})
   await waitersOf(locksmith, 'k', 1)
@@ -87,13 +91,14 @@ test('a waiter that was killed is passed over', async () => {
   await waitersOf(locksmith, 'k', 2)
   await first.process.kill()
   await lock.release()
-  await expectWithin(HEIR_MS, () => next)
+  await settles(next)
 })
 
 test('permits, readers and several names of a killed process are free as well', async () => {
   const folder = tempFolder()
   const locksmith = makeLocksmith(folder)
   const [holder] = (await spawnCrew(folder, 1)) as [LockWorker]
+  await stopPolling()
   await holder.acquire({ name: 's', recipe: { kind: 'semaphore', limit: 2, permits: 2 }, options: LONG })
   await holder.acquire({ name: 'rw', recipe: { kind: 'read' }, options: LONG })
   await holder.acquire({ name: ['a', 'b'], options: LONG })
@@ -105,5 +110,5 @@ test('permits, readers and several names of a killed process are free as well', 
   ]
   await waitersOf(locksmith, 's')
   await waitersOf(locksmith, 'rw')
-  await expectWithin(HEIR_MS, () => Promise.all([...waiting, holder.process.kill()]))
+  await settles(Promise.all([...waiting, holder.process.kill()]))
 })

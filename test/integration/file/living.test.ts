@@ -1,13 +1,18 @@
 import { describe, expect, test } from 'vitest'
-import { expectWithin, HEIR_MS, spawnCrew, useFolders } from '../../support/file/locks.js'
+import type { Locksmith } from '../../../src/index.js'
+import { spawnCrew, useFolders } from '../../support/file/locks.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 import { errorOf, waitersOf } from '../../support/locksmiths.js'
 import type { LockWorker } from '../../support/processes/lock-worker.js'
 import { useWorkers } from '../../support/processes/processes.js'
+import { useAnsweredWaits } from '../../support/real-clocks.js'
+import { settles } from '../../support/util/settles.js'
+import { until } from '../../support/util/until.js'
 
 /** A process that lives keeps what it has, however long it says nothing; unless it wanted an end. */
 
 const makeLocksmith = useFolders()
+useAnsweredWaits()
 const spawnWorker = useWorkers()
 
 const TTL_MS = 300
@@ -54,8 +59,8 @@ describe('a lock ends in time with', () => {
     // A lease counts from its request, and a busy machine may hold up the reply.
     const askedNs = process.hrtime.bigint()
     await holder.acquire({ name: 'k', handle: 'mine', options })
-    await expectWithin(2 * TTL_MS + HEIR_MS, () => locksmith.acquire('k'))
-    const lost = await expectWithin(HEIR_MS, () => holder.lost('mine'))
+    await settles(locksmith.acquire('k'))
+    const lost = await settles(holder.lost('mine'))
     expect(lost.error.code).toBe('LOCK_LOST')
     expect(Number(lost.atNs - askedNs) / NS_PER_MS).toBeGreaterThan(1.5 * TTL_MS)
   })
@@ -66,7 +71,7 @@ describe('a lock ends in time with', () => {
     const [holder] = (await spawnCrew(folder, 1)) as [LockWorker]
     await holder.acquire({ name: 'k', handle: 'mine', options })
     await holder.process.pause()
-    const lock = await expectWithin(2 * TTL_MS + HEIR_MS, () => locksmith.acquire('k'))
+    const lock = await settles(locksmith.acquire('k'))
     const looked = holder.look('mine')
     holder.process.resume()
     expect(await looked).toMatchObject({ state: 'lost', held: false })
@@ -76,7 +81,9 @@ describe('a lock ends in time with', () => {
 })
 
 describe('a lock that was passed on by serialize()', () => {
-  const TO_RESTORE = { name: 'k', handle: 'mine', options: { ttlMs: 2_000 } }
+  /** `serialize()` tells the store in the background that the lock no longer ends with its process. */
+  const hasLease = (locksmith: Locksmith) => until(async () => Number.isFinite((await locksmith.query({ name: 'k' })).held[0]?.expiresInMs))
+  const TO_RESTORE = { name: 'k', handle: 'mine', options: { ttlMs: 600_000 } }
 
   test('stays when its process ends, until it is restored; then it goes with the new one', async () => {
     const folder = tempFolder()
@@ -84,6 +91,7 @@ describe('a lock that was passed on by serialize()', () => {
     const [first, second] = (await spawnCrew(folder, 2)) as [LockWorker, LockWorker]
     const { fencingToken } = await first.acquire(TO_RESTORE)
     const text = await first.serialize('mine')
+    await hasLease(locksmith)
     await first.process.kill()
     expect(await locksmith.tryAcquire('k')).toBeNull()
 
@@ -93,7 +101,7 @@ describe('a lock that was passed on by serialize()', () => {
     const next = locksmith.acquire('k')
     await waitersOf(locksmith, 'k')
     expect(await second.look('mine')).toMatchObject({ held: true })
-    await expectWithin(HEIR_MS, () => Promise.all([next, second.process.kill()]))
+    await settles(Promise.all([next, second.process.kill()]))
   })
 
   test('ends with its lease if nobody restores it', async () => {
@@ -103,7 +111,7 @@ describe('a lock that was passed on by serialize()', () => {
     await first.acquire({ ...TO_RESTORE, options: { ttlMs: TTL_MS } })
     await first.serialize('mine')
     await first.process.kill()
-    await expectWithin(TTL_MS + HEIR_MS, () => locksmith.acquire('k'))
+    await settles(locksmith.acquire('k'))
   })
 })
 

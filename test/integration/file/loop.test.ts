@@ -10,7 +10,7 @@ const makeLocksmith = useFolders()
 
 /** Whether a timer fires while a program does nothing else. */
 async function hearsTimers(call: () => Promise<unknown>): Promise<boolean> {
-  const endMs = performance.now() + 3_000
+  const endMs = performance.now() + 30_000
   let isTold = false
   setTimeout(() => {
     isTold = true

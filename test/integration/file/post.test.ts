@@ -1,11 +1,20 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { Post } from '../../../src/store/file/post.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 
 /** What a process tells others just before it ends. */
+
+// A test decides when the wait for a slow reader ends.
+vi.mock('../../../src/util/node.js', async (original) => ({
+  ...(await original<object>()),
+  setTimeout: (...args: Parameters<typeof setTimeout>) => globalThis.setTimeout(...args),
+  clearTimeout: (timer: NodeJS.Timeout) => globalThis.clearTimeout(timer),
+}))
+beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] }))
+afterEach(() => void vi.useRealTimers())
 
 const nothing = () => {}
 
@@ -33,5 +42,7 @@ test('nobody who has ended, or does not read, is waited for without end', async 
   const holder = post(folder, 'holder')
   holder.send('ended', 'it is free')
   for (let i = 0; i < 10; i++) holder.send('silent', 'x'.repeat(100_000))
-  await holder.sent()
+  const sent = holder.sent()
+  vi.runOnlyPendingTimers()
+  await sent
 })

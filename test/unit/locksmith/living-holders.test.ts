@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { createLocksmith } from '../../../src/index.js'
 import { eventsOf } from '../../support/locksmiths.js'
 import { openDocuments } from '../../support/store/documents.js'
+import { eventually } from '../../support/util/until.js'
 
 /** On a store that sees when a process ends, a lock lasts as long as its holder's. */
 
@@ -29,7 +30,7 @@ test('one that is passed on has a lease, and then lasts as long as the process t
   expect(await endOf()).toBe(Number.POSITIVE_INFINITY)
   const text = lock.serialize()
   expect(lock.remainingMs).toBeGreaterThan(25_000)
-  await expect.poll(endOf).toBeLessThanOrEqual(30_000)
+  await eventually(async () => expect(await endOf()).toBeLessThanOrEqual(30_000))
   const restored = await another.restore(text)
   expect(await endOf()).toBe(Number.POSITIVE_INFINITY)
   await restored.release()

@@ -3,6 +3,7 @@ import { createLocksmith, type Locksmith } from '../../../src/index.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { errorOf } from '../../support/locksmiths.js'
 import { FakeStore, turn, unreachable } from '../../support/store/fake-store.js'
+import { eventually } from '../../support/util/until.js'
 
 /** On a store where claims may be made before messages are heard. */
 
@@ -137,7 +138,7 @@ describe('a first claim', () => {
     Object.assign(store, { forget: async () => false })
     const confirm = delaySubscription()
     void claim()
-    await vi.waitFor(() => expect(store.listen).toHaveBeenCalled())
+    await eventually(() => expect(store.listen).toHaveBeenCalled())
     expect(store.open).toEqual([])
     await confirm()
     expect(asked()).toEqual(['k 1 place'])

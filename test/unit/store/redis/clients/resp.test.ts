@@ -147,13 +147,13 @@ test('a line without an end is given up', () => {
 
 describe('in linear time', () => {
   const CHUNK = 1_000
-  const msFor = (bytes: Buffer): number => {
+  const cpuMsFor = (bytes: Buffer): number => {
     const chunks = Array.from({ length: Math.ceil(bytes.length / CHUNK) }, (_, i) => bytes.subarray(i * CHUNK, (i + 1) * CHUNK))
     let told = 0
     const decoder = new Decoder(() => told++)
-    const startMs = performance.now()
+    const before = process.cpuUsage()
     for (const chunk of chunks) decoder.write(chunk)
-    const tookMs = performance.now() - startMs
+    const tookMs = process.cpuUsage(before).user / 1_000
     expect(told).toBe(1)
     return tookMs
   }
@@ -164,7 +164,7 @@ describe('in linear time', () => {
     ['a long list', `*1000000\r\n${':1\r\n'.repeat(1_000_000)}`],
     ['a deep list', `${'*2\r\n:1\r\n'.repeat(500_000)}:1\r\n`],
   ])('%s', (_, whole) => {
-    expect(msFor(Buffer.from(whole))).toBeLessThan(10_000)
+    expect(cpuMsFor(Buffer.from(whole))).toBeLessThan(10_000)
   })
 })
 

@@ -261,8 +261,8 @@ test.each([':', '/', ',', '@', '%', ' ', '?', '&', '#', '[', 'a,', ',redis://', 
   (part) => {
     // A pattern whose time grows with the square of the length would take minutes for so many.
     const many = part.repeat(100_000)
-    const startMs = performance.now()
+    const before = process.cpuUsage()
     for (const url of [`${many}/`, `redis://${many}/x`]) expect(refusal(() => read(url)).option).toBe('url')
-    expect(performance.now() - startMs).toBeLessThan(10_000)
+    expect(process.cpuUsage(before).user / 1_000).toBeLessThan(10_000)
   },
 )
