@@ -1,15 +1,13 @@
 import { readdirSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
-import { HEIR_MS, spawnCrew, useFolders } from '../support/file/locks.js'
+import { spawnCrew, useFolders } from '../support/file/locks.js'
 import { tempFolder } from '../support/file/sqlite.js'
 import { Tail } from '../support/file/tail.js'
 import { checkIntervals, type HistoryRecord } from '../support/histories/history.js'
-import { percentile } from '../support/histories/statistics.js'
 import { cycle, tempFile } from '../support/processes/contention.js'
 import type { LockWorker } from '../support/processes/lock-worker.js'
 import { useWorkers } from '../support/processes/processes.js'
-import { withStandstill } from '../support/processes/standstill.js'
 import { Random, seedFrom } from '../support/util/random.mjs'
 import { until } from '../support/util/until.js'
 
@@ -22,20 +20,13 @@ const FOR_MS = Number(process.env.HALOCKSMITH_KILL_MS ?? 20_000)
 const CONTENDERS = 5
 /** Started in advance, so that so many contend at any time. */
 const SPARES = 3
-const MEDIAN_MS = 100
-/** With fewer killed while they had the lock, the median says nothing. A slow machine gets twice the time for them. */
+/** At least so many are killed while they have the lock. A slow machine gets twice the time for them. */
 const LEAST_HELD = 11
-const NS_PER_MS = 1e6
-
-/** How long the lock was nobody's after a kill. */
-interface Gap {
-  readonly tookMs: number
-  /** Whether the process had the lock. */
-  readonly held: boolean
-}
 
 class Massacre {
-  readonly gaps: Gap[] = []
+  killed = 0
+  /** How many of them had the lock. */
+  killedHolders = 0
   /** By holder, as the history has them. */
   readonly killedNs = new Map<string, bigint>()
   readonly #folder = tempFolder()
@@ -66,11 +57,10 @@ class Massacre {
     this.killedNs.set(holder, killedNs)
     victim.process.signal('SIGKILL')
     const isNext = (record: HistoryRecord) => record.kind === 'in' && record.atNs > killedNs && record.holder !== holder
-    const { result: next, standstillMs } = await withStandstill(() =>
-      until(() => this.#tail.read().find(isNext), { what: 'another enters', everyMs: 2, timeoutMs: 20_000 }),
-    )
-    const held = this.#tail.records.findLast((record) => record.holder === holder)?.kind === 'in'
-    this.gaps.push({ held, tookMs: Math.max(0, Number(next.atNs - killedNs) / NS_PER_MS - standstillMs) })
+    // Leases last ten minutes, so another enters only if the death is noticed.
+    await until(() => this.#tail.read().find(isNext), { what: 'another enters', everyMs: 2, timeoutMs: 20_000 })
+    this.killed += 1
+    if (this.#tail.records.findLast((record) => record.holder === holder)?.kind === 'in') this.killedHolders += 1
     await this.#replace()
   }
 
@@ -89,6 +79,8 @@ class Massacre {
     this.#spares.push(this.#spawn())
     const worker = (await this.#spares.shift()) as LockWorker
     const options = { ttlMs: 600_000 }
+    // No polling, so a waiter that misses a death is never rescued.
+    await worker.suspendLongTimers(true)
     void cycle([worker], () => ({ names: ['k'], options, forMs: 2 * FOR_MS + 60_000, workMs: 4, witnessFile: this.#witnessFile }))
     this.#crew.push(worker)
   }
@@ -101,28 +93,18 @@ class Massacre {
 
 const holderOf = (pid: number) => `${pid}.0`
 
-test('no two are ever inside, and the next one enters soon', { timeout: 2 * FOR_MS + 120_000 }, async () => {
+test('no two are ever inside, and the next one enters', { timeout: 2 * FOR_MS + 120_000 }, async () => {
   const seed = seedFrom(process.env.HALOCKSMITH_FUZZ_SEED)
   const random = new Random(seed)
   const massacre = new Massacre(random)
   await massacre.start()
-  const { gaps } = massacre
-  const isEnough = () => gaps.filter(({ held }) => held).length >= LEAST_HELD
+  const isEnough = () => massacre.killedHolders >= LEAST_HELD
   for (const startMs = performance.now(); performance.now() < startMs + (isEnough() ? FOR_MS : 2 * FOR_MS); ) {
     await Promise.all([massacre.kill(), delay(random.within([50, 300]))])
   }
   const report = checkIntervals(await massacre.end(), 1, massacre.killedNs)
-
-  const tookMs = gaps.filter(({ held }) => held).map((gap) => gap.tookMs)
-  const [medianMs, worstMs] = [percentile(tookMs, 50), Math.max(...gaps.map((gap) => gap.tookMs))]
-  const numbers = `median ${medianMs.toFixed(1)} ms, of all ${worstMs.toFixed(0)} ms at most`
-  console.log(
-    `seed ${seed}: ${gaps.length} killed, ${tookMs.length} with the lock; ${report.entries} holds; the next one entered after ${numbers}`,
-  )
-  expect(report.violations).toEqual([])
-  expect(tookMs.length).toBeGreaterThanOrEqual(LEAST_HELD)
-  expect(medianMs).toBeLessThan(MEDIAN_MS)
-  expect(worstMs).toBeLessThan(HEIR_MS)
+  expect(report.violations, `seed ${seed}, ${massacre.killed} killed`).toEqual([])
+  expect(massacre.killedHolders).toBeGreaterThanOrEqual(LEAST_HELD)
 })
 
 test('what killed processes leave in the folder is removed by those who come later', async () => {

@@ -4,6 +4,7 @@ import { SOME_CLUSTER_LIBRARIES } from '../../support/clients/libraries.js'
 import { errorOf } from '../../support/locksmiths.js'
 import { useCluster } from '../../support/servers/cluster.js'
 import { isLastToken, type Leftover } from '../../support/servers/redis.js'
+import { settles } from '../../support/util/settles.js'
 import { eventually, until } from '../../support/util/until.js'
 
 /** What can happen to a Cluster: S2, S6, S13 and S15 of the list of faults, on real servers. */
@@ -209,7 +210,7 @@ describe.each(SOME_CLUSTER_LIBRARIES.filter(({ name }) => !name.includes(',')))(
     const stuck = locksmith.acquire(name)
     const seen: string[] = []
     for (let i = 0; i < 20; i++) {
-      for (const one of others) await locksmith.using(one, { waitMs: 1_000 }, () => void seen.push(one))
+      for (const one of others) await settles(locksmith.using(one, () => void seen.push(one)))
     }
     expect(seen).toHaveLength(40)
     const lock = await stuck

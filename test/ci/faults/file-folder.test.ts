@@ -3,13 +3,14 @@ import { mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
-import { expectWithin, HEIR_MS, spawnCrew, useFolders } from '../../support/file/locks.js'
+import { spawnCrew, useFolders } from '../../support/file/locks.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 import { checkIntervals, readHistory } from '../../support/histories/history.js'
 import { waitersOf } from '../../support/locksmiths.js'
 import { cycle, expectNoTrouble, tempFile } from '../../support/processes/contention.js'
 import type { LockWorker } from '../../support/processes/lock-worker.js'
 import { useWorkers } from '../../support/processes/processes.js'
+import { settles } from '../../support/util/settles.js'
 
 /** The folder is copied, deleted or replaced while processes lock in it. */
 
@@ -20,8 +21,6 @@ const READING = new URL('../../support/file/reading.mjs', import.meta.url)
 const SCRIPTS = new URL('../../support/file/scripts.mjs', import.meta.url)
 
 const LONG = { ttlMs: 600_000 }
-/** All who lock in a folder have seen within this time that it is another one. */
-const SEEN_MS = 5_000
 
 test('a backup of the folder by another process disturbs nobody', async () => {
   const folder = tempFolder()
@@ -41,7 +40,7 @@ test('a copy of a folder has none of the locks that were held there', async () =
   execFileSync('cp', ['-a', folder, `${folder}-copy`])
 
   const [original, copy] = [makeLocksmith(folder), makeLocksmith(`${folder}-copy`)]
-  const lock = await expectWithin(HEIR_MS, () => copy.acquire('a'))
+  const lock = await settles(copy.acquire('a'))
   expect(await copy.tryAcquire('a')).toBeNull()
   // Nobody of the original is touched, nor is the copy by what they do.
   expect(await original.tryAcquire('a')).toBeNull()
@@ -101,7 +100,7 @@ describe('under running processes the folder is', () => {
     await waitersOf(locksmith, 'k', 2)
     change(folder)
 
-    const [lost, first] = await expectWithin(SEEN_MS, () => Promise.all([holder.lost('mine', 30_000), Promise.race(waiting)]))
+    const [lost, first] = await settles(Promise.all([holder.lost('mine', 30_000), Promise.race(waiting)]))
     expect(lost.error.code).toBe('LOCK_LOST')
     // Again there is one holder, by whichever way one comes.
     const [late] = (await spawnCrew(folder, 1)) as [LockWorker]
@@ -109,7 +108,7 @@ describe('under running processes the folder is', () => {
     expect(await holder.tryAcquire({ name: 'k' })).toBeNull()
     if ('release' in first) await first.release()
     else await waiter.release('next')
-    await expectWithin(SEEN_MS, () => Promise.all(waiting))
+    await settles(Promise.all(waiting))
   })
 
   test('deleted while nobody holds a lock: the next acquire makes it again', async () => {

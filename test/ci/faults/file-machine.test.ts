@@ -2,12 +2,14 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, test } from 'vitest'
-import { expectWithin, HEIR_MS, spawnCrew, useFolders } from '../../support/file/locks.js'
+import { spawnCrew, useFolders } from '../../support/file/locks.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 import { errorOf, waitersOf } from '../../support/locksmiths.js'
 import { LockWorker, spawnLockWorker } from '../../support/processes/lock-worker.js'
 import { useMachineClocks } from '../../support/processes/machine-clocks.js'
+import { stopPolling } from '../../support/processes/polling.js'
 import { type SpawnOptions, useWorkers } from '../../support/processes/processes.js'
+import { settles } from '../../support/util/settles.js'
 
 /** Locks in a folder on a machine that sleeps, whose date is set, which is started anew, and which has containers. */
 
@@ -63,17 +65,18 @@ describe('in namespaces of their own', () => {
     const locksmith = makeLocksmith(folder)
     const one = await spawnContainer(folder)
     const two = await spawnContainer(elsewhere, [[folder, elsewhere]])
+    await stopPolling(one, two)
     await one.acquire({ name: 'k', handle: 'mine', options: { ttlMs: 600_000 } })
     expect(await two.tryAcquire({ name: 'k' })).toBeNull()
     const next = two.acquire({ name: 'k', options: { ttlMs: 600_000 } })
     await waitersOf(locksmith, 'k')
-    await expectWithin(HEIR_MS / 2, () => Promise.all([next, one.release('mine')]))
+    await settles(Promise.all([next, one.release('mine')]))
     const back = one.acquire({ name: 'k', options: { ttlMs: 600_000 } })
     await waitersOf(locksmith, 'k')
-    await expectWithin(HEIR_MS, () => Promise.all([back, two.process.kill()]))
+    await settles(Promise.all([back, two.process.kill()]))
     const last = locksmith.acquire('k')
     await waitersOf(locksmith, 'k')
-    await expectWithin(HEIR_MS, () => Promise.all([last, one.process.kill()]))
+    await settles(Promise.all([last, one.process.kill()]))
   })
 
   test('after a restart only passed-on locks are held, and tokens go on though the date is wrong', async () => {
@@ -88,7 +91,7 @@ describe('in namespaces of their own', () => {
     writeFileSync(bootId, '00000000-0000-4000-8000-000000000000\n')
     clocks.set({ wall: -DAY_MS })
     const after = await spawnContainer(folder, [[bootId, '/proc/sys/kernel/random/boot_id']], { env: clocks.env })
-    expect((await expectWithin(HEIR_MS, () => after.acquire({ name: 'k' }))).fencingToken).toBeGreaterThan(fencingToken)
+    expect((await settles(after.acquire({ name: 'k' }))).fencingToken).toBeGreaterThan(fencingToken)
     expect(await after.tryAcquire({ name: 'passed on' })).toBeNull()
   })
 })

@@ -3,11 +3,13 @@ import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path'
 import { beforeEach, describe, expect, onTestFinished, type TestContext, test } from 'vitest'
 import { OtherDatabase } from '../../support/file/databases.js'
-import { expectWithin, HEIR_MS, spawnCrew, useFolders } from '../../support/file/locks.js'
+import { spawnCrew, useFolders } from '../../support/file/locks.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 import { errorOf, waitersOf } from '../../support/locksmiths.js'
 import { type LockWorker, spawnLockWorker } from '../../support/processes/lock-worker.js'
+import { stopPolling } from '../../support/processes/polling.js'
 import { useWorkers } from '../../support/processes/processes.js'
+import { settles } from '../../support/util/settles.js'
 
 /** Folders that locks can't be kept in. Whoever asks is told at once: which folder, what is wrong with it, and what to do. */
 
@@ -18,7 +20,7 @@ const AS_NOBODY = new URL('../../support/file/as-nobody.mjs', import.meta.url).h
 
 /** Though there is all the time in the world to wait. */
 async function expectRefusal(acquire: () => Promise<unknown>, folder: string, ...words: RegExp[]): Promise<void> {
-  const error = await expectWithin(HEIR_MS, () => errorOf(acquire()))
+  const error = await settles(errorOf(acquire()))
   expect(error).toMatchObject({ name: 'LockUnavailableError', code: 'LOCK_UNAVAILABLE' })
   for (const word of [folder, ...words]) expect(error.message).toMatch(word)
 }
@@ -96,17 +98,18 @@ describe('for another user', () => {
     chmodSync(folder, 0o777)
     const other = await spawnNobody(folder, 0)
     const locksmith = makeLocksmith(folder)
+    await stopPolling(other)
     await other.acquire({ name: 'k', handle: 'mine', options: { ttlMs: 600_000 } })
     expect(await locksmith.tryAcquire('k')).toBeNull()
     const next = locksmith.acquire('k')
     await waitersOf(locksmith, 'k')
-    const lock = await expectWithin(HEIR_MS, () => Promise.all([next, other.release('mine')])).then(([got]) => got)
+    const lock = await settles(Promise.all([next, other.release('mine')])).then(([got]) => got)
     const back = other.acquire({ name: 'k', handle: 'mine', options: { ttlMs: 600_000 } })
     await waitersOf(locksmith, 'k')
-    await expectWithin(HEIR_MS, () => Promise.all([back, lock.release()]))
+    await settles(Promise.all([back, lock.release()]))
     const last = locksmith.acquire('k')
     await waitersOf(locksmith, 'k')
-    await expectWithin(HEIR_MS, () => Promise.all([last, other.process.kill()]))
+    await settles(Promise.all([last, other.process.kill()]))
   })
 })
 
@@ -170,7 +173,7 @@ describe('on a disk of its own', () => {
 
     rmSync(join(disk, 'full'))
     expect(await holder.release('mine')).toMatchObject({ released: true })
-    await expectWithin(5_000, () => next)
+    await settles(next)
   })
 
   function fill(disk: string): void {

@@ -2,19 +2,19 @@ import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
 import { OtherDatabase } from '../../support/file/databases.js'
-import { expectWithin, HEIR_MS, spawnCrew, useFolders } from '../../support/file/locks.js'
+import { spawnCrew, useFolders } from '../../support/file/locks.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 import { errorOf, waitersOf } from '../../support/locksmiths.js'
 import type { LockWorker } from '../../support/processes/lock-worker.js'
+import { stopPolling } from '../../support/processes/polling.js'
 import { useWorkers } from '../../support/processes/processes.js'
+import { settles } from '../../support/util/settles.js'
 
 /** Somebody was stopped in the middle of a change, which keeps all others from theirs: they wait, are told why if they can't, and go on behind it. */
 
 const makeLocksmith = useFolders()
 useWorkers()
 
-/** So soon whoever has no more time is told. */
-const TOLD_MS = 5_000
 const TTL_MS = 500
 
 let folder: string
@@ -45,7 +45,7 @@ test.each(Object.entries(COMERS))('whoever has time waits, and has the lock when
   // For longer than anybody looks for a moment at which nobody changes anything.
   expect(await errorOf(locksmith.acquire('n', { waitMs: 4_000 }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   await stopped.run('COMMIT')
-  await expectWithin(TOLD_MS, () => waiting)
+  await settles(waiting)
 })
 
 test.each([
@@ -54,7 +54,7 @@ test.each([
   ['query', () => locksmith.query()],
   ['the first call of a program', () => makeLocksmith(folder).acquire('k', { waitMs: 500 })],
 ] as const)('whoever has none is told what holds it up, and what to do: %s', async (_, call) => {
-  const error = await expectWithin(TOLD_MS, () => errorOf(call()))
+  const error = await settles(errorOf(call()))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   for (const word of [folder, /in the middle/, /let it go on/]) expect(error.message).toMatch(word)
 })
@@ -63,10 +63,11 @@ test('a holder keeps its lock meanwhile, and can release it afterwards', async (
   expect(await errorOf(locksmith.acquire('held', { waitMs: 4 * TTL_MS }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   expect(await holder.look('mine')).toMatchObject({ state: 'held', held: true })
   await stopped.run('COMMIT')
+  await stopPolling()
   const next = locksmith.acquire('held')
   await waitersOf(locksmith, 'held')
   expect(await holder.release('mine')).toMatchObject({ released: true })
-  await expectWithin(HEIR_MS, () => next)
+  await settles(next)
 })
 
 test('a release is not lost, though it can only be made later', async () => {
@@ -74,13 +75,13 @@ test('a release is not lost, though it can only be made later', async () => {
   expect(await errorOf(locksmith.acquire('n', { waitMs: 3_000 }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   await stopped.run('COMMIT')
   await releasing
-  await expectWithin(TOLD_MS, () => locksmith.acquire('held'))
+  await settles(locksmith.acquire('held'))
 })
 
-test('if it is killed, its change has not happened, and all go on at once', async () => {
+test('if it is killed, its change has not happened, and all go on', async () => {
   await stopped.run('DELETE FROM names')
   const next = locksmith.acquire('k')
-  await expectWithin(HEIR_MS, () => Promise.all([next, stopped.process.kill()]))
+  await settles(Promise.all([next, stopped.process.kill()]))
   expect(await locksmith.tryAcquire('held')).toBeNull()
 })
 

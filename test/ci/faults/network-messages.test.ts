@@ -88,7 +88,7 @@ for (const order of ['kept', 'reversed'] as const) {
 
 test.concurrent.for(VIAS)('%s: a grant that comes when another holds the lock is not used', async (via, context) => {
   const lab = await openLab(context)
-  const { locksmith, other, held } = await open(lab, { via, ttlMs: 1_000 })
+  const { locksmith, other, held } = await open(lab, { via, ttlMs: 2_000 })
   let letThrough = (_: 'pass'): void => {}
   const asksPass = new Promise<'pass'>((resolve) => (letThrough = resolve))
   let entered = false

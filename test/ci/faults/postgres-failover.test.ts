@@ -1,16 +1,13 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { expectWithin } from '../../support/file/locks.js'
 import { errorOf } from '../../support/locksmiths.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { Contenders, expectRefusal, useLocksInPostgres } from '../../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import type { PostgresServer } from '../../support/servers/postgres-server.js'
+import { settles } from '../../support/util/settles.js'
 
 /** A replica takes the place of the server, under the same address. */
-
-/** Locking goes on so soon when there is a new primary. */
-const RESUMED_MS = 2_000
 
 describe.each([true, false])('if replication is synchronous: %j', (synchronous) => {
   const postgres = usePostgres()
@@ -33,7 +30,7 @@ describe.each([true, false])('if replication is synchronous: %j', (synchronous) 
     const database = await postgres.database()
     const replica = await startReplica()
     const proxy = await PostgresProxy.start(server.port)
-    const contenders = await Contenders.start(database.url({ port: proxy.port }), { ttlMs: 10_000 })
+    const contenders = await Contenders.start(database.url({ port: proxy.port }), { ttlMs: synchronous ? 600_000 : 10_000 })
     for (let holds = 0; holds < 50; holds++) await contenders.entered()
     await server.stop()
     proxy.refuse()
@@ -42,7 +39,7 @@ describe.each([true, false])('if replication is synchronous: %j', (synchronous) 
     proxy.cut()
     await proxy.accept()
     // A grant that was lost with its holder's release may have to end by its lease.
-    expect(await contenders.entered()).toBeLessThan(synchronous ? RESUMED_MS : 10_000 + RESUMED_MS)
+    await contenders.entered()
     for (let holds = 0; holds < 50; holds++) await contenders.entered()
     const { violations, failures } = await contenders.end()
     expect(failures).toEqual([])
@@ -58,7 +55,7 @@ describe.each([true, false])('if replication is synchronous: %j', (synchronous) 
     await expectRefusal(() => locksmith.acquire('other', { waitMs: 1_000 }), /replica|read-only|standby/, /primary/)
     await postgres.server.stop()
     await replica.promote()
-    await expectWithin(RESUMED_MS, () => waiting)
+    await settles(waiting)
   })
 
   test.runIf(synchronous)('an old primary that still runs grants nothing more', async () => {

@@ -1,13 +1,14 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { LocksmithOptions } from '../../../src/index.js'
-import { expectWithin } from '../../support/file/locks.js'
 import { waitersOf } from '../../support/locksmiths.js'
 import { expectNoTrouble } from '../../support/processes/contention.js'
 import type { LockWorker } from '../../support/processes/lock-worker.js'
+import { stopPolling } from '../../support/processes/polling.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'
 import { startBouncer } from '../../support/servers/postgres-bouncer.js'
-import { expectRefusal, HAND_OFF_MS, spawnCrew, useLocksInPostgres } from '../../support/servers/postgres-locks.js'
+import { expectRefusal, spawnCrew, useLocksInPostgres } from '../../support/servers/postgres-locks.js'
+import { settles } from '../../support/util/settles.js'
 
 /** The table that locks are kept in: who may make it, who may use it, and what others do to it. */
 
@@ -25,11 +26,12 @@ const tablesOf = async (database: TestDatabase): Promise<string[]> =>
 /** Two locksmiths exclude and wake each other. */
 async function expectLocks(...options: [LocksmithOptions, LocksmithOptions]): Promise<void> {
   const [a, b] = options.map(makeLocksmith) as [ReturnType<typeof makeLocksmith>, ReturnType<typeof makeLocksmith>]
+  await stopPolling()
   const lock = await a.acquire('of two')
   expect(await b.tryAcquire('of two')).toBeNull()
   const waiting = b.acquire('of two')
   await waitersOf(a, 'of two')
-  const [next] = await expectWithin(HAND_OFF_MS, () => Promise.all([waiting, lock.release()]))
+  const [next] = await settles(Promise.all([waiting, lock.release()]))
   await next.release()
 }
 
@@ -43,7 +45,7 @@ describe('a user', () => {
     // Once it is there, nobody has to start anew.
     await makeLocksmith({ url: database.url() }).using('k', () => {})
     await database.query(`GRANT SELECT, INSERT, UPDATE, DELETE ON halocksmith TO "${app.user}"`)
-    await expectWithin(HAND_OFF_MS, () => locksmith.acquire('k'))
+    await settles(locksmith.acquire('k'))
   })
 
   test.each(RIGHTS.slice(0, 3))('who lacks the right to %s is told so', async (right) => {
@@ -108,14 +110,14 @@ describe('the table', () => {
 
   test('is dropped while processes lock: holders are told, and it is made again', async () => {
     const database = await postgres.database()
-    const [holder, waiter] = (await spawnCrew(database.url(), 2, { ttlMs: 2_000 })) as [LockWorker, LockWorker]
+    const [holder, waiter] = (await spawnCrew(database.url(), 2, { ttlMs: 6_000 })) as [LockWorker, LockWorker]
     await holder.acquire({ name: 'k', handle: 'mine' })
     const waiting = waiter.acquire({ name: 'k', handle: 'mine' })
     await waitersOf(makeLocksmith({ url: database.url() }), 'k')
     await database.query('DROP TABLE halocksmith')
-    const [next, { atNs }] = await expectWithin(10_000, () => Promise.all([waiting, holder.lost('mine', 8_000)]))
-    // Who had it knows that it may be somebody else's, at most a renewal later.
-    expect(Number(atNs - next.atNs) / 1e6).toBeLessThan(1_000)
+    const [, { error }] = await settles(Promise.all([waiting, holder.lost('mine', 8_000)]))
+    // A renewal has told it, not the end of its lease.
+    expect(error.message).toContain('no longer has it')
   })
 })
 

@@ -2,11 +2,11 @@ import pg from 'pg'
 import postgresJs from 'postgres'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
-import { expectWithin } from '../../support/file/locks.js'
 import { errorOf, waitersOf } from '../../support/locksmiths.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'
-import { HAND_OFF_MS, useLocksInPostgres } from '../../support/servers/postgres-locks.js'
+import { useLocksInPostgres } from '../../support/servers/postgres-locks.js'
+import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
 /** Transactions of the caller and of others, beside the locks. */
@@ -15,7 +15,7 @@ const postgres = usePostgres()
 const makeLocksmith = useLocksInPostgres()
 useWorkers()
 
-const TTL_MS = 1_000
+const TTL_MS = 2_000
 
 describe('a pool of one connection, which the section needs for longer than a lease', () => {
   test('of pg', async () => {
@@ -23,11 +23,11 @@ describe('a pool of one connection, which the section needs for longer than a le
     const pool = new pg.Pool({ connectionString: database.url(), max: 1 })
     onTestFinished(() => pool.end())
     const locksmith = makeLocksmith({ client: pool, ttlMs: TTL_MS })
-    await expectWithin(4 * TTL_MS, () =>
+    await settles(
       locksmith.using('k', async ({ signal }) => {
         const client = await pool.connect()
         await client.query('BEGIN')
-        await client.query('SELECT pg_sleep($1)', [(2.5 * TTL_MS) / 1_000])
+        await client.query('SELECT pg_sleep($1)', [(1.5 * TTL_MS) / 1_000])
         await locksmith.using('another', () => client.query('COMMIT'))
         client.release()
         signal.throwIfAborted()
@@ -40,10 +40,10 @@ describe('a pool of one connection, which the section needs for longer than a le
     const sql = postgresJs(database.url(), { max: 1 })
     onTestFinished(() => sql.end())
     const locksmith = makeLocksmith({ client: sql, ttlMs: TTL_MS })
-    await expectWithin(4 * TTL_MS, () =>
+    await settles(
       locksmith.using('k', async ({ signal }) => {
         await sql.begin(async (transaction) => {
-          await transaction`SELECT pg_sleep(${(2.5 * TTL_MS) / 1_000})`
+          await transaction`SELECT pg_sleep(${(1.5 * TTL_MS) / 1_000})`
           await locksmith.using('another', () => {})
         })
         signal.throwIfAborted()
@@ -90,7 +90,7 @@ describe('a transaction that has checked its lock, and hangs in its commit', () 
     const [locksmith, another] = [makeLocksmith({ url: database.url() }), makeLocksmith({ url: database.url() })]
     const lock = await locksmith.acquire('hangs')
     const end = await hang(database, 'hangs')
-    await expectWithin(HAND_OFF_MS, () => lock.release())
+    await settles(lock.release())
 
     let granted = 0
     const waiting = [locksmith, another].map((one) =>
@@ -105,7 +105,7 @@ describe('a transaction that has checked its lock, and hangs in its commit', () 
     expect(granted).toBe(0)
 
     await end()
-    await expectWithin(3 * HAND_OFF_MS, () => Promise.all(waiting))
+    await settles(Promise.all(waiting))
   })
 
   test('its holder renews meanwhile, and keeps the lock', async () => {
@@ -115,7 +115,7 @@ describe('a transaction that has checked its lock, and hangs in its commit', () 
     const end = await hang(database, 'hangs')
     for (let renewal = 0; renewal < 5; renewal++) await lock.extend()
     const heldMs = async () => (await locksmith.query({ name: 'hangs' })).held[0]?.heldMs ?? 0
-    await until(async () => (await heldMs()) > 3 * TTL_MS, { what: 'it has renewed by itself' })
+    await until(async () => (await heldMs()) > 2 * TTL_MS, { what: 'it has renewed by itself', timeoutMs: 15_000 })
     lock.assertHeld()
     await end()
   })

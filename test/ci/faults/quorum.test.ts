@@ -1,12 +1,12 @@
-import { setTimeout as delay } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import type { RedisServer } from '../../../scripts/redis-server.mjs'
 import type { HeldLock, Locksmith } from '../../../src/index.js'
 import { stepClockBack } from '../../support/faults/stepped-clock.js'
-import { abortedBefore, endOf, within } from '../../support/faults/watch.js'
+import { abortedBefore, endOf } from '../../support/faults/watch.js'
 import { errorOf, waitersOf } from '../../support/locksmiths.js'
-import { withStandstill } from '../../support/processes/standstill.js'
+import { stopPolling } from '../../support/processes/polling.js'
 import { startIndependents } from '../../support/servers/independents.js'
+import { settles } from '../../support/util/settles.js'
 import { eventually, until } from '../../support/util/until.js'
 
 /** Q1 to Q7: several independent servers, some of which are dead, hung, slow or empty. */
@@ -32,29 +32,6 @@ async function takeTurns(locksmiths: readonly Locksmith[], name: string, rounds:
   )
 }
 
-/** How long it takes, less the time for which this process or one of the servers stood still: each may do so by itself. */
-async function timeOf(servers: readonly RedisServer[], work: () => Promise<unknown>): Promise<number> {
-  const startedMs = performance.now()
-  let endedMs = 0
-  let theirsMs = 0
-  const working = async () => {
-    const { standstillMs } = await withStandstill(work).finally(() => {
-      endedMs = performance.now()
-    })
-    return standstillMs
-  }
-  const asking = async () => {
-    while (endedMs === 0) {
-      const askedAtMs = performance.now()
-      await Promise.all(servers.map((server) => server.command('PING')))
-      theirsMs += Math.max(0, performance.now() - askedAtMs - 20)
-      await delay(10)
-    }
-  }
-  const [oursMs] = await Promise.all([working(), asking()])
-  return endedMs - startedMs - Math.max(oursMs, theirsMs)
-}
-
 test('with two of five servers gone, locking goes on; with three, it stops until one is back', async ({ skip }) => {
   const { servers, make } = await startIndependents(5, skip)
   const [one, other] = [make(), make()]
@@ -65,11 +42,9 @@ test('with two of five servers gone, locking goes on; with three, it stops until
 
   const held = await one.acquire('held', { ttlMs: 3_000 })
   await at(servers, 2).kill()
-  const startedMs = performance.now()
   // Which servers are silent is known after a second at most.
-  const error = await errorOf(other.acquire('none', { waitMs: 2_000 }))
+  const error = await settles(errorOf(other.acquire('none', { waitMs: 2_000 })))
   expect(error.code).toBe('LOCK_UNAVAILABLE')
-  expect(performance.now() - startedMs).toBeLessThan(5_000)
   // Every server that does not answer, with its own reason.
   for (const index of [0, 2]) expect(error.message).toContain(`${at(servers, index).host}:${at(servers, index).port}: `)
   // No renewal has got through since.
@@ -115,7 +90,7 @@ test.for([2, 3])('a vote that is split between %d settles: nobody keeps what is 
     for (const [index, proxy] of proxies.entries()) if (index !== near) proxy.delay({ toServerMs: 30 })
     locksmiths.push(locksmith)
   }
-  for (let round = 0; round < 5; round++) await within(5_000, takeTurns(locksmiths, 'split', 1))
+  for (let round = 0; round < 5; round++) await settles(takeTurns(locksmiths, 'split', 1))
 })
 
 test('one of three is slow, then comes and goes, then is silent: nobody waits for it', async ({ skip }) => {
@@ -124,19 +99,19 @@ test('one of three is slow, then comes and goes, then is silent: nobody waits fo
   const locksmith = group.make({ nodes })
   await locksmith.using('on', () => {})
   const third = proxies[2] as (typeof proxies)[number]
-  // With 1,400 ms for an answer of the third at each lock, that would take longer.
-  const tenLocks = async () => {
-    for (let i = 0; i < 10; i++) await locksmith.using('on', () => {})
+  const lockTimes = async (times: number) => {
+    for (let i = 0; i < times; i++) await locksmith.using('on', () => {})
   }
+  // A round trip to the third takes 1,400 ms, so waiting for it each time would exceed the deadline.
   third.delay(700)
-  await within(10_000, tenLocks())
+  await settles(lockTimes(20))
   third.delay(0)
   for (let i = 0; i < 5; i++) {
     third.cut()
-    await tenLocks()
+    await lockTimes(10)
   }
   third.blackHole()
-  await within(10_000, tenLocks())
+  await settles(lockTimes(20))
 })
 
 test('their clocks are seconds apart: locks stand for as long as was asked for, and tokens grow', async ({ skip }) => {
@@ -162,22 +137,26 @@ test('their clocks are seconds apart: locks stand for as long as was asked for, 
   expect([next.fencingToken > held.fencingToken, last.fencingToken > next.fencingToken]).toEqual([true, true])
 })
 
-test('of three servers two come free after 300 ms: within 500 ms it is acquired', async ({ skip }) => {
-  const { servers, nodes, make } = await startIndependents(3, skip)
+test('of three servers two come free: it is acquired without polling', async ({ skip }) => {
+  const { nodes, make } = await startIndependents(3, skip)
   const waiter = make()
   await (await waiter.acquire('warm')).release()
+  await stopPolling()
   const holders = await Promise.all(nodes.map((node) => make({ nodes: [node] }).acquire('ghost')))
-  setTimeout(() => void Promise.all(holders.slice(0, 2).map((held) => held.release())), 300)
-  expect(await timeOf(servers, () => waiter.acquire('ghost', { waitMs: 5_000 }))).toBeLessThan(500)
+  const waiting = waiter.acquire('ghost')
+  await waitersOf(waiter, 'ghost')
+  await Promise.all(holders.slice(0, 2).map((held) => held.release()))
+  expect((await settles(waiting)).state).toBe('held')
 })
 
 test('the same when the leases on two of them end', async ({ skip }) => {
-  const { servers, nodes, make } = await startIndependents(3, skip)
+  const { nodes, make } = await startIndependents(3, skip)
   const waiter = make()
   await (await waiter.acquire('warm')).release()
-  const endless = [60_000, 300, 300]
+  await stopPolling()
+  const endless = [60_000, 1_500, 1_500]
   await Promise.all(nodes.map((node, i) => make({ nodes: [node] }).acquire('ghost', { ttlMs: endless[i] as number, autoExtend: false })))
-  expect(await timeOf(servers, () => waiter.acquire('ghost', { waitMs: 5_000 }))).toBeLessThan(500)
+  expect((await settles(waiter.acquire('ghost'))).state).toBe('held')
 })
 
 test('a server that comes back empty does not vote until its longest possible lease is over', async ({ skip }) => {

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest'
 import { safetyMarginMs } from '../../../src/util/validity.js'
-import { abortedBefore, endOf, useLabs, VIAS, within } from '../../support/faults/lab.js'
+import { abortedBefore, endOf, useLabs, VIAS } from '../../support/faults/lab.js'
 import { BLACK_HOLE, CUT, KILLED, PAUSED } from '../../support/faults/outages.js'
+import { settles } from '../../support/util/settles.js'
 
 /** C3, S1: the server goes away while a lock is held. The lock is unknown, then lost at its deadline, or held again. */
 
@@ -44,7 +45,7 @@ for (const { outage, vias } of CASES) {
     expect(lock.state).toBe('lost')
     expect(lock.remainingMs).toBe(0)
     expect(() => lock.assertHeld()).toThrow(reason)
-    expect(await within(5_000, lock.release())).toEqual({ released: false, reason: 'lost' })
+    expect(await settles(lock.release())).toEqual({ released: false, reason: 'lost' })
 
     await end(lab)
     expect((await next).fencingToken).toBeGreaterThan(fencingToken)
@@ -75,7 +76,7 @@ for (const { outage, vias } of CASES) {
 
 test.concurrent('a lease that is shorter than the patience with a request ends on time all the same', async (context) => {
   const lab = await openLab(context)
-  const ttlMs = 500
+  const ttlMs = 1_500
   const locksmith = await lab.locksmith({ ttlMs })
   await lab.warmUp(locksmith)
   const lock = await locksmith.acquire(lab.name)

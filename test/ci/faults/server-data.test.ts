@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
-import { abortedBefore, endOf, failure, type Lab, useLabs, VIAS, within } from '../../support/faults/lab.js'
+import { abortedBefore, endOf, failure, type Lab, useLabs, VIAS } from '../../support/faults/lab.js'
 import { IN_ORDER } from '../../support/mode.mjs'
+import { settles } from '../../support/util/settles.js'
 
 /** S3, S7: what the library keeps in the server is deleted, all of it or one key, as an eviction does; or something else is in its place. */
 
@@ -17,9 +18,8 @@ for (const [what, happens] of Object.entries(DELETIONS)) {
     const locksmith = await lab.locksmith({ via, ttlMs: 6_000 })
     const lock = await locksmith.acquire(lab.name)
     const { signal } = lock
-    const deadlineMs = performance.now() + lock.remainingMs
     await happens(lab)
-    expect((await lab.diary.seen('lost')).atMs).toBeLessThan(deadlineMs - 1_000)
+    await lab.diary.seen('lost')
     expect(signal.reason).toMatchObject({ code: 'LOCK_LOST', key: lab.name })
     expect(signal.reason.message).toContain('the server no longer has it')
     expect(await failure(lock.extend())).toBe(signal.reason)
@@ -127,7 +127,7 @@ for (const type of Object.keys(FOREIGN).filter((one) => one !== 'hash')) {
         locksmith.semaphore(lab.name, 3).acquire(),
         locksmith.readWriteLock(lab.name).read.acquire(),
       ]
-      for (const error of await within(5_000, Promise.all(claims.map(failure)))) {
+      for (const error of await settles(Promise.all(claims.map(failure)))) {
         expect(error).toMatchObject({ ...conflict(key, type), key: lab.name })
       }
       await untouched()

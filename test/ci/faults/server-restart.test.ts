@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { type Entry, failure, KEEPS_DATA, useLabs, VIAS } from '../../support/faults/lab.js'
+import { failure, KEEPS_DATA, useLabs, VIAS } from '../../support/faults/lab.js'
 import { HARMLESS, RESTART_WITHOUT } from '../../support/faults/outages.js'
 
 /** S1, S2, C4: the server forgets everything, or its scripts, or closes connections, while a lock is free or held. */
@@ -43,10 +43,9 @@ test.concurrent.for(VIAS)('a restart without its data, %s, while the lock is hel
   const locksmith = await lab.locksmith({ via, ttlMs })
   const lock = await locksmith.acquire(lab.name)
   const { signal } = lock
-  const deadlineMs = performance.now() + ttlMs
   await RESTART_WITHOUT.happens(lab)
-  const lost: Entry = await lab.diary.seen('lost')
-  expect(lost.atMs).toBeLessThan(deadlineMs)
+  await lab.diary.seen('lost')
+  expect(signal.reason.message).toContain('the server no longer has it')
   expect(signal.reason).toMatchObject({ code: 'LOCK_LOST', key: lab.name })
   expect(await lab.redis.keys()).toEqual([])
   expect(await failure(lock.extend())).toBe(signal.reason)

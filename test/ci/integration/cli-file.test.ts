@@ -8,6 +8,7 @@ import { send, useServing } from '../../support/dashboard/serving.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
+import { settles } from '../../support/util/settles.js'
 
 /** The command line on locks in a folder, without a server. */
 
@@ -52,13 +53,11 @@ describe('run', () => {
   })
 
   test('ends the command when somebody releases its lock', async () => {
-    const running = start(['run', ...HOLD])
+    // No renewal is due during the test.
+    const running = start(['run', '--ttl', '1h', ...HOLD])
     await running.prints(/ready/)
-    const startedMs = performance.now()
     expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: its holder was told\n' })
-    expect((await running.ended).code).toBe(75)
-    // Not only at the next renewal.
-    expect(performance.now() - startedMs).toBeLessThan(8_000)
+    expect((await settles(running.ended)).code).toBe(75)
   })
 })
 

@@ -102,10 +102,9 @@ describe('a signal', () => {
     await redis.server.pause()
     try {
       await sendAndSee(waiting.pid, 'SIGINT')
-      const beforeMs = performance.now()
-      waiting.child.kill('SIGINT')
-      await waiting.ended
-      expect(performance.now() - beforeMs).toBeLessThan(1_000)
+      // Another signal, because how the call ends then shows which of the two has ended it.
+      waiting.child.kill('SIGTERM')
+      expect(await waiting.ended).toMatchObject({ signal: 'SIGTERM' })
     } finally {
       redis.server.resume()
     }
@@ -208,7 +207,7 @@ describe('a lock that is lost', () => {
   })
 
   test('with --lead is taken again, and the command starts anew', async () => {
-    const line = 'echo "leads $HALOCKSMITH_TOKEN"; [ -e "$0" ] && exit 5; : > "$0"; exec sleep 30'
+    const line = '[ -e "$0" ] && next="exit 5" || next="exec sleep 30"; : > "$0"; echo "leads $HALOCKSMITH_TOKEN"; $next'
     const file = `${process.env.HALOCKSMITH_RUN_FOLDER}/lead-${process.pid}`
     const running = start(['run', '--lead', 'x', '--', 'sh', '-c', line, file])
     await running.prints(/leads/)
@@ -237,7 +236,7 @@ test('a command whose process id nobody could tell any more is found', async () 
 })
 
 test('what the command leaves behind on purpose goes on', async () => {
-  const { out, code } = await call('run', 'x', '--', 'sh', '-c', 'sleep 5 >/dev/null 2>&1 & echo $!')
+  const { out, code } = await call('run', 'x', '--', 'sh', '-c', 'sleep 60 >/dev/null 2>&1 & echo $!')
   expect(code).toBe(0)
   expect(processState(Number(out))).toBe('running')
   process.kill(Number(out))

@@ -57,12 +57,12 @@ test("what a connection brings runs in nobody's context, also on one that was ma
 describe('what a request hears of its lock, it hears in its own context:', () => {
   test.each([
     ['that it was taken away', {}, true],
-    ['that its lease ended', { ttlMs: 300, autoExtend: false }, false],
+    ['that its lease ended', { ttlMs: 1_500, autoExtend: false }, false],
   ])('%s', async (_, options, taken) => {
     const locksmith = makeLocksmith()
     const operator = makeLocksmith()
     // The connection and the timers are made in this one.
-    const first = await request.run('first', () => locksmith.acquire('first', { ttlMs: 600 }))
+    const first = await request.run('first', () => locksmith.acquire('first', { ttlMs: 3_000 }))
     const told = await request.run('second', async () => {
       const { signal } = await locksmith.acquire('second', options)
       const aborted = new Promise((resolve) => signal.addEventListener('abort', () => resolve(request.getStore())))

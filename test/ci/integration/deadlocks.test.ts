@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import type { LocksmithOptions } from '../../../src/index.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 import { useWorkers } from '../../support/processes/processes.js'
@@ -18,11 +18,11 @@ async function expectOneToGoOn(place: LocksmithOptions): Promise<void> {
   const workers = orders.map((order) => spawnWorker('both-locks.mjs', { place, ...order }))
   await Promise.all(workers.map((worker) => worker.next('holds')))
   for (const worker of workers) worker.send({ type: 'go' })
-  const outcomes = await Promise.all(workers.map((worker) => worker.next('outcome', 20_000)))
+  const outcomes = await Promise.all(workers.map((worker) => worker.next('outcome', 40_000)))
   const victim = outcomes.findIndex(({ value }) => value === 'LOCK_DEADLOCK')
   const [{ outer, inner }, other] = [orders[victim] as (typeof orders)[0], workers[1 - victim]]
-  expect(outcomes[1 - victim]).toMatchObject({ value: 'has both' })
-  expect(outcomes[victim]?.circle).toEqual([
+  expect(outcomes[1 - victim], JSON.stringify(place)).toMatchObject({ value: 'has both' })
+  expect(outcomes[victim]?.circle, JSON.stringify(place)).toEqual([
     { name: inner, pid: other?.pid },
     { name: outer, pid: workers[victim]?.pid },
   ])
@@ -30,18 +30,11 @@ async function expectOneToGoOn(place: LocksmithOptions): Promise<void> {
 }
 
 const redis = useRedis()
-test('in Redis', () => expectOneToGoOn({ url: redis.url }))
+const postgres = usePostgres()
 
-test('on three independent servers', async ({ skip }) => {
+// Side by side, because each takes seconds to be certain of the deadlock.
+test('in Redis, on independent servers, in PostgreSQL and in a file', async ({ skip }) => {
   const { nodes } = await startIndependents(3, skip)
-  await expectOneToGoOn({ nodes })
-})
-
-describe('without Redis', () => {
-  const postgres = usePostgres()
-  test('in PostgreSQL', () => expectOneToGoOn({ url: postgres.server.url() }))
-})
-
-describe('without a server', () => {
-  test('in a file', () => expectOneToGoOn({ url: `file:${tempFolder()}` }))
+  const places = [{ url: redis.url }, { nodes }, { url: postgres.server.url() }, { url: `file:${tempFolder()}` }]
+  await Promise.all(places.map(expectOneToGoOn))
 })

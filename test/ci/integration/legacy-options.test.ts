@@ -6,6 +6,7 @@ import { nodeRedis } from '../../support/clients/libraries.js'
 import { errorOf, waitersOf } from '../../support/locksmiths.js'
 import { refusal } from '../../support/refusal.js'
 import { useRedis } from '../../support/servers/redis.js'
+import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 import { useLegacy } from '../../support/v2/legacy.js'
 
@@ -158,10 +159,8 @@ describe("redis' own options", () => {
       'that is wrong is told at once, and is in no error: %j',
       async (options) => {
         const lock = halocksmith({ host: locked.host, port: locked.port, ...options })
-        const startMs = performance.now()
-        const error = await errorOf(lock('k'))
         // Not after the hundred seconds that it would wait for a busy lock.
-        expect(performance.now() - startMs).toBeLessThan(5_000)
+        const error = await settles(errorOf(lock('k')))
         expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'k' })
         expect(error.message).toMatch(/NOAUTH|WRONGPASS/)
         expect(inspect(error, { depth: 9, showHidden: true })).not.toMatch(/secret-1|wrong-2/)

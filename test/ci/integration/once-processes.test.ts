@@ -40,7 +40,7 @@ test('10,000 callers in 8 processes: one runs it, and each process asks three ti
 
 test('its process is killed: the next runs it, and all others have that result', async () => {
   const [first, ...others] = (await spawnSectionWorkers(redis, 4)) as [SectionWorker, ...SectionWorker[]]
-  const request = { method: 'once', name: 'job', options: { ttlMs: 1_000 } } as const
+  const request = { method: 'once', name: 'job', options: { ttlMs: 2_000 } } as const
   await first.ask(request).begins()
   const asked = others.map((worker) => worker.ask({ ...request, callers: 20 }))
   await observer.queued('job', 3)
@@ -53,7 +53,7 @@ test('its process is killed: the next runs it, and all others have that result',
 
 test('its process is stopped for longer than its lease: its late result overwrites nothing', async () => {
   const [first, second] = (await spawnSectionWorkers(redis, 2)) as [SectionWorker, SectionWorker]
-  const request = { method: 'once', name: 'job', options: { ttlMs: 1_000, keepMs: 60_000 } } as const
+  const request = { method: 'once', name: 'job', options: { ttlMs: 2_000, keepMs: 60_000 } } as const
   const late = first.ask(request)
   await late.begins()
   const next = second.ask({ ...request, callers: 20 })

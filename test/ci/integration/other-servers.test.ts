@@ -1,9 +1,11 @@
 import { describe, expect, test } from 'vitest'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
 import { errorOf, useLocksmiths, waitersOf } from '../../support/locksmiths.js'
+import { stopPolling } from '../../support/processes/polling.js'
 import { type Change, refusal, startChangedServer, withPrologue } from '../../support/servers/changed-server.js'
 import { startIndependents } from '../../support/servers/independents.js'
 import { useRedis } from '../../support/servers/redis.js'
+import { settles } from '../../support/util/settles.js'
 
 /** Servers that are no plain, recent Redis: those that ask more of a call, and those that word their refusals otherwise. */
 
@@ -43,15 +45,14 @@ async function optionsFor(change: Change): Promise<LocksmithOptions> {
   return { nodes: [await startChangedServer(redis, change)] }
 }
 
-/** Who waits is woken: at once, and not when it asks again. */
+/** Who waits is woken. */
 async function expectHandedOver(holder: Locksmith, waiter: Locksmith, name: string) {
+  await stopPolling()
   const lock = await holder.acquire(name)
   const next = waiter.acquire(name)
   await waitersOf(holder, name)
-  const atMs = performance.now()
   await lock.release()
-  await (await next).release()
-  expect(performance.now() - atMs).toBeLessThan(1_000)
+  await (await settles(next)).release()
 }
 
 describe.each([

@@ -8,6 +8,7 @@ import { createLocksmith } from '../../../src/index.js'
 import { MemoryStore } from '../../../src/memory.js'
 import { Keyspace } from '../../../src/store/redis/keys.js'
 import { everythingIn } from '../../support/clients/libraries.js'
+import { startWaitsAtFirstAnswer } from '../../support/faults/waits.js'
 import { errorOf, useLocksmiths, waitersOf } from '../../support/locksmiths.js'
 import { IN_ORDER } from '../../support/mode.mjs'
 import { useRedis } from '../../support/servers/redis.js'
@@ -76,6 +77,7 @@ describe('it is not shown', () => {
     const sessions = [sessionIn(await holder())]
     const waiting = b.acquire('k')
     await waitersOf(a, 'k')
+    startWaitsAtFirstAnswer()
     const shown: unknown[] = [await a.query(), await errorOf(a.acquire('k', { waitMs: 10 }))]
     shown.push(await first.release(), first)
     const second = await waiting

@@ -113,7 +113,7 @@ test.each(Object.keys(WAYS))('given by %s', { timeout: 30_000 }, async (way) => 
   await lock.release()
   told.length = 0
   // Its end is waited for: too short a lease to print anything in.
-  const short = await locksmith.acquire('a', { ttlMs: 600 })
+  const short = await locksmith.acquire('a', { ttlMs: 2_000 })
   await redis.command('ACL', 'SETUSER', 'app', '-evalsha', '-eval')
   await until(() => short.state !== 'held', { what: 'a renewal is refused' })
   expectNoSecret(await errorOf(short.extend()), await errorOf(locksmith.acquire('d')), await errorOf(many.release()))

@@ -6,6 +6,7 @@ import { afterEach, describe, expect, test } from 'vitest'
 import { freePort } from '../../../scripts/redis-server.mjs'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
 import { everythingIn, nodeRedis, type Raw } from '../../support/clients/libraries.js'
+import { startWaitsAtFirstAnswer } from '../../support/faults/waits.js'
 import { errorOf, waitersOf } from '../../support/locksmiths.js'
 import { inMode } from '../../support/mode.mjs'
 import { useRedis } from '../../support/servers/redis.js'
@@ -121,6 +122,7 @@ describe('what is not trusted is told, with Node’s reason', () => {
   }
 
   test.each(Object.entries(SCENES))('%s', async (_, [options, reason]) => {
+    startWaitsAtFirstAnswer()
     const error = await errorOf(open(options).acquire('a', { waitMs: 300 }))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'a', message: expect.stringMatching(reason) })
     expect(error.message).toContain(`${host}:`)

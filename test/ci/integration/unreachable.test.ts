@@ -1,13 +1,15 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { hostname } from 'node:os'
-import { afterEach, describe, expect, test } from 'vitest'
+import { setTimeout as delay } from 'node:timers/promises'
+import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { createLocksmith } from '../../../src/index.js'
+import { startWaitsAtFirstAnswer } from '../../support/faults/waits.js'
 import { errorOf, eventsOf } from '../../support/locksmiths.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** A server that can't be reached: who waits for it is told, and bounds hold. */
+/** A server that can't be reached: who waits for it is told. */
 
 const redis = useRedis()
 const spawnWorker = useWorkers()
@@ -38,69 +40,43 @@ async function listen(serve: (socket: Socket) => void): Promise<string> {
   return `127.0.0.1:${(server.address() as { port: number }).port}`
 }
 
-/** What is printed on stderr of a program whose claims wait, until `count` warnings came and for one look more. */
-async function warnings(claims: readonly Promise<unknown>[], count: number): Promise<string[]> {
+test('a claim that waits without a limit says why, once for each cause', async () => {
+  const silent = await listen(() => {})
+  // As a server does that expects TLS.
+  const ending = await listen((socket) => socket.destroy())
+  const refusing = await listen(() => {})
+  await ends.pop()?.()
   const printed: string[] = []
   const onWarning = (warning: Error & { code?: string }) => {
     if (warning.code === 'HALOCKSMITH_UNREACHABLE') printed.push(warning.message)
   }
   process.on('warning', onWarning)
-  for (const claim of claims) claim.catch(() => {})
-  try {
-    await until(() => printed.length >= count, { what: `${count} warnings` })
-    await new Promise((resolve) => setTimeout(resolve, 2_500))
-    return printed
-  } finally {
-    process.off('warning', onWarning)
-  }
-}
-
-describe('a claim that waits without a limit says why, once for each cause', () => {
-  test('when nobody listens at the address', async () => {
-    const locksmith = makeLocksmith('redis://127.0.0.1:1')
-    const claims = [locksmith.using('a', () => {}), locksmith.acquire('b')]
-    const messages = await eventsOf('halocksmith:warning', async () => {
-      const cause = "the server can't be reached: connect ECONNREFUSED 127.0.0.1:1. No server listens there"
-      expect(await warnings(claims, 1)).toEqual([`${cause}. Waiting for it: the lock "a", and 1 more`])
-    })
-    expect(messages).toMatchObject([{ name: 'a', code: 'UNREACHABLE' }])
+  ends.push(() => process.off('warning', onWarning))
+  // Side by side, because each takes seconds.
+  const events = await eventsOf('halocksmith:warning', async () => {
+    const locksmith = makeLocksmith(`redis://${refusing}`)
+    const others = [silent, ending].map((address) => makeLocksmith(`redis://${address}`).acquire('a'))
+    for (const claim of [locksmith.using('a', () => {}), locksmith.acquire('b'), ...others]) claim.catch(() => {})
+    await until(() => printed.length >= 3, { what: '3 warnings', timeoutMs: 20_000 })
+    // Longer than the first warning took: a repeated one would have come.
+    await delay(2_500)
   })
-
-  test('when the server accepts, and says nothing', async () => {
-    const address = await listen(() => {})
-    expect(await warnings([makeLocksmith(`redis://${address}`).acquire('a')], 1)).toEqual([
-      expect.stringMatching(new RegExp(`${address}: no answer.*"a"$`)),
-    ])
-  })
-
-  test('when the server ends the connection, as one does that expects TLS', async () => {
-    const address = await listen((socket) => socket.destroy())
-    expect(await warnings([makeLocksmith(`redis://${address}`).acquire('a')], 1)).toEqual([
-      expect.stringMatching(new RegExp(`${address}: it ends the connection at once.*rediss://`)),
-    ])
-  })
-})
-
-test('a limited wait is as long as was asked for, also when the server never answered', async () => {
-  const locksmith = makeLocksmith(`redis://${await listen(() => {})}`)
-  // The library is loaded, and the first connection had its time.
-  await errorOf(locksmith.acquire('a', { waitMs: 1 }))
-  for (const waitMs of [50, 200]) {
-    const startMs = performance.now()
-    const error = await errorOf(locksmith.acquire('a', { waitMs }))
-    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('no answer') })
-    const tookMs = performance.now() - startMs
-    expect(tookMs).toBeGreaterThan(waitMs - 1)
-    expect(tookMs).toBeLessThan(waitMs + 1_000)
-  }
+  const about = (address: string) => printed.filter((message) => message.includes(address))
+  const cause = `the server can't be reached: connect ECONNREFUSED ${refusing}. No server listens there`
+  expect(about(refusing)).toEqual([`${cause}. Waiting for it: the lock "a", and 1 more`])
+  expect(about(silent)).toEqual([expect.stringMatching(/: no answer.*"a"$/)])
+  expect(about(ending)).toEqual([expect.stringMatching(/: it ends the connection at once.*rediss:\/\//)])
+  expect(events).toMatchObject(printed.map(() => ({ name: 'a', code: 'UNREACHABLE' })))
 })
 
 describe('a timeout says who holds the lock', () => {
+  beforeEach(startWaitsAtFirstAnswer)
+
   test('another process, with its host and number', async () => {
     const worker = spawnWorker('leaving.cjs', {}, { env: { REDIS_URL: redis.url, SCENARIO: 'holds' } })
     await worker.exited
     const told = await errorOf(makeLocksmith(redis.url).acquire('k', { waitMs: 100 }))
-    expect(told.message).toMatch(/^the lock "k" was busy for 100 ms: "k" is held by process \d+ on "[^"]+", for \d\.\d s$/)
+    expect(told.message).toMatch(/^the lock "k" was busy for 100 ms: "k" is held by process \d+ on "[^"]+", for [\d.]+ s$/)
     expect(told.message).toContain(`process ${worker.pid} on ${JSON.stringify(hostname())}`)
     expect(told.holders).toMatchObject([{ name: 'k', pid: worker.pid, host: hostname() }])
   })

@@ -3,11 +3,13 @@ import { basename, join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { createLocksmith } from '../../../../src/index.js'
-import { expectWithin, HEIR_MS, spawnCrew, useFolders } from '../../../support/file/locks.js'
+import { spawnCrew, useFolders } from '../../../support/file/locks.js'
 import { tempFolder } from '../../../support/file/sqlite.js'
 import { waitersOf } from '../../../support/locksmiths.js'
 import type { LockWorker } from '../../../support/processes/lock-worker.js'
+import { stopPolling } from '../../../support/processes/polling.js'
 import { useWorkers } from '../../../support/processes/processes.js'
+import { settles } from '../../../support/util/settles.js'
 
 /** One folder is one set of locks, whatever it is called and however it is written. */
 
@@ -53,9 +55,10 @@ describe('these names are one lock, and the folder is made where it is missing:'
     const locksmith = makeLocksmith(join(parent, 'locks'))
     expect(await locksmith.tryAcquire('k')).toBeNull()
     // Its socket is found as well: whoever waits sees its end.
+    await stopPolling()
     const next = locksmith.acquire('k')
     await waitersOf(locksmith, 'k')
-    await expectWithin(HEIR_MS, () => Promise.all([next, holder.kill()]))
+    await settles(Promise.all([next, holder.kill()]))
   })
 })
 
@@ -75,9 +78,10 @@ describe('a folder may be called', () => {
     await other.acquire({ name: 'k', handle: 'mine' })
     expect(existsSync(join(folder, 'locks.db'))).toBe(true)
     expect(await locksmith.tryAcquire('k')).toBeNull()
+    await stopPolling()
     const next = locksmith.acquire('k')
     await waitersOf(locksmith, 'k')
-    await expectWithin(HEIR_MS / 4, () => Promise.all([next, other.release('mine')]))
+    await settles(Promise.all([next, other.release('mine')]))
   })
 
   test('my app, and be written with an escape behind file:///', async () => {

@@ -1,11 +1,13 @@
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { expectWithin, HEIR_MS, spawnCrew, useFolders } from '../../../support/file/locks.js'
+import { spawnCrew, useFolders } from '../../../support/file/locks.js'
 import { tempFolder } from '../../../support/file/sqlite.js'
 import { checkIntervals, readHistory } from '../../../support/histories/history.js'
 import { waitersOf } from '../../../support/locksmiths.js'
 import { expectNoTrouble, tempFile } from '../../../support/processes/contention.js'
+import { stopPolling } from '../../../support/processes/polling.js'
 import { useWorkers, type Worker } from '../../../support/processes/processes.js'
+import { settles } from '../../../support/util/settles.js'
 
 /** Programs as they are: they exit without a farewell, start all at once, and have worker threads. */
 
@@ -15,16 +17,17 @@ const spawnWorker = useWorkers()
 const SCRIPTS = new URL('../../../support/file/scripts.mjs', import.meta.url)
 const THREADS = new URL('../../../support/file/threads.mjs', import.meta.url)
 
-describe('the next one enters at once when a program', () => {
+describe('the next one is woken when a program', () => {
   test.each(['releases and exits at once', 'exits without a release', 'closes its locksmith, and lives on'])('%s', async (does) => {
     const folder = tempFolder()
     const locksmith = makeLocksmith(folder)
     const program = spawnWorker(SCRIPTS, { folder, does })
     await program.next('has it')
+    await stopPolling()
     const next = locksmith.acquire('k')
     await waitersOf(locksmith, 'k')
     program.send({ type: 'go on' })
-    await expectWithin(HEIR_MS / 2, () => next)
+    await settles(next)
   })
 })
 
@@ -67,13 +70,14 @@ describe('worker threads of one process', () => {
     const next = ask(1, 'acquire')
     await waitersOf(locksmith, 'k')
     program.send({ type: 'terminate', thread: 0 })
-    expect(await expectWithin(HEIR_MS, () => next)).toMatchObject({ thread: 1, got: true })
+    expect(await settles(next)).toMatchObject({ thread: 1, got: true })
 
     // The same for one that waits in another process.
+    await stopPolling()
     const other = locksmith.acquire('k')
     await waitersOf(locksmith, 'k')
     program.send({ type: 'terminate', thread: 1 })
-    await expectWithin(HEIR_MS, () => other)
+    await settles(other)
     expect(await ask(2, 'tryAcquire')).toMatchObject({ thread: 2, got: false })
   })
 })

@@ -4,6 +4,7 @@ import type { Locksmith } from '../../../../src/index.js'
 import { StoreFailure } from '../../../../src/memory.js'
 import { instrumentLocks } from '../../../../src/opentelemetry/index.js'
 import { TestStore } from '../../../../src/testing/index.js'
+import { startWaitsAtFirstAnswer } from '../../../support/faults/waits.js'
 import { tempFolder } from '../../../support/file/sqlite.js'
 import { errorOf, useLocksmiths, waitersOf } from '../../../support/locksmiths.js'
 import { Metrics } from '../../../support/opentelemetry.js'
@@ -57,7 +58,8 @@ describe('claims that end without their lock:', () => {
     await makeLocksmith().acquire('a')
     const locksmith = makeLocksmith()
     expect(await locksmith.tryAcquire('a')).toBeNull()
-    await errorOf(locksmith.acquire('a', { waitMs: 500 }))
+    startWaitsAtFirstAnswer()
+    await errorOf(locksmith.acquire('a', { waitMs: 20 }))
     await errorOf(locksmith.acquire('a', { signal: AbortSignal.timeout(20) }))
     const store = new TestStore()
     await store.disconnect()
@@ -118,11 +120,11 @@ describe('a lock in a file', () => {
   test('is not renewed, so that no renewal is ever late', async () => {
     const url = `file:${tempFolder()}`
     const lock = await makeLocksmith({ url }).acquire('a')
-    const waiting = makeLocksmith({ url }).acquire('a', { ttlMs: 100 })
+    const waiting = makeLocksmith({ url }).acquire('a', { ttlMs: 1_500 })
     await until(async () => (await metrics.sum('halocksmith_waiter_count')) === 1)
     await lock.release()
     await waiting
-    await until(async () => (await countOf('hold_age', 'a')) > 0.5)
+    await until(async () => (await countOf('hold_age', 'a')) > 2)
     expect(await metrics.sum('halocksmith_renewal_duration_count')).toBe(0)
     expect(await metrics.sum('halocksmith_renewal_age')).toBe(0)
   })

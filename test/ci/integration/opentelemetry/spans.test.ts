@@ -2,6 +2,7 @@ import { SpanStatusCode, trace } from '@opentelemetry/api'
 import { registerInstrumentations } from '@opentelemetry/instrumentation'
 import { expect, onTestFinished, test } from 'vitest'
 import { HalocksmithInstrumentation, type InstrumentLocksOptions, instrumentLocks } from '../../../../src/opentelemetry/index.js'
+import { startWaitsAtFirstAnswer } from '../../../support/faults/waits.js'
 import { errorOf, useLocksmiths, waitersOf } from '../../../support/locksmiths.js'
 import { serverWaiters } from '../../../support/mode.mjs'
 import { Metrics, useTracing } from '../../../support/opentelemetry.js'
@@ -54,7 +55,8 @@ test('what went wrong is an error, without the name of the lock', async () => {
   const { spans } = traced()
   const locksmith = makeLocksmith()
   const lock = await locksmith.acquire('secret')
-  await errorOf(makeLocksmith().acquire('secret', { waitMs: 500 }))
+  startWaitsAtFirstAnswer()
+  await errorOf(makeLocksmith().acquire('secret', { waitMs: 10 }))
   await locksmith.forceRelease('secret')
   await until(() => lock.state === 'lost')
   const failed = spans().filter(({ status }) => status.code === SpanStatusCode.ERROR)

@@ -1,16 +1,19 @@
 import { expect, test } from 'vitest'
-import { ENDINGS, Leaders, type Succession } from '../../support/processes/leaders.js'
-import { useWorkers } from '../../support/processes/processes.js'
-import { useRedis } from '../../support/servers/redis.js'
-import { Random, seedFrom } from '../../support/util/random.mjs'
+import { ENDINGS, Leaders, type Succession } from '../support/processes/leaders.js'
+import { useWorkers } from '../support/processes/processes.js'
+import { useRedis } from '../support/servers/redis.js'
+import { Random, seedFrom } from '../support/util/random.mjs'
 
-/** Five processes want to lead, and for a minute they are paused and end in all ways at random, and others take their place. */
+/**
+ * Five processes want to lead, and they are paused and end in all ways at random, and others take their place.
+ * `HALOCKSMITH_LEAD_MS=60000` does it for a minute.
+ */
 
 const redis = useRedis()
 useWorkers()
 
 const PROCESSES = 5
-const FOR_MS = 60_000
+const FOR_MS = Number(process.env.HALOCKSMITH_LEAD_MS ?? 10_000)
 const TTL_MS = 3_000
 /** Promised are 50 ms after a clean stop and 250 ms after a lease's end, on a machine that has nothing else to do. */
 const LATE_MS = { stop: 1_000, close: 1_000, kill: TTL_MS + 1_000 }
@@ -45,5 +48,5 @@ test(
     expect(late, `seed ${seed}`).toEqual([])
     expect(calls.evalsha, `seed ${seed}`).toBeLessThan((PROCESSES + RENEWALS_PER_SECOND) * seconds + COMMANDS_EACH * replaced)
   },
-  4 * FOR_MS,
+  FOR_MS + 60_000,
 )

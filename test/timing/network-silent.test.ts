@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { failure, type Lab, useLabs, VIAS, type Via, within } from '../../support/faults/lab.js'
-import { withStandstill } from '../../support/processes/standstill.js'
+import { failure, type Lab, useLabs, VIAS, type Via, within } from '../support/faults/lab.js'
+import { withStandstill } from '../support/processes/standstill.js'
 
 /** C3: nothing is answered and nothing refused. Whatever a caller waits for settles by the clock of this process. */
 
@@ -40,6 +40,20 @@ test.concurrent('so does the first of all claims, with five seconds allowed for 
   const locksmith = await lab.locksmith()
   const error = await inTime(5_000 + LATE_MS, failure(locksmith.acquire(lab.name, { waitMs: 1_000 })))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
+})
+
+test.concurrent('a short wait is as long as was asked for, also when the server never answered', async (context) => {
+  const lab = await openLab(context)
+  lab.proxy.blackHole()
+  const locksmith = await lab.locksmith()
+  // The first connection had its time.
+  await failure(locksmith.acquire(lab.name, { waitMs: 1 }))
+  for (const waitMs of [50, 200]) {
+    const startMs = performance.now()
+    const error = await inTime(waitMs + 1_000, failure(locksmith.acquire(lab.name, { waitMs })))
+    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('no answer') })
+    expect(performance.now() - startMs).toBeGreaterThan(waitMs - 1)
+  }
 })
 
 test.concurrent.for(VIAS)('%s: a claim ends with its signal, at once, asked or queued', async (via, context) => {
