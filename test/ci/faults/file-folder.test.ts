@@ -10,7 +10,7 @@ import { waitersOf } from '../../support/locksmiths.js'
 import { cycle, expectNoTrouble, tempFile } from '../../support/processes/contention.js'
 import type { LockWorker } from '../../support/processes/lock-worker.js'
 import { useWorkers } from '../../support/processes/processes.js'
-import { settles } from '../../support/util/settles.js'
+import { HANG_MS, settles } from '../../support/util/settles.js'
 
 /** The folder is copied, deleted or replaced while processes lock in it. */
 
@@ -27,8 +27,8 @@ test('a backup of the folder by another process disturbs nobody', async () => {
   const witnessFile = tempFile('history')
   const crew = await spawnCrew(folder, 3)
   await spawnWorker(READING, { folder }).next('reads')
-  // Nobody is inside for more than a moment: whoever waits for seconds waits for a release that was lost.
-  const job = { names: ['a'], forMs: 4_000, witnessFile, options: { ...LONG, waitMs: 3_000 } }
+  // Nobody is inside for more than a moment: whoever times out has waited for a release that was lost.
+  const job = { names: ['a'], forMs: 4_000, witnessFile, options: { ...LONG, waitMs: HANG_MS } }
   expectNoTrouble(await cycle(crew, () => job))
   expect(checkIntervals(readHistory(witnessFile), 1)).toMatchObject({ maxInside: 1, violations: [] })
 })

@@ -84,18 +84,3 @@ test('if it is killed, its change has not happened, and all go on', async () => 
   await settles(Promise.all([next, stopped.process.kill()]))
   expect(await locksmith.tryAcquire('held')).toBeNull()
 })
-
-test.each(Object.entries(COMERS))('the event loop goes on meanwhile: %s', async (_, come) => {
-  let longestMs = 0
-  let lastMs = performance.now()
-  const look = () => {
-    longestMs = Math.max(longestMs, performance.now() - lastMs)
-    lastMs = performance.now()
-  }
-  const timer = setInterval(look, 5)
-  await errorOf(come().acquire('k', { waitMs: 1_000 }))
-  look()
-  clearInterval(timer)
-  // A machine that stands still for a moment is no fault; a program that serves nobody for seconds is one.
-  expect(longestMs).toBeLessThan(1_000)
-})

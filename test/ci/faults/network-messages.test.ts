@@ -3,7 +3,9 @@ import type { HeldLock } from '../../../src/locks/held-lock.js'
 import { sessionOf } from '../../../src/util/claim-id.js'
 import { type Lab, type LabLocksmithOptions, useLabs, VIAS, type Via } from '../../support/faults/lab.js'
 import { IN_ORDER } from '../../support/mode.mjs'
+import { stopPolling } from '../../support/processes/polling.js'
 import { hintAbout, sealed } from '../../support/store/session-listener.js'
+import { settles } from '../../support/util/settles.js'
 
 /** C5, C10: what tells a waiter of its grant is lost, comes twice, in another order, or late; or it is not from the library at all. */
 
@@ -113,17 +115,6 @@ test.concurrent.for(VIAS)('%s: a grant that comes when another holds the lock is
   expect(await lab.holders()).toHaveLength(1)
   expect(await between.release()).toEqual({ released: true })
   expect((await waiting).fencingToken).toBeGreaterThan(between.fencingToken)
-})
-
-test.concurrent('a grant that was under way for a while is shorter by that', async (context) => {
-  const lab = await openLab(context)
-  const { locksmith, held } = await open(lab, { ttlMs: 30_000 })
-  const remaining = locksmith.acquire(lab.name).then(({ remainingMs }) => remainingMs)
-  await lab.diary.seen('waiting')
-  lab.proxy.delayPushes(700)
-  await held.release()
-  // It is pushed for five seconds at first.
-  expect(await remaining).toBeLessThanOrEqual(5_000 - 700)
 })
 
 test.concurrent('a connection for messages that has gone silent', async (context) => {
@@ -295,4 +286,17 @@ test.concurrent('other channels, and other sessions, hear nothing that matters',
   await theirs.release()
   await (await waiting).release()
   await mine.release()
+})
+
+test('a grant that was under way for a while is shorter by that', async (context) => {
+  // A poll could find the grant before its message arrives.
+  await stopPolling()
+  const lab = await openLab(context)
+  const { locksmith, held } = await open(lab, { ttlMs: 30_000 })
+  const remaining = locksmith.acquire(lab.name).then(({ remainingMs }) => remainingMs)
+  await lab.diary.seen('waiting')
+  lab.proxy.delayPushes(700)
+  await held.release()
+  // It is pushed for five seconds at first.
+  expect(await settles(remaining)).toBeLessThanOrEqual(5_000 - 700)
 })

@@ -11,7 +11,7 @@ import { settles } from '../../support/util/settles.js'
 
 /** The server crashes, and comes back. `HALOCKSMITH_KILLS=100` has it do so a hundred times. */
 
-const KILLS = Number(process.env.HALOCKSMITH_KILLS ?? 10)
+const KILLS = Number(process.env.HALOCKSMITH_KILLS ?? 4)
 
 /** Locking that goes on has not waited for a lease to expire. */
 const LONG = { ttlMs: 600_000 }

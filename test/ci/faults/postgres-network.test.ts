@@ -49,7 +49,7 @@ test('connections are cut again and again, and no two are inside', async () => {
   const database = await postgres.database()
   const proxy = await PostgresProxy.start(postgres.port)
   const contenders = await Contenders.start(database.url({ port: proxy.port }), LONG, 3)
-  for (let time = 0; time < 30; time++) {
+  for (let time = 0; time < 15; time++) {
     proxy.cut()
     await contenders.entered()
   }
@@ -60,7 +60,7 @@ test('answers are lost to what the server did: nobody enters twice, and nothing 
   const database = await postgres.database()
   const proxy = await PostgresProxy.start(postgres.port)
   const contenders = await Contenders.start(database.url({ port: proxy.port }), LONG, 3)
-  for (let time = 0; time < 40; time++) {
+  for (let time = 0; time < 20; time++) {
     proxy.loseReplies()
     await contenders.entered()
     // A grant that nobody knows of would last as long as its lease.

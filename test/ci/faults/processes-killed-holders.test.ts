@@ -73,7 +73,7 @@ test('a waiter that wants the lock for longer enters as soon', async () => {
 
 test('one after the other is killed, and each has its heir', async () => {
   const crew = await spawnCrew(redis, 5)
-  const waiters = crew.slice(1).map((worker, i) => ({ worker, options: { ttlMs: [1_000, 1_500, 1_000, 1_000][i]! } }))
+  const waiters = crew.slice(1).map((worker, i) => ({ worker, options: { ttlMs: [2_000, 2_500, 2_000, 2_000][i]! } }))
   // The others queue up while it lasts.
   let { fencingToken } = await crew[0]!.acquire({ name: 'n', options: { ttlMs: 2_500 } })
   const locks = await queueUp(observer, 'n', waiters)

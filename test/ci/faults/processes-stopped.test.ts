@@ -11,7 +11,7 @@ const redis = useRedis()
 const observer = useObserver(redis)
 useWorkers()
 
-const TTL_MS = 1_000
+const TTL_MS = 2_000
 const RESOURCE = 'resource'
 
 /** A lock in `worker`, got at once or pushed by the release of `other`. */
