@@ -63,7 +63,8 @@ async function openTheirs(context: TestContext, { connect }: (typeof ONE_PER_ADA
   return { lab, locksmith, ownerPing }
 }
 
-test.concurrent.for(ONE_PER_ADAPTER)('$name: locks are granted, whatever becomes of the caller’s connection', async (library, context) => {
+// One at a time: GLIDE has a request timeout of its own, within which its second client has to connect.
+test.for(ONE_PER_ADAPTER)('$name: locks are granted, whatever becomes of the caller’s connection', async (library, context) => {
   const { lab, locksmith } = await openTheirs(context, library)
   drop(lab)
   await settles(locksmith.acquire(lab.name))

@@ -22,6 +22,8 @@ const observer = useObserver(redis)
 useWorkers()
 
 const TTL_MS = 5_000
+/** For tests in which several threads start, or a server restarts, before the first renewal. */
+const LONGER_TTL_MS = 10_000
 
 const spawn = (options: LocksmithOptions, more?: SpawnOptions): Promise<LockWorker> =>
   spawnLockWorker({ locksmith: { ttlMs: TTL_MS, renewInThread: true, ...options } }, more)
@@ -52,8 +54,8 @@ test('for more than two leases: the lock is kept, wherever it is', async ({ skip
   }
   const found = await Promise.all(
     Object.entries(places).map(async ([place, options]) => {
-      const worker = await spawn(options)
-      const { state, aborted } = await worker.occupy({ name: 'long', handle: 'long' }, 2.5 * TTL_MS)
+      const worker = await spawn({ ...options, ttlMs: LONGER_TTL_MS })
+      const { state, aborted } = await worker.occupy({ name: 'long', handle: 'long' }, 2.1 * LONGER_TTL_MS)
       const { released } = await worker.release('long')
       await worker.close()
       return [place, { state, aborted, released }]
@@ -120,8 +122,8 @@ test('the longest hold, and a lease of a fixed length, end all the same', async 
 
 test('the server restarts meanwhile: the lock is kept', async ({ skip }) => {
   if (postgres.port === 0) skip()
-  const busy = await spawn({ url: postgres.server.url() })
-  const { looked } = await occupy(busy, 'restarted', 12_000)
+  const busy = await spawn({ url: postgres.server.url(), ttlMs: LONGER_TTL_MS })
+  const { looked } = await occupy(busy, 'restarted', 1.5 * LONGER_TTL_MS)
   await postgres.server.stop()
   await postgres.server.start()
   expect(await looked).toMatchObject({ state: 'held', aborted: false })

@@ -86,7 +86,7 @@ for (const refusal of REFUSALS) {
 
   test.concurrent(`${code} while a lock is held and waited for: it is held again, and released`, async (context) => {
     const lab = await openLab(context, { args })
-    const [locksmith, other] = [await lab.locksmith({ ttlMs: 6_000 }), await lab.locksmith({ direct: true })]
+    const [locksmith, other] = [await lab.locksmith({ ttlMs: 12_000 }), await lab.locksmith({ direct: true })]
     const lock = await locksmith.acquire(lab.name)
     const { signal } = lock
     const waiting = other.acquire(lab.name)
@@ -117,10 +117,13 @@ test.concurrent.for(VIAS)('LOADING, %s: told, or waited for; what was held is he
   const restarting = lab.server.restart({ keepData: true, args: LOADS_SLOWLY })
   await until(async () => /LOADING/.test(String(await lab.redis.command('DBSIZE').catch(String))))
   const patient = locksmith.acquire(lab.name, { waitMs: 15_000 })
-  const error = await settles(failure(locksmith.acquire(lab.name, { waitMs: 1_500 })))
-  expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
-  // ioredis does not count as connected until the server has loaded.
-  if (via !== 'ioredis 6') expect(error.message).toContain('LOADING')
+  // Until the client has connected again, the error can only say that there is no answer.
+  await lab.eventually(async () => {
+    const error = await failure(locksmith.acquire(lab.name, { waitMs: 500 }))
+    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
+    // ioredis does not count as connected until the server has loaded.
+    if (via !== 'ioredis 6') expect(error.message).toContain('LOADING')
+  })
   await set(lab, 'key-load-delay', 0)
   expect(await (await patient).release()).toEqual({ released: true })
   await restarting
