@@ -71,7 +71,8 @@ export class Testimony {
       for (const answer of this.answers.splice(0)) answer()
     }
     speaker.once('error', () => end()).once('close', (_, signal) => end(signal))
-    for (const one of [speaker, speaker.stdin, speaker.stdout]) (one as Socket | null)?.unref()
+    // In Bun, a child's stdin has no `unref`.
+    for (const one of [speaker, speaker.stdin, speaker.stdout]) (one as Partial<Socket> | null)?.unref?.()
   }
 
   /** When the process got this signal since `sinceMs`, the earliest time first. */

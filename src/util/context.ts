@@ -9,13 +9,23 @@ import { AsyncResource } from 'node:async_hooks'
 /** A context; as a WeakRef, it exists only as long as something else keeps it. */
 export type Context = AsyncResource | WeakRef<AsyncResource> | undefined
 
-const NAME = 'halocksmith'
-const nowhere = emptied(new AsyncResource(NAME))
+/** Carries a context and nothing else. Jest's `--detectOpenHandles` reports every resource that does not say so with `hasRef`. */
+class ContextResource extends AsyncResource {
+  constructor() {
+    super('halocksmith')
+  }
+
+  hasRef(): boolean {
+    return false
+  }
+}
+
+const nowhere = emptied(new ContextResource())
 const kept = new WeakMap<object, AsyncResource>()
 
 /** The present context. */
 export function contextNow(): AsyncResource {
-  return new AsyncResource(NAME)
+  return new ContextResource()
 }
 
 /** Lets the context exist as long as `owner` does. */
@@ -34,7 +44,7 @@ export function within<T>(context: Context, work: () => T): T {
 /** Runs `work` outside of all contexts. */
 export function outside<T>(work: () => T): T {
   // In a new resource each time, because `enterWith()` changes the context in which it is called.
-  return nowhere.runInAsyncScope(() => new AsyncResource(NAME).runInAsyncScope(work))
+  return nowhere.runInAsyncScope(() => new ContextResource().runInAsyncScope(work))
 }
 
 /** The same functions, each running outside of all contexts. */

@@ -1,5 +1,6 @@
 /** Loads a SQLite driver: `node:sqlite` where the runtime has it, otherwise an installed package. The methods used here are the same in all. */
 
+import { runInThisContext } from 'node:vm'
 import { requireInstalled } from '../../util/installed.js'
 import { StoreFailure } from '../store.js'
 
@@ -46,16 +47,18 @@ export function isBusy(error: unknown): boolean {
 }
 
 function builtinDriver(): Driver | undefined {
-  const { emitWarning } = process
+  // In Jest, the global `process` is a copy of the one that Node's own code uses.
+  const realProcess = runInThisContext('process') as NodeJS.Process
+  const { emitWarning } = realProcess
   // Node warns that its SQLite is experimental, which would appear in the output of every program that locks.
-  process.emitWarning = () => {}
+  realProcess.emitWarning = () => {}
   try {
     const { DatabaseSync } = process.getBuiltinModule('node:sqlite') as unknown as { DatabaseSync: DatabaseClass }
     return { name: 'node:sqlite', Database: DatabaseSync }
   } catch {
     return undefined
   } finally {
-    process.emitWarning = emitWarning
+    realProcess.emitWarning = emitWarning
   }
 }
 
@@ -64,7 +67,7 @@ function installedDriver(): Driver {
   if (prebuilt.found !== undefined) return { name: PREBUILT, Database: prebuilt.found.DatabaseSync }
   const better = requireInstalled<DatabaseClass>(BETTER)
   if (better.found !== undefined) return { name: BETTER, Database: better.found }
-  const remedy = `Run "npm install ${PREBUILT}@1", or use Node.js 22.13 or later`
+  const remedy = `Run "npm install ${PREBUILT}@1", or use Node.js 22.13 or later. A bundle also needs the package installed where it runs`
   // If a package is installed and failed to load, its error is the useful cause.
   const cause = (prebuilt.problem as { code?: string }).code === 'MODULE_NOT_FOUND' ? better.problem : prebuilt.problem
   throw new StoreFailure('refused', `the SQLite store needs a driver, and Node.js ${process.versions.node} has none. ${remedy}`, cause)

@@ -5,6 +5,7 @@ import { requireInstalled } from '../../util/installed.js'
 import { StoreFailure } from '../store.js'
 import { clientFailure } from './failures.js'
 import type { Driver, Row, Session, SessionEvents } from './session.js'
+import { type SharedSql, sharedSession } from './shared-sql.js'
 
 export const CONNECT_MS = 5_000
 
@@ -30,15 +31,13 @@ export interface PgPool {
   readonly Client: PgClientClass
 }
 
-interface PostgresJs {
-  readonly options: Readonly<Record<string, unknown>>
-  unsafe(text: string, values: unknown[], options?: object): Promise<Row[]>
+interface PostgresJs extends SharedSql {
   end(options?: object): Promise<void>
 }
 
 /** How to connect with the settings of a caller's client. Undefined: it is of neither library. */
 export function driverOf(client: unknown): Driver | undefined {
-  const given = client as Partial<PgPool & PostgresJs> | null
+  const given = client as Partial<PostgresJs> | null
   const isPostgresJs = typeof client === 'function' && typeof given?.unsafe === 'function' && typeof given.options === 'object'
   if (isPostgresJs) {
     let turn = 0
@@ -46,18 +45,32 @@ export function driverOf(client: unknown): Driver | undefined {
     const where = host.map((one, i) => `${one}:${port[i]}`).join()
     return { connect: (events) => connectPostgresJs(given as PostgresJs, where, turn++, events), where }
   }
-  if (typeof given !== 'object' || given === null || typeof given.options !== 'object' || typeof given.Client !== 'function')
-    return undefined
-  return pgDriver(() => given as PgPool)
+  return isPgPool(client) ? pgDriver(() => client) : undefined
 }
 
-/** How to connect to an address by `pg`. Connecting rejects with a StoreFailure if that is not installed. */
-export function driverFor(url: string): Driver {
+const MISSING_PG = {
+  url: 'locks in PostgreSQL need the package pg: npm install pg. A bundle does not include it: there, pass a pg Pool or a postgres.js client as client instead of url',
+  listenUrl: 'postgres.listenUrl needs the package pg: npm install pg. A bundle does not include it: there, pass a pg Pool as client',
+}
+
+/**
+ * How to connect to a URL with `pg`. Connecting rejects with a StoreFailure if that can't be found.
+ *
+ * @param client the caller's client. If it is a Pool, it provides `pg`, so that a bundle need not look for the package
+ */
+export function driverFor(url: string, option: keyof typeof MISSING_PG = 'url', client?: unknown): Driver {
   return pgDriver(() => {
+    const options = { connectionString: url }
+    if (isPgPool(client)) return { Client: client.Client, options }
     const { found, problem } = requireInstalled<{ Client: PgClientClass }>('pg')
-    if (found === undefined) throw new StoreFailure('refused', 'locks in PostgreSQL need the package pg: npm install pg', problem)
-    return { Client: found.Client, options: { connectionString: url } }
+    if (found === undefined) throw new StoreFailure('refused', MISSING_PG[option], problem)
+    return { Client: found.Client, options }
   })
+}
+
+function isPgPool(client: unknown): client is PgPool {
+  const given = client as Partial<PgPool> | null
+  return typeof given === 'object' && given !== null && typeof given.options === 'object' && typeof given.Client === 'function'
 }
 
 /** @param getPool called for each connection, because programs rotate passwords by changing the pool's options */
@@ -151,10 +164,24 @@ async function connectPg(client: PgClient, where: string, events: SessionEvents)
 /** Codes of the errors with which postgres.js itself ends a login. */
 const LOGIN_ERRORS = /^(SASL_|AUTH_|AUTHENTICATION_|CHANNEL_BINDING_)/
 
-/** Makes a new instance with the settings of the caller's, so that the connection is ours alone. */
-async function connectPostgresJs({ options }: PostgresJs, where: string, turn: number, events: SessionEvents): Promise<Session> {
-  const { found, problem } = requireInstalled<(settings: object) => PostgresJs>('postgres')
-  if (found === undefined) throw new StoreFailure('refused', 'the package postgres, of which the client is, can’t be found', problem)
+function loginFailure(error: NodeJS.ErrnoException | undefined, where: string): unknown {
+  return LOGIN_ERRORS.test(error?.code ?? '') ? clientFailure(error, where) : error
+}
+
+/**
+ * Makes a new instance with the settings of the caller's, so that the connection is ours alone. That takes the package, which an instance
+ * does not lead to. Where it can't be found, as in a bundle, the caller's instance is shared.
+ */
+async function connectPostgresJs(client: PostgresJs, where: string, turn: number, events: SessionEvents): Promise<Session> {
+  const { found } = requireInstalled<(settings: object) => PostgresJs>('postgres')
+  if (found === undefined) {
+    const shared = sharedSession(client, events)
+    await shared.ask('SELECT 1', '').catch((error) => {
+      throw loginFailure(error, where)
+    })
+    return shared
+  }
+  const { options } = client
   let isOpen = false
   let failLogin: (failure: StoreFailure) => void
   const loginFailed = new Promise<never>((_, reject) => {
@@ -186,7 +213,7 @@ async function connectPostgresJs({ options }: PostgresJs, where: string, turn: n
   }
   await Promise.race([session.ask('SELECT 1', ''), loginFailed]).catch((error) => {
     session.close()
-    throw LOGIN_ERRORS.test(error?.code) ? clientFailure(error, where) : error
+    throw loginFailure(error, where)
   })
   isOpen = true
   return session

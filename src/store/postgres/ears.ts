@@ -54,7 +54,9 @@ export class Ears {
   async leave(session: string, listener: Listener): Promise<void> {
     if (this.listeners.get(session) !== listener) return
     this.listeners.delete(session)
-    if (!this.closed && this.isHeard) await this.link?.ask(`UNLISTEN ${quotedChannel(session)}`)
+    if (this.closed || !this.isHeard || this.link === undefined) return
+    const { channels } = await this.link.open().catch((error) => Promise.reject(this.explain(error)))
+    await (channels?.unlisten(channelOf(session)) ?? this.link.ask(`UNLISTEN ${quotedChannel(session)}`))
   }
 
   close(): void {
@@ -66,7 +68,7 @@ export class Ears {
   async opened(session: Session, link = this.link): Promise<void> {
     if (link === undefined || link !== this.link) return
     // Nothing may be sent on it for hours. Servers before version 14 don't know the setting.
-    await session.ask('SET idle_session_timeout = 0', '').catch(() => undefined)
+    if (session.channels === undefined) await session.ask('SET idle_session_timeout = 0', '').catch(() => undefined)
     await listenTo(session, [...this.listeners.keys()])
   }
 
@@ -139,7 +141,9 @@ export class Ears {
 }
 
 async function listenTo(connection: Session, sessions: readonly string[]): Promise<void> {
-  for (const session of sessions) await connection.ask(`LISTEN ${quotedChannel(session)}`, '')
+  for (const session of sessions) {
+    await (connection.channels?.listen(channelOf(session)) ?? connection.ask(`LISTEN ${quotedChannel(session)}`, ''))
+  }
 }
 
 const PREFIX = 'halocksmith_'

@@ -42,7 +42,7 @@ export function resolvePostgres(
   const { table = DEFAULT_TABLE, create = true, listenUrl } = options
   if (typeof create !== 'boolean') throw new LockOptionError('postgres.create', create, 'must be true or false')
   const driver = source.url === undefined ? (driverOf(source.client) as Driver) : driverFor(addressOf('url', source.url))
-  const listen = listenUrl === undefined ? undefined : driverFor(addressOf('postgres.listenUrl', listenUrl))
+  const listen = listenUrl === undefined ? undefined : driverFor(addressOf('postgres.listenUrl', listenUrl), 'listenUrl', source.client)
   return { driver, listen, table: new Table(checkTable(table)), create, prefix }
 }
 

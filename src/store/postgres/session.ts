@@ -11,6 +11,8 @@ export interface Session {
   readonly isDirect: boolean
   /** Runs a statement. `parameter` is its `$1`, if it has one. Rejects with the library's error. */
   ask(text: string, parameter: string): Promise<readonly Row[]>
+  /** Present if the library listens on a connection that it manages itself. LISTEN must then not be sent as a statement. */
+  readonly channels?: { listen(channel: string): Promise<void>; unlisten(channel: string): Promise<void> }
   /** Closes the connection at once, even if a statement is under way. */
   close(): void
 }

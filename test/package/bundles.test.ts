@@ -1,0 +1,57 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest'
+import { usePostgres } from '../support/servers/postgres.js'
+import { useRedis } from '../support/servers/redis.js'
+import { runNode } from './run.js'
+
+// Programs are bundled with each documented bundler, and run where there is no node_modules.
+
+const redis = useRedis({ shared: true })
+const postgres = usePostgres()
+const out = mkdtempSync(join(tmpdir(), 'halocksmith-bundles-'))
+afterAll(() => rmSync(out, { recursive: true, force: true }))
+beforeAll(() => {
+  process.env.REDIS_URL = redis.url
+})
+
+describe.each([
+  ['esbuild', 'cjs'],
+  ['esbuild', 'esm'],
+  ['vite', 'esm'],
+  ['webpack', 'cjs'],
+])('bundled by %s as %s', (tool, format) => {
+  const folder = mkdtempSync(join(out, `${tool}-`))
+  const bundle = async (app: string, program: string, name: string) => {
+    const file = join(folder, `${name}.${format === 'esm' ? 'mjs' : 'cjs'}`)
+    const warnings = await runNode(app, join(inject('appWithTools'), '../bundle.mjs'), tool, format, program, file)
+    return { file, warnings }
+  }
+
+  test('a program that has no driver installed gets no warnings, and locks in Redis', async () => {
+    const { file, warnings } = await bundle(inject('app'), format === 'esm' ? 'module.mjs' : 'commonjs.cjs', 'redis')
+    expect(warnings).toBe('')
+    expect(await runNode(folder, file)).toBe('done\n')
+  })
+
+  test('PostgreSQL clients work, and a URL gets an error that says what to do', async () => {
+    const { file } = await bundle(inject('appWithTools'), 'postgres-clients.mjs', 'postgres')
+    expect(JSON.parse(await runNode(folder, file, postgres.url))).toEqual({
+      pool: 'done',
+      poolWithListenUrl: 'done',
+      sql: 'done',
+      sql3: 'done',
+      sqlWithListenUrl: expect.stringMatching(/^LOCK_UNAVAILABLE: .*listenUrl .*bundle.*pass a pg Pool as client/),
+      url: expect.stringMatching(/^LOCK_UNAVAILABLE: .*bundle.*as client instead of url/),
+    })
+  })
+
+  // The documented command for the thread's program uses esbuild.
+  if (tool !== 'esbuild') return
+  test('a busy program keeps its lock if the renewal thread is bundled too', async () => {
+    await bundle(inject('app'), 'node_modules/halocksmith/dist/lease/halocksmith-thread.js', 'halocksmith-thread')
+    const { file } = await bundle(inject('app'), 'busy.mjs', 'busy')
+    expect(await runNode(folder, file)).toBe('held\n')
+  })
+})

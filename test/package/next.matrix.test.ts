@@ -1,0 +1,65 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, expect, inject, onTestFinished, test, vi } from 'vitest'
+import { freePort } from '../../scripts/redis-server.mjs'
+import { usePostgres } from '../support/servers/postgres.js'
+import { useRedis } from '../support/servers/redis.js'
+import { npm, userEnv } from './run.js'
+
+const ROUTE = `
+import pg from 'pg'
+import postgres from 'postgres'
+import { handOff } from '../handoff.mjs'
+
+export const dynamic = 'force-dynamic'
+
+export async function GET() {
+  const url = process.env.DATABASE_URL
+  const client = new pg.Pool({ connectionString: url })
+  return Response.json({
+    redis: await handOff({ url: process.env.REDIS_URL }),
+    pool: await handOff({ client, postgres: { listenUrl: url } }),
+    sql: await handOff({ client: postgres(url) }),
+    url: await handOff({ url }),
+  })
+}`
+
+const redis = useRedis()
+const postgres = usePostgres()
+const folder = realpathSync(mkdtempSync(join(tmpdir(), 'halocksmith-next-')))
+afterAll(() => rmSync(folder, { recursive: true, force: true }))
+
+test('the standalone output of Next.js builds without warnings, and locks in Redis and PostgreSQL', async () => {
+  const [project, deployed] = [join(folder, 'project'), join(folder, 'deployed')]
+  cpSync(new URL('next', import.meta.url), project, { recursive: true })
+  await npm(project, 'ci', '--ignore-scripts')
+  for (const path of ['node_modules/halocksmith', 'handoff.mjs'])
+    cpSync(join(inject('app'), path), join(project, path), { recursive: true })
+  mkdirSync(join(project, 'app'))
+  writeFileSync(join(project, 'app/route.js'), ROUTE)
+  writeFileSync(join(project, 'next.config.js'), "module.exports = { output: 'standalone' }")
+  process.env.NEXT_TELEMETRY_DISABLED = '1'
+  // Warnings go to stderr, which `run` does not return.
+  const build = spawn(process.execPath, ['node_modules/next/dist/bin/next', 'build'], { cwd: project, env: userEnv() })
+  let output = ''
+  for (const stream of [build.stdout, build.stderr]) stream.on('data', (chunk) => (output += chunk))
+  expect((await once(build, 'close'))[0], output).toBe(0)
+  expect(output).not.toMatch(/warning|not found/i)
+
+  cpSync(join(project, '.next/standalone'), deployed, { recursive: true, verbatimSymlinks: true })
+  rmSync(project, { recursive: true })
+  const port = await freePort()
+  const env = { ...userEnv(), HOSTNAME: '127.0.0.1', PORT: `${port}`, DATABASE_URL: postgres.url, REDIS_URL: redis.url }
+  const server = spawn(process.execPath, ['server.js'], { cwd: deployed, env, stdio: 'ignore' })
+  onTestFinished(() => void server.kill('SIGKILL'))
+  const response = await vi.waitFor(() => fetch(`http://127.0.0.1:${port}/`), { timeout: 60_000 })
+  expect(await response.json()).toEqual({
+    redis: 'done',
+    pool: 'done',
+    sql: 'done',
+    url: expect.stringMatching(/^done$|^LOCK_UNAVAILABLE: .*bundle.*as client instead of url/),
+  })
+})

@@ -1,0 +1,58 @@
+// Bundles a program for Node.js as each tool's documentation shows, and prints the tool's warnings.
+//
+//   node bundle.mjs <tool> <cjs|esm> <program> <output file>
+
+import { basename, dirname, resolve } from 'node:path'
+import { promisify } from 'node:util'
+
+const [tool, format, program, outfile] = process.argv.slice(2)
+
+const TOOLS = {
+  async esbuild() {
+    const { build } = await import('esbuild')
+    // `pg` requires Node's modules, which esbuild leaves to a `require` that an ES module lacks. halocksmith itself must not need this.
+    const needsRequire = format === 'esm' && program.startsWith('postgres')
+    const js = needsRequire ? "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);" : ''
+    const { warnings } = await build({
+      entryPoints: [program],
+      bundle: true,
+      platform: 'node',
+      format,
+      outfile,
+      banner: { js },
+      logLevel: 'silent',
+    })
+    for (const { text } of warnings) console.log(text)
+  },
+  async vite() {
+    const { build, createLogger } = await import('vite')
+    await build({
+      configFile: false,
+      logLevel: 'warn',
+      customLogger: { ...createLogger('warn'), warn: console.log, warnOnce: console.log },
+      ssr: { noExternal: true },
+      build: {
+        ssr: program,
+        outDir: dirname(outfile),
+        emptyOutDir: false,
+        rolldownOptions: { output: { format, entryFileNames: basename(outfile) } },
+      },
+    })
+  },
+  async webpack() {
+    const { default: webpack } = await import('webpack')
+    const output = { path: dirname(outfile), filename: basename(outfile) }
+    // Without minification, which takes most of the time.
+    const stats = await promisify(webpack)({
+      mode: 'production',
+      target: 'node',
+      entry: resolve(program),
+      output,
+      optimization: { minimize: false },
+    })
+    const { errors, warnings } = stats.toJson('errors-warnings')
+    for (const { message } of [...errors, ...warnings]) console.log(message)
+  },
+}
+
+await TOOLS[tool]()
