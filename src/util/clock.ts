@@ -53,6 +53,8 @@ interface Timers {
   readonly clearTimeout: (handle: never) => void
 }
 
+const nodeTimers: Timers = { setTimeout: node.setTimeout, clearTimeout: node.clearTimeout }
+
 class NodeTimer implements Timer {
   private timers: Timers
   private handle: unknown
@@ -120,7 +122,7 @@ function sleepingUptimeMs(): number {
 }
 
 class SystemClock extends NodeClock {
-  readonly timers: Timers = node
+  readonly timers: Timers = nodeTimers
   private readonly time = new MachineTime({ monotonicMs: node.monotonicMs, wallMs: node.wallMs, uptimeMs: sleepingUptimeMs }, () => {
     this.rearm()
     storeClock.rearm()
@@ -169,7 +171,7 @@ class SystemClock extends NodeClock {
 }
 
 class ProcessClock extends NodeClock {
-  timers: Timers = node
+  timers: Timers = nodeTimers
   /** The global `setTimeout` when this was loaded; it may be a browser environment's. If there is another one later, a test has put it there. */
   private readonly usual = node.real('setTimeout', globalThis.setTimeout)
   private seen = this.usual
@@ -183,7 +185,7 @@ class ProcessClock extends NodeClock {
   /** Moves pending timers to the new functions, because the old ones may never fire now. */
   private changeTimers(setTimeout: typeof globalThis.setTimeout): void {
     this.seen = setTimeout
-    this.timers = setTimeout === this.usual ? node : { setTimeout, clearTimeout: globalThis.clearTimeout }
+    this.timers = setTimeout === this.usual ? nodeTimers : { setTimeout, clearTimeout: globalThis.clearTimeout }
     this.rearm()
   }
 }
@@ -196,7 +198,7 @@ class StoreClock extends ProcessClock {
 }
 
 class MachineClock extends NodeClock {
-  readonly timers: Timers = node
+  readonly timers: Timers = nodeTimers
 
   now(): number {
     return node.machineMs()

@@ -3,16 +3,15 @@
  * node-redis needs a timer to write a command, and would wait until the test moves the time, or for ever.
  */
 
-import * as node from './node.js'
+import { clearImmediate, clearInterval, clearTimeout, nextTick, queueMicrotask, setImmediate, setInterval, setTimeout } from './node.js'
 
-const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate, clearImmediate, queueMicrotask } = node
 const TIMERS = { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate, clearImmediate, queueMicrotask }
 
 let lent = false
 
 /** Calls a client library with Node's own timers as globals. */
 export function lendTimers<T>(ask: () => T): T {
-  const isNode = globalThis.setImmediate === setImmediate && globalThis.setTimeout === setTimeout && process.nextTick === node.nextTick
+  const isNode = globalThis.setImmediate === setImmediate && globalThis.setTimeout === setTimeout && process.nextTick === nextTick
   return isNode || lent ? ask() : withTimers(TIMERS, ask)
 }
 
@@ -22,17 +21,17 @@ export function withoutDelay(ask: () => void): void {
 }
 
 function withTimers<T>(timers: object, ask: () => T): T {
-  const { nextTick } = process
+  const formerNextTick = process.nextTick
   const names = Object.keys(timers)
   const former = names.map((name) => Object.getOwnPropertyDescriptor(globalThis, name))
   lent = true
   Object.assign(globalThis, timers)
-  process.nextTick = node.nextTick
+  process.nextTick = nextTick
   try {
     return ask()
   } finally {
     lent = false
-    process.nextTick = nextTick
+    process.nextTick = formerNextTick
     for (const [i, name] of names.entries()) {
       const descriptor = former[i]
       if (descriptor === undefined) Reflect.deleteProperty(globalThis, name)
