@@ -2,14 +2,13 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest'
-import { usePostgres } from '../support/servers/postgres.js'
-import { useRedis } from '../support/servers/redis.js'
+import { requirePostgres, requireRedis } from './required-servers.js'
 import { runNode } from './run.js'
 
 // Programs are bundled with each documented bundler, and run where there is no node_modules.
 
-const redis = useRedis({ shared: true })
-const postgres = usePostgres()
+const redis = requireRedis()
+const postgres = requirePostgres()
 const out = mkdtempSync(join(tmpdir(), 'halocksmith-bundles-'))
 afterAll(() => rmSync(out, { recursive: true, force: true }))
 beforeAll(() => {

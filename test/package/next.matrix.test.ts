@@ -5,8 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, inject, onTestFinished, test, vi } from 'vitest'
 import { freePort } from '../../scripts/redis-server.mjs'
-import { usePostgres } from '../support/servers/postgres.js'
-import { useRedis } from '../support/servers/redis.js'
+import { requirePostgres, requireRedis } from './required-servers.js'
 import { npm, userEnv } from './run.js'
 
 const ROUTE = `
@@ -27,8 +26,8 @@ export async function GET() {
   })
 }`
 
-const redis = useRedis()
-const postgres = usePostgres()
+const redis = requireRedis()
+const postgres = requirePostgres()
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'halocksmith-next-')))
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 

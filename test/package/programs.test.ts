@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { beforeEach, expect, inject, test } from 'vitest'
 import { useRedis } from '../support/servers/redis.js'
-import { run, runNode } from './run.js'
+import { run, runNode, runWithEnv } from './run.js'
 
 const redis = useRedis()
 
@@ -26,4 +26,15 @@ test('the command line runs', async () => {
   const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
   expect(await npx('--version')).toBe(`${version}\n`)
   expect(await npx('run', 'x', '--', 'echo', 'two words')).toBe('two words\n')
+})
+
+test.each([
+  ['Bun', []],
+  ['Deno', ['run', '-A']],
+] as const)('the command line runs in %s', async (runtime, flags) => {
+  const env = { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
+  const cli = (...args: string[]) =>
+    runWithEnv(env, inject('app'), inject('runtimes')[runtime], ...flags, 'node_modules/halocksmith/dist/cli/main.js', ...args)
+  expect(await cli('run', 'x', '--', 'echo', 'two words')).toBe('two words\n')
+  expect(await cli('ls')).not.toContain('HELD BY')
 })

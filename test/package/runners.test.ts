@@ -1,10 +1,12 @@
+import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
+import { promisify } from 'node:util'
 import { afterEach, describe, expect, inject, test, vi } from 'vitest'
 import { useRedis } from '../support/servers/redis.js'
 import { read } from '../tidy/tree.js'
-import { runNode } from './run.js'
+import { runNode, userEnv } from './run.js'
 
 // The examples of the documentation, run from the packed package as its readers run them.
 
@@ -127,6 +129,24 @@ describe.each(RUNNERS)('$name', ({ fence, ending, translate, replaced, run }) =>
     expect(failed).toBeGreaterThan(0)
     expect(passed).toBeGreaterThan(100)
   })
+})
+
+// Node.js 22 is the version whose SQLite is experimental.
+test('Jest reports no open handle after close(), and no warning about SQLite', async () => {
+  const app = inject('appWithTools')
+  writeFileSync(
+    join(app, 'handles.test.js'),
+    `${REQUIRE}
+    test.each(['file:jest-locks', '${redis.url}'])('%s', async (url) => {
+      const locksmith = createLocksmith({ url })
+      await Promise.all([locksmith.using('k', () => {}), locksmith.using('k', () => {})])
+      await locksmith.close()
+    })`,
+  )
+  const args = ['../node_modules/jest/bin/jest.js', '--detectOpenHandles', 'handles.test.js']
+  const { stderr } = await promisify(execFile)(inject('runtimes')['Node.js 22'], args, { cwd: app, env: userEnv() })
+  expect(stderr).toContain('2 passed')
+  expect(stderr).not.toMatch(/open handle|Warning/)
 })
 
 /** A program's locks while timers stand still, and when they go on. An AbortSignal is the environment's. */
