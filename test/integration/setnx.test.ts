@@ -95,7 +95,7 @@ describe('beside a process of halocksmith 2', () => {
     await lock.release()
   })
 
-  test('four of each kind, at the same time: never two inside', { timeout: 30_000 }, async () => {
+  test('four of each kind, at the same time: never two inside', async () => {
     const [CYCLES, tokens] = [12, [] as number[]]
     let [inside, most, entries] = [0, 0, 0]
     const critical = async () => {

@@ -23,14 +23,12 @@ const NAMES = [
 
 describe('what a shell reads', () => {
   test.each(NAMES)('%j stays one word', (name) => {
-    const show = (word: string) =>
-      execFileSync('bash', ['-c', `printf -- %s ${word}`], { encoding: 'utf8', env: { ...process.env, LC_ALL: 'C.UTF-8' } })
-    expect(show(`${shellWord(name)}`)).toBe(name)
+    const quotes = name === '' ? [] : (['', "'", '"'] as const)
+    const words = [shellWord(name), ...quotes.map((quote) => `${quote}${wordInBash(name, { words: [], quote, keptLength: 0 })}${quote}`)]
+    const script = words.map((word) => `printf '%s\\0' ${word}`).join('\n')
+    const shown = execFileSync('bash', ['-c', script], { encoding: 'utf8', env: { ...process.env, LC_ALL: 'C.UTF-8' } })
+    expect(shown).toBe(`${name}\0`.repeat(words.length))
     expect(nameWord(name)).toBe(name.startsWith('-') ? `-- ${name}` : shellWord(name))
-    if (name === '') return
-    for (const quote of ['', "'", '"'] as const) {
-      expect(show(`${quote}${wordInBash(name, { words: [], quote, keptLength: 0 })}${quote}`)).toBe(name)
-    }
   })
 })
 

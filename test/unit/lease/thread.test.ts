@@ -6,6 +6,7 @@ import { RenewingThread } from '../../../src/lease/thread.js'
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { makeTenure } from '../../support/lease/tenures.js'
+import { until } from '../../support/util/until.js'
 
 /** When there is a thread, and what it is told. It has no server here, and tries none: each lock is released at once. */
 
@@ -36,7 +37,7 @@ test('the first lock starts it; it ends without locks, and the next one starts a
   thread.list(makeLease('s.1', false))
   expect(workers).toEqual([])
   thread.list(makeLease('s.2'))
-  await vi.waitUntil(() => workers.length === 1)
+  await until(() => workers.length === 1)
   const ended = once(workers[0] as Worker, 'exit')
   await clock.advance(200_000)
   thread.leave('s.2')
@@ -44,12 +45,12 @@ test('the first lock starts it; it ends without locks, and the next one starts a
   await ended
   expect(clock.pending).toBe(0)
   thread.list(makeLease('s.3'))
-  await vi.waitUntil(() => workers.length === 2)
+  await until(() => workers.length === 2)
 })
 
 test('a lock that goes from claim to claim under one id is told of once', async () => {
   thread.list(makeLease('s.1'))
-  await vi.waitUntil(() => workers.length === 1)
+  await until(() => workers.length === 1)
   const { port } = (thread as unknown as { running: { port: { postMessage(message: unknown): void } } }).running
   const post = vi.spyOn(port, 'postMessage')
   const lease = makeLease('s.1')
@@ -65,7 +66,7 @@ test('a lock that goes from claim to claim under one id is told of once', async 
 
 test('closing it leaves nothing behind', async () => {
   thread.list(makeLease('s.1'))
-  await vi.waitUntil(() => workers.length === 1)
+  await until(() => workers.length === 1)
   const ended = once(workers[0] as Worker, 'exit')
   await thread.close()
   await ended
