@@ -247,19 +247,19 @@ describe('a lock that was handed on', () => {
 
   test('ends with maxHoldMs, counted from when its holder had it', async () => {
     const locksmith = makeLocksmith()
-    const options = { ttlMs: 60_000, maxHoldMs: 60_000 }
+    const options = { ttlMs: 600_000, maxHoldMs: 600_000 }
     const first = await locksmith.acquire('n', options)
     const next = locksmith.acquire('n', options)
     await waitersOf(locksmith, 'n', 1)
-    await skipAhead(10_000)
+    await skipAhead(100_000)
     await first.release()
     const second = await next
     await second.extend()
 
     // The time of the first holder would be over.
-    await skipAhead(51_000)
+    await skipAhead(510_000)
     expect(second.state).toBe('held')
-    await skipAhead(9_000)
+    await skipAhead(90_000)
     expect(second.signal.aborted).toBe(true)
   })
 

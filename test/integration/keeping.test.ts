@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { describe, expect, test } from 'vitest'
 import { LockLostError } from '../../src/index.js'
 import { errorOf, free, useLocksmiths, waitersOf } from '../support/locksmiths.js'
-import { LEASE_MS, outlastLease, RENEWAL_DUE_MS, skipAhead, skipToRenewal } from '../support/real-clocks.js'
+import { LEASE_MS, outlastLease, RENEWAL_DUE_MS, skipAhead } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
@@ -40,15 +40,14 @@ describe('renewal', () => {
   })
 
   test('ends so that the lock is over after maxHoldMs', async () => {
-    const lock = await makeLocksmith().acquire('k', { ttlMs: LEASE_MS, maxHoldMs: 1.5 * LEASE_MS })
-    await skipToRenewal(lock)
-    await skipToRenewal(lock)
-    await skipAhead(RENEWAL_DUE_MS)
+    const lock = await makeLocksmith().acquire('k', { ttlMs: 600_000, maxHoldMs: 800_000 })
+    await skipAhead(400_000)
+    await until(() => lock.remainingMs > 200_000, { what: 'it is renewed' })
+    // The renewal was cut short, and no other follows.
+    expect(lock.remainingMs).toBeLessThanOrEqual(400_000)
+    await skipAhead(300_000)
     expect(lock.state).toBe('held')
-
-    // The last renewal was cut short, and no other follows.
-    expect(lock.remainingMs).toBeLessThan(0.5 * LEASE_MS)
-    await skipAhead(0.5 * LEASE_MS)
+    await skipAhead(100_000)
     expect(lock.signal.reason).toBeInstanceOf(LockLostError)
   })
 
