@@ -37,6 +37,13 @@ const CLIENTS = {
 }
 const pause = (/** @type {number} */ ms) => new Promise((resolve) => setTimeout(resolve, ms))
 
+/** @param {import('halocksmith').HeldLock} lock */
+async function releaseWhenAwaited(lock) {
+  const before = heard.length
+  while (!heard.slice(before).some((line) => line.startsWith(`waiting ${lock.name} `))) await pause(5)
+  await lock.release()
+}
+
 async function main() {
   // Node makes this stream at its first use, and it keeps the context of that: it is none of the library's.
   process.stderr.write('')
@@ -49,18 +56,20 @@ async function main() {
   })
   const elsewhere = require('halocksmith').createLocksmith(options)
   // Renewed, with a timer that another request's lock set.
-  await serve('long', (name) => locksmith.using(name, { ttlMs: 300 }, () => pause(500)))
+  await serve('long', (name) => locksmith.using(name, { ttlMs: 3_000 }, () => pause(1_200)))
   // Handed on inside the process, and pushed from another.
   for (const holder of [locksmith, elsewhere]) {
     const lock = await holder.acquire('b')
-    setTimeout(() => lock.release(), 50)
+    void releaseWhenAwaited(lock)
     await serve('b', (name) => locksmith.using(name, async () => heard.push(`section in ${request.getStore()?.name}`)))
   }
   // Kept where it leads to itself, and forgotten.
-  await serve('forgotten', async (name) => Object.assign(request.getStore() ?? {}, { lock: await locksmith.acquire(name, { ttlMs: 300 }) }))
+  await serve('forgotten', async (name) =>
+    Object.assign(request.getStore() ?? {}, { lock: await locksmith.acquire(name, { ttlMs: 3_000 }) }),
+  )
   const kept = () => Array.from(requests).flatMap(([name, ref]) => (ref.deref() ? [name] : []))
-  for (let left = 100; left > 0 && (kept().length > 0 || !heard.at(-1)?.startsWith('warning')); left--) {
-    await pause(20)
+  for (let left = 50; left > 0 && (kept().length > 0 || !heard.some((line) => line.startsWith('warning forgotten'))); left--) {
+    await pause(200)
     globalThis.gc?.()
   }
   process.send?.({ type: 'done', heard, kept: kept() })
