@@ -82,6 +82,8 @@ test.concurrent('a name for the primary and one for its replica, which change pl
   const lock = await locksmith.acquire(lab.name)
   await failOver(lab, next)
   next.proxy.leadTo(lab.server)
+  // A release gives up after some seconds, so wait until the locksmith has found the new primary.
+  await lab.eventually(() => lock.extend())
   expect(await settles(lock.release())).toEqual({ released: true })
   await (await settles(locksmith.acquire(lab.name))).release()
   await locksmith.close()
