@@ -35,7 +35,7 @@ export async function openTests(original) {
       // Also those tests that take long.
       mode: 'all',
       watch: false,
-      include: ['test/{conformance,integration,long}/**/*.test.ts', CONFORMANCE_RUN],
+      include: ['test/{conformance,integration,ci,matrix}/**/*.test.ts', CONFORMANCE_RUN],
       // What fails once may have been the machine's doing; a mutant's is there again.
       retry: 1,
       maxWorkers: 1,
