@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { createVitest } from 'vitest/node'
+import { requireAsImport } from '../../../scripts/require-as-import.mjs'
 
 /** @typedef {Record<'batch' | 'markVoter' | 'setnx', string>} Scripts what the generated module exports */
 /** @typedef {import('vitest/node').TestCase} TestCase */
@@ -32,8 +33,11 @@ export async function openTests(original) {
     'test',
     {
       root: PROJECT,
-      // Also those tests that take long.
-      mode: 'all',
+      // The projects of vitest.config.mts would not get the plugin below.
+      config: false,
+      globalSetup: './test/support/global-setup.ts',
+      testTimeout: 60_000,
+      hookTimeout: 60_000,
       watch: false,
       include: ['test/{conformance,integration,ci,matrix}/**/*.test.ts', CONFORMANCE_RUN],
       // What fails once may have been the machine's doing; a mutant's is there again.
@@ -41,7 +45,7 @@ export async function openTests(original) {
       maxWorkers: 1,
       reporters: [{ onTestCaseResult: (one) => onResult(one) }],
     },
-    { plugins: [{ name: 'other scripts', enforce: 'pre', load: (id) => (id === MODULE ? SUBSTITUTE : undefined) }] },
+    { plugins: [requireAsImport, { name: 'other scripts', enforce: 'pre', load: (id) => (id === MODULE ? SUBSTITUTE : undefined) }] },
   )
 
   /**

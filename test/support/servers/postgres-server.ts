@@ -51,6 +51,8 @@ export class PostgresServer extends Postgres {
       what: `the replica follows (${wanted})`,
       timeoutMs: START_MS,
     })
+    // Commits wait for the replica only once the checkpointer has read the new setting.
+    if (synchronous) await this.query('CHECKPOINT')
     return replica
   }
 
