@@ -9,6 +9,7 @@ import type { LockWorker } from '../../support/processes/lock-worker.js'
 import { stopPolling } from '../../support/processes/polling.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { settles } from '../../support/util/settles.js'
+import { until } from '../../support/util/until.js'
 
 /** Somebody was stopped in the middle of a change, which keeps all others from theirs: they wait, are told why if they can't, and go on behind it. */
 
@@ -61,8 +62,11 @@ test.each([
 
 test('a holder keeps its lock meanwhile, and can release it afterwards', async () => {
   expect(await errorOf(locksmith.acquire('held', { waitMs: 4 * TTL_MS }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-  expect(await holder.look('mine')).toMatchObject({ state: 'held', held: true })
+  // Its regular check of the lock fails too, which does not end the lock.
+  await until(async () => (await holder.look('mine')).state === 'unknown', { what: 'a check has failed' })
+  expect(await holder.look('mine')).toMatchObject({ held: true, aborted: false, remainingMs: Number.POSITIVE_INFINITY })
   await stopped.run('COMMIT')
+  await until(async () => (await holder.look('mine')).state === 'held', { what: 'a check has succeeded' })
   await stopPolling()
   const next = locksmith.acquire('held')
   await waitersOf(locksmith, 'held')
