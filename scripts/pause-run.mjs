@@ -4,8 +4,9 @@
 //
 //   node scripts/pause-run.mjs <command> [<argument> …]
 
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { processState } from './processes.mjs'
 
 const PAUSE_MS = 500
 const RUN_MS = 700
@@ -14,22 +15,32 @@ const [command = '', ...args] = process.argv.slice(2)
 const child = spawn(command, args, { stdio: ['ignore', 'inherit', 'inherit'], detached: true })
 child.on('exit', (code) => process.exit(code ?? 1))
 
-/** @param {NodeJS.Signals} signal */
-function signalGroup(signal) {
+/** The processes of the command's group, parents first. */
+function groupPids() {
+  return spawnSync('pgrep', ['-g', `${child.pid}`], { encoding: 'utf8' }).stdout.split('\n').filter(Boolean).map(Number)
+}
+
+/**
+ * @param {number} pid
+ * @param {NodeJS.Signals} signal
+ */
+function send(pid, signal) {
   try {
-    if (child.pid !== undefined) process.kill(-child.pid, signal)
+    return process.kill(pid, signal)
   } catch {
-    // The command has just ended.
+    // The process has just ended.
+    return false
   }
 }
 
-// The group is not the terminal's, so Ctrl-C does not reach it. A stopped process handles the signal when the loop continues it.
-for (const signal of /** @type {const} */ (['SIGINT', 'SIGTERM'])) process.on(signal, () => signalGroup(signal))
+// The group is not the terminal's, so Ctrl-C does not reach it.
+for (const signal of /** @type {const} */ (['SIGINT', 'SIGTERM'])) process.on(signal, () => child.pid && send(-child.pid, signal))
 
 for (;;) {
   // Varies, so that the pauses do not stay in step with a timer.
   await sleep(RUN_MS * (0.75 + Math.random() / 2))
-  signalGroup('SIGSTOP')
+  // A process that a test has stopped must stay stopped. Its state is read after its parent has been stopped, so it cannot change.
+  const pids = groupPids().filter((pid) => processState(pid) === 'running' && send(pid, 'SIGSTOP'))
   await sleep(PAUSE_MS)
-  signalGroup('SIGCONT')
+  for (const pid of pids.reverse()) send(pid, 'SIGCONT')
 }
