@@ -18,7 +18,7 @@ const COMMAND_THREAD = 'cli/command-thread'
  */
 const CHUNKS = {
   base: ['errors', 'events', 'util/node'],
-  'cli-start': ['cli/inherited-files', 'cli/starter'],
+  'cli-start': ['cli/compile-cache', 'cli/inherited-files', 'cli/starter'],
   core: ['locksmith/locksmith', 'util/at-exit'],
   redis: ['store/redis/open'],
   nodes: ['store/redis/topology/nodes-store'],

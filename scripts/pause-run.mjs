@@ -17,7 +17,10 @@ child.on('exit', (code) => process.exit(code ?? 1))
 
 /** The processes of the command's group, parents first. */
 function groupPids() {
-  return spawnSync('pgrep', ['-g', `${child.pid}`], { encoding: 'utf8' }).stdout.split('\n').filter(Boolean).map(Number)
+  return spawnSync('pgrep', ['-g', `${child.pid}`], { encoding: 'utf8' })
+    .stdout.split('\n')
+    .filter(Boolean)
+    .map(Number)
 }
 
 /**

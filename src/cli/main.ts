@@ -1,10 +1,12 @@
 #!/usr/bin/env node
 /** The entry point of the command line. It loads the rest only after it has started the thread for `run`. */
 
+import { enableCompileCache } from './compile-cache.js'
 import { noteInheritedFiles } from './inherited-files.js'
 import { prepare } from './starter.js'
 
 noteInheritedFiles()
 // Start the thread for the command now: that takes about as long as everything else until the command begins.
 if (process.argv[2] === 'run') prepare()
+enableCompileCache()
 void import('./program.js').then(({ runProgram }) => runProgram(process.argv.slice(2)))
