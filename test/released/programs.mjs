@@ -105,7 +105,7 @@ export async function votersOf({ createLocksmith }, servers) {
  * Where those that promote a replica take their votes.
  *
  * @param {Package} version
- * @param {import('../../scripts/redis-replicas.mjs').ReplicaSet} set loses its primary
+ * @param {import('../support/servers/redis-replicas.mjs').ReplicaSet} set loses its primary
  * @returns {Promise<string>}
  */
 export async function promoterChannelOf({ createLocksmith }, set) {

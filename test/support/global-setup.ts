@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import type { TestProject } from 'vitest/node'
 import { type FoundServer, findRedisServer, type NoServer } from '../../scripts/find-redis.mjs'
 import { processState } from '../../scripts/processes.mjs'
-import { unpackRedis } from '../../scripts/unpack-redis.mjs'
+import { unpackRedis } from './servers/unpack-redis.mjs'
 import { until } from './util/until.js'
 
 declare module 'vitest' {

@@ -1,8 +1,8 @@
 import { afterAll, afterEach, beforeAll, beforeEach, inject } from 'vitest'
-import { type ClusterOptions, type RedisCluster, startCluster } from '../../../scripts/redis-cluster.mjs'
 import type { RedisServer } from '../../../scripts/redis-server.mjs'
 import type { Counts } from '../util/leaks.js'
 import { type ClientInfo, type Leftover, TestRedis } from './redis.js'
+import { type ClusterOptions, type RedisCluster, startCluster } from './redis-cluster.mjs'
 
 interface UseOptions extends Omit<ClusterOptions, 'redis'> {
   /** Each test has a prefix of its own and lets nothing fail: nothing is mended or emptied between them. */

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, beforeEach, inject } from 'vitest'
-import { type ReplicaSet, type ReplicaSetOptions, startReplicaSet } from '../../../scripts/redis-replicas.mjs'
+import { type ReplicaSet, type ReplicaSetOptions, startReplicaSet } from './redis-replicas.mjs'
 
 interface UseOptions extends Omit<ReplicaSetOptions, 'redis'> {
   /** Each test has a prefix of its own and lets nothing fail: nothing is mended or emptied between them. */

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { findRedisServer } from '../../../scripts/find-redis.mjs'
-import { unpackRedis } from '../../../scripts/unpack-redis.mjs'
 import { provideRedis } from '../../support/global-setup.js'
+import { unpackRedis } from '../../support/servers/unpack-redis.mjs'
 
 /** A machine made of shell scripts: these are all the programs on its PATH. Whatever they are called with is in `calls`. */
 let bin: string

@@ -1,8 +1,8 @@
 /** A Cluster of three primaries with a replica each. */
 
-import { type RedisCluster, startCluster } from '../../../../scripts/redis-cluster.mjs'
 import type { RedisServer } from '../../../../scripts/redis-server.mjs'
 import type { Source } from '../../../support/processes/contender.js'
+import { type RedisCluster, startCluster } from '../../../support/servers/redis-cluster.mjs'
 import type { Random } from '../../../support/util/random.mjs'
 import { eventually } from '../../../support/util/until.js'
 import type { Fault, Site, Topology } from './topology.js'

@@ -1,8 +1,8 @@
 /** A primary with two replicas: failed over by sentinels, by a person, or by the locksmiths themselves. */
 
-import { hurry, type ReplicaSet, startReplicaSet } from '../../../../scripts/redis-replicas.mjs'
 import type { RedisServer } from '../../../../scripts/redis-server.mjs'
 import type { Source } from '../../../support/processes/contender.js'
+import { hurry, type ReplicaSet, startReplicaSet } from '../../../support/servers/redis-replicas.mjs'
 import type { Random } from '../../../support/util/random.mjs'
 import { until } from '../../../support/util/until.js'
 import type { Fault, Site, Topology } from './topology.js'

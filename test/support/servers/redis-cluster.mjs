@@ -3,15 +3,15 @@
  * Starts a Redis Cluster for the tests: servers of `redis-server.mjs`, joined, with their slots spread over the primaries.
  * It fails over within two or three seconds.
  */
-import { poll } from './poll.mjs'
-import { processState } from './processes.mjs'
-import { freePort, isFree, RedisServer, startRedis } from './redis-server.mjs'
+import { poll } from '../../../scripts/poll.mjs'
+import { processState } from '../../../scripts/processes.mjs'
+import { freePort, isFree, RedisServer, startRedis } from '../../../scripts/redis-server.mjs'
 
 /**
  * @typedef {object} ClusterOptions
  * @property {number} [replicas] default: one for each primary
  * @property {number} [nodeTimeoutMs] after this silence a node counts as failed; default 1,000
- * @property {import('./redis-server.mjs').FoundServer} [redis] the program; default: what is found
+ * @property {import('../../../scripts/redis-server.mjs').FoundServer} [redis] the program; default: what is found
  */
 
 /** @typedef {{ id: string, port: number, isPrimary: boolean, failed: boolean, slots: [number, number][] }} NodeInfo */

@@ -5,11 +5,11 @@
  */
 import { randomBytes } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
-import { BareRedis } from './bare-redis.mjs'
-import { poll } from './poll.mjs'
-import { freePort, startRedis } from './redis-server.mjs'
+import { BareRedis } from '../../../scripts/bare-redis.mjs'
+import { poll } from '../../../scripts/poll.mjs'
+import { freePort, startRedis } from '../../../scripts/redis-server.mjs'
 
-/** @typedef {import('./redis-server.mjs').RedisServer} RedisServer */
+/** @typedef {import('../../../scripts/redis-server.mjs').RedisServer} RedisServer */
 
 /**
  * @typedef {object} ReplicaSetOptions
@@ -19,7 +19,7 @@ import { freePort, startRedis } from './redis-server.mjs'
  * @property {string} [password] of primary and replicas
  * @property {string} [sentinelPassword] of the sentinels
  * @property {readonly string[]} [args] settings of primary and replicas
- * @property {import('./find-redis.mjs').FoundServer} [redis] the program; default: what `findRedisServer()` finds
+ * @property {import('../../../scripts/find-redis.mjs').FoundServer} [redis] the program; default: what `findRedisServer()` finds
  */
 
 const HOST = '127.0.0.1'
