@@ -3,7 +3,6 @@
 import { inspect } from 'node:util'
 import { afterEach, expect, onTestFinished } from 'vitest'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
-import { expectWithin } from '../file/locks.js'
 import { Tail } from '../file/tail.js'
 import { checkIntervals, type HistoryReport } from '../histories/history.js'
 import { errorOf } from '../locksmiths.js'
@@ -11,13 +10,10 @@ import { MODE } from '../mode.mjs'
 import { cycle, tempFile } from '../processes/contention.js'
 import { type CycleReport, type LockWorker, spawnLockWorker } from '../processes/lock-worker.js'
 import { withStandstill } from '../processes/standstill.js'
+import { settles } from '../util/settles.js'
 import { until } from '../util/until.js'
 import { PASSWORD } from './postgres-server.js'
 
-/** Whoever is next has the lock within this time when it is released, on a server that answers. */
-export const HAND_OFF_MS = 1_000
-/** Who can't have locks at all is told within this time, however long it would wait for one. */
-const REFUSED_MS = 5_000
 const NS_PER_MS = 1e6
 
 /** Lets the tests of a file or suite make locksmiths, which are closed after each test. */
@@ -41,9 +37,9 @@ export function spawnCrew(url: string, count: number, options: LocksmithOptions 
   return Promise.all(Array.from({ length: count }, () => spawnLockWorker({ locksmith: { url, ...options } })))
 }
 
-/** Asserts that this is refused soon, for a reason that the message names, with what to do about it; and that the password is nowhere in the error. */
+/** Asserts that this is refused instead of waiting, for a reason that the message names, with what to do about it; and that the password is nowhere in the error. */
 export async function expectRefusal(work: () => Promise<unknown>, ...words: readonly RegExp[]): Promise<void> {
-  const error = await expectWithin(REFUSED_MS, () => errorOf(Promise.resolve().then(work)))
+  const error = await settles(errorOf(Promise.resolve().then(work)))
   expect(['LOCK_UNAVAILABLE', 'LOCK_OPTION'], inspect(error)).toContain(error.code)
   for (const word of words) expect(error.message).toMatch(word)
   expectNoSecret(error)
