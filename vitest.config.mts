@@ -22,12 +22,15 @@ function project(name: string, folders: string, options: object = {}) {
   }
 }
 
+/** Many tests provoke the library's warnings, and observe them as events. Printed, they would bury the summary. */
+const QUIET = { execArgv: ['--disable-warning=HalocksmithWarning'] }
+
 export default defineConfig({
   test: {
     projects: [
       // Starting a process takes longer than most files of unit tests, so they share processes.
-      project('unit', 'unit', { isolate: false, setupFiles: './test/support/reset-modules.ts' }),
-      project('integration', '{conformance,integration}'),
+      project('unit', 'unit', { ...QUIET, isolate: false, setupFiles: './test/support/reset-modules.ts' }),
+      project('integration', '{conformance,integration}', QUIET),
       project('tidy', 'tidy'),
       project('ci', 'ci'),
       project('matrix', 'matrix'),

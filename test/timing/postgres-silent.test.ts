@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { expectWithin } from '../support/file/locks.js'
 import { errorOf } from '../support/locksmiths.js'
 import { usePostgres } from '../support/servers/postgres.js'
 import { useLocksInPostgres } from '../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../support/servers/postgres-proxy.js'
+import { expectWithin } from './expect-within.js'
 
 /** The time limits for requests to PostgreSQL, in real time. */
 

@@ -2,11 +2,11 @@ import { once } from 'node:events'
 import { expect, test } from 'vitest'
 import { startRedis } from '../../scripts/redis-server.mjs'
 import { createLocksmith } from '../../src/index.js'
-import { expectWithin } from '../support/file/locks.js'
 import { errorOf, useLocksmiths } from '../support/locksmiths.js'
 import { Leaders } from '../support/processes/leaders.js'
 import { useWorkers } from '../support/processes/processes.js'
 import { useRedis } from '../support/servers/redis.js'
+import { expectWithin } from './expect-within.js'
 
 /** What depends on the clocks of a process and of a Redis server running side by side. */
 
