@@ -1,4 +1,5 @@
 import { defineConfig } from 'vitest/config'
+import { requireAsImport } from '../../scripts/require-as-import.mjs'
 
 const MATRIX = 'test/package/*.matrix.test.ts'
 
@@ -7,6 +8,7 @@ const MATRIX = 'test/package/*.matrix.test.ts'
  * run only with `--mode matrix`.
  */
 export default defineConfig(({ mode }) => ({
+  plugins: [requireAsImport],
   test: {
     include: [mode === 'matrix' ? MATRIX : 'test/package/*.test.ts'],
     exclude: mode === 'matrix' ? [] : [MATRIX],
