@@ -3,25 +3,39 @@
  * Does the same thing thousands of times and tells what has grown. Run with --expose-gc; SCENARIO names the thing. The first rounds are
  * not counted: code is compiled in them, and buffers find their size.
  */
-const path = require('node:path')
+const inspector = require('node:inspector')
 const halocksmith = require('halocksmith')
 
-// Private, but what is left behind shows here first: a locksmith hides what it is made of, so that this is seen while it is made.
-const parts = require(path.join(path.dirname(require.resolve('halocksmith')), 'locksmith', 'claims.js'))
-/** @type {any[]} */
-const made = []
-parts.Claims = class extends parts.Claims {
-  constructor(/** @type {any[]} */ ...args) {
-    super(...args)
-    made.push(this)
+/**
+ * The private `#claims` of a locksmith, where whatever is left behind shows first. Only the inspector can read a private field.
+ *
+ * @param {object} locksmith
+ * @returns {any}
+ */
+function claimsOf(locksmith) {
+  const session = new inspector.Session()
+  session.connect()
+  /** A session on its own thread answers synchronously. @type {(method: string, params: object) => any} */
+  const post = (method, params) => {
+    let answer
+    session.post(method, params, (error, result) => (answer = error ?? result))
+    return answer
   }
+  const inspected = { locksmith, claims: undefined }
+  Object.assign(globalThis, { inspected })
+  const { objectId } = post('Runtime.evaluate', { expression: 'inspected.locksmith' }).result
+  const { privateProperties } = post('Runtime.getProperties', { objectId, ownProperties: true })
+  const { value } = privateProperties.find((/** @type {{ name: string }} */ { name }) => name === '#claims')
+  post('Runtime.callFunctionOn', { objectId: value.objectId, functionDeclaration: 'function () { inspected.claims = this }' })
+  session.disconnect()
+  return inspected.claims
 }
 
 const { REDIS_URL: url = '', SCENARIO: scenario = '' } = process.env
 const locksmith = halocksmith.createLocksmith({ url })
 const holder = halocksmith.createLocksmith({ url })
 
-const [{ room, keeper, holding }] = made
+const { room, keeper, holding } = claimsOf(locksmith)
 
 const UNCOUNTED = 2_000
 
