@@ -27,8 +27,6 @@ describe('a server', () => {
     const { server } = postgres
     const replica = await server.replica({ synchronous })
     onTestFinished(() => replica.dispose())
-    // Commits wait for the replica only after the checkpointer has read the new setting, which it does before a checkpoint.
-    await server.query('CHECKPOINT')
     const database = await postgres.database()
     if (synchronous) await database.query('CREATE TABLE t AS SELECT 1 AS x')
     await expect(replica.query('CREATE TABLE u ()')).rejects.toThrow('read-only')

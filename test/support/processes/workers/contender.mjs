@@ -235,8 +235,13 @@ onMessage(async ({ type, id, accepted, waitMs, file }) => {
     stopping.abort()
     await takeAll(waitMs)
     await contending
+    let stage = 'locksmith.close()'
+    // Only fires if the process does not exit, and then says why.
+    setTimeout(() => console.error(`still running after ${stage}: ${process.getActiveResourcesInfo()}`), 20_000).unref()
     await locksmith.close()
+    stage = 'closing the client'
     await closeClient()
+    stage = 'everything was closed'
     witness.close()
     leave()
   }

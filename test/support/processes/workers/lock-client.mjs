@@ -18,5 +18,15 @@ export async function lockClient({ client: how }) {
   client.on('error', () => {})
   if (isClass) await new Promise((resolve) => client.once('ready', resolve))
   else await client.connect()
-  return { client, closeClient: async () => void (await (isClass ? client.disconnect() : client.destroy())) }
+  return { client, closeClient: async () => void (await (isClass ? client.disconnect() : destroy(client))) }
+}
+
+/**
+ * A node-redis cluster that is destroyed while it reads the map of slots connects to the nodes afterwards, and keeps the process alive.
+ *
+ * @param {any} client
+ */
+function destroy(client) {
+  client.destroy()
+  for (const event of ['node-ready', 'node-error']) client.on(event, () => setImmediate(() => client.destroy()))
 }
