@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { safetyMarginMs } from '../../../src/util/validity.js'
-import { abortedBefore, endOf, useLabs, VIAS } from '../../support/faults/lab.js'
-import { BLACK_HOLE, CUT, KILLED, PAUSED } from '../../support/faults/outages.js'
-import { settles } from '../../support/util/settles.js'
+import { safetyMarginMs } from '../../src/util/validity.js'
+import { abortedBefore, endOf, useLabs, VIAS } from '../support/faults/lab.js'
+import { BLACK_HOLE, CUT, KILLED, PAUSED } from '../support/faults/outages.js'
+import { settles } from '../support/util/settles.js'
 
 /** C3, S1: the server goes away while a lock is held. The lock is unknown, then lost at its deadline, or held again. */
 
