@@ -7,7 +7,7 @@ import { redisStoreSuite } from '../../conformance/redis-store-suite.js'
 import { TestRedis } from '../../support/servers/redis.js'
 
 /**
- * The conformance suite against one mutant after the other, all in this process: a test is a mutant, and notes by which case it was noticed.
+ * The conformance suite against several mutants at a time, all in this process: a test is a mutant, and notes by which case it was noticed.
  * Each has a server of its own.
  */
 
@@ -41,7 +41,7 @@ const { original, mutants }: { original: Scripts; mutants: { id: string; scripts
 )
 
 // Each case has a bound of its own.
-test.for(mutants.map(({ id, scripts }) => [id, scripts] as const))('%s', { timeout: 600_000 }, async ([, scripts], { task }) => {
+test.concurrent.for(mutants.map(({ id, scripts }) => [id, scripts] as const))('%s', { timeout: 600_000 }, async ([, scripts], { task }) => {
   const redis = new TestRedis()
   redis.server = await startRedis({ redis: inject('redisProgram') as FoundServer })
   try {

@@ -43,6 +43,8 @@ export async function openTests(original) {
       // What fails once may have been the machine's doing; a mutant's is there again.
       retry: 1,
       maxWorkers: 1,
+      // A case that a mutant breaks mostly waits for a timeout.
+      maxConcurrency: 6,
       reporters: [{ onTestCaseResult: (one) => onResult(one) }],
     },
     { plugins: [requireAsImport, { name: 'other scripts', enforce: 'pre', load: (id) => (id === MODULE ? SUBSTITUTE : undefined) }] },
