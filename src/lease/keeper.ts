@@ -157,7 +157,11 @@ export class Keeper {
     const lease = this.byId.get(id)
     if (lease === undefined) this.early.set(id, true)
     else if (lease.renewing !== undefined) lease.hinted = true
-    else void this.renew(lease, lease.state === 'unknown' ? lease.renewalTtlMs() : 1)
+    else this.verifyNow(lease)
+  }
+
+  private verifyNow(lease: Lease): void {
+    void this.renew(lease, lease.state === 'unknown' ? lease.renewalTtlMs() : 1)
   }
 
   /** A renewal has succeeded. */
@@ -248,7 +252,7 @@ export class Keeper {
       lease.renewing = undefined
       if (!lease.hinted) return
       lease.hinted = false
-      void this.renew(lease, 1)
+      this.verifyNow(lease)
     })
     return lease.renewing
   }
