@@ -11,7 +11,9 @@ import { useRedis } from '../../support/servers/redis.js'
 import { tlsFile } from '../../support/servers/tls.js'
 import { until } from '../../support/util/until.js'
 
-/** Where the nodes of a Cluster say that they are: at addresses that their certificates do not have, at no address, or nowhere yet. */
+/**
+ * Endpoints announced by Cluster nodes: an address that is not in the certificate, an unknown endpoint, or a hostname that is not set yet.
+ */
 
 const clients: RedisClient[] = []
 afterEach(async () => {
@@ -25,10 +27,10 @@ function open(host: string, port: number, socket: NodeRedisSocketOptions = {}): 
   return client
 }
 
-describe('over TLS, with a certificate for the name and nodes that are announced by IP address', async () => {
+describe('over TLS, with a certificate for the hostname and nodes that announce IP addresses', async () => {
   const ca = readFileSync(tlsFile('authority.pem'), 'utf8')
   const port = await freePort()
-  const files = [
+  const tlsArgs = [
     '--tls-cert-file',
     tlsFile('named.pem'),
     '--tls-key-file',
@@ -36,32 +38,32 @@ describe('over TLS, with a certificate for the name and nodes that are announced
     '--tls-ca-cert-file',
     tlsFile('authority.pem'),
   ]
-  // Without it the nodes' own port is the one above by 10,000, which somebody may have.
+  // By default the cluster bus uses the port plus 10,000, which may be in use.
   const busPort = `${await freePort()}`
   const cluster = ['--cluster-enabled', 'yes', '--cluster-port', busPort, '--tls-cluster', 'yes', '--cluster-announce-ip', '127.0.0.1']
-  const redis = useRedis({ args: ['--tls-port', `${port}`, '--tls-auth-clients', 'no', ...files, ...cluster], shared: true })
+  const redis = useRedis({ args: ['--tls-port', `${port}`, '--tls-auth-clients', 'no', ...tlsArgs, ...cluster], shared: true })
   beforeAll(async () => {
     await redis.command('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383)
     await until(async () => String(await redis.command('CLUSTER', 'INFO')).includes('cluster_state:ok'))
   })
 
-  test('the name that was given is what counts', async () => {
+  test('verifies the certificate against the configured hostname', async () => {
     const client = open('localhost', port, { tls: true, ca })
     await until(() => client.isUp)
     expect(await client.command(['SET', 'a', '1'], 'a')).toBe('OK')
   })
 
   test.each([
-    ['without a name', '127.0.0.1', {}],
-    ['with another name that the caller insists on', 'localhost', { servername: 'redis.example.com' }],
-  ])('%s it is refused', async (_, host, options) => {
+    ['no hostname is configured', '127.0.0.1', {}],
+    ['the caller sets a different servername', 'localhost', { servername: 'redis.example.com' }],
+  ])('rejects the certificate when %s', async (_, host, options) => {
     const client = open(host, port, { tls: true, ca, ...options })
     await until(() => client.problem?.message.includes('altnames'), { what: 'the certificate does not match' })
     expect(client.isUp).toBe(false)
   })
 })
 
-test('at an address, a certificate may be for that, or for any of the hosts that were named', () => {
+test('accepts a certificate for the announced IP address or for any configured hostname', () => {
   const certificate = (subjectaltname: string) => ({ subject: { CN: 'redis' }, subjectaltname }) as never
   const socket = socketTo('10.0.0.7', 6379, { tls: true }, ['a.redis.test', '10.0.0.1', 'b.redis.test'])
   const check = socket.checkServerIdentity as (host: string, certificate: never) => Error | undefined
@@ -74,37 +76,37 @@ test('at an address, a certificate may be for that, or for any of the hosts that
   expect(socketTo('10.0.0.7', 1, {}, ['a.redis.test'])).toEqual({ host: '10.0.0.7', port: 1 })
 })
 
-describe('as the servers are told to name themselves', () => {
+describe('cluster-preferred-endpoint-type', () => {
   const cluster = useCluster({ replicas: 0, nodeTimeoutMs: 60_000 })
-  const set = (...setting: string[]) => Promise.all(cluster.servers.nodes.map((node) => node.command('CONFIG', 'SET', ...setting)))
-  const seed = () => cluster.seeds[0]?.port as number
+  const setConfig = (...setting: string[]) => Promise.all(cluster.servers.nodes.map((node) => node.command('CONFIG', 'SET', ...setting)))
+  const seedPort = () => cluster.seeds[0]?.port as number
   const keys = Array.from({ length: 30 }, (_, i) => `key${i}`)
   const setAll = (client: RedisClient) => Promise.all(keys.map((key) => client.command(['SET', key, 'x'], key)))
 
   afterEach(async () => {
-    await set('cluster-preferred-endpoint-type', 'ip')
-    await set('cluster-announce-hostname', '')
+    await setConfig('cluster-preferred-endpoint-type', 'ip')
+    await setConfig('cluster-announce-hostname', '')
   })
 
-  test('not at all: at the host that answered', async () => {
-    await set('cluster-preferred-endpoint-type', 'unknown-endpoint')
-    const client = open('localhost', seed())
+  test('unknown-endpoint: connects to the host that sent the reply', async () => {
+    await setConfig('cluster-preferred-endpoint-type', 'unknown-endpoint')
+    const client = open('localhost', seedPort())
     await until(() => client.isUp)
     expect(new Set(await setAll(client))).toEqual(new Set(['OK']))
   })
 
-  test('by a name that they do not have yet: they are asked until they have', async () => {
-    await set('cluster-preferred-endpoint-type', 'hostname')
-    const client = open('127.0.0.1', seed())
+  test('hostname: keeps polling until the nodes announce a hostname', async () => {
+    await setConfig('cluster-preferred-endpoint-type', 'hostname')
+    const client = open('127.0.0.1', seedPort())
     await until(async () => (await client.command(['SET', 'a', '1'], 'a').catch((error) => error.message)) !== undefined)
     expect(client.isUp).toBe(false)
-    await set('cluster-announce-hostname', 'localhost')
+    await setConfig('cluster-announce-hostname', 'localhost')
     await until(() => client.isUp)
     await until(async () => (await setAll(client).catch(() => [])).length === keys.length)
   })
 })
 
-test('CLUSTER SLOTS: no host is the one that answered, and ? is nobody yet', () => {
+test('CLUSTER SLOTS: an empty host means the replying host, and ? means that the owner is not known yet', () => {
   const range = (from: number, to: number, host: unknown) => [from, to, [host, 7000, 'id']]
   const owners = ownersIn([range(0, 1, null), range(2, 2, ''), range(3, 3, '?'), range(4, 16_383, '10.0.0.7')], 'seed')
   expect(owners?.slice(0, 5)).toEqual(['seed:7000', 'seed:7000', 'seed:7000', undefined, '10.0.0.7:7000'])

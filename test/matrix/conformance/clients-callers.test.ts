@@ -8,39 +8,39 @@ import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 import { ONE_PER_ADAPTER, representsAdapter } from '../adapters.js'
 
-/** What callers do to, and set on, the clients that they hand over. */
+/** External clients: how the adapters handle the options that callers set and the methods that they call. */
 
 const redis = useRedis()
 const require = createRequire(import.meta.url)
 const cleanups: (() => unknown)[] = []
-/** More than the system keeps for a connection, and many times what the server lets a subscriber fall behind. */
-const LARGE = 20_000_000
+/** Larger than a socket's kernel buffers, and many times the server's output buffer limit for subscribers. */
+const LARGE_VALUE_BYTES = 20_000_000
 
 afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup()
 })
 
-const recorder = () => {
-  const heard: string[] = []
-  return { heard, message: (payload: string) => void heard.push(payload), restored: () => void heard.push('restored') }
+const createRecorder = () => {
+  const received: string[] = []
+  return { received, message: (payload: string) => void received.push(payload), restored: () => void received.push('restored') }
 }
 
-async function microtasks(turns: number): Promise<void> {
-  for (let turn = 0; turn < turns; turn++) await null
+async function microtasks(ticks: number): Promise<void> {
+  for (let tick = 0; tick < ticks; tick++) await null
 }
 
-function port(raw: Raw, end: () => unknown): RedisClient {
+function adapt(raw: Raw, disconnect: () => unknown): RedisClient {
   const client = toRedisClient(raw)
-  cleanups.push(end, () => client.close())
+  cleanups.push(disconnect, () => client.close())
   return client
 }
 
-async function nodeRedisPort(module: string, options: object = {}): Promise<{ raw: Raw; client: RedisClient }> {
+async function adaptNodeRedis(module: string, options: object = {}): Promise<{ raw: Raw; client: RedisClient }> {
   const raw = await nodeRedis(module, { socket: { host: '127.0.0.1', port: redis.port }, ...options })
-  return { raw, client: port(raw, () => raw.isOpen && raw.disconnect()) }
+  return { raw, client: adapt(raw, () => raw.isOpen && raw.disconnect()) }
 }
 
-async function start(options: StartOptions): Promise<RedisServer> {
+async function startServer(options: StartOptions): Promise<RedisServer> {
   const redisProgram = inject('redisProgram')
   const server = await startRedis({ ...options, redis: redisProgram.path === null ? undefined : redisProgram })
   cleanups.push(() => server.stop())
@@ -55,7 +55,7 @@ function ioredis(module: string, options: object): Raw {
   return raw
 }
 
-describe('node-redis, with replies of other types than text', () => {
+describe('node-redis with a type mapping for replies', () => {
   const { RESP_TYPES } = require('redis-6')
   const typeMapping = { [RESP_TYPES.BLOB_STRING]: Buffer, [RESP_TYPES.SIMPLE_STRING]: Buffer, [RESP_TYPES.NUMBER]: String }
 
@@ -67,114 +67,114 @@ describe('node-redis, with replies of other types than text', () => {
   ] as const)('%s %o', async (module, options) => {
     const raw = await nodeRedis(module, { socket: { port: redis.port }, commandOptions: { typeMapping }, ...options })
     cleanups.push(() => raw.disconnect())
-    for (const seen of [raw, raw.withTypeMapping(typeMapping)]) {
-      const client = port(seen, () => {})
-      const listener = recorder()
+    for (const variant of [raw, raw.withTypeMapping(typeMapping)]) {
+      const client = adapt(variant, () => {})
+      const listener = createRecorder()
       await client.subscribe('c', listener)
       expect(await client.command(['EVAL', "return {1, 'two', redis.status_reply('OK')}", '0'])).toEqual([1, 'two', 'OK'])
       await redis.command('PUBLISH', 'c', 'text')
-      await until(() => listener.heard[0] === 'text')
+      await until(() => listener.received[0] === 'text')
     }
     expect(Buffer.isBuffer(await raw.sendCommand(['ECHO', 'x']))).toBe(true)
   })
 
-  test('an AbortSignal that the caller set for all commands has no say', async () => {
-    const { raw } = await nodeRedisPort('redis-6')
-    const client = port(raw.withAbortSignal(AbortSignal.abort()), () => {})
+  test('ignores an AbortSignal that the caller set for all commands', async () => {
+    const { raw } = await adaptNodeRedis('redis-6')
+    const client = adapt(raw.withAbortSignal(AbortSignal.abort()), () => {})
     expect(await client.command(['PING'])).toBe('PONG')
   })
 })
 
-test.each(['redis-4', 'redis-5', 'redis-6'])('%s closed by its owner says so', async (module) => {
-  for (const end of ['quit', 'disconnect']) {
-    const { raw, client } = await nodeRedisPort(module)
-    await client.subscribe('c', recorder())
-    const downs: ClientError[] = []
-    client.watch({ up: () => {}, down: (error) => downs.push(error as ClientError) })
-    await raw[end]()
-    await until(() => downs.length > 0)
-    expect(downs.at(-1)).toMatchObject({ code: 'CLOSED', message: 'the client was closed by its owner' })
+test.each(['redis-4', 'redis-5', 'redis-6'])('%s reports CLOSED after its owner closes it', async (module) => {
+  for (const method of ['quit', 'disconnect']) {
+    const { raw, client } = await adaptNodeRedis(module)
+    await client.subscribe('c', createRecorder())
+    const downErrors: ClientError[] = []
+    client.watch({ up: () => {}, down: (error) => downErrors.push(error as ClientError) })
+    await raw[method]()
+    await until(() => downErrors.length > 0)
+    expect(downErrors.at(-1)).toMatchObject({ code: 'CLOSED', message: 'the client was closed by its owner' })
     expect(client.isUp).toBe(false)
     await expect(client.command(['PING'])).rejects.toMatchObject({ code: 'CLOSED' })
   }
 })
 
-test.each(['ioredis-5', 'ioredis-6', 'iovalkey'])('%s closed by its owner says so', async (module) => {
-  for (const end of ['quit', 'disconnect']) {
+test.each(['ioredis-5', 'ioredis-6', 'iovalkey'])('%s reports CLOSED after its owner closes it', async (module) => {
+  for (const method of ['quit', 'disconnect']) {
     const raw = ioredis(module, {})
     await new Promise((resolve) => raw.once('ready', resolve))
-    const client = port(raw, () => {})
-    const downs: ClientError[] = []
-    client.watch({ up: () => {}, down: (error) => downs.push(error as ClientError) })
-    await raw[end]()
-    await until(() => downs.some((error) => error.code === 'CLOSED'))
+    const client = adapt(raw, () => {})
+    const downErrors: ClientError[] = []
+    client.watch({ up: () => {}, down: (error) => downErrors.push(error as ClientError) })
+    await raw[method]()
+    await until(() => downErrors.some((error) => error.code === 'CLOSED'))
     await expect(client.command(['PING'])).rejects.toMatchObject({ code: 'CLOSED', message: 'the client was closed by its owner' })
   }
 })
 
-describe.each(['redis-4', 'redis-5', 'redis-6'])('the listeners of the owner of %s', (module) => {
-  const make = (): Raw => require(module).createClient({ socket: { port: redis.port, reconnectStrategy: 20 } })
+describe.each(['redis-4', 'redis-5', 'redis-6'])('the owner’s event listeners on %s', (module) => {
+  const createRaw = (): Raw => require(module).createClient({ socket: { port: redis.port, reconnectStrategy: 20 } })
 
-  test.each(['before', 'after'])('that were added %s we used the client hear what happens then', async (when) => {
-    const raw = make()
-    const heard: string[] = []
+  test.each(['before', 'after'])('receive later events if they were added %s the adapter used the client', async (when) => {
+    const raw = createRaw()
+    const received: string[] = []
     if (when === 'after') await toRedisClient(raw).close()
-    raw.on('ready', () => heard.push('ready'))
-    raw.on('error', () => heard.push('error'))
+    raw.on('ready', () => received.push('ready'))
+    raw.on('error', () => received.push('error'))
     if (when === 'before') await toRedisClient(raw).close()
     await raw.connect()
     cleanups.push(() => raw.disconnect())
     await redis.killClients()
-    await until(() => heard.length === 3)
-    expect(heard).toEqual(['ready', 'error', 'ready'])
+    await until(() => received.length === 3)
+    expect(received).toEqual(['ready', 'error', 'ready'])
   })
 
-  test('may have deafened what the owner holds, and the port hears all the same', async () => {
-    const raw = make()
+  test('do not keep events from the adapter, even if they stop the owner’s object from receiving events', async () => {
+    const raw = createRaw()
     raw.once('ready', () => {})
     await raw.connect()
-    const client = port(raw, () => raw.disconnect())
-    const heard: string[] = []
-    client.watch({ up: () => heard.push('up'), down: () => heard.push('down') })
+    const client = adapt(raw, () => raw.disconnect())
+    const received: string[] = []
+    client.watch({ up: () => received.push('up'), down: () => received.push('down') })
     await redis.killClients()
-    await until(() => heard.length === 2)
-    expect(heard).toEqual(['down', 'up'])
+    await until(() => received.length === 2)
+    expect(received).toEqual(['down', 'up'])
   })
 })
 
-test('connect() tells of a client that its owner closed', async () => {
+test('connect() reports CLOSED for a client that its owner has closed', async () => {
   for (const module of ['ioredis-6', 'redis-6', 'redis-4']) {
     const raw = module === 'ioredis-6' ? ioredis(module, {}) : await nodeRedis(module, { socket: { port: redis.port } })
-    const client = port(raw, () => {})
+    const client = adapt(raw, () => {})
     await until(() => client.isUp)
     await raw.quit()
     await until(() => !client.isUp && (raw.status ?? 'end') === 'end')
-    const downs: ClientError[] = []
-    client.watch({ up: () => {}, down: (error) => downs.push(error as ClientError) })
+    const downErrors: ClientError[] = []
+    client.watch({ up: () => {}, down: (error) => downErrors.push(error as ClientError) })
     client.connect()
-    expect(downs).toMatchObject([{ code: 'CLOSED' }])
+    expect(downErrors).toMatchObject([{ code: 'CLOSED' }])
   }
 })
 
-test('a client that is connected only after it was handed over', async () => {
+test('supports a client that connects after it was passed in', async () => {
   for (const module of ['redis-4', 'redis-5', 'redis-6']) {
     const raw = require(module).createClient({ socket: { port: redis.port } })
     raw.on('error', () => {})
-    const client = port(raw, () => raw.disconnect())
-    const ups: boolean[] = []
-    client.watch({ up: () => ups.push(client.isUp), down: () => {} })
+    const client = adapt(raw, () => raw.disconnect())
+    const upStates: boolean[] = []
+    client.watch({ up: () => upStates.push(client.isUp), down: () => {} })
     const connecting = raw.connect()
     expect(client.isUp).toBe(false)
     await expect(client.command(['PING'])).rejects.toMatchObject({ code: 'CONNECTION' })
     await connecting
-    expect(ups).toEqual([true])
+    expect(upStates).toEqual([true])
     expect(await client.command(['PING'])).toBe('PONG')
   }
 })
 
-test.each(['ioredis-5', 'ioredis-6', 'iovalkey'])('%s made with lazyConnect connects when a lock is asked for', async (module) => {
+test.each(['ioredis-5', 'ioredis-6', 'iovalkey'])('%s with lazyConnect connects on the first lock request', async (module) => {
   const raw = ioredis(module, { lazyConnect: true })
-  const client = port(raw, () => {})
+  const client = adapt(raw, () => {})
   await new Promise((resolve) => setImmediate(resolve))
   expect(raw.status).toBe('wait')
   client.connect()
@@ -182,90 +182,92 @@ test.each(['ioredis-5', 'ioredis-6', 'iovalkey'])('%s made with lazyConnect conn
   expect(await client.command(['PING'])).toBe('PONG')
 })
 
-describe('a message connection of our own', () => {
+describe('the dedicated subscriber connection', () => {
   test.each([
     ['redis-4', {}],
     ['redis-5', {}],
     ['redis-5', { RESP: 3 }],
     ['redis-6', { RESP: 2 }],
     ['redis-6', {}],
-  ] as const)('%s %o: one for all channels', async (module, options) => {
-    const { client } = await nodeRedisPort(module, options)
+  ] as const)('%s %o: is shared by all channels', async (module, options) => {
+    const { client } = await adaptNodeRedis(module, options)
     expect(await redis.clientList()).toHaveLength(1)
-    await Promise.all([client.subscribe('c', recorder()), client.subscribe('d', recorder())])
+    await Promise.all([client.subscribe('c', createRecorder()), client.subscribe('d', createRecorder())])
     expect((await redis.clientList()).map(({ sub }) => sub)).toEqual([0, 2])
     await client.close()
     await until(async () => (await redis.clientList()).length === 1)
   })
 
-  test.each(['ioredis-5', 'ioredis-6', 'iovalkey'])('%s, without its ways of sending again', async (module) => {
+  test.each(['ioredis-5', 'ioredis-6', 'iovalkey'])('%s: works without the library’s resend options', async (module) => {
     const raw = ioredis(module, { commandTimeout: 5_000, keyPrefix: 'app:', enableAutoPipelining: true })
     await new Promise((resolve) => raw.once('ready', resolve))
-    const client = port(raw, () => {})
-    const listener = recorder()
+    const client = adapt(raw, () => {})
+    const listener = createRecorder()
     await client.subscribe('c', listener)
     expect(await redis.clientList()).toHaveLength(2)
     await redis.command('PUBLISH', 'c', 'x')
-    await until(() => listener.heard[0] === 'x')
+    await until(() => listener.received[0] === 'x')
   })
 
-  test('lost alone, it comes back while commands go on', async () => {
+  test('reconnects when only it is lost, without interrupting commands', async () => {
     for (const [module, options] of [
       ['redis-6', { RESP: 2 }],
       ['redis-4', {}],
     ] as const) {
-      const { client } = await nodeRedisPort(module, options)
-      const listener = recorder()
+      const { client } = await adaptNodeRedis(module, options)
+      const listener = createRecorder()
       await client.subscribe('c', listener)
       await redis.command('CLIENT', 'KILL', 'TYPE', 'pubsub')
       expect(await client.command(['PING'])).toBe('PONG')
-      await until(() => listener.heard.includes('restored'))
+      await until(() => listener.received.includes('restored'))
     }
   })
 })
 
-test('a message connection that gets no answer is given up', async () => {
-  const server = await start({})
+test('a subscriber connection times out when the server does not respond', async () => {
+  const server = await startServer({})
   const names = ['redis 4', 'redis 5', 'ioredis 6', 'ioredis 5', 'iovalkey', 'redis 3', 'redis 2']
-  const made = await Promise.all(names.map((name) => byName(LIBRARIES, name).connect(server.port)))
-  for (const { client, dispose } of made) cleanups.push(dispose, () => client.close())
-  // Each asks at its first subscription what its connection speaks, and now there is an answer.
-  await Promise.all(made.map(({ client }) => client.subscribe('c', recorder())))
+  const connections = await Promise.all(names.map((name) => byName(LIBRARIES, name).connect(server.port)))
+  for (const { client, dispose } of connections) cleanups.push(dispose, () => client.close())
+  // Each adapter detects its connection's protocol on the first subscription, so subscribe while the server still responds.
+  await Promise.all(connections.map(({ client }) => client.subscribe('c', createRecorder())))
   await server.pause()
-  for (const { client } of made) client.reconnect()
+  for (const { client } of connections) client.reconnect()
   await new Promise((resolve) => setTimeout(resolve, 100))
-  const errors = await Promise.all(made.map(({ client }) => client.subscribe('d', recorder()).catch((error: ClientError) => error)))
+  const errors = await Promise.all(
+    connections.map(({ client }) => client.subscribe('d', createRecorder()).catch((error: ClientError) => error)),
+  )
   for (const error of errors) {
     expect(error).toMatchObject({ code: 'CONNECTION', message: expect.stringContaining('no connection within 5000 ms') })
   }
   server.resume()
   await until(async () => {
-    const ends = await Promise.all(made.map(({ client }) => client.subscribe('d', recorder()).catch(() => undefined)))
-    return ends.every(Boolean)
+    const unsubscribes = await Promise.all(connections.map(({ client }) => client.subscribe('d', createRecorder()).catch(() => undefined)))
+    return unsubscribes.every(Boolean)
   })
   expect(await server.command('PUBSUB', 'NUMSUB', 'c', 'd')).toEqual(['c', names.length, 'd', names.length])
 })
 
-// A GLIDE client keeps its connection for three seconds after it was closed; glide.test.ts has this for it.
-test.each(LIBRARIES.filter((one) => !one.skip && !one.silent && (one.of === undefined || representsAdapter(one))))(
-  '$name closed while it subscribes leaves no connection behind',
+// A GLIDE client keeps its connection for three seconds after close(), so glide.test.ts covers it separately.
+test.each(LIBRARIES.filter((library) => !library.skip && !library.silent && (library.of === undefined || representsAdapter(library))))(
+  '$name leaks no connection when it is closed while subscribing',
   async ({ connect }) => {
-    const { client: warm, dispose: end } = await connect(redis.port)
+    const { client: warm, dispose: disposeWarm } = await connect(redis.port)
     await until(() => warm.isUp)
-    await warm.subscribe('c', recorder())
+    await warm.subscribe('c', createRecorder())
     await warm.close()
-    await end()
-    for (const turns of [0, 1, 2, 3, 5, 8]) await closedAfter(() => microtasks(turns))
-    for (const delayMs of [0, 1, 2, 3, 5]) await closedAfter(() => new Promise((resolve) => setTimeout(resolve, delayMs)))
+    await disposeWarm()
+    for (const ticks of [0, 1, 2, 3, 5, 8]) await closeAfter(() => microtasks(ticks))
+    for (const delayMs of [0, 1, 2, 3, 5]) await closeAfter(() => new Promise((resolve) => setTimeout(resolve, delayMs)))
 
-    async function closedAfter(pause: () => Promise<unknown>): Promise<void> {
+    async function closeAfter(pause: () => Promise<unknown>): Promise<void> {
       const { client, ownerPing, dispose } = await connect(redis.port)
       await until(() => client.isUp)
-      const outcome = client.subscribe('c', recorder()).catch((error: ClientError) => error)
+      const subscribing = client.subscribe('c', createRecorder()).catch((error: ClientError) => error)
       await pause()
       await client.close()
-      await outcome
-      await until(async () => (await redis.clientList()).length === (ownerPing ? 1 : 0), { what: 'no connection of ours is left' })
+      await subscribing
+      await until(async () => (await redis.clientList()).length === (ownerPing ? 1 : 0), { what: 'the adapter’s connections are closed' })
       expect(await redis.command('PUBSUB', 'CHANNELS')).toEqual([])
       await dispose()
       await until(async () => (await redis.clientList()).length === 0)
@@ -273,44 +275,44 @@ test.each(LIBRARIES.filter((one) => !one.skip && !one.silent && (one.of === unde
   },
 )
 
-describe('whoever hears messages leaves the caller’s connection as it was', () => {
+describe('subscribing does not affect the caller’s connection', () => {
   const server = useRedis({ args: ['--client-output-buffer-limit', 'pubsub 1mb 0 0'] })
-  const THEIRS = [...ONE_PER_ADAPTER, byName(LIBRARIES, 'redis 5, RESP3')]
+  const EXTERNAL_LIBRARIES = [...ONE_PER_ADAPTER, byName(LIBRARIES, 'redis 5, RESP3')]
 
-  test.each(THEIRS)('$name: large values can be read', async ({ connect }) => {
-    await server.command('SET', 'large', 'x'.repeat(LARGE))
+  test.each(EXTERNAL_LIBRARIES)('$name: large values can be read', async ({ connect }) => {
+    await server.command('SET', 'large', 'x'.repeat(LARGE_VALUE_BYTES))
     const { client, dispose } = await connect(server.port)
     cleanups.push(dispose, () => client.close())
-    await client.subscribe('c', recorder())
-    expect(await client.command(['GET', 'large'])).toHaveLength(LARGE)
+    await client.subscribe('c', createRecorder())
+    expect(await client.command(['GET', 'large'])).toHaveLength(LARGE_VALUE_BYTES)
   })
 })
 
 describe.each(LIBRARIES.filter(({ skip }) => skip === undefined))('$name', ({ connect, silent, wake }) => {
-  test('survives a restart of the server, with its subscriptions', async () => {
-    const server = await start({})
+  test('reconnects and resubscribes after a server restart', async () => {
+    const server = await startServer({})
     const { client, dispose } = await connect(server.port)
     cleanups.push(dispose, () => client.close())
     await until(() => client.isUp)
-    const listener = recorder()
+    const listener = createRecorder()
     if (wake !== 'none') await client.subscribe('c', listener)
-    const downs: ClientError[] = []
-    client.watch({ up: () => {}, down: (error) => downs.push(error as ClientError) })
+    const downErrors: ClientError[] = []
+    client.watch({ up: () => {}, down: (error) => downErrors.push(error as ClientError) })
     await server.kill()
     if (silent) await expect(client.command(['PING'])).rejects.toMatchObject({ code: 'CONNECTION' })
-    await until(() => downs.length > 0)
+    await until(() => downErrors.length > 0)
     await expect(client.command(['PING'])).rejects.toMatchObject({ code: 'CONNECTION' })
     await server.restart()
     await until(() => client.isUp, { timeoutMs: 10_000 })
     expect(await client.command(['PING'])).toBe('PONG')
     if (wake === 'none') return
-    await until(() => listener.heard.includes('restored'))
+    await until(() => listener.received.includes('restored'))
     expect(await server.command('PUBLISH', 'c', 'x')).toBe(1)
-    await until(() => listener.heard.includes('x'))
+    await until(() => listener.received.includes('x'))
   })
 })
 
-describe('a refused login reaches who watches, as the server said it', () => {
+describe('an authentication failure is reported to watchers with the server’s error code', () => {
   const secret = 'wr0ng-secret'
   const cases: [string, (port: number) => Raw][] = [
     ...['redis-4', 'redis-5', 'redis-6'].map((module): [string, (port: number) => Raw] => [
@@ -338,26 +340,26 @@ describe('a refused login reaches who watches, as the server said it', () => {
     ]),
   ]
 
-  test.each(cases)('%s', async (_, make) => {
-    const server = await start({ password: 'right' })
-    const client = port(make(server.port), () => {})
-    const downs: ClientError[] = []
-    client.watch({ up: () => {}, down: (error) => downs.push(error as ClientError) })
-    await until(() => downs.length > 0)
-    expect(downs[0]).toMatchObject({ code: 'REPLY', replyCode: expect.stringMatching(/^(WRONGPASS|NOAUTH)$/) })
+  test.each(cases)('%s', async (_, createRaw) => {
+    const server = await startServer({ password: 'right' })
+    const client = adapt(createRaw(server.port), () => {})
+    const downErrors: ClientError[] = []
+    client.watch({ up: () => {}, down: (error) => downErrors.push(error as ClientError) })
+    await until(() => downErrors.length > 0)
+    expect(downErrors[0]).toMatchObject({ code: 'REPLY', replyCode: expect.stringMatching(/^(WRONGPASS|NOAUTH)$/) })
     expect(client.isUp).toBe(false)
-    expect(everythingIn(downs)).not.toContain(secret)
+    expect(everythingIn(downErrors)).not.toContain(secret)
   })
 })
 
-test('a client that cannot reach its server tells why', async () => {
-  const nowhere = await freePort()
-  const raw = require('redis-6').createClient({ socket: { port: nowhere, reconnectStrategy: 20 } })
+test('reports the cause when the server is unreachable', async () => {
+  const unusedPort = await freePort()
+  const raw = require('redis-6').createClient({ socket: { port: unusedPort, reconnectStrategy: 20 } })
   raw.on('error', () => {})
   raw.connect().catch(() => {})
-  const client = port(raw, () => raw.disconnect())
-  const downs: ClientError[] = []
-  client.watch({ up: () => {}, down: (error) => downs.push(error as ClientError) })
-  await until(() => downs.length >= 2)
-  expect(downs[0]).toMatchObject({ code: 'CONNECTION', message: expect.stringContaining('ECONNREFUSED') })
+  const client = adapt(raw, () => raw.disconnect())
+  const downErrors: ClientError[] = []
+  client.watch({ up: () => {}, down: (error) => downErrors.push(error as ClientError) })
+  await until(() => downErrors.length >= 2)
+  expect(downErrors[0]).toMatchObject({ code: 'CONNECTION', message: expect.stringContaining('ECONNREFUSED') })
 })

@@ -5,20 +5,20 @@ import { SOME_CLUSTER_LIBRARIES } from '../../support/clients/libraries.js'
 import { useCluster } from '../../support/servers/cluster.js'
 import { until } from '../../support/util/until.js'
 
-/** What a Cluster asks of a port beyond the contract of all: keys, primaries, and channels that follow their slots. */
+/** Cluster-specific parts of the client adapter contract: routing by key, listing primaries, and channels that follow their slots. */
 
-// Nothing fails: a node that a busy machine keeps waiting is not to be replaced.
+// No node fails in these tests. The long timeout keeps a busy machine from triggering a failover.
 const cluster = useCluster({ nodeTimeoutMs: 60_000 })
 
 describe.each(SOME_CLUSTER_LIBRARIES)('$name', (library) => {
-  const opened = async () => {
-    const made = await library.connect(cluster.seeds)
-    await until(() => made.client.isUp, { what: 'the client is up' })
-    return made
+  const open = async () => {
+    const connection = await library.connect(cluster.seeds)
+    await until(() => connection.client.isUp, { what: 'the client is up' })
+    return connection
   }
 
-  test('a command goes to the node that has its key', async () => {
-    const { client, dispose } = await opened()
+  test('routes a command to the node that owns its key', async () => {
+    const { client, dispose } = await open()
     const keys = Array.from({ length: 50 }, (_, i) => `key${i}`)
     const { calls } = await cluster.countCommands(() => Promise.all(keys.map((key) => client.command(['SET', key, 'x'], key))))
     expect(calls.set).toBe(50)
@@ -26,8 +26,8 @@ describe.each(SOME_CLUSTER_LIBRARIES)('$name', (library) => {
     await dispose()
   })
 
-  test('its primaries take commands for all keys', async () => {
-    const { client, dispose } = await opened()
+  test('primaries() covers all keys', async () => {
+    const { client, dispose } = await open()
     for (let i = 0; i < 50; i++) await client.command(['SET', `key${i}`, 'x'], `key${i}`)
     const primaries = (await client.primaries?.()) ?? []
     const sizes = await Promise.all(primaries.map((send) => send(['DBSIZE'])))
@@ -37,31 +37,31 @@ describe.each(SOME_CLUSTER_LIBRARIES)('$name', (library) => {
     await dispose()
   })
 
-  test('a sharded channel is heard on the node that has it, wherever that is, until it ends', async () => {
-    const { client, dispose } = await opened()
-    const heard: string[] = []
+  test('a sharded subscription follows its slot to another node, until unsubscribed', async () => {
+    const { client, dispose } = await open()
+    const received: string[] = []
     const channel = 'channel{moves}'
-    const listener = { message: (payload: string) => void heard.push(payload), restored: () => void heard.push('restored') }
-    const end = await client.subscribeSharded?.(channel, listener)
+    const listener = { message: (payload: string) => void received.push(payload), restored: () => void received.push('restored') }
+    const unsubscribe = await client.subscribeSharded?.(channel, listener)
     expect(await client.command(['SPUBLISH', channel, '1'], channel)).toBe(1)
-    await until(() => heard.length === 1)
+    await until(() => received.length === 1)
     const from = await cluster.servers.ownerOf('{moves}')
     const to = (await cluster.servers.primaries()).find((node) => node !== from) as typeof from
     await cluster.servers.migrateSlot('{moves}', to)
-    // Whoever sends there learns of the new owner.
+    // Sending a command to the slot makes the client discover the new owner.
     await client.command(['GET', '{moves}'], '{moves}')
-    await until(() => heard.includes('restored'), { what: 'it followed' })
+    await until(() => received.includes('restored'), { what: 'the subscription is restored' })
     expect(await cluster.on(to).command('SPUBLISH', channel, '2')).toBe(1)
-    await until(() => heard.includes('2'))
-    expect(heard).toEqual(['1', 'restored', '2'])
-    await end?.()
+    await until(() => received.includes('2'))
+    expect(received).toEqual(['1', 'restored', '2'])
+    await unsubscribe?.()
     expect(await cluster.on(to).command('SPUBLISH', channel, '3')).toBe(0)
     await client.close()
     await dispose()
   })
 
-  test('after close() there are no primaries to send to', async () => {
-    const { client, dispose } = await opened()
+  test('rejects a sharded subscription with CLOSED after close()', async () => {
+    const { client, dispose } = await open()
     await client.close()
     const error = await client.subscribeSharded?.('c', { message: () => {}, restored: () => {} }).catch((reason: ClientError) => reason)
     expect(error).toMatchObject({ code: 'CLOSED' })
@@ -69,7 +69,7 @@ describe.each(SOME_CLUSTER_LIBRARIES)('$name', (library) => {
   })
 })
 
-test('slots are counted as the server counts them', async () => {
+test('computes the same hash slots as the server', async () => {
   const keys = ['', 'key', '{tag}rest', 'a{}b{c}', 'a{b', 'a}b{c}d{e}', '{}', 'ünï{cödé}🔒', '123456789']
   const [redis] = await cluster.primaries()
   for (const key of keys) expect([key, slotOf(key)]).toEqual([key, await redis?.command('CLUSTER', 'KEYSLOT', key)])

@@ -5,14 +5,14 @@ import { CLUSTER_LIBRARIES } from '../../support/clients/libraries.js'
 import { useCluster } from '../../support/servers/cluster.js'
 import { until } from '../../support/util/until.js'
 
-/** The port's contract on every library that knows Clusters, and that it outlives a primary. */
+/** Runs the client adapter contract on every library that supports Cluster, and checks that each survives a failover. */
 
-// Nothing fails before the last tests: a node that a busy machine keeps waiting is not to be replaced.
+// No node fails before the last tests. The long timeout keeps a busy machine from triggering a failover.
 const cluster = useCluster({ nodeTimeoutMs: 60_000 })
 
 testClients(CLUSTER_LIBRARIES, { where: () => cluster.seeds, command, isCluster: true })
 
-/** As the suite asks for it. */
+/** Runs a command for the conformance suite, on the node or nodes that it applies to. */
 async function command(...args: string[]): Promise<unknown> {
   const [name, first = ''] = args
   const primaries = await cluster.primaries()
@@ -21,69 +21,77 @@ async function command(...args: string[]): Promise<unknown> {
   if (name === 'CLIENT') return (await Promise.all(all.map((redis) => redis.command(...args)))).join('\n')
   if (name !== 'PUBLISH') return cluster.on(await cluster.servers.ownerOf(first)).command(...args)
   const counts: number[] = await Promise.all(all.map(async (redis) => (await redis.command('PUBSUB', 'NUMSUB', first))[1]))
-  // To nobody it is not sent, and to others where they are: it would reach another node late, when somebody else hears there.
+  // Publish only if there are subscribers, and on their node. Through another node the message could arrive late, and reach a later
+  // subscriber.
   await all[counts.findIndex((count) => count > 0)]?.command(...args)
-  return counts.reduce((sum, one) => sum + one, 0)
+  return counts.reduce((sum, count) => sum + count, 0)
 }
 
-interface Connected extends ClientUnderTest {
+interface Connection extends ClientUnderTest {
   readonly name: string
-  readonly heard: string[]
+  readonly received: string[]
 }
 
-/** Plays with a client of every library at once, each of which hears on a channel of both kinds. */
-async function withAll(key: string, play: (made: readonly Connected[]) => Promise<void>): Promise<void> {
-  const connected = CLUSTER_LIBRARIES.map(async ({ name, connect }) => ({ name, ...(await connect(cluster.seeds)), heard: [] as string[] }))
-  const made = await Promise.all(connected)
+/** Runs `body` with one client of every library, each subscribed to a regular and a sharded channel. */
+async function withAllClients(key: string, body: (clients: readonly Connection[]) => Promise<void>): Promise<void> {
+  const connected = CLUSTER_LIBRARIES.map(async ({ name, connect }) => ({
+    name,
+    ...(await connect(cluster.seeds)),
+    received: [] as string[],
+  }))
+  const clients = await Promise.all(connected)
   try {
-    for (const { client, heard } of made) {
+    for (const { client, received } of clients) {
       await until(() => client.isUp)
-      const listener = { message: (text: string) => void heard.push(text), restored: () => void heard.push('restored') }
+      const listener = { message: (text: string) => void received.push(text), restored: () => void received.push('restored') }
       await client.subscribe('plain', listener)
       await client.subscribeSharded?.(`${key}sharded`, listener)
     }
-    await play(made)
+    await body(clients)
   } finally {
-    for (const { client, dispose } of made) {
+    for (const { client, dispose } of clients) {
       await client.close()
       await dispose()
     }
   }
 }
 
-/** Each of them writes, and hears what the node says that has the key now. */
-async function expectAllThere(key: string, made: readonly Connected[]): Promise<void> {
-  const follows = async ({ name, client, heard }: Connected) => {
+/** Expects every client to write to the key's current owner and to receive its messages. */
+async function expectAllRecovered(key: string, clients: readonly Connection[]): Promise<void> {
+  const waitForRecovery = async ({ name, client, received }: Connection) => {
     const set = () => client.command(['SET', key, 'x'], key).then(Boolean, () => false)
-    await until(set, { what: `${name} writes`, timeoutMs: 15_000 })
-    await until(() => heard.includes('restored'), { what: `${name} hears again`, timeoutMs: 20_000 })
+    await until(set, { what: `${name} can write`, timeoutMs: 15_000 })
+    await until(() => received.includes('restored'), { what: `${name} has resubscribed`, timeoutMs: 20_000 })
   }
-  await Promise.all(made.map(follows))
+  await Promise.all(clients.map(waitForRecovery))
   const owner = cluster.on(await cluster.servers.ownerOf(key))
-  // What was heard again may have been the other channel.
+  // The restored subscription may have been the regular channel.
   const count = async () => (await owner.command('PUBSUB', 'SHARDNUMSUB', `${key}sharded`))[1]
-  await until(async () => (await count()) === made.length, { what: 'all hear on the sharded channel', timeoutMs: 20_000 })
+  await until(async () => (await count()) === clients.length, {
+    what: 'all clients are subscribed to the sharded channel',
+    timeoutMs: 20_000,
+  })
   await owner.command('SPUBLISH', `${key}sharded`, 'sharded')
   await owner.command('PUBLISH', 'plain', 'plain')
-  await until(() => made.every(({ heard }) => heard.includes('sharded') && heard.includes('plain')))
-  expect(made.map(({ client }) => client.isUp)).not.toContain(false)
+  await until(() => clients.every(({ received }) => received.includes('sharded') && received.includes('plain')))
+  expect(clients.map(({ client }) => client.isUp)).not.toContain(false)
 }
 
-test('commands and messages of all of them outlive a primary', async () => {
+test('commands and subscriptions of all libraries survive the loss of a primary', async () => {
   const key = '{k}'
-  await withAll(key, async (made) => {
+  await withAllClients(key, async (clients) => {
     await Promise.all(cluster.servers.nodes.map((node) => node.command('CONFIG', 'SET', 'cluster-node-timeout', 1_000)))
     await (await cluster.servers.ownerOf(key)).kill()
-    await expectAllThere(key, made)
+    await expectAllRecovered(key, clients)
   })
 })
 
-test('commands and messages of all of them follow a slot that moves', async () => {
+test('commands and subscriptions of all libraries follow a slot migration', async () => {
   const key = '{k}'
-  await withAll(key, async (made) => {
+  await withAllClients(key, async (clients) => {
     const owner = await cluster.servers.ownerOf(key)
     const other = (await cluster.servers.primaries()).find((node) => node !== owner)
     if (other) await cluster.servers.migrateSlot(key, other)
-    await expectAllThere(key, made)
+    await expectAllRecovered(key, clients)
   })
 })

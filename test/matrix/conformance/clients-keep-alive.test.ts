@@ -7,10 +7,10 @@ import { useRedis } from '../../support/servers/redis.js'
 import { tlsFile } from '../../support/servers/tls.js'
 import { until } from '../../support/util/until.js'
 
-/** Connections on which nothing is said are kept alive by the system, so that nothing on the way forgets them. */
+/** Idle connections use TCP keep-alive, so that firewalls and load balancers do not drop them. */
 
 const tlsPort = await freePort()
-const files = [
+const tlsArgs = [
   '--tls-cert-file',
   tlsFile('server.pem'),
   '--tls-key-file',
@@ -18,55 +18,59 @@ const files = [
   '--tls-ca-cert-file',
   tlsFile('authority.pem'),
 ]
-const redis = useRedis({ args: ['--tls-port', `${tlsPort}`, '--tls-auth-clients', 'no', ...files] })
+const redis = useRedis({ args: ['--tls-port', `${tlsPort}`, '--tls-auth-clients', 'no', ...tlsArgs] })
 
-const closing: (() => unknown)[] = []
+const cleanups: (() => unknown)[] = []
 afterEach(async () => {
-  for (const close of closing.splice(0)) await close()
+  for (const close of cleanups.splice(0)) await close()
 })
 
-// Where Linux tells of each connection which timer it has, and when that is due.
-const CONNECTIONS = '/proc/net/tcp'
+// Linux lists each connection's active timer and its expiry here.
+const TCP_TABLE = '/proc/net/tcp'
 beforeEach(({ skip }) => {
-  if (!existsSync(CONNECTIONS)) skip('not applicable: the system does not tell')
+  if (!existsSync(TCP_TABLE)) skip('not applicable: needs /proc/net/tcp')
 })
 
-/** Of the connections to a port: the seconds until the system sees to them, or undefined where it does not. */
-function kept(port: number): (number | undefined)[] {
-  const to = `:${port.toString(16).toUpperCase().padStart(4, '0')}`
-  const lines = readFileSync(CONNECTIONS, 'utf8').split('\n')
-  const fields = lines.map((line) => line.trim().split(/\s+/)).filter(([, , remote, state]) => remote?.endsWith(to) && state === '01')
+/** For each connection to the port: the seconds until its next keep-alive probe, or undefined if keep-alive is off. */
+function getKeepAliveTimers(port: number): (number | undefined)[] {
+  const portSuffix = `:${port.toString(16).toUpperCase().padStart(4, '0')}`
+  const lines = readFileSync(TCP_TABLE, 'utf8').split('\n')
+  const fields = lines
+    .map((line) => line.trim().split(/\s+/))
+    .filter(([, , remote, state]) => remote?.endsWith(portSuffix) && state === '01')
   return fields.map(([, , , , , timer = '']) => (timer.startsWith('02:') ? Number.parseInt(timer.slice(3), 16) / 100 : undefined))
 }
 
-const areKept = (port: number, count: number) =>
-  until(() => kept(port).filter((seconds) => seconds !== undefined && seconds <= 30).length === count, { what: `${count} are kept alive` })
+const waitForKeepAlive = (port: number, count: number) =>
+  until(() => getKeepAliveTimers(port).filter((seconds) => seconds !== undefined && seconds <= 30).length === count, {
+    what: `${count} connections use keep-alive`,
+  })
 
-describe('the connection for messages', () => {
-  // GLIDE's is asked every second.
-  const others = LIBRARIES.filter(({ skip, silent, wake }) => !skip && !silent && wake !== 'none')
+describe('the subscriber connection uses keep-alive', () => {
+  // GLIDE's connection is polled every second instead.
+  const libraries = LIBRARIES.filter(({ skip, silent, wake }) => !skip && !silent && wake !== 'none')
 
-  test.each(others)('$name', async ({ name, connect }) => {
+  test.each(libraries)('$name', async ({ name, connect }) => {
     const { client, dispose } = await connect(redis.port)
-    closing.push(() => client.close(), dispose)
+    cleanups.push(() => client.close(), dispose)
     await until(() => client.isUp)
-    const before = kept(redis.port).filter((seconds) => seconds !== undefined && seconds <= 30).length
+    const before = getKeepAliveTimers(redis.port).filter((seconds) => seconds !== undefined && seconds <= 30).length
     await client.subscribe('c', { message: () => {}, restored: () => {} })
-    // Ours has commands and messages on one.
-    await areKept(redis.port, before + (name === 'our own connection' ? 0 : 1))
+    // The built-in client uses one connection for both commands and subscriptions.
+    await waitForKeepAlive(redis.port, before + (name === 'our own connection' ? 0 : 1))
   })
 })
 
-test('our own connection over TLS, and one that its owner does not want to be kept alive', async () => {
+test('the built-in client uses keep-alive over TLS, but not with keepAlive: false', async () => {
   const ca = readFileSync(tlsFile('authority.pem'), 'utf8')
   const open = async (socket: object) => {
     const client = createOwnedClient({ options: { socket: { host: '127.0.0.1', ...socket } }, describe: 'redis' })
-    closing.push(() => client.close())
+    cleanups.push(() => client.close())
     await client.opened()
   }
   await open({ port: tlsPort, tls: true, ca })
-  await areKept(tlsPort, 1)
+  await waitForKeepAlive(tlsPort, 1)
   await open({ port: redis.port, keepAlive: false })
-  // How many there are is not certain: the system's list is not of one moment.
-  expect(new Set(kept(redis.port))).toEqual(new Set([undefined]))
+  // The number of connections is not asserted, because /proc/net/tcp is not an atomic snapshot.
+  expect(new Set(getKeepAliveTimers(redis.port))).toEqual(new Set([undefined]))
 })

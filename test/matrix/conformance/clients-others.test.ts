@@ -2,7 +2,7 @@ import { testClients } from '../../support/clients/client-cases.js'
 import { isCommon, LIBRARIES } from '../../support/clients/libraries.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** The port's contract against a real server, on every other library that is installed, and in their other modes. */
+/** Runs the client adapter contract against a real server, on the remaining installed libraries and modes. */
 
 const redis = useRedis()
 const others = LIBRARIES.filter((library) => !isCommon(library))

@@ -10,14 +10,14 @@ import type { Library } from '../../support/clients/libraries.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { tlsFile } from '../../support/servers/tls.js'
 
-/** The port's contract on our own connection, in each way that it gets to a server. */
+/** Runs the client adapter contract on the built-in client, for each way of connecting to a server. */
 
 const PASSWORD = 'p@ss/w:rd'
 const host = '127.0.0.1'
 const ca = readFileSync(tlsFile('authority.pem'), 'utf8')
 
-/** @param options known when a case runs */
-function way(name: string, options: () => NodeRedisOptions): Library<undefined> {
+/** @param options evaluated when a test case runs */
+function createVariant(name: string, options: () => NodeRedisOptions): Library<undefined> {
   const another = () => createOwnedClient({ options: options(), describe: name })
   const connect = async () => {
     const client = another()
@@ -27,12 +27,12 @@ function way(name: string, options: () => NodeRedisOptions): Library<undefined> 
   return { name, wake: 'publish', skip: undefined, connect }
 }
 
-describe('a server with a password, TLS and a socket in the file system', async () => {
+describe('a server with a password, TLS and a Unix socket', async () => {
   const tlsPort = await freePort()
-  const folder = mkdtempSync(join(tmpdir(), 'own-'))
-  const path = join(folder, 'redis.sock')
-  afterAll(() => rmSync(folder, { recursive: true, force: true }))
-  const files = [
+  const dir = mkdtempSync(join(tmpdir(), 'own-'))
+  const path = join(dir, 'redis.sock')
+  afterAll(() => rmSync(dir, { recursive: true, force: true }))
+  const tlsArgs = [
     '--tls-cert-file',
     tlsFile('server.pem'),
     '--tls-key-file',
@@ -40,31 +40,31 @@ describe('a server with a password, TLS and a socket in the file system', async 
     '--tls-ca-cert-file',
     tlsFile('authority.pem'),
   ]
-  const args = ['--tls-port', `${tlsPort}`, '--tls-auth-clients', 'no', ...files, '--unixsocket', path]
+  const args = ['--tls-port', `${tlsPort}`, '--tls-auth-clients', 'no', ...tlsArgs, '--unixsocket', path]
   const redis = useRedis({ args, password: PASSWORD })
   const user = ['on', `>${PASSWORD}`, '~*', '&*', '+@all']
   beforeEach(async () => void (await redis.command('ACL', 'SETUSER', 'ann', 'reset', ...user)))
 
-  const ways = [
-    way('as a user, in RESP2, with a name', () => ({
+  const variants = [
+    createVariant('with a username, RESP2 and a client name', () => ({
       ...{ username: 'ann', password: PASSWORD, RESP: 2, name: 'night' },
       socket: { host, port: redis.port },
     })),
-    way('over TLS', () => ({ username: 'ann', password: PASSWORD, socket: { host, port: tlsPort, tls: true, ca } })),
-    way('through the file system', () => ({ password: PASSWORD, socket: { path } })),
-    way('with a credentialsProvider', () => ({
+    createVariant('over TLS', () => ({ username: 'ann', password: PASSWORD, socket: { host, port: tlsPort, tls: true, ca } })),
+    createVariant('over a Unix socket', () => ({ password: PASSWORD, socket: { path } })),
+    createVariant('with a credentialsProvider', () => ({
       credentialsProvider: { type: 'async-credentials-provider', credentials: async () => ({ password: PASSWORD }) },
       socket: { host, port: redis.port },
     })),
   ]
-  testClients(ways, { where: () => undefined, command: (...command) => redis.command(...command) })
+  testClients(variants, { where: () => undefined, command: (...command) => redis.command(...command) })
 
   test.each([{ port: () => redis.port }, { port: () => tlsPort, tls: true, ca }])(
-    'a host is reached at its second address where the first is dead: %o',
+    'connects to a host’s second address when the first is unreachable: %o',
     async ({ port, ...options }) => {
       const addresses = ['127.0.0.77', host].map((address) => ({ address, family: 4 }))
-      const lookup = (_: string, __: object, done: (error: null, found: object[]) => void) => done(null, addresses)
-      // The servers that tests start listen at one address.
+      const lookup = (_: string, __: object, done: (error: null, addresses: object[]) => void) => done(null, addresses)
+      // Test servers listen on a single address.
       const socket = { host: 'two.example', port: port(), autoSelectFamily: true, lookup, servername: 'localhost', ...options }
       const client = createOwnedClient({ options: { password: PASSWORD, socket }, describe: 'two.example' })
       onTestFinished(() => client.close())
@@ -74,8 +74,8 @@ describe('a server with a password, TLS and a socket in the file system', async 
   )
 })
 
-describe('a server that knows RESP2 only', () => {
+describe('a server that supports only RESP2', () => {
   const redis = useRedis({ args: ['--rename-command', 'HELLO', ''], password: PASSWORD })
-  const ways = [way('with the password', () => ({ password: PASSWORD, database: 0, socket: { host, port: redis.port } }))]
-  testClients(ways, { where: () => undefined, command: (...command) => redis.command(...command) })
+  const variants = [createVariant('with a password', () => ({ password: PASSWORD, database: 0, socket: { host, port: redis.port } }))]
+  testClients(variants, { where: () => undefined, command: (...command) => redis.command(...command) })
 })

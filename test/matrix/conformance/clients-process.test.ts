@@ -8,164 +8,164 @@ import { freePort } from '../../../scripts/redis-server.mjs'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** Whether a process with a client stays alive, or ends by itself. */
+/** When a client keeps its process alive, and when the process exits on its own. */
 
 const redis = useRedis()
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const children = new Set<ChildProcess>()
-let compiled: string
+let outDir: string
 
 beforeAll(() => {
-  // Within node_modules, so that the packages are found from there.
+  // Compile into node_modules, so that the output can resolve packages.
   const cache = join(root, 'node_modules', '.cache')
   mkdirSync(cache, { recursive: true })
-  compiled = mkdtempSync(join(cache, 'clients-'))
+  outDir = mkdtempSync(join(cache, 'clients-'))
   const tsc = join(dirname(createRequire(import.meta.url).resolve('typescript/package.json')), 'bin', 'tsc')
-  // Whether all is well typed is checked elsewhere.
-  const args = [tsc, '-p', root, '--outDir', compiled, '--declaration', 'false', '--noEmitOnError', 'false']
+  // Type errors are checked elsewhere.
+  const args = [tsc, '-p', root, '--outDir', outDir, '--declaration', 'false', '--noEmitOnError', 'false']
   const { stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' })
-  if (!existsSync(join(compiled, 'store', 'redis', 'clients', 'own', 'client.js'))) throw new Error(stdout)
+  if (!existsSync(join(outDir, 'store', 'redis', 'clients', 'own', 'client.js'))) throw new Error(stdout)
 })
 
 afterEach(() => {
   for (const child of children) child.kill('SIGKILL')
 })
 
-afterAll(() => rmSync(compiled, { recursive: true, force: true }))
+afterAll(() => rmSync(outDir, { recursive: true, force: true }))
 
 interface Child {
   readonly lines: string[]
-  readonly ended: Promise<{ code: number | null; errors: string }>
+  readonly exited: Promise<{ code: number | null; errors: string }>
   isAlive(): boolean
 }
 
-/** Runs a script that has `client`, our own connection to `port`, and `say` to print a line. */
+/** Runs a script with `client`, a built-in client for `port`, and `print`, which prints a line. */
 function run(script: string, port: number, options = {}): Child {
-  const head = `
-    const { createOwnedClient } = require(${JSON.stringify(join(compiled, 'store', 'redis', 'clients', 'own', 'client.js'))})
-    const { toRedisClient } = require(${JSON.stringify(join(compiled, 'store', 'redis', 'clients', 'detect.js'))})
+  const source = `
+    const { createOwnedClient } = require(${JSON.stringify(join(outDir, 'store', 'redis', 'clients', 'own', 'client.js'))})
+    const { toRedisClient } = require(${JSON.stringify(join(outDir, 'store', 'redis', 'clients', 'detect.js'))})
     const options = { ...${JSON.stringify(options)}, socket: { host: '127.0.0.1', port: ${port} } }
     const client = createOwnedClient({ options, describe: 'redis' })
-    const say = (line) => process.stdout.write(line + '\\n')
-    const silent = { message() {}, restored() {} }
+    const print = (line) => process.stdout.write(line + '\\n')
+    const noopListener = { message() {}, restored() {} }
     const up = () => new Promise((resolve) => client.watch({ up: resolve, down() {} }))
     const main = async () => {${script}}
     main()`
-  const child = spawn(process.execPath, ['-e', head], { cwd: root, stdio: ['ignore', 'pipe', 'pipe'] })
+  const child = spawn(process.execPath, ['-e', source], { cwd: root, stdio: ['ignore', 'pipe', 'pipe'] })
   children.add(child)
   const lines: string[] = []
   let errors = ''
   child.stdout.on('data', (data) => lines.push(...String(data).trim().split('\n')))
   child.stderr.on('data', (data) => (errors += data))
-  const ended = new Promise<{ code: number | null; errors: string }>((resolve) => {
+  const exited = new Promise<{ code: number | null; errors: string }>((resolve) => {
     child.on('close', (code) => {
       children.delete(child)
       resolve({ code, errors })
     })
   })
-  return { lines, ended, isAlive: () => children.has(child) }
+  return { lines, exited, isAlive: () => children.has(child) }
 }
 
-async function endsByItself(child: Child): Promise<void> {
+async function expectCleanExit(child: Child): Promise<void> {
   const timeout = new Promise((resolve) => setTimeout(resolve, 10_000, 'still alive'))
-  expect(await Promise.race([child.ended, timeout])).toEqual({ code: 0, errors: '' })
+  expect(await Promise.race([child.exited, timeout])).toEqual({ code: 0, errors: '' })
 }
 
 test.each([{ RESP: 3 }, { RESP: 2 }])('an idle client does not keep the process alive: %o', async (options) => {
   const script = `
     client.keepProcessAlive(true)
-    await client.subscribe('c', silent)
-    say(await client.command(['PING']))
+    await client.subscribe('c', noopListener)
+    print(await client.command(['PING']))
     client.keepProcessAlive(false)`
   const child = run(script, redis.port, options)
-  await endsByItself(child)
+  await expectCleanExit(child)
   expect(child.lines).toEqual(['PONG'])
 })
 
-test('a client that was only told to connect does not keep the process alive', async () => {
-  await endsByItself(run('client.connect()', redis.port))
+test('connect() alone does not keep the process alive', async () => {
+  await expectCleanExit(run('client.connect()', redis.port))
 })
 
-test.each(['localhost', '127.0.0.1'])('nor does one that connects to %s, where nobody is', async (host) => {
+test.each(['localhost', '127.0.0.1'])('retrying a closed port on %s does not keep the process alive', async (host) => {
   const script = `
     options.socket.host = '${host}'
     client.connect()
     const timer = setTimeout(() => {}, 20_000)
     let downs = 0
     client.watch({ up() {}, down: () => ++downs === 3 && clearTimeout(timer) })`
-  await endsByItself(run(script, await freePort()))
+  await expectCleanExit(run(script, await freePort()))
 })
 
-test('nor one that is connected to the second address of its host', async () => {
+test('a connection to a host’s second address does not keep the process alive', async () => {
   const script = `
     const addresses = [{ address: '127.0.0.77', family: 4 }, { address: '127.0.0.1', family: 4 }]
     Object.assign(options.socket, { host: 'two.example', autoSelectFamily: true, lookup: (_, __, done) => done(null, addresses) })
     client.connect()
     await up()
-    say('up')`
+    print('up')`
   const child = run(`const timer = setTimeout(() => {}, 20_000); ${script}; clearTimeout(timer)`, redis.port)
-  await endsByItself(child)
+  await expectCleanExit(child)
   expect(child.lines).toEqual(['up'])
 })
 
-test('nor one whose server accepts and says nothing', async () => {
+test('a connection to an unresponsive server does not keep the process alive', async () => {
   await redis.server.pause()
   try {
-    await endsByItself(run('client.connect(); setTimeout(() => {}, 200)', redis.port))
+    await expectCleanExit(run('client.connect(); setTimeout(() => {}, 200)', redis.port))
   } finally {
     redis.server.resume()
   }
 })
 
-test('a command under way keeps it alive until the reply', async () => {
+test('a command in flight keeps the process alive until the reply arrives', async () => {
   const script = `
     client.keepProcessAlive(true)
     client.connect()
     await up()
     const reply = client.command(['BLPOP', 'list', '0'])
-    say('sent')
-    say(String(await reply))
+    print('sent')
+    print(String(await reply))
     client.keepProcessAlive(false)`
   const child = run(script, redis.port)
   await until(() => child.lines.includes('sent'))
   await new Promise((resolve) => setTimeout(resolve, 300))
   expect(child.isAlive()).toBe(true)
   await redis.command('RPUSH', 'list', 'item')
-  await endsByItself(child)
+  await expectCleanExit(child)
   expect(child.lines).toEqual(['sent', 'list,item'])
 })
 
-test('whoever waits for a server that is not there is kept alive, and let go at the end', async () => {
+test('keepProcessAlive(true) keeps the process alive while the server is unreachable, until it is turned off', async () => {
   const port = await freePort()
   const script = `
     client.keepProcessAlive(true)
     client.connect()
     await new Promise((resolve) => client.watch({ up() {}, down: resolve }))
     await new Promise((resolve) => setTimeout(resolve, 700).unref())
-    say('given up')
+    print('given up')
     client.keepProcessAlive(false)`
   const child = run(script, port)
-  await endsByItself(child)
+  await expectCleanExit(child)
   expect(child.lines).toEqual(['given up'])
 })
 
-test('a connection that came back is as its predecessor was', async () => {
+test('a new connection inherits the keepProcessAlive setting', async () => {
   const script = `
     client.keepProcessAlive(true)
     client.connect()
     await up()
-    say('up')
+    print('up')
     await up()
-    say('up again')
+    print('up again')
     client.keepProcessAlive(false)`
   const child = run(script, redis.port)
   await until(() => child.lines.includes('up'))
   await redis.killClients()
-  await endsByItself(child)
+  await expectCleanExit(child)
   expect(child.lines).toEqual(['up', 'up again'])
 })
 
-const callers: [string, string][] = [
+const externalClients: [string, string][] = [
   ['redis-4', "require('redis-4').createClient(options); caller.unref(); await caller.connect()"],
   ['redis-6', "require('redis-6').createClient({ ...options, RESP: 2 }); caller.unref(); await caller.connect()"],
   [
@@ -182,16 +182,19 @@ const callers: [string, string][] = [
   ],
 ]
 
-test.each(callers)('the second connection beside a client of %s never keeps the process alive', async (_, make) => {
-  const script = `
+test.each(externalClients)(
+  'the subscriber connection of an external %s client never keeps the process alive',
+  async (_, createClientCode) => {
+    const script = `
     const timer = setTimeout(() => {}, 20_000)
-    const caller = ${make}
+    const caller = ${createClientCode}
     caller.on('error', () => {})
-    const port = toRedisClient(caller)
-    await port.subscribe('c', silent)
-    say('subscribed')
+    const adapter = toRedisClient(caller)
+    await adapter.subscribe('c', noopListener)
+    print('subscribed')
     clearTimeout(timer)`
-  const child = run(script, redis.port)
-  await endsByItself(child)
-  expect(child.lines).toEqual(['subscribed'])
-})
+    const child = run(script, redis.port)
+    await expectCleanExit(child)
+    expect(child.lines).toEqual(['subscribed'])
+  },
+)

@@ -4,7 +4,10 @@ import { type Bouncer, findBouncer, NO_BOUNCER, startBouncer } from '../../suppo
 import { postgresSuite } from '../../support/servers/postgres-suite.js'
 import { testCases } from '../../support/store/store-cases.js'
 
-/** Behind a pooler that has another connection for each transaction, and keeps messages to itself. */
+/**
+ * Runs the store contract behind a transaction pooler, which may switch connections between transactions and does not deliver
+ * notifications.
+ */
 
 const postgres = usePostgres()
 let bouncer: Bouncer | undefined
@@ -16,12 +19,12 @@ afterAll(() => bouncer?.close())
 const url = () => postgres.server.url({ port: bouncer?.port ?? 0 })
 
 testCases(
-  'PgBouncer, with a direct address for messages',
+  'PgBouncer with a direct listenUrl',
   postgresSuite(postgres, () => ({ url: url(), listenUrl: postgres.server.url() })),
 )
 
-/** Cases that prove what a session is told, when nothing else would do. */
-const TOLD = [
+/** Conformance cases that can only pass if notifications are delivered. */
+const NOTIFICATION_CASES = [
   'requests: a ticket brings a claim back',
   'grants: a pushed grant',
   'grants: asking again makes a pushed grant',
@@ -33,8 +36,12 @@ const TOLD = [
   'outcomes: what is forgotten is told',
   'steals: whoever steals a name',
 ]
-const alone = postgresSuite(postgres, () => ({ url: url() }), { asksRegularly: true })
+const pooledCases = postgresSuite(postgres, () => ({ url: url() }), { asksRegularly: true })
 testCases(
-  'PgBouncer alone',
-  alone.map((one) => (TOLD.some((name) => one.name.startsWith(name)) ? { ...one, skip: 'nobody is told anything there' } : one)),
+  'PgBouncer without listenUrl',
+  pooledCases.map((testCase) =>
+    NOTIFICATION_CASES.some((name) => testCase.name.startsWith(name))
+      ? { ...testCase, skip: 'PgBouncer does not deliver notifications' }
+      : testCase,
+  ),
 )

@@ -2,7 +2,7 @@ import { byName, SENTINEL_LIBRARIES } from '../../support/clients/libraries.js'
 import { useReplicaSet } from '../../support/servers/replicas.js'
 import { testStores } from '../../support/store/store-cases.js'
 
-/** The engine's contract over a caller's client that follows sentinels. Those of ioredis have the port that is tested on one server already. */
+/** Runs the store contract on an external Sentinel client. ioredis is omitted: it uses the adapter that the single-server tests cover. */
 
 const replicas = useReplicaSet({ replicas: 1, sentinels: 3, shared: true })
 

@@ -2,12 +2,12 @@ import { byName, LIBRARIES } from '../../support/clients/libraries.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { testStores } from '../../support/store/store-cases.js'
 
-/** The engine's contract over callers' clients of one server: one library of each family, the others being alike to it. */
+/** Runs the store contract on external single-server clients. One library represents each family. */
 
 const redis = useRedis({ shared: true })
-const chosen = ['ioredis 6', 'GLIDE', 'redis 3']
+const libraryNames = ['ioredis 6', 'GLIDE', 'redis 3']
 
 testStores(
-  chosen.map((name) => byName(LIBRARIES, name)),
+  libraryNames.map((name) => byName(LIBRARIES, name)),
   () => redis.port,
 )
