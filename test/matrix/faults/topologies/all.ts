@@ -5,7 +5,7 @@ import { CONFIRMED, PROMOTED_BY_CLIENTS, WITH_SENTINELS, WITHOUT_SENTINELS } fro
 import { SINGLE_IN_ORDER, SINGLE_THAT_FORGETS, SINGLE_THAT_KEEPS } from './single.js'
 import type { Topology } from './topology.js'
 
-/** By the names under which they can be chosen. */
+/** All topologies, by the name that selects them on the command line. */
 export const TOPOLOGIES: Readonly<Record<string, Topology<any>>> = {
   single: SINGLE_THAT_KEEPS,
   'single-in-order': SINGLE_IN_ORDER,
@@ -21,9 +21,9 @@ export const TOPOLOGIES: Readonly<Record<string, Topology<any>>> = {
   postgres: POSTGRES,
 }
 
-/** @throws Error when there is none of that name, with those that there are */
+/** @throws Error if the name is unknown; the message lists the valid names */
 export function topologyNamed(name: string): (typeof TOPOLOGIES)[string] {
   const topology = TOPOLOGIES[name]
-  if (topology === undefined) throw new Error(`no topology is called ${name}; there are: ${Object.keys(TOPOLOGIES).join(', ')}`)
+  if (topology === undefined) throw new Error(`unknown topology "${name}"; valid names: ${Object.keys(TOPOLOGIES).join(', ')}`)
   return topology
 }

@@ -12,13 +12,13 @@ import { SINGLE_THAT_KEEPS, type SingleSite } from './single.js'
 import { RUN_MS } from './survive.js'
 import type { Fault } from './topology.js'
 
-/** The runs would notice a lock that does not do what it promises: here are two, in the hands of the same processes. */
+/** Checks that a run detects a faulty lock, by running the same processes against two deliberately broken setups. */
 
 useWorkers('file')
 
-/** As by a release that does not look whose lock it is. */
+/** Simulates a release that does not check the lock's owner. */
 const RELEASED_BY_OTHERS: Fault<SingleSite> = {
-  what: 'others release what is held',
+  what: 'held locks are deleted by another client',
   async strike({ gated: { server } }) {
     let released = 0
     const release = async () => {
@@ -26,14 +26,14 @@ const RELEASED_BY_OTHERS: Fault<SingleSite> = {
     }
     const timer = setInterval(() => void release().catch(() => {}), 50)
     return async () => {
-      // As often as in a second, however little of the time the machine ran.
-      await until(() => released >= 20, { what: 'locks were released by others' })
+      // One second's worth of releases. Counted, not timed, because the machine may stall.
+      await until(() => released >= 20, { what: 'another client has deleted 20 locks' })
       clearInterval(timer)
     }
   },
 }
 
-/** All claims are on one name, and it is held for so long. */
+/** Runs a history in which all claims contend for one name, and hold it for `holdMs`. */
 async function run(
   { skip, onTestFinished }: TestContext,
   faults: readonly Fault<SingleSite>[],
@@ -54,16 +54,16 @@ async function run(
 }
 
 describe.concurrent('the verdict rejects', () => {
-  test('a lock that anybody can release', { timeout: RUN_MS }, async (context) => {
+  test('a lock that any client can release', { timeout: RUN_MS }, async (context) => {
     const { wrong } = await run(context, [RELEASED_BY_OTHERS], [50, 100])
     expect(wrong).toContainEqual(expect.stringMatching(/^entered beside/))
   })
 
-  test('a queue that is not kept to', { timeout: RUN_MS }, async (context) => {
+  test('a queue that is not served in order', { timeout: RUN_MS }, async (context) => {
     const { wrong, events } = await run(context, [], [1, 5])
     expect(wrong).toEqual([])
-    // Processes hand locks on inside, which lets their own claims go first: as if they had promised not to.
-    const { wrong: unkept } = judge(events.map((event) => (event.kind === 'run' ? { ...event, overtaken: 0 } : event)))
-    expect(unkept).toContainEqual(expect.stringMatching(/came later went before: at most 0 may$/))
+    // Local handoff lets a process's own claims go first. Check the history as if strict order had been guaranteed.
+    const { wrong: orderViolations } = judge(events.map((event) => (event.kind === 'run' ? { ...event, overtaken: 0 } : event)))
+    expect(orderViolations).toContainEqual(expect.stringMatching(/came later went before: at most 0 may$/))
   })
 })

@@ -5,6 +5,6 @@ import { RUN_MS, surviveFaults } from './survive.js'
 
 useWorkers('file')
 
-describe('four processes with four claims each go on while servers fail, on', () => {
+describe('four processes with four claims each survive server faults on', () => {
   test(BY_NODES.name, (context) => surviveFaults(BY_NODES, context), RUN_MS)
 })

@@ -1,4 +1,4 @@
-/** A Cluster of three primaries with a replica each. */
+/** A Cluster of three primaries with one replica each. */
 
 import type { RedisServer } from '../../../../scripts/redis-server.mjs'
 import type { Source } from '../../../support/processes/contender.js'
@@ -7,15 +7,15 @@ import type { Random } from '../../../support/util/random.mjs'
 import { eventually } from '../../../support/util/until.js'
 import type { Fault, Site, Topology } from './topology.js'
 
-interface ClusterSite extends Site {
+interface ClusterDeployment extends Site {
   readonly cluster: RedisCluster
 }
 
-async function startSite(sourceOf: (cluster: RedisCluster) => Source): Promise<ClusterSite> {
+async function deploy(getSource: (cluster: RedisCluster) => Source): Promise<ClusterDeployment> {
   const cluster = await startCluster()
   return {
     cluster,
-    source: sourceOf(cluster),
+    source: getSource(cluster),
     settled: () => cluster.whenOk(),
     primaries: () => cluster.primaries(),
     async close() {
@@ -25,42 +25,42 @@ async function startSite(sourceOf: (cluster: RedisCluster) => Source): Promise<C
   }
 }
 
-/** Of those that the faults before have left in office. */
-async function anyPrimary({ cluster }: ClusterSite, random: Random): Promise<RedisServer> {
+/** Picks one of the current primaries. Earlier faults may have changed which nodes these are. */
+async function pickPrimary({ cluster }: ClusterDeployment, random: Random): Promise<RedisServer> {
   await cluster.whenOk()
   return random.pick(await cluster.primaries())
 }
 
-/** Where a machine stood still, the Cluster may be failing over by itself, and refuses an operator: he tries again. */
-function operate({ cluster }: ClusterSite, act: () => Promise<unknown>): Promise<void> {
+/** Retries an administrative command. After a machine stall the Cluster may be failing over on its own, and then rejects the command. */
+function retryAdminCommand({ cluster }: ClusterDeployment, action: () => Promise<unknown>): Promise<void> {
   return eventually(
     async () => {
       await cluster.whenOk()
-      await act()
+      await action()
     },
     { everyMs: 100 },
   )
 }
 
-const KILLED: Fault<ClusterSite> = {
-  what: 'a primary is killed, and comes back empty as whatever it is by then',
-  async strike(site, random) {
-    const primary = await anyPrimary(site, random)
+const KILLED: Fault<ClusterDeployment> = {
+  what: 'a primary is killed, and restarts empty in whichever role it has by then',
+  async strike(deployment, random) {
+    const primary = await pickPrimary(deployment, random)
     await primary.kill()
     return () => primary.start()
   },
 }
 
-const STOPPED: Fault<ClusterSite> = {
-  what: 'a primary is stopped until its replica has its place, and goes on',
-  async strike(site, random) {
-    const primary = await anyPrimary(site, random)
+const STOPPED: Fault<ClusterDeployment> = {
+  what: 'a primary is stopped until its replica takes over, and then resumes',
+  async strike(deployment, random) {
+    const primary = await pickPrimary(deployment, random)
     await primary.pause()
     return () => primary.resume()
   },
 }
 
-const REPLICA_KILLED: Fault<ClusterSite> = {
+const REPLICA_KILLED: Fault<ClusterDeployment> = {
   what: 'a replica is killed',
   async strike({ cluster }, random) {
     await cluster.whenOk()
@@ -71,24 +71,24 @@ const REPLICA_KILLED: Fault<ClusterSite> = {
   },
 }
 
-const FAILED_OVER: Fault<ClusterSite> = {
-  what: 'an operator has a replica take over (CLUSTER FAILOVER)',
-  async strike(site, random) {
-    await operate(site, async () => {
-      const primaries = await site.cluster.primaries()
-      const replica = random.pick(site.cluster.nodes.filter((node) => !primaries.includes(node)))
+const FAILED_OVER: Fault<ClusterDeployment> = {
+  what: 'an operator triggers a failover (CLUSTER FAILOVER)',
+  async strike(deployment, random) {
+    await retryAdminCommand(deployment, async () => {
+      const primaries = await deployment.cluster.primaries()
+      const replica = random.pick(deployment.cluster.nodes.filter((node) => !primaries.includes(node)))
       await replica.command('CLUSTER', 'FAILOVER')
     })
     return () => {}
   },
 }
 
-const RESHARDED: Fault<ClusterSite> = {
-  what: 'the slot of a contended name is moved to another primary',
-  async strike(site, random) {
-    const { cluster } = site
+const RESHARDED: Fault<ClusterDeployment> = {
+  what: 'the slot of a contended name is migrated to another primary',
+  async strike(deployment, random) {
+    const { cluster } = deployment
     const key = random.pick(['{ledger}', '{stock}', '{report}'])
-    await operate(site, async () => {
+    await retryAdminCommand(deployment, async () => {
       const from = await cluster.ownerOf(key)
       const to = random.pick((await cluster.primaries()).filter((node) => node !== from))
       await cluster.migrateSlot(key, to)
@@ -102,30 +102,30 @@ const BASE = {
   promises: {
     exclusive: false,
     because:
-      'replication is asynchronous: a replica that takes over may lack the newest grants, and an old primary grants until it is told',
+      'replication is asynchronous: a promoted replica may lack the newest grants, and a former primary keeps granting until it is demoted',
   },
   ttlMs: 2_000,
   recoverMs: 5_000,
 } as const
 
-export const BY_NODES: Topology<ClusterSite> = {
+export const BY_NODES: Topology<ClusterDeployment> = {
   name: 'a Cluster of three primaries and three replicas',
-  start: () => startSite(({ seeds }) => ({ options: { nodes: seeds.map(({ port }) => port) } })),
+  start: () => deploy(({ seeds }) => ({ options: { nodes: seeds.map(({ port }) => port) } })),
   ...BASE,
 }
 
-export const BY_NODE_REDIS: Topology<ClusterSite> = {
-  name: "a Cluster, by a caller's node-redis 6",
+export const BY_NODE_REDIS: Topology<ClusterDeployment> = {
+  name: 'a Cluster, through an external node-redis 6 client',
   start: () =>
-    startSite(({ seeds }) => ({
+    deploy(({ seeds }) => ({
       options: {},
       client: { module: 'redis-6', make: 'createCluster', args: [{ rootNodes: seeds.map((socket) => ({ socket })) }] },
     })),
   ...BASE,
 }
 
-export const BY_IOREDIS: Topology<ClusterSite> = {
-  name: "a Cluster, by a caller's ioredis 6",
-  start: () => startSite(({ seeds }) => ({ options: {}, client: { module: 'ioredis-6', make: 'Cluster', args: [seeds] } })),
+export const BY_IOREDIS: Topology<ClusterDeployment> = {
+  name: 'a Cluster, through an external ioredis 6 client',
+  start: () => deploy(({ seeds }) => ({ options: {}, client: { module: 'ioredis-6', make: 'Cluster', args: [seeds] } })),
   ...BASE,
 }

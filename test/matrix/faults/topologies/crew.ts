@@ -1,4 +1,4 @@
-/** The processes of a run: some stay for all of it, others are killed and replaced. */
+/** The contending processes of a run. Some live for the whole run; the others are killed and replaced. */
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { FencedResource } from '../../../support/histories/fenced-resource.js'
@@ -9,67 +9,76 @@ import type { Site, Topology } from './topology.js'
 
 export const PROCESSES = 4
 const CLAIMS = 4
-/** Of these, whatever happens. */
+/** The number of processes that are never killed. */
 const NEVER_KILLED = 2
-/** How often it is looked whether all of them live. */
-const LOOK_MS = 100
-/** Seeds of processes are so far apart that their claims, which count on from them, have their own. */
-const SEEDS_EACH = 1_000
+/** How often `pause` checks that all processes are alive. */
+const LIVENESS_POLL_MS = 100
+/** The distance between process seeds. Claims count up from their process's seed, so each claim gets a distinct one. */
+const SEED_STRIDE = 1_000
 
 export interface CrewOptions {
   readonly seed: number
   readonly contended: readonly Contended[]
-  readonly thinkMs: readonly [least: number, most: number]
+  readonly thinkMs: readonly [min: number, max: number]
   readonly sampled: boolean
 }
 
 export class Crew {
-  /** Alive, those that stay first. */
+  /** The live processes, starting with those that are never killed. */
   readonly contenders: Contender[] = []
   #started = 0
 
   constructor(
     private readonly topology: Pick<Topology, 'ttlMs'>,
-    private readonly site: Site,
+    private readonly deployment: Site,
     private readonly options: CrewOptions,
     readonly history: HistoryFile,
     private readonly resource: FencedResource,
   ) {}
 
   async start(): Promise<void> {
-    const all = await Promise.allSettled(Array.from({ length: PROCESSES }, () => this.startOne(CLAIMS)))
-    for (const one of all) if (one.status === 'fulfilled') this.contenders.push(one.value)
-    for (const one of all) if (one.status === 'rejected') throw one.reason
+    const results = await Promise.allSettled(Array.from({ length: PROCESSES }, () => this.startOne(CLAIMS)))
+    for (const result of results) if (result.status === 'fulfilled') this.contenders.push(result.value)
+    for (const result of results) if (result.status === 'rejected') throw result.reason
     for (const contender of this.contenders) contender.go()
   }
 
-  /** Another process, which is not one of these. */
+  /** Starts a process without adding it to `contenders`. */
   startOne(claims: number): Promise<Contender> {
     const label = `p${++this.#started}`
     const { seed, contended, thinkMs, sampled } = this.options
-    const { source } = this.site
-    const args = { source, label, seed: seed + this.#started * SEEDS_EACH, contended, claims, ttlMs: this.topology.ttlMs, thinkMs, sampled }
+    const { source } = this.deployment
+    const args = {
+      source,
+      label,
+      seed: seed + this.#started * SEED_STRIDE,
+      contended,
+      claims,
+      ttlMs: this.topology.ttlMs,
+      thinkMs,
+      sampled,
+    }
     return Contender.start(args, this.history, this.resource)
   }
 
-  /** Those that live as long as the run does. */
+  /** The processes that live for the whole run. */
   get elders(): readonly Contender[] {
     return this.contenders.slice(0, NEVER_KILLED)
   }
 
-  /** Kills one, whatever it holds and waits for. */
+  /** Kills a random process, regardless of what it holds or waits for. */
   async kill(random: Random): Promise<void> {
     const victim = random.pick(this.contenders.slice(NEVER_KILLED))
     this.contenders.splice(this.contenders.indexOf(victim), 1)
     await victim.kill()
   }
 
-  /** Those that have not come to their end. */
+  /** Kills all processes that have not exited. */
   async killAll(): Promise<void> {
     await Promise.all(this.contenders.filter(({ process }) => !process.ended).map((contender) => contender.kill()))
   }
 
-  /** As many as there were. */
+  /** Replaces the killed processes. */
   async fill(): Promise<void> {
     while (this.contenders.length < PROCESSES) {
       const contender = await this.startOne(CLAIMS)
@@ -78,29 +87,29 @@ export class Crew {
     }
   }
 
-  /** All histories go on in another file. Returns the path of the one before, which is whole. */
+  /** Switches all processes to a new history file. Returns the path of the previous file, which is then complete. */
   async turn(): Promise<string> {
-    const before = this.history.turn()
+    const previousPath = this.history.turn()
     await Promise.all(this.contenders.map((contender) => contender.turn()))
-    return before
+    return previousPath
   }
 
-  /** Ends all of them. */
+  /** Lets all processes finish and exit. */
   async settle(waitMs: number, withinMs: number): Promise<void> {
     await Promise.all(this.contenders.map((contender) => contender.settle(waitMs, withinMs)))
   }
 
   /**
-   * Lets them be for a while; not for longer than until `signal` aborts.
+   * Lets the processes run for `durationMs`, or until `signal` aborts.
    *
-   * @throws Error when a process has ended that nobody has ended
+   * @throws Error if a process exits unexpectedly
    */
-  async pause(ms: number, signal: AbortSignal): Promise<void> {
-    const end = performance.now() + ms
-    for (let leftMs = ms; leftMs > 0 && !signal.aborted; leftMs = end - performance.now()) {
-      await delay(Math.min(leftMs, LOOK_MS))
-      const ended = this.contenders.find(({ process }) => process.ended)
-      if (ended) throw new Error(`process ${ended.label} has ended\n${ended.process.output}`)
+  async pause(durationMs: number, signal: AbortSignal): Promise<void> {
+    const endMs = performance.now() + durationMs
+    for (let leftMs = durationMs; leftMs > 0 && !signal.aborted; leftMs = endMs - performance.now()) {
+      await delay(Math.min(leftMs, LIVENESS_POLL_MS))
+      const exited = this.contenders.find(({ process }) => process.ended)
+      if (exited) throw new Error(`process ${exited.label} exited unexpectedly\n${exited.process.output}`)
     }
   }
 }

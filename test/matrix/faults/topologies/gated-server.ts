@@ -1,4 +1,7 @@
-/** A server behind a proxy, and what can be done to it: for topologies in which clients connect to nothing but what they are told. */
+/**
+ * A Redis server behind a proxy, and the faults that can be injected into it. For topologies whose clients only connect to configured
+ * addresses.
+ */
 
 import { type RedisServer, startRedis } from '../../../../scripts/redis-server.mjs'
 import { onOwnPort } from '../../../support/servers/ports.js'
@@ -13,9 +16,9 @@ export class GatedServer {
   static async start(args: readonly string[] = []): Promise<GatedServer> {
     const server = await onOwnPort((port) => startRedis({ port, args }))
     const proxy = await onOwnPort(async (port) => {
-      const before = new RedisProxy(server, port)
-      await before.accept()
-      return before
+      const listener = new RedisProxy(server, port)
+      await listener.accept()
+      return listener
     })
     return new GatedServer(server, proxy)
   }
@@ -27,18 +30,18 @@ export class GatedServer {
   }
 }
 
-/** Writes down each change before it answers. */
+/** Server arguments that persist each write before the reply. */
 export const KEEPS_DATA: readonly string[] = ['--appendonly', 'yes', '--appendfsync', 'always']
 
-/** Something that is done to a server. */
+/** A fault that can be injected into one server. */
 export interface Harm {
-  /** Behind 'the server' or 'two servers'. */
+  /** A description that follows "the server" or "two servers". */
   readonly what: string
-  /** Resolves to what ends it. */
+  /** Injects the fault, and resolves to a function that ends it. */
   do(gated: GatedServer): Promise<() => Promise<void> | void>
 }
 
-/** It comes back with what it has on disk. */
+/** The server restarts with the data that it has on disk. */
 export const KILLED: Harm = {
   what: 'killed',
   async do({ server }) {
@@ -64,7 +67,7 @@ export const STOPPED: Harm = {
 }
 
 export const CUT: Harm = {
-  what: 'cut off, connections refused',
+  what: 'disconnected, with new connections refused',
   async do({ proxy }) {
     proxy.refuse()
     proxy.cut()
@@ -73,7 +76,7 @@ export const CUT: Harm = {
 }
 
 export const RESET: Harm = {
-  what: 'cut off for a moment',
+  what: 'disconnected briefly',
   async do({ proxy }) {
     proxy.cut()
     return () => {}
@@ -81,7 +84,7 @@ export const RESET: Harm = {
 }
 
 export const WITHOUT_SCRIPTS: Harm = {
-  what: 'made to forget its scripts (SCRIPT FLUSH)',
+  what: 'cleared of its scripts (SCRIPT FLUSH)',
   async do({ server }) {
     await server.command('SCRIPT', 'FLUSH')
     return () => {}
@@ -89,7 +92,7 @@ export const WITHOUT_SCRIPTS: Harm = {
 }
 
 export const SILENCED: Harm = {
-  what: 'cut off without a word',
+  what: 'partitioned silently',
   async do({ proxy }) {
     proxy.blackHole()
     return () => proxy.heal('reset')

@@ -1,8 +1,9 @@
 /**
- * Histories: processes contend for locks with random operations while servers, connections and processes fail, and what they did is judged.
+ * History tests: processes contend for locks with random operations while servers, connections and processes fail. The recorded history is
+ * then checked.
  *
- *   npm run test:histories -- [topology …] [--seconds 30] [--seed N] [--keep]    a minute in all on one server; `all`: on every topology
- *   npm run test:histories -- --check FILE                                       judges a history that was written before
+ *   npm run test:histories -- [topology …] [--seconds 30] [--seed N] [--keep]    default: one minute on one server; `all`: every topology
+ *   npm run test:histories -- --check FILE                                       checks an existing history
  */
 
 import { parseArgs } from 'node:util'
@@ -13,41 +14,41 @@ import { seedFrom } from '../../../support/util/random.mjs'
 import { TOPOLOGIES, topologyNamed } from './all.js'
 import { runHistory } from './run.js'
 
-/** Half a minute each. */
-const BY_DEFAULT = ['single', 'single-in-order']
-/** More than that is in the history. */
-const MOST_SHOWN = 20
+/** 30 seconds each. */
+const DEFAULT_TOPOLOGIES = ['single', 'single-in-order']
+/** Further violations are only in the history. */
+const MAX_SHOWN = 20
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: { seconds: { type: 'string', default: '30' }, seed: { type: 'string' }, keep: { type: 'boolean' }, check: { type: 'string' } },
 })
 
-function show(story: string, wrong: readonly string[], historyFile: string | undefined): void {
-  console.log(story)
-  if (wrong.length === 0) return console.log(`  all is well${historyFile === undefined ? '' : `; the history: ${historyFile}`}\n`)
+function printReport(summary: string, violations: readonly string[], historyFile: string | undefined): void {
+  console.log(summary)
+  if (violations.length === 0) return console.log(`  no violations${historyFile === undefined ? '' : `; history: ${historyFile}`}\n`)
   process.exitCode = 1
-  console.log(`  WRONG, ${wrong.length} times:\n    ${wrong.slice(0, MOST_SHOWN).join('\n    ')}`)
-  console.log(`  the history: ${historyFile}\n  judge it again: npm run test:histories -- --check ${historyFile}\n`)
+  console.log(`  FAILED with ${violations.length} violations:\n    ${violations.slice(0, MAX_SHOWN).join('\n    ')}`)
+  console.log(`  history: ${historyFile}\n  to check it again: npm run test:histories -- --check ${historyFile}\n`)
 }
 
 async function runAll(): Promise<void> {
-  const names = positionals.includes('all') ? Object.keys(TOPOLOGIES) : positionals.length > 0 ? positionals : BY_DEFAULT
+  const names = positionals.includes('all') ? Object.keys(TOPOLOGIES) : positionals.length > 0 ? positionals : DEFAULT_TOPOLOGIES
   const topologies = names.map(topologyNamed)
   const seed = seedFrom(values.seed)
-  const forMs = Number(values.seconds) * 1_000
-  if (!(forMs > 0)) throw new Error(`--seconds is a number above 0, and not ${values.seconds}`)
-  console.log(`seed ${seed}: the same faults and operations come again by --seed ${seed}\n`)
+  const durationMs = Number(values.seconds) * 1_000
+  if (!(durationMs > 0)) throw new Error(`--seconds must be a number greater than 0, received ${values.seconds}`)
+  console.log(`seed ${seed}: pass --seed ${seed} to repeat the same faults and operations\n`)
   for (const topology of topologies) {
-    const { story, wrong, historyFile } = await runHistory(topology, { seed, forMs, keep: values.keep })
-    // One that is left when a run has failed would keep this process alive.
+    const { story: summary, wrong: violations, historyFile } = await runHistory(topology, { seed, forMs: durationMs, keep: values.keep })
+    // A worker left over from a failed run would keep this process alive.
     await killWorkers()
-    show(story, wrong, historyFile)
+    printReport(summary, violations, historyFile)
   }
 }
 
 if (values.check === undefined) await runAll()
 else {
   const verdict = judge(readEvents(values.check))
-  show(verdict.summary, verdict.wrong, values.check)
+  printReport(verdict.summary, verdict.wrong, values.check)
 }

@@ -8,7 +8,7 @@ import { RUN_MS, surviveFaults } from './survive.js'
 useLocksInPostgres()
 useWorkers('file')
 
-test(`four processes with four claims each go on while servers fail, on ${POSTGRES.name}`, { timeout: RUN_MS }, async (context) => {
+test(`four processes with four claims each survive server faults on ${POSTGRES.name}`, { timeout: RUN_MS }, async (context) => {
   if (findPostgres() === undefined) return context.skip(NO_POSTGRES)
   await surviveFaults(POSTGRES, context)
 })

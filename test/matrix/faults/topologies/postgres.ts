@@ -1,15 +1,15 @@
-/** One PostgreSQL, which keeps its data through a crash. */
+/** A single PostgreSQL server, which keeps its data across a crash. */
 
 import { PostgresProxy } from '../../../support/servers/postgres-proxy.js'
 import { PostgresServer } from '../../../support/servers/postgres-server.js'
 import type { Fault, Site, Topology } from './topology.js'
 
-interface PostgresSite extends Site {
+interface PostgresDeployment extends Site {
   readonly server: PostgresServer
   readonly proxy: PostgresProxy
 }
 
-async function startSite(): Promise<PostgresSite> {
+async function deploy(): Promise<PostgresDeployment> {
   const server = await PostgresServer.make()
   const proxy = await PostgresProxy.start(server.port)
   return {
@@ -17,7 +17,7 @@ async function startSite(): Promise<PostgresSite> {
     proxy,
     source: { options: { url: server.url({ port: proxy.port }) } },
     settled: async () => {},
-    // None that speaks Redis' protocol.
+    // This topology has no Redis servers.
     primaries: async () => [],
     async close() {
       proxy.close()
@@ -26,7 +26,7 @@ async function startSite(): Promise<PostgresSite> {
   }
 }
 
-const KILLED: Fault<PostgresSite> = {
+const KILLED: Fault<PostgresDeployment> = {
   what: 'the server crashes, and recovers',
   async strike({ server }, random) {
     await server.stop(random.pick(['SIGQUIT', 'SIGKILL']))
@@ -34,16 +34,16 @@ const KILLED: Fault<PostgresSite> = {
   },
 }
 
-const ENDED: Fault<PostgresSite> = {
-  what: 'all sessions are ended by an administrator',
+const SESSIONS_TERMINATED: Fault<PostgresDeployment> = {
+  what: 'an administrator terminates all sessions',
   async strike({ server }) {
     await server.query('SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname IS NOT NULL AND pid <> pg_backend_pid()')
     return () => {}
   },
 }
 
-const CUT: Fault<PostgresSite> = {
-  what: 'the server is cut off, connections refused',
+const CUT: Fault<PostgresDeployment> = {
+  what: 'the server is disconnected, with new connections refused',
   async strike({ proxy }) {
     proxy.refuse()
     proxy.cut()
@@ -51,8 +51,8 @@ const CUT: Fault<PostgresSite> = {
   },
 }
 
-const SILENCED: Fault<PostgresSite> = {
-  what: 'the server is cut off without a word',
+const BLACK_HOLE: Fault<PostgresDeployment> = {
+  what: 'the server is partitioned silently',
   async strike({ proxy }) {
     proxy.silence()
     return () => {
@@ -62,19 +62,19 @@ const SILENCED: Fault<PostgresSite> = {
   },
 }
 
-const UNANSWERED: Fault<PostgresSite> = {
-  what: 'answers are lost to what the server did',
+const REPLIES_LOST: Fault<PostgresDeployment> = {
+  what: 'replies to executed statements are lost',
   async strike({ proxy }, random) {
     proxy.loseReplies(random.within([1, 10]))
     return () => proxy.loseReplies(0)
   },
 }
 
-export const POSTGRES: Topology<PostgresSite> = {
-  name: 'one PostgreSQL',
-  start: startSite,
-  faults: [KILLED, ENDED, CUT, SILENCED, UNANSWERED],
-  promises: { exclusive: true, because: 'what was committed is still known after a crash', inOrder: true },
+export const POSTGRES: Topology<PostgresDeployment> = {
+  name: 'one PostgreSQL server',
+  start: deploy,
+  faults: [KILLED, SESSIONS_TERMINATED, CUT, BLACK_HOLE, REPLIES_LOST],
+  promises: { exclusive: true, because: 'committed data survives a crash', inOrder: true },
   ttlMs: 2_000,
   recoverMs: 5_000,
 }

@@ -5,7 +5,7 @@ import { RUN_MS, surviveFaults } from './survive.js'
 
 useWorkers('file')
 
-describe.concurrent('four processes with four claims each go on while servers fail, on', () => {
+describe.concurrent('four processes with four claims each survive server faults on', () => {
   test(PROMOTED_BY_CLIENTS.name, (context) => surviveFaults(PROMOTED_BY_CLIENTS, context), RUN_MS)
   test(CONFIRMED.name, (context) => surviveFaults(CONFIRMED, context), RUN_MS)
 })

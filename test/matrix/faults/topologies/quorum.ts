@@ -1,56 +1,60 @@
-/** Five independent primaries, of which fewer than a majority fail at a time. */
+/** Five independent primaries, of which only a minority fails at a time. */
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Random } from '../../../support/util/random.mjs'
 import { CUT, EMPTIED, GatedServer, type Harm, KEEPS_DATA, KILLED, SILENCED, STOPPED } from './gated-server.js'
 import type { Fault, Site, Topology } from './topology.js'
 
-interface QuorumSite extends Site {
-  /** Four that keep their data, and one behind them that forgets. */
-  readonly keepers: readonly GatedServer[]
-  readonly forgetter: GatedServer
+interface QuorumDeployment extends Site {
+  /** Four servers with persistence, followed by one without. */
+  readonly persistent: readonly GatedServer[]
+  readonly volatile: GatedServer
 }
 
-const KEEPERS = 4
+const PERSISTENT_COUNT = 4
 
-async function startSite(): Promise<QuorumSite> {
-  const [forgetter, ...keepers] = await Promise.all([
+async function deploy(): Promise<QuorumDeployment> {
+  const [volatile, ...persistent] = await Promise.all([
     GatedServer.start(),
-    ...Array.from({ length: KEEPERS }, () => GatedServer.start(KEEPS_DATA)),
+    ...Array.from({ length: PERSISTENT_COUNT }, () => GatedServer.start(KEEPS_DATA)),
   ])
-  const all = [...keepers, forgetter]
+  const all = [...persistent, volatile]
   return {
-    keepers,
-    forgetter,
+    persistent,
+    volatile,
     source: { options: { nodes: all.map(({ proxy }) => proxy.port) } },
     settled: async () => {},
-    // What each server knows of itself as a voter.
+    // Each server's voter record.
     ownKeys: ['__halocksmith:voter'],
-    // The other one may have gone back to an old snapshot, which stays until it votes again: for half a minute.
-    primaries: async () => keepers.map(({ server }) => server),
-    close: async () => void (await Promise.all(all.map((gated) => gated.close()))),
+    // The server without persistence is omitted: it may have restarted from an old snapshot, whose keys stay until it votes again after 30
+    // s.
+    primaries: async () => persistent.map(({ server }) => server),
+    close: async () => void (await Promise.all(all.map((server) => server.close()))),
   }
 }
 
-/** One fails, or two at once, each in its own way. One that has come back empty does not vote for a while: then two are one too many. */
-function minority(what: string, ...harms: readonly Harm[]): Fault<QuorumSite> {
+/**
+ * Injects one fault each into one or two servers. A server that restarted empty is quarantined for a while, and two more faults then leave
+ * no majority.
+ */
+function createMinorityFault(what: string, ...faults: readonly Harm[]): Fault<QuorumDeployment> {
   return {
-    what: `${what}: ${harms.map((harm) => harm.what).join(' and ')}`,
-    async strike({ keepers }, random: Random) {
-      const victims = random.shuffle(keepers)
-      const overs = await Promise.all(harms.map((harm, i) => harm.do(victims[i] as GatedServer)))
-      return async () => void (await Promise.all(overs.map((over) => over())))
+    what: `${what}: ${faults.map((fault) => fault.what).join(' and ')}`,
+    async strike({ persistent }, random: Random) {
+      const victims = random.shuffle(persistent)
+      const recoveries = await Promise.all(faults.map((fault, i) => fault.do(victims[i] as GatedServer)))
+      return async () => void (await Promise.all(recoveries.map((recover) => recover())))
     },
   }
 }
 
-/** Always the same one: it does not vote for the longest lease that it may have granted, and others must. */
-const FORGETS: Fault<QuorumSite> = { what: `one of five ${EMPTIED.what}`, strike: ({ forgetter }) => EMPTIED.do(forgetter) }
+/** Always hits the same server: it is quarantined for the longest lease that it may have granted, and the others have to keep voting. */
+const DATA_LOST: Fault<QuorumDeployment> = { what: `one of five ${EMPTIED.what}`, strike: ({ volatile }) => EMPTIED.do(volatile) }
 
-/** Of the same: what it has granted since the snapshot is gone. */
-const GOES_BACK: Fault<QuorumSite> = {
+/** Hits the same server, which loses the grants that it made after the snapshot. */
+const OLD_SNAPSHOT: Fault<QuorumDeployment> = {
   what: 'one of five restarted with a snapshot that is a second old',
-  async strike({ forgetter: { server } }) {
+  async strike({ volatile: { server } }) {
     await server.command('SAVE')
     await delay(1_000)
     await server.kill()
@@ -58,18 +62,18 @@ const GOES_BACK: Fault<QuorumSite> = {
   },
 }
 
-export const QUORUM: Topology<QuorumSite> = {
+export const QUORUM: Topology<QuorumDeployment> = {
   name: 'a quorum of five',
-  start: startSite,
+  start: deploy,
   faults: [
-    FORGETS,
-    GOES_BACK,
-    minority('one of five', KILLED),
-    minority('one of five', STOPPED),
-    minority('two of five', CUT, SILENCED),
-    minority('two of five', KILLED, STOPPED),
+    DATA_LOST,
+    OLD_SNAPSHOT,
+    createMinorityFault('one of five', KILLED),
+    createMinorityFault('one of five', STOPPED),
+    createMinorityFault('two of five', CUT, SILENCED),
+    createMinorityFault('two of five', KILLED, STOPPED),
   ],
-  promises: { exclusive: true, because: 'any two majorities share a server that has forgotten nothing, or does not vote' },
+  promises: { exclusive: true, because: 'any two majorities share a server, which either has all its data or does not vote' },
   semaphores: false,
   ttlMs: 3_000,
   recoverMs: 3_000,

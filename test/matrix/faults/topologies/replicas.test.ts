@@ -5,7 +5,7 @@ import { RUN_MS, surviveFaults } from './survive.js'
 
 useWorkers('file')
 
-describe.concurrent('four processes with four claims each go on while servers fail, on', () => {
+describe.concurrent('four processes with four claims each survive server faults on', () => {
   test(WITH_SENTINELS.name, (context) => surviveFaults(WITH_SENTINELS, context), RUN_MS)
   test(WITHOUT_SENTINELS.name, (context) => surviveFaults(WITHOUT_SENTINELS, context), RUN_MS)
 })

@@ -1,4 +1,4 @@
-/** A primary with two replicas: failed over by sentinels, by a person, or by the locksmiths themselves. */
+/** A primary with two replicas, failed over by sentinels, by an operator, or by the locksmiths. */
 
 import type { RedisServer } from '../../../../scripts/redis-server.mjs'
 import type { Source } from '../../../support/processes/contender.js'
@@ -7,21 +7,21 @@ import type { Random } from '../../../support/util/random.mjs'
 import { until } from '../../../support/util/until.js'
 import type { Fault, Site, Topology } from './topology.js'
 
-interface ReplicaSite extends Site {
+interface ReplicaDeployment extends Site {
   readonly set: ReplicaSet
 }
 
-async function startSite(sentinels: number, sourceOf: (set: ReplicaSet) => Source, args: readonly string[] = []): Promise<ReplicaSite> {
+async function deploy(sentinels: number, getSource: (set: ReplicaSet) => Source, args: readonly string[] = []): Promise<ReplicaDeployment> {
   const set = await startReplicaSet({ sentinels, args })
   return {
     set,
-    source: sourceOf(set),
+    source: getSource(set),
     async settled() {
       try {
         await set.whenLinked()
         if (sentinels > 0) await set.whenWatched()
       } catch (cause) {
-        throw new Error(`${(cause as Error).message}; ${await rolesOf(set)}`, { cause })
+        throw new Error(`${(cause as Error).message}; ${await describeRoles(set)}`, { cause })
       }
     },
     primaries: async () => [await set.primary()],
@@ -32,74 +32,74 @@ async function startSite(sentinels: number, sourceOf: (set: ReplicaSet) => Sourc
   }
 }
 
-/** Who does not answer soon counts as away: where the machine stands still, that may be all of them. */
-const anyReplicaOf = (set: ReplicaSet, random: Random): Promise<RedisServer> =>
-  until(async () => random.pick(await set.replicas()), { what: 'a replica answers' })
+/** Retries, because a replica that does not respond quickly counts as down. After a machine stall, that can be all of them. */
+const pickReplica = (set: ReplicaSet, random: Random): Promise<RedisServer> =>
+  until(async () => random.pick(await set.replicas()), { what: 'a replica responds' })
 
-/** What each server says of itself, for whoever has to find out why. */
-async function rolesOf({ nodes }: ReplicaSet): Promise<string> {
-  const roles = nodes.map(async (node) => `${node.port} says ${node.alive ? JSON.stringify(await node.command('ROLE')) : 'nothing'}`)
+/** Describes each server's ROLE reply, for error messages. */
+async function describeRoles({ nodes }: ReplicaSet): Promise<string> {
+  const roles = nodes.map(async (node) => `${node.port}: ${node.alive ? JSON.stringify(await node.command('ROLE')) : 'not running'}`)
   return (await Promise.all(roles)).join('; ')
 }
 
-/** As its configuration would have it; what it was told by command it has forgotten. For a moment it takes itself for a primary. */
+/** Restarts a server as a replica, as a configuration file would. The restart loses REPLICAOF, so the server is briefly a primary. */
 async function startAsReplica(server: RedisServer, set: ReplicaSet): Promise<void> {
   const primary = await set.whenPrimary()
   await server.start()
   await server.command('REPLICAOF', primary.host, primary.port)
 }
 
-/** Whoever is to take over does so by itself. */
-const PRIMARY_KILLED: Fault<ReplicaSite> = {
-  what: 'the primary is killed, and comes back when another has its place',
-  async strike(site) {
-    await site.settled()
-    const primary = await site.set.whenPrimary()
+/** Relies on automatic failover. */
+const PRIMARY_KILLED: Fault<ReplicaDeployment> = {
+  what: 'the primary is killed, and restarts after a replica has been promoted',
+  async strike(deployment) {
+    await deployment.settled()
+    const primary = await deployment.set.whenPrimary()
     await primary.kill()
     return async () => {
-      await site.set.whenPromoted(primary)
+      await deployment.set.whenPromoted(primary)
       await primary.start()
     }
   },
 }
 
-const PRIMARY_STOPPED: Fault<ReplicaSite> = {
-  what: 'the primary is stopped, and goes on beside the one that has its place',
-  async strike(site) {
-    await site.settled()
-    const primary = await site.set.whenPrimary()
+const PRIMARY_STOPPED: Fault<ReplicaDeployment> = {
+  what: 'the primary is stopped, and resumes after a replica has been promoted',
+  async strike(deployment) {
+    await deployment.settled()
+    const primary = await deployment.set.whenPrimary()
     await primary.pause()
     return async () => {
-      await site.set.whenPromoted(primary)
+      await deployment.set.whenPromoted(primary)
       primary.resume()
     }
   },
 }
 
-const REPLICA_KILLED: Fault<ReplicaSite> = {
+const REPLICA_KILLED: Fault<ReplicaDeployment> = {
   what: 'a replica is killed',
-  async strike(site, random) {
-    await site.settled()
-    const replica = await anyReplicaOf(site.set, random)
+  async strike(deployment, random) {
+    await deployment.settled()
+    const replica = await pickReplica(deployment.set, random)
     await replica.kill()
-    return () => startAsReplica(replica, site.set)
+    return () => startAsReplica(replica, deployment.set)
   },
 }
 
-const FAILED_OVER: Fault<ReplicaSite> = {
-  what: 'an operator has the sentinels fail over, and the old primary stays writable for a while',
-  async strike(site) {
-    await site.settled()
-    await site.set.failover()
+const FAILED_OVER: Fault<ReplicaDeployment> = {
+  what: 'an operator triggers a Sentinel failover, and the former primary stays writable for a while',
+  async strike(deployment) {
+    await deployment.settled()
+    await deployment.set.failover()
     return () => {}
   },
 }
 
-const SENTINEL_KILLED: Fault<ReplicaSite> = {
+const SENTINEL_KILLED: Fault<ReplicaDeployment> = {
   what: 'a sentinel is killed',
-  async strike(site, random) {
-    await site.settled()
-    const sentinel = random.pick(site.set.sentinels)
+  async strike(deployment, random) {
+    await deployment.settled()
+    const sentinel = random.pick(deployment.set.sentinels)
     await sentinel.kill()
     return async () => {
       await sentinel.start()
@@ -108,63 +108,64 @@ const SENTINEL_KILLED: Fault<ReplicaSite> = {
   },
 }
 
-const PROMOTED_BY_HAND: Fault<ReplicaSite> = {
-  what: 'the primary is killed, and a person promotes a replica',
-  async strike(site, random) {
-    await site.settled()
-    const primary = await site.set.whenPrimary()
+const PROMOTED_MANUALLY: Fault<ReplicaDeployment> = {
+  what: 'the primary is killed, and an operator promotes a replica',
+  async strike(deployment, random) {
+    await deployment.settled()
+    const primary = await deployment.set.whenPrimary()
     await primary.kill()
-    const next = await anyReplicaOf(site.set, random)
-    await site.set.promote(next)
-    return () => startAsReplica(primary, site.set)
+    const next = await pickReplica(deployment.set, random)
+    await deployment.set.promote(next)
+    return () => startAsReplica(primary, deployment.set)
   },
 }
 
 const ASYNCHRONOUS = {
   exclusive: false,
-  because: 'replication is asynchronous: a replica that is promoted may lack the newest grants, and an old primary grants until it is told',
+  because:
+    'replication is asynchronous: a promoted replica may lack the newest grants, and a former primary keeps granting until it is demoted',
 } as const
 
 const TIMES = { ttlMs: 2_000, recoverMs: 5_000 } as const
 
-export const WITH_SENTINELS: Topology<ReplicaSite> = {
+export const WITH_SENTINELS: Topology<ReplicaDeployment> = {
   name: 'a primary with two replicas and three sentinels',
-  start: () => startSite(3, ({ sentinelAddresses }) => ({ options: { sentinels: sentinelAddresses } })),
+  start: () => deploy(3, ({ sentinelAddresses }) => ({ options: { sentinels: sentinelAddresses } })),
   faults: [PRIMARY_KILLED, PRIMARY_STOPPED, REPLICA_KILLED, FAILED_OVER, SENTINEL_KILLED],
   promises: ASYNCHRONOUS,
   ...TIMES,
 }
 
-export const CONFIRMED: Topology<ReplicaSite> = {
+export const CONFIRMED: Topology<ReplicaDeployment> = {
   ...WITH_SENTINELS,
-  name: 'a primary with two replicas and three sentinels, and grants that a replica confirms',
-  start: () => startSite(3, ({ sentinelAddresses }) => ({ options: { sentinels: sentinelAddresses, minReplicas: 1 } })),
+  name: 'a primary with two replicas and three sentinels, with minReplicas: 1',
+  start: () => deploy(3, ({ sentinelAddresses }) => ({ options: { sentinels: sentinelAddresses, minReplicas: 1 } })),
   promises: {
     exclusive: false,
-    because: 'the replica that confirmed a grant need not be the one that is promoted',
+    because: 'the replica that acknowledged a grant may not be the one that is promoted',
   },
 }
 
-export const WITHOUT_SENTINELS: Topology<ReplicaSite> = {
-  name: 'a primary with two replicas, and nobody who watches them',
-  start: () => startSite(0, ({ addresses }) => ({ options: { nodes: addresses } })),
-  faults: [PROMOTED_BY_HAND, REPLICA_KILLED],
+export const WITHOUT_SENTINELS: Topology<ReplicaDeployment> = {
+  name: 'a primary with two replicas and no sentinels',
+  start: () => deploy(0, ({ addresses }) => ({ options: { nodes: addresses } })),
+  faults: [PROMOTED_MANUALLY, REPLICA_KILLED],
   promises: ASYNCHRONOUS,
   ...TIMES,
 }
 
-/** How long the primary must have been away before the locksmiths promote a replica. */
+/** How long the primary must be unreachable before the locksmiths promote a replica. */
 const FAILOVER_AFTER_MS = 1_000
-/** As long as a replica takes the primary for alive, nobody promotes one: for a minute by default, if the primary hangs and does not die. */
-const NOTICES_SILENCE: readonly string[] = ['--repl-timeout', '3', '--repl-ping-replica-period', '1']
+/** No replica is promoted while it considers the primary alive. If the primary hangs, that lasts a minute by default. */
+const SHORT_REPLICATION_TIMEOUT: readonly string[] = ['--repl-timeout', '3', '--repl-ping-replica-period', '1']
 
-export const PROMOTED_BY_CLIENTS: Topology<ReplicaSite> = {
-  name: 'a primary with two replicas, promoted by the locksmiths themselves',
+export const PROMOTED_BY_CLIENTS: Topology<ReplicaDeployment> = {
+  name: 'a primary with two replicas, with failover by the locksmiths',
   start: () =>
-    startSite(
+    deploy(
       0,
       ({ addresses }) => ({ options: { nodes: addresses, failover: 'promote', failoverAfterMs: FAILOVER_AFTER_MS } }),
-      NOTICES_SILENCE,
+      SHORT_REPLICATION_TIMEOUT,
     ),
   faults: [PRIMARY_KILLED, PRIMARY_STOPPED, REPLICA_KILLED],
   promises: ASYNCHRONOUS,

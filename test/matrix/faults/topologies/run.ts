@@ -1,6 +1,6 @@
 /**
- * Processes contend for locks on a topology while, one after the other, its servers fail, and processes are stopped and killed. All that
- * happens is written down; `test/support/histories/verdict.ts` judges it.
+ * Processes contend for locks on a topology while its servers fail one after another, and processes are stopped and killed. Every event is
+ * recorded in a history, which `test/support/histories/verdict.ts` checks.
  */
 
 import { FencedResource } from '../../../support/histories/fenced-resource.js'
@@ -16,7 +16,7 @@ import { eventually } from '../../../support/util/until.js'
 import { Crew, PROCESSES } from './crew.js'
 import type { Fault, Site, Topology } from './topology.js'
 
-/** Names that are held for a moment, as often as possible, some of them together; one that is held so long that its holders meet the faults. */
+/** Names that are held briefly and as often as possible, some of them together, and one that is held long enough to overlap the faults. */
 const CONTENDED: readonly Contended[] = [
   { names: ['ledger'], holdMs: [1, 20], weight: 8 },
   { names: ['stock'], holdMs: [1, 20], weight: 8 },
@@ -25,60 +25,60 @@ const CONTENDED: readonly Contended[] = [
   { names: ['page'], recipe: { kind: 'write' }, holdMs: [1, 10], weight: 1 },
   { names: ['page'], recipe: { kind: 'read' }, holdMs: [1, 20], weight: 4 },
 ]
-const SEATS = { kind: 'semaphore', limit: 3 } as const
-const COUNTED: readonly Contended[] = [
-  { names: ['seats'], recipe: SEATS, holdMs: [1, 20], weight: 3 },
-  { names: ['seats'], recipe: { ...SEATS, permits: 2 }, holdMs: [1, 20], weight: 1 },
+const SEMAPHORE = { kind: 'semaphore', limit: 3 } as const
+const SEMAPHORE_CONTENDED: readonly Contended[] = [
+  { names: ['seats'], recipe: SEMAPHORE, holdMs: [1, 20], weight: 3 },
+  { names: ['seats'], recipe: { ...SEMAPHORE, permits: 2 }, holdMs: [1, 20], weight: 1 },
 ]
-/** What hands locks on inside a process unless it is told otherwise. */
+/** The default of `handOverLimit`. */
 const HAND_OVER_LIMIT = 16
-/** From one fault to the next, and how long one lasts. */
-const CALM_MS = [1_000, 2_000] as const
+/** The pause between faults, and the duration of a fault. */
+const FAULT_GAP_MS = [1_000, 2_000] as const
 const FAULT_MS = [1_000, 2_000] as const
-/** With fewer a run says nothing. */
-const LEAST_HOLDS = 20
-/** Processes that come to an end: they wait, close, and end. */
-const END_MS = 50_000
-/** What is taken back in the background is gone by then. */
-const CLEAN_MS = 20_000
+/** A run with fewer holds is inconclusive. */
+const MIN_HOLDS = 20
+/** The time that a process gets to finish waiting, close its locksmith and exit. */
+const EXIT_TIMEOUT_MS = 50_000
+/** The time after which background cancellations have completed. */
+const CLEANUP_TIMEOUT_MS = 20_000
 
 export interface RunOptions {
   readonly seed: number
   readonly forMs: number
-  /** Default: mutexes, a read-write lock, and a semaphore where the topology has them. */
+  /** Default: mutexes, a read-write lock, and a semaphore if the topology supports one. */
   readonly contended?: readonly Contended[]
-  /** Whether processes are stopped and killed beside what befalls servers; default true. */
+  /** Whether processes are stopped and killed in addition to the server faults. Default: true. */
   readonly processesFail?: boolean
-  /** How many times as long as the topology promises it may take to recover, where many others are at work on the machine; default 1. */
+  /** Multiplies the topology's `recoverMs`, for runs on a busy machine. Default: 1. */
   readonly patience?: number
-  /** Ends it earlier, with the verdict on what was until then. */
+  /** Ends the run early. The history so far is still checked. */
   readonly signal?: AbortSignal
-  /** Keeps the history though all is well; default false. */
+  /** Keeps the history even if there are no violations. Default: false. */
   readonly keep?: boolean
-  /** From one lock to the next; default: at once. */
-  readonly thinkMs?: readonly [least: number, most: number]
-  /** A long run is judged as it goes on, and forgotten; `beat` is called each time, between two faults. */
+  /** The pause between two locks of a claim. Default: almost none. */
+  readonly thinkMs?: readonly [min: number, max: number]
+  /** Checks and discards the history of a long run at intervals. The callback runs each time, between two faults. */
   readonly pulse?: {
     readonly everyMs: number
-    readonly beat: (crew: Crew, site: Site, summary: string) => Promise<void>
+    readonly beat: (pool: Crew, deployment: Site, summary: string) => Promise<void>
   }
 }
 
 export interface RunReport {
-  /** What was done, and what came of it; with the seed. */
+  /** The faults, the results and the seed. */
   readonly story: string
-  /** What must not be, in words; empty when all was well. */
+  /** A description of each violation; empty if the run passed. */
   readonly wrong: readonly string[]
-  /** Where the history is, or its last part, if something is wrong or it was to be kept. */
+  /** The path of the history, or of its last part. Only set if there are violations or `keep` is true. */
   readonly historyFile: string | undefined
 }
 
 export async function runHistory<S extends Site>(topology: Topology<S>, options: RunOptions): Promise<RunReport> {
-  const site = await topology.start()
+  const deployment = await topology.start()
   try {
-    return await new Run(topology, site, options).complete()
+    return await new Run(topology, deployment, options).complete()
   } finally {
-    await site.close()
+    await deployment.close()
   }
 }
 
@@ -86,150 +86,150 @@ class Run<S extends Site> {
   readonly #history = new HistoryFile()
   readonly #random: Random
   readonly #contended: readonly Contended[]
-  readonly #crew: Crew
+  readonly #pool: Crew
   readonly #verdict: Verdict
   readonly #signal: AbortSignal
-  /** What struck, and how often. */
-  readonly #struck = new Map<string, number>()
+  /** How often each fault was injected. */
+  readonly #faultCounts = new Map<string, number>()
 
   constructor(
     private readonly topology: Topology<S>,
-    private readonly site: S,
+    private readonly deployment: S,
     private readonly options: RunOptions,
   ) {
-    const { seed, thinkMs = [0, 10], pulse, signal = new AbortController().signal, contended } = options
+    const { seed, thinkMs = [0, 10], pulse: checkpoint, signal = new AbortController().signal, contended } = options
     this.#random = new Random(seed)
     this.#signal = signal
-    this.#contended = contended ?? [...CONTENDED, ...(topology.semaphores === false ? [] : COUNTED)]
+    this.#contended = contended ?? [...CONTENDED, ...(topology.semaphores === false ? [] : SEMAPHORE_CONTENDED)]
     const resource = new FencedResource(this.#history)
-    const crewOptions = { seed, contended: this.#contended, thinkMs, sampled: pulse !== undefined }
-    this.#crew = new Crew(topology, site, crewOptions, this.#history, resource)
-    const record = this.#record()
+    const poolOptions = { seed, contended: this.#contended, thinkMs, sampled: checkpoint !== undefined }
+    this.#pool = new Crew(topology, deployment, poolOptions, this.#history, resource)
+    const record = this.#createRunRecord()
     this.#verdict = new Verdict({ ...record, kind: 'run', atNs: process.hrtime.bigint() })
     this.#history.note('run', record)
   }
 
   async complete(): Promise<RunReport> {
-    const wrong: string[] = []
+    const violations: string[] = []
     try {
-      await this.#crew.start()
-      await this.#strikeAll()
+      await this.#pool.start()
+      await this.#injectFaults()
       await this.#settle()
       await this.#expectNothingLeft()
     } catch (error) {
-      // Where the servers themselves don't do as they should, the history is all the more needed.
-      wrong.push((error as Error).message)
+      // Report instead of throwing: the history is most useful when the servers themselves misbehave.
+      violations.push((error as Error).message)
     }
-    await this.#crew.killAll()
+    await this.#pool.killAll()
     const historyFile = this.#history.path
     this.#verdict.add(readEvents(historyFile))
     this.#verdict.finish()
-    wrong.unshift(...this.#verdict.wrong)
+    violations.unshift(...this.#verdict.wrong)
     const { entries } = this.#verdict
-    if (entries < LEAST_HOLDS) wrong.push(`locks were held ${entries} times only: that says nothing`)
-    const keep = wrong.length > 0 || this.options.keep === true
+    if (entries < MIN_HOLDS) violations.push(`inconclusive: locks were held only ${entries} times`)
+    const keep = violations.length > 0 || this.options.keep === true
     this.#history.close(keep)
-    return { story: this.#story(), wrong, historyFile: keep ? historyFile : undefined }
+    return { story: this.#summarize(), wrong: violations, historyFile: keep ? historyFile : undefined }
   }
 
-  #record(): Omit<RunRecord, 'kind' | 'atNs'> {
+  #createRunRecord(): Omit<RunRecord, 'kind' | 'atNs'> {
     const { name, promises, warnings = [] } = this.topology
-    const { handOverLimit = HAND_OVER_LIMIT } = inMode(this.site.source.options) as { handOverLimit?: number }
+    const { handOverLimit = HAND_OVER_LIMIT } = inMode(this.deployment.source.options) as { handOverLimit?: number }
     const overtaken = promises.inOrder ? { overtaken: overtakenAtMost(PROCESSES, handOverLimit) } : {}
     return { topology: name, seed: this.options.seed, exclusive: promises.exclusive, warnings, ...overtaken }
   }
 
-  /** Faults one after the other, each kind of them before one comes again. */
-  async #strikeAll(): Promise<void> {
-    const { forMs, pulse, processesFail = true } = this.options
-    const all = [...this.topology.faults, ...(processesFail ? [this.#standStill(), this.#killed()] : [])]
-    const end = performance.now() + forMs
-    let nextBeat = performance.now() + (pulse?.everyMs ?? Number.POSITIVE_INFINITY)
-    for (let deck: Fault<S>[] = []; performance.now() < end && !this.#signal.aborted; ) {
-      if (deck.length === 0) deck = this.#random.shuffle(all)
-      await this.#crew.pause(this.#random.within(CALM_MS), this.#signal)
+  /** Injects faults one at a time. Every kind occurs once before any kind repeats. */
+  async #injectFaults(): Promise<void> {
+    const { forMs: durationMs, pulse: checkpoint, processesFail = true } = this.options
+    const faults = [...this.topology.faults, ...(processesFail ? [this.#createStopFault(), this.#createKillFault()] : [])]
+    const endMs = performance.now() + durationMs
+    let nextCheckpointMs = performance.now() + (checkpoint?.everyMs ?? Number.POSITIVE_INFINITY)
+    for (let deck: Fault<S>[] = []; performance.now() < endMs && !this.#signal.aborted; ) {
+      if (deck.length === 0) deck = this.#random.shuffle(faults)
+      await this.#pool.pause(this.#random.within(FAULT_GAP_MS), this.#signal)
       const fault = deck.pop()
-      if (fault !== undefined) await this.#strike(fault)
-      if (pulse === undefined || performance.now() < nextBeat) continue
-      nextBeat = performance.now() + pulse.everyMs
-      await this.#judgeSoFar()
-      // Its history is still there.
+      if (fault !== undefined) await this.#inject(fault)
+      if (checkpoint === undefined || performance.now() < nextCheckpointMs) continue
+      nextCheckpointMs = performance.now() + checkpoint.everyMs
+      await this.#checkSoFar()
+      // Stop while the history with the violation still exists.
       if (this.#verdict.wrong.length > 0) return
-      await pulse.beat(this.#crew, this.site, this.#verdict.summary)
+      await checkpoint.beat(this.#pool, this.deployment, this.#verdict.summary)
     }
   }
 
-  async #strike(fault: Fault<S>): Promise<void> {
-    const { what } = fault
+  async #inject(fault: Fault<S>): Promise<void> {
+    const { what: description } = fault
     const hitsServers = this.topology.faults.includes(fault)
-    this.#struck.set(what, (this.#struck.get(what) ?? 0) + 1)
-    if (hitsServers) this.#history.note('fault', { what })
-    const over = await fault.strike(this.site, this.#random)
-    await this.#crew.pause(this.#random.within(FAULT_MS), this.#signal)
-    await over()
+    this.#faultCounts.set(description, (this.#faultCounts.get(description) ?? 0) + 1)
+    if (hitsServers) this.#history.note('fault', { what: description })
+    const recover = await fault.strike(this.deployment, this.#random)
+    await this.#pool.pause(this.#random.within(FAULT_MS), this.#signal)
+    await recover()
     if (hitsServers) this.#history.note('calm', {})
   }
 
-  /** No server fails, but a process does: when it goes on its leases are over, and whatever it writes then comes too late. */
-  #standStill(): Fault {
+  /** Stops a process for longer than its leases, so that anything it writes after it resumes is stale. */
+  #createStopFault(): Fault {
     return {
-      what: 'a process stands still',
+      what: 'a process is stopped (SIGSTOP)',
       strike: async (_, random) => {
-        const contender = random.pick(this.#crew.contenders)
+        const contender = random.pick(this.#pool.contenders)
         await contender.stop()
-        await this.#crew.pause(this.topology.ttlMs, this.#signal)
+        await this.#pool.pause(this.topology.ttlMs, this.#signal)
         return () => contender.goOn()
       },
     }
   }
 
-  #killed(): Fault {
+  #createKillFault(): Fault {
     return {
       what: 'a process is killed',
       strike: async (_, random) => {
-        await this.#crew.kill(random)
-        return () => this.#crew.fill()
+        await this.#pool.kill(random)
+        return () => this.#pool.fill()
       },
     }
   }
 
-  async #judgeSoFar(): Promise<void> {
-    const turnedNs = process.hrtime.bigint()
-    this.#verdict.add(readEvents(await this.#crew.turn()))
-    this.#verdict.judgeUntil(turnedNs)
+  async #checkSoFar(): Promise<void> {
+    const rotatedNs = process.hrtime.bigint()
+    this.#verdict.add(readEvents(await this.#pool.turn()))
+    this.#verdict.judgeUntil(rotatedNs)
   }
 
   async #settle(): Promise<void> {
     const recoverMs = this.topology.recoverMs * (this.options.patience ?? 1)
-    await this.site.settled()
+    await this.deployment.settled()
     const names = [...new Set(this.#contended.flatMap((contended) => contended.names))]
-    this.#history.note('healed', { processes: this.#crew.contenders.map(({ label }) => label), names, recoverMs })
-    // Longer than they may: what comes late is told with the time that it took.
-    await this.#crew.settle(2 * recoverMs, END_MS)
+    this.#history.note('healed', { processes: this.#pool.contenders.map(({ label }) => label), names, recoverMs })
+    // Wait longer than allowed, so that a late recovery is reported with its actual duration.
+    await this.#pool.settle(2 * recoverMs, EXIT_TIMEOUT_MS)
   }
 
   /**
-   * Nothing is left of the names but their last tokens, and marks that expire. What nobody could take back, because its server was away, is
-   * over with its lease, and goes when the name is used again.
+   * Expects only the last token of each name and expiring tombstones to remain. A claim that could not be canceled because its server was
+   * unreachable expires with its lease, and is removed when the name is next used.
    */
   async #expectNothingLeft(): Promise<void> {
-    const { ownKeys = [] } = this.site
+    const { ownKeys = [] } = this.deployment
     await eventually(
       async () => {
-        const witness = await this.#crew.startOne(0)
-        await witness.settle(END_MS, END_MS)
-        for (const server of await this.site.primaries()) {
+        const cleaner = await this.#pool.startOne(0)
+        await cleaner.settle(EXIT_TIMEOUT_MS, EXIT_TIMEOUT_MS)
+        for (const server of await this.deployment.primaries()) {
           const redis = new TestRedis()
           redis.server = server
-          await redis.expectEmpty('', (left) => isTrace(left) || ownKeys.includes(left.key), 0)
+          await redis.expectEmpty('', (leftover) => isTrace(leftover) || ownKeys.includes(leftover.key), 0)
         }
       },
-      { timeoutMs: CLEAN_MS, everyMs: this.topology.ttlMs / 2 },
+      { timeoutMs: CLEANUP_TIMEOUT_MS, everyMs: this.topology.ttlMs / 2 },
     )
   }
 
-  #story(): string {
-    const faults = [...this.#struck].map(([what, times]) => (times === 1 ? what : `${what} (${times} times)`))
+  #summarize(): string {
+    const faults = [...this.#faultCounts].map(([description, times]) => (times === 1 ? description : `${description} (${times} times)`))
     return `${this.topology.name}, seed ${this.options.seed}: ${faults.join('; ')}\n  ${this.#verdict.summary}`
   }
 }

@@ -5,7 +5,7 @@ import { RUN_MS, surviveFaults } from './survive.js'
 
 useWorkers('file')
 
-describe('four processes with four claims each go on while servers fail, on', () => {
-  // `npm run test:histories` has the runs on a server that keeps its data.
+describe('four processes with four claims each survive server faults on', () => {
+  // `npm run test:histories` covers a server with persistence.
   test(SINGLE_THAT_FORGETS.name, (context) => surviveFaults(SINGLE_THAT_FORGETS, context), RUN_MS)
 })

@@ -1,4 +1,4 @@
-/** One server, which keeps its data through a restart, or does not. */
+/** A single server, with or without persistence. */
 
 import { CUT, EMPTIED, GatedServer, type Harm, KEEPS_DATA, KILLED, RESET, SILENCED, STOPPED, WITHOUT_SCRIPTS } from './gated-server.js'
 import type { Fault, Site, Topology } from './topology.js'
@@ -7,42 +7,45 @@ export interface SingleSite extends Site {
   readonly gated: GatedServer
 }
 
-async function startSite(args: readonly string[] = [], options: Readonly<Record<string, unknown>> = {}): Promise<SingleSite> {
-  const gated = await GatedServer.start(args)
+async function deploy(args: readonly string[] = [], options: Readonly<Record<string, unknown>> = {}): Promise<SingleSite> {
+  const proxied = await GatedServer.start(args)
   return {
-    gated,
-    source: { options: { nodes: [gated.proxy.port], ...options } },
+    gated: proxied,
+    source: { options: { nodes: [proxied.proxy.port], ...options } },
     settled: async () => {},
-    primaries: async () => [gated.server],
-    close: () => gated.close(),
+    primaries: async () => [proxied.server],
+    close: () => proxied.close(),
   }
 }
 
-const fault = (harm: Harm): Fault<SingleSite> => ({ what: `the server ${harm.what}`, strike: ({ gated }) => harm.do(gated) })
+const toFault = (fault: Harm): Fault<SingleSite> => ({
+  what: `the server ${fault.what}`,
+  strike: ({ gated: proxied }) => fault.do(proxied),
+})
 
 const TIMES = { ttlMs: 2_000, recoverMs: 5_000 } as const
 
 export const SINGLE_THAT_KEEPS: Topology<SingleSite> = {
-  name: 'one server that keeps its data',
-  start: () => startSite(KEEPS_DATA),
-  faults: [KILLED, STOPPED, CUT, RESET, SILENCED, WITHOUT_SCRIPTS].map(fault),
-  promises: { exclusive: true, because: 'what was granted is still known after a restart', inOrder: true },
+  name: 'one server with persistence',
+  start: () => deploy(KEEPS_DATA),
+  faults: [KILLED, STOPPED, CUT, RESET, SILENCED, WITHOUT_SCRIPTS].map(toFault),
+  promises: { exclusive: true, because: 'grants survive a restart', inOrder: true },
   ...TIMES,
 }
 
-/** Each claim has a place of its own in the server's queue: what is granted first is what came first, without exception. */
+/** Every claim has its own slot in the server's queue, so locks are granted in strict arrival order. */
 export const SINGLE_IN_ORDER: Topology<SingleSite> = {
   ...SINGLE_THAT_KEEPS,
-  name: 'one server that keeps its data, with nothing handed on inside a process',
-  start: () => startSite(KEEPS_DATA, { handOverLimit: 0 }),
-  // Who takes its grant no sooner loses its turn, and a machine may stand still for two seconds.
+  name: 'one server with persistence, without local handoff',
+  start: () => deploy(KEEPS_DATA, { handOverLimit: 0 }),
+  // A waiter that does not accept its grant within this time loses its turn, and a machine can stall for two seconds.
   ttlMs: 3_000,
 }
 
 export const SINGLE_THAT_FORGETS: Topology<SingleSite> = {
-  name: 'one server that forgets',
-  start: () => startSite(),
-  faults: [EMPTIED, KILLED, STOPPED, CUT].map(fault),
-  promises: { exclusive: false, because: 'a server that has forgotten a lock grants it again while its holder still counts on its lease' },
+  name: 'one server without persistence',
+  start: () => deploy(),
+  faults: [EMPTIED, KILLED, STOPPED, CUT].map(toFault),
+  promises: { exclusive: false, because: 'a server that has lost a lock grants it again while the holder’s lease is still valid' },
   ...TIMES,
 }

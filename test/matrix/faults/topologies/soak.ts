@@ -1,6 +1,6 @@
 /**
- * The same as a history, for hours: what processes and servers have is sampled all the while, and must not grow. Ctrl-C ends it with the
- * verdict so far.
+ * Soak test: a history run that lasts hours. The resource usage of processes and servers is sampled throughout, and must not grow. Ctrl-C
+ * ends the run and prints the verdict so far.
  *
  *   npm run soak -- [topology] [--hours 1] [--minutes 0] [--seed N]
  */
@@ -19,12 +19,12 @@ import type { Site } from './topology.js'
 
 const HOUR_MS = 3_600_000
 const MINUTE_MS = 60_000
-/** Samples are taken each minute; in a short run more often, so that there are enough. */
+/** Samples are taken every minute, or more often in a short run so that there are enough. */
 const SAMPLES = 60
-const OFTEN_MS = 5_000
-/** Not as fast as possible, as in a history: hours of that would say more of the machine. */
+const MIN_INTERVAL_MS = 5_000
+/** Slower than a history run: hours at full speed would mostly measure the machine. */
 const THINK_MS = [10, 100] as const
-/** What comes and goes, by measure. */
+/** The normal fluctuation of each measure. */
 const NOISE = { heapMb: 2, memoryMb: 2, timers: 10, sockets: 2, listeners: 2, connections: 4, entries: 100 }
 
 const { values, positionals } = parseArgs({
@@ -32,28 +32,28 @@ const { values, positionals } = parseArgs({
   options: { hours: { type: 'string' }, minutes: { type: 'string' }, seed: { type: 'string' } },
 })
 
-/** Each has a connection of its own, which would grow in number. */
-const looks = new WeakMap<RedisServer, TestRedis>()
+/** One cached client per server. A new client for each sample would make the connection count grow. */
+const clients = new WeakMap<RedisServer, TestRedis>()
 
-function lookAt(server: RedisServer): TestRedis {
-  const known = looks.get(server) ?? new TestRedis()
-  known.server = server
-  looks.set(server, known)
-  return known
+function getClient(server: RedisServer): TestRedis {
+  const client = clients.get(server) ?? new TestRedis()
+  client.server = server
+  clients.set(server, client)
+  return client
 }
 
-/** Of those processes that live as long as the run, of each server that has locks, and of this process. */
-async function takeSample(crew: Crew, site: Site): Promise<Sample> {
+/** Samples the long-lived processes, each server that stores locks, and this process. */
+async function takeSample(pool: Crew, deployment: Site): Promise<Sample> {
   const sample: Record<string, number> = { 'runner heapMb': heapUsedAfterGc() / 2 ** 20 }
-  for (const contender of crew.elders) {
+  for (const contender of pool.elders) {
     for (const [measure, value] of Object.entries(await contender.sample())) sample[`${contender.label} ${measure}`] = value
   }
-  for (const [i, server] of (await site.primaries()).entries()) {
-    const redis = lookAt(server)
+  for (const [i, server] of (await deployment.primaries()).entries()) {
+    const redis = getClient(server)
     const info: string = await redis.command('INFO', 'memory')
     sample[`server ${i + 1} memoryMb`] = Number(/^used_memory:(\d+)/m.exec(info)?.[1]) / 2 ** 20
     sample[`server ${i + 1} connections`] = (await redis.clientList()).length
-    // A name has a key, and in it an entry for each claim that holds, waits, or was withdrawn.
+    // Each name has one key, with an entry for each holder, waiter and tombstone.
     sample[`server ${i + 1} entries`] = (await redis.leftovers()).reduce((sum, { fields }) => sum + 1 + fields.length, 0)
   }
   return sample
@@ -62,45 +62,49 @@ async function takeSample(crew: Crew, site: Site): Promise<Sample> {
 async function soak(): Promise<void> {
   const topology = topologyNamed(positionals[0] ?? 'single')
   const { hours = values.minutes === undefined ? '1' : '0', minutes = '0' } = values
-  const forMs = Number(hours) * HOUR_MS + Number(minutes) * MINUTE_MS
-  if (!(forMs > 0)) throw new Error('--hours and --minutes are numbers, and not both 0')
+  const durationMs = Number(hours) * HOUR_MS + Number(minutes) * MINUTE_MS
+  if (!(durationMs > 0)) throw new Error('--hours and --minutes must be numbers, and must not both be 0')
   const seed = seedFrom(values.seed)
   const interrupted = new AbortController()
-  // The second time it ends at once.
+  // A second signal terminates the process immediately.
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => interrupted.abort())
-  console.log(`${topology.name}, for ${forMs / MINUTE_MS} minutes, seed ${seed}; Ctrl-C ends it with the verdict so far`)
+  console.log(`${topology.name}, for ${durationMs / MINUTE_MS} minutes, seed ${seed}; Ctrl-C ends the run and prints the verdict so far`)
 
   const samples: Sample[] = []
-  const began = performance.now()
-  let printed = 0
-  const beat = async (crew: Crew, site: Site, summary: string) => {
-    const sample = await takeSample(crew, site)
+  const startedMs = performance.now()
+  let printedMinute = 0
+  const onCheckpoint = async (pool: Crew, deployment: Site, summary: string) => {
+    const sample = await takeSample(pool, deployment)
     samples.push(sample)
-    const minute = Math.floor((performance.now() - began) / MINUTE_MS)
-    if (minute === printed) return
-    printed = minute
-    console.log(`${minute} min: ${summary}\n  ${show(sample)}`)
+    const minute = Math.floor((performance.now() - startedMs) / MINUTE_MS)
+    if (minute === printedMinute) return
+    printedMinute = minute
+    console.log(`${minute} min: ${summary}\n  ${formatSample(sample)}`)
   }
-  const everyMs = Math.min(MINUTE_MS, Math.max(OFTEN_MS, forMs / SAMPLES))
-  const { story, wrong, historyFile } = await runHistory(topology, {
+  const everyMs = Math.min(MINUTE_MS, Math.max(MIN_INTERVAL_MS, durationMs / SAMPLES))
+  const {
+    story: summary,
+    wrong: violations,
+    historyFile,
+  } = await runHistory(topology, {
     seed,
-    forMs,
+    forMs: durationMs,
     thinkMs: THINK_MS,
     signal: interrupted.signal,
-    pulse: { everyMs, beat },
+    pulse: { everyMs, beat: onCheckpoint },
   })
   await killWorkers()
   const growth = growthIn(samples, NOISE)
-  console.log(`\n${story}\n  at first ${show(samples[0] ?? {})}\n  at last  ${show(samples.at(-1) ?? {})}`)
-  const all = [...wrong, ...(growth ?? [])]
-  if (growth === undefined) console.log(`  ${samples.length} samples are too few to tell whether something grows`)
-  if (all.length === 0) return console.log('  all is well')
-  console.log(`  WRONG:\n    ${all.join('\n    ')}`)
-  if (historyFile !== undefined) console.log(`  the last part of the history: ${historyFile}`)
+  console.log(`\n${summary}\n  first sample: ${formatSample(samples[0] ?? {})}\n  last sample:  ${formatSample(samples.at(-1) ?? {})}`)
+  const failures = [...violations, ...(growth ?? [])]
+  if (growth === undefined) console.log(`  ${samples.length} samples are too few to detect growth`)
+  if (failures.length === 0) return console.log('  no violations')
+  console.log(`  FAILED:\n    ${failures.join('\n    ')}`)
+  if (historyFile !== undefined) console.log(`  last part of the history: ${historyFile}`)
   process.exitCode = 1
 }
 
-const show = (sample: Sample): string =>
+const formatSample = (sample: Sample): string =>
   Object.entries(sample)
     .map(([name, value]) => `${name} ${Number.isInteger(value) ? value : value.toFixed(1)}`)
     .join(', ')

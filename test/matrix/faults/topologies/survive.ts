@@ -1,4 +1,4 @@
-/** A run as a test: for some seconds, beside other tests. `npm run test:histories` has the long ones. */
+/** Runs a history as a test: for a few seconds, concurrently with other tests. `npm run test:histories` does the long runs. */
 
 import { expect, inject, type TestContext } from 'vitest'
 import { seedFrom } from '../../../support/util/random.mjs'
@@ -6,21 +6,21 @@ import { runHistory } from './run.js'
 import type { Site, Topology } from './topology.js'
 
 const FAULTS_MS = 8_000
-/** Beside four other files the four processes have a tenth of the machine: what they promise is held to with it to themselves. */
-const PATIENCE = 3
+/** Next to four other test files the processes get a tenth of the machine, but `recoverMs` assumes that they have all of it. */
+const RECOVERY_FACTOR = 3
 
-/** From one lock to the next: as fast as they can, the processes of these runs took half of the machine from all other tests. */
+/** The pause between locks. At full speed, these runs took half of the machine away from all other tests. */
 const THINK_MS = [20, 100] as const
 
-/** What a test of {@link surviveFaults} may take: beside the faults, to start all, to settle, to look. */
+/** The timeout of a {@link surviveFaults} test: the faults, plus startup, recovery and checking. */
 export const RUN_MS = FAULTS_MS + 240_000
 
-/** Runs a topology, and fails with all that went wrong and the seed by which its faults come again. */
+/** Runs a history on a topology. Fails with the violations and the seed that reproduces the faults. */
 export async function surviveFaults<S extends Site>(topology: Topology<S>, { skip }: TestContext): Promise<void> {
   const program = inject('redisProgram')
   if (program.path === null) return skip(program.reason)
-  const options = { seed: seedFrom(), forMs: FAULTS_MS, patience: PATIENCE, thinkMs: THINK_MS }
-  const { story, wrong, historyFile } = await runHistory(topology, options)
-  console.info(story)
-  expect(wrong.slice(0, 20), `${wrong.length} things are wrong with ${story}\nthe history is in ${historyFile}`).toEqual([])
+  const options = { seed: seedFrom(), forMs: FAULTS_MS, patience: RECOVERY_FACTOR, thinkMs: THINK_MS }
+  const { story: summary, wrong: violations, historyFile } = await runHistory(topology, options)
+  console.info(summary)
+  expect(violations.slice(0, 20), `${violations.length} violations on ${summary}\nhistory: ${historyFile}`).toEqual([])
 }

@@ -1,4 +1,4 @@
-/** A topology as data: which servers it has, how processes reach their locks, what can fail, and what holds all the same. */
+/** Describes a topology: its servers, how processes connect to it, its faults, and what it guarantees despite them. */
 
 import type { RedisServer } from '../../../../scripts/redis-server.mjs'
 import type { Source } from '../../../support/processes/contender.js'
@@ -8,41 +8,44 @@ export interface Topology<S extends Site = Site> {
   readonly name: string
   start(): Promise<S>
   readonly faults: readonly Fault<S>[]
-  /** What is checked beside that which holds everywhere: fencing, that no two holders share a token, and that every claim is told. */
+  /** Checked in addition to the universal guarantees: fencing works, no two holders share a token, and every claim settles. */
   readonly promises: Promises
-  /** Codes of warnings that processes give, rightly. */
+  /** The codes of warnings that processes are expected to emit. */
   readonly warnings?: readonly string[]
-  /** Whether several permits of a semaphore can be had; default true. */
+  /** Whether the topology supports semaphores with several permits. Default: true. */
   readonly semaphores?: boolean
   /** The lease of every claim. */
   readonly ttlMs: number
-  /** After the last fault, when `settled` has resolved, every process has every name within this time. */
+  /** After the last fault, once the servers are stable, every process must acquire every name within this time. */
   readonly recoverMs: number
 }
 
 export interface Promises {
-  /** No two holders are inside at once. Where it is false, fencing alone protects the data. */
+  /** Mutual exclusion holds. If false, only fencing protects the data. */
   readonly exclusive: boolean
   readonly because: string
-  /** First come, first served between processes, within the bound of decision 0008: there is one queue, on one server that remembers it. */
+  /**
+   * Claims of different processes are granted in arrival order, within the bound for local handoff. Requires one queue on one persistent
+   * server.
+   */
   readonly inOrder?: boolean
 }
 
-/** A topology that runs. */
+/** The running servers of a topology. */
 export interface Site {
-  /** How every process reaches its locks. */
+  /** How the processes connect to the store. */
   readonly source: Source
-  /** Resolves when the servers are as they should be after a fault: a primary is there, and can be written to. */
+  /** Resolves when the servers have recovered from a fault: a primary exists and accepts writes. */
   settled(): Promise<void>
-  /** The servers that have locks now. */
+  /** The servers that currently store locks. */
   primaries(): Promise<readonly RedisServer[]>
-  /** Keys that stay beside what is left of every name. */
+  /** Keys that may remain in addition to the leftovers of each name. */
   readonly ownKeys?: readonly string[]
   close(): Promise<void>
 }
 
 export interface Fault<S extends Site = Site> {
   readonly what: string
-  /** Begins it, and resolves to what ends it. Where chance decides, it decides by `random`. */
-  strike(site: S, random: Random): Promise<() => Promise<void> | void>
+  /** Injects the fault, and resolves to a function that ends it. All random choices must use `random`. */
+  strike(deployment: S, random: Random): Promise<() => Promise<void> | void>
 }
