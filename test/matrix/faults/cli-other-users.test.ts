@@ -7,109 +7,112 @@ import { type CliCall, MAIN, useCli } from '../../support/processes/cli.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** `halocksmith run` with commands that it may not send signals to, such as those behind `sudo`. */
+/** `halocksmith run` with commands that it has no permission to signal, such as commands run through `sudo`. */
 
 const redis = useRedis()
 const { call, shell } = useCli(redis)
 
-/** Only root can start programs of others. It has to do without the right to signal them, as in many containers. */
+/** Only root can start processes as another user. It drops CAP_KILL here, as in many containers, so that it cannot signal them. */
 beforeEach(({ skip }) => skip(process.getuid?.() !== 0, 'not applicable: needs root'))
 const WITHOUT_KILL = `exec setpriv --bounding-set=-kill --inh-caps=-kill '${process.execPath}' '${MAIN}'`
 const RUN = `${WITHOUT_KILL} run`
 const AS_OTHER = 'setpriv --reuid=65534 --regid=65534 --clear-groups'
 
-/** Whoever works as another user finds the file there. */
-let end: string
+/** The file whose creation stops the command. It is in a directory that the other user can read. */
+let stopFile: string
 beforeEach(() => {
-  const folder = mkdtempSync(join(tmpdir(), 'halocksmith-others-'))
-  chmodSync(folder, 0o755)
-  end = join(folder, 'end')
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+  const dir = mkdtempSync(join(tmpdir(), 'halocksmith-others-'))
+  chmodSync(dir, 0o755)
+  stopFile = join(dir, 'end')
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }))
 })
-/** What no call may end is ended here. */
-const workers = new Set<number>()
+/** Commands that the CLI has no permission to kill. They are killed after each test. */
+const commandPids = new Set<number>()
 afterEach(() => {
-  for (const pid of workers) if (processState(pid) !== 'gone') process.kill(pid, 'SIGKILL')
-  workers.clear()
+  for (const pid of commandPids) if (processState(pid) !== 'gone') process.kill(pid, 'SIGKILL')
+  commandPids.clear()
 })
-/** Works until it is told to end by the file. */
-const work = () => `sh -c 'echo "works $$"; until [ -e ${end} ]; do sleep 0.1; done; exit 7'`
+/** Runs until the stop file exists. */
+const work = () => `sh -c 'echo "works $$"; until [ -e ${stopFile} ]; do sleep 0.1; done; exit 7'`
 
 const isBusy = async () => (await call('run', '--no-wait', 'x', '--', 'true')).code === 1
-async function pidOf(running: CliCall): Promise<number> {
+async function readPid(running: CliCall): Promise<number> {
   const pid = Number(await running.prints(/works (\d+)/))
-  workers.add(pid)
+  commandPids.add(pid)
   return pid
 }
-const HELD = /process \d+ belongs to another user, and can't be sent signals: the lock is kept until it has ended/g
+const CANNOT_SIGNAL = /process \d+ belongs to another user, and can't be sent signals: the lock is kept until it has ended/g
 
-test.each(['SIGTERM', 'SIGINT'] as const)('after %s the lock is kept until the command has ended, and one is told why', async (signal) => {
-  const running = shell(`${RUN} x -- ${AS_OTHER} ${work()}`)
-  await pidOf(running)
-  running.child.kill(signal)
-  await running.prints(HELD)
-  running.child.kill(signal)
-  expect(await isBusy()).toBe(true)
-  writeFileSync(end, '')
-  const { code, err } = await running.ended
-  expect({ code, told: err.match(HELD)?.length }).toEqual({ code: 7, told: 1 })
-  expect(await isBusy()).toBe(false)
-})
+test.each(['SIGTERM', 'SIGINT'] as const)(
+  'after %s, holds the lock until the command has exited and prints the reason once',
+  async (signal) => {
+    const running = shell(`${RUN} x -- ${AS_OTHER} ${work()}`)
+    await readPid(running)
+    running.child.kill(signal)
+    await running.prints(CANNOT_SIGNAL)
+    running.child.kill(signal)
+    expect(await isBusy()).toBe(true)
+    writeFileSync(stopFile, '')
+    const { code, err } = await running.ended
+    expect({ code, warnings: err.match(CANNOT_SIGNAL)?.length }).toEqual({ code: 7, warnings: 1 })
+    expect(await isBusy()).toBe(false)
+  },
+)
 
-test('SIGTERM to the group spares it, and one is told why', async () => {
+test('after SIGTERM to the process group, holds the lock for the surviving command and prints the reason', async () => {
   const running = shell(`exec setsid ${RUN.slice('exec '.length)} x -- ${AS_OTHER} ${work()}`)
-  await pidOf(running)
-  // By somebody who has no more rights.
+  await readPid(running)
+  // The sender does not have CAP_KILL either.
   await shell(`exec setpriv --bounding-set=-kill --inh-caps=-kill /bin/kill -TERM -- -${running.pid}`).ended
-  await running.prints(HELD)
+  await running.prints(CANNOT_SIGNAL)
   expect(await isBusy()).toBe(true)
-  writeFileSync(end, '')
+  writeFileSync(stopFile, '')
   expect(await running.ended).toMatchObject({ code: 7 })
 })
 
-test('a script ends by SIGTERM: the lock is kept until its children of another user have ended', async () => {
+test('when SIGTERM kills a script, holds the lock until its children of another user have exited', async () => {
   const running = shell(`${RUN} x -- sh -c "$SCRIPT"`, { env: { SCRIPT: `${AS_OTHER} ${work()}; echo never` } })
-  const pid = await pidOf(running)
+  const pid = await readPid(running)
   running.child.kill('SIGTERM')
-  await running.prints(HELD)
+  await running.prints(CANNOT_SIGNAL)
   expect({ isBusy: await isBusy(), state: processState(pid) }).toEqual({ isBusy: true, state: 'running' })
-  writeFileSync(end, '')
+  writeFileSync(stopFile, '')
   expect(await running.ended).toMatchObject({ signal: 'SIGTERM', out: expect.not.stringContaining('never') })
 })
 
-describe('a lock that is lost', () => {
-  test('the call ends when the command has, and says that others may enter', async () => {
+describe('when the lock is lost', () => {
+  test('warns that other processes may acquire the lock, and exits when the command does', async () => {
     const running = shell(`${RUN} --grace 0 x -- ${AS_OTHER} ${work()}`)
-    const pid = await pidOf(running)
+    const pid = await readPid(running)
     await call('release', '--yes', 'x')
     await running.prints(/belongs to another user, and can't be sent signals: it runs on, and others may enter beside it/)
-    // SIGKILL, which comes next, changes nothing either.
+    // The SIGKILL that follows has no effect either.
     await new Promise((resolve) => setTimeout(resolve, 1_000))
     expect({ code: running.child.exitCode, state: processState(pid) }).toEqual({ code: null, state: 'running' })
-    writeFileSync(end, '')
+    writeFileSync(stopFile, '')
     expect(await running.ended).toMatchObject({ code: 75 })
   })
 
-  test('with --lead the command is not started beside the one that runs on', async () => {
+  test('with --lead, does not restart the command while the previous one is still running', async () => {
     const running = shell(`${RUN} --lead --grace 0 x -- ${AS_OTHER} ${work()}`)
-    const pid = await pidOf(running)
+    const pid = await readPid(running)
     await call('release', '--yes', 'x')
     await running.prints(/others may enter/)
     expect(await isBusy()).toBe(false)
-    writeFileSync(end, '')
-    await until(() => running.out.match(/works/g)?.length === 2, { what: 'it was started again', timeoutMs: 20_000 })
+    writeFileSync(stopFile, '')
+    await until(() => running.out.match(/works/g)?.length === 2, { what: 'the command has restarted', timeoutMs: 20_000 })
     expect(processState(pid)).toBe('gone')
     expect(await running.ended).toMatchObject({ code: 7 })
   })
 })
 
-test('hold says that it can’t end another user’s script, and keeps the lock until its end', async () => {
+test('hold warns that it cannot kill another user’s script, and holds the lock until the script exits', async () => {
   const script = shell(`exec ${AS_OTHER} ${work()}`)
-  const pid = await pidOf(script)
+  const pid = await readPid(script)
   const { code, err } = await shell(`${WITHOUT_KILL} hold x --pid ${pid}`).ended
   expect(code).toBe(0)
   expect(err).toContain(`process ${pid} belongs to another user, and can't be ended`)
   expect(await isBusy()).toBe(true)
-  writeFileSync(end, '')
+  writeFileSync(stopFile, '')
   await until(async () => !(await isBusy()), { what: 'the lock is released' })
 })

@@ -4,133 +4,134 @@ import { abortedBefore, endOf, failure, type Lab, useLabs, type Via } from '../.
 import { listenerCounts } from '../../support/util/leaks.js'
 import { settles } from '../../support/util/settles.js'
 
-/** C9: a client that its owner handed over, and closes; and what is left of us in it when we are closed. */
+/** C9: an external client that its owner closes, and the state of the client after the locksmith is closed. */
 
-const openLab = useLabs()
-type Theirs = Exclude<Via, 'our own connection'>
-const THEIRS: readonly Theirs[] = ['ioredis 6', 'redis 6']
+const openFixture = useLabs()
+type ExternalVia = Exclude<Via, 'our own connection'>
+const EXTERNAL_VIAS: readonly ExternalVia[] = ['ioredis 6', 'redis 6']
 
-/** The ways in which an owner ends a client, the polite ones first. */
-const ENDINGS: Record<Theirs, Record<string, (client: Raw) => unknown>> = {
-  // A server that reads another request behind QUIT may reset the connection, and its answer is lost: then `quit` rejects, though all is done.
+/** The methods with which an owner closes a client, graceful ones first. */
+const CLOSE_METHODS: Record<ExternalVia, Record<string, (client: Raw) => unknown>> = {
+  // A server that reads another request after QUIT may reset the connection and lose the reply. `quit` then rejects although it has
+  // succeeded.
   'ioredis 6': { quit: (client) => client.quit().catch(() => {}), disconnect: (client) => client.disconnect() },
   'redis 6': { close: (client) => client.close(), destroy: (client) => client.destroy() },
 }
-const CASES = THEIRS.flatMap((via) => Object.keys(ENDINGS[via]).map((ending) => ({ via, ending })))
+const CASES = EXTERNAL_VIAS.flatMap((via) => Object.keys(CLOSE_METHODS[via]).map((method) => ({ via, method })))
 
 const CLOSED = /closed|gave up/
 
-for (const { via, ending } of CASES) {
-  const end = (client: Raw) => ENDINGS[via][ending]?.(client)
+for (const { via, method } of CASES) {
+  const closeClient = (client: Raw) => CLOSE_METHODS[via][method]?.(client)
 
-  test.concurrent(`${via}, ${ending}(): held becomes unknown, then lost; who waits or comes is told why`, async (context) => {
-    const lab = await openLab(context)
-    // Its first renewal, which tells of the end, must come before the lease is over.
+  test.concurrent(`${via}, ${method}(): a held lock becomes unknown, then lost; pending and new claims reject with the cause`, async (context) => {
+    const fixture = await openFixture(context)
+    // The first renewal detects the closed client, and must happen before the lease expires.
     const ttlMs = 3_000
-    const client = await lab.client(via)
-    const [locksmith, other] = [await lab.locksmith({ client, ttlMs }), await lab.locksmith({ direct: true })]
-    const mine = await locksmith.acquire(lab.name)
-    const { signal } = mine
-    const theirs = await other.acquire(`their ${lab.name}`)
-    const waiting = failure(locksmith.acquire(theirs.name))
-    await lab.eventually(async () => expect(await lab.waiters(theirs.name)).toHaveLength(1))
-    // Its first ask is answered, too.
+    const client = await fixture.client(via)
+    const [locksmith, other] = [await fixture.locksmith({ client, ttlMs }), await fixture.locksmith({ direct: true })]
+    const lock = await locksmith.acquire(fixture.name)
+    const { signal } = lock
+    const otherLock = await other.acquire(`their ${fixture.name}`)
+    const waiting = failure(locksmith.acquire(otherLock.name))
+    await fixture.eventually(async () => expect(await fixture.waiters(otherLock.name)).toHaveLength(1))
+    // Ensures that the waiter's first request has had its reply too.
     await locksmith.query()
 
-    await end(client)
-    const { message } = await lab.diary.seen('unknown')
+    await closeClient(client)
+    const { message } = await fixture.diary.seen('unknown')
     expect((message.error as Error).message).toMatch(CLOSED)
-    mine.assertHeld()
-    const reason = await abortedBefore(signal, endOf(performance.now() + mine.remainingMs, ttlMs))
-    expect(reason).toMatchObject({ code: 'LOCK_LOST', key: lab.name })
-    expect(await mine.release()).toEqual({ released: false, reason: 'lost' })
+    lock.assertHeld()
+    const reason = await abortedBefore(signal, endOf(performance.now() + lock.remainingMs, ttlMs))
+    expect(reason).toMatchObject({ code: 'LOCK_LOST', key: fixture.name })
+    expect(await lock.release()).toEqual({ released: false, reason: 'lost' })
 
-    for (const claim of [waiting, failure(locksmith.acquire(lab.name)), failure(locksmith.tryAcquire(lab.name))]) {
+    for (const claim of [waiting, failure(locksmith.acquire(fixture.name)), failure(locksmith.tryAcquire(fixture.name))]) {
       const error = await settles(claim)
       expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringMatching(CLOSED) })
       expect(error.cause).toBeInstanceOf(Error)
     }
     await settles(locksmith.close())
-    await lab.inboxesAre(1)
-    await theirs.release()
+    await fixture.inboxesAre(1)
+    await otherLock.release()
   })
 
-  test.concurrent(`${via}, ${ending}(), before it is used: told at once`, async (context) => {
-    const lab = await openLab(context)
-    const client = await lab.client(via)
-    const locksmith = await lab.locksmith({ client })
-    await end(client)
-    const error = await settles(failure(locksmith.acquire(lab.name)))
+  test.concurrent(`${via}, ${method}() before first use: acquire rejects immediately`, async (context) => {
+    const fixture = await openFixture(context)
+    const client = await fixture.client(via)
+    const locksmith = await fixture.locksmith({ client })
+    await closeClient(client)
+    const error = await settles(failure(locksmith.acquire(fixture.name)))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringMatching(CLOSED) })
   })
 }
 
-test.concurrent.for(THEIRS)('%s: a release that comes after the client was closed says that it could not be done', async (via, context) => {
-  const lab = await openLab(context)
-  const client = await lab.client(via)
-  const locksmith = await lab.locksmith({ client, ttlMs: 3_000 })
-  const lock = await locksmith.acquire(lab.name)
-  await ENDINGS[via][via === 'redis 6' ? 'destroy' : 'disconnect']?.(client)
+test.concurrent.for(EXTERNAL_VIAS)('%s: release() rejects with LOCK_UNAVAILABLE after the client was closed', async (via, context) => {
+  const fixture = await openFixture(context)
+  const client = await fixture.client(via)
+  const locksmith = await fixture.locksmith({ client, ttlMs: 3_000 })
+  const lock = await locksmith.acquire(fixture.name)
+  await CLOSE_METHODS[via][via === 'redis 6' ? 'destroy' : 'disconnect']?.(client)
   const error = await settles(failure(lock.release()))
-  expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name, message: expect.stringMatching(CLOSED) })
+  expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: fixture.name, message: expect.stringMatching(CLOSED) })
 })
 
-async function ping(client: Raw, via: Theirs): Promise<unknown> {
+async function ping(client: Raw, via: ExternalVia): Promise<unknown> {
   return via === 'redis 6' ? client.sendCommand(['PING']) : client.call('PING')
 }
 
-/** One listener stays on a node-redis client, for an event without a name: see src/store/redis/clients/node-redis/client.ts. */
+/** One listener for a symbol event stays on a node-redis client: see src/store/redis/clients/node-redis/client.ts. */
 const namedListeners = (client: Raw) =>
   Object.fromEntries(Object.entries(listenerCounts(client)).filter(([event]) => !event.startsWith('Symbol(')))
 
-/** What the owner has of its own on it. */
-function usedByItsOwner(client: Raw): { heard: string[]; subscribe(): Promise<void> } {
-  const heard: string[] = []
-  const hear = (text: string) => void heard.push(text)
-  return { heard, subscribe: async () => void (await client.subscribe('news', hear)) }
+/** A subscription of the client's owner. */
+function createOwnerSubscription(client: Raw): { received: string[]; subscribe(): Promise<void> } {
+  const received: string[] = []
+  const onMessage = (text: string) => void received.push(text)
+  return { received, subscribe: async () => void (await client.subscribe('news', onMessage)) }
 }
 
-test.concurrent.for(THEIRS)('%s: closing the locksmith leaves the client as it was', async (via, context) => {
-  const lab = await openLab(context, {})
-  const client = await lab.client(via)
-  const own = via === 'redis 6' ? usedByItsOwner(client) : undefined
-  await own?.subscribe()
+test.concurrent.for(EXTERNAL_VIAS)('%s: closing the locksmith leaves the client unchanged', async (via, context) => {
+  const fixture = await openFixture(context, {})
+  const client = await fixture.client(via)
+  const ownerSubscription = via === 'redis 6' ? createOwnerSubscription(client) : undefined
+  await ownerSubscription?.subscribe()
   const listeners = namedListeners(client)
-  const connections = (await lab.redis.clientList()).length
+  const connections = (await fixture.redis.clientList()).length
 
-  const [locksmith, second] = [await lab.locksmith({ client }), await lab.locksmith({ client })]
-  const lock = await locksmith.acquire(lab.name)
-  const waiting = failure(locksmith.acquire(lab.name))
-  const [thirds] = [await second.acquire(`second ${lab.name}`)]
-  await lab.diary.seen('waiting')
+  const [locksmith, second] = [await fixture.locksmith({ client }), await fixture.locksmith({ client })]
+  const lock = await locksmith.acquire(fixture.name)
+  const waiting = failure(locksmith.acquire(fixture.name))
+  const [secondLock] = [await second.acquire(`second ${fixture.name}`)]
+  await fixture.diary.seen('waiting')
   await locksmith.close()
   expect(await waiting).toMatchObject({ code: 'LOCK_CLOSED' })
   expect(lock.state).toBe('released')
 
-  // The other one that uses the client goes on, and then that is closed as well.
-  expect(await thirds.release()).toEqual({ released: true })
+  // The second locksmith on the client keeps working until it is closed too.
+  expect(await secondLock.release()).toEqual({ released: true })
   await second.close()
   expect(await ping(client, via)).toBe('PONG')
-  await lab.eventually(async () => expect(await lab.redis.clientList()).toHaveLength(connections))
-  await lab.inboxesAre(0)
+  await fixture.eventually(async () => expect(await fixture.redis.clientList()).toHaveLength(connections))
+  await fixture.inboxesAre(0)
   expect(namedListeners(client)).toEqual(listeners)
-  await lab.redis.command('PUBLISH', 'news', 'hello')
-  if (own) await lab.eventually(async () => expect(own.heard).toEqual(['hello']))
+  await fixture.redis.command('PUBLISH', 'news', 'hello')
+  if (ownerSubscription) await fixture.eventually(async () => expect(ownerSubscription.received).toEqual(['hello']))
 })
 
-test.concurrent.for(THEIRS)('%s: the client of a closed locksmith serves the next one', async (via, context) => {
-  const lab: Lab = await openLab(context, {})
-  const client = await lab.client(via)
+test.concurrent.for(EXTERNAL_VIAS)('%s: a new locksmith can reuse the client of a closed one', async (via, context) => {
+  const fixture: Lab = await openFixture(context, {})
+  const client = await fixture.client(via)
   const tokens: number[] = []
   for (let i = 0; i < 3; i++) {
-    const locksmith = await lab.locksmith({ client })
-    const lock = await locksmith.acquire(lab.name)
-    const waiting = locksmith.acquire(lab.name)
-    await lab.diary.seen('waiting', i + 1)
+    const locksmith = await fixture.locksmith({ client })
+    const lock = await locksmith.acquire(fixture.name)
+    const waiting = locksmith.acquire(fixture.name)
+    await fixture.diary.seen('waiting', i + 1)
     await lock.release()
     tokens.push(lock.fencingToken, (await waiting).fencingToken)
     await locksmith.close()
-    await lab.redis.killClients()
+    await fixture.redis.killClients()
   }
   expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b))
 })

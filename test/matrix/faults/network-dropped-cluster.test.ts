@@ -8,58 +8,59 @@ import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 import { representsAdapter } from '../adapters.js'
 
-/** C12 on a Cluster, whose nodes announce themselves where the test can have the network forget connections. */
+/** C12 on a Cluster. The nodes announce proxy ports, so that the test can drop connections silently. */
 
 const cluster = useCluster({ replicas: 0, nodeTimeoutMs: 60_000 })
-// A single attempt has two seconds, half of which pass until the silence is noticed. A busy machine may need more than the rest.
+// A single attempt times out after two seconds, and detecting the dead connection takes one of them. A busy machine may need more than the
+// other.
 vi.spyOn(TimeLimit.prototype, 'ms', 'get').mockReturnValue(15_000)
-/** On all nodes. */
+/** Enough names to cover all nodes. */
 const names = Array.from({ length: 12 }, (_, i) => `lock ${i}`)
-const closing: (() => Promise<unknown>)[] = []
+const cleanups: (() => Promise<unknown>)[] = []
 let proxies: RedisProxy[]
 
 beforeEach(async () => {
   proxies = await Promise.all(cluster.servers.nodes.map((node) => startProxy(node)))
   await announce(proxies.map(({ port }) => port))
-  closing.push(() => announce(cluster.servers.nodes.map(() => 0)))
+  cleanups.push(() => announce(cluster.servers.nodes.map(() => 0)))
 })
 
 afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close()
+  for (const close of cleanups.splice(0).reverse()) await close()
   for (const proxy of proxies) proxy.close()
 })
 
-/** Resolves when all nodes say so. */
+/** Sets the announced ports, and resolves when every node reports them. */
 async function announce(ports: readonly number[]): Promise<void> {
   const { nodes } = cluster.servers
   await Promise.all(nodes.map((node, i) => node.command('CONFIG', 'SET', 'cluster-announce-port', ports[i] as number)))
   const expected = nodes.map(({ port }, i) => ports[i] || port).sort()
   await until(
     async () => {
-      const told = await Promise.all(
+      const announced = await Promise.all(
         nodes.map(async (node) => (await node.command('CLUSTER', 'SLOTS')).map(([, , [, port]]: [0, 0, [0, number]]) => port)),
       )
-      return told.every((found) => JSON.stringify([...new Set(found)].sort()) === JSON.stringify(expected))
+      return announced.every((nodePorts) => JSON.stringify([...new Set(nodePorts)].sort()) === JSON.stringify(expected))
     },
-    { what: 'the nodes announce themselves there' },
+    { what: 'all nodes announce the new ports' },
   )
 }
 
 const LIBRARIES = [OUR_CLUSTER, ...CLUSTER_LIBRARIES.filter(representsAdapter)].map((library) => [library.name, library] as const)
 
-async function make({ connect }: Library<readonly Seed[]>): Promise<Locksmith> {
+async function createClusterLocksmith({ connect }: Library<readonly Seed[]>): Promise<Locksmith> {
   const { client, dispose } = await connect(proxies.map(({ host, port }) => ({ host, port })))
   const locksmith = createLocksmith({ client })
-  closing.push(dispose, () => locksmith.close())
+  cleanups.push(dispose, () => locksmith.close())
   return locksmith
 }
 
-/** The connections on which messages are heard. */
-const listening = (): Link[] => proxies.flatMap(({ links }) => [...links].filter(({ subscribed }) => subscribed))
+/** The subscriber connections. */
+const getSubscriberLinks = (): Link[] => proxies.flatMap(({ links }) => [...links].filter(({ subscribed }) => subscribed))
 
-test.each(LIBRARIES)('%s: locks on all nodes are granted on new connections', async (_, library) => {
-  const [locksmith, other] = [await make(library), await make(library)]
-  for (const name of names) for (const one of [locksmith, other]) await (await one.acquire(name)).release()
+test.each(LIBRARIES)('%s: acquires locks on all nodes over new connections', async (_, library) => {
+  const [locksmith, other] = [await createClusterLocksmith(library), await createClusterLocksmith(library)]
+  for (const name of names) for (const instance of [locksmith, other]) await (await instance.acquire(name)).release()
   for (const proxy of proxies) proxy.blackHole(() => true)
   for (const lock of await settles(Promise.all(names.map((name) => locksmith.acquire(name))))) await lock.release()
   for (const proxy of proxies) proxy.blackHole(() => true)
@@ -68,15 +69,15 @@ test.each(LIBRARIES)('%s: locks on all nodes are granted on new connections', as
   }
 })
 
-test.each(LIBRARIES)('%s: who waits hears again, although no connection for messages is left', async (_, library) => {
-  const held = await (await make(library)).acquire('lock')
-  const others = new Set(listening())
-  const waiting = (await make(library)).acquire('lock')
-  const waiters = () => listening().filter((link) => !others.has(link))
-  await until(() => waiters().length > 0, { what: 'the waiter listens' })
-  const dropped = new Set(waiters())
+test.each(LIBRARIES)('%s: a waiter resubscribes after all its subscriber connections were dropped', async (_, library) => {
+  const held = await (await createClusterLocksmith(library)).acquire('lock')
+  const holderLinks = new Set(getSubscriberLinks())
+  const waiting = (await createClusterLocksmith(library)).acquire('lock')
+  const getWaiterLinks = () => getSubscriberLinks().filter((link) => !holderLinks.has(link))
+  await until(() => getWaiterLinks().length > 0, { what: 'the waiter has subscribed' })
+  const dropped = new Set(getWaiterLinks())
   for (const proxy of proxies) proxy.blackHole((link) => dropped.has(link))
-  await until(() => waiters().some((link) => !dropped.has(link)), { what: 'it listens again', timeoutMs: 15_000 })
+  await until(() => getWaiterLinks().some((link) => !dropped.has(link)), { what: 'the waiter has resubscribed', timeoutMs: 15_000 })
   await held.release()
   await (await settles(waiting)).release()
 })

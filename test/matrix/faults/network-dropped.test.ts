@@ -8,92 +8,90 @@ import { settles } from '../../support/util/settles.js'
 import { ONE_PER_ADAPTER } from '../adapters.js'
 
 /**
- * C12: a load balancer or a firewall has forgotten a connection. What is sent there is lost, and nobody is told; a new connection works at once.
+ * C12: a load balancer or firewall has dropped a connection silently. Data sent on it is lost without an error, and a new connection works
+ * immediately.
  */
 
-const openLab = useLabs()
-// A single attempt has two seconds, half of which pass until the silence is noticed. A busy machine may need more than the rest.
-const timeLimit = vi.spyOn(TimeLimit.prototype, 'ms', 'get').mockReturnValue(15_000)
+const openFixture = useLabs()
+// A single attempt times out after two seconds, and detecting the dead connection takes one of them. A busy machine may need more than the
+// other.
+const timeoutSpy = vi.spyOn(TimeLimit.prototype, 'ms', 'get').mockReturnValue(15_000)
 beforeAll(() => load(ONE_PER_ADAPTER))
 
-/** Of all connections that there are now. */
-const drop = ({ proxy }: Lab, which: (link: Link) => boolean = () => true): void => proxy.blackHole(which)
+/** Drops the matching connections that are open now. Later connections are not affected. */
+const drop = ({ proxy }: Lab, filter: (link: Link) => boolean = () => true): void => proxy.blackHole(filter)
 
-const OURS = { RESP3: {}, RESP2: { redis: { RESP: 2 } } }
+const BUILTIN_OPTIONS = { RESP3: {}, RESP2: { redis: { RESP: 2 } } }
 
-const REQUESTS: Record<string, (locksmith: Locksmith, lab: Lab) => Promise<unknown>> = {
-  'a lock': async (locksmith, { name }) => (await locksmith.acquire(name)).release(),
-  'a lock that is tried once': async (locksmith, { name }) =>
-    expect(await (await locksmith.tryAcquire(name))?.release()).toEqual({ released: true }),
-  'who holds a name': (locksmith, { name }) => locksmith.query({ name }),
-  'who holds what': (locksmith) => locksmith.query(),
+const REQUESTS: Record<string, (locksmith: Locksmith, fixture: Lab) => Promise<unknown>> = {
+  'acquire()': async (locksmith, { name }) => (await locksmith.acquire(name)).release(),
+  'tryAcquire()': async (locksmith, { name }) => expect(await (await locksmith.tryAcquire(name))?.release()).toEqual({ released: true }),
+  'query() of one name': (locksmith, { name }) => locksmith.query({ name }),
+  'query() of all names': (locksmith) => locksmith.query(),
 }
 
-for (const [what, ask] of Object.entries(REQUESTS)) {
-  test.concurrent.for(Object.entries(OURS))(`%s: ${what} gets through on a new connection`, async ([, options], context) => {
-    const lab = await openLab(context)
-    const locksmith = await lab.locksmith(options)
-    await lab.warmUp(locksmith)
-    drop(lab)
-    await settles(ask(locksmith, lab))
+for (const [operation, request] of Object.entries(REQUESTS)) {
+  test.concurrent.for(Object.entries(BUILTIN_OPTIONS))(`%s: ${operation} succeeds on a new connection`, async ([, options], context) => {
+    const fixture = await openFixture(context)
+    const locksmith = await fixture.locksmith(options)
+    await fixture.warmUp(locksmith)
+    drop(fixture)
+    await settles(request(locksmith, fixture))
   })
 }
 
-test.concurrent('a lock that is held is extended, and released', async (context) => {
-  const lab = await openLab(context)
-  const locksmith = await lab.locksmith()
-  const [lock, other] = [await locksmith.acquire(lab.name), await locksmith.acquire(`other ${lab.name}`)]
-  drop(lab)
+test.concurrent('extends and releases a held lock on a new connection', async (context) => {
+  const fixture = await openFixture(context)
+  const locksmith = await fixture.locksmith()
+  const [lock, other] = [await locksmith.acquire(fixture.name), await locksmith.acquire(`other ${fixture.name}`)]
+  drop(fixture)
   await settles(lock.extend())
-  drop(lab)
+  drop(fixture)
   expect(await settles(lock.release())).toEqual({ released: true })
   expect(await settles(other.release())).toEqual({ released: true })
-  expect(lab.diary.all('lost')).toEqual([])
+  expect(fixture.diary.all('lost')).toEqual([])
 })
 
-async function openTheirs(context: TestContext, { connect }: (typeof ONE_PER_ADAPTER)[number]) {
-  const lab = await openLab(context)
-  const { client, ownerPing, dispose } = await connect(lab.proxy.port)
-  const locksmith = await lab.locksmith({ client })
+async function openWithExternalClient(context: TestContext, { connect }: (typeof ONE_PER_ADAPTER)[number]) {
+  const fixture = await openFixture(context)
+  const { client, ownerPing, dispose } = await connect(fixture.proxy.port)
+  const locksmith = await fixture.locksmith({ client })
   context.onTestFinished(async () => {
     await locksmith.close()
     await dispose()
   })
-  await lab.warmUp(locksmith)
-  return { lab, locksmith, ownerPing }
+  await fixture.warmUp(locksmith)
+  return { lab: fixture, locksmith, ownerPing }
 }
 
-// One at a time: GLIDE has a request timeout of its own, within which its second client has to connect.
-test.for(ONE_PER_ADAPTER)('$name: locks are granted, whatever becomes of the caller’s connection', async (library, context) => {
-  const { lab, locksmith } = await openTheirs(context, library)
-  drop(lab)
-  await settles(locksmith.acquire(lab.name))
-  drop(lab)
-  expect(await settles(locksmith.tryAcquire(lab.name))).toBeNull()
+// Not concurrent: GLIDE's second client has to connect within GLIDE's own request timeout.
+test.for(ONE_PER_ADAPTER)('$name: acquires locks although the external client’s connection was dropped', async (library, context) => {
+  const { lab: fixture, locksmith } = await openWithExternalClient(context, library)
+  drop(fixture)
+  await settles(locksmith.acquire(fixture.name))
+  drop(fixture)
+  expect(await settles(locksmith.tryAcquire(fixture.name))).toBeNull()
 })
 
-test.concurrent.for(ONE_PER_ADAPTER)(
-  '$name: who waits is woken again, although the connection for messages was dropped',
-  async (library, context) => {
-    const { lab, locksmith } = await openTheirs(context, library)
-    const other = await lab.locksmith({ direct: true })
-    const held = await other.acquire(lab.name)
-    const waiting = locksmith.acquire(lab.name)
-    await lab.diary.seen('waiting')
-    const [former] = [...lab.proxy.links].filter(({ subscribed }) => subscribed)
-    drop(lab, ({ subscribed }) => subscribed)
-    await lab.eventually(async () => expect([...lab.proxy.links].some((link) => link.subscribed && link !== former)).toBe(true))
-    await held.release()
-    await settles(waiting)
-  },
-)
+test.concurrent.for(ONE_PER_ADAPTER)('$name: wakes a waiter although its subscriber connection was dropped', async (library, context) => {
+  const { lab: fixture, locksmith } = await openWithExternalClient(context, library)
+  const other = await fixture.locksmith({ direct: true })
+  const held = await other.acquire(fixture.name)
+  const waiting = locksmith.acquire(fixture.name)
+  await fixture.diary.seen('waiting')
+  const [droppedLink] = [...fixture.proxy.links].filter(({ subscribed }) => subscribed)
+  drop(fixture, ({ subscribed }) => subscribed)
+  await fixture.eventually(async () => expect([...fixture.proxy.links].some((link) => link.subscribed && link !== droppedLink)).toBe(true))
+  await held.release()
+  await settles(waiting)
+})
 
-// Last and alone, because it depends on real time.
-test('the silence is noticed within the default time limit of a single attempt', async (context) => {
-  timeLimit.mockRestore()
-  const lab = await openLab(context)
-  const locksmith = await lab.locksmith()
-  await lab.warmUp(locksmith)
-  drop(lab)
-  expect(await (await locksmith.tryAcquire(lab.name))?.release()).toEqual({ released: true })
+// Runs last and not concurrently, because it depends on real time.
+test('detects the dead connection within the default timeout of a single attempt', async (context) => {
+  timeoutSpy.mockRestore()
+  const fixture = await openFixture(context)
+  const locksmith = await fixture.locksmith()
+  await fixture.warmUp(locksmith)
+  drop(fixture)
+  expect(await (await locksmith.tryAcquire(fixture.name))?.release()).toEqual({ released: true })
 })

@@ -6,18 +6,18 @@ import { settles } from '../../support/util/settles.js'
 import { ONE_PER_ADAPTER } from '../adapters.js'
 
 /**
- * C11: an address behind which another server is the primary now, by DNS or a load balancer. The former one runs on as a replica, and keeps its
- * connections: Redis closes none of them.
+ * C11: DNS or a load balancer now routes an address to a new primary. The former primary keeps running as a replica, and Redis closes none
+ * of its connections.
  */
 
-const openLab = useLabs()
+const openFixture = useLabs()
 beforeAll(() => load(ONE_PER_ADAPTER))
 
-/** Resolves when new connections lead to the new primary, which has all that the former one had. */
+/** Resolves when new connections reach the new primary, which has all the data of the former one. */
 async function failOver(former: Lab, next: Lab): Promise<void> {
   await next.redis.command('REPLICAOF', former.server.host, former.server.port)
   await former.eventually(async () => expect(await next.redis.command('INFO', 'replication')).toContain('master_link_status:up'))
-  // WAIT waits for what its own connection wrote, and so for all that was written before.
+  // WAIT only covers writes of its own connection, so write something. That also covers all earlier writes.
   await former.redis.command('SET', 'last', 1)
   await former.redis.command('DEL', 'last')
   expect(await former.redis.command('WAIT', 1, 5_000)).toBe(1)
@@ -26,129 +26,129 @@ async function failOver(former: Lab, next: Lab): Promise<void> {
   former.proxy.leadTo(next.server)
 }
 
-const WAYS = {
-  url: (lab: Lab) => ({ url: lab.proxy.url }),
-  'nodes with one address': (lab: Lab) => ({ nodes: [lab.proxy.port] }),
-  RESP2: (lab: Lab) => ({ nodes: [lab.proxy.port], redis: { RESP: 2 } }),
+const CONFIGURATIONS = {
+  url: (fixture: Lab) => ({ url: fixture.proxy.url }),
+  'nodes with one address': (fixture: Lab) => ({ nodes: [fixture.proxy.port] }),
+  RESP2: (fixture: Lab) => ({ nodes: [fixture.proxy.port], redis: { RESP: 2 } }),
 }
 
-test.concurrent.for(Object.entries(WAYS))(
-  '%s: what is held, released, waited for and asked for goes on at the new primary',
-  async ([, way], context) => {
-    const [lab, next] = [await openLab(context, {}), await openLab(context, {})]
-    const locksmith = await lab.locksmith({ ...way(lab), ttlMs: 20_000 })
-    const [kept, left] = [await locksmith.acquire(`kept ${lab.name}`), await locksmith.acquire(`left ${lab.name}`)]
-    const other = await lab.locksmith({ ...way(lab) })
-    const held = await locksmith.acquire(lab.name)
-    const waiting = other.acquire(lab.name)
-    await lab.diary.seen('waiting')
-    await failOver(lab, next)
+test.concurrent.for(Object.entries(CONFIGURATIONS))(
+  '%s: held locks, releases, waiters and new claims continue on the new primary',
+  async ([, getOptions], context) => {
+    const [fixture, next] = [await openFixture(context, {}), await openFixture(context, {})]
+    const locksmith = await fixture.locksmith({ ...getOptions(fixture), ttlMs: 20_000 })
+    const [kept, released] = [await locksmith.acquire(`kept ${fixture.name}`), await locksmith.acquire(`left ${fixture.name}`)]
+    const other = await fixture.locksmith({ ...getOptions(fixture) })
+    const held = await locksmith.acquire(fixture.name)
+    const waiting = other.acquire(fixture.name)
+    await fixture.diary.seen('waiting')
+    await failOver(fixture, next)
 
-    expect(await settles(left.release())).toEqual({ released: true })
+    expect(await settles(released.release())).toEqual({ released: true })
     expect(await settles(held.release())).toEqual({ released: true })
     expect((await settles(waiting)).fencingToken).toBeGreaterThan(held.fencingToken)
-    await settles(locksmith.acquire(`new ${lab.name}`))
-    await lab.eventually(() => kept.extend())
+    await settles(locksmith.acquire(`new ${fixture.name}`))
+    await fixture.eventually(() => kept.extend())
     kept.assertHeld()
     await Promise.all([locksmith.close(), other.close()])
-    // Where it is looked for what was left.
+    // The fixture checks for leftover keys on the former primary, so let it catch up first.
     await next.redis.command('WAIT', 1, 5_000)
-    await lab.redis.command('REPLICAOF', 'NO', 'ONE')
+    await fixture.redis.command('REPLICAOF', 'NO', 'ONE')
   },
 )
 
-test.concurrent('while the failover goes on, a connection is made once a second at most', async (context) => {
-  const [lab, next] = [await openLab(context, {}), await openLab(context, {})]
-  const locksmith = await lab.locksmith({ url: lab.proxy.url })
-  await lab.warmUp(locksmith)
-  await lab.redis.command('REPLICAOF', next.server.host, next.server.port)
+test.concurrent('reconnects at most once a second during the failover', async (context) => {
+  const [fixture, next] = [await openFixture(context, {}), await openFixture(context, {})]
+  const locksmith = await fixture.locksmith({ url: fixture.proxy.url })
+  await fixture.warmUp(locksmith)
+  await fixture.redis.command('REPLICAOF', next.server.host, next.server.port)
   const startedMs = performance.now()
-  const waiting = Array.from({ length: 20 }, () => locksmith.acquire(lab.name, { waitMs: 30_000 }))
-  // Two at once, and two in each second from then on: one for commands, and one to ask what is there.
-  await lab.eventually(async () => expect(Math.max(...Array.from(lab.proxy.links, ({ id }) => id))).toBeGreaterThanOrEqual(9))
+  const waiting = Array.from({ length: 20 }, () => locksmith.acquire(fixture.name, { waitMs: 30_000 }))
+  // Two connections at first, then two per second: one for commands, and one to probe the server's role.
+  await fixture.eventually(async () => expect(Math.max(...Array.from(fixture.proxy.links, ({ id }) => id))).toBeGreaterThanOrEqual(9))
   expect(performance.now() - startedMs).toBeGreaterThan(2_900)
-  lab.proxy.leadTo(next.server)
+  fixture.proxy.leadTo(next.server)
   for (const lock of waiting) await (await settles(lock)).release()
   await locksmith.close()
-  await lab.redis.command('REPLICAOF', 'NO', 'ONE')
+  await fixture.redis.command('REPLICAOF', 'NO', 'ONE')
 })
 
-test.concurrent('a name for the primary and one for its replica, which change places', async (context) => {
-  const [lab, next] = [await openLab(context, {}), await openLab(context, {})]
+test.concurrent('follows a failover in which the addresses of the primary and the replica swap', async (context) => {
+  const [fixture, next] = [await openFixture(context, {}), await openFixture(context, {})]
   next.proxy.leadTo(next.server)
-  await next.redis.command('REPLICAOF', lab.server.host, lab.server.port)
-  await lab.eventually(async () => expect(await next.redis.command('INFO', 'replication')).toContain('master_link_status:up'))
-  const locksmith = await lab.locksmith({ nodes: [lab.proxy.port, next.proxy.port] })
-  const lock = await locksmith.acquire(lab.name)
-  await failOver(lab, next)
-  next.proxy.leadTo(lab.server)
-  // A release gives up after some seconds, so wait until the locksmith has found the new primary.
-  await lab.eventually(() => lock.extend())
+  await next.redis.command('REPLICAOF', fixture.server.host, fixture.server.port)
+  await fixture.eventually(async () => expect(await next.redis.command('INFO', 'replication')).toContain('master_link_status:up'))
+  const locksmith = await fixture.locksmith({ nodes: [fixture.proxy.port, next.proxy.port] })
+  const lock = await locksmith.acquire(fixture.name)
+  await failOver(fixture, next)
+  next.proxy.leadTo(fixture.server)
+  // A release stops retrying after a few seconds, so wait until the locksmith has found the new primary.
+  await fixture.eventually(() => lock.extend())
   expect(await settles(lock.release())).toEqual({ released: true })
-  await (await settles(locksmith.acquire(lab.name))).release()
+  await (await settles(locksmith.acquire(fixture.name))).release()
   await locksmith.close()
-  await lab.redis.command('REPLICAOF', 'NO', 'ONE')
+  await fixture.redis.command('REPLICAOF', 'NO', 'ONE')
 })
 
-test.concurrent('a program that starts during the failover', async (context) => {
-  const [lab, next] = [await openLab(context, {}), await openLab(context, {})]
-  await lab.redis.command('REPLICAOF', next.server.host, next.server.port)
-  const locksmith = await lab.locksmith()
-  await failure(locksmith.acquire(lab.name, { waitMs: 500 }))
-  lab.proxy.leadTo(next.server)
-  await lab.eventually(async () => (await locksmith.acquire(lab.name, { waitMs: 5_000 })).release())
+test.concurrent('a locksmith created during the failover finds the new primary', async (context) => {
+  const [fixture, next] = [await openFixture(context, {}), await openFixture(context, {})]
+  await fixture.redis.command('REPLICAOF', next.server.host, next.server.port)
+  const locksmith = await fixture.locksmith()
+  await failure(locksmith.acquire(fixture.name, { waitMs: 500 }))
+  fixture.proxy.leadTo(next.server)
+  await fixture.eventually(async () => (await locksmith.acquire(fixture.name, { waitMs: 5_000 })).release())
   await locksmith.close()
-  await lab.redis.command('REPLICAOF', 'NO', 'ONE')
+  await fixture.redis.command('REPLICAOF', 'NO', 'ONE')
 })
 
 test.concurrent.for(ONE_PER_ADAPTER)(
-  '$name: a client of the caller’s that stays at the former primary holds no lock up',
+  '$name: an external client that stays connected to the former primary does not block locking',
   async ({ connect }, context) => {
-    const [lab, next] = [await openLab(context, {}), await openLab(context, {})]
-    const { client, dispose } = await connect(lab.proxy.port)
-    const [locksmith, other] = [await lab.locksmith({ client, ttlMs: 20_000 }), await lab.locksmith({ url: lab.proxy.url })]
-    const held = await locksmith.acquire(lab.name)
-    await lab.warmUp(other)
-    await failOver(lab, next)
+    const [fixture, next] = [await openFixture(context, {}), await openFixture(context, {})]
+    const { client, dispose } = await connect(fixture.proxy.port)
+    const [locksmith, other] = [await fixture.locksmith({ client, ttlMs: 20_000 }), await fixture.locksmith({ url: fixture.proxy.url })]
+    const held = await locksmith.acquire(fixture.name)
+    await fixture.warmUp(other)
+    await failOver(fixture, next)
     expect(await settles(held.release())).toEqual({ released: true })
-    const theirs = await settles(other.acquire(lab.name))
-    // Woken by a message from the new primary, which nobody hears at the former one.
-    const waiting = locksmith.acquire(lab.name)
-    await lab.diary.seen('waiting')
-    await next.eventually(async () => expect(await next.redis.command('PUBSUB', 'CHANNELS', `${lab.keys.prefix}*`)).toHaveLength(2))
-    await theirs.release()
+    const otherLock = await settles(other.acquire(fixture.name))
+    // The waiter needs a notification from the new primary, which subscribers of the former one do not receive.
+    const waiting = locksmith.acquire(fixture.name)
+    await fixture.diary.seen('waiting')
+    await next.eventually(async () => expect(await next.redis.command('PUBSUB', 'CHANNELS', `${fixture.keys.prefix}*`)).toHaveLength(2))
+    await otherLock.release()
     expect(await (await settles(waiting)).release()).toEqual({ released: true })
     await Promise.all([locksmith.close(), other.close()])
     await dispose()
     await next.redis.command('WAIT', 1, 5_000)
-    await lab.redis.command('REPLICAOF', 'NO', 'ONE')
+    await fixture.redis.command('REPLICAOF', 'NO', 'ONE')
   },
 )
 
 test.concurrent.for(['ioredis-6', 'ioredis-5'])(
-  '%s with reconnectOnError: the library connects anew, for its owner as well',
+  '%s with reconnectOnError: the library reconnects, also for its owner',
   async (module, context) => {
-    for (const answer of [true, 2]) {
-      const [lab, next] = [await openLab(context, {}), await openLab(context, {})]
+    for (const hookResult of [true, 2]) {
+      const [fixture, next] = [await openFixture(context, {}), await openFixture(context, {})]
       const { Redis } = createRequire(import.meta.url)(module)
-      const seen: string[] = []
+      const errorMessages: string[] = []
       const reconnectOnError = ({ message }: Error): unknown => {
         if (!message.startsWith('READONLY')) return false
-        seen.push(message)
-        return answer
+        errorMessages.push(message)
+        return hookResult
       }
-      const client = new Redis({ port: lab.proxy.port, reconnectOnError })
+      const client = new Redis({ port: fixture.proxy.port, reconnectOnError })
       client.on('error', () => {})
-      const locksmith = await lab.locksmith({ client })
-      await lab.warmUp(locksmith)
-      await failOver(lab, next)
-      await (await settles(locksmith.acquire(lab.name))).release()
-      await lab.eventually(async () => expect(await client.set('its own', '1')).toBe('OK'))
-      expect(seen).toHaveLength(1)
+      const locksmith = await fixture.locksmith({ client })
+      await fixture.warmUp(locksmith)
+      await failOver(fixture, next)
+      await (await settles(locksmith.acquire(fixture.name))).release()
+      await fixture.eventually(async () => expect(await client.set('its own', '1')).toBe('OK'))
+      expect(errorMessages).toHaveLength(1)
       await locksmith.close()
       client.disconnect()
       await next.redis.command('WAIT', 1, 5_000)
-      await lab.redis.command('REPLICAOF', 'NO', 'ONE')
+      await fixture.redis.command('REPLICAOF', 'NO', 'ONE')
     }
   },
 )

@@ -2,59 +2,59 @@ import { expect, test } from 'vitest'
 import { safetyMarginMs } from '../../../src/util/validity.js'
 import { abortedBefore, type Entry, endOf, failure, type Lab, useLabs, VIAS } from '../../support/faults/lab.js'
 
-/** C6, S10: everything takes long. Slow is not wrong, and no lease is believed to last longer than it does. */
+/** C6, S10: high latency. Locking stays correct, and the client never overestimates a lease. */
 
-const openLab = useLabs()
+const openFixture = useLabs()
 
-/** What is left of the lease on the server, at this moment. */
-async function leftAtServer(lab: Lab): Promise<number> {
-  const [[seconds, micros], { ends }] = await Promise.all([lab.redis.command('TIME'), lab.state()])
+/** The current remaining lease according to the server. */
+async function getServerRemainingMs(fixture: Lab): Promise<number> {
+  const [[seconds, micros], { ends }] = await Promise.all([fixture.redis.command('TIME'), fixture.state()])
   return Number(ends) - (Number(seconds) * 1_000 + Math.floor(Number(micros) / 1_000))
 }
 
-/** What was told of the lock, but for renewals that went unanswered for two seconds: so long a machine may stand still. */
-function told({ diary }: Lab): string[] {
+/** The lock's events, except for renewals that timed out after two seconds: a busy machine can stall that long. */
+function getEventKinds({ diary }: Lab): string[] {
   const isTimeout = ({ kind, message }: Entry) => kind === 'unknown' && String(message.error).includes('no answer within 2000 ms')
   return diary.entries.filter((entry) => entry.kind !== 'held' && !isTimeout(entry)).map(({ kind }) => kind)
 }
 
-test.concurrent('300 ms each way: a lease is shorter by what its grant took', async (context) => {
+test.concurrent('300 ms each way: the remaining lease is reduced by the round trip of the grant', async (context) => {
   const delayMs = 300
-  const lab = await openLab(context)
-  const locksmith = await lab.locksmith()
-  await lab.warmUp(locksmith)
-  lab.proxy.delay(delayMs)
+  const fixture = await openFixture(context)
+  const locksmith = await fixture.locksmith()
+  await fixture.warmUp(locksmith)
+  fixture.proxy.delay(delayMs)
   const ttlMs = 10_000
-  const askedAtMs = performance.now()
-  const lock = await locksmith.acquire(lab.name, { ttlMs, autoExtend: false })
-  const heldMs = performance.now() - askedAtMs
-  expect(heldMs).toBeGreaterThanOrEqual(2 * delayMs)
+  const requestedAtMs = performance.now()
+  const lock = await locksmith.acquire(fixture.name, { ttlMs, autoExtend: false })
+  const elapsedMs = performance.now() - requestedAtMs
+  expect(elapsedMs).toBeGreaterThanOrEqual(2 * delayMs)
   expect(lock.remainingMs).toBeLessThanOrEqual(ttlMs - safetyMarginMs(ttlMs) - 2 * delayMs)
-  // Counted from the sending, it ends here before it ends there, by as much as the request was under way.
+  // The lease counts from the send, so it expires on the client earlier than on the server, by the request's transit time.
   const { remainingMs } = lock
-  expect(remainingMs).toBeLessThanOrEqual((await leftAtServer(lab)) - delayMs + (performance.now() - askedAtMs - heldMs))
+  expect(remainingMs).toBeLessThanOrEqual((await getServerRemainingMs(fixture)) - delayMs + (performance.now() - requestedAtMs - elapsedMs))
   await lock.extend()
   expect(lock.remainingMs).toBeLessThanOrEqual(ttlMs - safetyMarginMs(ttlMs) - 2 * delayMs)
   expect(await lock.release()).toEqual({ released: true })
 })
 
-test.concurrent.for(VIAS)('%s, 500 ms each way from the first connection on: acquired and released', async (via, context) => {
-  const lab = await openLab(context)
-  lab.proxy.delay(500)
-  const locksmith = await lab.locksmith({ via, ttlMs: 10_000 })
-  const lock = await locksmith.acquire(lab.name, { waitMs: 30_000 })
+test.concurrent.for(VIAS)('%s, 500 ms each way from the first connection: acquires and releases', async (via, context) => {
+  const fixture = await openFixture(context)
+  fixture.proxy.delay(500)
+  const locksmith = await fixture.locksmith({ via, ttlMs: 10_000 })
+  const lock = await locksmith.acquire(fixture.name, { waitMs: 30_000 })
   expect(await lock.release()).toEqual({ released: true })
 })
 
-test.concurrent('500 ms each way: a lease of six seconds is kept, and a waiter enters', async (context) => {
-  const lab = await openLab(context)
-  const [locksmith, other] = [await lab.locksmith({ ttlMs: 6_000 }), await lab.locksmith({ direct: true })]
-  await lab.warmUp(locksmith)
-  const first = await other.acquire(lab.name)
-  const waiting = locksmith.acquire(lab.name)
-  await lab.diary.seen('waiting')
-  lab.proxy.delay(500)
-  const renewals = lab.proxy.onCommand(lab.carries('R'), 'pass')
+test.concurrent('500 ms each way: a waiter acquires the lock and keeps a six-second lease', async (context) => {
+  const fixture = await openFixture(context)
+  const [locksmith, other] = [await fixture.locksmith({ ttlMs: 6_000 }), await fixture.locksmith({ direct: true })]
+  await fixture.warmUp(locksmith)
+  const first = await other.acquire(fixture.name)
+  const waiting = locksmith.acquire(fixture.name)
+  await fixture.diary.seen('waiting')
+  fixture.proxy.delay(500)
+  const renewals = fixture.proxy.onCommand(fixture.carries('R'), 'pass')
   await first.release()
   const lock = await waiting
   const { signal } = lock
@@ -62,57 +62,57 @@ test.concurrent('500 ms each way: a lease of six seconds is kept, and a waiter e
   lock.assertHeld()
   expect(signal.aborted).toBe(false)
   expect(await lock.release()).toEqual({ released: true })
-  expect(told(lab)).toEqual(['granted', 'waiting', 'released', 'granted', 'released'])
+  expect(getEventKinds(fixture)).toEqual(['granted', 'waiting', 'released', 'granted', 'released'])
 })
 
-test.concurrent('a lease that is shorter than the way there and back is never handed out', async (context) => {
-  const lab = await openLab(context)
-  const locksmith = await lab.locksmith()
-  await lab.warmUp(locksmith)
-  lab.proxy.delay(200)
-  const error = await failure(locksmith.acquire(lab.name, { ttlMs: 300, waitMs: 2_500 }))
-  expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
+test.concurrent('never grants a lease that is shorter than the round trip', async (context) => {
+  const fixture = await openFixture(context)
+  const locksmith = await fixture.locksmith()
+  await fixture.warmUp(locksmith)
+  fixture.proxy.delay(200)
+  const error = await failure(locksmith.acquire(fixture.name, { ttlMs: 300, waitMs: 2_500 }))
+  expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: fixture.name })
   expect(error.message).toContain('its lease of 300 ms')
-  expect(await failure(locksmith.tryAcquire(lab.name, { ttlMs: 300 }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-  await lab.eventually(async () => expect(await lab.holders()).toEqual([]))
-  expect(lab.diary.all('granted')).toEqual([])
+  expect(await failure(locksmith.tryAcquire(fixture.name, { ttlMs: 300 }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+  await fixture.eventually(async () => expect(await fixture.holders()).toEqual([]))
+  expect(fixture.diary.all('granted')).toEqual([])
 })
 
-test.concurrent('nor is one that has become so while it was waited for', async (context) => {
-  const lab = await openLab(context)
-  const [locksmith, other] = [await lab.locksmith({ ttlMs: 100 }), await lab.locksmith({ direct: true })]
-  await lab.warmUp(locksmith)
-  const held = await other.acquire(lab.name)
-  const waiting = failure(locksmith.acquire(lab.name, { waitMs: 2_500 }))
-  await lab.diary.seen('waiting')
-  lab.proxy.delay(150)
+test.concurrent('never grants a lease when the round trip grows beyond it during the wait', async (context) => {
+  const fixture = await openFixture(context)
+  const [locksmith, other] = [await fixture.locksmith({ ttlMs: 100 }), await fixture.locksmith({ direct: true })]
+  await fixture.warmUp(locksmith)
+  const held = await other.acquire(fixture.name)
+  const waiting = failure(locksmith.acquire(fixture.name, { waitMs: 2_500 }))
+  await fixture.diary.seen('waiting')
+  fixture.proxy.delay(150)
   await held.release()
   expect(await waiting).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-  expect(lab.diary.all('granted')).toHaveLength(1)
+  expect(fixture.diary.all('granted')).toHaveLength(1)
 })
 
-test.concurrent('a lease that is not much longer is lost before its end, not after', async (context) => {
-  const lab = await openLab(context)
-  const locksmith = await lab.locksmith()
-  await lab.warmUp(locksmith)
-  lab.proxy.delay(300)
+test.concurrent('reports a lease slightly longer than the round trip as lost before it expires on the server', async (context) => {
+  const fixture = await openFixture(context)
+  const locksmith = await fixture.locksmith()
+  await fixture.warmUp(locksmith)
+  fixture.proxy.delay(300)
   const ttlMs = 900
-  const lock = await locksmith.acquire(lab.name, { ttlMs, autoExtend: false })
+  const lock = await locksmith.acquire(fixture.name, { ttlMs, autoExtend: false })
   expect(lock.remainingMs).toBeLessThanOrEqual(ttlMs - 600 - safetyMarginMs(ttlMs))
   await abortedBefore(lock.signal, endOf(performance.now() + lock.remainingMs, ttlMs))
 })
 
-test.concurrent('a trickle of bytes: a dozen claims go round', async (context) => {
-  const lab = await openLab(context)
-  const locksmith = await lab.locksmith({ ttlMs: 10_000 })
-  await lab.warmUp(locksmith)
-  lab.proxy.throttle(4_000)
-  let inside = 0
+test.concurrent('low bandwidth: twelve claims acquire the lock in turn', async (context) => {
+  const fixture = await openFixture(context)
+  const locksmith = await fixture.locksmith({ ttlMs: 10_000 })
+  await fixture.warmUp(locksmith)
+  fixture.proxy.throttle(4_000)
+  let holders = 0
   const claims = Array.from({ length: 12 }, () =>
-    locksmith.using(lab.name, { waitMs: 15_000 }, async (lock) => {
-      expect(++inside).toBe(1)
-      await lab.redis.command('PING')
-      inside--
+    locksmith.using(fixture.name, { waitMs: 15_000 }, async (lock) => {
+      expect(++holders).toBe(1)
+      await fixture.redis.command('PING')
+      holders--
       lock.assertHeld()
       return lock.fencingToken
     }),
@@ -121,34 +121,34 @@ test.concurrent('a trickle of bytes: a dozen claims go round', async (context) =
   expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b))
 })
 
-test.concurrent('a server that takes 100 ms for everything: short leases are renewed early enough', async (context) => {
-  const lab = await openLab(context)
-  const locksmith = await lab.locksmith({ ttlMs: 3_000 })
-  await lab.warmUp(locksmith)
-  lab.proxy.delay({ toClientMs: 100 })
-  const lock = await locksmith.acquire(lab.name)
+test.concurrent('replies delayed by 100 ms: short leases are renewed in time', async (context) => {
+  const fixture = await openFixture(context)
+  const locksmith = await fixture.locksmith({ ttlMs: 3_000 })
+  await fixture.warmUp(locksmith)
+  fixture.proxy.delay({ toClientMs: 100 })
+  const lock = await locksmith.acquire(fixture.name)
   const { signal } = lock
-  const renewals = lab.proxy.onCommand(lab.carries('R'), 'pass')
+  const renewals = fixture.proxy.onCommand(fixture.carries('R'), 'pass')
   await renewals.hit(4)
   expect(signal.aborted).toBe(false)
   expect(await lock.release()).toEqual({ released: true })
-  expect(told(lab)).toEqual(['granted', 'released'])
+  expect(getEventKinds(fixture)).toEqual(['granted', 'released'])
 })
 
-test.concurrent('a server that others keep busy for 100 ms at a time: locks are held and handed on', async (context) => {
-  const lab = await openLab(context, { args: ['--enable-debug-command', 'local'] })
-  const [locksmith, other] = [await lab.locksmith({ ttlMs: 3_000 }), await lab.locksmith({ ttlMs: 3_000, direct: true })]
-  await lab.warmUp(locksmith, other)
-  const neighbour = await lab.redis.connect()
+test.concurrent('a server blocked by other clients for 100 ms at a time: locks are held and handed off', async (context) => {
+  const fixture = await openFixture(context, { args: ['--enable-debug-command', 'local'] })
+  const [locksmith, other] = [await fixture.locksmith({ ttlMs: 3_000 }), await fixture.locksmith({ ttlMs: 3_000, direct: true })]
+  await fixture.warmUp(locksmith, other)
+  const otherClient = await fixture.redis.connect()
   let isBusy = true
   const keepBusy = async () => {
-    while (isBusy) await neighbour.command('DEBUG', 'SLEEP', '0.1')
+    while (isBusy) await otherClient.command('DEBUG', 'SLEEP', '0.1')
   }
   const busy = keepBusy()
-  const renewals = lab.proxy.onCommand(lab.carries('R'), 'pass')
-  const lock = await locksmith.acquire(lab.name)
+  const renewals = fixture.proxy.onCommand(fixture.carries('R'), 'pass')
+  const lock = await locksmith.acquire(fixture.name)
   const { signal } = lock
-  const waiting = other.acquire(lab.name)
+  const waiting = other.acquire(fixture.name)
   await renewals.hit(3)
   lock.assertHeld()
   expect(signal.aborted).toBe(false)
@@ -158,5 +158,5 @@ test.concurrent('a server that others keep busy for 100 ms at a time: locks are 
   expect(await next.release()).toEqual({ released: true })
   isBusy = false
   await busy
-  expect(lab.diary.all('lost')).toEqual([])
+  expect(fixture.diary.all('lost')).toEqual([])
 })

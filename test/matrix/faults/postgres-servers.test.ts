@@ -4,12 +4,12 @@ import { usePostgres } from '../../support/servers/postgres.js'
 import { startBouncer } from '../../support/servers/postgres-bouncer.js'
 import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 
-/** The harness does to servers what it says. */
+/** Tests of the PostgreSQL test harness. */
 
 const postgres = usePostgres({ tls: true, settings: { max_connections: 30 } })
 
 describe('a server', () => {
-  test.each(['SIGQUIT', 'SIGKILL'] as const)('that ends by %s comes back on its port with what was committed', async (signal) => {
+  test.each(['SIGQUIT', 'SIGKILL'] as const)('stopped by %s restarts on the same port with its committed data', async (signal) => {
     const { server } = postgres
     const database = await postgres.database()
     await database.query('CREATE TABLE t AS SELECT 1 AS x')
@@ -23,7 +23,7 @@ describe('a server', () => {
     expect(await database.query('SELECT x FROM t')).toEqual([{ x: 1 }])
   })
 
-  test.each([true, false])('has a replica, synchronous %j, that takes its place', async (synchronous) => {
+  test.each([true, false])('can be replaced by a promoted replica (synchronous: %j)', async (synchronous) => {
     const { server } = postgres
     const replica = await server.replica({ synchronous })
     onTestFinished(() => replica.dispose())
@@ -44,12 +44,12 @@ test('PgBouncer shares one connection between many clients', async ({ skip }) =>
   const bouncer = await startBouncer(postgres.server, { poolSize: 1 }).catch((error) => skip(error.message))
   onTestFinished(() => bouncer.close())
   const database = await postgres.database()
-  const ask = () => database.query('SELECT pg_backend_pid() AS pid', [], { port: bouncer.port })
-  const [a, b] = await Promise.all([ask(), ask()])
+  const queryBackendPid = () => database.query('SELECT pg_backend_pid() AS pid', [], { port: bouncer.port })
+  const [a, b] = await Promise.all([queryBackendPid(), queryBackendPid()])
   expect(a).toEqual(b)
 })
 
-test('a proxy loses an answer to what was done, and is silent until it heals', async () => {
+test('the proxy drops the reply to an executed statement, and withholds replies until it is healed', async () => {
   const database = await postgres.database()
   const proxy = await PostgresProxy.start(postgres.port)
   const client = await database.connect({ port: proxy.port })
@@ -58,11 +58,11 @@ test('a proxy loses an answer to what was done, and is silent until it heals', a
   expect(await database.query('SELECT FROM t')).toEqual([])
   const next = await database.connect({ port: proxy.port })
   proxy.silence()
-  let answered = false
-  const answer = next.query('SELECT 1').then(() => (answered = true))
+  let hasReplied = false
+  const reply = next.query('SELECT 1').then(() => (hasReplied = true))
   await database.query('SELECT 1')
-  expect(answered).toBe(false)
+  expect(hasReplied).toBe(false)
   proxy.heal()
-  await answer
+  await reply
   await next.end()
 })

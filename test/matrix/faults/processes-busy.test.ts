@@ -6,27 +6,27 @@ import type { LockWorker } from '../../support/processes/lock-worker.js'
 import { useWorkers, type Worker } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** P6: the event loop of a holder stands still, because its critical section computes for long. */
+/** P6: a long computation in the critical section blocks the holder's event loop. */
 
 const redis = useRedis()
 const observer = useObserver(redis)
 const spawnWorker = useWorkers()
 
 interface Case {
-  how: 'direct' | 'pushed'
+  grant: 'direct' | 'pushed'
   ttlMs: number
   busyMs: number
   untilFile?: string
 }
 
-const nameOf = ({ how, ttlMs, busyMs }: Case) => `${how}, ${busyMs} of ${ttlMs} ms`
+const getLockName = ({ grant, ttlMs, busyMs }: Case) => `${grant}, ${busyMs} of ${ttlMs} ms`
 
-/** For each case a process which computes for so long as soon as it has the lock. */
+/** Spawns one process per case, which blocks for `busyMs` as soon as it holds the lock. */
 function spawnBusy(cases: readonly Case[]): Promise<Worker[]> {
   return Promise.all(
-    cases.map(async (it) => {
-      const { ttlMs, busyMs, untilFile } = it
-      const name = nameOf(it)
+    cases.map(async (testCase) => {
+      const { ttlMs, busyMs, untilFile } = testCase
+      const name = getLockName(testCase)
       const args = {
         locksmith: { url: redis.url },
         port: redis.port,
@@ -43,10 +43,10 @@ function spawnBusy(cases: readonly Case[]): Promise<Worker[]> {
   )
 }
 
-/** Lets it in, at once or by the release of `other`. Returns its token. */
-async function enter(it: Case, busy: Worker, other: LockWorker): Promise<number> {
-  const name = nameOf(it)
-  if (it.how === 'pushed') {
+/** Makes `busy` acquire the lock, directly or when `other` releases it. Returns its fencing token. */
+async function acquire(testCase: Case, busy: Worker, other: LockWorker): Promise<number> {
+  const name = getLockName(testCase)
+  if (testCase.grant === 'pushed') {
     await other.acquire({ name, handle: `${name} first` })
     busy.send({ type: 'enter' })
     await observer.queued(name, 1)
@@ -57,24 +57,24 @@ async function enter(it: Case, busy: Worker, other: LockWorker): Promise<number>
   return (await busy.next('entered')).fencingToken
 }
 
-test('for longer than its lease: it is lost before the section can act', async () => {
+test('blocked for longer than the lease: the lock is lost before the callback can write', async () => {
   const cases: Case[] = [
-    { how: 'direct', ttlMs: 700, busyMs: 700, untilFile: tempFile('direct') },
-    { how: 'pushed', ttlMs: 700, busyMs: 700, untilFile: tempFile('pushed') },
+    { grant: 'direct', ttlMs: 700, busyMs: 700, untilFile: tempFile('direct') },
+    { grant: 'pushed', ttlMs: 700, busyMs: 700, untilFile: tempFile('pushed') },
   ]
   const [[other], busy] = await Promise.all([spawnCrew(redis, 1) as Promise<[LockWorker]>, spawnBusy(cases)])
-  const run = async (it: Case, holder: Worker) => {
-    const name = nameOf(it)
+  const run = async (testCase: Case, holder: Worker) => {
+    const name = getLockName(testCase)
     const resource = `resource of ${name}`
-    const token = await enter(it, holder, other)
-    const theirs = await other.acquire({ name, handle: name })
-    expect(theirs.fencingToken).toBeGreaterThan(token)
+    const token = await acquire(testCase, holder, other)
+    const otherLock = await other.acquire({ name, handle: name })
+    expect(otherLock.fencingToken).toBeGreaterThan(token)
     expect(await other.fencedWrite(name, redis.port, resource, 'theirs')).toBe(true)
-    writeFileSync(it.untilFile as string, 'enough')
+    writeFileSync(testCase.untilFile as string, 'enough')
 
-    const { looked, accepted } = await holder.next('acted')
-    expect(looked, name).toMatchObject({ state: 'lost', aborted: true, held: false, error: { code: 'LOCK_LOST' } })
-    expect(looked.atNs, 'the other was inside before').toBeGreaterThan(theirs.atNs)
+    const { looked: status, accepted } = await holder.next('acted')
+    expect(status, name).toMatchObject({ state: 'lost', aborted: true, held: false, error: { code: 'LOCK_LOST' } })
+    expect(status.atNs, 'the other process acquired the lock first').toBeGreaterThan(otherLock.atNs)
     expect(accepted).toBe(false)
     holder.send({ type: 'release' })
     expect((await holder.next('released')).outcome, name).toEqual({ released: false, reason: 'lost' })
@@ -83,12 +83,12 @@ test('for longer than its lease: it is lost before the section can act', async (
     expect(await redis.command('HGET', resource, 'value')).toBe('theirs')
     expect(await other.release(name)).toMatchObject({ released: true })
   }
-  await Promise.all(cases.map((it, i) => run(it, busy[i]!)))
+  await Promise.all(cases.map((testCase, i) => run(testCase, busy[i]!)))
   await redis.expectOnlyTokens('__halocksmith:')
 })
 
-/** Of a waiter it stands still as well: it is granted the lock meanwhile, and enters when it has time. */
-async function busyWaiter(name: string, holder: LockWorker, waiter: LockWorker): Promise<void> {
+/** A waiter's event loop is blocked: the store grants it the lock meanwhile, and `acquire` resolves when the event loop resumes. */
+async function testBlockedWaiter(name: string, holder: LockWorker, waiter: LockWorker): Promise<void> {
   await holder.acquire({ name, handle: name })
   const [lock] = await queueUp(observer, name, [{ worker: waiter, handle: name }])
   const busy = waiter.block(2_500)
@@ -100,24 +100,24 @@ async function busyWaiter(name: string, holder: LockWorker, waiter: LockWorker):
   expect(await waiter.look(name)).toMatchObject({ state: 'held', held: true })
 }
 
-test('for less than its lease: the lock is still held, and renewed at once, also a new one', async () => {
-  // Two seconds are left of each lease, or of its claim window: the machine may stand still as well.
+test('blocked for less than the lease: the lock is still held and is renewed immediately, even if just granted', async () => {
+  // Two seconds of each lease or claim window remain, in case the machine stalls too.
   const cases: Case[] = [
-    { how: 'direct', ttlMs: 4_500, busyMs: 2_000 },
-    { how: 'pushed', ttlMs: 4_500, busyMs: 2_000 },
-    { how: 'direct', ttlMs: 30_000, busyMs: 2_500 },
-    { how: 'pushed', ttlMs: 30_000, busyMs: 2_500 },
+    { grant: 'direct', ttlMs: 4_500, busyMs: 2_000 },
+    { grant: 'pushed', ttlMs: 4_500, busyMs: 2_000 },
+    { grant: 'direct', ttlMs: 30_000, busyMs: 2_500 },
+    { grant: 'pushed', ttlMs: 30_000, busyMs: 2_500 },
   ]
   const [[other, waiter], busy] = await Promise.all([spawnCrew(redis, 2) as Promise<[LockWorker, LockWorker]>, spawnBusy(cases)])
-  const run = async (it: Case, holder: Worker) => {
-    const name = nameOf(it)
-    const token = await enter(it, holder, other)
+  const run = async (testCase: Case, holder: Worker) => {
+    const name = getLockName(testCase)
+    const token = await acquire(testCase, holder, other)
     const [next] = await queueUp(observer, name, [{ worker: other }])
-    const { looked, accepted } = await holder.next('acted')
-    expect(looked, name).toMatchObject({ state: 'held', aborted: false, held: true })
+    const { looked: status, accepted } = await holder.next('acted')
+    expect(status, name).toMatchObject({ state: 'held', aborted: false, held: true })
     expect(accepted).toBe(true)
-    // More is left than a grant has that was not renewed since: a claim window, or what the section has left of the lease.
-    await observer.renewed(name, holder.pid, it.ttlMs * 0.8)
+    // More time remains than without a renewal, which would leave a claim window or the rest of the original lease.
+    await observer.renewed(name, holder.pid, testCase.ttlMs * 0.8)
     expect((await observer.heldBy(name, holder.pid)).fencingToken).toBe(token)
     holder.send({ type: 'look' })
     expect((await holder.next('looked')).looked, name).toMatchObject({ state: 'held', aborted: false, held: true })
@@ -125,5 +125,5 @@ test('for less than its lease: the lock is still held, and renewed at once, also
     expect((await holder.next('released')).outcome, name).toEqual({ released: true })
     expect((await next!).fencingToken).toBeGreaterThan(token)
   }
-  await Promise.all([busyWaiter('waiter', other, waiter), ...cases.map((it, i) => run(it, busy[i]!))])
+  await Promise.all([testBlockedWaiter('waiter', other, waiter), ...cases.map((testCase, i) => run(testCase, busy[i]!))])
 })

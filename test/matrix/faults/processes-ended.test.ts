@@ -6,39 +6,42 @@ import { useWorkers } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** P8: a process ends by itself, without a word to its locks. A lock that is held keeps none alive; one that is waited for does, but not against `process.exit()`. */
+/**
+ * P8: a process exits without releasing its locks. A held lock does not keep the process alive; a pending claim does, except against
+ * `process.exit()`.
+ */
 
 const redis = useRedis()
 const observer = useObserver(redis)
 useWorkers()
 
-const endedWell = { code: 0, signal: null }
+const cleanExit = { code: 0, signal: null }
 
-/** Lets a process go, and resolves when it has ended by itself. */
-async function leave(worker: LockWorker): Promise<void> {
+/** Lets a worker run out of work, and resolves when it has exited on its own. */
+async function drain(worker: LockWorker): Promise<void> {
   worker.leave()
-  expect(await worker.process.exited).toEqual(endedWell)
+  expect(await worker.process.exited).toEqual(cleanExit)
   expect(worker.process.output).toBe('')
 }
 
-/** Ends a process that waits, and resolves when it is gone. */
+/** Makes a waiting worker call `process.exit()`, and resolves when it has exited. */
 async function exit(worker: LockWorker): Promise<void> {
   worker.exit()
-  expect(await worker.process.exited).toEqual(endedWell)
+  expect(await worker.process.exited).toEqual(cleanExit)
 }
 
-test('while it holds: its lease ends, and the next waiter enters', async () => {
-  const [one, two] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
-  // It must not end before the other waits and this process is gone.
-  const { fencingToken } = await one.acquire({ name: 'n', options: { ttlMs: 3_000 } })
-  const [next] = await queueUp(observer, 'n', [{ worker: two }])
-  await leave(one)
-  await expectHeir(observer, { name: 'n', pid: one.process.pid, token: fencingToken }, next!)
+test('a holder exits: its lease expires, and the next waiter acquires the lock', async () => {
+  const [first, second] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
+  // The lease must not expire before the other process is waiting and this one has exited.
+  const { fencingToken } = await first.acquire({ name: 'n', options: { ttlMs: 3_000 } })
+  const [next] = await queueUp(observer, 'n', [{ worker: second }])
+  await drain(first)
+  await expectHeir(observer, { name: 'n', pid: first.process.pid, token: fencingToken }, next!)
 })
 
-test('while it waits: the order of the others stays', async () => {
-  const crew = await spawnCrew(redis, 5)
-  const [holder, ...waiters] = crew as [LockWorker, ...LockWorker[]]
+test('a waiter exits: the other waiters keep their order', async () => {
+  const workers = await spawnCrew(redis, 5)
+  const [holder, ...waiters] = workers as [LockWorker, ...LockWorker[]]
   await holder.acquire({ name: 'n', handle: 'h' })
   const locks = await queueUp(
     observer,
@@ -49,7 +52,7 @@ test('while it waits: the order of the others stays', async () => {
   const before = await connected(redis)
   await exit(waiters[0]!)
   await exit(waiters[2]!)
-  await until(async () => (await connected(redis)) === before - 2, { what: 'their connections are closed' })
+  await until(async () => (await connected(redis)) === before - 2, { what: 'the connections of the exited waiters are closed' })
   await holder.release('h')
   expect(await observer.holders('n')).toEqual([second.process.pid])
   const { fencingToken } = await locks[1]!
@@ -60,34 +63,34 @@ test('while it waits: the order of the others stays', async () => {
   await redis.expectOnlyTokens()
 })
 
-test('while it holds one lock and waits for another: both end', async () => {
-  const [one, two] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
-  await one.acquire({ name: 'held', options: { ttlMs: 500 } })
-  await two.acquire({ name: 'waited for', handle: 'w' })
-  const waiting = await queueUp(observer, 'waited for', [{ worker: one }])
-  await exit(one)
+test('a process exits while holding one lock and waiting for another: both become free', async () => {
+  const [first, second] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
+  await first.acquire({ name: 'held', options: { ttlMs: 500 } })
+  await second.acquire({ name: 'waited for', handle: 'w' })
+  const waiting = await queueUp(observer, 'waited for', [{ worker: first }])
+  await exit(first)
   await expect(waiting[0]).rejects.toThrow('has ended (0)')
   await observer.free('held')
-  await two.release('w')
+  await second.release('w')
   expect(await observer.holders('waited for')).toEqual([])
-  // Whoever comes next finds both free, and clears away what was left.
+  // The next claims find both names free, and remove the stale records.
   for (const name of ['held', 'waited for']) {
-    const { handle } = await two.acquire({ name })
-    await two.release(handle)
+    const { handle } = await second.acquire({ name })
+    await second.release(handle)
   }
   await redis.expectOnlyTokens()
 })
 
-test('closed before: what it held is free at once, and its waiters are gone', async () => {
-  const [one, two, three] = (await spawnCrew(redis, 3)) as [LockWorker, LockWorker, LockWorker]
-  await one.acquire({ name: 'a', handle: 'a' })
-  await two.acquire({ name: 'b', handle: 'b' })
-  const [, next] = await queueUp(observer, 'b', [{ worker: one, handle: 'b' }, { worker: three }])
-  const [waiting] = await queueUp(observer, 'a', [{ worker: three }])
-  await one.close()
-  expect(await observer.holders('a')).toEqual([three.process.pid])
-  expect(await observer.queued('b', 1)).toEqual([three.process.pid])
-  await leave(one)
-  await two.release('b')
+test('a process calls close() first: its locks are released immediately, and its waiters are dequeued', async () => {
+  const [first, second, third] = (await spawnCrew(redis, 3)) as [LockWorker, LockWorker, LockWorker]
+  await first.acquire({ name: 'a', handle: 'a' })
+  await second.acquire({ name: 'b', handle: 'b' })
+  const [, next] = await queueUp(observer, 'b', [{ worker: first, handle: 'b' }, { worker: third }])
+  const [waiting] = await queueUp(observer, 'a', [{ worker: third }])
+  await first.close()
+  expect(await observer.holders('a')).toEqual([third.process.pid])
+  expect(await observer.queued('b', 1)).toEqual([third.process.pid])
+  await drain(first)
+  await second.release('b')
   await Promise.all([waiting, next])
 })

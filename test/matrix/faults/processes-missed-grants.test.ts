@@ -8,7 +8,7 @@ import { useRedis } from '../../support/servers/redis.js'
 import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
-/** P3 and P5: a waiter stands still (SIGSTOP) when it is granted the lock. Then it is killed, or goes on and finds the message. */
+/** P3 and P5: a waiter is stopped (SIGSTOP) when it is granted the lock. It is then killed, or resumes and receives the notification. */
 
 const CLAIM_WINDOW_MS = 5_000
 
@@ -17,15 +17,15 @@ const observer = useObserver(redis)
 useWorkers()
 
 interface MissedGrant {
-  /** What the waiter's acquire comes to, when it goes on. */
+  /** The result of the waiter's `acquire`, after it resumes. */
   readonly acquired: Promise<RemoteLock>
-  /** The token of the grant that it can't know of yet. */
+  /** The fencing token of the grant that the waiter has not seen yet. */
   readonly missedToken: number
-  /** What those behind it wait for. */
+  /** The pending claims queued behind the waiter. */
   readonly behind: Promise<RemoteLock>[]
 }
 
-/** Has `holder` release to `waiter`, which stands still; its claim is called after the name. Others queue up behind it before that. */
+/** Queues `waiter` and then `others`, stops `waiter`, and makes `holder` release to it. The waiter's handle is the lock name. */
 async function grantToStopped(
   name: string,
   holder: LockWorker,
@@ -35,7 +35,7 @@ async function grantToStopped(
 ): Promise<MissedGrant> {
   await holder.acquire({ name, handle: 'first' })
   const [acquired, ...behind] = await queueUp(observer, name, [{ worker: waiter, handle: name, options }, ...others])
-  // Behind the answer to its claim on the same connection: it knows its place before it stands still.
+  // This reply follows the reply to the claim on the same connection, so the waiter knows its queue position before it is stopped.
   await waiter.query({ name })
   await waiter.process.pause()
   await holder.release('first')
@@ -43,7 +43,7 @@ async function grantToStopped(
   return { acquired: acquired!, missedToken: fencingToken ?? Number.NaN, behind }
 }
 
-async function killed(name: string, ttlMs: number, [holder, waiter, other]: LockWorker[]): Promise<void> {
+async function testKilledWaiter(name: string, ttlMs: number, [holder, waiter, other]: LockWorker[]): Promise<void> {
   const options = { ttlMs }
   const { missedToken, behind } = await grantToStopped(name, holder!, waiter!, options, [{ worker: other!, options }])
   const { notBeforeNs, expiresInMs } = await observer.leaseEnd(name, waiter!.process.pid)
@@ -54,40 +54,40 @@ async function killed(name: string, ttlMs: number, [holder, waiter, other]: Lock
   expect(fencingToken, name).toBeGreaterThan(missedToken)
 }
 
-async function awokenTooLate(name: string, ttlMs: number, [holder, waiter, other]: LockWorker[]): Promise<void> {
+async function testLateWaiter(name: string, ttlMs: number, [holder, waiter, other]: LockWorker[]): Promise<void> {
   const options = { ttlMs }
   const { acquired, missedToken, behind } = await grantToStopped(name, holder!, waiter!, options, [
     { worker: other!, handle: 'inside', options },
     { worker: holder!, handle: 'behind', options },
   ])
-  const [inside, last] = behind
-  const { fencingToken: insideToken } = await inside!
-  expect(insideToken, name).toBeGreaterThan(missedToken)
+  const [nextLock, last] = behind
+  const { fencingToken: nextToken } = await nextLock!
+  expect(nextToken, name).toBeGreaterThan(missedToken)
   waiter!.process.resume()
-  // It has kept its place: before those who asked later. What else may come of its acquire says why it has not.
+  // The waiter keeps its position ahead of later claims. If it does not, the race reports the result of its `acquire` instead.
   expect(await Promise.race([observer.queued(name, 2), acquired]), name).toEqual([waiter!.process.pid, holder!.process.pid])
-  const leavesNs = process.hrtime.bigint()
+  const releasedAtNs = process.hrtime.bigint()
   await other!.release('inside')
   const { fencingToken, atNs } = await acquired
-  expect(fencingToken, name).toBeGreaterThan(insideToken)
-  expect(atNs, name).toBeGreaterThan(leavesNs)
+  expect(fencingToken, name).toBeGreaterThan(nextToken)
+  expect(atNs, name).toBeGreaterThan(releasedAtNs)
   expect(await waiter!.look(name)).toMatchObject({ state: 'held', held: true })
   await waiter!.release(name)
   expect((await last!).fencingToken, name).toBeGreaterThan(fencingToken)
   await holder!.release('behind')
 }
 
-test('it costs the claim window, or its lease if that is shorter; if it lives, it waits again', async () => {
-  const crew = await spawnCrew(redis, 12, IN_ORDER)
+test('a missed grant delays others by the claim window or a shorter lease, and a surviving waiter queues again', async () => {
+  const workers = await spawnCrew(redis, 12, IN_ORDER)
   await Promise.all([
-    killed('killed, long', 30_000, crew.slice(0, 3)),
-    killed('killed, short', 3_000, crew.slice(3, 6)),
-    awokenTooLate('awoken, long', 30_000, crew.slice(6, 9)),
-    awokenTooLate('awoken, short', 3_000, crew.slice(9)),
+    testKilledWaiter('killed, long', 30_000, workers.slice(0, 3)),
+    testKilledWaiter('killed, short', 3_000, workers.slice(3, 6)),
+    testLateWaiter('awoken, long', 30_000, workers.slice(6, 9)),
+    testLateWaiter('awoken, short', 3_000, workers.slice(9)),
   ])
 })
 
-test('awake too late, with nobody else there, it is granted the lock anew', async () => {
+test('a waiter that resumes too late gets a new grant if the lock is free', async () => {
   const [holder, waiter] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
   const { acquired, missedToken } = await grantToStopped('n', holder, waiter, { ttlMs: 2_000 })
   await observer.free('n')
@@ -99,14 +99,14 @@ test('awake too late, with nobody else there, it is granted the lock anew', asyn
   await redis.expectOnlyTokens()
 })
 
-test('awake when its wait is over as well, it has timed out and leaves nothing behind', async () => {
-  // It must stand still before that.
+test('a waiter that resumes after waitMs has elapsed times out and leaves no state behind', async () => {
+  // The waiter must be stopped before this elapses.
   const WAIT_MS = 3_000
   const [holder, waiter, other] = (await spawnCrew(redis, 3)) as [LockWorker, LockWorker, LockWorker]
   const { acquired } = await grantToStopped('n', holder, waiter, { ttlMs: 2_000, waitMs: WAIT_MS })
-  const stoppedMs = performance.now()
+  const stoppedAtMs = performance.now()
   const { fencingToken } = await other.acquire({ name: 'n', handle: 'theirs' })
-  await until(() => performance.now() > stoppedMs + WAIT_MS, { what: 'its wait is over' })
+  await until(() => performance.now() > stoppedAtMs + WAIT_MS, { what: 'waitMs has elapsed' })
   waiter.process.resume()
   await expect(acquired).rejects.toMatchObject({ name: 'LockTimeoutError', code: 'LOCK_TIMEOUT' })
   await observer.queued('n', 0)
@@ -116,13 +116,13 @@ test('awake when its wait is over as well, it has timed out and leaves nothing b
   expect(await observer.look('n')).toEqual({ held: [], pending: [] })
 })
 
-test('awake in time, it enters by the grant that it missed, and keeps it', async () => {
+test('a waiter that resumes in time accepts the missed grant and keeps the lock', async () => {
   const [holder, waiter] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
   const { acquired, missedToken } = await grantToStopped('n', holder, waiter, {})
   await observer.expiringWithin('n', waiter.process.pid, CLAIM_WINDOW_MS - 500)
   waiter.process.resume()
   expect((await acquired).fencingToken).toBe(missedToken)
-  // Confirmed: its whole lease in the place of the claim window.
+  // The grant is confirmed: a full lease replaces the claim window.
   await observer.renewed('n', waiter.process.pid, 25_000)
   expect(await waiter.look('n')).toMatchObject({ state: 'held', held: true })
 })

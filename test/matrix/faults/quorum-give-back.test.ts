@@ -5,108 +5,111 @@ import { startIndependents } from '../../support/servers/independents.js'
 import type { RedisProxy, SeenCommand } from '../../support/servers/proxy.js'
 import { until } from '../../support/util/until.js'
 
-/** Q1, Q5 and C2: what a claim gives back, or no longer wants, is lost by the network or kept for later. The first two were found by model/quorum.pml. */
+/**
+ * Q1, Q5 and C2: the network loses or delays a request that yields a partial grant, or a request that is no longer needed. model/quorum.pml
+ * found the first two cases.
+ */
 
-/** As `yield` in store/redis/redis-store.ts writes it. */
-const GIVES_BACK = / 2:\d+ /
+/** Matches the request that `yield` in store/redis/redis-store.ts sends. */
+const YIELD_REQUEST = / 2:\d+ /
 
-test('a lost give-back is repeated: two claims with half of the servers each both get the lock', async ({ skip }) => {
+test('retries a lost yield: two claims that split the vote both acquire the lock', async ({ skip }) => {
   const group = await startIndependents(2, skip)
   const [near, far] = [await group.proxied(), await group.proxied()]
   const locksmiths = [group.make({ nodes: near.nodes }), group.make({ nodes: far.nodes })]
   for (const locksmith of locksmiths) await (await locksmith.acquire('warm')).release()
-  // Each has the first word with a server of its own.
+  // Each claim reaches a different server first.
   const isGranted = async (server: RedisServer) => (await server.command('HGET', '__halocksmith:{split}', 'used')) !== null
   const split = until(async () => (await Promise.all(group.servers.map(isGranted))).every(Boolean), { what: 'both servers have granted' })
   for (const proxy of [near.proxies[1], far.proxies[0]]) proxy?.onCommand(/ A \S+ /, () => split.then(() => 'pass' as const), { times: 1 })
-  const lost = [near.proxies[0], far.proxies[1]].map((proxy) => proxy?.onCommand(GIVES_BACK, 'cut before', { times: 1 }))
+  const lost = [near.proxies[0], far.proxies[1]].map((proxy) => proxy?.onCommand(YIELD_REQUEST, 'cut before', { times: 1 }))
   const tokens = locksmiths.map((locksmith) => locksmith.using('split', { waitMs: 15_000 }, async ({ fencingToken }) => fencingToken))
   expect(new Set(await Promise.all(tokens)).size).toBe(2)
   expect(lost.some((rule) => rule?.hits === 1)).toBe(true)
 })
 
-test('a give-back that comes late takes nothing from a lock that has been renewed since', async ({ skip }) => {
+test('a late yield does not affect a lock that has been renewed since', async ({ skip }) => {
   const group = await startIndependents(3, skip)
   const { proxies, nodes } = await group.proxied()
   const [first] = group.servers as [RedisServer]
   const [claimant, other] = [group.make({ nodes }), group.make()]
   for (const locksmith of [claimant, other]) await (await locksmith.acquire('warm')).release()
 
-  // It gets the first server only, gives that back, and the request stays on the way.
-  const ghosts = await Promise.all(group.nodes.slice(1).map((node) => group.make({ nodes: [node] }).acquire('k')))
-  const kept = proxies[0]?.onCommand(GIVES_BACK, 'cut before')
+  // The claim is granted by the first server only and yields that grant, but the request does not arrive yet.
+  const blockers = await Promise.all(group.nodes.slice(1).map((node) => group.make({ nodes: [node] }).acquire('k')))
+  const droppedYield = proxies[0]?.onCommand(YIELD_REQUEST, 'cut before')
   const waiting = claimant.acquire('k', { waitMs: 10_000, ttlMs: 20_000 })
-  const late = (await kept?.hit()) as SeenCommand
+  const late = (await droppedYield?.hit()) as SeenCommand
   await waitersOf(other, 'k')
-  for (const ghost of ghosts) await ghost.release()
+  for (const blocker of blockers) await blocker.release()
   const held = await waiting
-  kept?.off()
+  droppedYield?.off()
   const [, id] = / A (\S+) /.exec(late.args.join(' ')) as unknown as [string, string]
-  const counts = async () => (await first.command('HEXISTS', '__halocksmith:{k}', id)) === 1
+  const isGrantedByFirst = async () => (await first.command('HEXISTS', '__halocksmith:{k}', id)) === 1
   const renewals = proxies[0]?.onCommand(/ R \S+ /, 'pass')
   const isRenewed = async () => {
     await held.extend()
-    return (renewals?.hits ?? 0) >= 3 && (await counts())
+    return (renewals?.hits ?? 0) >= 3 && (await isGrantedByFirst())
   }
-  await until(isRenewed, { what: 'the first server has the lock too', timeoutMs: 10_000 })
+  await until(isRenewed, { what: 'the first server has granted the lock too', timeoutMs: 10_000 })
 
-  // Somebody waits who goes first wherever it comes free. With one more server that is lost to the holder, there would be two.
+  // A higher-priority waiter takes any server that becomes free. If the holder then lost one more server, there would be two holders.
   const next = other.acquire('k', { priority: 1 })
-  await waiterOn(first)
+  await waitForWaiter(first)
   await first.command(late.name, ...late.args)
-  expect([await counts(), held.state]).toEqual([true, 'held'])
+  expect([await isGrantedByFirst(), held.state]).toEqual([true, 'held'])
   await held.release()
   await (await next).release()
 })
 
-describe('a request that is under way while its claim is granted is refused when it comes late', () => {
-  test('after it failed, and its claimant had released', async ({ skip }) => {
-    const { lock, breakOff, comesLate } = await grantedMeanwhile(skip)
+describe('a request that was in flight when its claim was granted is rejected if it arrives late', () => {
+  test('after the request failed and the holder released the lock', async ({ skip }) => {
+    const { lock, cutConnection, expectLateRequestRejected } = await acquireWithRequestInFlight(skip)
     await lock.release()
-    breakOff()
-    await comesLate()
+    cutConnection()
+    await expectLateRequestRejected()
   })
 
-  test('after another process has released, for which the lock was written down', async ({ skip }) => {
-    const { lock, other, comesLate } = await grantedMeanwhile(skip)
+  test('after another process restored and released the lock', async ({ skip }) => {
+    const { lock, other, expectLateRequestRejected } = await acquireWithRequestInFlight(skip)
     const restored = await other.restore(lock.serialize())
     expect(await restored.release()).toEqual({ released: true })
-    await comesLate()
+    await expectLateRequestRejected()
   })
 })
 
-/** A lock that was granted by all of three servers, while a request that showed life is still on its way to the first. */
-async function grantedMeanwhile(skip: (reason: string) => never) {
+/** Acquires a lock on all three servers while one of the waiter's polls is still in flight to the first. */
+async function acquireWithRequestInFlight(skip: (reason: string) => never) {
   const group = await startIndependents(3, skip)
   const { proxies, nodes } = await group.proxied()
   const [proxy, first] = [proxies[0] as RedisProxy, group.servers[0] as RedisServer]
   const [claimant, other] = [group.make({ nodes }), group.make()]
   const held = await other.acquire('k')
   const waiting = claimant.acquire('k', { waitMs: 10_000 })
-  await waiterOn(first)
+  await waitForWaiter(first)
 
-  let breakOff = () => {}
-  const broken = new Promise<'cut before'>((resolve) => {
-    breakOff = () => resolve('cut before')
+  let cutConnection = () => {}
+  const cut = new Promise<'cut before'>((resolve) => {
+    cutConnection = () => resolve('cut before')
   })
-  const late = await proxy.onCommand(/ A \S+ x /, () => broken, { times: 1 }).hit()
+  const late = await proxy.onCommand(/ A \S+ x /, () => cut, { times: 1 }).hit()
   const pushes = proxy.pushes.seen
   await held.release()
   const lock = await waiting
-  await until(() => proxy.pushes.seen > pushes, { what: 'the first server tells of its grant too' })
+  await until(() => proxy.pushes.seen > pushes, { what: 'the first server sends its grant notification too' })
   await (await claimant.acquire('meanwhile')).release()
 
   const [, id] = / A (\S+) /.exec(late.args.join(' ')) as unknown as [string, string]
-  const comesLate = async () => {
+  const expectLateRequestRejected = async () => {
     const record = async () => String(await first.command('HGET', '__halocksmith:{k}', id))
-    await until(async () => (await record()).startsWith('w'), { what: 'the claim is withdrawn on the first server' })
+    await until(async () => (await record()).startsWith('w'), { what: 'the claim has a tombstone on the first server' })
     await first.command(late.name, ...late.args)
     expect(await first.command('HGET', '__halocksmith:{k}', 'used')).toBeNull()
   }
-  return { lock, other, breakOff, comesLate }
+  return { lock, other, cutConnection, expectLateRequestRejected }
 }
 
-/** A majority may have the claim before this one has. */
-function waiterOn(server: RedisServer): Promise<unknown> {
-  return until(async () => (await server.command('ZCARD', '__halocksmith:{k}:queue')) === 1, { what: 'a waiter on this server' })
+/** Waits for a waiter on this server, which a claim may reach later than the majority. */
+function waitForWaiter(server: RedisServer): Promise<unknown> {
+  return until(async () => (await server.command('ZCARD', '__halocksmith:{k}:queue')) === 1, { what: 'a waiter is queued on this server' })
 }

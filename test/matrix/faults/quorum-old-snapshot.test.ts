@@ -7,29 +7,31 @@ import { onOwnPort } from '../../support/servers/ports.js'
 import { startProxy } from '../../support/servers/proxy.js'
 import { eventually, until } from '../../support/util/until.js'
 
-/** Q4: one of several servers is restarted with what it had on disk, which is not all that it had granted. */
+/** Q4: one server of a quorum restarts from a snapshot that lacks some of its grants. */
 
 const KEEPS_DATA = ['--appendonly', 'yes', '--appendfsync', 'always']
 const TTL_MS = 30_000
 
-/** Three servers, of which the one in the middle writes to disk when it is told to, or always; and two processes that lock on them. */
-async function quorum(middle: readonly string[]): Promise<{ servers: RedisServer[]; holder: Locksmith; other: Locksmith }> {
+/** Starts three servers and two locksmiths. `middleArgs` decides whether the second server persists every write, or only on SAVE. */
+async function startQuorum(middleArgs: readonly string[]): Promise<{ servers: RedisServer[]; holder: Locksmith; other: Locksmith }> {
   const redis = inject('redisProgram')
   if (redis.path === null) throw new Error(redis.reason)
-  const servers = await Promise.all([KEEPS_DATA, middle, KEEPS_DATA].map((args) => onOwnPort((port) => startRedis({ port, args, redis }))))
+  const servers = await Promise.all(
+    [KEEPS_DATA, middleArgs, KEEPS_DATA].map((args) => onOwnPort((port) => startRedis({ port, args, redis }))),
+  )
   onTestFinished(async () => void (await Promise.all(servers.map((server) => server.stop()))))
   const nodes = servers.map(({ port }) => port)
   const [holder, other] = [createLocksmith(inMode({ nodes })), createLocksmith(inMode({ nodes }))]
-  onTestFinished(async () => void (await Promise.all([holder, other].map((one) => one.close()))))
-  for (const one of [holder, other]) await (await one.acquire('before')).release()
+  onTestFinished(async () => void (await Promise.all([holder, other].map((locksmith) => locksmith.close()))))
+  for (const locksmith of [holder, other]) await (await locksmith.acquire('before')).release()
   return { servers, holder, other }
 }
 
-/** It was granted by the first two; then the first is gone, and the second comes back. */
-async function heldByOneThatRestarts(middle: readonly string[]) {
-  const { servers, holder, other } = await quorum(middle)
+/** The first two servers grant the lock. Then the second restarts and the first is killed. */
+async function acquireThenRestart(middleArgs: readonly string[]) {
+  const { servers, holder, other } = await startQuorum(middleArgs)
   const [first, second, third] = servers as [RedisServer, RedisServer, RedisServer]
-  if (middle !== KEEPS_DATA) await second.command('SAVE')
+  if (middleArgs !== KEEPS_DATA) await second.command('SAVE')
   await third.kill()
   const lock = await holder.acquire('k', { ttlMs: TTL_MS, autoExtend: false })
   await second.kill()
@@ -38,21 +40,21 @@ async function heldByOneThatRestarts(middle: readonly string[]) {
   return { lock, other }
 }
 
-describe.skipIf(inject('redisProgram').path === null)('a server comes back', () => {
-  test('with an old snapshot: it does not help to grant again what it has forgotten', async () => {
-    const { lock, other } = await heldByOneThatRestarts([])
+describe.skipIf(inject('redisProgram').path === null)('a server that restarts', () => {
+  test('from an old snapshot does not vote for a lock whose grant it has lost', async () => {
+    const { lock, other } = await acquireThenRestart([])
     const error = await errorOf(other.acquire('k', { waitMs: 2_000 }))
     expect(lock.state).toBe('held')
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-    // On a slow machine the servers may have come back too late to say so.
+    // On a slow machine the servers may have restarted too late for the first error to include NOVOTE.
     await eventually(async () => expect((await errorOf(other.tryAcquire('k'))).message).toContain('NOVOTE'))
   })
 
-  test('with an old snapshot: it sits out as long as the longest lease, which others have to tell', async () => {
-    const { servers, other } = await quorum([])
+  test('from an old snapshot is quarantined for the longest lease, which it learns from its peers', async () => {
+    const { servers, other } = await startQuorum([])
     const [first, second, third] = servers as [RedisServer, RedisServer, RedisServer]
     await second.command('SAVE')
-    // The third never hears of the holder.
+    // The holder never reaches the third server.
     const proxy = await startProxy(third)
     proxy.refuse()
     const holder = createLocksmith(inMode({ nodes: [first.port, second.port, proxy.port] }))
@@ -68,7 +70,7 @@ describe.skipIf(inject('redisProgram').path === null)('a server comes back', () 
         expect(await other.tryAcquire('k').catch(() => null)).toBeNull()
         return (await second.command('HGET', '__halocksmith:voter', 'longest')) === '60000'
       },
-      { what: 'it knows of leases of a minute', timeoutMs: 10_000 },
+      { what: 'the restarted server has learned of the 60 s lease', timeoutMs: 10_000 },
     )
     const [mayVoteAt, [seconds]] = (await Promise.all([
       second.command('HGET', '__halocksmith:voter', 'until'),
@@ -78,9 +80,9 @@ describe.skipIf(inject('redisProgram').path === null)('a server comes back', () 
     expect(lock.state).toBe('held')
   })
 
-  test('with all that it had, as each write was on disk: it votes at once', async () => {
-    const { lock, other } = await heldByOneThatRestarts(KEEPS_DATA)
-    // By then its connections are there again.
+  test('with every write persisted votes immediately', async () => {
+    const { lock, other } = await acquireThenRestart(KEEPS_DATA)
+    // Once this resolves, the locksmith has reconnected.
     const free = await other.acquire('another', { waitMs: 5_000 })
     expect(await other.tryAcquire('k')).toBeNull()
     expect(lock.state).toBe('held')

@@ -4,28 +4,31 @@ import { BLACK_HOLE, CUT, KILLED, PAUSED } from '../../support/faults/outages.js
 import { stopPolling } from '../../support/processes/polling.js'
 import { settles } from '../../support/util/settles.js'
 
-/** C3, C4, C7, S1: the server is away, from the start or while a claim waits. It waits on, and is granted when the server is there, or told. */
+/**
+ * C3, C4, C7, S1: the server is unreachable, from the start or while a claim waits. The claim keeps waiting, and is granted after the
+ * outage or rejects with the cause.
+ */
 
-const openLab = useLabs()
+const openFixture = useLabs()
 
-/** Somebody who holds the lock, past the proxy and for longer than the test lasts, and a locksmith that wants it. */
-async function open(lab: Lab, options?: LabLocksmithOptions) {
-  const [holder, locksmith] = [await lab.locksmith({ direct: true }), await lab.locksmith(options)]
-  await lab.warmUp(locksmith)
-  return { lock: await holder.acquire(lab.name), locksmith }
+/** Returns a locksmith, and a lock that another locksmith holds. The holder bypasses the proxy, and its lease outlasts the test. */
+async function setUpHeldLock(fixture: Lab, options?: LabLocksmithOptions) {
+  const [holder, locksmith] = [await fixture.locksmith({ direct: true }), await fixture.locksmith(options)]
+  await fixture.warmUp(locksmith)
+  return { lock: await holder.acquire(fixture.name), locksmith }
 }
 
 for (const outage of [KILLED, PAUSED]) {
   test.concurrent.for(VIAS)(
-    `${outage.what}, %s: granted when it is back, though the release was asked for meanwhile`,
+    `${outage.what}, %s: grants the lock after the outage when it was released during the outage`,
     async (via, context) => {
-      const lab = await openLab(context, outage.own)
-      const { lock, locksmith } = await open(lab, { via })
-      const waiting = locksmith.acquire(lab.name, { waitMs: 15_000 })
-      await lab.diary.seen('waiting')
-      await outage.begin(lab)
+      const fixture = await openFixture(context, outage.own)
+      const { lock, locksmith } = await setUpHeldLock(fixture, { via })
+      const waiting = locksmith.acquire(fixture.name, { waitMs: 15_000 })
+      await fixture.diary.seen('waiting')
+      await outage.begin(fixture)
       const releasing = lock.release()
-      await outage.end(lab)
+      await outage.end(fixture)
       expect(await releasing).toEqual({ released: true })
       const granted = await waiting
       expect(granted.fencingToken).toBeGreaterThan(lock.fencingToken)
@@ -34,83 +37,89 @@ for (const outage of [KILLED, PAUSED]) {
   )
 }
 
-test.concurrent.for(VIAS)('a cut connection, %s: passed over while it was away, granted when it is back', async (via, context) => {
-  const lab = await openLab(context)
-  const { lock, locksmith } = await open(lab, { via })
-  const waiting = locksmith.acquire(lab.name, { waitMs: 15_000 })
-  await lab.diary.seen('waiting')
-  await CUT.begin(lab)
-  await lab.inboxesAre(1)
-  expect(await lock.release()).toEqual({ released: true })
-  expect(await lab.waiters()).toEqual([])
-  expect(await lab.holders()).toEqual([])
-  await CUT.end(lab)
-  const granted = await waiting
-  expect(granted.fencingToken).toBeGreaterThan(lock.fencingToken)
-})
-
-for (const how of ['late', 'reset'] as const) {
-  test.concurrent.for(VIAS)(`a black hole that ends with a ${how}, %s: granted into it, and found afterwards`, async (via, context) => {
-    const lab = await openLab(context)
-    const { lock, locksmith } = await open(lab, { via })
-    const waiting = locksmith.acquire(lab.name, { waitMs: 15_000 })
-    await lab.diary.seen('waiting')
-    const asked = lab.proxy.onCommand(lab.carries('A'), 'pass')
-    await BLACK_HOLE.begin(lab)
+test.concurrent.for(VIAS)(
+  'a cut connection, %s: the waiter is skipped while disconnected, and granted after it reconnects',
+  async (via, context) => {
+    const fixture = await openFixture(context)
+    const { lock, locksmith } = await setUpHeldLock(fixture, { via })
+    const waiting = locksmith.acquire(fixture.name, { waitMs: 15_000 })
+    await fixture.diary.seen('waiting')
+    await CUT.begin(fixture)
+    await fixture.inboxesAre(1)
     expect(await lock.release()).toEqual({ released: true })
-    // The server can't know that nobody hears it.
-    expect(await lab.waiters()).toEqual([])
-    expect(await lab.holders()).toHaveLength(1)
-    await asked.hit()
-    lab.proxy.heal(how)
+    expect(await fixture.waiters()).toEqual([])
+    expect(await fixture.holders()).toEqual([])
+    await CUT.end(fixture)
     const granted = await waiting
-    expect(granted.state).toBe('held')
     expect(granted.fencingToken).toBeGreaterThan(lock.fencingToken)
-    expect(await granted.release()).toEqual({ released: true })
-  })
+  },
+)
+
+for (const healMode of ['late', 'reset'] as const) {
+  test.concurrent.for(VIAS)(
+    `a black hole healed by "${healMode}", %s: the waiter discovers a grant whose notification it missed`,
+    async (via, context) => {
+      const fixture = await openFixture(context)
+      const { lock, locksmith } = await setUpHeldLock(fixture, { via })
+      const waiting = locksmith.acquire(fixture.name, { waitMs: 15_000 })
+      await fixture.diary.seen('waiting')
+      const poll = fixture.proxy.onCommand(fixture.carries('A'), 'pass')
+      await BLACK_HOLE.begin(fixture)
+      expect(await lock.release()).toEqual({ released: true })
+      // The server cannot tell that the notification is not delivered.
+      expect(await fixture.waiters()).toEqual([])
+      expect(await fixture.holders()).toHaveLength(1)
+      await poll.hit()
+      fixture.proxy.heal(healMode)
+      const granted = await waiting
+      expect(granted.state).toBe('held')
+      expect(granted.fencingToken).toBeGreaterThan(lock.fencingToken)
+      expect(await granted.release()).toEqual({ released: true })
+    },
+  )
 }
 
 for (const outage of [KILLED, CUT, PAUSED, BLACK_HOLE]) {
   test.concurrent.for(outage === KILLED ? VIAS : VIAS.slice(0, 1))(
-    `${outage.what}, %s, for the whole wait: unavailable, not busy, and the claim is withdrawn`,
+    `${outage.what}, %s, for the whole wait: rejects with LOCK_UNAVAILABLE and cancels the claim`,
     async (via, context) => {
-      const lab = await openLab(context, outage.own)
-      const { lock, locksmith } = await open(lab, { via })
-      // Time for a check, of which there are two in a lease, and two seconds until it has gone unanswered.
+      const fixture = await openFixture(context, outage.own)
+      const { lock, locksmith } = await setUpHeldLock(fixture, { via })
+      // Allows for one poll (there are two per lease), plus the two seconds until the poll times out.
       const waitMs = outage.silent ? 6_000 : 3_000
-      const waiting = failure(locksmith.acquire(lab.name, { waitMs, ttlMs: 500 }))
+      const waiting = failure(locksmith.acquire(fixture.name, { waitMs, ttlMs: 500 }))
       const settled = settles(waiting)
-      await lab.diary.seen('waiting')
-      await outage.begin(lab)
+      await fixture.diary.seen('waiting')
+      await outage.begin(fixture)
       const error = await settled
-      expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
+      expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: fixture.name })
       expect(error.cause).toBeInstanceOf(Error)
-      await outage.end(lab)
-      await lab.waitersAre(0)
-      expect(await lab.holders()).toHaveLength(1)
+      await outage.end(fixture)
+      await fixture.waitersAre(0)
+      expect(await fixture.holders()).toHaveLength(1)
       expect(await lock.release()).toEqual({ released: true })
     },
   )
 }
 
-const CUTS: readonly { what: string; vias: readonly Via[]; cut: (lab: Lab) => void }[] = [
+const CUTS: readonly { what: string; vias: readonly Via[]; cut: (fixture: Lab) => void }[] = [
   { what: 'a connection', vias: VIAS, cut: ({ proxy }) => proxy.cut() },
-  { what: 'the connection for messages alone', vias: ['ioredis 6'], cut: ({ proxy }) => proxy.cut(({ subscribed }) => subscribed) },
+  { what: 'only the subscriber connection', vias: ['ioredis 6'], cut: ({ proxy }) => proxy.cut(({ subscribed }) => subscribed) },
 ]
 
 for (const { what, vias, cut } of CUTS) {
-  test.for(vias)(`${what} is cut again and again, %s: each time that it is back the claim asks`, async (via, context) => {
+  test.for(vias)(`${what} is cut repeatedly, %s: the claim polls after each reconnect`, async (via, context) => {
     await stopPolling()
-    const lab = await openLab(context)
-    const { lock, locksmith } = await open(lab, { via })
-    const waiting = locksmith.acquire(lab.name)
-    await lab.diary.seen('waiting')
+    const fixture = await openFixture(context)
+    const { lock, locksmith } = await setUpHeldLock(fixture, { via })
+    const waiting = locksmith.acquire(fixture.name)
+    await fixture.diary.seen('waiting')
     const cutFourTimes = async () => {
       for (let times = 1; times <= 4; times++) {
-        cut(lab)
-        await lab.proxy.onCommand(lab.carries('A'), 'pass', { times: 1 }).hit()
-        // It is answered before this is: a request that is lost would be made again in any case.
-        await lab.eventually(() => locksmith.query({ name: lab.name }))
+        cut(fixture)
+        await fixture.proxy.onCommand(fixture.carries('A'), 'pass', { times: 1 }).hit()
+        // The poll's reply arrives before this one. A lost request would be retried anyway, and would prove nothing.
+        await fixture.eventually(() => locksmith.query({ name: fixture.name }))
       }
     }
     await settles(cutFourTimes())
@@ -119,82 +128,82 @@ for (const { what, vias, cut } of CUTS) {
   })
 }
 
-test.concurrent('busy and reachable: a timeout', async (context) => {
-  const lab = await openLab(context)
-  const { locksmith } = await open(lab)
-  const error = await settles(failure(locksmith.acquire(lab.name, { waitMs: 2_000 })))
-  expect(error).toMatchObject({ code: 'LOCK_TIMEOUT', key: lab.name })
-  expect(await locksmith.tryAcquire(lab.name)).toBeNull()
+test.concurrent('rejects with LOCK_TIMEOUT when the server is reachable and the lock is busy', async (context) => {
+  const fixture = await openFixture(context)
+  const { locksmith } = await setUpHeldLock(fixture)
+  const error = await settles(failure(locksmith.acquire(fixture.name, { waitMs: 2_000 })))
+  expect(error).toMatchObject({ code: 'LOCK_TIMEOUT', key: fixture.name })
+  expect(await locksmith.tryAcquire(fixture.name)).toBeNull()
 })
 
-test.concurrent('away in between, then reachable and still busy: a timeout', async (context) => {
-  const lab = await openLab(context)
-  const { locksmith } = await open(lab)
-  const waiting = failure(locksmith.acquire(lab.name, { waitMs: 3_000 }))
-  await lab.diary.seen('waiting')
-  const askedAgain = lab.proxy.onCommand(lab.carries('A'), 'pass')
-  await CUT.begin(lab)
-  await lab.inboxesAre(1)
-  await CUT.end(lab)
-  await askedAgain.hit()
+test.concurrent('rejects with LOCK_TIMEOUT when the lock is still busy after an outage', async (context) => {
+  const fixture = await openFixture(context)
+  const { locksmith } = await setUpHeldLock(fixture)
+  const waiting = failure(locksmith.acquire(fixture.name, { waitMs: 3_000 }))
+  await fixture.diary.seen('waiting')
+  const poll = fixture.proxy.onCommand(fixture.carries('A'), 'pass')
+  await CUT.begin(fixture)
+  await fixture.inboxesAre(1)
+  await CUT.end(fixture)
+  await poll.hit()
   expect(await waiting).toMatchObject({ code: 'LOCK_TIMEOUT' })
 })
 
-async function beforeTheServer(lab: Lab, via: Via) {
-  lab.proxy.refuse()
-  return lab.locksmith({ via, waits: false })
+async function createDisconnected(fixture: Lab, via: Via) {
+  fixture.proxy.refuse()
+  return fixture.locksmith({ via, waits: false })
 }
 
-test.concurrent.for(VIAS)('%s: one attempt tells the address and the cause', async (via, context) => {
-  const lab = await openLab(context)
-  const locksmith = await beforeTheServer(lab, via)
-  // Before the five seconds are over that are allowed for the first connection.
-  const error = await within(4_500, failure(locksmith.tryAcquire(lab.name)))
-  expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
-  expect(error.message).toMatch(`ECONNREFUSED 127.0.0.1:${lab.proxy.port}`)
+test.concurrent.for(VIAS)('%s: tryAcquire reports the address and the cause', async (via, context) => {
+  const fixture = await openFixture(context)
+  const locksmith = await createDisconnected(fixture, via)
+  // Less than the five seconds allowed for the first connection.
+  const error = await within(4_500, failure(locksmith.tryAcquire(fixture.name)))
+  expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: fixture.name })
+  expect(error.message).toMatch(`ECONNREFUSED 127.0.0.1:${fixture.proxy.port}`)
   expect((error.cause as Error).message).toMatch('ECONNREFUSED')
 })
 
-test.concurrent.for(VIAS)('%s: a wait that ends before it comes tells why', async (via, context) => {
-  const lab = await openLab(context)
-  const locksmith = await beforeTheServer(lab, via)
-  const error = await settles(failure(locksmith.acquire(lab.name, { waitMs: 700 })))
-  expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
-  expect(error.message).toMatch(`ECONNREFUSED 127.0.0.1:${lab.proxy.port}`)
+test.concurrent.for(VIAS)('%s: a wait that ends before the server is reachable reports the cause', async (via, context) => {
+  const fixture = await openFixture(context)
+  const locksmith = await createDisconnected(fixture, via)
+  const error = await settles(failure(locksmith.acquire(fixture.name, { waitMs: 700 })))
+  expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: fixture.name })
+  expect(error.message).toMatch(`ECONNREFUSED 127.0.0.1:${fixture.proxy.port}`)
 })
 
-test.concurrent.for(VIAS)('%s: who waits is granted when it comes, in order', async (via, context) => {
-  const lab = await openLab(context)
-  const locksmith = await beforeTheServer(lab, via)
+test.concurrent.for(VIAS)('%s: waiters are granted in order once the server is reachable', async (via, context) => {
+  const fixture = await openFixture(context)
+  const locksmith = await createDisconnected(fixture, via)
   const order: number[] = []
   const waiting = [0, 1, 2].map((i) =>
-    locksmith.using(lab.name, { waitMs: 15_000 }, async ({ fencingToken }) => {
+    locksmith.using(fixture.name, { waitMs: 15_000 }, async ({ fencingToken }) => {
       order.push(i)
       return fencingToken
     }),
   )
-  // It has been refused at least once.
-  await failure(locksmith.tryAcquire(`other ${lab.name}`))
-  await lab.proxy.accept()
+  // Ensures that the connection has been refused at least once.
+  await failure(locksmith.tryAcquire(`other ${fixture.name}`))
+  await fixture.proxy.accept()
   const tokens = await Promise.all(waiting)
   expect(order).toEqual([0, 1, 2])
   expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b))
 })
 
-test.concurrent('who gave up before is not granted when it comes', async (context) => {
-  const lab = await openLab(context)
-  const locksmith = await beforeTheServer(lab, 'our own connection')
-  const aborting = new AbortController()
-  const aborted = failure(locksmith.acquire(lab.name, { signal: aborting.signal }))
-  const late = failure(locksmith.acquire(lab.name, { waitMs: 300 }))
-  const patient = locksmith.acquire(lab.name, { waitMs: 15_000 })
-  const reason = new Error('not any more')
-  aborting.abort(reason)
+test.concurrent('claims that were aborted or timed out are not granted once the server is reachable', async (context) => {
+  const fixture = await openFixture(context)
+  const locksmith = await createDisconnected(fixture, 'our own connection')
+  const controller = new AbortController()
+  const aborted = failure(locksmith.acquire(fixture.name, { signal: controller.signal }))
+  const timedOut = failure(locksmith.acquire(fixture.name, { waitMs: 300 }))
+  const longWait = locksmith.acquire(fixture.name, { waitMs: 15_000 })
+  const reason = new Error('no longer needed')
+  controller.abort(reason)
   expect(await aborted).toBe(reason)
-  expect(await late).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-  await lab.proxy.accept()
-  const granted = await patient
-  expect(await lab.holders()).toHaveLength(1)
-  expect(await lab.waiters()).toEqual([])
+  expect(await timedOut).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+  await fixture.proxy.accept()
+  const granted = await longWait
+  expect(await fixture.holders()).toHaveLength(1)
+  expect(await fixture.waiters()).toEqual([])
   await granted.release()
 })

@@ -6,164 +6,164 @@ import { HANDING_ON } from '../../support/mode.mjs'
 import { startIndependents } from '../../support/servers/independents.js'
 import { settles } from '../../support/util/settles.js'
 
-/** S4, S5: the server has no memory left, and refuses writes or throws keys away. */
+/** S4, S5: the server is out of memory, and rejects writes or evicts keys. */
 
-const openLab = useLabs()
+const openFixture = useLabs()
 
-const noMemory = (lab: Lab) => lab.redis.command('CONFIG', 'SET', 'maxmemory', 1)
-const memoryAgain = (lab: Lab) => lab.redis.command('CONFIG', 'SET', 'maxmemory', 0)
+const exhaustMemory = (fixture: Lab) => fixture.redis.command('CONFIG', 'SET', 'maxmemory', 1)
+const restoreMemory = (fixture: Lab) => fixture.redis.command('CONFIG', 'SET', 'maxmemory', 0)
 
-test.concurrent.for(VIAS)('no memory, %s: an acquire waits, and is told why in the words of the server', async (via, context) => {
-  const lab = await openLab(context, {})
-  const locksmith = await lab.locksmith({ via })
-  await lab.warmUp(locksmith)
-  await noMemory(lab)
+test.concurrent.for(VIAS)('out of memory, %s: acquire waits, and rejects with the server’s OOM message', async (via, context) => {
+  const fixture = await openFixture(context, {})
+  const locksmith = await fixture.locksmith({ via })
+  await fixture.warmUp(locksmith)
+  await exhaustMemory(fixture)
   for (const options of [{ waitMs: 0 }, { waitMs: 500 }]) {
-    const error = await settles(failure(locksmith.acquire(lab.name, options)))
-    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
+    const error = await settles(failure(locksmith.acquire(fixture.name, options)))
+    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: fixture.name })
     expect(error.message).toContain("OOM command not allowed when used memory > 'maxmemory'")
   }
-  const patient = locksmith.acquire(lab.name)
-  const waiting = lab.proxy.onCommand(lab.carries('A', lab.name), 'pass')
+  const longWait = locksmith.acquire(fixture.name)
+  const waiting = fixture.proxy.onCommand(fixture.carries('A', fixture.name), 'pass')
   await waiting.hit(2)
-  await memoryAgain(lab)
-  expect(await (await patient).release()).toEqual({ released: true })
+  await restoreMemory(fixture)
+  expect(await (await longWait).release()).toEqual({ released: true })
 })
 
-test.concurrent.for(VIAS)('no memory, %s: a release works, and lets the next one in', async (via, context) => {
-  const lab = await openLab(context, {})
-  const [locksmith, other] = [await lab.locksmith({ via }), await lab.locksmith()]
-  const lock = await locksmith.acquire(lab.name)
-  const alone = await locksmith.acquire(`alone ${lab.name}`)
-  const waiting = other.acquire(lab.name)
-  await lab.diary.seen('waiting')
-  await noMemory(lab)
-  expect(await alone.release()).toEqual({ released: true })
+test.concurrent.for(VIAS)('out of memory, %s: release succeeds and grants the next waiter', async (via, context) => {
+  const fixture = await openFixture(context, {})
+  const [locksmith, other] = [await fixture.locksmith({ via }), await fixture.locksmith()]
+  const lock = await locksmith.acquire(fixture.name)
+  const uncontended = await locksmith.acquire(`alone ${fixture.name}`)
+  const waiting = other.acquire(fixture.name)
+  await fixture.diary.seen('waiting')
+  await exhaustMemory(fixture)
+  expect(await uncontended.release()).toEqual({ released: true })
   expect(await lock.release()).toEqual({ released: true })
   const next = await waiting
   expect(next.fencingToken).toBeGreaterThan(lock.fencingToken)
   expect(await next.release()).toEqual({ released: true })
-  await memoryAgain(lab)
+  await restoreMemory(fixture)
 })
 
-test.concurrent('no memory: who gives up leaves the queue', async (context) => {
-  const lab = await openLab(context, {})
-  const [locksmith, other] = [await lab.locksmith(), await lab.locksmith()]
-  const lock = await locksmith.acquire(lab.name)
-  const aborting = new AbortController()
-  const waiting = failure(other.acquire(lab.name, { signal: aborting.signal }))
-  await lab.diary.seen('waiting')
-  await noMemory(lab)
-  aborting.abort(new Error('not any more'))
-  expect(await waiting).toBe(aborting.signal.reason)
-  await lab.waitersAre(0)
+test.concurrent('out of memory: an aborted claim leaves the queue', async (context) => {
+  const fixture = await openFixture(context, {})
+  const [locksmith, other] = [await fixture.locksmith(), await fixture.locksmith()]
+  const lock = await locksmith.acquire(fixture.name)
+  const controller = new AbortController()
+  const waiting = failure(other.acquire(fixture.name, { signal: controller.signal }))
+  await fixture.diary.seen('waiting')
+  await exhaustMemory(fixture)
+  controller.abort(new Error('no longer needed'))
+  expect(await waiting).toBe(controller.signal.reason)
+  await fixture.waitersAre(0)
   expect(await lock.release()).toEqual({ released: true })
-  await memoryAgain(lab)
+  await restoreMemory(fixture)
 })
 
-test.concurrent.for(VIAS)('no memory, %s: what is held is kept', async (via, context) => {
-  const lab = await openLab(context, {})
-  const locksmith = await lab.locksmith({ via, ttlMs: 4_000 })
-  const shared = `shared ${lab.name}`
+test.concurrent.for(VIAS)('out of memory, %s: held locks are renewed', async (via, context) => {
+  const fixture = await openFixture(context, {})
+  const locksmith = await fixture.locksmith({ via, ttlMs: 4_000 })
+  const shared = `shared ${fixture.name}`
   const semaphore = locksmith.semaphore(shared, 2)
-  const locks = [await locksmith.acquire(lab.name), await semaphore.acquire(), await semaphore.acquire({ ttlMs: 5_000 })]
-  await noMemory(lab)
-  const renewals = [lab.name, shared].map((name) => lab.proxy.onCommand(lab.carries('R', name), 'pass'))
+  const locks = [await locksmith.acquire(fixture.name), await semaphore.acquire(), await semaphore.acquire({ ttlMs: 5_000 })]
+  await exhaustMemory(fixture)
+  const renewals = [fixture.name, shared].map((name) => fixture.proxy.onCommand(fixture.carries('R', name), 'pass'))
   await Promise.all([renewals[0]?.hit(1), renewals[1]?.hit(2)])
-  // The answers to the renewals come before this one.
-  await locksmith.query({ name: lab.name })
+  // The replies to the renewals arrive before this one.
+  await locksmith.query({ name: fixture.name })
   for (const lock of locks) expect(lock.state).toBe('held')
   for (const lock of locks) expect(await lock.release()).toEqual({ released: true })
-  await memoryAgain(lab)
+  await restoreMemory(fixture)
 })
 
-test.concurrent('no memory: a lock on several names is kept, and one that was handed on in its process', async (context) => {
-  const lab = await openLab(context, {})
-  const locksmith = await lab.locksmith({ ttlMs: 4_000, ...HANDING_ON })
-  const first = await locksmith.acquire(lab.name)
-  const next = locksmith.acquire(lab.name)
-  const several = await locksmith.acquire(['a', 'b', 'c'])
-  await lab.diary.seen('waiting')
-  await noMemory(lab)
+test.concurrent('out of memory: a multi-name lock and a locally handed-off lock are renewed', async (context) => {
+  const fixture = await openFixture(context, {})
+  const locksmith = await fixture.locksmith({ ttlMs: 4_000, ...HANDING_ON })
+  const first = await locksmith.acquire(fixture.name)
+  const next = locksmith.acquire(fixture.name)
+  const multiLock = await locksmith.acquire(['a', 'b', 'c'])
+  await fixture.diary.seen('waiting')
+  await exhaustMemory(fixture)
   expect(await first.release()).toEqual({ released: true })
   const second = await next
-  await Promise.all([lab.name, 'a', 'b', 'c'].map((name) => lab.proxy.onCommand(lab.carries('R', name), 'pass').hit(2)))
-  const { held } = await locksmith.query({ name: lab.name })
+  await Promise.all([fixture.name, 'a', 'b', 'c'].map((name) => fixture.proxy.onCommand(fixture.carries('R', name), 'pass').hit(2)))
+  const { held } = await locksmith.query({ name: fixture.name })
   expect(held).toMatchObject([{ fencingToken: second.fencingToken }])
-  for (const lock of [second, several]) {
+  for (const lock of [second, multiLock]) {
     expect(lock.state).toBe('held')
     expect(await lock.release()).toEqual({ released: true })
   }
-  await memoryAgain(lab)
+  await restoreMemory(fixture)
 })
 
-test.concurrent('no memory: a holder extends, passes on, shares, and frees by force', async (context) => {
-  const lab = await openLab(context, {})
-  const [locksmith, other] = [await lab.locksmith(), await lab.locksmith()]
-  await lab.warmUp(other)
-  const passed = await locksmith.acquire(lab.name, { ttlMs: 20_000 })
-  const writer = await locksmith.readWriteLock(`shared ${lab.name}`).write.acquire()
-  const short = await locksmith.acquire(`short ${lab.name}`, { minHoldMs: 60_000 })
-  await noMemory(lab)
-  await passed.extend()
-  const restored = await other.restore(passed.serialize())
-  expect(restored.fencingToken).toBe(passed.fencingToken)
+test.concurrent('out of memory: extend, restore, downgrade and forceRelease succeed', async (context) => {
+  const fixture = await openFixture(context, {})
+  const [locksmith, other] = [await fixture.locksmith(), await fixture.locksmith()]
+  await fixture.warmUp(other)
+  const transferred = await locksmith.acquire(fixture.name, { ttlMs: 20_000 })
+  const writer = await locksmith.readWriteLock(`shared ${fixture.name}`).write.acquire()
+  const short = await locksmith.acquire(`short ${fixture.name}`, { minHoldMs: 60_000 })
+  await exhaustMemory(fixture)
+  await transferred.extend()
+  const restored = await other.restore(transferred.serialize())
+  expect(restored.fencingToken).toBe(transferred.fencingToken)
   expect(await restored.release()).toEqual({ released: true })
   await writer.downgrade()
   expect(await writer.release()).toEqual({ released: true })
   expect(await short.release()).toEqual({ released: true })
   expect((await other.query()).held.map(({ name }) => name)).toEqual([short.name])
   expect(await other.forceRelease(short.name)).toBe(1)
-  await memoryAgain(lab)
+  await restoreMemory(fixture)
 })
 
-test.concurrent('no memory: who waits for a result has it, and a long one is kept', async (context) => {
-  const lab = await openLab(context, {})
-  const [locksmith, other] = [await lab.locksmith(), await lab.locksmith()]
+test.concurrent('out of memory: a waiter receives the once() result, and a large result is cached', async (context) => {
+  const fixture = await openFixture(context, {})
+  const [locksmith, other] = [await fixture.locksmith(), await fixture.locksmith()]
   const result = 'x'.repeat(1_000_000)
-  let end = () => {}
-  const running = locksmith.once(lab.name, { keepMs: 60_000 }, () => new Promise<string>((resolve) => (end = () => resolve(result))))
-  await lab.diary.seen('granted')
-  const waiting = other.once(lab.name, () => 'never')
-  await lab.diary.seen('waiting')
-  await noMemory(lab)
-  end()
+  let finish = () => {}
+  const running = locksmith.once(fixture.name, { keepMs: 60_000 }, () => new Promise<string>((resolve) => (finish = () => resolve(result))))
+  await fixture.diary.seen('granted')
+  const waiting = other.once(fixture.name, () => 'never')
+  await fixture.diary.seen('waiting')
+  await exhaustMemory(fixture)
+  finish()
   expect(await running).toBe(result)
   expect(await waiting).toBe(result)
-  expect(await other.once(lab.name, () => 'never')).toBe(result)
-  expect(await other.forget(lab.name)).toBe(true)
-  await memoryAgain(lab)
-  await lab.redis.flush()
+  expect(await other.once(fixture.name, () => 'never')).toBe(result)
+  expect(await other.forget(fixture.name)).toBe(true)
+  await restoreMemory(fixture)
+  await fixture.redis.flush()
 })
 
-test.concurrent('no memory: who waits keeps its place, and enters in its turn', async (context) => {
-  const lab = await openLab(context, {})
-  const [locksmith, one, two] = [await lab.locksmith(), await lab.locksmith(), await lab.locksmith()]
-  const lock = await locksmith.acquire(lab.name)
+test.concurrent('out of memory: waiters keep their queue positions and acquire the lock in order', async (context) => {
+  const fixture = await openFixture(context, {})
+  const [locksmith, one, two] = [await fixture.locksmith(), await fixture.locksmith(), await fixture.locksmith()]
+  const lock = await locksmith.acquire(fixture.name)
   const order: string[] = []
-  const entering = []
-  for (const [who, waiter] of Object.entries({ one, two })) {
-    entering.push(waiter.using(lab.name, async () => void order.push(who)))
-    await lab.waitersAre(entering.length)
+  const claims = []
+  for (const [label, waiter] of Object.entries({ one, two })) {
+    claims.push(waiter.using(fixture.name, async () => void order.push(label)))
+    await fixture.waitersAre(claims.length)
   }
-  await noMemory(lab)
-  // Each asks again, and is told to wait on.
-  await lab.proxy.onCommand(lab.carries('A'), 'pass').hit(4)
-  expect(await lab.waiters()).toHaveLength(2)
+  await exhaustMemory(fixture)
+  // Both waiters poll again and stay queued.
+  await fixture.proxy.onCommand(fixture.carries('A'), 'pass').hit(4)
+  expect(await fixture.waiters()).toHaveLength(2)
   expect(await lock.release()).toEqual({ released: true })
-  await Promise.all(entering)
+  await Promise.all(claims)
   expect(order).toEqual(['one', 'two'])
-  await memoryAgain(lab)
+  await restoreMemory(fixture)
 })
 
-test.concurrent('no memory on any of several servers: what is held is kept, and handed over', async ({ skip }) => {
+test.concurrent('out of memory on all servers of a quorum: a held lock is extended and granted to the next waiter', async ({ skip }) => {
   const { servers, make } = await startIndependents(3, skip)
   const [locksmith, other] = [make(), make()]
   const lock = await locksmith.acquire('k')
   const waiting = other.acquire('k')
   await settles(untilWaiting(locksmith))
   await Promise.all(servers.map((server) => server.command('CONFIG', 'SET', 'maxmemory', 1)))
-  // Longer than any lease before: the servers have to be told.
+  // Longer than any previous lease, so the servers have to record a new maximum.
   await lock.extend(120_000)
   expect(lock.state).toBe('held')
   expect(await lock.release()).toEqual({ released: true })
@@ -176,31 +176,31 @@ async function untilWaiting(locksmith: Locksmith): Promise<void> {
   while ((await locksmith.query({ name: 'k' })).pending.length === 0);
 }
 
-/** The warnings of one locksmith, as a subscriber to the channel and as the process gets them. */
-function warnings() {
+/** Collects warnings from both the diagnostics channel and the process's `warning` event. */
+function collectWarnings() {
   const [published, emitted]: [string[], (Error & { code?: string })[]] = [[], []]
-  const hear = (message: unknown) => void published.push((message as { code: string }).code)
-  const warn = (warning: Error) => void (warning.name === 'HalocksmithWarning' && emitted.push(warning))
-  subscribe('halocksmith:warning', hear)
-  process.on('warning', warn)
+  const onPublished = (message: unknown) => void published.push((message as { code: string }).code)
+  const onEmitted = (warning: Error) => void (warning.name === 'HalocksmithWarning' && emitted.push(warning))
+  subscribe('halocksmith:warning', onPublished)
+  process.on('warning', onEmitted)
   onTestFinished(() => {
-    unsubscribe('halocksmith:warning', hear)
-    process.removeListener('warning', warn)
+    unsubscribe('halocksmith:warning', onPublished)
+    process.removeListener('warning', onEmitted)
   })
   return { published, emitted }
 }
 
-// Not concurrent: warnings are those of the process.
-test.for(['allkeys-lru', 'allkeys-random', 'volatile-lru', 'volatile-ttl'])('%s: warned of once', async (policy, context) => {
-  const lab = await openLab(context, { args: ['--maxmemory', '64mb', '--maxmemory-policy', policy] })
-  const { published, emitted } = warnings()
-  const locksmith = await lab.locksmith()
-  await lab.warmUp(locksmith)
-  await lab.eventually(async () => expect(emitted).toHaveLength(1))
+// Not concurrent, because warnings are process-wide.
+test.for(['allkeys-lru', 'allkeys-random', 'volatile-lru', 'volatile-ttl'])('%s: warns once', async (policy, context) => {
+  const fixture = await openFixture(context, { args: ['--maxmemory', '64mb', '--maxmemory-policy', policy] })
+  const { published, emitted } = collectWarnings()
+  const locksmith = await fixture.locksmith()
+  await fixture.warmUp(locksmith)
+  await fixture.eventually(async () => expect(emitted).toHaveLength(1))
   expect(emitted[0]?.code).toBe('HALOCKSMITH_EVICTION')
   expect(emitted[0]?.message).toContain(policy)
-  await lab.redis.killClients()
-  await lab.warmUp(locksmith, locksmith)
+  await fixture.redis.killClients()
+  await fixture.warmUp(locksmith, locksmith)
   await locksmith.query()
   expect(published).toEqual(['EVICTION'])
   expect(emitted).toHaveLength(1)
@@ -208,27 +208,27 @@ test.for(['allkeys-lru', 'allkeys-random', 'volatile-lru', 'volatile-ttl'])('%s:
 
 const HARMLESS = ['--maxmemory 64mb --maxmemory-policy noeviction', '--maxmemory-policy allkeys-lru']
 test.for(HARMLESS)('%s: no warning', async (settings, context) => {
-  const lab = await openLab(context, { args: settings.split(' ') })
-  const { published, emitted } = warnings()
-  const locksmith = await lab.locksmith()
-  const { calls } = await lab.redis.countCommands(async () => {
-    await lab.warmUp(locksmith)
+  const fixture = await openFixture(context, { args: settings.split(' ') })
+  const { published, emitted } = collectWarnings()
+  const locksmith = await fixture.locksmith()
+  const { calls } = await fixture.redis.countCommands(async () => {
+    await fixture.warmUp(locksmith)
     await locksmith.query()
   })
-  // What it is, and what becomes of its keys.
+  // One INFO for the server type, and one for the eviction policy.
   expect(calls.info).toBe(2)
   expect([published, emitted]).toEqual([[], []])
 })
 
-test('a lock that was evicted is lost, and the next renewal says so', async (context) => {
-  const lab = await openLab(context, { args: ['--maxmemory-policy', 'allkeys-lru'] })
-  const locksmith = await lab.locksmith({ ttlMs: 4_000 })
-  const lock = await locksmith.acquire(lab.name)
+test('an evicted lock is reported as lost at the next renewal', async (context) => {
+  const fixture = await openFixture(context, { args: ['--maxmemory-policy', 'allkeys-lru'] })
+  const locksmith = await fixture.locksmith({ ttlMs: 4_000 })
+  const lock = await locksmith.acquire(fixture.name)
   const { signal } = lock
-  await noMemory(lab)
-  expect(await lab.redis.keys()).toEqual([])
-  await memoryAgain(lab)
-  await lab.diary.seen('lost')
+  await exhaustMemory(fixture)
+  expect(await fixture.redis.keys()).toEqual([])
+  await restoreMemory(fixture)
+  await fixture.diary.seen('lost')
   expect(signal.reason).toMatchObject({ code: 'LOCK_LOST' })
   expect(await lock.release()).toEqual({ released: false, reason: 'lost' })
 })

@@ -6,22 +6,25 @@ import { failure, type Lab, useLabs, VIAS } from '../../support/faults/lab.js'
 import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
-/** S6: the server answers, but not now. Each is tried again until the wait or the lease is over, and told by its code. */
+/**
+ * S6: the server replies with a transient error. Requests are retried until the wait or the lease ends, and the error includes the server's
+ * code.
+ */
 
-const openLab = useLabs()
+const openFixture = useLabs()
 
-interface Refusal {
+interface TransientError {
   readonly code: string
   readonly args?: readonly string[]
-  begin(lab: Lab): Promise<unknown>
-  end(lab: Lab): Promise<unknown>
+  begin(fixture: Lab): Promise<unknown>
+  end(fixture: Lab): Promise<unknown>
 }
 
-const set = ({ redis }: Lab, name: string, value: string | number) => redis.command('CONFIG', 'SET', name, value)
+const setConfig = ({ redis }: Lab, name: string, value: string | number) => redis.command('CONFIG', 'SET', name, value)
 const becomeReplica = async ({ redis }: Lab) => redis.command('REPLICAOF', '127.0.0.1', await freePort())
 const becomePrimary = ({ redis }: Lab) => redis.command('REPLICAOF', 'NO', 'ONE')
 
-const REFUSALS: readonly Refusal[] = [
+const TRANSIENT_ERRORS: readonly TransientError[] = [
   {
     code: 'BUSY',
     args: ['--lua-time-limit', '50'],
@@ -36,113 +39,115 @@ const REFUSALS: readonly Refusal[] = [
   { code: 'MASTERDOWN', args: ['--replica-serve-stale-data', 'no'], begin: becomeReplica, end: becomePrimary },
   {
     code: 'NOREPLICAS',
-    begin: (lab) => set(lab, 'min-replicas-to-write', 1),
-    end: (lab) => set(lab, 'min-replicas-to-write', 0),
+    begin: (fixture) => setConfig(fixture, 'min-replicas-to-write', 1),
+    end: (fixture) => setConfig(fixture, 'min-replicas-to-write', 0),
   },
   {
     code: 'MISCONF',
-    async begin(lab) {
-      await set(lab, 'save', '3600 1')
-      await set(lab, 'stop-writes-on-bgsave-error', 'yes')
-      // Where the file should go there is a folder.
-      mkdirSync(join(lab.server.folder, 'dump.rdb'), { recursive: true })
-      await lab.redis.command('BGSAVE')
-      await lab.eventually(async () => expect(await lab.redis.command('INFO', 'persistence')).toContain('rdb_last_bgsave_status:err'))
+    async begin(fixture) {
+      await setConfig(fixture, 'save', '3600 1')
+      await setConfig(fixture, 'stop-writes-on-bgsave-error', 'yes')
+      // A directory at the dump file's path makes the save fail.
+      mkdirSync(join(fixture.server.folder, 'dump.rdb'), { recursive: true })
+      await fixture.redis.command('BGSAVE')
+      await fixture.eventually(async () =>
+        expect(await fixture.redis.command('INFO', 'persistence')).toContain('rdb_last_bgsave_status:err'),
+      )
     },
-    end: (lab) => set(lab, 'stop-writes-on-bgsave-error', 'no'),
+    end: (fixture) => setConfig(fixture, 'stop-writes-on-bgsave-error', 'no'),
   },
 ]
 
-/** The server says it now. */
-const refuses = (lab: Lab, { code }: Refusal) =>
-  lab.eventually(async () =>
-    expect(await failure(lab.redis.command('EVAL', "return redis.call('SET', 'x', '')", 0))).toMatchObject({
+/** Waits until the server replies with the error code. */
+const waitForError = (fixture: Lab, { code }: TransientError) =>
+  fixture.eventually(async () =>
+    expect(await failure(fixture.redis.command('EVAL', "return redis.call('SET', 'x', '')", 0))).toMatchObject({
       message: expect.stringContaining(code),
     }),
   )
 
-for (const refusal of REFUSALS) {
-  const { code, args } = refusal
+for (const transientError of TRANSIENT_ERRORS) {
+  const { code, args } = transientError
 
   test.concurrent.for(code === 'READONLY' ? VIAS : VIAS.slice(0, 1))(
-    `${code}, %s: told by its code, or waited for`,
+    `${code}, %s: acquire rejects with the code, or waits until the error clears`,
     async (via, context) => {
-      const lab = await openLab(context, { args })
-      const locksmith = await lab.locksmith({ via })
-      await lab.warmUp(locksmith)
-      await refusal.begin(lab)
-      await refuses(lab, refusal)
-      const patient = locksmith.acquire(lab.name, { waitMs: 15_000 })
-      const impatient = failure(locksmith.acquire(lab.name, { waitMs: 1_500 }))
-      const once = failure(locksmith.tryAcquire(lab.name))
-      for (const error of [await settles(impatient), await settles(once)]) {
-        expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
+      const fixture = await openFixture(context, { args })
+      const locksmith = await fixture.locksmith({ via })
+      await fixture.warmUp(locksmith)
+      await transientError.begin(fixture)
+      await waitForError(fixture, transientError)
+      const longWait = locksmith.acquire(fixture.name, { waitMs: 15_000 })
+      const shortWait = failure(locksmith.acquire(fixture.name, { waitMs: 1_500 }))
+      const singleAttempt = failure(locksmith.tryAcquire(fixture.name))
+      for (const error of [await settles(shortWait), await settles(singleAttempt)]) {
+        expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: fixture.name })
         expect(error.message).toContain(code)
       }
-      await refusal.end(lab)
-      expect(await (await patient).release()).toEqual({ released: true })
+      await transientError.end(fixture)
+      expect(await (await longWait).release()).toEqual({ released: true })
     },
   )
 
-  test.concurrent(`${code} while a lock is held and waited for: it is held again, and released`, async (context) => {
-    const lab = await openLab(context, { args })
-    const [locksmith, other] = [await lab.locksmith({ ttlMs: 12_000 }), await lab.locksmith({ direct: true })]
-    const lock = await locksmith.acquire(lab.name)
+  test.concurrent(`${code} with a holder and a waiter: the lock returns to held, and can be released`, async (context) => {
+    const fixture = await openFixture(context, { args })
+    const [locksmith, other] = [await fixture.locksmith({ ttlMs: 12_000 }), await fixture.locksmith({ direct: true })]
+    const lock = await locksmith.acquire(fixture.name)
     const { signal } = lock
-    const waiting = other.acquire(lab.name)
-    await lab.diary.seen('waiting')
-    await refusal.begin(lab)
-    const { message } = await lab.diary.seen('unknown')
+    const waiting = other.acquire(fixture.name)
+    await fixture.diary.seen('waiting')
+    await transientError.begin(fixture)
+    const { message } = await fixture.diary.seen('unknown')
     expect((message.error as Error).message).toContain(code)
-    await refusal.end(lab)
-    await lab.diary.seen('held')
+    await transientError.end(fixture)
+    await fixture.diary.seen('held')
     expect(signal.aborted).toBe(false)
-    await refusal.begin(lab)
+    await transientError.begin(fixture)
     const releasing = lock.release()
-    await refusal.end(lab)
+    await transientError.end(fixture)
     expect(await releasing).toEqual({ released: true })
     expect((await waiting).fencingToken).toBeGreaterThan(lock.fencingToken)
   })
 }
 
-/** So much data, and a server so slow to read it, that it answers for twenty seconds with nothing else than that, unless it is told to hurry. */
+/** With this delay and this much data, the server replies LOADING for twenty seconds, unless the delay is reset. */
 const LOADS_SLOWLY = ['--key-load-delay', '14000', '--loading-process-events-interval-bytes', '1024']
 const FILLER = Array.from({ length: 1_500 }, (_, i) => [`filler ${i}`, 'x'.repeat(1_000)]).flat()
 
-test.concurrent.for(VIAS)('LOADING, %s: told, or waited for; what was held is held again', async (via, context) => {
-  const lab = await openLab(context, { args: ['--rdbcompression', 'no'] })
-  const locksmith = await lab.locksmith({ via, ttlMs: 20_000 })
-  const lock = await locksmith.acquire(`held ${lab.name}`)
-  await lab.redis.command('MSET', ...FILLER)
-  const restarting = lab.server.restart({ keepData: true, args: LOADS_SLOWLY })
-  await until(async () => /LOADING/.test(String(await lab.redis.command('DBSIZE').catch(String))))
-  const patient = locksmith.acquire(lab.name, { waitMs: 15_000 })
-  // Until the client has connected again, the error can only say that there is no answer.
-  await lab.eventually(async () => {
-    const error = await failure(locksmith.acquire(lab.name, { waitMs: 500 }))
-    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
-    // ioredis does not count as connected until the server has loaded.
+test.concurrent.for(VIAS)('LOADING, %s: acquire rejects with the code or waits, and a held lock stays held', async (via, context) => {
+  const fixture = await openFixture(context, { args: ['--rdbcompression', 'no'] })
+  const locksmith = await fixture.locksmith({ via, ttlMs: 20_000 })
+  const lock = await locksmith.acquire(`held ${fixture.name}`)
+  await fixture.redis.command('MSET', ...FILLER)
+  const restarting = fixture.server.restart({ keepData: true, args: LOADS_SLOWLY })
+  await until(async () => /LOADING/.test(String(await fixture.redis.command('DBSIZE').catch(String))))
+  const longWait = locksmith.acquire(fixture.name, { waitMs: 15_000 })
+  // Until the client has reconnected, the error can only say that the server did not respond.
+  await fixture.eventually(async () => {
+    const error = await failure(locksmith.acquire(fixture.name, { waitMs: 500 }))
+    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: fixture.name })
+    // ioredis does not report a connection until the server has finished loading.
     if (via !== 'ioredis 6') expect(error.message).toContain('LOADING')
   })
-  await set(lab, 'key-load-delay', 0)
-  expect(await (await patient).release()).toEqual({ released: true })
+  await setConfig(fixture, 'key-load-delay', 0)
+  expect(await (await longWait).release()).toEqual({ released: true })
   await restarting
   await lock.extend()
   expect(await lock.release()).toEqual({ released: true })
 })
 
-test.concurrent.for(VIAS)('too many clients, %s: told, or waited for', async (via, context) => {
-  const lab = await openLab(context, {})
-  const locksmith = await lab.locksmith({ via, waits: false, direct: true })
-  if (via !== 'our own connection') await lab.warmUp(locksmith)
-  // The harness has a connection of its own.
-  await set(lab, 'maxclients', 1)
-  await lab.redis.killClients()
-  const patient = locksmith.acquire(lab.name, { waitMs: 15_000 })
-  const error = await settles(failure(locksmith.acquire(lab.name, { waitMs: 2_500 })))
-  expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
-  // ioredis does not tell.
+test.concurrent.for(VIAS)('too many clients, %s: acquire rejects with the cause, or waits', async (via, context) => {
+  const fixture = await openFixture(context, {})
+  const locksmith = await fixture.locksmith({ via, waits: false, direct: true })
+  if (via !== 'our own connection') await fixture.warmUp(locksmith)
+  // The harness uses the only allowed connection.
+  await setConfig(fixture, 'maxclients', 1)
+  await fixture.redis.killClients()
+  const longWait = locksmith.acquire(fixture.name, { waitMs: 15_000 })
+  const error = await settles(failure(locksmith.acquire(fixture.name, { waitMs: 2_500 })))
+  expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: fixture.name })
+  // ioredis does not expose this error.
   if (via !== 'ioredis 6') expect(error.message).toContain('max number of clients')
-  await set(lab, 'maxclients', 1_000)
-  expect(await (await patient).release()).toEqual({ released: true })
+  await setConfig(fixture, 'maxclients', 1_000)
+  expect(await (await longWait).release()).toEqual({ released: true })
 })
