@@ -7,90 +7,90 @@ import { deniedIn, extrasFor, isPattern, RIGHTS, recipe } from '../../support/se
 import { useCluster } from '../../support/servers/cluster.js'
 import { until } from '../../support/util/until.js'
 
-/** On a Cluster: the user of docs/redis.md, and grants that replicas confirm. */
+/** On a Cluster: the ACL user from docs/redis.md, and grants acknowledged by replicas. */
 
 const require = createRequire(import.meta.url)
-// Primaries stay what they are, also when the machine keeps them waiting.
+// The long timeout keeps a busy machine from triggering a failover.
 const cluster = useCluster({ nodeTimeoutMs: 60_000 })
-const closing: (() => unknown)[] = []
+const cleanups: (() => unknown)[] = []
 const LOGIN = { username: 'locks', password: 'a secret of this test' }
 
 afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close()
+  for (const close of cleanups.splice(0).reverse()) await close()
 })
 
-/** On every node: users are not copied. */
-async function addUser(rights: readonly string[]): Promise<void> {
-  const words = ['SETUSER', LOGIN.username, 'reset', 'on', `>${LOGIN.password}`, ...recipe.filter(isPattern), ...rights]
-  await Promise.all(cluster.servers.nodes.map((node) => node.command('ACL', ...words)))
+/** Creates the user on every node, because ACL users are not replicated. */
+async function addUser(permissions: readonly string[]): Promise<void> {
+  const args = ['SETUSER', LOGIN.username, 'reset', 'on', `>${LOGIN.password}`, ...recipe.filter(isPattern), ...permissions]
+  await Promise.all(cluster.servers.nodes.map((node) => node.command('ACL', ...args)))
 }
 
-async function denied(): Promise<string[]> {
+async function getDenied(): Promise<string[]> {
   const logs = await Promise.all(cluster.servers.nodes.map((node) => node.command('ACL', 'LOG', '128')))
   return logs.flatMap((log) => deniedIn(log, LOGIN.username))
 }
 
 const CLIENTS: Record<string, () => Promise<unknown>> = {
-  'our own connections': async () => createOwnedClusterClient({ seeds: cluster.seeds, options: LOGIN, describe: 'the cluster' }),
+  'built-in client': async () => createOwnedClusterClient({ seeds: cluster.seeds, options: LOGIN, describe: 'the cluster' }),
   'redis 6': async () => {
     const rootNodes = cluster.seeds.map((socket) => ({ socket }))
     const raw = require('redis-6').createCluster({ rootNodes, defaults: LOGIN })
     raw.on('error', () => {})
     await raw.connect()
-    closing.push(() => raw.destroy())
+    cleanups.push(() => raw.destroy())
     return raw
   },
 }
 
 async function open(library: string, options: object = {}): Promise<Locksmith> {
   const locksmith = createLocksmith({ client: await CLIENTS[library]?.(), ...options })
-  closing.push(() => locksmith.close())
+  cleanups.push(() => locksmith.close())
   return locksmith
 }
 
-/** Takes a name, and lets others have it that wait for it. Where that does not go on, closing `a` and `b` ends it. */
-async function waitOnce(a: Locksmith, b: Locksmith, name: string): Promise<void> {
+/** Acquires a name and releases it to two waiters. If this hangs, closing `a` and `b` ends it. */
+async function contendOnce(a: Locksmith, b: Locksmith, name: string): Promise<void> {
   const semaphore = (locksmith: Locksmith) => locksmith.semaphore(name, 3)
   const lock = await semaphore(a).acquire({ permits: 2 })
   const waiting = [semaphore(b).acquire({ permits: 2 }), semaphore(a).acquire({ permits: 3 })]
-  const turns = Promise.all(waiting.map(async (one) => (await one).release()))
-  turns.catch(() => {})
+  const releases = Promise.all(waiting.map(async (claim) => (await claim).release()))
+  releases.catch(() => {})
   const owner = await cluster.ownerOf(name)
-  const wokenNearby = async () => {
+  const usesShardedChannel = async () => {
     await waitersOf(a, name, 2)
-    const places: string[] = await owner.command('HVALS', `__halocksmith:{${name}}:waiters`)
-    return places.every((place) => / s\w+ /.test(place))
+    const records: string[] = await owner.command('HVALS', `__halocksmith:{${name}}:waiters`)
+    return records.every((record) => / s\w+ /.test(record))
   }
-  await until(wokenNearby, { what: 'both are to be woken by SPUBLISH' })
+  await until(usesShardedChannel, { what: 'both waiters are set to be notified by SPUBLISH' })
   await lock.release()
-  await turns
+  await releases
 }
 
-test('each right of the guide is needed', async () => {
+test('every documented permission is required', async () => {
   const extras = extrasFor('Cluster')
-  const missed: string[] = []
+  const required: string[] = []
   for (const extra of extras) {
-    await addUser([...RIGHTS, ...extras.filter((one) => one !== extra)])
+    await addUser([...RIGHTS, ...extras.filter((permission) => permission !== extra)])
     await Promise.all(cluster.servers.nodes.map((node) => node.command('ACL', 'LOG', 'RESET')))
-    const [a, b] = [await open('our own connections'), await open('our own connections')]
-    const isMissed = async () => (await denied()).includes(extra.slice(1))
-    let isOver = false
-    const trying = waitOnce(a, b, extra)
+    const [a, b] = [await open('built-in client'), await open('built-in client')]
+    const isDenied = async () => (await getDenied()).includes(extra.slice(1))
+    let isDone = false
+    const scenario = contendOnce(a, b, extra)
       .catch(() => {})
       .finally(() => {
-        isOver = true
+        isDone = true
       })
-    await until(async () => isOver || (await isMissed()), { what: `${extra} is missed, or not` })
+    await until(async () => isDone || (await isDenied()), { what: `${extra} is denied, or the scenario ends` })
     await Promise.all([a.close(), b.close()])
-    await trying
-    if (await isMissed()) missed.push(extra)
+    await scenario
+    if (await isDenied()) required.push(extra)
   }
-  // Nothing asks for it but a command that is sent to a slot on its way.
-  expect([...missed, '+asking'].sort()).toEqual(extras.sort())
+  // ASKING is only needed for a command to a slot that is being migrated.
+  expect([...required, '+asking'].sort()).toEqual(extras.sort())
 })
 
 describe.each(Object.keys(CLIENTS))('%s', (library) => {
-  test('works with the rights of the guide, and is refused nothing', async () => {
+  test('works with the documented permissions, and no command is denied', async () => {
     await addUser([...RIGHTS, ...extrasFor('Cluster'), ...extrasFor('`minReplicas')])
     await Promise.all(cluster.servers.nodes.map((node) => node.command('ACL', 'LOG', 'RESET')))
     const [a, b] = [await open(library), await open(library)]
@@ -113,10 +113,10 @@ describe.each(Object.keys(CLIENTS))('%s', (library) => {
       await (await a.acquire(name, { minReplicas: 1 })).release()
     }
     await a.query()
-    expect(await denied()).toEqual([])
+    expect(await getDenied()).toEqual([])
   })
 
-  test('grants count when a replica of the name’s primary has them', async () => {
+  test('a grant requires the acknowledgment of a replica of the name’s primary', async () => {
     await addUser(['+@all'])
     const locksmith = await open(library, { minReplicas: 1 })
     const names = await cluster.namesApart()

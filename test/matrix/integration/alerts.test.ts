@@ -3,23 +3,23 @@ import { type Case, fired } from '../../support/prometheus/alerts.js'
 import type { Hold, Program } from '../../support/prometheus/programs.js'
 import { usePromtool } from '../../support/prometheus/promtool.js'
 
-/** Days of a service, as a Prometheus sees them that looks seldom. */
+/** Evaluates the alert rules on several simulated days of a service, with a long scrape interval. */
 
 const [MINUTE, HOUR, DAY] = [60, 3_600, 86_400]
-/** More than may wait for a lock without an alert. */
+/** More instances than the number of waiters that triggers an alert. */
 const INSTANCES = Array.from({ length: 12 }, (_, i) => `server-${i}`)
 
-/** The server answers, and each lock is renewed at a third of its lease. */
+/** The server responds, and each lock is renewed after a third of its lease. */
 const renewals = (atS: number): [number, number] => [0.002, (atS / MINUTE) % 9]
 
-/** Twice as much to do at noon as at midnight. */
-const busy = (atS: number): number => Math.round(20 - 10 * Math.cos((2 * Math.PI * atS) / DAY))
+/** The load follows a daily cycle, from 10 at midnight to 30 at noon. */
+const load = (atS: number): number => Math.round(20 - 10 * Math.cos((2 * Math.PI * atS) / DAY))
 
-/** A job at the same time of each day, which takes about so long. */
+/** A daily job that starts at a fixed time and takes about `seconds`. */
 const daily = (name: string, seconds: number, days: number): Hold[] =>
   Array.from({ length: days }, (_, day) => ({ name, fromS: day * DAY + HOUR, toS: day * DAY + HOUR + seconds + day * 5 * MINUTE }))
 
-/** A program that is started anew each day, by a deploy. */
+/** A process that a deploy restarts every day. */
 const deployed = (days: number, program: Program): Program[] =>
   Array.from({ length: days }, (_, day) => {
     const [fromS, toS] = [day * DAY + 30 * MINUTE, (day + 1) * DAY + 20 * MINUTE]
@@ -37,7 +37,7 @@ describe('no alert fires', () => {
           fromS,
           toS: [HOUR - MINUTE, 12 * HOUR - MINUTE, DAY][i] as number,
           perSecond: { hot: 30, 'invoice:*': 2 },
-          waiting: { hot: busy, 'invoice:*': () => 0 },
+          waiting: { hot: load, 'invoice:*': () => 0 },
           renewals,
         })),
       ),
@@ -58,7 +58,7 @@ describe('no alert fires', () => {
         deployed(3, {
           instance,
           holds: i === 0 ? ['report', 'stock'].flatMap((name) => daily(name, 20 * MINUTE, 3)).concat(daily('backup', 5 * HOUR, 3)) : [],
-          // This one is also taken for a moment all day.
+          // This lock is also acquired briefly throughout the day.
           perSecond: { stock: 1 },
           waiting: { report: (atS) => (i > 0 && atS % DAY >= HOUR && atS % DAY < HOUR + 20 * MINUTE ? 1 : 0) },
         }),
@@ -68,16 +68,16 @@ describe('no alert fires', () => {
     },
   }
 
-  // promtool takes some milliseconds for each time that it looks.
-  test.each(Object.entries(QUIET))('%s', { timeout: 180_000 }, (_, one) => {
-    expect(fired({ everyS: 4 * MINUTE, ...one })).toEqual([])
+  // promtool takes a few milliseconds for each evaluation.
+  test.each(Object.entries(QUIET))('%s', { timeout: 180_000 }, (_, testCase) => {
+    expect(fired({ everyS: 4 * MINUTE, ...testCase })).toEqual([])
   })
 })
 
-describe('an alert goes on firing', () => {
+describe('an alert keeps firing', () => {
   usePromtool()
 
-  test('if a job hangs that ran well for days, and as long as more and more wait for it', () => {
+  test('when a previously healthy job hangs and its waiters keep growing', () => {
     const holds = [...daily('report', 20 * MINUTE, 1), { name: 'report', fromS: DAY + HOUR }]
     const waiting = { report: (atS: number) => Math.max(0, Math.floor((atS - DAY - HOUR) / MINUTE)) }
     const atS = DAY + 6 * HOUR

@@ -5,14 +5,14 @@ import { promisify } from 'node:util'
 import { expect, inject, test } from 'vitest'
 import { findPostgres, NO_POSTGRES } from '../../../scripts/postgres-server.mjs'
 
-// Checks that the benchmark runs, not what it measures. The libraries that it compares with need not be installed.
+// Checks that the benchmark runs, not its results. The libraries that it compares against need not be installed.
 
 const root = new URL('../../../', import.meta.url)
 const WORKLOADS = readdirSync(new URL('bench/workloads', root)).map((file) => file.replace('.mjs', ''))
 const bench = (...args: string[]) =>
   promisify(execFile)(process.execPath, ['bench/main.mjs', ...args], { cwd: fileURLToPath(root), timeout: 280_000 })
 
-test.concurrent.for(['file', 'postgres', 'redis'])('every workload prints figures on %s', { timeout: 300_000 }, async (store, context) => {
+test.concurrent.for(['file', 'postgres', 'redis'])('every workload prints results on %s', { timeout: 300_000 }, async (store, context) => {
   const redis = inject('redisProgram')
   if (store === 'redis' && redis.path === null) context.skip(redis.reason)
   if (store === 'postgres' && findPostgres() === undefined) context.skip(NO_POSTGRES)
@@ -20,11 +20,11 @@ test.concurrent.for(['file', 'postgres', 'redis'])('every workload prints figure
   const sections = stdout.split('\n## ').slice(1)
   const expected = WORKLOADS.filter((name) => store !== 'file' || name !== 'network')
   context.expect(sections.map((section) => section.split(' ')[0]).sort()).toEqual(expected.sort())
-  // The first row of a table is halocksmith's, or the baseline. It ends with a number.
+  // The first row of each table is halocksmith or the baseline, and ends with a number.
   for (const section of sections) context.expect(section).toMatch(/-:\|\n\|.*\d \|$/m)
 })
 
-test('an unknown workload is refused with the list of workloads', async () => {
+test('rejects an unknown workload and lists the valid ones', async () => {
   const failed = await bench('--only', 'everything').catch((error) => error)
   expect(failed).toMatchObject({ code: 2, stderr: expect.stringContaining('workloads: latency, ') })
 })

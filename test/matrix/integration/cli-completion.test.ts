@@ -11,17 +11,17 @@ import { MAIN } from '../../support/processes/cli.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { eventually } from '../../support/util/until.js'
 
-/** What the Tab key does, in real shells without the settings of this machine. */
+/** Tab completion in real shells, started without this machine's configuration. */
 
 const redis = useRedis()
-const make = useLocksmiths(redis)
-const open: Terminal[] = []
-/** Nobody renews a lock that nobody has. */
+const createTestLocksmith = useLocksmiths(redis)
+const terminals: Terminal[] = []
+/** Keeps the locks referenced: a garbage-collected lock is no longer renewed. */
 const held: HeldLock[] = []
 
-beforeEach(({ skip }) => hasTerminal() || skip('there is no tmux'))
+beforeEach(({ skip }) => hasTerminal() || skip('tmux is not installed'))
 afterEach(() => {
-  for (const terminal of open.splice(0)) terminal.close()
+  for (const terminal of terminals.splice(0)) terminal.close()
   held.splice(0)
 })
 
@@ -32,28 +32,28 @@ const SHELLS = {
 } as const
 type Shell = keyof typeof SHELLS
 
-/** A shell that has the completions, in a folder with a file `showy` and a program. */
-async function begin(shell: Shell, skip: (reason: string) => void, url = redis.url): Promise<Terminal> {
-  if (spawnSync(shell, ['--version']).error !== undefined) skip(`there is no ${shell}`)
-  const folder = mkdtempSync(join(tmpdir(), 'halocksmith-shell-'))
-  // The shell may be writing its history there yet.
-  onTestFinished(() => eventually(async () => rmSync(folder, { recursive: true, force: true }), { what: 'the folder is gone' }))
-  writeFileSync(join(folder, 'halocksmith'), `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`, { mode: 0o755 })
-  writeFileSync(join(folder, 'a-command-of-this-test'), '#!/bin/sh\necho "it $1"\n', { mode: 0o755 })
-  writeFileSync(join(folder, 'showy'), '')
+/** Starts a shell with the completions loaded, in a directory that contains an executable and a file named `showy`. */
+async function startShell(shell: Shell, skip: (reason: string) => void, url = redis.url): Promise<Terminal> {
+  if (spawnSync(shell, ['--version']).error !== undefined) skip(`${shell} is not installed`)
+  const dir = mkdtempSync(join(tmpdir(), 'halocksmith-shell-'))
+  // The shell may still be writing its history file there.
+  onTestFinished(() => eventually(async () => rmSync(dir, { recursive: true, force: true }), { what: 'the directory is removed' }))
+  writeFileSync(join(dir, 'halocksmith'), `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`, { mode: 0o755 })
+  writeFileSync(join(dir, 'a-command-of-this-test'), '#!/bin/sh\necho "it $1"\n', { mode: 0o755 })
+  writeFileSync(join(dir, 'showy'), '')
   const terminal = new Terminal({ HALOCKSMITH_URL: url }, 120)
-  open.push(terminal)
+  terminals.push(terminal)
   const [start, load] = SHELLS[shell]
-  // The function of that name is of the first shell alone.
-  terminal.type(`cd "${folder}"; PATH="${folder}:$PATH" HOME="${folder}" ${start}`, 'Enter')
+  // The `halocksmith` shell function exists only in the outer shell.
+  terminal.type(`cd "${dir}"; PATH="${dir}:$PATH" HOME="${dir}" ${start}`, 'Enter')
   terminal.type(`${load}; clear; echo load""ed`, 'Enter')
   await terminal.shows(/^loaded/m)
   return terminal
 }
 
 describe.each(Object.keys(SHELLS) as Shell[])('%s', (shell) => {
-  test('completes commands and options, and what is to be run', async ({ skip }) => {
-    const screen = await begin(shell, skip)
+  test('completes subcommands, options and the command to run', async ({ skip }) => {
+    const screen = await startShell(shell, skip)
     screen.type('halocksmith ru', 'Tab')
     await screen.shows(/halocksmith run/)
     screen.type('--no-w', 'Tab')
@@ -64,18 +64,27 @@ describe.each(Object.keys(SHELLS) as Shell[])('%s', (shell) => {
     await screen.shows(/^it works/m)
   })
 
-  test('offers no files among the commands', async ({ skip }) => {
-    const screen = await begin(shell, skip)
+  test('does not offer files as subcommands', async ({ skip }) => {
+    const screen = await startShell(shell, skip)
     screen.type('halocksmith sho', 'Tab', '--js', 'Tab')
     await screen.shows(/halocksmith show --json/)
   })
 
-  test('completes names of locks, whatever is in them', async ({ skip }) => {
-    const odd = 'it\'s $(echo no) `echo no` "$HOME" \\ *'
-    const names = { a: 'a b', 'orders:1': 'orders:17', it: odd, "'it": odd, '"it': odd, tw: 'two\nlines', 名: '名前 1', '-- --d': '--dash' }
-    const locksmith = make()
+  test('completes lock names with special characters', async ({ skip }) => {
+    const specialName = 'it\'s $(echo no) `echo no` "$HOME" \\ *'
+    const names = {
+      a: 'a b',
+      'orders:1': 'orders:17',
+      it: specialName,
+      "'it": specialName,
+      '"it': specialName,
+      tw: 'two\nlines',
+      名: '名前 1',
+      '-- --d': '--dash',
+    }
+    const locksmith = createTestLocksmith()
     held.push(...(await Promise.all([...new Set(Object.values(names))].map((name) => locksmith.acquire(name)))))
-    const screen = await begin(shell, skip)
+    const screen = await startShell(shell, skip)
     for (const [typed, name] of Object.entries(names)) {
       screen.type('clear', 'Enter')
       await screen.shows(/^[^\n]+$/)
@@ -84,8 +93,8 @@ describe.each(Object.keys(SHELLS) as Shell[])('%s', (shell) => {
     }
   })
 
-  test('says nothing, and lets people go on, while the server does not answer', async ({ skip }) => {
-    const screen = await begin(shell, skip)
+  test('prints nothing and does not block the prompt when the server does not respond', async ({ skip }) => {
+    const screen = await startShell(shell, skip)
     await redis.server.pause()
     try {
       screen.type('halocksmith show x', 'Tab', ' typed')
@@ -96,7 +105,7 @@ describe.each(Object.keys(SHELLS) as Shell[])('%s', (shell) => {
   })
 })
 
-test('what has been typed is no argument, which others could see', () => {
+test('does not pass the typed words as arguments, which other users could see', () => {
   for (const shell of Object.keys(SHELLS)) {
     const { stdout } = spawnSync(process.execPath, [MAIN, 'completion', shell], { encoding: 'utf8' })
     expect(stdout).toMatch(new RegExp(`printf '%s\\\\0' .*\\| halocksmith __names ${shell} 2>/dev/null`))

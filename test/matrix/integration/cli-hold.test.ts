@@ -8,49 +8,49 @@ import { usePostgres } from '../../support/servers/postgres.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** `halocksmith hold` in scripts of several shells, and on all kinds of stores. */
+/** `halocksmith hold` in scripts of several shells, and on every kind of store. */
 
 const redis = useRedis()
 const { start, call, shell } = useCli(redis)
-const LINE = 'halocksmith hold x || exit'
+const HOLD = 'halocksmith hold x || exit'
 const READY = 'echo ready; exec sleep 60'
 
-/** The process that keeps it. */
-async function keeper(env = {}): Promise<number> {
+/** Returns the process id of the hold daemon. */
+async function getDaemonPid(env = {}): Promise<number> {
   const { held } = JSON.parse((await start(['show', '--json', 'x'], { env }).ended).out)
   return held[0].pid
 }
 
 const isFree = async (): Promise<boolean> => (await call('run', '-n', 'x', '--', 'true')).code === 0
 
-/** The path of a script that finds the command, as one that is installed. */
-function script(text: string): string {
-  const folder = tempFolder('script')
-  writeFileSync(join(folder, 'halocksmith'), `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`, { mode: 0o755 })
-  const file = join(folder, 'script.sh')
-  writeFileSync(file, `PATH="${folder}:$PATH"\n${text}\n`)
+/** Writes a script that has `halocksmith` on its PATH, as if installed, and returns the script's path. */
+function writeScript(text: string): string {
+  const dir = tempFolder('script')
+  writeFileSync(join(dir, 'halocksmith'), `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`, { mode: 0o755 })
+  const file = join(dir, 'script.sh')
+  writeFileSync(file, `PATH="${dir}:$PATH"\n${text}\n`)
   return file
 }
 
-test.for(['bash', 'zsh', 'dash'])('a script of %s has it until it ends, also with set -e', async (name, { skip }) => {
-  if (spawnSync(name, ['-c', 'true']).error !== undefined) skip(`there is no ${name}`)
-  const file = script('set -eu\nhalocksmith hold -n x\nhalocksmith run -n x -- true || echo "busy $?"\necho done')
+test.for(['bash', 'zsh', 'dash'])('a %s script holds the lock until it exits, also with set -e', async (name, { skip }) => {
+  if (spawnSync(name, ['-c', 'true']).error !== undefined) skip(`${name} is not installed`)
+  const file = writeScript('set -eu\nhalocksmith hold -n x\nhalocksmith run -n x -- true || echo "busy $?"\necho done')
   expect(await shell(`${name} ${file}; echo "code $?"`).ended).toMatchObject({ out: 'busy 1\ndone\ncode 0\n' })
   expect(await call('run', '-w', '5', 'x', '--', 'true')).toMatchObject({ code: 0 })
 })
 
-describe('the process that has it', () => {
-  test('is a subshell that has called, or what --pid says', async () => {
-    const inside = (options: string) => `(halocksmith hold ${options} x; true); halocksmith run -w 2 x -- echo free || echo busy`
-    expect((await shell(inside('')).ended).out).toBe('free\n')
-    expect((await shell(inside('--pid $$')).ended).out).toBe('busy\n')
+describe('the process that owns the lock', () => {
+  test('is the calling subshell, or the process given by --pid', async () => {
+    const inSubshell = (options: string) => `(halocksmith hold ${options} x; true); halocksmith run -w 2 x -- echo free || echo busy`
+    expect((await shell(inSubshell('')).ended).out).toBe('free\n')
+    expect((await shell(inSubshell('--pid $$')).ended).out).toBe('busy\n')
   })
 
-  test('may ask again for what it has', async () => {
-    expect(await shell(`${LINE}; ${LINE}; echo done`).ended).toMatchObject({ code: 0, out: 'done\n', err: '' })
+  test('can call hold again for a lock that it holds', async () => {
+    expect(await shell(`${HOLD}; ${HOLD}; echo done`).ended).toMatchObject({ code: 0, out: 'done\n', err: '' })
   })
 
-  test('is not a program that ends with the call', async () => {
+  test('cannot be a wrapper that exits with the invocation', async () => {
     const { out, err } = await shell(`timeout 60 "${process.execPath}" "${MAIN}" hold x || echo "code $?"`).ended
     expect({ out, err }).toEqual({
       out: 'code 64\n',
@@ -58,7 +58,7 @@ describe('the process that has it', () => {
     })
   })
 
-  test('is neither process 1 nor none', async () => {
+  test('cannot be process 1 or a nonexistent process', async () => {
     expect(await call('hold', '--pid', '1', 'x')).toMatchObject({ code: 64, err: expect.stringContaining('--init') })
     expect(await call('hold', '--pid', String(2 ** 31 - 1), 'x')).toMatchObject({
       code: 64,
@@ -67,72 +67,72 @@ describe('the process that has it', () => {
   })
 })
 
-describe('a script that is killed', () => {
-  test('leaves the lock to the program that it was running', async () => {
-    // With an input, as in a terminal: a shell gives none to what runs in the background.
+describe('when the script is killed', () => {
+  test('the lock stays held until its foreground process exits', async () => {
+    // The script gets a stdin, as in a terminal. A shell gives background processes none, which tells them apart.
     const work = `sh -c 'echo "at $$"; exec sleep 60 > /dev/null 2>&1'; true`
-    const running = shell(`sleep 60 2> /dev/null | (${LINE}; echo "ready $BASHPID"; ${work})`)
+    const running = shell(`sleep 60 2> /dev/null | (${HOLD}; echo "ready $BASHPID"; ${work})`)
     const pid = Number(await running.prints(/ready (\d+)/))
-    const left = Number(await running.prints(/at (\d+)/))
+    const orphanPid = Number(await running.prints(/at (\d+)/))
     const { held } = JSON.parse((await call('show', '--json', 'x')).out)
     expect(held).toMatchObject([{ metadata: { script: String(pid) } }])
     process.kill(pid, 'SIGKILL')
     expect(await isFree()).toBe(false)
-    process.kill(left, 'SIGKILL')
+    process.kill(orphanPid, 'SIGKILL')
     await until(isFree, { timeoutMs: 20_000 })
   })
 
-  test('frees it at once if it has left something in the background', async () => {
-    const running = shell(`${LINE}; sleep 60 > /dev/null 2>&1 & echo "ready $$ $!"; sleep 60 > /dev/null 2>&1 < /dev/null`)
-    const [pid, left] = (await running.prints(/ready (\d+ \d+)/)).split(' ').map(Number) as [number, number]
-    await until(async () => !(await isFree()), { what: 'it has the lock', timeoutMs: 20_000 })
+  test('the lock is released immediately if only background processes remain', async () => {
+    const running = shell(`${HOLD}; sleep 60 > /dev/null 2>&1 & echo "ready $$ $!"; sleep 60 > /dev/null 2>&1 < /dev/null`)
+    const [pid, orphanPid] = (await running.prints(/ready (\d+ \d+)/)).split(' ').map(Number) as [number, number]
+    await until(async () => !(await isFree()), { what: 'the script holds the lock', timeoutMs: 20_000 })
     process.kill(pid, 'SIGKILL')
     await until(isFree, { timeoutMs: 20_000 })
-    process.kill(left, 'SIGKILL')
+    process.kill(orphanPid, 'SIGKILL')
   })
 
-  test('while it waits, leaves the queue', async () => {
-    const first = shell(`${LINE}; ${READY}`)
+  test('while waiting, its claim leaves the queue', async () => {
+    const first = shell(`${HOLD}; ${READY}`)
     await first.prints(/ready/)
-    const second = shell(`echo "$$"; ${LINE}; ${READY}`)
-    await until(async () => (await redis.keys('*:queue')).length === 1, { what: 'it waits', timeoutMs: 20_000 })
+    const second = shell(`echo "$$"; ${HOLD}; ${READY}`)
+    await until(async () => (await redis.keys('*:queue')).length === 1, { what: 'the second script is waiting', timeoutMs: 20_000 })
     process.kill(second.pid, 'SIGKILL')
-    await until(async () => (await redis.keys('*:queue')).length === 0, { what: 'it waits no more', timeoutMs: 20_000 })
+    await until(async () => (await redis.keys('*:queue')).length === 0, { what: 'the queue is empty', timeoutMs: 20_000 })
   })
 })
 
-/** On stores of two other kinds the same holds. */
-function onAnother(place: () => string): void {
-  const env = () => ({ HALOCKSMITH_URL: place() })
+/** Defines the tests that run on every store. */
+function testStore(getUrl: () => string): void {
+  const env = () => ({ HALOCKSMITH_URL: getUrl() })
   const next = (): Promise<CliEnd> => start(['run', '-w', '60', 'x', '--', 'echo', 'next'], { env: env() }).ended
 
-  test('it is had until the script ends', async () => {
+  test('holds the lock until the script exits', async () => {
     const busy = 'halocksmith run -n x -- true || echo "busy $?"'
-    expect(await shell(`${LINE}; ${busy}; echo done`, { env: env() }).ended).toMatchObject({ code: 0, out: 'busy 1\ndone\n' })
+    expect(await shell(`${HOLD}; ${busy}; echo done`, { env: env() }).ended).toMatchObject({ code: 0, out: 'busy 1\ndone\n' })
     expect(await next()).toMatchObject({ code: 0, out: 'next\n' })
   })
 
-  test('a killed keeper ends the script before the next one enters', async () => {
+  test('when the hold daemon is killed, the script is terminated before the next holder starts', async () => {
     const running = shell(`halocksmith hold --ttl 2s --grace 1s x || exit; trap 'echo ended; exit 5' TERM; echo ready; sleep 60`, {
       env: env(),
     })
     await running.prints(/ready/)
-    process.kill(await keeper(env()), 'SIGKILL')
+    process.kill(await getDaemonPid(env()), 'SIGKILL')
     expect(await next()).toMatchObject({ code: 0, out: 'next\n' })
     expect(running.out).toBe('ready\nended\n')
   })
 }
 
-describe('in a folder', () => {
-  let folder = ''
-  onAnother(() => (folder ||= `file:${tempFolder()}`))
+describe('on SQLite', () => {
+  let url = ''
+  testStore(() => (url ||= `file:${tempFolder()}`))
 })
 
-describe('in PostgreSQL', () => {
+describe('on PostgreSQL', () => {
   const postgres = usePostgres()
-  onAnother(() => postgres.server.url())
+  testStore(() => postgres.server.url())
 })
 
-describe('in Redis', () => {
-  onAnother(() => redis.url)
+describe('on Redis', () => {
+  testStore(() => redis.url)
 })

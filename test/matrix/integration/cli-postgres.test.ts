@@ -3,22 +3,22 @@ import { send } from '../../support/dashboard/serving.js'
 import { type CliEnd, useCli } from '../../support/processes/cli.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 
-/** The command line on locks in PostgreSQL. */
+/** The CLI on the PostgreSQL store. */
 
 const postgres = usePostgres()
 const PASSWORD = 'p@ss/word'
-const place = {
+const store = {
   get url() {
     return `postgres://app:${PASSWORD}@127.0.0.1:${postgres.port}/postgres`
   },
 }
-const { start } = useCli(place)
+const { start } = useCli(store)
 
-/** As people call it. No password may be in what it prints, in any form. */
+/** Runs the CLI, and expects its output not to contain the password in any encoding. */
 async function call(...args: string[]): Promise<CliEnd> {
-  const end = await start(args).ended
-  for (const text of [PASSWORD, encodeURIComponent(PASSWORD), 'word@']) expect(end.out + end.err).not.toContain(text)
-  return end
+  const result = await start(args).ended
+  for (const text of [PASSWORD, encodeURIComponent(PASSWORD), 'word@']) expect(result.out + result.err).not.toContain(text)
+  return result
 }
 
 beforeEach(async () => {
@@ -35,7 +35,7 @@ beforeEach(async () => {
 })
 
 describe('run', () => {
-  test('one waits for the other, and both are to be seen', async () => {
+  test('a second invocation waits for the first, and both are listed', async () => {
     const first = start(['run', 'x', '--', 'sh', '-c', 'echo ready; exec sleep 30'])
     await first.prints(/ready/)
     expect(await call('run', '--no-wait', 'x', '--', 'true')).toMatchObject({
@@ -57,7 +57,7 @@ describe('run', () => {
     expect(await run()).toMatchObject({ code: 0, out: options.startsWith('--once') ? '' : 'done\n', err: '' })
   })
 
-  test('--table has locks of its own', async () => {
+  test('--table selects a separate set of locks', async () => {
     const first = start(['run', 'x', '--', 'sh', '-c', 'echo ready; exec sleep 30'])
     await first.prints(/ready/)
     expect(await call('run', '--no-wait', '--table', 'others', 'x', '--', 'echo', 'done')).toMatchObject({ code: 0, out: 'done\n' })
@@ -65,7 +65,7 @@ describe('run', () => {
   })
 })
 
-test('what the owner of the database should run can be copied from the message', async () => {
+test('the SQL statement in the permission error can be run as printed', async () => {
   await postgres.run('REVOKE CREATE ON SCHEMA public FROM app')
   const { code, err } = await call('run', 'x', '--', 'true')
   expect(code).toBe(69)
@@ -86,93 +86,112 @@ test.each([
   [['--nodes', 'postgres://app:p@ss/word@127.0.0.1/x'], '--nodes takes servers of Redis: write --url for PostgreSQL'],
   [['--table', 'a', '--url', 'redis://127.0.0.1:1'], '--table is for locks in PostgreSQL'],
   [['--table', 'a.b.c'], '--table must be the name of a table'],
-])('%j is refused', async (options, message) => {
+])('rejects %j', async (options, message) => {
   expect(await call('ls', ...options)).toMatchObject({ code: 64, err: expect.stringContaining(message) })
 })
 
 describe('doctor', () => {
-  async function doctor(...args: string[]): Promise<{ code: number | null; found: string[] }> {
+  async function doctor(...args: string[]): Promise<{ code: number | null; findings: string[] }> {
     const { code, out, err } = await call('doctor', '--json', ...args)
     expect(err).toBe('')
-    const found: { level: string; what: string }[] = JSON.parse(out)
-    return { code, found: found.map(({ level, what }) => `${level}: ${what}`) }
+    const findings: { level: string; what: string }[] = JSON.parse(out)
+    return { code, findings: findings.map(({ level, what }) => `${level}: ${what}`) }
   }
-  const IS = expect.stringMatching(/^note: PostgreSQL \d.* keeps the locks, in the table "public"."halocksmith" of the database postgres$/)
-  const SPEED = [
+  const SERVER_NOTE = expect.stringMatching(
+    /^note: PostgreSQL \d.* keeps the locks, in the table "public"."halocksmith" of the database postgres$/,
+  )
+  const LATENCY_NOTES = [
     expect.stringMatching(/^note: a lock takes [\d.]+ ms$/),
     expect.stringMatching(/^note: whoever waits is woken within [\d.]+ ms$/),
   ]
-  const WORKS = ['note: a lock was taken and released', ...SPEED]
+  const SUCCESS_NOTES = ['note: a lock was taken and released', ...LATENCY_NOTES]
 
-  /** Lets a function or view of the server's answer something else to the role of these tests. */
-  const pretend = (what: string) => postgres.run(`CREATE ${what}`, 'ALTER ROLE app SET search_path = fake, pg_catalog, public')
+  /** Shadows a server function or view for the role of these tests. */
+  const createFake = (definition: string) =>
+    postgres.run(`CREATE ${definition}`, 'ALTER ROLE app SET search_path = fake, pg_catalog, public')
 
-  test('nothing, where all is well', async () => {
-    expect(await doctor()).toEqual({ code: 0, found: [IS, ...WORKS] })
+  test('reports no problems on a healthy server', async () => {
+    expect(await doctor()).toEqual({ code: 0, findings: [SERVER_NOTE, ...SUCCESS_NOTES] })
   })
 
-  test('replicas that are not waited for', async () => {
-    await pretend("VIEW fake.pg_stat_replication AS SELECT 1 AS pid, 'streaming' AS state, 'second' AS application_name")
+  test('warns about asynchronous replicas', async () => {
+    await createFake("VIEW fake.pg_stat_replication AS SELECT 1 AS pid, 'streaming' AS state, 'second' AS application_name")
     await postgres.run('GRANT SELECT ON fake.pg_stat_replication TO app')
-    expect(await doctor()).toEqual({ code: 1, found: [IS, 'warning: it has replicas, and does not wait for them', ...WORKS] })
+    expect(await doctor()).toEqual({
+      code: 1,
+      findings: [SERVER_NOTE, 'warning: it has replicas, and does not wait for them', ...SUCCESS_NOTES],
+    })
   })
 
-  test.each(['on', 'local'])('replicas that are waited for, of which none is there, with synchronous_commit = %s', async (commits) => {
-    const names = `CASE $1 WHEN 'synchronous_standby_names' THEN 'second' WHEN 'synchronous_commit' THEN '${commits}' ELSE pg_catalog.current_setting($1) END`
-    await pretend(`FUNCTION fake.current_setting(text) RETURNS text RETURN ${names}`)
-    expect(await doctor()).toEqual({ code: 2, found: [IS, 'problem: it waits for replicas, and none is connected: second'] })
+  test.each(['on', 'local'])(
+    'reports synchronous replicas of which none is connected, with synchronous_commit = %s',
+    async (synchronousCommit) => {
+      const names = `CASE $1 WHEN 'synchronous_standby_names' THEN 'second' WHEN 'synchronous_commit' THEN '${synchronousCommit}' ELSE pg_catalog.current_setting($1) END`
+      await createFake(`FUNCTION fake.current_setting(text) RETURNS text RETURN ${names}`)
+      expect(await doctor()).toEqual({ code: 2, findings: [SERVER_NOTE, 'problem: it waits for replicas, and none is connected: second'] })
+    },
+  )
+
+  test('reports a server that is a replica', async () => {
+    await createFake('FUNCTION fake.pg_is_in_recovery() RETURNS boolean RETURN true')
+    expect(await doctor()).toEqual({ code: 2, findings: [SERVER_NOTE, 'problem: this server is a replica, which can only be read'] })
   })
 
-  test('a replica', async () => {
-    await pretend('FUNCTION fake.pg_is_in_recovery() RETURNS boolean RETURN true')
-    expect(await doctor()).toEqual({ code: 2, found: [IS, 'problem: this server is a replica, which can only be read'] })
-  })
-
-  test('a pooler in between', async () => {
-    await pretend('FUNCTION fake.pg_backend_pid() RETURNS integer RETURN 1')
+  test('notes a transaction pooler', async () => {
+    await createFake('FUNCTION fake.pg_backend_pid() RETURNS integer RETURN 1')
     expect(await doctor()).toEqual({
       code: 0,
-      found: [IS, 'note: a pooler stands in between, and shares connections between transactions', ...WORKS],
+      findings: [SERVER_NOTE, 'note: a pooler stands in between, and shares connections between transactions', ...SUCCESS_NOTES],
     })
   })
 
-  test('a clock that differs', async () => {
-    await pretend("FUNCTION fake.clock_timestamp() RETURNS timestamptz RETURN pg_catalog.clock_timestamp() - interval '90 minutes'")
-    const { code, found } = await doctor()
-    expect({ code, found }).toEqual({
+  test('warns about clock skew', async () => {
+    await createFake("FUNCTION fake.clock_timestamp() RETURNS timestamptz RETURN pg_catalog.clock_timestamp() - interval '90 minutes'")
+    const { code, findings } = await doctor()
+    expect({ code, findings }).toEqual({
       code: 1,
-      found: [IS, expect.stringMatching(/^warning: the clock of the server is 1h \d+m( \d+s)? behind this machine's$/), ...WORKS],
+      findings: [
+        SERVER_NOTE,
+        expect.stringMatching(/^warning: the clock of the server is 1h \d+m( \d+s)? behind this machine's$/),
+        ...SUCCESS_NOTES,
+      ],
     })
   })
 
-  test('missing rights', async () => {
+  test('reports missing privileges', async () => {
     await call('ls')
     await postgres.run('ALTER TABLE halocksmith OWNER TO postgres', 'GRANT SELECT, INSERT, UPDATE ON halocksmith TO app')
-    expect(await doctor()).toEqual({ code: 1, found: [IS, 'warning: this role lacks rights on the table: DELETE', ...WORKS] })
+    expect(await doctor()).toEqual({
+      code: 1,
+      findings: [SERVER_NOTE, 'warning: this role lacks rights on the table: DELETE', ...SUCCESS_NOTES],
+    })
     await postgres.run('REVOKE INSERT ON halocksmith FROM app')
-    expect(await doctor()).toEqual({ code: 2, found: [IS, 'problem: this role lacks rights on the table: INSERT, DELETE'] })
+    expect(await doctor()).toEqual({ code: 2, findings: [SERVER_NOTE, 'problem: this role lacks rights on the table: INSERT, DELETE'] })
   })
 
-  test('a connection limit that leaves no room for the measurements', async () => {
+  test('notes a connection limit that is too low for the measurements', async () => {
     await postgres.run('ALTER ROLE app CONNECTION LIMIT 3')
     onTestFinished(async () => void (await postgres.run('ALTER ROLE app CONNECTION LIMIT -1')))
-    expect(await doctor()).toEqual({ code: 0, found: expect.arrayContaining([expect.stringMatching(/^note: could not check how soon/)]) })
-  })
-
-  test('what this role may not look at', async () => {
-    await pretend('VIEW fake.pg_stat_replication AS SELECT 1 AS pid')
-    expect(await doctor()).toEqual({ code: 0, found: [IS, 'note: could not check whether it has replicas', ...WORKS] })
-  })
-
-  test('a wrong password, and no server', async () => {
-    const others = (port: number) => `postgres://app:other${PASSWORD}@127.0.0.1:${port}/postgres`
-    expect(await doctor('--url', others(postgres.port))).toEqual({
-      code: 2,
-      found: [expect.stringMatching(/^problem: no lock could be taken: .*password/)],
+    expect(await doctor()).toEqual({
+      code: 0,
+      findings: expect.arrayContaining([expect.stringMatching(/^note: could not check how soon/)]),
     })
-    expect(await doctor('--url', others(1))).toEqual({
+  })
+
+  test('notes a check that the role has no permission for', async () => {
+    await createFake('VIEW fake.pg_stat_replication AS SELECT 1 AS pid')
+    expect(await doctor()).toEqual({ code: 0, findings: [SERVER_NOTE, 'note: could not check whether it has replicas', ...SUCCESS_NOTES] })
+  })
+
+  test('reports a wrong password and an unreachable server', async () => {
+    const wrongPasswordUrl = (port: number) => `postgres://app:other${PASSWORD}@127.0.0.1:${port}/postgres`
+    expect(await doctor('--url', wrongPasswordUrl(postgres.port))).toEqual({
       code: 2,
-      found: [expect.stringMatching(/^problem: no lock could be taken: .*ECONNREFUSED/)],
+      findings: [expect.stringMatching(/^problem: no lock could be taken: .*password/)],
+    })
+    expect(await doctor('--url', wrongPasswordUrl(1))).toEqual({
+      code: 2,
+      findings: [expect.stringMatching(/^problem: no lock could be taken: .*ECONNREFUSED/)],
     })
   })
 })

@@ -3,22 +3,22 @@ import { describe, expect, test } from 'vitest'
 import { MAIN, useCli } from '../../support/processes/cli.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** Where the command line finds the server, and that it gives no password away. */
+/** How the CLI gets the server's URL, and that it never exposes the password. */
 
 const SECRET = 'of-the-server'
 const redis = useRedis({ password: SECRET })
 const { start, call } = useCli(redis)
 const HOLD = ['x', '--', 'sh', '-c', 'echo ready; exec sleep 30']
 
-describe('the address', () => {
+describe('the URL', () => {
   test.each([
-    ['HALOCKSMITH_URL goes before REDIS_URL', () => ({ HALOCKSMITH_URL: redis.url, REDIS_URL: 'redis://127.0.0.1:1' })],
-    ['REDIS_URL', () => ({ HALOCKSMITH_URL: '', REDIS_URL: redis.url })],
+    ['comes from HALOCKSMITH_URL in preference to REDIS_URL', () => ({ HALOCKSMITH_URL: redis.url, REDIS_URL: 'redis://127.0.0.1:1' })],
+    ['falls back to REDIS_URL', () => ({ HALOCKSMITH_URL: '', REDIS_URL: redis.url })],
   ])('%s', async (_, env) => {
     expect(await start(['ls'], { env: env() }).ended).toMatchObject({ code: 0, out: 'no locks\n' })
   })
 
-  test('the first line of the input, and the command has the others', async () => {
+  test('is read from the first line of stdin with --url -, and the command gets the rest', async () => {
     const running = start(['run', '--url', '-', 'x', '--', 'cat'], {
       env: { HALOCKSMITH_URL: 'redis://127.0.0.1:1' },
       input: `${redis.url}\nof the command\n`,
@@ -30,7 +30,7 @@ describe('the address', () => {
     })
   })
 
-  test('a prefix of its own', async () => {
+  test('can be combined with --prefix, which selects a separate set of locks', async () => {
     await start(['run', '--prefix', 'mine:', ...HOLD]).prints(/ready/)
     expect(await redis.keys('mine:*')).toContain('mine:{x}')
     expect((await call('ls')).out).toBe('no locks\n')
@@ -39,7 +39,7 @@ describe('the address', () => {
 })
 
 describe('a password', () => {
-  test('is not in the list of processes', async () => {
+  test('does not appear in the process list', async () => {
     const running = start(['run', '--url', redis.url, ...HOLD])
     await running.prints(/ready/)
     const list = execFileSync('ps', ['-eo', 'pid,args'], { encoding: 'utf8' }).split('\n')
@@ -47,27 +47,27 @@ describe('a password', () => {
     expect(list.find((line) => line.trim().startsWith(`${running.pid} `))).toContain('halocksmith run')
   })
 
-  test('is in no message', async () => {
-    const wrong = redis.url.replace(SECRET, 'wrong-one')
+  test('does not appear in any message', async () => {
+    const wrongUrl = redis.url.replace(SECRET, 'wrong-one')
     for (const args of [
       ['ls'],
       ['run', 'x', '--', 'true'],
       ['doctor'],
-      ['ls', '--nodes', `${wrong},${wrong}`],
-      ['ls', '--url', `${wrong}/x/y`],
+      ['ls', '--nodes', `${wrongUrl},${wrongUrl}`],
+      ['ls', '--url', `${wrongUrl}/x/y`],
     ]) {
-      const { code, out, err } = await start(args, { env: { HALOCKSMITH_URL: wrong } }).ended
+      const { code, out, err } = await start(args, { env: { HALOCKSMITH_URL: wrongUrl } }).ended
       expect([args, code]).not.toEqual([args, 0])
       expect(out + err).not.toContain('wrong-one')
     }
-    expect(await start(['ls'], { env: { HALOCKSMITH_URL: wrong } }).ended).toMatchObject({
+    expect(await start(['ls'], { env: { HALOCKSMITH_URL: wrongUrl } }).ended).toMatchObject({
       code: 69,
       err: expect.stringMatching(/WRONGPASS/),
     })
   })
 })
 
-test('no server: those who wait are told, the others end with 69', async () => {
+test('with an unreachable server, a waiting invocation warns and the others exit with 69', async () => {
   const env = { HALOCKSMITH_URL: 'redis://127.0.0.1:1' }
   const waiting = start(['run', 'x', '--', 'true'], { env })
   for (const args of [['ls'], ['run', '--no-wait', 'x', '--', 'true']]) {
@@ -80,13 +80,13 @@ test('no server: those who wait are told, the others end with 69', async () => {
   await waiting.prints(/the server can't be reached/)
 })
 
-test('what it does not need is not loaded, or it would start late', () => {
+test('does not load unneeded modules, which would slow down startup', () => {
   const count = `process.on('exit', () => console.error(Object.keys(require.cache).filter((file) => file.includes('@redis')).length))`
   const script = `${count}; process.argv.splice(1, 0, '${MAIN}'); require('${MAIN}')`
   const { stderr } = require('node:child_process').spawnSync(process.execPath, ['-e', script, 'ls'], {
     env: { ...process.env, HALOCKSMITH_URL: redis.url },
     encoding: 'utf8',
   })
-  // Of more than 400.
+  // The package has more than 400 modules.
   expect(Number(stderr)).toBeLessThan(80)
 })

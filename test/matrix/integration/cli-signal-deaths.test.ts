@@ -6,34 +6,34 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { useCli } from '../../support/processes/cli.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** What the callers of `halocksmith run` see when a signal has ended the command. */
+/** What the caller of `halocksmith run` observes when a signal kills the command. */
 
 const redis = useRedis()
 const { start, call, shell } = useCli(redis)
 
-describe('a command that ends with a core dump', () => {
-  /** What bash says of a program that it has started, where dumps are switched on. */
-  async function said(line: string): Promise<string> {
-    const folder = mkdtempSync(join(tmpdir(), 'halocksmith-dumps-'))
-    onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
-    return (await shell(`cd '${folder}'; ulimit -c unlimited; ${line}; echo "code $?"`).ended).err
+describe('a command that dumps core', () => {
+  /** Runs a command line in bash with core dumps enabled, and returns bash's stderr. */
+  async function getStderr(line: string): Promise<string> {
+    const dir = mkdtempSync(join(tmpdir(), 'halocksmith-dumps-'))
+    onTestFinished(() => rmSync(dir, { recursive: true, force: true }))
+    return (await shell(`cd '${dir}'; ulimit -c unlimited; ${line}; echo "code $?"`).ended).err
   }
 
   test.each([
     ['SEGV', 'Segmentation fault'],
     ['ABRT', 'Aborted'],
     ['QUIT', 'Quit'],
-  ])('%s ends the call as well, without a dump of its own', async (signal, words) => {
+  ])('%s terminates the invocation too, without a second core dump', async (signal, description) => {
     const crash = `sh -c 'kill -${signal} $$'`
-    const err = await said(`halocksmith run x -- ${crash}; true`)
-    expect(err).toContain(words)
+    const err = await getStderr(`halocksmith run x -- ${crash}; true`)
+    expect(err).toContain(description)
     expect(err).not.toContain('dumped')
   })
 
-  test('leaves its dump', async ({ skip }) => {
-    const alone = await said(`sh -c 'kill -SEGV $$'; true`)
+  test('keeps its core file', async ({ skip }) => {
+    const baseline = await getStderr(`sh -c 'kill -SEGV $$'; true`)
     const isFile = process.platform === 'linux' && !readFileSync('/proc/sys/kernel/core_pattern', 'latin1').startsWith('|')
-    skip(!isFile || !alone.includes('dumped'), 'not applicable: this machine makes no files of core dumps')
+    skip(!isFile || !baseline.includes('dumped'), 'not applicable: this machine does not write core files')
     const { out } = await shell(
       `cd "$(mktemp -d)"; ulimit -c unlimited; halocksmith run x -- sh -c 'kill -SEGV $$'; ls | grep -c core; rm -r "$PWD"`,
     ).ended
@@ -44,21 +44,21 @@ describe('a command that ends with a core dump', () => {
 describe('a real-time signal', () => {
   const rtmin = () => Number(spawnSync('bash', ['-c', 'kill -l RTMIN'], { encoding: 'utf8' }).stdout)
 
-  test.each([0, 6])('ends it: the exit code is 128 and the number of the signal (RTMIN+%i)', async (more) => {
+  test.each([0, 6])('results in exit code 128 plus the signal number (RTMIN+%i)', async (offset) => {
     if (process.platform !== 'linux') return
-    const command = `sleep 3 >/dev/null & kill -${rtmin() + more} $$; sleep 1; echo never`
-    expect(await call('run', 'x', '--', 'bash', '-c', command)).toMatchObject({ code: 128 + rtmin() + more, out: '' })
+    const command = `sleep 3 >/dev/null & kill -${rtmin() + offset} $$; sleep 1; echo never`
+    expect(await call('run', 'x', '--', 'bash', '-c', command)).toMatchObject({ code: 128 + rtmin() + offset, out: '' })
   })
 
-  test('is a failure: the job counts as not done', async ({ skip }) => {
-    skip(process.platform !== 'linux', 'not applicable: there are none')
+  test('counts as a failure, so --once runs the job again', async ({ skip }) => {
+    skip(process.platform !== 'linux', 'not applicable: needs real-time signals')
     const once = (line: string) => call('run', '--once', '--keep', '1m', 'x', '--', 'bash', '-c', line)
     expect(await once(`kill -${rtmin()} $$; sleep 1`)).toMatchObject({ code: 128 + rtmin() })
     expect(await once('echo ran')).toMatchObject({ code: 0, out: 'ran\n' })
   })
 })
 
-test('with --lead, who was asked to end does not begin anew when the lock is lost meanwhile', async () => {
+test('with --lead, does not restart the command if the lock is lost after SIGTERM', async () => {
   const line = 'trap "echo caught" TERM; echo begins; while :; do sleep 0.1; done'
   const running = start(['run', '--lead', '--grace', '1s', 'x', '--', 'sh', '-c', line])
   await running.prints(/begins/)
@@ -66,6 +66,6 @@ test('with --lead, who was asked to end does not begin anew when the lock is los
   await running.prints(/caught/)
   await call('release', '--yes', 'x')
   const { signal, out } = await running.ended
-  expect({ signal, begun: out.match(/begins/g)?.length }).toEqual({ signal: 'SIGTERM', begun: 1 })
+  expect({ signal, starts: out.match(/begins/g)?.length }).toEqual({ signal: 'SIGTERM', starts: 1 })
   await redis.expectOnlyTokens()
 })

@@ -9,32 +9,32 @@ import { useCli } from '../../support/processes/cli.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** The command line in a real terminal, with a shell that controls jobs. */
+/** The CLI in a real terminal, under a shell with job control. */
 
 const redis = useRedis()
 const { start, call } = useCli(redis)
-const make = useLocksmiths(redis)
-const open: Terminal[] = []
-/** Nobody renews a lock that nobody has. */
+const createTestLocksmith = useLocksmiths(redis)
+const terminals: Terminal[] = []
+/** Keeps the locks referenced: a garbage-collected lock is no longer renewed. */
 const held: HeldLock[] = []
 
-beforeEach(({ skip }) => hasTerminal() || skip('there is no tmux'))
-afterEach(() => open.splice(0).forEach((terminal) => terminal.close()))
+beforeEach(({ skip }) => hasTerminal() || skip('tmux is not installed'))
+afterEach(() => terminals.splice(0).forEach((terminal) => terminal.close()))
 
-function terminal(...size: [number, number] | []): Terminal {
-  const made = new Terminal({ HALOCKSMITH_URL: redis.url }, ...size)
-  open.push(made)
-  return made
+function openTerminal(...size: [number, number] | []): Terminal {
+  const terminal = new Terminal({ HALOCKSMITH_URL: redis.url }, ...size)
+  terminals.push(terminal)
+  return terminal
 }
 
 async function hold(...names: string[]): Promise<void> {
-  const locksmith = make()
+  const locksmith = createTestLocksmith()
   held.push(...(await Promise.all(names.map((name) => locksmith.acquire(name)))))
 }
 
 describe('run', () => {
-  test('Ctrl-C reaches the command once, and so does the second one', async () => {
-    const screen = terminal()
+  test('each Ctrl-C reaches the command once', async () => {
+    const screen = openTerminal()
     const handler = 'console.log("caught", ++n); if (n === 2) process.exit(6)'
     const program = `let n = 0; process.on("SIGINT", () => { ${handler} }); setInterval(() => {}, 1000); console.log("ready")`
     screen.type(`halocksmith run x -- "${process.execPath}" -e '${program}'; echo "code $?"`, 'Enter')
@@ -45,24 +45,24 @@ describe('run', () => {
     expect(await screen.shows(/^code 6/m)).toMatch(/caught 1\n.*caught 2\n/)
   })
 
-  test('Ctrl-C ends a command that does not handle it, and one that waits', async () => {
-    const screen = terminal()
+  test('Ctrl-C terminates a command that does not handle it, and a waiting invocation', async () => {
+    const screen = openTerminal()
     screen.type('halocksmith run x -- sh -c "echo ready; sleep 60"', 'Enter')
     await screen.shows(/^ready/m)
-    const other = terminal()
+    const other = openTerminal()
     other.type('halocksmith run x -- true', 'Enter')
-    await until(async () => (await redis.keys('*:queue')).length === 1, { what: 'it waits', timeoutMs: 10_000 })
+    await until(async () => (await redis.keys('*:queue')).length === 1, { what: 'the second invocation is waiting', timeoutMs: 10_000 })
     await other.shows(/^halocksmith: waiting for "x", which \S+:\d+ has held for \d/m)
-    for (const one of [other, screen]) {
-      one.type('C-c')
-      await one.shows(/\^C\n/)
-      one.type('echo "code $?"', 'Enter')
-      expect(await one.shows(/^code 130/m)).not.toMatch(/^halocksmith: (?!waiting)/m)
+    for (const tab of [other, screen]) {
+      tab.type('C-c')
+      await tab.shows(/\^C\n/)
+      tab.type('echo "code $?"', 'Enter')
+      expect(await tab.shows(/^code 130/m)).not.toMatch(/^halocksmith: (?!waiting)/m)
     }
   })
 
-  test('Ctrl-Z stops it, and fg goes on', async () => {
-    const screen = terminal()
+  test('Ctrl-Z suspends the command, and fg resumes it', async () => {
+    const screen = openTerminal()
     screen.type(`halocksmith run x -- bash -c 'echo ready; read -r word; echo "read $word"'`, 'Enter')
     await screen.shows(/^ready/m)
     screen.type('C-z')
@@ -73,8 +73,8 @@ describe('run', () => {
     await screen.shows(/^read something/m)
   })
 
-  test('a lock that was lost meanwhile is told by fg', async () => {
-    const screen = terminal()
+  test('fg reports a lock that was lost while suspended', async () => {
+    const screen = openTerminal()
     screen.type('halocksmith run --ttl 1s --grace 0 x -- sh -c "echo ready; sleep 60; echo never"', 'Enter')
     await screen.shows(/^ready/m)
     screen.type('C-z')
@@ -84,47 +84,47 @@ describe('run', () => {
     expect(await screen.shows(/^code 75/m)).toMatch(/^halocksmith: ending the command: the lock "x" was lost/m)
   })
 
-  test('the command has the terminal', async () => {
-    const screen = terminal(90, 30)
+  test('the command runs in the terminal’s foreground', async () => {
+    const screen = openTerminal(90, 30)
     screen.type('halocksmith run x -- sh -c "stty size; tty -s && echo yes; ps -o stat= -p \\$\\$"', 'Enter')
     await screen.shows(/^30 90\nyes\n\S+\+/m)
   })
 })
 
-test('with nohup the command goes on when the terminal is closed', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'halocksmith-nohup-'))
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+test('with nohup, the command keeps running after the terminal is closed', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'halocksmith-nohup-'))
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }))
   const screen = new Terminal({ HALOCKSMITH_URL: redis.url })
-  screen.type(`cd ${folder}; halocksmith run x -- nohup sh -c 'echo ready > begun; sleep 2; echo done > ended' &`, 'Enter')
-  await until(() => existsSync(join(folder, 'begun')), { timeoutMs: 20_000 })
+  screen.type(`cd ${dir}; halocksmith run x -- nohup sh -c 'echo ready > begun; sleep 2; echo done > ended' &`, 'Enter')
+  await until(() => existsSync(join(dir, 'begun')), { timeoutMs: 20_000 })
   screen.close()
-  await until(() => existsSync(join(folder, 'ended')), { timeoutMs: 20_000 })
+  await until(() => existsSync(join(dir, 'ended')), { timeoutMs: 20_000 })
   await redis.expectOnlyTokens()
 })
 
 describe('release', () => {
-  test('shows the holder, and asks', async () => {
+  test('shows the holder and prompts for confirmation', async () => {
     await hold('x')
-    const screen = terminal()
-    for (const [key, answer] of [
+    const screen = openTerminal()
+    for (const [key, message] of [
       ['Enter', 'nothing was released'],
       ['C-c', 'nothing was released'],
       ['C-d', 'nothing was released'],
       ['y', 'released x'],
     ] as const) {
       screen.type('clear; halocksmith release x; echo "code $?"', 'Enter')
-      // Not what the call before has left on the screen.
+      // Do not match output that the previous invocation left on the screen.
       expect(await screen.shows(/\[y\/N\](?![\s\S]*^code \d)/m)).toMatch(/holds +\S+:\d+ .*exclusive/)
       screen.type(...(key === 'y' ? ['y', 'Enter'] : [key]))
-      expect(await screen.shows(/^code \d/m)).toContain(answer)
+      expect(await screen.shows(/^code \d/m)).toContain(message)
     }
   })
 })
 
 describe('top', () => {
-  test('shows those with most waiters first, follows the chosen one, and looks closer', async () => {
+  test('sorts by number of waiters, keeps the selection on its lock, and shows details', async () => {
     await hold('alpha', 'beta')
-    const screen = terminal()
+    const screen = openTerminal()
     screen.type('halocksmith top; echo "code $?"', 'Enter')
     await screen.shows(/2 names, 2 held, 0 waiting\n\nNAME.*\nalpha.*\nbeta/)
     start(['run', 'beta', '--', 'true'])
@@ -140,10 +140,10 @@ describe('top', () => {
   test.each([
     [40, 10],
     [20, 5],
-  ])('fits into %i columns and %i rows, with more names than lines', async (columns, rows) => {
+  ])('fits %i columns and %i rows when there are more names than rows', async (columns, rows) => {
     const names = ['a name that is longer than the terminal is wide', '名前名前名前名前名前名前名前名前名前', ...'abcdefgh']
     await hold(...names)
-    const screen = terminal(columns, rows)
+    const screen = openTerminal(columns, rows)
     screen.type('halocksmith top', 'Enter')
     const text = await screen.shows(/10 na/)
     expect(text.split('\n').length).toBeLessThanOrEqual(rows)
@@ -152,13 +152,13 @@ describe('top', () => {
     screen.type('q')
   })
 
-  test('finds names and holders, and goes by pages', async () => {
+  test('supports paging, and searching by name and holder', async () => {
     await hold(...Array.from({ length: 30 }, (_, i) => `job ${String(i).padStart(2, '0')}`), 'Quick/1')
-    const screen = terminal(80, 14)
+    const screen = openTerminal(80, 14)
     screen.type('halocksmith top; echo "code $?"', 'Enter')
     await screen.shows(/^Quick\/1[\s\S]*\/ search/m)
-    // Ten lines of the table are to be seen.
-    for (const [key, chosen] of [
+    // Ten rows of the table are visible.
+    for (const [key, selected] of [
       ['PageDown', 'job 09'],
       ['PageDown', 'job 19'],
       ['PageUp', 'job 09'],
@@ -166,7 +166,7 @@ describe('top', () => {
       ['Home', 'Quick/1'],
     ] as const) {
       screen.type(key, 'Enter')
-      await screen.shows(new RegExp(`^${chosen}\\n.*WHO`, 'm'))
+      await screen.shows(new RegExp(`^${selected}\\n.*WHO`, 'm'))
       screen.type('Escape')
       await screen.shows(/NAME/)
     }
@@ -186,9 +186,9 @@ describe('top', () => {
     await screen.shows(/^code 0/m)
   })
 
-  test('goes on when the server is away, and ends while it is', async () => {
+  test('keeps running and can be quit while the server is unreachable', async () => {
     await hold('alpha')
-    const screen = terminal()
+    const screen = openTerminal()
     screen.type('halocksmith top; echo "code $?"', 'Enter')
     await screen.shows(/alpha/)
     await redis.server.pause()
@@ -201,7 +201,7 @@ describe('top', () => {
     }
   })
 
-  test('prints once where there is no terminal', async () => {
+  test('prints once when there is no terminal', async () => {
     await hold('alpha')
     expect(await call('top')).toMatchObject({ code: 0, out: expect.stringMatching(/^NAME.*\nalpha.*\n$/) })
   })

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest'
 import { useCli } from '../../support/processes/cli.js'
 
-// Nobody listens there.
+// No server listens on this port.
 const { start, call } = useCli({ url: 'redis://127.0.0.1:1' })
 
-describe('wrong usage ends with 64, before a server is asked', () => {
+describe('a usage error exits with 64 before connecting to a server', () => {
   test.each([
     [['run', '', '--', 'true'], 'the name is empty: perhaps a variable is not set'],
     [['run', 'x'], 'write -- before the command: halocksmith run x -- COMMAND'],
@@ -39,6 +39,6 @@ test.each([
   [['ls'], { HALOCKSMITH_URL: 'http://a' }, /^halocksmith: HALOCKSMITH_URL must begin with /],
   [['ls'], { HALOCKSMITH_URL: '', REDIS_URL: 'http://a' }, /^halocksmith: REDIS_URL must begin with /],
   [['ls', '--url', 'http://a'], {}, /^halocksmith: --url must begin with /],
-])('%j with %j: the message has the name under which it was given', async (args, env, message) => {
+])('%j with %j: the error names the flag or variable that supplied the value', async (args, env, message) => {
   expect(await start(args, { env }).ended).toMatchObject({ code: 64, out: '', err: expect.stringMatching(message) })
 })

@@ -5,7 +5,7 @@ import type { Raw } from '../../support/clients/libraries.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** What a client that was passed to a locksmith is set to, and what its owner did to it after making it. */
+/** External clients: their configuration, and changes that the owner makes after creating them. */
 
 const require = createRequire(import.meta.url)
 const PASSWORD = 'a secret of this test'
@@ -35,34 +35,34 @@ function open(client: Raw): Locksmith {
   return locksmith
 }
 
-/** What is warned of until the test ends, on both ways. */
-function hearWarnings() {
-  const heard = { events: [] as string[], process: [] as string[] }
-  const stop = onLockEvent('halocksmith:warning', ({ code, message }) => void heard.events.push(`${code}: ${message}`))
-  const note = ({ code, message }: Error & { code?: string }): void => void heard.process.push(`${code}: ${message}`)
-  process.on('warning', note)
-  cleanups.push(stop, () => process.off('warning', note))
-  return heard
+/** Collects warnings from both lock events and the process's `warning` event until the test ends. */
+function collectWarnings() {
+  const warnings = { events: [] as string[], process: [] as string[] }
+  const stop = onLockEvent('halocksmith:warning', ({ code, message }) => void warnings.events.push(`${code}: ${message}`))
+  const onWarning = ({ code, message }: Error & { code?: string }): void => void warnings.process.push(`${code}: ${message}`)
+  process.on('warning', onWarning)
+  cleanups.push(stop, () => process.off('warning', onWarning))
+  return warnings
 }
 
-describe('a key prefix of the library', () => {
+describe('the library’s keyPrefix option', () => {
   const redis = useRedis()
 
-  test.each(['ioredis-6', 'ioredis-5', 'iovalkey'])('%s: each locksmith warns of it, once and on both ways', async (module) => {
-    const heard = hearWarnings()
+  test.each(['ioredis-6', 'ioredis-5', 'iovalkey'])('%s: each locksmith warns once, through both channels', async (module) => {
+    const warnings = collectWarnings()
     const client = ioredis(module, { port: redis.port, keyPrefix: 'app:' })
     for (const count of [1, 2]) {
       const locksmith = open(client)
       await (await locksmith.acquire('a')).release()
       await (await locksmith.acquire('b')).release()
-      await until(() => heard.process.length >= count)
-      expect(heard.events).toEqual(Array(count).fill(expect.stringMatching(/^KEY_PREFIX: .*"app:"/)))
-      expect(heard.process).toEqual(Array(count).fill(expect.stringMatching(/^HALOCKSMITH_KEY_PREFIX: .*"app:"/)))
+      await until(() => warnings.process.length >= count)
+      expect(warnings.events).toEqual(Array(count).fill(expect.stringMatching(/^KEY_PREFIX: .*"app:"/)))
+      expect(warnings.process).toEqual(Array(count).fill(expect.stringMatching(/^HALOCKSMITH_KEY_PREFIX: .*"app:"/)))
     }
   })
 })
 
-describe('a login that a client got after it was made', () => {
+describe('a client that authenticated after it was created', () => {
   const redis = useRedis({ password: PASSWORD })
 
   const LOGINS: Record<string, () => Promise<Raw>> = {
@@ -91,8 +91,8 @@ describe('a login that a client got after it was made', () => {
     },
   }
 
-  test.each(Object.entries(LOGINS))('%s: locks are granted, and who waits is served', async (library, connect) => {
-    const heard = hearWarnings()
+  test.each(Object.entries(LOGINS))('%s: acquires locks and grants waiters', async (library, connect) => {
+    const warnings = collectWarnings()
     const locksmith = open(await connect())
     const other = createLocksmith({ url: redis.url, redis: { password: PASSWORD } })
     cleanups.push(() => other.close())
@@ -101,21 +101,21 @@ describe('a login that a client got after it was made', () => {
     await until(async () => (await other.query({ name: 'a' })).pending.length === 1)
     await lock.release()
     await (await waiting).release()
-    // This library logs its duplicates in as it was told last.
+    // redis 3 authenticates duplicates with the most recent credentials.
     const expected = library === 'redis 3' ? [] : [expect.stringMatching(/^NO_CHANNEL_RIGHT: .*pass the present login/)]
-    expect(heard.events).toEqual(expected)
-    expect(heard.events.join()).not.toContain(PASSWORD)
+    expect(warnings.events).toEqual(expected)
+    expect(warnings.events.join()).not.toContain(PASSWORD)
   })
 
-  test('a connection that is not let in does not take the place of one that its owner blocks', async () => {
+  test('a fallback connection that fails to authenticate does not replace a connection that its owner blocks', async () => {
     const client = (await LOGINS['ioredis 5']?.()) as Raw
     const locksmith = open(client)
     const lock = await locksmith.acquire('a')
-    const refusals = async () => Number(/^errorstat_NOAUTH:count=(\d+)/m.exec(await redis.command('INFO', 'errorstats'))?.[1])
-    const before = await refusals()
+    const countAuthErrors = async () => Number(/^errorstat_NOAUTH:count=(\d+)/m.exec(await redis.command('INFO', 'errorstats'))?.[1])
+    const before = await countAuthErrors()
     const job = client.blpop('jobs', 0)
     const renewal = lock.extend()
-    await until(async () => (await refusals()) > before)
+    await until(async () => (await countAuthErrors()) > before)
     await redis.command('RPUSH', 'jobs', 'job')
     await job
     await renewal

@@ -7,7 +7,7 @@ import type { LockWorker } from '../../support/processes/lock-worker.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** Readers and writers in many processes: neither kind keeps the other out by coming in a stream. */
+/** Readers and writers in many processes: a continuous stream of one kind does not starve the other. */
 
 const STREAMS = 3
 const CLAIMS = 3
@@ -15,29 +15,29 @@ const ROUNDS = 5
 
 const redis = useRedis()
 const observer = useObserver(redis)
-const crewOf = useCrew(redis, 4)
-const crewInOrder = useCrew(redis, 3 + STREAMS, IN_ORDER)
+const getWorkers = useCrew(redis, 4)
+const getFifoWorkers = useCrew(redis, 3 + STREAMS, IN_ORDER)
 
 const reader = { kind: 'read' } as const
 const writer = { kind: 'write' } as const
 
-/** The server's time, the scale of fencing tokens. */
+/** The server's time in microseconds, which is comparable to fencing tokens. */
 async function serverTimeUs(): Promise<number> {
   const [seconds, micros] = (await redis.command('TIME')) as [string, string]
   return Number(seconds) * 1_000_000 + Number(micros)
 }
 
-/** Those who entered between two moments, which are given as tokens or times of the server. */
+/** The acquisitions between two points in time, given as fencing tokens or server times. */
 const entriesBetween = (history: readonly HistoryRecord[], from: number, to: number) =>
   history.filter(({ kind, fencingToken }) => kind === 'in' && fencingToken > from && fencingToken < to)
 
-/** Starts processes that read or write without a pause. `stop` resolves to what the witness saw. */
+/** Starts processes that read or write continuously. `stop` resolves to the recorded history. */
 async function startStream(recipe: typeof reader | typeof writer, workers: readonly LockWorker[]) {
   const witnessFile = tempFile('witness')
   const job = { names: ['n'], recipe, claims: CLAIMS, forMs: 60_000, workMs: 2, witnessFile }
   const reports = cycle(workers, () => job)
   const count = () => readHistory(witnessFile).length
-  await until(() => count() > 0, { what: 'the stream flows' })
+  await until(() => count() > 0, { what: 'the stream has started' })
   const stop = async () => {
     await Promise.all(workers.map((worker) => worker.stopCycles()))
     expectNoTrouble(await reports)
@@ -49,20 +49,20 @@ async function startStream(recipe: typeof reader | typeof writer, workers: reado
 test.each([
   { stream: 'readers', recipe: reader, other: 'writer', otherRecipe: writer },
   { stream: 'writers', recipe: writer, other: 'reader', otherRecipe: reader },
-])('a $other enters before all $stream of a stream that ask later', async ({ recipe, otherRecipe }) => {
-  const [pin, other, late, ...workers] = crewInOrder() as [LockWorker, LockWorker, LockWorker, ...LockWorker[]]
+])('a $other acquires the lock before all $stream that request it later', async ({ recipe, otherRecipe }) => {
+  const [pin, other, late, ...workers] = getFifoWorkers() as [LockWorker, LockWorker, LockWorker, ...LockWorker[]]
   const stream = await startStream(recipe, workers)
   const rounds: { queuedUs: number; token: number; before: number }[] = []
   for (let round = 0; round < ROUNDS; round++) {
-    // One of the stream's kind stays inside until all is in place.
+    // A holder of the stream's kind keeps the lock until all claims are queued.
     await pin.acquire({ name: 'n', recipe, handle: 'pin' })
     const pending = other.acquire({ name: 'n', recipe: otherRecipe, handle: 'other' })
     const waiting = await until(
       async () => {
-        const found = (await observer.look('n')).pending
-        return found.some(({ pid }) => pid === other.process.pid) && found
+        const waiters = (await observer.look('n')).pending
+        return waiters.some(({ pid }) => pid === other.process.pid) && waiters
       },
-      { what: 'it waits' },
+      { what: 'the claim of the other kind is queued' },
     )
     const queuedUs = await serverTimeUs()
     const before = waiting.findIndex(({ pid }) => pid === other.process.pid)
@@ -73,9 +73,9 @@ test.each([
     expect((await lateLock).fencingToken).toBeGreaterThan(fencingToken)
     await late.release('late')
     rounds.push({ queuedUs, token: fencingToken, before })
-    // The stream goes on.
+    // The stream continues.
     const seen = stream.count()
-    await until(() => stream.count() > seen + STREAMS * CLAIMS, { what: 'the stream flows again' })
+    await until(() => stream.count() > seen + STREAMS * CLAIMS, { what: 'the stream has resumed' })
   }
   const history = await stream.stop()
   expect(checkIntervals(history, Number.POSITIVE_INFINITY).violations).toEqual([])
@@ -83,11 +83,11 @@ test.each([
   await Promise.all([observer.free('n'), observer.queued('n', 0)])
 })
 
-test('readers share, writers exclude everybody, and all have their turns', async () => {
-  const crew = crewOf(4)
+test('readers share the lock, writers are exclusive, and none starves', async () => {
+  const workers = getWorkers(4)
   const witnessFile = tempFile('witness')
   const job = { names: ['n'], claims: 3, cycles: 60, witnessFile }
-  expectNoTrouble(await cycle(crew, (i) => ({ ...job, recipe: i % 2 ? writer : reader, workMs: i % 2 ? 0 : 1 })))
+  expectNoTrouble(await cycle(workers, (i) => ({ ...job, recipe: i % 2 ? writer : reader, workMs: i % 2 ? 0 : 1 })))
   const { entries, maxInside, violations } = checkIntervals(readHistory(witnessFile), Number.POSITIVE_INFINITY)
   expect(violations).toEqual([])
   expect(entries).toBe(4 * 60)
@@ -95,22 +95,22 @@ test('readers share, writers exclude everybody, and all have their turns', async
   await redis.expectOnlyTokens()
 })
 
-test('readers that queued behind a writer enter together', async () => {
-  const crew = crewOf(4)
-  const [one, two, three, four] = crew as [LockWorker, LockWorker, LockWorker, LockWorker]
-  await one.acquire({ name: 'n', recipe: writer, handle: 'w' })
+test('readers queued behind a writer acquire the lock together', async () => {
+  const workers = getWorkers(4)
+  const [a, b, c, d] = workers as [LockWorker, LockWorker, LockWorker, LockWorker]
+  await a.acquire({ name: 'n', recipe: writer, handle: 'w' })
   const locks = await queueUp(observer, 'n', [
-    { worker: two, recipe: reader },
-    { worker: three, recipe: reader },
-    { worker: four, recipe: writer, handle: 'w' },
-    { worker: one, recipe: reader },
+    { worker: b, recipe: reader },
+    { worker: c, recipe: reader },
+    { worker: d, recipe: writer, handle: 'w' },
+    { worker: a, recipe: reader },
   ])
-  await one.release('w')
-  expect((await observer.holders('n')).sort()).toEqual([two.process.pid, three.process.pid].sort())
-  for (const [i, worker] of [two, three].entries()) await worker.release((await locks[i]!).handle)
-  expect(await observer.holders('n')).toEqual([four.process.pid])
+  await a.release('w')
+  expect((await observer.holders('n')).sort()).toEqual([b.process.pid, c.process.pid].sort())
+  for (const [i, worker] of [b, c].entries()) await worker.release((await locks[i]!).handle)
+  expect(await observer.holders('n')).toEqual([d.process.pid])
   await locks[2]
-  await four.release('w')
-  expect(await observer.holders('n')).toEqual([one.process.pid])
+  await d.release('w')
+  expect(await observer.holders('n')).toEqual([a.process.pid])
   await locks[3]
 })

@@ -6,25 +6,25 @@ import { type Program, usePrograms } from '../../support/processes/programs.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { eventually } from '../../support/util/until.js'
 
-// `halocksmith dashboard`, as people start it.
+// Runs `halocksmith dashboard` as a child process.
 
 const redis = useRedis()
-const make = useLocksmiths(redis)
+const createTestLocksmith = useLocksmiths(redis)
 const start = usePrograms()
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 
-const dashboard = (args: readonly string[], env = {}): Program =>
+const startDashboard = (args: readonly string[], env = {}): Program =>
   start(process.execPath, ['dist/cli/main.js', 'dashboard', '--url', redis.url, ...args], { cwd: root, env })
 
-const addressOf = async ({ lines }: Program): Promise<URL> => {
+const readUrl = async ({ lines }: Program): Promise<URL> => {
   await eventually(async () => expect(lines).toHaveLength(1))
   return new URL(lines[0] as string)
 }
 
-test('prints an address that only this machine can open, and ends with a signal', async () => {
-  await make().acquire('a')
-  const program = dashboard(['--port', '0'])
-  const url = await addressOf(program)
+test('prints a loopback URL, and exits on SIGTERM', async () => {
+  await createTestLocksmith().acquire('a')
+  const program = startDashboard(['--port', '0'])
+  const url = await readUrl(program)
   expect(url.href).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/$/)
   expect((await send(`${url}locks.json`)).body).toMatchObject({ names: 1, allowRelease: false })
   for (const host of ['other.example', '192.0.2.1']) expect((await send(`${url}locks.json`, { host })).status).toBe(421)
@@ -33,11 +33,11 @@ test('prints an address that only this machine can open, and ends with a signal'
 })
 
 test.each([
-  ['a new token', {}, /^#token=[\w-]{32}$/],
-  ['the token of its environment', { HALOCKSMITH_DASHBOARD_TOKEN: 'a-token-for-the-tests' }, /^#token=a-token-for-the-tests$/],
-])('where others reach it, it has %s', async (_, env, expected) => {
-  const { port, hash } = await addressOf(
-    dashboard(['--port', '0', '--host', '0.0.0.0', '--allow-host', 'locks.example', '--allow-release'], env),
+  ['a generated token', {}, /^#token=[\w-]{32}$/],
+  ['the token from the environment', { HALOCKSMITH_DASHBOARD_TOKEN: 'a-token-for-the-tests' }, /^#token=a-token-for-the-tests$/],
+])('on a public interface, requires %s', async (_, env, expected) => {
+  const { port, hash } = await readUrl(
+    startDashboard(['--port', '0', '--host', '0.0.0.0', '--allow-host', 'locks.example', '--allow-release'], env),
   )
   expect(hash).toMatch(expected)
   const url = `http://127.0.0.1:${port}/locks.json`
@@ -51,11 +51,11 @@ test.each([
   [['--port', 'http'], 64, '--port must be a number'],
   [['name'], 64, 'dashboard takes no name'],
   [['--allow-host', 'http://a/'], 64, '--allow-host must have names alone'],
-])('%j is refused', async (args, code, message) => {
-  expect(await dashboard(args).exited).toEqual({ code, stderr: expect.stringContaining(message) })
+])('rejects %j', async (args, code, message) => {
+  expect(await startDashboard(args).exited).toEqual({ code, stderr: expect.stringContaining(message) })
 })
 
-test('a port that is taken is named', async () => {
-  const { port } = await addressOf(dashboard(['--port', '0']))
-  expect(await dashboard(['--port', port]).exited).toEqual({ code: 69, stderr: expect.stringContaining(port) })
+test('names the port if it is in use', async () => {
+  const { port } = await readUrl(startDashboard(['--port', '0']))
+  expect(await startDashboard(['--port', port]).exited).toEqual({ code: 69, stderr: expect.stringContaining(port) })
 })

@@ -14,21 +14,22 @@ import { useRedis } from '../../support/servers/redis.js'
 import { tlsFile } from '../../support/servers/tls.js'
 import { eventually } from '../../support/util/until.js'
 
-// The page in a real browser behind a real proxy. dashboard-hosts.test.ts has by which names it can be reached.
+// The dashboard in a real browser behind a real proxy. dashboard-hosts.test.ts covers the allowed hostnames.
 
-const make = useLocksmiths(useRedis())
+const createTestLocksmith = useLocksmiths(useRedis())
 const serve = useServing()
-const start = useNginx()
-const open = useBrowser()
+const startNginx = useNginx()
+const openPage = useBrowser()
 
 const TOKEN = 'a-token-for-the-tests'
-const ADVICE = 'proxy_set_header Host $http_host'
+const HOST_DIRECTIVE = 'proxy_set_header Host $http_host'
 
-const sees = (page: Page, text: string | RegExp) => page.getByText(text).filter({ visible: true }).first().waitFor({ timeout: 30_000 })
+const waitForText = (page: Page, text: string | RegExp) =>
+  page.getByText(text).filter({ visible: true }).first().waitFor({ timeout: 30_000 })
 
-/** A lock, and the address of a dashboard that can release it. */
+/** Returns a held lock, and the URL of a dashboard that can release it. */
 async function serveHeld(options: DashboardOptions = {}): Promise<{ held: HeldLock; url: string }> {
-  const locksmith = make({ store: new MemoryStore() })
+  const locksmith = createTestLocksmith({ store: new MemoryStore() })
   const held = await locksmith.acquire('job')
   return { held, url: await serve(createDashboard(locksmith, { allowRelease: true, ...options })) }
 }
@@ -39,82 +40,82 @@ async function release(page: Page): Promise<void> {
   await page.getByRole('dialog').getByRole('button', { name: 'Release' }).click()
 }
 
-const isLost = (held: HeldLock) => eventually(() => expect(held.state).toBe('lost'))
+const expectLost = (held: HeldLock) => eventually(() => expect(held.state).toBe('lost'))
 
-describe('nginx as it is installed', () => {
+describe('nginx with its default configuration', () => {
   test.each<[string, string]>([
     ['/locks/', ''],
     ['/locks/', '/'],
     ['/tools/locks/', '/locks/'],
-  ])('shows the page at %s, and says what a release needs (path %j)', async (path, base) => {
+  ])('serves the dashboard at %s, which explains the setting that a release needs (path %j)', async (path, base) => {
     const { held, url } = await serveHeld()
-    const port = await start(`location ${path} { proxy_pass ${url}${base}; }`)
-    const page = await open(`http://tools.test:${port}${path}`)
+    const port = await startNginx(`location ${path} { proxy_pass ${url}${base}; }`)
+    const page = await openPage(`http://tools.test:${port}${path}`)
     await release(page)
-    await sees(page, ADVICE)
+    await waitForText(page, HOST_DIRECTIVE)
     held.assertHeld()
   })
 
-  test('lets the page release a lock after that', async () => {
+  test('allows a release once the Host header is forwarded', async () => {
     const { held, url } = await serveHeld()
-    const port = await start(`location /locks/ { proxy_pass ${url}; ${ADVICE}; }`)
-    await release(await open(`http://tools.test:${port}/locks/`))
-    await isLost(held)
+    const port = await startNginx(`location /locks/ { proxy_pass ${url}; ${HOST_DIRECTIVE}; }`)
+    await release(await openPage(`http://tools.test:${port}/locks/`))
+    await expectLost(held)
   })
 
-  test('needs no change for whoever has the token', async () => {
+  test('allows a release with the token, without further configuration', async () => {
     const { held, url } = await serveHeld({ token: TOKEN })
-    const port = await start(`location /locks/ { proxy_pass ${url}; }`)
-    await release(await open(`http://tools.test:${port}/locks/#token=${TOKEN}`))
-    await isLost(held)
+    const port = await startNginx(`location /locks/ { proxy_pass ${url}; }`)
+    await release(await openPage(`http://tools.test:${port}/locks/#token=${TOKEN}`))
+    await expectLost(held)
   })
 
-  test('needs no change over TLS', async () => {
+  test('allows a release over TLS, without further configuration', async () => {
     const { held, url } = await serveHeld({ hosts: ['tools.test'] })
-    const port = await start(`location /locks/ { proxy_pass ${url}; }`, { tls: true })
-    await release(await open(`https://tools.test:${port}/locks/`, { ignoreHTTPSErrors: true }))
-    await isLost(held)
+    const port = await startNginx(`location /locks/ { proxy_pass ${url}; }`, { tls: true })
+    await release(await openPage(`https://tools.test:${port}/locks/`, { ignoreHTTPSErrors: true }))
+    await expectLost(held)
   })
 
-  test('an address without the slash that the page needs says so', async () => {
+  test('shows a hint if the URL lacks the trailing slash', async () => {
     const { url } = await serveHeld()
-    const port = await start(`location /locks { proxy_pass ${url}/; }`)
-    await sees(await open(`http://tools.test:${port}/locks`), 'a slash at its end')
-    const page = await open(`http://tools.test:${port}/locks/`)
-    await sees(page, '1 name')
+    const port = await startNginx(`location /locks { proxy_pass ${url}/; }`)
+    await waitForText(await openPage(`http://tools.test:${port}/locks`), 'a slash at its end')
+    const page = await openPage(`http://tools.test:${port}/locks/`)
+    await waitForText(page, '1 name')
     expect(await page.getByText('a slash at its end').isVisible()).toBe(false)
   })
 })
 
-describe('a proxy that asks for a password', () => {
+describe('a proxy with basic authentication', () => {
   test.each([
-    ['typed', '', { httpCredentials: { username: USER, password: PASSWORD } }],
-    ['in the address', `${USER}:${PASSWORD}@`, {}],
-  ])('stands before a page that asks for a token: %s', async (_, login, options) => {
+    ['at the prompt', '', { httpCredentials: { username: USER, password: PASSWORD } }],
+    ['in the URL', `${USER}:${PASSWORD}@`, {}],
+  ])('works in front of a dashboard that requires a token, with credentials %s', async (_, login, options) => {
     const { held, url } = await serveHeld({ token: TOKEN })
-    const port = await start(`location /locks/ { proxy_pass ${url}; }`, { password: true })
-    const page = await open(`http://${login}tools.test:${port}/locks/`, options)
+    const port = await startNginx(`location /locks/ { proxy_pass ${url}; }`, { password: true })
+    const page = await openPage(`http://${login}tools.test:${port}/locks/`, options)
     const field = page.getByLabel('This page needs a token.')
     await field.fill('a-wrong-one')
     await page.keyboard.press('Enter')
-    await sees(page, 'The token is not the right one.')
+    await waitForText(page, 'The token is not the right one.')
     await field.fill(TOKEN)
     await page.keyboard.press('Enter')
     await release(page)
-    await isLost(held)
+    await expectLost(held)
   })
 
-  test('can log everybody in with the token', async () => {
+  test('can supply the token for all users', async () => {
     const { url } = await serveHeld({ token: TOKEN })
-    const port = await start(`location /locks/ { proxy_pass ${url}; proxy_set_header Authorization "Bearer ${TOKEN}"; }`, {
+    const port = await startNginx(`location /locks/ { proxy_pass ${url}; proxy_set_header Authorization "Bearer ${TOKEN}"; }`, {
       password: true,
     })
-    await sees(await open(`http://${USER}:${PASSWORD}@tools.test:${port}/locks/`), '1 name')
+    await waitForText(await openPage(`http://${USER}:${PASSWORD}@tools.test:${port}/locks/`), '1 name')
   })
 })
 
-test('over HTTP/2 it is reached by its name alone, and can release a lock', async () => {
-  const locksmith = make({ store: new MemoryStore() })
+test('over HTTP/2, accepts only its configured hostname and can release a lock', async () => {
+  const locksmith = createTestLocksmith({ store: new MemoryStore() })
   const held = await locksmith.acquire('job')
   const dashboard = createDashboard(locksmith, { allowRelease: true, hosts: ['locks.test'] })
   const [key, cert] = ['server.key', 'server.pem'].map((name) => readFileSync(tlsFile(name)))
@@ -126,26 +127,26 @@ test('over HTTP/2 it is reached by its name alone, and can release a lock', asyn
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   const { port } = server.address() as AddressInfo
   try {
-    await sees(await open(`https://other.test:${port}/`, { ignoreHTTPSErrors: true }), 'not known by the name other.test')
-    await release(await open(`https://locks.test:${port}/`, { ignoreHTTPSErrors: true }))
-    await isLost(held)
+    await waitForText(await openPage(`https://other.test:${port}/`, { ignoreHTTPSErrors: true }), 'not known by the name other.test')
+    await release(await openPage(`https://locks.test:${port}/`, { ignoreHTTPSErrors: true }))
+    await expectLost(held)
     expect([...versions]).toEqual(['2.0'])
   } finally {
     server.close()
   }
 })
 
-test('a page of another site can neither read the locks nor release one', async () => {
+test('a cross-origin page can neither read nor release locks', async () => {
   const { held, url } = await serveHeld()
   const foreign = await serve((_, response) => response.setHeader('content-type', 'text/html').end('<p>elsewhere'))
-  const page = await open(foreign.replace('127.0.0.1', 'other.test'))
-  const code = (path: string, options: object) =>
+  const page = await openPage(foreign.replace('127.0.0.1', 'other.test'))
+  const fetchFromPage = (path: string, options: object) =>
     page.evaluate(`fetch(${JSON.stringify(url + path)}, ${JSON.stringify(options)}).then((reply) => reply.text(), () => 'refused')`)
   const query = `name=job&newestToken=${held.fencingToken}`
-  expect(await code('/locks.json', {})).toBe('refused')
+  expect(await fetchFromPage('/locks.json', {})).toBe('refused')
   for (const headers of [{}, { 'x-halocksmith': 'release' }, { 'x-halocksmith': 'release', 'x-halocksmith-token': '' }]) {
-    expect(await code(`/release.json?${query}`, { method: 'POST', headers })).toBe('refused')
-    await code(`/release.json?${query}`, { method: 'POST', headers, mode: 'no-cors' })
+    expect(await fetchFromPage(`/release.json?${query}`, { method: 'POST', headers })).toBe('refused')
+    await fetchFromPage(`/release.json?${query}`, { method: 'POST', headers, mode: 'no-cors' })
   }
   held.assertHeld()
 })

@@ -5,18 +5,18 @@ import { refusal, startChangedServer } from '../../support/servers/changed-serve
 import { startIndependents } from '../../support/servers/independents.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** Hosted servers have some commands switched off: they answer that there is no such command, and not that a right is wanting. */
+/** Hosted servers disable some commands. They reply that the command is unknown, not that a permission is missing. */
 
-/** Locks do without them; who waits without being told looks every two seconds. */
-const DISPENSABLE = ['CLIENT', 'CLUSTER', 'CONFIG', 'EVALSHA', 'GETRANGE', 'HELLO', 'PUBLISH', 'PUBSUB', 'SUBSCRIBE', 'TYPE']
+/** Locking works without these commands. A waiter without notifications polls every two seconds. */
+const OPTIONAL_COMMANDS = ['CLIENT', 'CLUSTER', 'CONFIG', 'EVALSHA', 'GETRANGE', 'HELLO', 'PUBLISH', 'PUBSUB', 'SUBSCRIBE', 'TYPE']
 
-describe.each(DISPENSABLE)('a server without %s', (command) => {
+describe.each(OPTIONAL_COMMANDS)('a server without %s', (command) => {
   const redis = useRedis({ args: ['--rename-command', command, ''] })
-  const makeLocksmith = useLocksmiths(redis)
+  const createTestLocksmith = useLocksmiths(redis)
 
-  test.each(['url', 'nodes'])('has locks, by `%s`', async (by) => {
-    const options: LocksmithOptions = by === 'url' ? {} : { nodes: [redis.port] }
-    const [a, b] = [makeLocksmith(options), makeLocksmith(options)]
+  test.each(['url', 'nodes'])('supports locks through `%s`', async (option) => {
+    const options: LocksmithOptions = option === 'url' ? {} : { nodes: [redis.port] }
+    const [a, b] = [createTestLocksmith(options), createTestLocksmith(options)]
     const lock = await a.acquire('k')
     const next = b.acquire('k', { waitMs: 20_000 })
     await waitersOf(a, 'k')
@@ -26,7 +26,7 @@ describe.each(DISPENSABLE)('a server without %s', (command) => {
 })
 
 const redis = useRedis()
-const makeLocksmith = useLocksmiths(redis)
+const createTestLocksmith = useLocksmiths(redis)
 
 test.each([
   "ERR unknown command 'INFO'",
@@ -34,13 +34,13 @@ test.each([
   'ERR Command is not available: INFO',
   "ERR command 'INFO' not support for normal user",
   'ERR unsupported command INFO',
-])('one node that does not let itself be asked is taken as it is: %s', async (text) => {
-  const port = await startChangedServer(redis, (args) => (args[0] === 'INFO' ? refusal(text) : args))
+])('a single node without INFO is used as a standalone server: %s', async (message) => {
+  const port = await startChangedServer(redis, (args) => (args[0] === 'INFO' ? refusal(message) : args))
   for (const options of [{ nodes: [port] }, { url: `redis://127.0.0.1:${port}` }])
-    await (await makeLocksmith(options).acquire('k')).release()
+    await (await createTestLocksmith(options).acquire('k')).release()
 })
 
-test('several nodes that do not let themselves be asked are refused at once, and why is told', async ({ skip }) => {
+test('several nodes without INFO are rejected immediately, with the reason', async ({ skip }) => {
   const { servers } = await startIndependents(3, skip)
   const withoutInfo = (args: readonly string[]) => (args[0] === 'INFO' ? refusal("ERR unknown command 'INFO'") : args)
   const nodes = await Promise.all(servers.map((server) => startChangedServer(server, withoutInfo)))
@@ -52,8 +52,8 @@ test('several nodes that do not let themselves be asked are refused at once, and
   await locksmith.close()
 })
 
-describe('what can’t be had without a command names it, and what needs it', () => {
-  const without = async (...commands: string[]): Promise<LocksmithOptions> => ({
+describe('the error names the missing command and the feature that needs it', () => {
+  const disableCommands = async (...commands: string[]): Promise<LocksmithOptions> => ({
     nodes: [
       await startChangedServer(redis, (args) =>
         commands.includes(args[0] as string) ? refusal(`ERR unknown command '${args[0]}'`) : args,
@@ -62,29 +62,29 @@ describe('what can’t be had without a command names it, and what needs it', ()
   })
 
   test('minReplicas', async () => {
-    const locksmith = makeLocksmith({ ...(await without('WAIT')), minReplicas: 1 })
+    const locksmith = createTestLocksmith({ ...(await disableCommands('WAIT')), minReplicas: 1 })
     expect((await errorOf(locksmith.acquire('k'))).message).toContain("unknown command 'WAIT'; minReplicas needs it")
   })
 
   test('query() without a name', async () => {
-    const locksmith = makeLocksmith(await without('SCAN'))
+    const locksmith = createTestLocksmith(await disableCommands('SCAN'))
     expect((await errorOf(locksmith.query())).message).toContain("unknown command 'SCAN'; query() without a name needs it")
     expect(await locksmith.query({ name: 'k' })).toEqual({ held: [], pending: [] })
   })
 
   test('every lock', async () => {
-    const locksmith = makeLocksmith(await without('EVALSHA', 'EVAL'))
+    const locksmith = createTestLocksmith(await disableCommands('EVALSHA', 'EVAL'))
     expect((await errorOf(locksmith.acquire('k'))).message).toContain("unknown command 'EVAL'; every lock needs it")
   })
 })
 
 describe('a server without a command that the scripts need', () => {
-  const poor = useRedis({ args: ['--rename-command', 'ZADD', ''] })
-  const make = useLocksmiths(poor)
+  const redisWithoutZadd = useRedis({ args: ['--rename-command', 'ZADD', ''] })
+  const createWithoutZadd = useLocksmiths(redisWithoutZadd)
 
-  test('tells what locks need', async () => {
-    await make().acquire('k')
-    const { message } = await errorOf(make().acquire('k'))
+  test('the error lists the commands that locks need', async () => {
+    await createWithoutZadd().acquire('k')
+    const { message } = await errorOf(createWithoutZadd().acquire('k'))
     expect(message).toMatch(/; locks need .*ZADD/)
   })
 })

@@ -1,4 +1,4 @@
-// The programs in examples/, each started in a copy of its folder with `npm start`, as its reader does it.
+// Runs each program in examples/ with `npm start` in a copy of its directory, as a user would.
 
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -14,8 +14,10 @@ const root = fileURLToPath(new URL('../../..', import.meta.url))
 const redis = useRedis()
 const startProgram = usePrograms()
 
-/** `npm start` in a folder that has the package. With an empty `redisUrl`, the example locks in a file. */
-function makeProject(example: string, redisUrl: string): () => Program {
+/**
+ * Copies an example, links the package, and returns a function that runs `npm start`. With an empty `redisUrl`, the example uses SQLite.
+ */
+function createProject(example: string, redisUrl: string): () => Program {
   const cwd = mkdtempSync(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'example-'))
   onTestFinished(() => rmSync(cwd, { recursive: true }))
   cpSync(join(root, 'examples', example), cwd, { recursive: true, filter: (path) => !/node_modules|database\.json|\/locks$/.test(path) })
@@ -24,33 +26,33 @@ function makeProject(example: string, redisUrl: string): () => Program {
   return () => startProgram('npm', ['start', '--silent'], { cwd, env: { REDIS_URL: redisUrl }, isGroup: true })
 }
 
-/** As Ctrl-C does it. */
+/** Sends SIGINT, as Ctrl-C does. */
 async function interrupt(program: Program): Promise<void> {
   program.signal('SIGINT')
   expect((await program.exited).stderr).toBe('')
   await redis.expectOnlyTokens()
 }
 
-const linesUntil = (program: Program, text: string, count = 1): Promise<unknown> =>
+const waitForLines = (program: Program, text: string, count = 1): Promise<unknown> =>
   until(() => program.lines.filter((line) => line.includes(text)).length >= count, { what: `${count} × ${text}`, timeoutMs: 30_000 })
 
-test('cron, without a server: of three instances one writes the report, and the others skip it', async () => {
-  const program = makeProject('cron', '')()
-  await linesUntil(program, 'writes the report')
+test('cron, without a server: one of three instances writes the report, and the others skip it', async () => {
+  const program = createProject('cron', '')()
+  await waitForLines(program, 'writes the report')
   const writtenAtMs = performance.now()
-  await linesUntil(program, 'writes the report', 2)
-  // Three instances want to write it within a moment. It is written once in three seconds; what is printed may be late.
+  await waitForLines(program, 'writes the report', 2)
+  // All three instances try at almost the same time. The report is written once every three seconds, but the output may be delayed.
   expect(performance.now() - writtenAtMs).toBeGreaterThan(1_000)
-  await linesUntil(program, 'skips it', 4)
+  await waitForLines(program, 'skips it', 4)
   expect(new Set(program.lines.map((line) => line.split(':')[0]))).toEqual(new Set(['one', 'two', 'three']))
   program.signal('SIGINT')
   expect((await program.exited).stderr).toBe('')
 })
 
 test('migration: one instance migrates, then all servers start; a restart has nothing to do', async () => {
-  const start = makeProject('migration', redis.url)
+  const start = createProject('migration', redis.url)
   const program = start()
-  await linesUntil(program, 'listens at', 3)
+  await waitForLines(program, 'listens at', 3)
   const [first] = (program.lines[0] as string).split(':')
   expect(program.lines.slice(0, 2)).toEqual([`${first}: create the table of users`, `${first}: add their addresses`])
   expect(program.lines.filter((line) => line.endsWith('nothing to migrate'))).toHaveLength(2)
@@ -59,22 +61,22 @@ test('migration: one instance migrates, then all servers start; a restart has no
   await interrupt(program)
 
   const next = start()
-  await linesUntil(next, 'listens at', 3)
+  await waitForLines(next, 'listens at', 3)
   expect(next.lines.filter((line) => line.endsWith('nothing to migrate'))).toHaveLength(3)
   await interrupt(next)
 })
 
-test('leader: when the leader gets a SIGTERM, it stops, and the other one leads', async () => {
-  const program = makeProject('leader', redis.url)()
-  await linesUntil(program, 'stops')
-  // Long before a lease would end.
-  await until(() => program.lines.filter((line) => line.endsWith('leads')).length === 2, { what: 'the other one leads' })
+test('leader: on SIGTERM the leader stops, and the other instance takes over', async () => {
+  const program = createProject('leader', redis.url)()
+  await waitForLines(program, 'stops')
+  // The timeout is much shorter than a lease.
+  await until(() => program.lines.filter((line) => line.endsWith('leads')).length === 2, { what: 'the other instance leads' })
   const [first, second] = program.lines.filter((line) => line.endsWith('leads')).map((line) => line.split(':')[0])
   expect(new Set([first, second])).toEqual(new Set(['one', 'two']))
-  const handOff = program.lines.indexOf(`${first}: stops`)
-  expect(program.lines.slice(0, handOff).every((line) => line.startsWith(`${first}: `))).toBe(true)
-  await linesUntil(program, `${second}: works`)
-  expect(program.lines.slice(handOff + 1).every((line) => line.startsWith(`${second}: `))).toBe(true)
+  const handoffIndex = program.lines.indexOf(`${first}: stops`)
+  expect(program.lines.slice(0, handoffIndex).every((line) => line.startsWith(`${first}: `))).toBe(true)
+  await waitForLines(program, `${second}: works`)
+  expect(program.lines.slice(handoffIndex + 1).every((line) => line.startsWith(`${second}: `))).toBe(true)
   await interrupt(program)
 })
 

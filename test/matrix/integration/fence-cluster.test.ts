@@ -6,32 +6,32 @@ import { fenceKey } from '../../../src/fence/keys.js'
 import { CLUSTER_LIBRARIES, type Raw } from '../../support/clients/libraries.js'
 import { useCluster } from '../../support/servers/cluster.js'
 
-/** On a Cluster a fence is on the node of its key, through every client library. */
+/** On a Cluster, a fence is stored on the node of its key, with every client library. */
 
 const cluster = useCluster({ nodeTimeoutMs: 60_000 })
-const ending: (() => unknown)[] = []
+const cleanups: (() => unknown)[] = []
 const require = createRequire(import.meta.url)
 
 afterEach(async () => {
-  for (const end of ending.splice(0).reverse()) await end()
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup()
 })
 
 const nodeRedis = async (options: object): Promise<Raw> => {
   const raw = require('redis-6').createCluster({ rootNodes: cluster.seeds.map((socket) => ({ socket })), ...options })
-  ending.push(() => raw.destroy())
+  cleanups.push(() => raw.destroy())
   return raw.connect()
 }
 
-const ODD = ['', '{}', '}a{', 'a{b', '{}{a}', '\0\n', 'ä}', '{{a}}b']
+const SPECIAL_KEYS = ['', '{}', '}a{', 'a{b', '{}{a}', '\0\n', 'ä}', '{{a}}b']
 
 describe.each(CLUSTER_LIBRARIES)('$name', ({ connect, skip }) => {
-  test('keeps earlier holders out on every node', async (context) => {
+  test('rejects writes of earlier holders on every node', async (context) => {
     if (skip !== undefined) context.skip(`not applicable: ${skip}`)
-    const { raw, client: port, countListeners, dispose } = await connect(cluster.seeds)
-    ending.push(dispose, () => port.close())
+    const { raw, client: adapter, countListeners, dispose } = await connect(cluster.seeds)
+    cleanups.push(dispose, () => adapter.close())
     const before = countListeners?.()
     const [early, later] = [fence(1, raw), fence(2, raw)]
-    for (const key of [...(await cluster.namesApart()), ...ODD]) {
+    for (const key of [...(await cluster.namesApart()), ...SPECIAL_KEYS]) {
       expect(await early.set(key, '1')).toBe(true)
       expect(await later.raise(key)).toBe(true)
       expect(await early.set(key, '2')).toBe(false)
@@ -44,11 +44,11 @@ describe.each(CLUSTER_LIBRARIES)('$name', ({ connect, skip }) => {
   })
 })
 
-test('while a slot moves, a write waits until key and fence are in one place', async () => {
+test('during a slot migration, a write waits until the key and its fence are on the same node', async () => {
   const raw = await nodeRedis({})
   await fence(2, raw).raise('moving')
-  const [from, all] = [await cluster.servers.ownerOf('moving'), await cluster.servers.primaries()]
-  const to = all.find((node) => node !== from)!
+  const [from, primaries] = [await cluster.servers.ownerOf('moving'), await cluster.servers.primaries()]
+  const to = primaries.find((node) => node !== from)!
   let writes: Promise<boolean[]> | undefined
   let isDone = false
   const beforeKeys = async () => {
@@ -66,7 +66,7 @@ test('while a slot moves, a write waits until key and fence are in one place', a
 describe('a key prefix', () => {
   const ioredis = (module: string) => async (options: object) => {
     const raw = new (require(module).Cluster)(cluster.seeds, options)
-    ending.push(() => raw.disconnect())
+    cleanups.push(() => raw.disconnect())
     await new Promise((resolve) => raw.once('ready', resolve))
     return raw
   }
@@ -74,12 +74,12 @@ describe('a key prefix', () => {
   test.each<[string, (options: object) => Promise<Raw>, object]>([
     ['redis 6', nodeRedis, { keyPrefix: 'p:' }],
     ['ioredis 6', ioredis('ioredis-6'), { keyPrefix: 'p:' }],
-    ['ioredis 6, for its nodes', ioredis('ioredis-6'), { redisOptions: { keyPrefix: 'p:' } }],
+    ['ioredis 6 (in redisOptions)', ioredis('ioredis-6'), { redisOptions: { keyPrefix: 'p:' } }],
     ['ioredis 5', ioredis('ioredis-5'), { keyPrefix: 'p:' }],
-    ['ioredis 5, for its nodes', ioredis('ioredis-5'), { redisOptions: { keyPrefix: 'p:' } }],
+    ['ioredis 5 (in redisOptions)', ioredis('ioredis-5'), { redisOptions: { keyPrefix: 'p:' } }],
     ['iovalkey', ioredis('iovalkey'), { keyPrefix: 'p:' }],
-  ])('of %s stands before keys as in its own commands', async (_, make, options) => {
-    const raw = await make(options)
+  ])('of %s is applied to keys as in the library’s own commands', async (_, connect, options) => {
+    const raw = await connect(options)
     for (const key of ['a', 'b', 'c', '{d}']) {
       expect(await fence(2, raw).set(key, '1')).toBe(true)
       expect(await fence(1, raw).set(key, '2')).toBe(false)

@@ -6,18 +6,18 @@ import { useReplicaSet } from '../../support/servers/replicas.js'
 import { activeResources, expectNoMoreResources, trackResources } from '../../support/util/leaks.js'
 import { until } from '../../support/util/until.js'
 
-/** What a locksmith that follows a primary leaves behind: nothing. */
+/** A locksmith that follows a primary leaks no resources. */
 
 const servers = useReplicaSet({ replicas: 2, sentinels: 3 })
 const spawnWorker = useWorkers()
 
-const WAYS: [string, () => LocksmithOptions][] = [
-  ['by sentinels', () => ({ sentinels: servers.set.sentinelAddresses })],
-  ['among nodes', () => ({ nodes: servers.set.addresses })],
-  ['and is to promote', () => ({ nodes: servers.set.addresses, failover: 'promote' })],
+const CONFIGURATIONS: [string, () => LocksmithOptions][] = [
+  ['through sentinels', () => ({ sentinels: servers.set.sentinelAddresses })],
+  ['through a node list', () => ({ nodes: servers.set.addresses })],
+  ['with failover by promotion', () => ({ nodes: servers.set.addresses, failover: 'promote' })],
 ]
 
-test.each(WAYS)('a process that holds and waits and follows %s ends by itself', async (_, options) => {
+test.each(CONFIGURATIONS)('a process that holds, waits and follows the primary %s exits on its own', async (_, options) => {
   const env = { LOCKSMITH: JSON.stringify(options()), SCENARIO: 'holds on nodes that it follows' }
   const worker = spawnWorker('leaving.cjs', {}, { env })
   await worker.next('ready')
@@ -26,7 +26,7 @@ test.each(WAYS)('a process that holds and waits and follows %s ends by itself', 
   expect(worker.output).toBe('')
 })
 
-test.each(WAYS)('close() of one that follows %s leaves no connection, timer or handle behind', async (_, options) => {
+test.each(CONFIGURATIONS)('close() leaves no connection, timer or handle when following the primary %s', async (_, options) => {
   const before = activeResources()
   const tracker = trackResources()
   try {
@@ -36,7 +36,7 @@ test.each(WAYS)('close() of one that follows %s leaves no connection, timer or h
     await locksmith.close()
     await expectNoMoreResources(before)
     await until(() => Object.values(tracker.alive()).reduce((sum, count) => sum + count, 0) <= 1, {
-      what: `nothing left but this timer: ${JSON.stringify(tracker.alive())}`,
+      what: `only this timer remains: ${JSON.stringify(tracker.alive())}`,
     })
   } finally {
     tracker.stop()

@@ -5,37 +5,37 @@ import { followed, stateOf, useFollowers } from '../../support/servers/followers
 import { useReplicaSet } from '../../support/servers/replicas.js'
 import { eventually, until } from '../../support/util/until.js'
 
-/** A primary with replicas and nobody who watches over them: the locksmith follows whoever is primary among its nodes. */
+/** A primary with replicas and no sentinels: the locksmith follows whichever of its nodes is the primary. */
 
 const servers = useReplicaSet({ replicas: 2 })
-const follower = useFollowers(() => ({ nodes: servers.set.addresses }))
+const createFollower = useFollowers(() => ({ nodes: servers.set.addresses }))
 
-async function aReplica(): Promise<RedisServer> {
+async function getReplica(): Promise<RedisServer> {
   const [replica] = await servers.set.replicas()
   return replica as RedisServer
 }
 
 describe.each([
-  ['an operator promotes a replica, and makes a replica of the old primary', false],
-  ['an operator promotes a replica while the old primary stays one', true],
-])('%s', (_, stays) => {
+  ['an operator promotes a replica and demotes the former primary', false],
+  ['an operator promotes a replica without demoting the former primary', true],
+])('%s', (_, keepsFormerPrimary) => {
   const promote = async (next: RedisServer) => {
     await servers.set.whenLinked()
-    const leaveAlone = stays ? [await servers.set.primary()] : []
+    const leaveAlone = keepsFormerPrimary ? [await servers.set.primary()] : []
     await servers.set.promote(next, { leaveAlone })
   }
 
-  test('the locksmith moves; what is held becomes unknown, then held; tokens grow', async () => {
-    const locksmith = follower()
+  test('the locksmith switches, a held lock becomes unknown and then held, and tokens increase', async () => {
+    const locksmith = createFollower()
     // No renewal is due during the test, so the locksmith has to notice the promotion by itself.
     const lock = await locksmith.acquire('k', { ttlMs: 600_000 })
-    const next = await aReplica()
-    const doubted = await eventsOf('halocksmith:unknown', async () => {
+    const next = await getReplica()
+    const unknownEvents = await eventsOf('halocksmith:unknown', async () => {
       await promote(next)
       await followed(next)
       await until(() => lock.state === 'held')
     })
-    expect(doubted[0]).toMatchObject({ name: 'k' })
+    expect(unknownEvents[0]).toMatchObject({ name: 'k' })
     expect(await lock.release()).toEqual({ released: true })
     const again = await locksmith.acquire('k')
     expect(again.fencingToken).toBeGreaterThan(lock.fencingToken)
@@ -43,12 +43,12 @@ describe.each([
     await again.release()
   })
 
-  test('waiters find their place', async () => {
-    const [holder, waiter] = [follower(), follower()]
+  test('waiters stay queued, and are granted', async () => {
+    const [holder, waiter] = [createFollower(), createFollower()]
     const lock = await holder.acquire('k')
     const waiting = waiter.acquire('k')
     await waitersOf(holder, 'k', 1)
-    const next = await aReplica()
+    const next = await getReplica()
     await promote(next)
     await followed(next, 2)
     await waitersOf(holder, 'k', 1)
@@ -59,63 +59,63 @@ describe.each([
   })
 })
 
-describe('the primary is killed', () => {
-  test('by default nobody promotes another: claims wait until somebody has, and are granted', async () => {
-    const locksmith = follower()
+describe('when the primary is killed', () => {
+  test('by default, claims wait until an operator promotes a replica', async () => {
+    const locksmith = createFollower()
     await (await locksmith.acquire('k')).release()
     await servers.set.whenLinked()
-    const before = await servers.set.primary()
-    await before.kill()
+    const formerPrimary = await servers.set.primary()
+    await formerPrimary.kill()
     const acquiring = locksmith.acquire('k')
-    // That the connection is lost may be all that is known at first.
+    // At first, the error may only report the lost connection.
     await eventually(async () => {
-      const impatient = await errorOf(locksmith.acquire('other', { waitMs: 500 }))
-      expect(impatient).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-      expect(impatient.message).toContain(`is a replica of 127.0.0.1:${before.port}`)
+      const error = await errorOf(locksmith.acquire('other', { waitMs: 500 }))
+      expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+      expect(error.message).toContain(`is a replica of 127.0.0.1:${formerPrimary.port}`)
     })
     expect(await servers.set.replicas()).toHaveLength(2)
-    const next = await aReplica()
+    const next = await getReplica()
     await servers.set.promote(next)
     const lock = await acquiring
     expect(await stateOf(next, 'k')).toContain('used')
     await lock.release()
   })
 
-  test('and comes back: claims go on', async () => {
-    const locksmith = follower()
+  test('held locks keep working after it restarts with its data', async () => {
+    const locksmith = createFollower()
     const lock = await locksmith.acquire('k')
     await servers.set.whenLinked()
-    const before = await servers.set.primary()
-    await before.restart({ keepData: true })
+    const formerPrimary = await servers.set.primary()
+    await formerPrimary.restart({ keepData: true })
     await until(() => lock.state === 'held', { timeoutMs: 10_000 })
     await lock.extend()
     expect(await lock.release()).toEqual({ released: true })
   })
 
-  test('and comes back as if nothing had happened, after another was promoted: it is not used', async () => {
-    const locksmith = follower()
+  test('it is not used again if it restarts as a primary after a promotion', async () => {
+    const locksmith = createFollower()
     await (await locksmith.acquire('k')).release()
     await servers.set.whenLinked()
-    const before = await servers.set.primary()
-    await before.kill()
-    const next = await aReplica()
+    const formerPrimary = await servers.set.primary()
+    await formerPrimary.kill()
+    const next = await getReplica()
     await servers.set.promote(next)
-    await before.restart()
-    expect(await before.command('ROLE')).toContain('master')
-    for (const one of [locksmith, follower()]) {
-      const lock = await one.acquire('k')
+    await formerPrimary.restart()
+    expect(await formerPrimary.command('ROLE')).toContain('master')
+    for (const instance of [locksmith, createFollower()]) {
+      const lock = await instance.acquire('k')
       expect(await stateOf(next, 'k')).toContain('used')
-      expect(await stateOf(before, 'k')).toEqual([])
+      expect(await stateOf(formerPrimary, 'k')).toEqual([])
       await lock.release()
     }
   })
 
-  test('while a claim starts on the others: it waits for a primary', async () => {
+  test('a new locksmith waits for a new primary', async () => {
     await servers.set.whenLinked()
-    const before = await servers.set.primary()
-    await before.kill()
-    const acquiring = follower().acquire('k', { waitMs: 15_000 })
-    const next = await aReplica()
+    const formerPrimary = await servers.set.primary()
+    await formerPrimary.kill()
+    const acquiring = createFollower().acquire('k', { waitMs: 15_000 })
+    const next = await getReplica()
     await servers.set.promote(next)
     const lock = await acquiring
     expect(await stateOf(next, 'k')).toContain('used')
@@ -123,27 +123,27 @@ describe('the primary is killed', () => {
   })
 })
 
-test('a primary that is made a replica: writes that it refuses go to the new one', async () => {
-  const locksmith = follower()
-  const before = await servers.set.primary()
+test('writes that a demoted primary rejects go to the new primary', async () => {
+  const locksmith = createFollower()
+  const formerPrimary = await servers.set.primary()
   const lock = await locksmith.acquire('k')
   await servers.set.whenLinked()
-  const next = await aReplica()
+  const next = await getReplica()
   await servers.set.promote(next)
-  expect(await before.command('ROLE')).toContain('slave')
-  // On the old connection, or the new one.
+  expect(await formerPrimary.command('ROLE')).toContain('slave')
+  // The request may be sent on the old connection or the new one.
   const other = await locksmith.acquire('other', { waitMs: 10_000 })
   expect(await stateOf(next, 'other')).toContain('used')
   await Promise.all([other.release(), lock.release()])
 })
 
-test('no connection is left after close()', async () => {
-  const locksmith = follower()
+test('close() leaves no connection open', async () => {
+  const locksmith = createFollower()
   await (await locksmith.acquire('k')).release()
   await locksmith.close()
   await until(async () => {
     const lists: string[] = await Promise.all(servers.set.nodes.map((node) => node.command('CLIENT', 'LIST', 'TYPE', 'normal')))
-    // The harness' own, which asks.
+    // The only remaining connection is the harness's.
     return lists.every((list) => list.trim().split('\n').length === 1)
   })
 })

@@ -6,29 +6,32 @@ import { addUser, LIBRARIES, useLibrary } from '../../support/databases/librarie
 import { installPrisma, openPrisma } from '../../support/databases/prisma.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 
-/** The check in a transaction of each library. The table is written by hand: what stands in it is the business of the store. */
+/**
+ * `guard()` in a transaction of each database library. The tests write the lock table directly, because its contents are the store's
+ * concern.
+ */
 
 const ISOLATION = ['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE']
-/** Whatever a library does with a text of its own, these come to the server as they are. */
-const ODD = `a'b"c\\d ? ?? \\? $1 :name é🔒`
+/** Characters that libraries treat specially in SQL strings. They must reach the server unchanged. */
+const SPECIAL_NAME = `a'b"c\\d ? ?? \\? $1 :name é🔒`
 const TABLE = '"public"."halocksmith"'
 
 const postgres = usePostgres()
-const keyOf = (name: string): string => JSON.stringify(name).slice(1, -1)
-const store = Object.assign(new MemoryStore(), { guardRow: (name: string) => ({ table: TABLE, key: keyOf(name) }) })
+const toKey = (name: string): string => JSON.stringify(name).slice(1, -1)
+const store = Object.assign(new MemoryStore(), { guardRow: (name: string) => ({ table: TABLE, key: toKey(name) }) })
 const locksmith = createLocksmith({ store })
 
-/** What a grant of each name writes, as it changes hands: to the holder, or to one who comes `later`. */
+/** Writes the token row that a grant of each name would write. A positive `later` simulates a grant to a later holder. */
 async function grant({ names }: HeldLock, later = 0): Promise<void> {
   for (const name of names) {
     const token = (await store.query({ name })).held[0]!.fencingToken + later
-    const row = `INSERT INTO halocksmith VALUES ($_$${keyOf(name)}$_$, 1, ${token})`
+    const row = `INSERT INTO halocksmith VALUES ($_$${toKey(name)}$_$, 1, ${token})`
     await postgres.run(`${row} ON CONFLICT (name, part) DO UPDATE SET number = excluded.number`)
   }
 }
 
 const WRITE = 'UPDATE stock SET amount = amount + 1'
-const amount = async (): Promise<number> => Number((await postgres.run('SELECT amount FROM stock'))[0])
+const readAmount = async (): Promise<number> => Number((await postgres.run('SELECT amount FROM stock'))[0])
 
 beforeAll(async () => {
   if (postgres.port === 0) return
@@ -36,7 +39,7 @@ beforeAll(async () => {
     `CREATE TABLE halocksmith (name text COLLATE "C", part smallint, number bigint NOT NULL, state text, ends_ms float8, PRIMARY KEY (name, part))`,
     'CREATE TABLE stock (amount integer)',
   )
-  // What the documentation asks for.
+  // The privileges that the documentation requires.
   await addUser(postgres, 'SELECT, UPDATE ON halocksmith', 'ALL ON stock')
 })
 beforeEach(() => postgres.port && postgres.run('TRUNCATE stock, halocksmith', 'INSERT INTO stock VALUES (0)'))
@@ -46,25 +49,25 @@ describe.each([...Object.entries(LIBRARIES), ['Prisma', openPrisma, installPrism
   (_, open, install?: () => Promise<string>) => {
     const library = useLibrary(postgres, open, install)
 
-    test('a holder writes, and a late one does not', async () => {
-      await using lock = await locksmith.acquire([ODD, 'b', 'a'])
+    test('commits for the current holder, and rejects for a stale one', async () => {
+      await using lock = await locksmith.acquire([SPECIAL_NAME, 'b', 'a'])
       const write = () =>
         library.transact(async (transaction, run) => {
           await run(WRITE)
           await guard(lock, transaction)
-          // Whoever wants to grant the name finds the row locked.
+          // The rows are locked, which blocks any other grant of these names.
           expect(await postgres.run('SELECT FROM halocksmith FOR UPDATE SKIP LOCKED')).toEqual([])
         })
       await grant(lock)
       await write()
-      expect(await amount()).toBe(1)
+      expect(await readAmount()).toBe(1)
       await grant(lock, 1)
       await expect(write()).rejects.toMatchObject({ code: 'LOCK_LOST', key: lock.name })
-      expect(await amount()).toBe(1)
+      expect(await readAmount()).toBe(1)
     })
 
-    test.each(ISOLATION)('in %s, a grant in the midst of the transaction is noticed', async (isolation) => {
-      await using lock = await locksmith.acquire(ODD)
+    test.each(ISOLATION)('in %s, detects a grant during the transaction', async (isolation) => {
+      await using lock = await locksmith.acquire(SPECIAL_NAME)
       await grant(lock)
       const written = library.transact(async (transaction, run) => {
         await run(`SET TRANSACTION ISOLATION LEVEL ${isolation}`)
@@ -73,45 +76,45 @@ describe.each([...Object.entries(LIBRARIES), ['Prisma', openPrisma, installPrism
         await guard(lock, transaction)
       })
       await expect(written).rejects.toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('must begin afterwards') })
-      expect(await amount()).toBe(0)
+      expect(await readAmount()).toBe(0)
     })
 
-    test('a transaction that has written nothing is one too', async () => {
+    test('accepts a transaction that has not written anything', async () => {
       await using lock = await locksmith.acquire('a')
       await grant(lock)
       await library.transact((transaction) => guard(lock, transaction))
     })
 
-    test('what is no transaction is refused', async () => {
+    test('rejects an object that is not a transaction', async () => {
       await using lock = await locksmith.acquire('a')
       await grant(lock)
       for (const pool of library.pools)
         await expect(guard(lock, pool)).rejects.toMatchObject({ code: 'LOCK_OPTION', option: 'transaction' })
     })
 
-    test('a transaction that is over is refused', async () => {
+    test('rejects a transaction that has ended', async () => {
       await using lock = await locksmith.acquire('a')
       await grant(lock)
-      let over: object = {}
+      let finished: object = {}
       await library.transact(async (transaction, run) => {
-        over = transaction
+        finished = transaction
         await run(WRITE)
       })
-      await expect(guard(lock, over)).rejects.toThrow()
+      await expect(guard(lock, finished)).rejects.toThrow()
     })
 
-    test("the database's own errors are passed on", async () => {
+    test('rethrows database errors unchanged', async () => {
       await using lock = await locksmith.acquire('a')
-      const seen: unknown[] = []
+      const errors: unknown[] = []
       const failed = library.transact(async (transaction, run) => {
-        await run('SELECT 1 / 0').catch((error) => seen.push(error))
+        await run('SELECT 1 / 0').catch((error) => errors.push(error))
         await guard(lock, transaction).catch((error) => {
-          seen.push(error)
+          errors.push(error)
           throw error
         })
       })
       await expect(failed).rejects.toThrow()
-      expect(seen).toEqual([expect.any(Error), expect.objectContaining({ constructor: (seen[0] as object).constructor })])
+      expect(errors).toEqual([expect.any(Error), expect.objectContaining({ constructor: (errors[0] as object).constructor })])
     })
   },
 )

@@ -6,16 +6,16 @@ import { isLastToken, useRedis } from '../../support/servers/redis.js'
 import { activeResources, listenerCounts, moreThan, trackResources } from '../../support/util/leaks.js'
 import { eventually, until } from '../../support/util/until.js'
 
-/** Memory, timers, listeners, subscriptions and keys grow with use and not with time. */
+/** Memory, timers, listeners, subscriptions and keys are proportional to current use, and do not accumulate over time. */
 
 const redis = useRedis()
 const spawnWorker = useWorkers()
-const makeLocksmith = useLocksmiths(redis)
+const createTestLocksmith = useLocksmiths(redis)
 
-/** Far below the smallest thing that could be left of one lock or wait, and above what noise makes in thousands of them. */
-const BYTES_EACH = 200
+/** Far less than the smallest object that a lock or wait could leak, and more than the noise averaged over thousands of them. */
+const MAX_BYTES_EACH = 200
 
-const NAME = '__halocksmith:'
+const PREFIX = '__halocksmith:'
 
 describe('thousands of', () => {
   test.each([
@@ -28,13 +28,13 @@ describe('thousands of', () => {
     'waits that time out',
     'waits that are aborted',
     'waits that share a signal',
-  ])('%s leave nothing behind', async (scenario) => {
+  ])('%s leak nothing', async (scenario) => {
     const worker = spawnWorker('growth.cjs', {}, { execArgv: ['--expose-gc'], env: { REDIS_URL: redis.url, SCENARIO: scenario } })
     const { bytesEach, inside, newListeners, active } = await worker.next('done', 50_000)
-    expect(bytesEach).toBeLessThan(BYTES_EACH)
+    expect(bytesEach).toBeLessThan(MAX_BYTES_EACH)
     expect(inside).toEqual({ waiting: 0, names: 0, takingBack: 0, unwanted: 0, givenUp: true, leases: 0, due: 0, checks: 0, releasing: 0 })
     expect([newListeners, active]).toEqual([0, []])
-    // Each of three locksmiths has a connection and an inbox of its own at most; the callback API's may not have been used.
+    // Each of the three locksmiths has at most one connection and one subscription. The callback API's locksmith may be unused.
     const clients = await redis.clientList()
     expect(clients.length).toBeLessThanOrEqual(3)
     expect(Math.max(...clients.map(({ sub }) => sub)), JSON.stringify(clients)).toBeLessThanOrEqual(1)
@@ -43,18 +43,21 @@ describe('thousands of', () => {
     expect(worker.output).toBe('')
     expect(await redis.clientList()).toEqual([])
     expect(await redis.command('PUBSUB', 'CHANNELS', '*')).toEqual([])
-    // A wait that was given up while its request was under way is remembered for half a minute, in case it comes late.
-    const isMark = (field: string) => field === 'token' || field === 'gone' || field.includes('.')
-    await redis.expectEmpty('', (left) => isLastToken(left) || (left.key === `${NAME}{taken}` && left.fields.every(isMark)))
+    // A claim canceled while its request was in flight leaves a tombstone for 30 s, in case the request arrives late.
+    const isTokenOrTombstone = (field: string) => field === 'token' || field === 'gone' || field.includes('.')
+    await redis.expectEmpty(
+      '',
+      (leftover) => isLastToken(leftover) || (leftover.key === `${PREFIX}{taken}` && leftover.fields.every(isTokenOrTombstone)),
+    )
   })
 })
 
 describe('in this process', () => {
-  test('no timer and no socket is left after close, whether or not it keeps the process alive', async () => {
-    await makeLocksmith().using('warm-up', () => {})
+  test('close() leaves no timer or socket, whether ref’d or not', async () => {
+    await createTestLocksmith().using('warm-up', () => {})
     const before = activeResources()
     const tracker = trackResources()
-    const [a, b] = [makeLocksmith(), makeLocksmith()]
+    const [a, b] = [createTestLocksmith(), createTestLocksmith()]
     const held = await a.acquire('k')
     const waits = Array.from({ length: 50 }, (_, i) => b.acquire('k', { waitMs: i % 2 ? 60_000 : 20 }).catch((error) => error.code))
     await a.semaphore('s', 100).acquire({ ttlMs: 500 })
@@ -65,41 +68,41 @@ describe('in this process', () => {
     await Promise.all(waits)
     await eventually(() => {
       const origins = Object.keys(tracker.alive()).flatMap((kind) => tracker.origins(kind))
-      // The pause between two looks is a timer, too.
+      // until() uses a timer between polls.
       expect(origins.filter((stack) => !stack.includes('until.ts'))).toEqual([])
     })
     tracker.stop()
     expect(moreThan(before, activeResources())).toEqual({})
   })
 
-  test("many locksmiths leave no listener, subscription or connection on a caller's client", async () => {
+  test('many locksmiths leave no listener, subscription or connection on an external client', async () => {
     const client = await nodeRedis('redis-6', { socket: { host: redis.host, port: redis.port } })
     try {
       const before = listenerCounts(client)
       for (let i = 0; i < 20; i++) {
-        const locksmith = makeLocksmith({ client })
+        const locksmith = createTestLocksmith({ client })
         const lock = await locksmith.acquire('k')
         const waiting = locksmith.acquire('k')
         await lock.release()
         await (await waiting).release()
         await locksmith.close()
       }
-      const more = Object.entries(moreThan(before, listenerCounts(client))).filter(([name]) => !name.startsWith('Symbol('))
-      expect(more).toEqual([])
+      const added = Object.entries(moreThan(before, listenerCounts(client))).filter(([name]) => !name.startsWith('Symbol('))
+      expect(added).toEqual([])
       expect(await redis.command('PUBSUB', 'CHANNELS', '*')).toEqual([])
-      await until(async () => (await redis.clientList()).length === 1, { what: 'only the connection of the caller is left' })
+      await until(async () => (await redis.clientList()).length === 1, { what: 'only the caller’s connection remains' })
     } finally {
       client.destroy()
     }
   })
 
-  test("a caller's client has one listener of ours to an event, however many locksmiths it serves", async () => {
+  test('adds one listener per event to an external client, however many locksmiths use it', async () => {
     const client = await nodeRedis('redis-6', { socket: { host: redis.host, port: redis.port } })
     try {
       const before = listenerCounts(client)
-      const locksmiths = Array.from({ length: 12 }, () => makeLocksmith({ client }))
+      const locksmiths = Array.from({ length: 12 }, () => createTestLocksmith({ client }))
       await Promise.all(locksmiths.map((locksmith) => locksmith.using('k', () => {})))
-      // One that closes takes the news from nobody else.
+      // Closing one locksmith must not remove the listeners that the others need.
       await locksmiths[0]?.close()
       expect(moreThan(before, listenerCounts(client))).toMatchObject({ ready: 1, end: 1, error: 1 })
       await redis.command('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes')
@@ -109,16 +112,16 @@ describe('in this process', () => {
     }
   })
 
-  test('the process has no listener of ours', async () => {
+  test('adds no listener to the process', async () => {
     const before = listenerCounts(process)
-    const locksmith = makeLocksmith()
+    const locksmith = createTestLocksmith()
     await locksmith.using('k', () => {})
     expect(listenerCounts(process)).toEqual(before)
   })
 })
 
-test('keys outlive their use by little more than an hour', async () => {
-  const locksmith = makeLocksmith()
+test('keys expire little more than an hour after their last use', async () => {
+  const locksmith = createTestLocksmith()
   const lock = await locksmith.acquire('k', { ttlMs: 24 * 3_600_000 })
   await locksmith.semaphore('s', 3).using(() => {})
   await lock.release()
@@ -129,8 +132,8 @@ test('keys outlive their use by little more than an hour', async () => {
   await redis.expectOnlyTokens()
 })
 
-test('a queue that is begun again while the lock is held has a time to live from the first', async () => {
-  const [a, b] = [makeLocksmith(), makeLocksmith()]
+test('a queue that is recreated while the lock is held has an expiry from the start', async () => {
+  const [a, b] = [createTestLocksmith(), createTestLocksmith()]
   const lock = await a.acquire('k')
   const controller = new AbortController()
   const first = b.acquire('k', { signal: controller.signal })
@@ -140,9 +143,9 @@ test('a queue that is begun again while the lock is held has a time to live from
   await waitersOf(b, 'k', 0)
   const second = b.acquire('k')
   await waitersOf(b, 'k', 1)
-  // Its process may die before it shows life again.
+  // The waiter's process may die before its next poll.
   const keys = await redis.leftovers()
-  expect(keys.map(({ key }) => key).sort()).toEqual([`${NAME}{k}`, `${NAME}{k}:queue`, `${NAME}{k}:waiters`])
+  expect(keys.map(({ key }) => key).sort()).toEqual([`${PREFIX}{k}`, `${PREFIX}{k}:queue`, `${PREFIX}{k}:waiters`])
   for (const { key, ttlMs } of keys) expect(ttlMs, key).toBeGreaterThan(0)
   await lock.release()
   await (await second).release()

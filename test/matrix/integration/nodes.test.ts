@@ -8,13 +8,13 @@ import { useReplicaSet } from '../../support/servers/replicas.js'
 import { activeResources, expectNoMoreResources } from '../../support/util/leaks.js'
 import { until } from '../../support/util/until.js'
 
-/** What a list of nodes is, on real servers. */
+/** Topology discovery from a list of nodes, on real servers. */
 
 const program = inject('redisProgram')
-// The primary stays what it is, also when the machine keeps it waiting.
-const set = useReplicaSet({ replicas: 2, sentinels: 3, downAfterMs: 60_000 })
+// The long timeout keeps a busy machine from triggering a failover.
+const replicaSet = useReplicaSet({ replicas: 2, sentinels: 3, downAfterMs: 60_000 })
 const independent: RedisServer[] = []
-const open: Locksmith[] = []
+const locksmiths: Locksmith[] = []
 let resources: ReturnType<typeof activeResources>
 
 beforeAll(async () => {
@@ -26,170 +26,170 @@ beforeEach(() => {
   resources = activeResources()
 })
 afterEach(async () => {
-  await Promise.all(open.splice(0).map((locksmith) => locksmith.close()))
+  await Promise.all(locksmiths.splice(0).map((locksmith) => locksmith.close()))
   await expectNoMoreResources(resources)
 })
 afterAll(() => Promise.all(independent.map((server) => server.stop())))
 
-function locksmithOf(options: LocksmithOptions): Locksmith {
+function createTestLocksmith(options: LocksmithOptions): Locksmith {
   const locksmith = createLocksmith(inMode(options))
-  open.push(locksmith)
+  locksmiths.push(locksmith)
   return locksmith
 }
 
-/** A server that does not say at once what it is counts for none. */
-const thePrimary = () => set.set.whenPrimary()
+/** Retries, because a server that does not report its role quickly is ignored. */
+const getCurrentPrimary = () => replicaSet.set.whenPrimary()
 const address = ({ port }: RedisServer): string => `127.0.0.1:${port}`
 const primary = (index: number): RedisServer => independent[index] as RedisServer
-/** On which a lock is held. */
-async function holders(servers: readonly RedisServer[], prefix = '__halocksmith:'): Promise<RedisServer[]> {
+/** Returns the servers on which the lock is held. */
+async function findHoldingServers(servers: readonly RedisServer[], prefix = '__halocksmith:'): Promise<RedisServer[]> {
   const used = await Promise.all(servers.map(async (server) => (await server.command('HGET', `${prefix}{k}`, 'used')) !== null))
   return servers.filter((_, i) => used[i])
 }
 
-describe('what the nodes are is found out', () => {
-  test('one server: the connection on which it was asked is the one that is used', async () => {
+describe('discovers the topology', () => {
+  test('of a single server, and reuses the discovery connection', async () => {
     const server = primary(0)
-    const lock = await locksmithOf({ nodes: [address(server)], redis: { name: 'only-one' } }).acquire('k')
-    const own = async (): Promise<string[]> =>
+    const lock = await createTestLocksmith({ nodes: [address(server)], redis: { name: 'only-one' } }).acquire('k')
+    const listConnections = async (): Promise<string[]> =>
       (await server.command('CLIENT', 'LIST')).split('\n').filter((line: string) => line.includes(' name=only-one '))
-    await until(async () => (await own()).some((line) => line.includes(' sub=1 ')), { what: 'it hears messages there' })
-    expect(await own()).toHaveLength(1)
+    await until(async () => (await listConnections()).some((line) => line.includes(' sub=1 ')), { what: 'the connection has subscribed' })
+    expect(await listConnections()).toHaveLength(1)
     expect(await lock.release()).toEqual({ released: true })
   })
 
-  test('a primary and its replicas, whichever comes first in the list', async () => {
-    for (const nodes of [set.set.addresses, [...set.set.addresses].reverse()]) {
-      const lock = await locksmithOf({ nodes }).acquire('k')
-      const now = await thePrimary()
-      expect(await holders([now])).toEqual([now])
+  test('of a primary and its replicas, in any order', async () => {
+    for (const nodes of [replicaSet.set.addresses, [...replicaSet.set.addresses].reverse()]) {
+      const lock = await createTestLocksmith({ nodes }).acquire('k')
+      const currentPrimary = await getCurrentPrimary()
+      expect(await findHoldingServers([currentPrimary])).toEqual([currentPrimary])
       expect(await lock.release()).toEqual({ released: true })
     }
   })
 
-  test('independent primaries: a majority of them grants', async () => {
+  test('of independent primaries, and acquires on a majority', async () => {
     const servers = independent.slice(0, 3)
-    const locksmith = locksmithOf({ nodes: servers.map(address) })
+    const locksmith = createTestLocksmith({ nodes: servers.map(address) })
     const lock = await locksmith.acquire('k')
-    expect((await holders(servers)).length).toBeGreaterThanOrEqual(2)
+    expect((await findHoldingServers(servers)).length).toBeGreaterThanOrEqual(2)
     expect(await lock.release()).toEqual({ released: true })
     expect(await errorOf(locksmith.semaphore('s', 2).acquire())).toMatchObject({ code: 'LOCK_OPTION' })
   })
 
-  test('sentinels', async () => {
-    const lock = await locksmithOf({ nodes: set.set.sentinelAddresses }).acquire('k')
-    const now = await thePrimary()
-    expect(await holders([now])).toEqual([now])
+  test('of sentinels', async () => {
+    const lock = await createTestLocksmith({ nodes: replicaSet.set.sentinelAddresses }).acquire('k')
+    const currentPrimary = await getCurrentPrimary()
+    expect(await findHoldingServers([currentPrimary])).toEqual([currentPrimary])
     expect(await lock.release()).toEqual({ released: true })
   })
 
-  test('also by many claims at once, that come while the nodes are being asked', async () => {
-    const locksmith = locksmithOf({ nodes: set.set.addresses })
-    const done = await Promise.all(Array.from({ length: 20 }, () => locksmith.using('k', (lock) => lock.fencingToken)))
-    expect(new Set(done).size).toBe(20)
+  test('when many claims arrive during discovery', async () => {
+    const locksmith = createTestLocksmith({ nodes: replicaSet.set.addresses })
+    const tokens = await Promise.all(Array.from({ length: 20 }, () => locksmith.using('k', (lock) => lock.fencingToken)))
+    expect(new Set(tokens).size).toBe(20)
   })
 
-  test('a query is a first use as well', async () => {
-    expect(await locksmithOf({ nodes: set.set.sentinelAddresses }).query()).toEqual({ held: [], pending: [] })
+  test('when the first call is query()', async () => {
+    expect(await createTestLocksmith({ nodes: replicaSet.set.sentinelAddresses }).query()).toEqual({ held: [], pending: [] })
   })
 })
 
-describe('a list that is none of these is refused, with each node and its role', () => {
+describe('rejects an invalid node list, naming each node and its role', () => {
   test.each<[string, () => LocksmithOptions, () => string[]]>([
     [
       'a sentinel among data nodes',
-      // Of two nodes both are waited for. A majority that makes sense without the one that is late would do.
-      () => ({ nodes: [set.set.sentinelAddresses[0] as string, address(primary(1))] }),
-      () => [`${set.set.sentinelAddresses[0]} is a sentinel of mymaster`, `${address(primary(1))} is a primary`],
+      // With two nodes, discovery waits for both. With more, a consistent majority would suffice without the slow node.
+      () => ({ nodes: [replicaSet.set.sentinelAddresses[0] as string, address(primary(1))] }),
+      () => [`${replicaSet.set.sentinelAddresses[0]} is a sentinel of mymaster`, `${address(primary(1))} is a primary`],
     ],
     [
-      'a node of a Cluster among others',
+      'a Cluster node among standalone nodes',
       () => ({ nodes: [address(primary(0)), address(primary(3))] }),
       () => [`${address(primary(3))} is a node of a Cluster`, `${address(primary(0))} is a primary`],
     ],
     [
-      'independent primaries and a set',
-      () => ({ nodes: [address(primary(0)), address(primary(1)), ...set.set.addresses.slice(1)] }),
+      'independent primaries mixed with a replica set',
+      () => ({ nodes: [address(primary(0)), address(primary(1)), ...replicaSet.set.addresses.slice(1)] }),
       () => [`${address(primary(1))} is a primary`],
     ],
     ['data nodes as sentinels', () => ({ sentinels: [address(primary(0))] }), () => ['sentinels must name sentinels']],
     [
-      'a name that the sentinels do not know',
-      () => ({ sentinels: set.set.sentinelAddresses, sentinelName: 'other' }),
+      'a sentinelName that the sentinels do not know',
+      () => ({ sentinels: replicaSet.set.sentinelAddresses, sentinelName: 'other' }),
       () => ['sentinelName', 'watch over mymaster', '"other"'],
     ],
     [
-      'servers of which none can take the place of another, where one is to be promoted',
+      'failover by promotion on independent servers',
       () => ({ nodes: independent.slice(0, 3).map(address), failover: 'promote' }),
       () => ['failover', 'independent servers'],
     ],
-    ['a name without sentinels', () => ({ nodes: [address(primary(0))], sentinelName: 'm' }), () => ['not sentinels']],
-  ])('%s', async (_, options, said) => {
-    const locksmith = locksmithOf(options())
+    ['sentinelName without sentinels', () => ({ nodes: [address(primary(0))], sentinelName: 'm' }), () => ['not sentinels']],
+  ])('%s', async (_, options, getExpectedTexts) => {
+    const locksmith = createTestLocksmith(options())
     for (const attempt of [() => locksmith.acquire('k'), () => locksmith.tryAcquire('k'), () => locksmith.query()]) {
       const error = await errorOf(attempt())
       expect(error).toMatchObject({ code: 'LOCK_OPTION' })
-      for (const text of said()) expect(error.message).toContain(text)
+      for (const text of getExpectedTexts()) expect(error.message).toContain(text)
     }
   })
 
   test('replicas without their primary', async () => {
-    const now = await thePrimary()
-    const replicas = set.set.nodes.filter((node) => node !== now).map(address)
-    const error = await errorOf(locksmithOf({ nodes: replicas }).acquire('k'))
+    const currentPrimary = await getCurrentPrimary()
+    const replicas = replicaSet.set.nodes.filter((node) => node !== currentPrimary).map(address)
+    const error = await errorOf(createTestLocksmith({ nodes: replicas }).acquire('k'))
     expect(error).toMatchObject({ code: 'LOCK_OPTION', option: 'nodes' })
-    expect(error.message).toContain(`${replicas[0]} is a replica of ${address(now)}`)
-    expect((await errorOf(locksmithOf({ nodes: replicas.slice(1) }).acquire('k'))).code).toBe('LOCK_OPTION')
+    expect(error.message).toContain(`${replicas[0]} is a replica of ${address(currentPrimary)}`)
+    expect((await errorOf(createTestLocksmith({ nodes: replicas.slice(1) }).acquire('k'))).code).toBe('LOCK_OPTION')
   })
 
-  test('and works when the list makes sense at the next use', async () => {
+  test('and succeeds on the next use once the list is valid', async () => {
     const [a, b] = [primary(0), primary(1)]
     await b.command('REPLICAOF', '127.0.0.1', primary(2).port)
     try {
       await until(async () => (await b.command('ROLE'))[3] === 'connected')
-      const locksmith = locksmithOf({ nodes: [address(a), address(b)] })
+      const locksmith = createTestLocksmith({ nodes: [address(a), address(b)] })
       expect((await errorOf(locksmith.acquire('k'))).code).toBe('LOCK_OPTION')
       await b.command('REPLICAOF', '127.0.0.1', a.port)
       await until(async () => (await b.command('ROLE'))[3] === 'connected')
       await (await locksmith.acquire('k')).release()
     } finally {
-      // By command it would keep the history that it has in common with the other.
+      // Restart, because REPLICAOF NO ONE would keep the replication history that the two servers share.
       await b.restart()
     }
   })
 })
 
-describe('nodes that are away at the start', () => {
-  const NOBODY = '127.0.0.1:1'
+describe('with nodes that are unreachable at startup', () => {
+  const CLOSED_PORT = '127.0.0.1:1'
 
-  test('a majority that agrees is enough', async () => {
-    const nodes = [...set.set.addresses, NOBODY, '127.0.0.1:2']
-    await (await locksmithOf({ nodes }).acquire('k')).release()
-    await (await locksmithOf({ nodes: [...set.set.sentinelAddresses.slice(1), NOBODY] }).acquire('k')).release()
+  test('a consistent majority suffices', async () => {
+    const nodes = [...replicaSet.set.addresses, CLOSED_PORT, '127.0.0.1:2']
+    await (await createTestLocksmith({ nodes }).acquire('k')).release()
+    await (await createTestLocksmith({ nodes: [...replicaSet.set.sentinelAddresses.slice(1), CLOSED_PORT] }).acquire('k')).release()
   })
 
-  test('also of independent primaries, and of five two may be away', async () => {
-    const nodes = [NOBODY, ...independent.slice(0, 3).map(address), '127.0.0.1:2']
-    // A name of its own: one that voted and came back empty would sit out.
-    const lock = await locksmithOf({ nodes, prefix: 'five:' }).acquire('k')
-    expect((await holders(independent.slice(0, 3), 'five:')).length).toBe(3)
+  test('three of five independent primaries suffice', async () => {
+    const nodes = [CLOSED_PORT, ...independent.slice(0, 3).map(address), '127.0.0.1:2']
+    // Uses a separate prefix, because a server that has voted and then restarted empty would be quarantined.
+    const lock = await createTestLocksmith({ nodes, prefix: 'five:' }).acquire('k')
+    expect((await findHoldingServers(independent.slice(0, 3), 'five:')).length).toBe(3)
     await lock.release()
   })
 
-  test('of sentinels that are named as such, one is', async () => {
-    const sentinels = [NOBODY, '127.0.0.1:2', set.set.sentinelAddresses[0] as string]
-    await (await locksmithOf({ sentinels }).acquire('k')).release()
+  test('one sentinel suffices with the sentinels option', async () => {
+    const sentinels = [CLOSED_PORT, '127.0.0.1:2', replicaSet.set.sentinelAddresses[0] as string]
+    await (await createTestLocksmith({ sentinels }).acquire('k')).release()
   })
 
-  test('a node that says nothing costs no more than a moment', async () => {
-    const [hung] = await set.set.replicas()
+  test('an unresponsive node causes only a short delay', async () => {
+    const [hung] = await replicaSet.set.replicas()
     await hung?.pause()
-    await (await locksmithOf({ nodes: set.set.addresses }).acquire('k', { waitMs: 1_000 })).release()
+    await (await createTestLocksmith({ nodes: replicaSet.set.addresses }).acquire('k', { waitMs: 1_000 })).release()
   })
 
-  test('without a majority, each node is named with its error, and a password is not', async () => {
-    const nodes = [NOBODY, { host: '127.0.0.1', port: 2, password: 'secret' }, address(primary(0))]
-    const error = await errorOf(locksmithOf({ nodes }).acquire('k', { waitMs: 100 }))
+  test('without a majority, the error lists each node’s failure and no password', async () => {
+    const nodes = [CLOSED_PORT, { host: '127.0.0.1', port: 2, password: 'secret' }, address(primary(0))]
+    const error = await errorOf(createTestLocksmith({ nodes }).acquire('k', { waitMs: 100 }))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     expect(error.message).toContain('2 of 3 nodes must answer')
     for (const text of ['127.0.0.1:1', '127.0.0.1:2', 'ECONNREFUSED', `${address(primary(0))} is a primary`]) {
@@ -198,39 +198,39 @@ describe('nodes that are away at the start', () => {
     expect(JSON.stringify([error.message, error.cause?.message])).not.toContain('secret')
   })
 
-  test('a password that is refused is told at once', async () => {
+  test('rejects immediately on a wrong password', async () => {
     const nodes = [{ host: '127.0.0.1', port: primary(4).port, password: 'wrong' }]
-    const error = await errorOf(locksmithOf({ nodes }).acquire('k'))
+    const error = await errorOf(createTestLocksmith({ nodes }).acquire('k'))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     expect(error.message).toContain('WRONGPASS')
   })
 
-  test('a user who may not ask can use one server, and not find out what several are', async () => {
+  test('a user without permission for INFO can use one server, but cannot discover several', async () => {
     const user = { username: 'quiet', password: 'secret' }
     for (const server of [primary(0), primary(1)]) {
       await server.command('ACL', 'SETUSER', 'quiet', 'on', '>secret', '~*', '&*', '+@all', '-info')
     }
-    await (await locksmithOf({ nodes: [address(primary(0))], redis: user }).acquire('k')).release()
-    const error = await errorOf(locksmithOf({ nodes: [primary(0), primary(1)].map(address), redis: user }).acquire('k'))
+    await (await createTestLocksmith({ nodes: [address(primary(0))], redis: user }).acquire('k')).release()
+    const error = await errorOf(createTestLocksmith({ nodes: [primary(0), primary(1)].map(address), redis: user }).acquire('k'))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     expect(error.message).toMatch(/NOPERM.*'info'/)
     expect(error.message).not.toContain('secret')
   })
 
-  test('those that come in time are waited for', async () => {
+  test('waits for a node that starts within waitMs', async () => {
     const server = primary(2)
     await server.kill()
-    const locksmith = locksmithOf({ nodes: [address(server)] })
+    const locksmith = createTestLocksmith({ nodes: [address(server)] })
     const acquiring = locksmith.acquire('k', { waitMs: 10_000 })
     await server.start()
     await (await acquiring).release()
   })
 
-  test('closing while they are being asked settles everything', async () => {
+  test('close() during discovery settles all pending calls', async () => {
     const server = primary(1)
     await server.pause()
     try {
-      const locksmith = createLocksmith(inMode({ nodes: [address(server), NOBODY] }))
+      const locksmith = createLocksmith(inMode({ nodes: [address(server), CLOSED_PORT] }))
       const outcomes = [errorOf(locksmith.acquire('k')), errorOf(locksmith.query()), errorOf(locksmith.tryAcquire('k'))]
       await locksmith.close()
       const codes = (await Promise.all(outcomes)).map(({ code }) => code)
@@ -241,7 +241,7 @@ describe('nodes that are away at the start', () => {
   })
 })
 
-describe('nodes that become something else', () => {
+describe('when nodes change their role', () => {
   const [a, b, c] = [() => primary(0), () => primary(1), () => primary(2)]
   const nodes = () => [a(), b(), c()].map(address)
 
@@ -249,40 +249,40 @@ describe('nodes that become something else', () => {
     await Promise.all([b(), c()].map((server) => server.restart()))
   })
 
-  async function makeReplica(server: RedisServer): Promise<void> {
+  async function demote(server: RedisServer): Promise<void> {
     await server.command('REPLICAOF', '127.0.0.1', a().port)
     await until(async () => (await server.command('ROLE'))[3] === 'connected')
   }
 
-  test('one of three that is a replica now: an operator is told, and the others go on', async () => {
-    const locksmith = locksmithOf({ nodes: nodes(), prefix: 'one:' })
+  test('warns if one of three primaries becomes a replica, and continues on the others', async () => {
+    const locksmith = createTestLocksmith({ nodes: nodes(), prefix: 'one:' })
     await (await locksmith.acquire('k')).release()
-    await makeReplica(c())
-    const told: unknown[] = []
-    const hear = (message: unknown) => void told.push(message)
-    subscribe('halocksmith:warning', hear)
+    await demote(c())
+    const warnings: unknown[] = []
+    const onWarning = (message: unknown) => void warnings.push(message)
+    subscribe('halocksmith:warning', onWarning)
     try {
       await until(async () => {
         await (await locksmith.acquire('k')).release()
-        return told.length > 0
+        return warnings.length > 0
       })
     } finally {
-      unsubscribe('halocksmith:warning', hear)
+      unsubscribe('halocksmith:warning', onWarning)
     }
-    expect(told[0]).toMatchObject({ code: 'NODES' })
-    expect((told[0] as { message: string }).message).toContain(`${address(c())} is a replica of ${address(a())}`)
+    expect(warnings[0]).toMatchObject({ code: 'NODES' })
+    expect((warnings[0] as { message: string }).message).toContain(`${address(c())} is a replica of ${address(a())}`)
     await (await locksmith.acquire('k')).release()
   })
 
-  test('all of them are one set now: its primary is followed', async () => {
-    const locksmith = locksmithOf({ nodes: nodes(), prefix: 'all:' })
+  test('follows the primary if all nodes become one replica set', async () => {
+    const locksmith = createTestLocksmith({ nodes: nodes(), prefix: 'all:' })
     await (await locksmith.acquire('k')).release()
-    await Promise.all([makeReplica(b()), makeReplica(c())])
+    await Promise.all([demote(b()), demote(c())])
     const lock = await locksmith.acquire('k', { waitMs: 10_000 })
     expect(lock.fencingToken).toBeGreaterThan(0)
-    await until(async () => (await holders([a()], 'all:')).length === 1)
+    await until(async () => (await findHoldingServers([a()], 'all:')).length === 1)
     expect(await lock.release()).toEqual({ released: true })
-    // One set knows semaphores, independent servers do not.
+    // A replica set supports semaphores, and independent servers do not.
     await (await locksmith.semaphore('s', 2).acquire()).release()
   })
 })

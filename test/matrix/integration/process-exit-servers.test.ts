@@ -5,14 +5,14 @@ import { useCluster } from '../../support/servers/cluster.js'
 import { startIndependents } from '../../support/servers/independents.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** What was released before `process.exit()` is free at once, whatever sends the release and wherever it goes. */
+/** A lock released just before `process.exit()` is free immediately, with every client and topology. */
 
 const redis = useRedis()
 const { expectFree } = useLeaving(redis, useLocksmiths(redis))
 
 const LIBRARIES = ['redis-3', 'redis-4', 'redis-6', 'ioredis-5', 'ioredis-6', '@valkey/valkey-glide']
 
-test.each(LIBRARIES)('on a client of %s', async (library) => {
+test.each(LIBRARIES)('with an external %s client', async (library) => {
   for (const when of [...MOMENTS, 'after a command of its own']) {
     await expectFree({ url: redis.url }, { REDIS_CLIENT: library, WHEN: when })
   }
@@ -26,7 +26,7 @@ test('on a quorum', async ({ skip }) => {
 describe('on a Cluster', () => {
   const cluster = useCluster({ nodeTimeoutMs: 60_000 })
 
-  test.each(MOMENTS)('which exits %s', (when) =>
+  test.each(MOMENTS)('when the process exits %s', (when) =>
     expectFree({ nodes: cluster.seeds.map(({ host, port }) => `${host}:${port}`) }, { WHEN: when }),
   )
 })

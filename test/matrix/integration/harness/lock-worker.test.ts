@@ -9,7 +9,7 @@ import { useWorkers } from '../../../support/processes/processes.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { until } from '../../../support/util/until.js'
 
-// Not the library: the harness is what is tested here.
+// Uses a minimal lock instead of halocksmith, because these tests cover the harness.
 const module = new URL('../../../support/processes/workers/trial-lock.mjs', import.meta.url).href
 const redis = useRedis()
 useWorkers()
@@ -17,19 +17,19 @@ useWorkers()
 const spawn = (options: object = {}) => spawnLockWorker({ module, locksmith: { port: redis.port, ...options } })
 
 describe('a lock in another process', () => {
-  test('is acquired, looked at, released', async () => {
-    const [one, two] = await Promise.all([spawn(), spawn()])
-    const lock = await one.acquire({ name: 'n', handle: 'mine', options: { ttlMs: 5_000 } })
+  test('can be acquired, inspected and released', async () => {
+    const [first, second] = await Promise.all([spawn(), spawn()])
+    const lock = await first.acquire({ name: 'n', handle: 'mine', options: { ttlMs: 5_000 } })
     expect(lock).toMatchObject({ handle: 'mine', name: 'n', names: ['n'], fencingToken: 1, state: 'held' })
-    expect(await two.tryAcquire({ name: 'n' })).toBeNull()
-    const state = await one.look('mine')
+    expect(await second.tryAcquire({ name: 'n' })).toBeNull()
+    const state = await first.look('mine')
     expect(state).toMatchObject({ state: 'held', aborted: false, held: true, error: undefined })
     expect(state.atNs).toBeGreaterThan(lock.atNs)
-    expect(await one.release('mine')).toMatchObject({ released: true })
-    expect(await two.acquire({ name: 'n' })).toMatchObject({ fencingToken: 2, handle: '#2' })
+    expect(await first.release('mine')).toMatchObject({ released: true })
+    expect(await second.acquire({ name: 'n' })).toMatchObject({ fencingToken: 2, handle: '#2' })
   })
 
-  test('its times are comparable with those of this process', async () => {
+  test('reports timestamps that are comparable with this process’s', async () => {
     const worker = await spawn()
     const before = process.hrtime.bigint()
     const { atNs } = await worker.acquire({ name: 'n' })
@@ -37,25 +37,25 @@ describe('a lock in another process', () => {
     expect(atNs).toBeLessThan(process.hrtime.bigint())
   })
 
-  test('an acquire can be aborted', async () => {
-    const [one, two] = await Promise.all([spawn(), spawn()])
-    await one.acquire({ name: 'n' })
-    const waiting = two.acquire({ name: 'n', handle: 'w' })
-    await two.abort('w', 'no longer wanted')
+  test('can be aborted while waiting', async () => {
+    const [first, second] = await Promise.all([spawn(), spawn()])
+    await first.acquire({ name: 'n' })
+    const waiting = second.acquire({ name: 'n', handle: 'w' })
+    await second.abort('w', 'no longer wanted')
     await expect(waiting).rejects.toMatchObject({ name: 'Error', message: 'no longer wanted' })
   })
 
-  test('a loss is reported with its moment', async () => {
+  test('reports a loss with its timestamp', async () => {
     const worker = await spawn()
-    const askedNs = process.hrtime.bigint()
+    const requestedNs = process.hrtime.bigint()
     const { fencingToken } = await worker.acquire({ name: 'n', handle: 'mine', options: { ttlMs: 50 } })
     const lost = await worker.lost('mine')
     expect(lost).toMatchObject({ fencingToken, error: { code: 'LOCK_LOST' } })
-    expect(Number(lost.atNs - askedNs) / 1e6).toBeGreaterThan(45)
+    expect(Number(lost.atNs - requestedNs) / 1e6).toBeGreaterThan(45)
     expect(await worker.look('mine')).toMatchObject({ aborted: true, held: false, error: { code: 'LOCK_LOST' } })
   })
 
-  test('a probe sees from inside what a stop does', async () => {
+  test('can be sampled by a probe, which shows the effect of SIGSTOP', async () => {
     const worker = await spawn()
     await worker.acquire({ name: 'n', handle: 'mine', options: { ttlMs: 600 } })
     await worker.startProbe('mine')
@@ -68,7 +68,7 @@ describe('a lock in another process', () => {
     expect(samples.at(-1)?.held).toBe(false)
   })
 
-  test('a write with an older token is refused', async () => {
+  test('has its fenced write rejected if its token is stale', async () => {
     const worker = await spawn()
     await worker.acquire({ name: 'a', handle: 'old' })
     await worker.release('old')
@@ -79,16 +79,16 @@ describe('a lock in another process', () => {
     expect(await redis.command('HGET', 'k', 'value')).toBe('2')
   })
 
-  test('a process that is busy does nothing else', async () => {
+  test('does not respond while its process is blocked', async () => {
     const worker = await spawn()
     const { atNs } = await worker.acquire({ name: 'n', handle: 'mine' })
     const busy = worker.block(60)
-    const { atNs: afterwards } = await worker.look('mine')
+    const { atNs: afterNs } = await worker.look('mine')
     await busy
-    expect(Number(afterwards - atNs) / 1e6).toBeGreaterThan(60)
+    expect(Number(afterNs - atNs) / 1e6).toBeGreaterThan(60)
   })
 
-  test('errors tell what happened there, also when the process is gone', async () => {
+  test('reports remote errors, and the exit of its process', async () => {
     const worker = await spawn()
     await expect(worker.look('none')).rejects.toThrow("this worker has no lock 'none'")
     const pending = worker.block(60_000)
@@ -97,7 +97,7 @@ describe('a lock in another process', () => {
     await expect(worker.look('none')).rejects.toThrow(/has ended/)
   })
 
-  test('closed and left, the process ends by itself', async () => {
+  test('lets its process exit after close() and leave()', async () => {
     const worker = await spawn()
     await worker.close()
     worker.leave()
@@ -105,18 +105,18 @@ describe('a lock in another process', () => {
   })
 })
 
-describe('cycles of several processes', () => {
+describe('lock cycles in several processes', () => {
   const run = async (options: object, job: Partial<CycleJob>) => {
-    const folder = mkdtempSync(join(tmpdir(), 'halocksmith-test-'))
-    onTestFinished(() => rmSync(folder, { recursive: true }))
-    const witnessFile = join(folder, 'witness')
+    const dir = mkdtempSync(join(tmpdir(), 'halocksmith-test-'))
+    onTestFinished(() => rmSync(dir, { recursive: true }))
+    const witnessFile = join(dir, 'witness')
     const workers = await Promise.all([spawn(options), spawn(options)])
-    const whole = { names: ['n'], claims: 3, cycles: 40, workMs: 1, witnessFile, ...job }
-    const reports = await Promise.all(workers.map((worker) => worker.cycle(whole)))
+    const fullJob = { names: ['n'], claims: 3, cycles: 40, workMs: 1, witnessFile, ...job }
+    const reports = await Promise.all(workers.map((worker) => worker.cycle(fullJob)))
     return { reports, history: readHistory(witnessFile) }
   }
 
-  test('a lock that excludes passes', async () => {
+  test('pass with a correct lock', async () => {
     const { reports, history } = await run({}, {})
     expect(checkIntervals(history, 1)).toEqual({ entries: 80, maxInside: 1, violations: [] })
     const cycles = reports.flatMap((report) => report.cycles)
@@ -130,23 +130,23 @@ describe('cycles of several processes', () => {
     ])
   })
 
-  test('a lock that does not exclude is noticed', async () => {
+  test('detect a lock without mutual exclusion', async () => {
     const { history } = await run({ exclusive: false }, {})
     expect(checkIntervals(history, 1).violations).toContainEqual(expect.stringMatching(/^entered beside/))
   })
 
-  test('so are tokens that do not grow', async () => {
+  test('detect tokens that do not increase', async () => {
     const { history } = await run({ tokens: 'falling' }, { workMs: 0 })
     expect(checkIntervals(history, 1).violations).toContainEqual(expect.stringMatching(/^the token is not above/))
   })
 
-  test('who loses the lock leaves at once, and it is counted', async () => {
+  test('end a hold as soon as the lock is lost, and count the loss', async () => {
     const { reports, history } = await run({}, { options: { ttlMs: 10 }, workMs: 25, cycles: 3, claims: 1 })
     expect(reports.map(({ lost }) => lost)).toEqual([3, 3])
     expect(history.filter(({ kind }) => kind === 'out')).toHaveLength(6)
   })
 
-  test('failures are reported, and time is a bound too', async () => {
+  test('report failures, and stop after their duration', async () => {
     const { reports } = await run({}, { recipe: { kind: 'mutex' }, cycles: Number.POSITIVE_INFINITY, forMs: 30, claims: 1 })
     for (const { failures, cycles } of reports) {
       expect(cycles).toEqual([0])
@@ -154,7 +154,7 @@ describe('cycles of several processes', () => {
     }
   })
 
-  test('they are stopped, also while they wait', async () => {
+  test('can be stopped while waiting', async () => {
     const worker = await spawn()
     await worker.acquire({ name: 'n', handle: 'mine' })
     const report = worker.cycle({ names: ['n'], forMs: 600_000 })
@@ -162,7 +162,7 @@ describe('cycles of several processes', () => {
     expect(await report).toMatchObject({ cycles: [0], failures: [] })
   })
 
-  test('without a bound they are refused', async () => {
+  test('are rejected without a count or a duration', async () => {
     await expect((await spawn()).cycle({ names: ['n'] })).rejects.toThrow('cycles or forMs must be given')
   })
 })

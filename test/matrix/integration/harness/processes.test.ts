@@ -7,23 +7,23 @@ import { useWorkers } from '../../../support/processes/processes.js'
 
 const spawnWorker = useWorkers()
 
-describe('the end of the run', () => {
-  test('finds what is left over, and only that', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'halocksmith-test-'))
-    onTestFinished(() => rmSync(folder, { recursive: true }))
+describe('the check for leftover processes', () => {
+  test('lists only processes that are still running', async () => {
+    const dir = mkdtempSync(join(tmpdir(), 'halocksmith-test-'))
+    onTestFinished(() => rmSync(dir, { recursive: true }))
     const worker = spawnWorker('echo.mjs')
-    writeFileSync(join(folder, 'here.pid'), `${worker.pid}\n`)
-    writeFileSync(join(folder, 'empty.pid'), '')
-    expect(processesOf(folder)).toEqual([{ pid: worker.pid, file: 'here.pid' }])
+    writeFileSync(join(dir, 'here.pid'), `${worker.pid}\n`)
+    writeFileSync(join(dir, 'empty.pid'), '')
+    expect(processesOf(dir)).toEqual([{ pid: worker.pid, file: 'here.pid' }])
     await worker.kill()
-    expect(processesOf(folder)).toEqual([])
+    expect(processesOf(dir)).toEqual([])
   })
 
-  test('knows the processes of this run', async () => {
+  test('tracks the processes of this test run', async () => {
     const worker = spawnWorker('echo.mjs')
-    const folder = process.env.HALOCKSMITH_RUN_FOLDER ?? ''
-    expect(processesOf(folder)).toContainEqual({ pid: worker.pid, file: `worker-${worker.pid}.pid` })
+    const dir = process.env.HALOCKSMITH_RUN_FOLDER ?? ''
+    expect(processesOf(dir)).toContainEqual({ pid: worker.pid, file: `worker-${worker.pid}.pid` })
     await worker.kill()
-    expect(processesOf(folder).map(({ pid }) => pid)).not.toContain(worker.pid)
+    expect(processesOf(dir).map(({ pid }) => pid)).not.toContain(worker.pid)
   })
 })

@@ -5,7 +5,7 @@ import { encodeCommand, type Reply, RespParser } from '../../../../scripts/resp.
 import { type RedisProxy, startProxy } from '../../../support/servers/proxy.js'
 import type { TestRedis } from '../../../support/servers/redis.js'
 
-/** Of the protocol. */
+/** The RESP versions. */
 export const VERSIONS = [2, 3]
 
 export async function connectTo(proxy: RedisProxy, version = 2): Promise<BareRedis> {
@@ -15,13 +15,13 @@ export async function connectTo(proxy: RedisProxy, version = 2): Promise<BareRed
   return client
 }
 
-/** A proxy before a server, and a client of it. */
+/** Starts a proxy in front of the server, and connects a client to the proxy. */
 export const startBoth = async (redis: TestRedis, version?: number) => {
   const proxy = await startProxy(redis)
   return { proxy, client: await connectTo(proxy, version) }
 }
 
-/** For commands that have more than one answer. */
+/** A raw socket client, for commands that have more than one reply. */
 export async function rawClient(proxy: RedisProxy) {
   const socket = connect(proxy.port, proxy.host)
   onTestFinished(() => void socket.destroy())
@@ -33,14 +33,14 @@ export async function rawClient(proxy: RedisProxy) {
   return { frames, send: (...args: (string | number)[]) => void socket.write(encodeCommand(args)), closed }
 }
 
-/** Whether the promise has settled by now, or will without anything else happening. */
+/** Whether the promise has settled, or settles without any further action. */
 export const settled = async (redis: TestRedis, promise: Promise<unknown>) => {
-  let done = false
+  let isSettled = false
   promise.then(
-    () => (done = true),
-    () => (done = true),
+    () => (isSettled = true),
+    () => (isSettled = true),
   )
-  // Long enough for anything that is on its way on this machine: the server itself is asked ten times meanwhile.
+  // Ten round trips to the server are enough for any local data in flight to arrive.
   for (let i = 0; i < 10; i++) await redis.command('PING')
-  return done
+  return isSettled
 }

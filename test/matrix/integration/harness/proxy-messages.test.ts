@@ -5,85 +5,85 @@ import { rawClient, settled, startBoth, VERSIONS } from './proxy-clients.js'
 
 const redis = useRedis()
 
-describe.each(VERSIONS)('messages, version %i', (version) => {
+describe.each(VERSIONS)('Pub/Sub messages in RESP%i', (version) => {
   const listen = async () => {
     const { proxy, client } = await startBoth(redis, version)
-    const heard: string[] = []
-    await client.subscribe('c', (payload) => heard.push(payload))
-    return { proxy, client, heard, publish: (payload: string) => redis.command('PUBLISH', 'c', payload) }
+    const received: string[] = []
+    await client.subscribe('c', (payload) => received.push(payload))
+    return { proxy, client, received, publish: (payload: string) => redis.command('PUBLISH', 'c', payload) }
   }
 
-  test('pass', async () => {
-    const { proxy, heard, publish } = await listen()
+  test('are forwarded', async () => {
+    const { proxy, received, publish } = await listen()
     for (const payload of ['a', 'b']) await publish(payload)
-    await until(() => heard.length === 2)
-    expect([heard, proxy.pushes]).toEqual([['a', 'b'], { seen: 2, dropped: 0 }])
+    await until(() => received.length === 2)
+    expect([received, proxy.pushes]).toEqual([['a', 'b'], { seen: 2, dropped: 0 }])
     expect([...proxy.links].map(({ subscribed }) => subscribed)).toEqual([true])
   })
 
-  test('are dropped, so many or all', async () => {
-    const { proxy, heard, publish } = await listen()
+  test('can be dropped, by count or all', async () => {
+    const { proxy, received, publish } = await listen()
     proxy.dropPushes(1)
     for (const payload of ['a', 'b']) await publish(payload)
-    await until(() => heard.length === 1)
+    await until(() => received.length === 1)
     proxy.dropPushes()
     for (const payload of ['c', 'd']) await publish(payload)
     await until(() => proxy.pushes.seen === 4)
     await proxy.pass()
     await publish('e')
-    await until(() => heard.includes('e'))
-    expect([heard, proxy.pushes.dropped]).toEqual([['b', 'e'], 3])
+    await until(() => received.includes('e'))
+    expect([received, proxy.pushes.dropped]).toEqual([['b', 'e'], 3])
   })
 
-  test('are doubled', async () => {
-    const { proxy, heard, publish } = await listen()
+  test('can be duplicated', async () => {
+    const { proxy, received, publish } = await listen()
     proxy.duplicatePushes()
     for (const payload of ['a', 'b']) await publish(payload)
-    await until(() => heard.length === 4)
-    expect(heard).toEqual(['a', 'a', 'b', 'b'])
+    await until(() => received.length === 4)
+    expect(received).toEqual(['a', 'a', 'b', 'b'])
   })
 
-  test('are held, and come in the other order', async () => {
-    const { proxy, heard, publish } = await listen()
+  test('can be held and released in reverse order', async () => {
+    const { proxy, received, publish } = await listen()
     proxy.holdPushes()
     for (const payload of ['a', 'b']) await publish(payload)
     await until(() => proxy.heldPushes === 2)
-    expect(heard).toEqual([])
+    expect(received).toEqual([])
     proxy.releasePushes('reversed')
     await publish('c')
-    await until(() => heard.length === 3)
-    expect(heard).toEqual(['b', 'a', 'c'])
+    await until(() => received.length === 3)
+    expect(received).toEqual(['b', 'a', 'c'])
   })
 
-  test('come late', async () => {
-    const { proxy, heard, publish } = await listen()
+  test('can be delayed', async () => {
+    const { proxy, received, publish } = await listen()
     proxy.delayPushes(40)
-    const began = performance.now()
+    const startedMs = performance.now()
     await publish('a')
-    await until(() => heard.length === 1, { everyMs: 1 })
-    expect(performance.now() - began).toBeGreaterThan(35)
+    await until(() => received.length === 1, { everyMs: 1 })
+    expect(performance.now() - startedMs).toBeGreaterThan(35)
   })
 
-  test('pass while replies are held, and replies while messages are', async () => {
-    const { proxy, client, heard, publish } = await listen()
+  test('are held independently of replies', async () => {
+    const { proxy, client, received, publish } = await listen()
     proxy.holdReplies()
-    const more = client.subscribe('d', () => {})
+    const subscribing = client.subscribe('d', () => {})
     await publish('a')
-    await until(() => heard.length === 1)
-    expect(await settled(redis, more)).toBe(false)
+    await until(() => received.length === 1)
+    expect(await settled(redis, subscribing)).toBe(false)
     proxy.releaseReplies()
-    await more
+    await subscribing
     proxy.holdPushes()
     await publish('b')
     await client.unsubscribe('d')
-    expect(heard).toEqual(['a'])
+    expect(received).toEqual(['a'])
   })
 
-  test('replies find their commands between messages and subscriptions', async () => {
+  test('do not disturb the matching of replies to commands', async () => {
     const { proxy } = await startBoth(redis)
     const { frames, send, closed } = await rawClient(proxy)
     send('HELLO', version)
-    // One command with two answers, one of a kind by itself, and then one for all channels that are left.
+    // One command with several replies, one pattern subscription, and later one command for all remaining channels.
     send('SUBSCRIBE', 'x', 'y', 'z')
     send('PSUBSCRIBE', 'c*')
     send('UNSUBSCRIBE', 'x')
@@ -107,7 +107,7 @@ describe.each(VERSIONS)('messages, version %i', (version) => {
   })
 })
 
-test('a plain list that looks like a message is a reply in version 3', async () => {
+test('in RESP3, an array that looks like a message is treated as a reply', async () => {
   const { proxy, client } = await startBoth(redis, 3)
   await client.command('SUBSCRIBE', 'c')
   await redis.command('RPUSH', 'l', 'subscribe', 'c', 'x')

@@ -6,8 +6,8 @@ import { connectTo, settled, startBoth } from './proxy-clients.js'
 
 const redis = useRedis()
 
-describe('when nothing is wrong', () => {
-  test('everything passes, and is counted', async () => {
+describe('without faults', () => {
+  test('forwards and counts all commands', async () => {
     const { proxy, client } = await startBoth(redis)
     const replies = await Promise.all(Array.from({ length: 5_000 }, (_, i) => client.command('ECHO', `${i} \r\n`)))
     expect(replies).toEqual(Array.from({ length: 5_000 }, (_, i) => `${i} \r\n`))
@@ -16,7 +16,7 @@ describe('when nothing is wrong', () => {
     expect(proxy.commands).toEqual({ ECHO: 5_000, SET: 1, GET: 1 })
   })
 
-  test('a client that closes is gone at the server too', async () => {
+  test('closes the server connection when the client closes', async () => {
     const { proxy, client } = await startBoth(redis)
     await client.command('PING')
     client.close()
@@ -24,7 +24,7 @@ describe('when nothing is wrong', () => {
     await until(async () => (await redis.clientList()).length === 0)
   })
 
-  test('a server that dies is gone for the client too', async () => {
+  test('closes the client connection when the server dies', async () => {
     const { client } = await startBoth(redis)
     await client.command('PING')
     await redis.server.kill()
@@ -32,7 +32,7 @@ describe('when nothing is wrong', () => {
     await redis.server.start()
   })
 
-  test('a server that is not there ends the connection', async () => {
+  test('closes a new connection when the server is down', async () => {
     const { proxy } = await startBoth(redis)
     await redis.server.kill()
     const client = await connectTo(proxy)
@@ -42,7 +42,7 @@ describe('when nothing is wrong', () => {
 })
 
 describe('cut', () => {
-  test('resets connections; what was on its way is lost', async () => {
+  test('resets connections and loses data in flight', async () => {
     const { proxy, client } = await startBoth(redis)
     proxy.holdReplies()
     const pending = client.command('PING')
@@ -53,7 +53,7 @@ describe('cut', () => {
     expect(await (await connectTo(proxy)).command('PING')).toBe('PONG')
   })
 
-  test('may choose: the one that listens', async () => {
+  test('accepts a filter, such as subscribers only', async () => {
     const { proxy, client } = await startBoth(redis)
     const listener = await connectTo(proxy)
     await listener.subscribe('c', () => {})
@@ -62,7 +62,7 @@ describe('cut', () => {
     expect(await client.command('PING')).toBe('PONG')
   })
 
-  test('refuse keeps new ones out until accept', async () => {
+  test('refuse() rejects new connections until accept()', async () => {
     const { proxy, client } = await startBoth(redis)
     proxy.refuse()
     await expect(BareRedis.connect({ port: proxy.port })).rejects.toMatchObject({ code: 'ECONNREFUSED' })
@@ -73,7 +73,7 @@ describe('cut', () => {
 })
 
 describe('a black hole', () => {
-  const silent = async () => {
+  const startBlackHole = async () => {
     const { proxy, client } = await startBoth(redis)
     await client.command('SET', 'n', 0)
     proxy.blackHole()
@@ -84,17 +84,17 @@ describe('a black hole', () => {
     return { proxy, client, pending }
   }
 
-  test('ends late: what was said arrives', async () => {
-    const { proxy, client, pending } = await silent()
+  test('delivers the buffered data when healed', async () => {
+    const { proxy, client, pending } = await startBlackHole()
     proxy.heal()
     expect(await pending).toBe(1)
     expect(await client.command('INCR', 'n')).toBe(2)
   })
 
-  test('or with a loss: only what is said from then on arrives', async () => {
-    const { proxy, client, pending } = await silent()
+  test('discards the buffered data when healed with "lost"', async () => {
+    const { proxy, client, pending } = await startBlackHole()
     proxy.heal('lost')
-    // The answer to the second request: nobody will answer the first. This client takes it for the answer to the first.
+    // The first request is never answered, so the client takes the reply to the second request for the reply to the first.
     const second = client.command('ECHO', 'second')
     expect(await pending).toBe('second')
     expect(await settled(redis, second)).toBe(false)
@@ -105,14 +105,14 @@ describe('a black hole', () => {
     await expect(second).rejects.toThrow()
   })
 
-  test('or with a reset', async () => {
-    const { proxy, pending } = await silent()
+  test('resets the connection when healed with "reset"', async () => {
+    const { proxy, pending } = await startBlackHole()
     proxy.heal('reset')
     await expect(pending).rejects.toMatchObject({ code: 'ECONNRESET' })
   })
 
-  test('swallows new connections too', async () => {
-    const { proxy } = await silent()
+  test('also affects new connections', async () => {
+    const { proxy } = await startBlackHole()
     const late = await connectTo(proxy)
     const pending = late.command('PING')
     expect(await settled(redis, pending)).toBe(false)
@@ -120,7 +120,7 @@ describe('a black hole', () => {
     expect(await pending).toBe('PONG')
   })
 
-  test('hides from the server that a client has gone', async () => {
+  test('hides a client’s disconnect from the server', async () => {
     const { proxy, client } = await startBoth(redis)
     await client.subscribe('c', () => {})
     proxy.blackHole()
@@ -132,7 +132,7 @@ describe('a black hole', () => {
     await until(async () => (await redis.command('PUBLISH', 'c', 'm')) === 0)
   })
 
-  test('may take some connections only', async () => {
+  test('can be limited to some connections', async () => {
     const { proxy, client } = await startBoth(redis)
     const other = await connectTo(proxy)
     proxy.blackHole(({ id }) => id === 1)
@@ -146,7 +146,7 @@ describe('a black hole', () => {
 })
 
 describe('lost replies', () => {
-  test('the server has done it, and the connection is reset', async () => {
+  test('the server executes the command, and the connection is reset', async () => {
     const { proxy, client } = await startBoth(redis)
     const rule = proxy.dropReplies('INCR')
     await expect(client.command('INCR', 'n')).rejects.toMatchObject({ code: 'ECONNRESET' })
@@ -155,7 +155,7 @@ describe('lost replies', () => {
     expect(await (await connectTo(proxy)).command('INCR', 'n')).toBe(2)
   })
 
-  test('or silent from then on', async () => {
+  test('the connection can become a black hole instead', async () => {
     const { proxy, client } = await startBoth(redis)
     proxy.dropReplies('INCR', { by: 'hole' })
     const before = client.command('PING')
@@ -169,7 +169,7 @@ describe('lost replies', () => {
     await expect(after).rejects.toThrow()
   })
 
-  test('as often as asked, each with its connection', async () => {
+  test('drops the given number of replies, resetting a connection each time', async () => {
     const { proxy } = await startBoth(redis)
     const rule = proxy.dropReplies(/^INCR n$/, { times: 2 })
     for (let i = 0; i < 2; i++) await expect((await connectTo(proxy)).command('INCR', 'n')).rejects.toThrow()
@@ -177,11 +177,11 @@ describe('lost replies', () => {
     expect(rule.hits).toBe(2)
   })
 
-  test('one of many in a pipeline: those before arrive, those after are done and lost', async () => {
+  test('in a pipeline, earlier replies arrive, and later commands execute but lose their replies', async () => {
     const { proxy, client } = await startBoth(redis)
     proxy.dropReplies(({ args }) => args[1] === '3')
-    const outcomes = await Promise.allSettled([1, 2, 3, 4].map((by) => client.command('INCRBY', 'n', by)))
-    expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'fulfilled', 'rejected', 'rejected'])
+    const results = await Promise.allSettled([1, 2, 3, 4].map((by) => client.command('INCRBY', 'n', by)))
+    expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'fulfilled', 'rejected', 'rejected'])
     await until(async () => (await redis.command('GET', 'n')) === '10')
   })
 
@@ -197,18 +197,18 @@ describe('lost replies', () => {
 })
 
 describe('rules', () => {
-  test('cut before: the server has not done it', async () => {
+  test('cut before: the server does not execute the command', async () => {
     const { proxy, client } = await startBoth(redis)
     const rule = proxy.onCommand('incr', 'cut before')
-    const outcomes = await Promise.allSettled([client.command('SET', 'n', 7), client.command('INCR', 'n'), client.command('INCR', 'n')])
-    expect(outcomes.map(({ status }) => status).slice(1)).toEqual(['rejected', 'rejected'])
+    const results = await Promise.allSettled([client.command('SET', 'n', 7), client.command('INCR', 'n'), client.command('INCR', 'n')])
+    expect(results.map(({ status }) => status).slice(1)).toEqual(['rejected', 'rejected'])
     expect(rule.hits).toBe(1)
     rule.off()
     expect(Number((await redis.command('GET', 'n')) ?? 7)).toBe(7)
     expect(await (await connectTo(proxy)).command('INCRBY', 'm', 8)).toBe(8)
   })
 
-  test('hole before: the request is on its way, for ever or until healed', async () => {
+  test('hole before: the request is held until the proxy is healed', async () => {
     const { proxy, client } = await startBoth(redis)
     proxy.onCommand('INCR', 'hole before', { times: 1 })
     const pending = client.command('INCR', 'n')
@@ -218,7 +218,7 @@ describe('rules', () => {
     expect(await pending).toBe(1)
   })
 
-  test('a function decides, and what it awaits holds up the command and those behind it', async () => {
+  test('an async decision blocks its command and the following ones', async () => {
     const { proxy, client } = await startBoth(redis)
     let decide = () => {}
     const decided = new Promise<void>((resolve) => (decide = resolve))
@@ -230,59 +230,59 @@ describe('rules', () => {
     await rule.hit()
     expect(await settled(redis, Promise.race(pending))).toBe(false)
     decide()
-    const outcomes = await Promise.allSettled(pending)
-    expect(outcomes).toMatchObject([{ value: 1 }, { value: '1' }, { status: 'rejected' }])
+    const results = await Promise.allSettled(pending)
+    expect(results).toMatchObject([{ value: 1 }, { value: '1' }, { status: 'rejected' }])
     expect(await rule.hit(2)).toMatchObject({ args: ['b'] })
     expect(await redis.command('GET', 'b')).toBe('1')
   })
 
-  test('the oldest that matches counts, and pass ends them all', async () => {
+  test('the oldest matching rule applies, and pass() removes all rules', async () => {
     const { proxy, client } = await startBoth(redis)
-    const [one, two] = [proxy.onCommand('PING', 'pass', { times: 1 }), proxy.onCommand(/./, 'pass')]
+    const [first, second] = [proxy.onCommand('PING', 'pass', { times: 1 }), proxy.onCommand(/./, 'pass')]
     await client.command('PING')
     await client.command('PING')
     await proxy.pass()
     await client.command('PING')
-    expect([one.hits, two.hits]).toEqual([1, 1])
+    expect([first.hits, second.hits]).toEqual([1, 1])
   })
 })
 
 describe('a slow network', () => {
-  test('delays each way', async () => {
+  test('delays each direction', async () => {
     const { proxy, client } = await startBoth(redis)
-    const time = async () => {
-      const began = performance.now()
+    const measureRoundTrip = async () => {
+      const startedMs = performance.now()
       await client.command('PING')
-      return performance.now() - began
+      return performance.now() - startedMs
     }
     proxy.delay(30)
-    expect(await time()).toBeGreaterThan(55)
+    expect(await measureRoundTrip()).toBeGreaterThan(55)
     proxy.delay({ toServerMs: 30 })
-    expect(await time()).toBeGreaterThan(25)
+    expect(await measureRoundTrip()).toBeGreaterThan(25)
     await proxy.pass()
-    await until(async () => (await time()) < 25, { what: 'it is fast again' })
+    await until(async () => (await measureRoundTrip()) < 25, { what: 'the delay is removed' })
   })
 
-  test('keeps the order, and does not delay the second behind the first', async () => {
+  test('keeps the order, and delays pipelined commands concurrently', async () => {
     const { proxy, client } = await startBoth(redis)
     proxy.delay(20)
-    const began = performance.now()
+    const startedMs = performance.now()
     const replies = await Promise.all(Array.from({ length: 500 }, () => client.command('INCR', 'n')))
     expect(replies).toEqual(Array.from({ length: 500 }, (_, i) => i + 1))
-    // One behind the other they would take twenty seconds.
-    expect(performance.now() - began).toBeLessThan(15_000)
+    // Sequential delays would take twenty seconds.
+    expect(performance.now() - startedMs).toBeLessThan(15_000)
   })
 
-  test('carries only so many bytes a second', async () => {
+  test('limits the bandwidth', async () => {
     const { proxy, client } = await startBoth(redis)
     await redis.command('SET', 'k', 'x'.repeat(4_000))
     proxy.throttle(20_000)
-    const began = performance.now()
+    const startedMs = performance.now()
     expect(await client.command('GET', 'k')).toHaveLength(4_000)
-    expect(performance.now() - began).toBeGreaterThan(150)
+    expect(performance.now() - startedMs).toBeGreaterThan(150)
   })
 
-  test('a cut ends what was still on its way', async () => {
+  test('loses data in flight on a cut', async () => {
     const { proxy, client } = await startBoth(redis)
     proxy.throttle(100)
     const pending = client.command('SET', 'k', 'x'.repeat(4_000))

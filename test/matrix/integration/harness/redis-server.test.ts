@@ -15,20 +15,20 @@ beforeEach(({ skip }) => {
 
 describe('no server outlives the process that started it', () => {
   test.each([
-    ['ends by itself', (owner: ReturnType<typeof spawnWorker>) => owner.send({ type: 'exit' })],
+    ['exits on its own', (owner: ReturnType<typeof spawnWorker>) => owner.send({ type: 'exit' })],
     ['throws', (owner: ReturnType<typeof spawnWorker>) => owner.send({ type: 'throw' })],
     ['gets SIGTERM', (owner: ReturnType<typeof spawnWorker>) => owner.signal('SIGTERM')],
     ['gets SIGKILL', (owner: ReturnType<typeof spawnWorker>) => owner.signal('SIGKILL')],
-  ])('when that %s', async (_, end) => {
+  ])('when that process %s', async (_, terminate) => {
     const owner = spawnWorker('server-owner.mjs', { redis })
-    const { pid, folder } = await owner.next('started')
+    const { pid, folder: dir } = await owner.next('started')
     expect(processState(pid)).toBe('running')
-    end(owner)
+    terminate(owner)
     await owner.exited
-    await until(() => processState(pid) === 'gone' && !existsSync(folder), { what: 'server and folder are gone' })
+    await until(() => processState(pid) === 'gone' && !existsSync(dir), { what: 'the server has exited and its directory is removed' })
   })
 
-  test('nor does one that stands still', async () => {
+  test('even if the server is stopped (SIGSTOP)', async () => {
     const owner = spawnWorker('server-owner.mjs', { redis })
     const { pid } = await owner.next('started')
     process.kill(pid, 'SIGSTOP')

@@ -4,13 +4,13 @@ import { type TestRedis, useRedis } from '../../../support/servers/redis.js'
 const redis = useRedis()
 
 describe('between tests', () => {
-  test.each(['first', 'second'])('the server is empty at the beginning of the %s', async (name) => {
+  test.each(['first', 'second'])('the server is empty at the start of the %s test', async (name) => {
     expect(await redis.keys()).toEqual([])
     await redis.command('SET', name, '1')
     expect(await redis.keys('*s*')).toEqual([name])
   })
 
-  test('connections of the test before are closed', async () => {
+  test('the previous test’s connections are closed', async () => {
     expect(await redis.clientList()).toEqual([])
     await redis.connect()
     expect(await redis.clientList()).toHaveLength(1)
@@ -18,7 +18,7 @@ describe('between tests', () => {
 })
 
 describe('counting commands', () => {
-  test('counts those of others, and what scripts call, but not those of the harness', async () => {
+  test('counts commands of other clients and of scripts, but not those of the harness', async () => {
     const client = await redis.connect()
     const { result, calls, total } = await redis.countCommands(async () => {
       await redis.command('SET', 'own', '1')
@@ -34,13 +34,13 @@ describe('counting commands', () => {
     expect(total).toBe(4)
   })
 
-  test('nothing is nothing', async () => {
+  test('counts zero when no command is sent', async () => {
     expect(await redis.countCommands(() => {})).toEqual({ result: undefined, calls: {}, total: 0 })
   })
 })
 
 describe('connections', () => {
-  test('are seen with what they listen to, and killed by choice', async () => {
+  test('are listed with their subscriptions, and can be killed selectively', async () => {
     const [listener, other] = [await redis.connect(), await redis.connect()]
     await listener.subscribe('c', () => {})
     await other.command('CLIENT', 'SETNAME', 'other')
@@ -55,7 +55,7 @@ describe('connections', () => {
     expect(await redis.clientList()).toEqual([])
   })
 
-  test('the harness goes on after a restart', async () => {
+  test('the harness reconnects after a server restart', async () => {
     await redis.server.restart()
     expect(await redis.command('PING')).toBe('PONG')
     await redis.server.kill()
@@ -65,16 +65,16 @@ describe('connections', () => {
   })
 })
 
-describe('what may be left in Redis', () => {
+describe('the check for leftover keys', () => {
   const HOUR_MS = 3_600_000
-  const token = async (key: string, ttlMs = HOUR_MS) => {
+  const writeToken = async (key: string, ttlMs = HOUR_MS) => {
     await redis.command('HSET', key, 'token', '1769000000000001')
     if (ttlMs > 0) await redis.command('PEXPIRE', key, ttlMs)
   }
 
-  test('last tokens, and keys of others', async () => {
-    await token('__halocksmith:{a}')
-    await token('__halocksmith:{}')
+  test('accepts last tokens and unrelated keys', async () => {
+    await writeToken('__halocksmith:{a}')
+    await writeToken('__halocksmith:{}')
     await redis.command('SET', 'other', '1')
     await redis.expectOnlyTokens()
     await expect(redis.expectEmpty('', /^__halocksmith:/, 0)).rejects.toThrow(/left in Redis: {"key":"other","type":"string"/)
@@ -82,8 +82,8 @@ describe('what may be left in Redis', () => {
   })
 
   test.each<[string, (redis: TestRedis) => Promise<unknown>]>([
-    ['a token for ever', () => token('__halocksmith:{a}', 0)],
-    ['a token for two hours', () => token('__halocksmith:{a}', 2 * HOUR_MS)],
+    ['a token without expiry', () => writeToken('__halocksmith:{a}', 0)],
+    ['a token that expires in two hours', () => writeToken('__halocksmith:{a}', 2 * HOUR_MS)],
     [
       'a holder',
       (r) => r.command('HSET', '__halocksmith:{a}', 'token', '1', 'holder', '2').then(() => r.command('EXPIRE', '__halocksmith:{a}', 9)),
@@ -93,14 +93,14 @@ describe('what may be left in Redis', () => {
       'waiters',
       (r) => r.command('HSET', '__halocksmith:{a}:waiters', 'w', '1').then(() => r.command('EXPIRE', '__halocksmith:{a}:waiters', 9)),
     ],
-  ])('but not %s', async (_, leave) => {
-    await leave(redis)
+  ])('rejects %s', async (_, writeLeftover) => {
+    await writeLeftover(redis)
     await expect(redis.expectOnlyTokens('__halocksmith:', 0)).rejects.toThrow(
       /nothing left in Redis; at last: left in Redis: {"key":"__halo/,
     )
   })
 
-  test('what goes away in time is waited for', async () => {
+  test('waits for keys that expire soon', async () => {
     await redis.command('SET', '__halocksmith:{a}:queue', '1', 'PX', 30)
     await redis.expectOnlyTokens()
   })

@@ -8,7 +8,7 @@ import { useRedis } from '../../../support/servers/redis.js'
 
 const redis = useRedis()
 
-/** Its routes are notes on its methods, whichever decorator comes first. */
+/** Nest stores routes as metadata on the methods, which must survive either decorator order. */
 @Controller('invoices')
 class Invoices {
   private running = 0
@@ -28,40 +28,40 @@ class Invoices {
   }
 
   private async work(id: string): Promise<object> {
-    const together = ++this.running
+    const concurrency = ++this.running
     await new Promise((resolve) => setTimeout(resolve, 5))
     this.running--
-    return { id, lock: currentLock().name, together }
+    return { id, lock: currentLock().name, concurrency }
   }
 }
 
-test('routes over HTTP are locked, with a server', async () => {
+test('locks HTTP routes on a Redis server', async () => {
   @Module({ imports: [HalocksmithModule.forRoot({ url: redis.url })], controllers: [Invoices] })
   class AppModule {}
   const app = await NestFactory.create(AppModule, { logger: false })
   await app.listen(0, '127.0.0.1')
   try {
     const { port } = app.getHttpServer().address() as AddressInfo
-    const ask = (way: string) => fetch(`http://127.0.0.1:${port}/invoices/7/${way}`)
-    const replies = await Promise.all(['below', 'above', 'below', 'above'].map(ask))
+    const request = (route: string) => fetch(`http://127.0.0.1:${port}/invoices/7/${route}`)
+    const replies = await Promise.all(['below', 'above', 'below', 'above'].map(request))
     expect(replies.map(({ headers }) => [headers.get('x-below'), headers.get('x-above')])).toEqual([
       ['yes', null],
       [null, 'yes'],
       ['yes', null],
       [null, 'yes'],
     ])
-    for (const reply of replies) expect(await reply.json()).toEqual({ id: '7', lock: 'invoice:7', together: 1 })
+    for (const reply of replies) expect(await reply.json()).toEqual({ id: '7', lock: 'invoice:7', concurrency: 1 })
   } finally {
     await app.close()
   }
   await redis.expectOnlyTokens()
 })
 
-test('a filter turns a lock that is busy into an answer of its own', async () => {
+test('an exception filter can map a busy lock to a custom response', async () => {
   @Catch(LockTimeoutError)
   class BusyFilter extends BaseExceptionFilter {
     override catch(error: LockTimeoutError, host: ArgumentsHost): void {
-      super.catch(new ConflictException('Somebody else is working on it.', { cause: error }), host)
+      super.catch(new ConflictException('The report is being generated.', { cause: error }), host)
     }
   }
   @Controller()
@@ -81,7 +81,7 @@ test('a filter turns a lock that is busy into an answer of its own', async () =>
   try {
     const lock = await other.acquire('report')
     const reply = await fetch(await app.getUrl())
-    expect([reply.status, await reply.json()]).toMatchObject([409, { message: 'Somebody else is working on it.' }])
+    expect([reply.status, await reply.json()]).toMatchObject([409, { message: 'The report is being generated.' }])
     await lock.release()
     expect((await fetch(await app.getUrl())).status).toBe(200)
   } finally {

@@ -8,7 +8,7 @@ import { TestStore } from '../../../../src/testing/index.js'
 import { waitersOf } from '../../../support/locksmiths.js'
 import { until } from '../../../support/util/until.js'
 
-// Requests that wait for a lock while Nest waits for them, to end the server.
+// Requests that are waiting for a lock while Nest waits for them in order to close the server.
 
 @Controller()
 class Orders {
@@ -22,7 +22,7 @@ class Orders {
 let app: INestApplication
 let other: Locksmith
 let held: HeldLock
-let answer: Promise<Response>
+let response: Promise<Response>
 
 beforeEach(async () => {
   const store = new TestStore()
@@ -33,21 +33,21 @@ beforeEach(async () => {
   other = createLocksmith({ store })
   held = await other.acquire('order:7')
   const { port } = app.getHttpServer().address() as AddressInfo
-  answer = fetch(`http://127.0.0.1:${port}/7`)
+  response = fetch(`http://127.0.0.1:${port}/7`)
   await waitersOf(other, 'order:7')
 })
 afterEach(() => other.close())
 
-test('the last requests get their locks', async () => {
+test('requests in flight still acquire their locks during shutdown', async () => {
   const closed = app.close()
-  await until(() => !app.getHttpServer().listening, { what: 'the server ends', timeoutMs: 10_000 })
+  await until(() => !app.getHttpServer().listening, { what: 'the server stops listening', timeoutMs: 10_000 })
   await held.release()
-  const { status } = await answer
+  const { status } = await response
   expect(status).toBe(200)
   await closed
 })
 
-test('a lock that is never free does not keep the server', async () => {
+test('a lock that is never released does not block shutdown', async () => {
   await app.close()
-  expect((await answer).status).toBe(500)
+  expect((await response).status).toBe(500)
 })

@@ -11,18 +11,18 @@ import { useRedis } from '../../../support/servers/redis.js'
 import { until } from '../../../support/util/until.js'
 import { read } from '../../../tidy/tree.js'
 
-// Programs in TypeScript, compiled and run as their users do it.
+// TypeScript programs, compiled and run as users would.
 
 const redis = useRedis()
-const folders: string[] = []
+const dirs: string[] = []
 
-async function makeProject(): Promise<string> {
+async function createProject(): Promise<string> {
   const project = await mkdtemp(join(tmpdir(), 'halocksmith-nestjs-'))
-  folders.push(project)
+  dirs.push(project)
   await linkPackages(project)
   return project
 }
-afterAll(() => Promise.all(folders.map((folder) => rm(folder, { recursive: true, force: true }))))
+afterAll(() => Promise.all(dirs.map((dir) => rm(dir, { recursive: true, force: true }))))
 
 beforeEach(() => {
   process.env.REDIS_URL = redis.url
@@ -33,17 +33,17 @@ test.each([
   ["Nest's decorators, ES modules", 'module', NEST_DECORATORS],
   ['standard decorators', 'commonjs', {}],
 ])('%s', async (_, type, options) => {
-  const project = await makeProject()
+  const project = await createProject()
   await writeFile(join(project, 'package.json'), JSON.stringify({ type }))
   const program = await compile(project, 'test/support/nestjs/decorators.ts', { ...options, skipLibCheck: true })
   expect(await runNode(project, program)).toBe('done\n')
 })
 
 test.each([
-  ['modules without names have locksmiths of their own', 'features'],
-  ['a deploy answers all requests, and ends what runs before its database', 'deploy'],
+  ['unnamed modules have separate locksmiths', 'features'],
+  ['a deploy answers all requests, and finishes running methods before the database closes', 'deploy'],
 ])('%s', async (_, name) => {
-  const project = await makeProject()
+  const project = await createProject()
   await writeFile(join(project, 'package.json'), '{}')
   const program = await compile(project, `test/support/nestjs/${name}.ts`, { ...NEST_DECORATORS, skipLibCheck: true })
   expect(await runNode(project, program)).toBe('done\n')
@@ -53,21 +53,21 @@ describe('examples/nestjs', () => {
   const source = 'examples/nestjs/main.ts'
   let program = ''
   beforeAll(async () => {
-    const project = await makeProject()
+    const project = await createProject()
     await cp(fileURLToPath(new URL('../../../../examples/nestjs', import.meta.url)), project, { recursive: true })
     program = await compile(project, source)
   })
 
-  /** Runs it to its end, with what it prints of its own. */
-  async function run(meanwhile: (child: ChildProcess, printed: () => string) => Promise<void>): Promise<[string, unknown]> {
+  /** Runs the example until it exits. Returns its output without Nest's log lines, and its exit code or signal. */
+  async function run(whileRunning: (child: ChildProcess, getOutput: () => string) => Promise<void>): Promise<[string, unknown]> {
     const child = spawn(process.execPath, [program], { stdio: ['ignore', 'pipe', 'inherit'] })
     let output = ''
     child.stdout.on('data', (chunk) => {
       output += chunk
     })
-    const ended = once(child, 'close')
-    await meanwhile(child, () => output)
-    const [code, signal] = await ended
+    const closed = once(child, 'close')
+    await whileRunning(child, () => output)
+    const [code, signal] = await closed
     return [output.replace(/^.*\[Nest\].*\n/gm, ''), code ?? signal]
   }
   const PAGES = 'invoice 42, page 1\ninvoice 42, page 2\ninvoice 42, page 3\n'
@@ -77,9 +77,9 @@ describe('examples/nestjs', () => {
     await redis.expectOnlyTokens()
   })
 
-  test('comes to its end after SIGTERM', async () => {
-    const [output, signal] = await run(async (child, printed) => {
-      await until(() => printed().includes('page 1'), { what: 'the first page', timeoutMs: 20_000 })
+  test('finishes its work after SIGTERM', async () => {
+    const [output, signal] = await run(async (child, getOutput) => {
+      await until(() => getOutput().includes('page 1'), { what: 'the first page', timeoutMs: 20_000 })
       child.kill('SIGTERM')
     })
     expect(output).toBe(PAGES)
@@ -87,7 +87,7 @@ describe('examples/nestjs', () => {
     await redis.expectOnlyTokens()
   })
 
-  test('is what the documentation shows', () => {
+  test('matches the documentation', () => {
     expect(read('docs/nestjs.md')).toContain(`\`\`\`ts\n${read(source)}\`\`\``)
   })
 })

@@ -11,7 +11,7 @@ import { errorOf } from '../../../support/locksmiths.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { until } from '../../../support/util/until.js'
 
-/** What a locked method needs until its end, closed in the first hook that there is. */
+/** A dependency that a locked method needs until it returns. It closes in the earliest shutdown hook. */
 @Injectable()
 class Database {
   isOpen = true
@@ -27,15 +27,15 @@ class Jobs {
 
   constructor(private readonly database: Database) {}
 
-  /** Resolves to whether the database was there to the end. */
+  /** Resolves to whether the database was still open when the method finished. */
   @Locked('job')
-  async run(forMs: number): Promise<boolean> {
+  async run(durationMs: number): Promise<boolean> {
     this.signal = currentLock().signal
-    await sleep(forMs)
+    await sleep(durationMs)
     return this.database.isOpen
   }
 
-  /** The same, but it runs until its signal is aborted. */
+  /** Like `run`, but runs until its signal aborts. */
   @Locked('job')
   async runUntilAborted(): Promise<boolean> {
     this.signal = currentLock().signal
@@ -55,17 +55,18 @@ class GlobalDatabaseModule {}
 @Module({ imports: [DatabaseModule], providers: [Jobs] })
 class JobsModule {}
 
-const locks = (isGlobal = true): DynamicModule => HalocksmithModule.forRoot({ store: new TestStore(), drainMs: 10_000, isGlobal })
+const createLocksModule = (isGlobal = true): DynamicModule =>
+  HalocksmithModule.forRoot({ store: new TestStore(), drainMs: 10_000, isGlobal })
 
-describe('a locked method comes to its end before a database is closed that is', () => {
+describe('a locked method finishes before shutdown closes a database provided', () => {
   test.each([
-    ['in the root module', { imports: [locks()], providers: [Database, Jobs] }],
-    ['in the root module, with a locksmith that is not global', { imports: [locks(false)], providers: [Database, Jobs] }],
-    ['in a module imported before', { imports: [DatabaseModule, locks()], providers: [Jobs] }],
-    ['in a module imported after', { imports: [locks(), DatabaseModule], providers: [Jobs] }],
-    ['in a global module imported before', { imports: [GlobalDatabaseModule, locks()], providers: [Jobs] }],
-    ['in a global module imported after', { imports: [locks(), GlobalDatabaseModule], providers: [Jobs] }],
-    ['deep in the tree', { imports: [locks(), JobsModule] }],
+    ['in the root module', { imports: [createLocksModule()], providers: [Database, Jobs] }],
+    ['in the root module, with a locksmith that is not global', { imports: [createLocksModule(false)], providers: [Database, Jobs] }],
+    ['in a module imported before', { imports: [DatabaseModule, createLocksModule()], providers: [Jobs] }],
+    ['in a module imported after', { imports: [createLocksModule(), DatabaseModule], providers: [Jobs] }],
+    ['in a global module imported before', { imports: [GlobalDatabaseModule, createLocksModule()], providers: [Jobs] }],
+    ['in a global module imported after', { imports: [createLocksModule(), GlobalDatabaseModule], providers: [Jobs] }],
+    ['deep in the tree', { imports: [createLocksModule(), JobsModule] }],
   ])('%s', async (_, metadata) => {
     @Module(metadata)
     class AppModule {}
@@ -80,7 +81,7 @@ describe('a locked method comes to its end before a database is closed that is',
   })
 })
 
-test('without drainMs, its signal tells it at once', async () => {
+test('without drainMs, shutdown aborts the method’s signal immediately', async () => {
   @Module({ imports: [HalocksmithModule.forRoot({ store: new TestStore() })], providers: [Database, Jobs] })
   class AppModule {}
   const app = await NestFactory.createApplicationContext(AppModule, { logger: false })
@@ -92,31 +93,31 @@ test('without drainMs, its signal tells it at once', async () => {
   await closed
 })
 
-test('a hook that waits for a lock that is never free goes on, and gets others', async () => {
+test('a shutdown hook gets LOCK_CLOSED for a busy lock, and can still acquire free ones', async () => {
   const store = new TestStore()
   const other = createLocksmith({ store })
   await other.acquire('busy')
-  const found: string[] = []
+  const results: string[] = []
   @Injectable()
   class Worker {
     constructor(@InjectLocksmith() private readonly locksmith: Locksmith) {}
 
     async onModuleDestroy(): Promise<void> {
-      found.push((await errorOf(this.locksmith.acquire('busy'))).code)
-      found.push(await this.locksmith.using('free', () => 'granted'))
+      results.push((await errorOf(this.locksmith.acquire('busy'))).code)
+      results.push(await this.locksmith.using('free', () => 'granted'))
     }
   }
   @Module({ imports: [HalocksmithModule.forRoot({ store })], providers: [Worker] })
   class AppModule {}
   await (await NestFactory.createApplicationContext(AppModule, { logger: false })).close()
-  expect(found).toEqual(['LOCK_CLOSED', 'granted'])
+  expect(results).toEqual(['LOCK_CLOSED', 'granted'])
   await other.close()
 })
 
 describe('on a client that another provider owns', () => {
   const redis = useRedis()
 
-  test('the lock is released before that closes it', async () => {
+  test('releases the lock before the provider closes the client', async () => {
     @Injectable()
     class Connection {
       readonly client = createClient({ url: redis.url })
