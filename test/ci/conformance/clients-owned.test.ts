@@ -9,7 +9,7 @@ import { useRedis } from '../../support/servers/redis.js'
 import { activeResources, expectNoMoreResources } from '../../support/util/leaks.js'
 import { until } from '../../support/util/until.js'
 
-/** The connection that the library makes itself: what is particular to it, beside the contract of all ports. */
+/** Behavior specific to the built-in client, beyond the contract that all client adapters share. */
 
 const PASSWORD = 'p@ss/w:rd'
 
@@ -22,52 +22,52 @@ afterEach(async () => {
   await Promise.all(servers.splice(0).map((server) => server.stop()))
 })
 
-interface Told {
+interface ConnectionEvents {
   readonly ups: number
   readonly downs: ClientError[]
 }
 
-function make(options: NodeRedisOptions = {}, port = redis.port): { client: RedisClient; told: Told } {
+function createClient(options: NodeRedisOptions = {}, port = redis.port): { client: RedisClient; events: ConnectionEvents } {
   const client = createOwnedClient({
     options: { ...options, socket: { host: '127.0.0.1', port, ...options.socket } },
     describe: `127.0.0.1:${port}`,
   })
   clients.push(client)
-  return { client, told: listenTo(client) }
+  return { client, events: recordEvents(client) }
 }
 
-function listenTo(client: RedisClient): Told {
-  const told = { ups: 0, downs: [] as ClientError[] }
-  client.watch({ up: () => told.ups++, down: (error) => told.downs.push(error as ClientError) })
-  return told
+function recordEvents(client: RedisClient): ConnectionEvents {
+  const events = { ups: 0, downs: [] as ClientError[] }
+  client.watch({ up: () => events.ups++, down: (error) => events.downs.push(error as ClientError) })
+  return events
 }
 
-async function start(options: StartOptions): Promise<RedisServer> {
+async function startServer(options: StartOptions): Promise<RedisServer> {
   const redisProgram = inject('redisProgram')
   const server = await startRedis({ ...options, redis: redisProgram.path === null ? undefined : redisProgram })
   servers.push(server)
   return server
 }
 
-const up = (client: RedisClient): Promise<unknown> => until(() => client.isUp, { what: 'the client is up' })
+const waitUntilUp = (client: RedisClient): Promise<unknown> => until(() => client.isUp, { what: 'the client is up' })
 
-const recorder = () => {
-  const heard: string[] = []
-  return { heard, message: (payload: string) => void heard.push(payload), restored: () => void heard.push('restored') }
+const createListener = () => {
+  const received: string[] = []
+  return { received, message: (payload: string) => void received.push(payload), restored: () => void received.push('restored') }
 }
 
-test('it connects when it is used, and not before', async () => {
-  const { client } = make()
+test('connects lazily, on first use', async () => {
+  const { client } = createClient()
   await client.close()
   for (const use of [
-    (one: RedisClient) => one.connect(),
-    (one: RedisClient) => one.command(['PING']).catch((error: ClientError) => expect(error.message).toContain('not connected yet')),
-    (one: RedisClient) => one.subscribe('c', recorder()),
+    (client: RedisClient) => client.connect(),
+    (client: RedisClient) => client.command(['PING']).catch((error: ClientError) => expect(error.message).toContain('not connected yet')),
+    (client: RedisClient) => client.subscribe('c', createListener()),
   ]) {
-    const { client, told } = make()
+    const { client, events } = createClient()
     expect(await redis.clientList()).toEqual([])
     use(client)
-    await until(() => told.ups === 1)
+    await until(() => events.ups === 1)
     expect(await client.command(['PING'])).toBe('PONG')
     expect(await redis.clientList()).toHaveLength(1)
     await client.close()
@@ -75,15 +75,15 @@ test('it connects when it is used, and not before', async () => {
   }
 })
 
-test('commands and messages share one connection in RESP3, and have two in RESP2', async () => {
+test('uses one connection for commands and Pub/Sub with RESP3, and two with RESP2', async () => {
   for (const [RESP, connections] of [
     [undefined, 1],
     [3, 1],
     [2, 2],
   ] as const) {
-    const { client } = make({ RESP })
-    await client.subscribe('c', recorder())
-    await client.subscribe('d', recorder())
+    const { client } = createClient({ RESP })
+    await client.subscribe('c', createListener())
+    await client.subscribe('d', createListener())
     expect(await client.command(['PING'])).toBe('PONG')
     expect(await redis.clientList()).toHaveLength(connections)
     await client.close()
@@ -91,189 +91,189 @@ test('commands and messages share one connection in RESP3, and have two in RESP2
   }
 })
 
-test('a server that knows no HELLO is spoken to in RESP2, and no error shows the password', async () => {
-  const server = await start({ password: PASSWORD, args: ['--rename-command', 'HELLO', ''] })
-  const { client, told } = make({ password: PASSWORD }, server.port)
-  const listener = recorder()
+test('falls back to RESP2 when the server lacks HELLO, and keeps the password out of errors', async () => {
+  const server = await startServer({ password: PASSWORD, args: ['--rename-command', 'HELLO', ''] })
+  const { client, events } = createClient({ password: PASSWORD }, server.port)
+  const listener = createListener()
   await client.subscribe('c', listener)
   expect(await client.command(['PING'])).toBe('PONG')
   expect(await server.command('PUBLISH', 'c', 'x')).toBe(1)
-  await until(() => listener.heard.length === 1)
-  expect(told).toEqual({ ups: 1, downs: [] })
+  await until(() => listener.received.length === 1)
+  expect(events).toEqual({ ups: 1, downs: [] })
 
   await server.command('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes')
   await server.command('CLIENT', 'KILL', 'TYPE', 'pubsub')
-  await until(() => told.ups === 2)
-  await until(() => listener.heard.at(-1) === 'restored')
-  expect(everythingIn(told.downs)).not.toContain(PASSWORD)
+  await until(() => events.ups === 2)
+  await until(() => listener.received.at(-1) === 'restored')
+  expect(everythingIn(events.downs)).not.toContain(PASSWORD)
 })
 
-test('a server that is not there is told of with address and cause, and found when it comes', async () => {
+test('reports an unreachable server with address and cause, and connects once it starts', async () => {
   const port = await freePort()
-  const { client, told } = make({}, port)
-  await expect(client.subscribe('c', recorder())).rejects.toMatchObject({
+  const { client, events } = createClient({}, port)
+  await expect(client.subscribe('c', createListener())).rejects.toMatchObject({
     code: 'CONNECTION',
     message: expect.stringMatching(new RegExp(`127\\.0\\.0\\.1:${port}.*ECONNREFUSED|ECONNREFUSED.*127\\.0\\.0\\.1:${port}`)),
   })
-  await until(() => told.downs.length >= 3)
+  await until(() => events.downs.length >= 3)
   const error = await client.command(['PING']).catch((reason: ClientError) => reason)
   expect(error).toMatchObject({ code: 'CONNECTION', message: expect.stringContaining('ECONNREFUSED') })
-  await start({ port })
-  await up(client)
+  await startServer({ port })
+  await waitUntilUp(client)
   expect(await client.command(['PING'])).toBe('PONG')
 })
 
-test('a wrong, a missing and a right password', async () => {
-  const server = await start({ password: PASSWORD })
+test('rejects a wrong or missing password and accepts the correct one', async () => {
+  const server = await startServer({ password: PASSWORD })
   for (const [options, replyCode] of [
     [{ password: 'wr0ng-secret' }, 'WRONGPASS'],
     [{}, 'NOAUTH'],
     [{ password: 'wr0ng-secret', RESP: 2 }, 'WRONGPASS'],
     [{ username: 'nobody', password: 'wr0ng-secret' }, 'WRONGPASS'],
   ] as const) {
-    const { client, told } = make(options, server.port)
+    const { client, events } = createClient(options, server.port)
     client.connect()
-    await until(() => told.downs.length > 0)
-    expect(told.downs[0]).toMatchObject({ name: 'ClientError', code: 'REPLY', replyCode })
+    await until(() => events.downs.length > 0)
+    expect(events.downs[0]).toMatchObject({ name: 'ClientError', code: 'REPLY', replyCode })
     await expect(client.command(['PING'])).rejects.toMatchObject({ code: 'REPLY', replyCode })
-    expect(everythingIn(told.downs)).not.toContain('wr0ng-secret')
-    // Not once every few milliseconds: each is a line in the server's log.
-    expect(told.downs).toHaveLength(1)
+    expect(everythingIn(events.downs)).not.toContain('wr0ng-secret')
+    // No retry every few milliseconds: each attempt adds a line to the server's log.
+    expect(events.downs).toHaveLength(1)
     await client.close()
   }
-  const { client } = make({ password: PASSWORD }, server.port)
-  await client.subscribe('c', recorder())
+  const { client } = createClient({ password: PASSWORD }, server.port)
+  await client.subscribe('c', createListener())
   expect(await client.command(['PING'])).toBe('PONG')
 })
 
-test('what the user may not do is an error reply, and the connection stays', async () => {
+test('rejects a command that the ACL denies and keeps the connection open', async () => {
   await redis.command('ACL', 'SETUSER', 'narrow', 'reset', 'on', `>${PASSWORD}`, '+ping', '+client', '+subscribe', '~*', '&allowed')
   for (const RESP of [2, 3]) {
-    const { client, told } = make({ username: 'narrow', password: PASSWORD, RESP })
+    const { client, events } = createClient({ username: 'narrow', password: PASSWORD, RESP })
     client.connect()
-    await up(client)
+    await waitUntilUp(client)
     await expect(client.command(['GET', 'x'])).rejects.toMatchObject({ code: 'REPLY', replyCode: 'NOPERM' })
-    await expect(client.subscribe('forbidden', recorder())).rejects.toMatchObject({ code: 'REPLY', replyCode: 'NOPERM' })
-    await client.subscribe('allowed', recorder())
+    await expect(client.subscribe('forbidden', createListener())).rejects.toMatchObject({ code: 'REPLY', replyCode: 'NOPERM' })
+    await client.subscribe('allowed', createListener())
     expect(await client.command(['PING'])).toBe('PONG')
-    expect(told).toEqual({ ups: 1, downs: [] })
+    expect(events).toEqual({ ups: 1, downs: [] })
   }
 })
 
-test('a socket in the file system', async () => {
+test('connects over a Unix socket', async () => {
   const path = join(redis.server.folder, 'redis.sock')
   await redis.server.restart({ args: ['--unixsocket', path] })
   const client = createOwnedClient({ options: { socket: { path } }, describe: path })
   clients.push(client)
-  await client.subscribe('c', recorder())
+  await client.subscribe('c', createListener())
   expect(await client.command(['PING'])).toBe('PONG')
 })
 
-test('reconnectStrategy: false leaves reconnecting to who needs it', async () => {
-  const { client, told } = make({ socket: { reconnectStrategy: false } })
+test('reconnects only on demand with reconnectStrategy: false', async () => {
+  const { client, events } = createClient({ socket: { reconnectStrategy: false } })
   client.connect()
-  await up(client)
+  await waitUntilUp(client)
   await redis.killClients()
-  await until(() => told.downs.length === 1)
+  await until(() => events.downs.length === 1)
   await new Promise((resolve) => setTimeout(resolve, 50))
-  expect(told.ups).toBe(1)
+  expect(events.ups).toBe(1)
   await expect(client.command(['PING'])).rejects.toMatchObject({ code: 'CONNECTION' })
-  await up(client)
+  await waitUntilUp(client)
   expect(await client.command(['PING'])).toBe('PONG')
 })
 
-test('reconnectStrategy gives the delay, and ends it with false or an Error', async () => {
+test('takes the delay from reconnectStrategy, and stops retrying when it returns false or an Error', async () => {
   const port = await freePort()
-  for (const end of [false, new Error('enough')] as const) {
-    const asked: number[] = []
+  for (const stopValue of [false, new Error('enough')] as const) {
+    const retryCounts: number[] = []
     const reconnectStrategy = (retries: number, cause: Error) => {
       expect(cause.message).toContain('ECONNREFUSED')
-      asked.push(retries)
-      return retries < 3 ? 5 : end
+      retryCounts.push(retries)
+      return retries < 3 ? 5 : stopValue
     }
-    const { client, told } = make({ socket: { reconnectStrategy } }, port)
+    const { client, events } = createClient({ socket: { reconnectStrategy } }, port)
     client.connect()
-    await until(() => asked.length === 3)
+    await until(() => retryCounts.length === 3)
     await new Promise((resolve) => setTimeout(resolve, 50))
-    expect(asked).toEqual([1, 2, 3])
-    expect(told.downs).toHaveLength(3)
+    expect(retryCounts).toEqual([1, 2, 3])
+    expect(events.downs).toHaveLength(3)
   }
 })
 
-test('a server that accepts and says nothing is given up after connectTimeout', async () => {
-  const server = await start({})
+test('times out after connectTimeout when the server accepts but never replies', async () => {
+  const server = await startServer({})
   await server.pause()
-  const { client, told } = make({ socket: { connectTimeout: 100 } }, server.port)
-  const before = performance.now()
-  await expect(client.subscribe('c', recorder())).rejects.toMatchObject({
+  const { client, events } = createClient({ socket: { connectTimeout: 100 } }, server.port)
+  const startMs = performance.now()
+  await expect(client.subscribe('c', createListener())).rejects.toMatchObject({
     code: 'CONNECTION',
     message: `127.0.0.1:${server.port}: no connection within 100 ms`,
   })
   // The default is 5 s.
-  expect(performance.now() - before).toBeLessThan(4_000)
+  expect(performance.now() - startMs).toBeLessThan(4_000)
   server.resume()
-  await up(client)
-  expect(told.downs.length).toBeGreaterThan(0)
+  await waitUntilUp(client)
+  expect(events.downs.length).toBeGreaterThan(0)
 })
 
-test('reconnect() gives up a connection from which nothing comes', async () => {
-  const server = await start({})
-  const { client, told } = make({}, server.port)
-  const listener = recorder()
+test('reconnect() drops an unresponsive connection', async () => {
+  const server = await startServer({})
+  const { client, events } = createClient({}, server.port)
+  const listener = createListener()
   await client.subscribe('c', listener)
   await server.pause()
-  const unanswered = client.command(['PING']).catch((error: ClientError) => error)
+  const inFlight = client.command(['PING']).catch((error: ClientError) => error)
   client.reconnect()
-  expect(await unanswered).toMatchObject({ code: 'CONNECTION' })
+  expect(await inFlight).toMatchObject({ code: 'CONNECTION' })
   expect(client.isUp).toBe(false)
-  expect(told.downs[0]?.message).toContain('no answer')
+  expect(events.downs[0]?.message).toContain('no answer')
   server.resume()
-  await up(client)
-  await until(() => listener.heard.includes('restored'))
+  await waitUntilUp(client)
+  await until(() => listener.received.includes('restored'))
 })
 
-test('all commands under way reject when the server dies, and all works when it is back', async () => {
-  const server = await start({})
-  const { client, told } = make({}, server.port)
-  const listener = recorder()
+test('rejects all in-flight commands when the server dies, and recovers after a restart', async () => {
+  const server = await startServer({})
+  const { client, events } = createClient({}, server.port)
+  const listener = createListener()
   await client.subscribe('c', listener)
   await server.pause()
-  const outcomes = Array.from({ length: 1_000 }, () => client.command(['PING']).catch((error: ClientError) => error.code))
-  // While it stands still: a restart lets it go on first, and it would answer.
+  const results = Array.from({ length: 1_000 }, () => client.command(['PING']).catch((error: ClientError) => error.code))
+  // Kill the server while it is paused: restart() would resume it first, and it would reply.
   await server.kill()
   await server.restart()
-  expect(new Set(await Promise.all(outcomes))).toEqual(new Set(['CONNECTION']))
-  await up(client)
-  await until(() => listener.heard.includes('restored'))
+  expect(new Set(await Promise.all(results))).toEqual(new Set(['CONNECTION']))
+  await waitUntilUp(client)
+  await until(() => listener.received.includes('restored'))
   expect(await server.command('PUBLISH', 'c', 'x')).toBe(1)
-  await until(() => listener.heard.includes('x'))
-  expect(told.ups).toBe(2)
+  await until(() => listener.received.includes('x'))
+  expect(events.ups).toBe(2)
 })
 
-test('closing it in any state leaves nothing behind', async () => {
-  const { client: warm } = make()
-  await warm.subscribe('c', recorder())
+test('close() leaks no resources in any connection state', async () => {
+  const { client: warm } = createClient()
+  await warm.subscribe('c', createListener())
   await warm.close()
   const before = activeResources()
   const port = await freePort()
   for (const delayMs of [0, 0.2, 0.5, 1, 2, 5, 10]) {
-    for (const [one, RESP] of [
-      [make({}, redis.port), 3],
-      [make({ RESP: 2 }, redis.port), 2],
-      [make({}, port), 3],
+    for (const [created, RESP] of [
+      [createClient({}, redis.port), 3],
+      [createClient({ RESP: 2 }, redis.port), 2],
+      [createClient({}, port), 3],
     ] as const) {
-      const { client, told } = one
+      const { client, events } = created
       client.keepProcessAlive(true)
-      const subscribed = client.subscribe('c', recorder()).catch((error: ClientError) => error.code)
+      const subscribed = client.subscribe('c', createListener()).catch((error: ClientError) => error.code)
       await new Promise((resolve) => (delayMs === 0 ? resolve(null) : setTimeout(resolve, delayMs)))
       await client.close()
       expect(['CLOSED', 'CONNECTION', expect.any(Function)], `RESP ${RESP}`).toContainEqual(await subscribed)
-      const downs = told.downs.length
+      const downs = events.downs.length
       await new Promise((resolve) => setTimeout(resolve, 5))
-      expect(told.downs).toHaveLength(downs)
+      expect(events.downs).toHaveLength(downs)
       expect(client.isUp).toBe(false)
     }
   }
-  await until(async () => (await redis.clientList()).length === 0, { what: 'no connection is left' })
+  await until(async () => (await redis.clientList()).length === 0, { what: 'all connections are closed' })
   await expectNoMoreResources(before)
 })

@@ -5,9 +5,9 @@ import { fileSuite, openAs } from '../../support/file/file-suite.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 import { testCases } from '../../support/store/store-cases.js'
 
-// Folders that a container or virtual machine has in common with its host: processes can't share memory by their files.
+// Directories that a container or virtual machine shares with its host: processes cannot share memory by mapping files there.
 
-testCases('a folder that another system sees too', fileSuite('shared'))
+testCases('a directory shared with another system', fileSuite('shared'))
 
 const CHANGE_BOOT = `
 const [file, reservedMs] = process.argv.slice(1)
@@ -16,8 +16,8 @@ const db = new (sqlite ?? require('@photostructure/sqlite')).DatabaseSync(file)
 db.prepare('UPDATE machine SET boot = ?, reserved_ms = ?').run('another', Number(reservedMs))
 db.close()`
 
-test('of two systems that lock there at the same time the second is refused, with the reason', async () => {
-  const folder = tempFolder()
+test('rejects a second system that uses the directory at the same time, and gives the reason', async () => {
+  const dir = tempFolder()
   const request = {
     name: 'a',
     id: 's.1',
@@ -31,13 +31,14 @@ test('of two systems that lock there at the same time the second is refused, wit
     info: '',
   } as const
   const acquire = async () => {
-    const store = openAs('shared', folder)
+    const store = openAs('shared', dir)
     return store.acquire(request).finally(() => store.close())
   }
   await acquire()
-  const usedBy = (atMs: number) => execFileSync(process.execPath, ['-e', CHANGE_BOOT, join(folder, 'locks.db'), `${atMs}`])
-  usedBy(Date.now() + 60_000)
-  await expect(acquire()).rejects.toThrow(`locks in ${folder}: another system locks there`)
-  usedBy(Date.now() - 1)
+  const reserveForOtherSystem = (untilMs: number) =>
+    execFileSync(process.execPath, ['-e', CHANGE_BOOT, join(dir, 'locks.db'), `${untilMs}`])
+  reserveForOtherSystem(Date.now() + 60_000)
+  await expect(acquire()).rejects.toThrow(`locks in ${dir}: another system locks there`)
+  reserveForOtherSystem(Date.now() - 1)
   expect(await acquire()).toMatchObject({ status: 'granted' })
 })

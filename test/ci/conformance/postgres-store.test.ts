@@ -12,10 +12,10 @@ beforeAll(() => {
 afterAll(() => sql?.end())
 
 testCases(
-  'PostgreSQL, by its address',
+  'PostgreSQL, with a URL',
   postgresSuite(postgres, () => ({ url: postgres.server.url() })),
 )
 testCases(
-  'PostgreSQL, by a client of postgres.js',
+  'PostgreSQL, with a postgres.js client',
   postgresSuite(postgres, () => ({ client: sql })),
 )

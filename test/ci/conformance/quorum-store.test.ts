@@ -8,11 +8,11 @@ const servers = [useRedis({ shared: true }), useRedis({ shared: true }), useRedi
 
 testCases('three servers', quorumSuite(servers))
 
-test('what needs one server that knows all is refused', async () => {
+test('rejects operations that need a single authoritative server', async () => {
   const store = openQuorumStore(servers, 'refused:')
   const claim = { name: 'a', id: 'one.1', mode: 'exclusive', permits: 1, limit: 0, ttlMs: 10_000, priority: 0, ticket: 0 } as const
-  for (const wish of [{ orOutcome: true }, { steal: true }]) {
-    await expect(store.acquire({ ...claim, queue: false, info: '', ...wish })).rejects.toThrow(OptionFailure)
+  for (const feature of [{ orOutcome: true }, { steal: true }]) {
+    await expect(store.acquire({ ...claim, queue: false, info: '', ...feature })).rejects.toThrow(OptionFailure)
   }
   expect([(store as LockStore).forget, (store as LockStore).downgrade]).toEqual([undefined, undefined])
   expect(await store.query({})).toEqual({ held: [], pending: [] })

@@ -5,28 +5,28 @@ import { storeConformance } from '../../../src/testing/store-conformance.js'
 import { useCluster } from '../../support/servers/cluster.js'
 import { ALL_PARTS, isTrace, openPair, TIMES, testCases } from '../../support/store/store-cases.js'
 
-/** The engine's contract on a Cluster: over our own connections, and over a caller's, of which one can hear sharded messages and one can't. */
+/** The store conformance suite on a Redis Cluster, with and without support for sharded Pub/Sub in the client. */
 
 const cluster = useCluster({ shared: true })
 
-function suite(makeClient: () => RedisClient) {
+function createSuite(createClient: () => RedisClient) {
   return storeConformance({
     ...TIMES,
     ...ALL_PARTS,
     hintsOnly: true,
     open: async () =>
       openPair(
-        (prefix) => new RedisStore({ client: makeClient(), prefix, ...TIMES }),
+        (prefix) => new RedisStore({ client: createClient(), prefix, ...TIMES }),
         (prefix) => cluster.expectEmpty(prefix, isTrace),
       ),
   })
 }
 
-const ownConnections = () => createOwnedClusterClient({ seeds: cluster.seeds, options: {}, describe: 'the cluster' })
+const createBuiltinClient = () => createOwnedClusterClient({ seeds: cluster.seeds, options: {}, describe: 'the cluster' })
 
-/** A client without sharded messages, as some libraries are. */
-function withoutSharded(): RedisClient {
-  return new Proxy(ownConnections(), {
+/** A client without sharded Pub/Sub, which some libraries lack. */
+function createUnshardedClient(): RedisClient {
+  return new Proxy(createBuiltinClient(), {
     get(client, name) {
       if (name === 'subscribeSharded') return undefined
       const value = Reflect.get(client, name, client) as unknown
@@ -35,5 +35,5 @@ function withoutSharded(): RedisClient {
   })
 }
 
-testCases('our own connections', suite(ownConnections))
-testCases('without sharded messages', suite(withoutSharded))
+testCases('built-in client', createSuite(createBuiltinClient))
+testCases('client without sharded Pub/Sub', createSuite(createUnshardedClient))

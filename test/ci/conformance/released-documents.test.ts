@@ -8,17 +8,17 @@ import { documentSuite } from '../../support/store/document-suite.js'
 import { testCases } from '../../support/store/store-cases.js'
 
 /**
- * What is kept of a name in a file and in PostgreSQL is a text that all versions write: whatever one of them is asked for, it goes on from what another has
- * written. Here each call goes to another version than the one before.
+ * The SQLite and PostgreSQL stores keep a serialized state per lock name that all versions write, so every operation must be able to
+ * continue from state written by another version. Here consecutive calls go to different versions.
  */
 
-/** One store, whose calls are answered by these in turn. */
-function inTurn(older: LockStore, newer: LockStore): LockStore {
+/** Returns a store that alternates its calls between the two stores. */
+function alternate(older: LockStore, newer: LockStore): LockStore {
   const stores = [older, newer]
   let calls = 0
   const listen: LockStore['listen'] = async (session, listener) => {
-    const ends = await Promise.all(stores.map((store) => store.listen(session, listener)))
-    return async () => void (await Promise.all(ends.map((end) => end())))
+    const unsubscribers = await Promise.all(stores.map((store) => store.listen(session, listener)))
+    return async () => void (await Promise.all(unsubscribers.map((unsubscribe) => unsubscribe())))
   }
   const close = async () => void (await Promise.all(stores.map((store) => store.close())))
   const get = (_: LockStore, member: string): unknown => {
@@ -35,15 +35,15 @@ function inTurn(older: LockStore, newer: LockStore): LockStore {
   return new Proxy(newer, { get } as ProxyHandler<LockStore>)
 }
 
-describe.each(ON_ALL_STORES)('$commit and this version in turn', (release) => {
+describe.each(ON_ALL_STORES)('$commit alternating with the current version', (release) => {
   const module = join(dirname(moduleOf(release)), 'store/documents/document-store.js')
   const { DocumentStore: Older } = createRequire(import.meta.url)(module) as { DocumentStore: typeof DocumentStore }
 
-  const cases = documentSuite((open, clock, times) => inTurn(new Older(open, clock, times), new DocumentStore(open, clock, times)))
-  // It asks for the class of an error, of which each version has its own.
-  const isLeftOut = (name: string) => name.startsWith('claims: more replicas than there are')
+  const cases = documentSuite((open, clock, times) => alternate(new Older(open, clock, times), new DocumentStore(open, clock, times)))
+  // This case checks an error's class, and each version has its own error classes.
+  const isExcluded = (name: string) => name.startsWith('claims: more replicas than there are')
   testCases(
-    'texts in memory',
-    cases.filter(({ name }) => !isLeftOut(name)),
+    'in-memory backend',
+    cases.filter(({ name }) => !isExcluded(name)),
   )
 })

@@ -9,52 +9,52 @@ import { useRedis } from '../../support/servers/redis.js'
 import { useReplicaSet } from '../../support/servers/replicas.js'
 import { until } from '../../support/util/until.js'
 
-/** The user of docs/redis.md: all that there is works with exactly its rights, and each of them is needed for something. */
+/** The ACL user in docs/redis.md: every feature works with exactly these permissions, and every permission is needed. */
 
 const PASSWORD = 'a secret of this test'
 
 const redis = useRedis({ args: ['--acllog-max-len', '10000'] })
 
-/** Makes the user, under a name of its own, on a prefix of its own. */
+/** Creates the ACL user with a unique name and key prefix. */
 async function addUser(
   name: string,
-  rights: readonly string[],
+  permissions: readonly string[],
   patterns: readonly string[] = recipe.filter(isPattern),
 ): Promise<LocksmithOptions> {
-  const words = patterns.map((word) => word.replace('__halocksmith:', `${name}:`))
-  await redis.command('ACL', 'SETUSER', name, 'reset', 'on', `>${PASSWORD}`, ...words, ...rights)
+  const rules = patterns.map((rule) => rule.replace('__halocksmith:', `${name}:`))
+  await redis.command('ACL', 'SETUSER', name, 'reset', 'on', `>${PASSWORD}`, ...rules, ...permissions)
   return { redis: { username: name, password: PASSWORD }, prefix: `${name}:`, nodes: [redis.port] }
 }
 
-/** What a user was refused, as the server says it: commands, keys and channels. */
-async function deniedTo(name: string): Promise<string[]> {
+/** Returns the commands, keys and channels that ACL LOG lists as denied for the user. */
+async function getDenials(name: string): Promise<string[]> {
   return deniedIn(await redis.command('ACL', 'LOG', '10000'), name)
 }
 
-/** A promise that is awaited later, or never where something fails before. */
-function later<T>(promise: Promise<T>): Promise<T> {
+/** Suppresses the unhandled rejection of a promise that is awaited later, or never if an earlier step fails. */
+function awaitLater<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {})
   return promise
 }
 
-/** One deed of each kind; they go on where one fails. */
-const DEEDS: Record<string, (a: Locksmith, b: Locksmith, prefix: string) => Promise<unknown>> = {
-  'take and give back, from a text that the server has forgotten': async (a) => {
+/** One scenario per kind of operation. A failing scenario does not stop the others. */
+const SCENARIOS: Record<string, (a: Locksmith, b: Locksmith, prefix: string) => Promise<unknown>> = {
+  'acquire and release after the script cache was flushed': async (a) => {
     await redis.command('SCRIPT', 'FLUSH')
     for (let i = 0; i < 2; i++) await (await a.acquire('plain')).release()
   },
-  'wait and be woken': async (a, b) => {
+  'wait and be notified': async (a, b) => {
     const lock = await a.acquire('wait')
-    const waiting = [later(b.acquire('wait')), later(a.acquire('wait', { priority: 1, ttlMs: 5_000 }))]
+    const waiting = [awaitLater(b.acquire('wait')), awaitLater(a.acquire('wait', { priority: 1, ttlMs: 5_000 }))]
     await waitersOf(a, 'wait', 2)
     await lock.release()
     for (const next of waiting.toReversed()) await (await next).release()
   },
-  'find a name free after a crash': async (a, b) => {
+  'acquire after the holder crashed': async (a, b) => {
     await a.acquire('crash', { ttlMs: 50, autoExtend: false })
     await (await b.acquire('crash')).release()
   },
-  'renew, keep, hand over': async (a, b) => {
+  'extend, minHoldMs and restore': async (a, b) => {
     const lock = await a.acquire('keep', { ttlMs: 5_000, minHoldMs: 10 })
     await lock.extend()
     await lock.release()
@@ -62,83 +62,83 @@ const DEEDS: Record<string, (a: Locksmith, b: Locksmith, prefix: string) => Prom
     const other = await a.restore(next.serialize())
     await other.release()
   },
-  'several permits, and who waits for too many': async (a, b) => {
+  'several permits, and waiters that need more than are free': async (a, b) => {
     const semaphore = (locksmith: Locksmith) => locksmith.semaphore('permits', 3)
     const lock = await semaphore(a).acquire({ permits: 2 })
-    const second = later(semaphore(b).acquire({ permits: 2 }))
+    const second = awaitLater(semaphore(b).acquire({ permits: 2 }))
     await waitersOf(a, 'permits')
-    const third = later(semaphore(a).acquire({ permits: 3, ttlMs: 60_000 }))
+    const third = awaitLater(semaphore(a).acquire({ permits: 3, ttlMs: 60_000 }))
     await waitersOf(a, 'permits', 2)
     await lock.release()
     for (const next of [second, third]) await (await next).release()
   },
-  'readers and permits of one name, while neither of them holds it': async (a, b) => {
+  'shared and semaphore waiters on a name that neither holds': async (a, b) => {
     const lock = await a.acquire('limits')
-    const second = later(b.semaphore('limits', 2).acquire())
+    const second = awaitLater(b.semaphore('limits', 2).acquire())
     await waitersOf(a, 'limits')
     const third = await errorOf(a.readWriteLock('limits').read.acquire())
     if (third.code !== 'LOCK_CONFLICT') throw third
     await lock.release()
     await (await second).release()
   },
-  'leases of several lengths': async (a, b) => {
+  'leases of different lengths': async (a, b) => {
     const { read } = a.readWriteLock('read')
     const locks = [await read.acquire({ ttlMs: 60_000 }), await b.readWriteLock('read').read.acquire({ ttlMs: 1_000 })]
     for (const lock of locks) await lock.release()
     await (await b.readWriteLock('read').write.acquire()).release()
   },
-  'give a wait up': async (a, b) => {
+  'abort a wait': async (a, b) => {
     const lock = await a.acquire('abort')
     const abort = new AbortController()
-    const waiting = later(errorOf(b.acquire('abort', { signal: abort.signal })))
+    const waiting = awaitLater(errorOf(b.acquire('abort', { signal: abort.signal })))
     await waitersOf(a, 'abort')
     abort.abort()
     await waiting
     await lock.release()
   },
-  'wait on although the name was deleted': async (a, b, prefix) => {
+  'keep waiting after the key was deleted': async (a, b, prefix) => {
     await a.acquire('deleted')
-    // With a short lease it asks again soon.
-    const waiting = later(b.acquire('deleted', { ttlMs: 400 }))
+    // A short lease makes the waiter poll again soon.
+    const waiting = awaitLater(b.acquire('deleted', { ttlMs: 400 }))
     await waitersOf(a, 'deleted')
     await redis.command('DEL', `${prefix}{deleted}`)
     await (await waiting).release()
   },
-  'run once what several ask for, keep the result and forget it': async (a, b) => {
-    let end = () => {}
-    const first = later(a.once('once', { keepMs: 60_000 }, () => new Promise<string>((resolve) => (end = () => resolve('result')))))
+  'once with several callers, a cached result, and forget': async (a, b) => {
+    let finish = () => {}
+    const first = awaitLater(a.once('once', { keepMs: 60_000 }, () => new Promise<string>((resolve) => (finish = () => resolve('result')))))
     await until(async () => (await a.query({ name: 'once' })).held.length === 1, { timeoutMs: 20_000 })
-    const others = [later(b.once('once', () => 'never')), later(b.acquire('once'))] as const
+    const others = [awaitLater(b.once('once', () => 'never')), awaitLater(b.acquire('once'))] as const
     await waitersOf(b, 'once', 2)
-    end()
+    finish()
     const results = [await first, await others[0], await a.once('once', () => 'never')]
     await (await others[1]).release()
     const forgotten = [await a.forget('once'), await a.forget('once')]
     if (`${[...results, ...forgotten]}` !== 'result,result,result,true,false') throw new Error(`it was ${results}, ${forgotten}`)
   },
-  'steal, while another waits': async (a, b) => {
+  'steal while another claim waits': async (a, b) => {
     const lock = await a.acquire('steal')
-    const waiting = later(a.acquire('steal'))
+    const waiting = awaitLater(a.acquire('steal'))
     await waitersOf(a, 'steal')
     await b.locks.request('steal', { steal: true }, () => undefined)
     await (await waiting).release()
     await lock.release()
   },
-  'become a reader': async (a, b) => {
+  downgrade: async (a, b) => {
     const lock = await a.acquire('downgrade')
-    const reader = later(b.readWriteLock('downgrade').read.acquire())
+    const reader = awaitLater(b.readWriteLock('downgrade').read.acquire())
     await waitersOf(a, 'downgrade')
     await lock.downgrade()
     await (await reader).release()
     await lock.release()
   },
-  'look and take away': async (a, b) => {
+  'query and force-release': async (a, b) => {
     const lock = await a.acquire('force')
     await a.query()
     await b.forceRelease('force')
     await lock.release()
   },
-  'name what is in the way': async (a, _, prefix) => {
+  'report conflicting keys': async (a, _, prefix) => {
     await redis.command('SET', `${prefix}{other}`, 'x')
     const error = await errorOf(a.acquire('other'))
     if (!error.message.includes('holds a string that is not ours')) throw error
@@ -148,79 +148,82 @@ const DEEDS: Record<string, (a: Locksmith, b: Locksmith, prefix: string) => Prom
   },
 }
 
-/** Does all of it, or as much as there is time for until `enough` resolves, and returns what failed. */
-async function doAll(options: LocksmithOptions, enough: Promise<unknown> = new Promise(() => {})): Promise<unknown[]> {
+/** Runs all scenarios, or as many as possible until `stop` resolves, and returns their errors. */
+async function runScenarios(options: LocksmithOptions, stop: Promise<unknown> = new Promise(() => {})): Promise<unknown[]> {
   const failures: unknown[] = []
   let done = false
-  void enough.then(() => {
+  void stop.then(() => {
     done = true
   })
-  for (const deed of Object.values(DEEDS)) {
+  for (const scenario of Object.values(SCENARIOS)) {
     if (done) break
     const [a, b] = [0, 0].map(() => createLocksmith(inMode({ waitMs: 20_000, ...options }))) as [Locksmith, Locksmith]
-    const tried = deed(a, b, options.prefix as string).catch((error) => void failures.push(error))
-    await Promise.race([tried, enough])
+    const running = scenario(a, b, options.prefix as string).catch((error) => void failures.push(error))
+    await Promise.race([running, stop])
     await Promise.all([a.close(), b.close()])
-    await tried
+    await running
   }
   return failures
 }
 
-test('the guide has a recipe', () => {
+test('the guide lists the ACL rules', () => {
   expect(recipe.slice(0, 5)).toEqual(['resetkeys', '~__halocksmith:*', 'resetchannels', '&__halocksmith:*', '-@all'])
   expect(RIGHTS.length).toBeGreaterThan(20)
 })
 
-test('with exactly these rights everything works, and nothing is refused', async () => {
+test('every scenario succeeds with exactly these permissions, and nothing is denied', async () => {
   const options = await addUser('exact', RIGHTS)
-  expect(await doAll(options)).toEqual([])
-  expect(await deniedTo('exact')).toEqual([])
+  expect(await runScenarios(options)).toEqual([])
+  expect(await getDenials('exact')).toEqual([])
 })
 
-/** Which of these words nobody misses. All at once: most of the time they wait for what does not come. */
-async function unneeded(words: readonly string[]): Promise<string[]> {
-  const missed = await Promise.all(
-    words.map(async (word, index) => {
+/**
+ * Returns the ACL rules whose removal causes no denial. The rules are tested concurrently, because the scenarios mostly wait for something
+ * that never happens.
+ */
+async function findUnneededRules(rules: readonly string[]): Promise<string[]> {
+  const needed = await Promise.all(
+    rules.map(async (rule, index) => {
       const name = `without${index}`
-      const other = (one: string) => one !== word
-      const options = await addUser(name, RIGHTS.filter(other), recipe.filter(isPattern).filter(other))
-      const isMissed = async () => {
-        const denied = await deniedTo(name)
-        return isPattern(word) ? denied.some((object) => object.startsWith(`${name}:`)) : denied.includes(word.slice(1))
+      const isOtherRule = (candidate: string) => candidate !== rule
+      const options = await addUser(name, RIGHTS.filter(isOtherRule), recipe.filter(isPattern).filter(isOtherRule))
+      const wasDenied = async () => {
+        const denied = await getDenials(name)
+        return isPattern(rule) ? denied.some((object) => object.startsWith(`${name}:`)) : denied.includes(rule.slice(1))
       }
-      const seen = until(isMissed, { timeoutMs: 40_000, everyMs: 100 })
-      // It is looked for in vain after all has been done.
-      seen.catch(() => {})
-      await doAll(options, seen)
-      return isMissed()
+      const firstDenial = until(wasDenied, { timeoutMs: 40_000, everyMs: 100 })
+      // If nothing is denied, the polling times out after the scenarios have finished.
+      firstDenial.catch(() => {})
+      await runScenarios(options, firstDenial)
+      return wasDenied()
     }),
   )
-  return words.filter((_, index) => !missed[index])
+  return rules.filter((_, index) => !needed[index])
 }
 
-test('each right, and each pattern, is needed', { timeout: 60_000 }, async () => {
-  expect(await unneeded([...RIGHTS, ...recipe.filter((word) => /^[~&]/.test(word))])).toEqual([])
+test('every permission and every pattern is needed', { timeout: 60_000 }, async () => {
+  expect(await findUnneededRules([...RIGHTS, ...recipe.filter((rule) => /^[~&]/.test(rule))])).toEqual([])
 })
 
-describe('what some uses need besides', () => {
+describe('additional permissions', () => {
   test.each([
     ['redis 6', ['+client|setinfo'], (login: object) => nodeRedis('redis-6', { socket: { port: redis.port }, ...login })],
     ['ioredis 6', ['+info'], async (login: object) => ioredis(login)],
-  ] as const)('a client of the caller’s: %s', async (library, extras, connect) => {
+  ] as const)('for an external client: %s', async (library, extras, connect) => {
     const name = `by-${library.replace(' ', '')}`
-    // Redis before 7.2 does not know all of them.
-    const known = (await Promise.all(extras.map(isKnown))).filter((right) => right !== undefined)
-    const { redis: login, prefix } = await addUser(name, [...RIGHTS, ...known])
+    // Redis before 7.2 does not support all of these subcommands.
+    const supported = (await Promise.all(extras.map(ifSupported))).filter((permission) => permission !== undefined)
+    const { redis: login, prefix } = await addUser(name, [...RIGHTS, ...supported])
     const client = await connect(login as object)
     try {
-      expect(await doAll({ client, prefix })).toEqual([])
-      expect(await deniedTo(name)).toEqual([])
+      expect(await runScenarios({ client, prefix })).toEqual([])
+      expect(await getDenials(name)).toEqual([])
     } finally {
       client.disconnect()
     }
   })
 
-  test('the protocol of halocksmith 2: set, del', async () => {
+  test('for the halocksmith 2 protocol: SET and DEL', async () => {
     const run = async (options: LocksmithOptions) => {
       const locksmith = createLocksmith(inMode({ ...options, protocol: 'setnx' as const }))
       try {
@@ -232,39 +235,42 @@ describe('what some uses need besides', () => {
       }
     }
     await run(await addUser('old', [...RIGHTS, ...extrasFor('`protocol')]))
-    expect(await deniedTo('old')).toEqual([])
+    expect(await getDenials('old')).toEqual([])
     expect(extrasFor('`protocol')).toEqual(['+set', '+del'])
-    for (const right of ['+set', '+del']) {
-      const options = await addUser(`old-without-${right}`, [...RIGHTS, ...['+set', '+del'].filter((one) => one !== right)])
+    for (const permission of ['+set', '+del']) {
+      const options = await addUser(`old-without-${permission}`, [
+        ...RIGHTS,
+        ...['+set', '+del'].filter((candidate) => candidate !== permission),
+      ])
       expect(await errorOf(run(options))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     }
   })
 })
 
-describe('confirmation by replicas', () => {
+describe('replica acknowledgment', () => {
   const servers = useReplicaSet({ replicas: 1 })
 
-  test('wait', async () => {
-    // A server that does not say at once what it is counts for none.
+  test('needs the WAIT permission', async () => {
+    // Wait for the primary: a server that is slow to report its role is not recognized as one.
     const primary = await servers.set.whenPrimary()
-    const words = recipe.filter(isPattern)
-    for (const [user, rights] of [
+    const rules = recipe.filter(isPattern)
+    for (const [user, permissions] of [
       ['with', [...RIGHTS, ...extrasFor('`minReplicas')]],
       ['without', RIGHTS],
     ] as const) {
-      await primary.command('ACL', 'SETUSER', user, 'reset', 'on', `>${PASSWORD}`, ...words, ...rights)
+      await primary.command('ACL', 'SETUSER', user, 'reset', 'on', `>${PASSWORD}`, ...rules, ...permissions)
     }
     const open = (username: string) =>
       createLocksmith(inMode({ nodes: [primary.port], minReplicas: 1, redis: { username, password: PASSWORD } }))
-    const [allowed, refused] = [open('with'), open('without')]
+    const [allowed, denied] = [open('with'), open('without')]
     await (await allowed.acquire('a')).release()
-    expect(await errorOf(refused.acquire('a'))).toMatchObject({
+    expect(await errorOf(denied.acquire('a'))).toMatchObject({
       code: 'LOCK_UNAVAILABLE',
       message: expect.stringMatching(/NOPERM.*\bwait\b/),
     })
-    // What it could not confirm it gave back, long before its lease ends.
+    // The unacknowledged grant was released long before its lease would expire.
     await (await allowed.acquire('a', { waitMs: 10_000 })).release()
-    await Promise.all([allowed.close(), refused.close()])
+    await Promise.all([allowed.close(), denied.close()])
   })
 })
 
@@ -273,9 +279,9 @@ function ioredis(login: { username?: string; password?: string }) {
   return new Redis({ port: redis.port, host: '127.0.0.1', ...login })
 }
 
-async function isKnown(right: string): Promise<string | undefined> {
-  return redis.command('ACL', 'SETUSER', 'probe', right).then(
-    () => right,
+async function ifSupported(permission: string): Promise<string | undefined> {
+  return redis.command('ACL', 'SETUSER', 'probe', permission).then(
+    () => permission,
     () => undefined,
   )
 }

@@ -3,20 +3,20 @@ import { errorOf, eventsOf, useLocksmiths, waitersOf } from '../../support/locks
 import { startProxy } from '../../support/servers/proxy.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** A proxy that ends the connection at each command that it does not know, as twemproxy does. */
+/** A proxy that closes the connection on every unsupported command, as twemproxy does. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
-const KNOWN = ['EVAL', 'EVALSHA', 'GET', 'TYPE']
+const SUPPORTED = ['EVAL', 'EVALSHA', 'GET', 'TYPE']
 
-test('locks work behind it, each name in a call of its own, and waiters poll', async () => {
+test('locks work behind the proxy, with one name per script call and polling waiters', async () => {
   const proxy = await startProxy({ port: redis.port })
-  const unknown: string[] = []
-  const calls: number[] = []
+  const unsupported: string[] = []
+  const keyCounts: number[] = []
   proxy.onCommand(({ name, args }) => {
-    if (name.startsWith('EVAL')) calls.push(Number(args[1]))
-    if (!KNOWN.includes(name)) unknown.push(name)
-    return !KNOWN.includes(name)
+    if (name.startsWith('EVAL')) keyCounts.push(Number(args[1]))
+    if (!SUPPORTED.includes(name)) unsupported.push(name)
+    return !SUPPORTED.includes(name)
   }, 'cut before')
   const [a, b] = [makeLocksmith({ url: proxy.url }), makeLocksmith({ url: proxy.url })]
   const warnings = await eventsOf('halocksmith:warning', async () => {
@@ -28,14 +28,14 @@ test('locks work behind it, each name in a call of its own, and waiters poll', a
   })
   expect(warnings.map(({ code }) => code)).toEqual(['NO_CHANNEL_RIGHT', 'NO_CHANNEL_RIGHT'])
   expect(warnings[0]?.message).toContain("unknown command 'SUBSCRIBE' of a proxy that ends the connection")
-  // Names may be on several servers behind it, which the first key of a call decides.
-  expect(new Set(calls)).toEqual(new Set([1]))
+  // The proxy may shard names over several servers, and it routes a call by its first key.
+  expect(new Set(keyCounts)).toEqual(new Set([1]))
   expect((await errorOf(a.query())).message).toContain("unknown command 'SCAN'")
-  // Twice for each of them, to be sure.
-  expect(unknown).toEqual(['HELLO', 'HELLO', 'HELLO', 'HELLO'])
+  // Each locksmith tries HELLO twice before it assumes a proxy.
+  expect(unsupported).toEqual(['HELLO', 'HELLO', 'HELLO', 'HELLO'])
 })
 
-test('a server that hung up while it started is none', async () => {
+test('does not mistake a server that closed the connection during startup for a proxy', async () => {
   const proxy = await startProxy({ port: redis.port })
   const rule = proxy.onCommand('HELLO', 'cut before', { times: 1 })
   const locksmith = makeLocksmith({ url: proxy.url })

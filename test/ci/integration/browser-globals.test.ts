@@ -5,11 +5,17 @@ import { useRedis } from '../../support/servers/redis.js'
 const redis = useRedis()
 const spawnWorker = useWorkers()
 
-test("with a browser's globals, locks work as ever, and keep no process alive", async () => {
+test('locks work with browser globals installed, and do not keep the process alive', async () => {
   const worker = spawnWorker('browser.cjs', {}, { env: { REDIS_URL: redis.url } })
   const { outcomes } = await worker.next('done', 30_000)
-  const used = { held: true, aborted: 'AbortError' }
-  expect(outcomes).toEqual({ 'own connection': used, 'ioredis client': used, MemoryStore: used, TestStore: used, lost: 'lost' })
+  const expected = { held: true, aborted: 'AbortError' }
+  expect(outcomes).toEqual({
+    'own connection': expected,
+    'ioredis client': expected,
+    MemoryStore: expected,
+    TestStore: expected,
+    lost: 'lost',
+  })
   expect(await worker.exited).toEqual({ code: 0, signal: null })
   expect(worker.output).toBe('')
 })

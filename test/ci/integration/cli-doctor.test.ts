@@ -6,7 +6,7 @@ import { RIGHTS, recipe } from '../../support/servers/acl-recipe.js'
 import { startChangedServer } from '../../support/servers/changed-server.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** What `halocksmith doctor` finds on one server. Several are in test/matrix/faults/cli-doctor.test.ts. */
+/** `halocksmith doctor` against a single server. Topologies with several servers are tested in test/matrix/faults/cli-doctor.test.ts. */
 
 const redis = useRedis({ args: ['--appendonly', 'yes', '--appendfsync', 'always'] })
 const { start, call } = useCli(redis)
@@ -19,20 +19,27 @@ interface Finding {
   unchecked?: true
 }
 
-/** Its exit code, and all that is more than a note. */
-async function doctor(url = redis.url): Promise<{ code: number | null; found: Finding[] }> {
+/** Runs `doctor` and returns its exit code and all findings above the level "note". */
+async function doctor(url = redis.url): Promise<{ code: number | null; findings: Finding[] }> {
   const { code, out, err } = await start(['doctor', '--json', '--url', url]).ended
   expect(err).toBe('')
   const all: Finding[] = JSON.parse(out)
-  const found = all.filter(({ level }) => level !== 'note')
-  for (const one of found) expect(one).toEqual({ level: one.level, what: one.what, risk: expect.any(String), remedy: expect.any(String) })
-  return { code, found }
+  const findings = all.filter(({ level }) => level !== 'note')
+  for (const finding of findings)
+    expect(finding).toEqual({ level: finding.level, what: finding.what, risk: expect.any(String), remedy: expect.any(String) })
+  return { code, findings }
 }
 
-const warning = (what: RegExp) => ({ code: 1, found: [expect.objectContaining({ level: 'warning', what: expect.stringMatching(what) })] })
-const problem = (what: RegExp) => ({ code: 2, found: [expect.objectContaining({ level: 'problem', what: expect.stringMatching(what) })] })
+const warning = (what: RegExp) => ({
+  code: 1,
+  findings: [expect.objectContaining({ level: 'warning', what: expect.stringMatching(what) })],
+})
+const problem = (what: RegExp) => ({
+  code: 2,
+  findings: [expect.objectContaining({ level: 'problem', what: expect.stringMatching(what) })],
+})
 
-test('nothing, where all is well', async () => {
+test('reports no problems for a healthy server', async () => {
   const { code, out } = await call('doctor')
   expect(out).toMatch(
     /^ok {7}one server: 127\.0\.0\.1:\d+\nok {7}127\.0\.0\.1:\d+ is (Redis|Valkey) \d.*\nok {7}a lock was taken and released\n$/,
@@ -41,12 +48,12 @@ test('nothing, where all is well', async () => {
   await redis.expectOnlyTokens()
 })
 
-test('no server, and a wrong password', async () => {
+test('reports an unreachable server and a wrong password', async () => {
   expect(await doctor('redis://127.0.0.1:1')).toEqual(problem(/no locks can be had here: .*ECONNREFUSED/))
   expect(await doctor(redis.url.replace('//', '//nobody:wrong@'))).toEqual(problem(/no locks can be had here: .*(AUTH|PASS)/))
 })
 
-test('settings under which locks are forgotten', async () => {
+test('warns about eviction and persistence settings that can lose locks', async () => {
   await redis.command('CONFIG', 'SET', 'maxmemory', '1gb', 'maxmemory-policy', 'allkeys-lru')
   onTestFinished(async () => void (await redis.command('CONFIG', 'SET', 'maxmemory', '0', 'maxmemory-policy', 'noeviction')))
   expect(await doctor()).toEqual(warning(/has maxmemory-policy allkeys-lru/))
@@ -61,18 +68,18 @@ test('settings under which locks are forgotten', async () => {
   }
 })
 
-test('a clock that differs', async () => {
-  const late = ['EVAL', "return {tostring(redis.call('TIME')[1] - 3600), '0'}", '0']
-  const port = await startChangedServer(redis, (args) => (args[0] === 'TIME' ? late : args))
+test('warns about clock skew', async () => {
+  const skewedTime = ['EVAL', "return {tostring(redis.call('TIME')[1] - 3600), '0'}", '0']
+  const port = await startChangedServer(redis, (args) => (args[0] === 'TIME' ? skewedTime : args))
   expect(await doctor(`redis://127.0.0.1:${port}`)).toEqual(warning(/the clock of .* is 1h (\d+s )?behind this machine's/))
 })
 
-describe('missing rights', () => {
+describe('missing permissions', () => {
   const url = (user: string) => redis.url.replace('//', `//${user}:secret@`)
 
-  test('none, with those of the guide', async () => {
+  test('reports none with the ACL rules from the guide', async () => {
     await redis.command('ACL', 'SETUSER', 'guide', 'on', '>secret', ...recipe)
-    expect(await doctor(url('guide'))).toEqual({ code: 0, found: [] })
+    expect(await doctor(url('guide'))).toEqual({ code: 0, findings: [] })
   })
 
   test.each([
@@ -85,11 +92,12 @@ describe('missing rights', () => {
     const skipped = (JSON.parse(out) as Finding[]).filter(({ unchecked }) => unchecked)
     expect(code, out).toBe(0)
     expect(skipped).not.toEqual([])
-    for (const one of skipped) expect(one).toMatchObject({ level: 'note', what: expect.stringMatching(what), remedy: expect.any(String) })
+    for (const finding of skipped)
+      expect(finding).toMatchObject({ level: 'note', what: expect.stringMatching(what), remedy: expect.any(String) })
   })
 
-  test('to lock', async () => {
-    const others = recipe.filter((word) => !/^\+eval/.test(word))
+  test('reports a user that cannot run scripts', async () => {
+    const others = recipe.filter((rule) => !/^\+eval/.test(rule))
     expect(others.length).toBeLessThan(recipe.length)
     expect(RIGHTS).toContain('+evalsha')
     await redis.command('ACL', 'SETUSER', 'idle', 'on', '>secret', ...others, '+config|get')
@@ -107,33 +115,33 @@ describe('a server that has CONFIG disabled', () => {
   })
 })
 
-test('keys of halocksmith 2, and none of this version', async () => {
+test('warns about halocksmith 2 keys, but not about keys of this version', async () => {
   await call('run', '--once', '--keep', '1h', 'report', '--', 'true')
   await call('run', 'x', '--', 'true')
-  expect(await doctor()).toEqual({ code: 0, found: [] })
+  expect(await doctor()).toEqual({ code: 0, findings: [] })
   for (const name of ['a', 'b', 'c', 'd']) await redis.command('SET', `__halocksmith:${name}`, '1700000000000', 'PX', '60000')
   expect(await doctor()).toEqual(warning(/has 4 locks of halocksmith 2: .*, …/))
 })
 
-describe('locks whose process has gone', () => {
-  test('killed', async () => {
+describe('locks held by a dead process', () => {
+  test('are reported after the process is killed', async () => {
     const running = start(['run', 'x', '--', 'sh', '-c', 'echo ready; exec sleep 30'])
     await running.prints(/ready/)
-    expect(await doctor()).toEqual({ code: 0, found: [] })
+    expect(await doctor()).toEqual({ code: 0, findings: [] })
     running.child.kill('SIGKILL')
     await running.ended
     expect(await doctor()).toEqual(warning(new RegExp(`the lock "x" is held by process ${running.pid}, which has gone`)))
   })
 
-  test('and another one has its number', async () => {
+  test('are reported when another process has reused the pid', async () => {
     const running = start(['run', 'x', '--', 'sh', '-c', 'echo ready; exec sleep 30'])
     await running.prints(/ready/)
     await new Promise((resolve) => setTimeout(resolve, 3_000))
-    const later = spawn('sleep', ['30'])
-    onTestFinished(() => void later.kill())
+    const pidReuser = spawn('sleep', ['30'])
+    onTestFinished(() => void pidReuser.kill())
     const state: string[] = await redis.command('HGETALL', '__halocksmith:{x}')
-    const at = state.findIndex((text) => text.includes(`["${hostname()}",${running.pid}]`))
-    await redis.command('HSET', '__halocksmith:{x}', state[at - 1]!, state[at]!.replace(`${running.pid}]`, `${later.pid}]`))
-    expect(await doctor()).toEqual(warning(new RegExp(`held by process ${later.pid}, which has gone`)))
+    const index = state.findIndex((text) => text.includes(`["${hostname()}",${running.pid}]`))
+    await redis.command('HSET', '__halocksmith:{x}', state[index - 1]!, state[index]!.replace(`${running.pid}]`, `${pidReuser.pid}]`))
+    expect(await doctor()).toEqual(warning(new RegExp(`held by process ${pidReuser.pid}, which has gone`)))
   })
 })

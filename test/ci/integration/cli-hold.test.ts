@@ -5,15 +5,15 @@ import { useCli } from '../../support/processes/cli.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** `halocksmith hold`, in scripts of bash. Other shells and stores are in test/matrix/integration/cli-hold.test.ts. */
+/** `halocksmith hold` in bash scripts. Other shells and stores are tested in test/matrix/integration/cli-hold.test.ts. */
 
 const redis = useRedis()
 const { start, call, shell } = useCli(redis)
-const LINE = 'halocksmith hold x || exit'
+const HOLD_LINE = 'halocksmith hold x || exit'
 
-test('a script has the lock until it ends, and nobody waits for its output after that', async () => {
-  const end = join(process.env.HALOCKSMITH_RUN_FOLDER!, `end-${process.pid}`)
-  const script = shell(`${LINE}; echo ready; until [ -e "${end}" ]; do sleep 0.1; done; echo done`)
+test('holds the lock until the script exits, and does not keep its output open afterwards', async () => {
+  const triggerFile = join(process.env.HALOCKSMITH_RUN_FOLDER!, `end-${process.pid}`)
+  const script = shell(`${HOLD_LINE}; echo ready; until [ -e "${triggerFile}" ]; do sleep 0.1; done; echo done`)
   await script.prints(/ready/)
   expect(await shell('halocksmith hold -nE 9 x || exit; echo never').ended).toMatchObject({
     code: 9,
@@ -21,16 +21,16 @@ test('a script has the lock until it ends, and nobody waits for its output after
     err: expect.stringContaining('busy'),
   })
   const next = start(['run', 'x', '--', 'echo', 'next'])
-  await until(async () => (await redis.keys('*:queue')).length === 1, { what: 'it waits', timeoutMs: 20_000 })
-  writeFileSync(end, '')
+  await until(async () => (await redis.keys('*:queue')).length === 1, { what: 'the second command is queued', timeoutMs: 20_000 })
+  writeFileSync(triggerFile, '')
   expect(await script.ended).toEqual({ code: 0, signal: null, out: 'ready\ndone\n', err: '' })
   expect(await next.ended).toMatchObject({ code: 0, out: 'next\n' })
   await redis.expectOnlyTokens()
 })
 
-test('the script is ended when the lock is lost, and says why', async () => {
-  // By a pipe, as a shell makes it.
-  const script = shell(`(${LINE}; echo ready; sleep 60; echo never) 2>&1 | cat`)
+test('terminates the script when the lock is lost, and prints the reason', async () => {
+  // Uses a real pipe, as created by a shell.
+  const script = shell(`(${HOLD_LINE}; echo ready; sleep 60; echo never) 2>&1 | cat`)
   await script.prints(/ready/)
   await call('release', '--yes', 'x')
   expect((await script.ended).out).toMatch(/^ready\nhalocksmith: ending the script: the lock "x" was lost.*\n$/)

@@ -4,16 +4,16 @@ import { useLocksmiths, waitersOf } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** `halocksmith ls`, `show` and `release`, as people and scripts call them. */
+/** `halocksmith ls`, `show` and `release`, as users and scripts call them. */
 
 const redis = useRedis()
 const { start, call, shell } = useCli(redis)
-const make = useLocksmiths(redis)
+const makeLocksmith = useLocksmiths(redis)
 const held: HeldLock[] = []
 afterEach(() => void held.splice(0))
 
-test('who holds, who waits, for how long', async () => {
-  const locksmith = make({ name: 'worker 7' })
+test('lists holders, waiters and durations', async () => {
+  const locksmith = makeLocksmith({ name: 'worker 7' })
   held.push(await locksmith.acquire('orders:1', { metadata: { job: 'import' } }))
   await start(['run', 'orders:2', '--', 'sh', '-c', 'echo ready; exec sleep 30']).prints(/ready/)
   start(['run', 'orders:1', '--', 'true'])
@@ -28,61 +28,63 @@ test('who holds, who waits, for how long', async () => {
   expect((await call('ls', 'orders:2')).out.split('\n')).toHaveLength(3)
   expect(await call('ls', 'nothing')).toEqual({ code: 0, signal: null, out: 'no locks\n', err: '' })
 
-  const shown = (await call('show', 'orders:1')).out
-  expect(shown).toMatch(/^orders:1\n +WHO.*\nholds +worker 7 .*exclusive +\d{16} +\d\d:\d\d:\d\d +job=import\nwaits 1 +\S+:\d+ .*\n$/)
+  const showOutput = (await call('show', 'orders:1')).out
+  expect(showOutput).toMatch(/^orders:1\n +WHO.*\nholds +worker 7 .*exclusive +\d{16} +\d\d:\d\d:\d\d +job=import\nwaits 1 +\S+:\d+ .*\n$/)
   const { held: holders, pending } = JSON.parse((await call('show', '--json', 'orders:1')).out)
   expect(holders).toMatchObject([{ name: 'orders:1', label: 'worker 7', metadata: { job: 'import' } }])
   expect(pending).toMatchObject([{ name: 'orders:1', position: 1 }])
   expect(JSON.parse((await call('ls', '--json')).out).held).toHaveLength(2)
 })
 
-test('what others have written moves no cursor, and paints nothing', async () => {
-  const evil = '\u001b[2J\u001b]0;title\u0007red\u009b31m\r\n\u202eback\u2028'
-  held.push(await make({ name: evil }).acquire(evil, { metadata: { [evil]: evil } }))
-  const outs = await Promise.all(
-    [['ls'], ['show', evil], ['top'], ['ls', '--json'], ['run', '--wait', '10ms', evil, '--', 'true']].map((args) => call(...args)),
+test('escapes terminal control characters in names, labels and metadata', async () => {
+  const untrusted = '\u001b[2J\u001b]0;title\u0007red\u009b31m\r\n\u202eback\u2028'
+  held.push(await makeLocksmith({ name: untrusted }).acquire(untrusted, { metadata: { [untrusted]: untrusted } }))
+  const results = await Promise.all(
+    [['ls'], ['show', untrusted], ['top'], ['ls', '--json'], ['run', '--wait', '10ms', untrusted, '--', 'true']].map((args) =>
+      call(...args),
+    ),
   )
-  for (const { out, err } of outs) {
+  for (const { out, err } of results) {
     expect(out + err).toContain('\\u009b31m')
-    // biome-ignore lint/suspicious/noControlCharactersInRegex: those are what is looked for
+    // biome-ignore lint/suspicious/noControlCharactersInRegex: the test searches for control characters
     expect(out + err).not.toMatch(/[\u0000-\u0009\u000b-\u001f\u007f-\u009f\u2028\u202e]/)
   }
-  expect(JSON.parse(outs[3]!.out).held[0]).toMatchObject({ name: evil, label: evil, metadata: { [evil]: evil } })
-  expect((await call('release', '--yes', evil)).out).not.toContain('\u001b')
+  expect(JSON.parse(results[3]!.out).held[0]).toMatchObject({ name: untrusted, label: untrusted, metadata: { [untrusted]: untrusted } })
+  expect((await call('release', '--yes', untrusted)).out).not.toContain('\u001b')
 })
 
-test('whoever reads may stop when it has read enough', async () => {
-  const locksmith = make()
+test('exits cleanly when the reader closes the pipe early', async () => {
+  const locksmith = makeLocksmith()
   held.push(...(await Promise.all(Array.from({ length: 2_000 }, (_, i) => locksmith.acquire(`a rather long name of a lock ${i}`)))))
   const { out, err, code } = await shell('set -o pipefail; halocksmith ls | head -1').ended
   expect({ out, err, code }).toEqual({ out: expect.stringMatching(/^NAME.*\n$/), err: '', code: 0 })
-  // Nothing is missing in a long output.
+  // Long output is not truncated.
   expect((await shell('halocksmith ls | (sleep 0.5; wc -l)').ended).out.trim()).toBe('2001')
 })
 
 describe('release', () => {
-  test('of what nobody holds', async () => {
+  test('succeeds for a lock that is not held', async () => {
     expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'nobody holds x\n' })
   })
 
-  test('tells the holder', async () => {
-    const lock = await make().acquire('x')
+  test('notifies the holder', async () => {
+    const lock = await makeLocksmith().acquire('x')
     expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: its holder was told\n' })
     await expect.poll(() => lock.signal.aborted).toBe(true)
   })
 
-  test('of one of several holders, by whatever the list says of it, leaves the others alone', async () => {
-    const workers = [make({ name: 'first' }), make({ name: 'second' }), make({ name: 'second' })]
+  test('releases one of several holders by label or token, and leaves the others alone', async () => {
+    const workers = [makeLocksmith({ name: 'first' }), makeLocksmith({ name: 'second' }), makeLocksmith({ name: 'second' })]
     const locks = await Promise.all(workers.map((worker) => worker.semaphore('x', 3).acquire()))
     const states = () => locks.map(({ signal }) => signal.aborted)
-    const one = (who: string | number) => call('release', '--yes', '--holder', String(who), 'x')
-    const several = /^halocksmith: nothing was released: 2 holders are second\. Name one by its token, which halocksmith show x lists\n$/
-    expect(await one('second')).toMatchObject({ code: 1, err: expect.stringMatching(several) })
-    expect(await one('third')).toMatchObject({ code: 1, err: expect.stringMatching(/no holder is third/) })
+    const releaseHolder = (holder: string | number) => call('release', '--yes', '--holder', String(holder), 'x')
+    const ambiguous = /^halocksmith: nothing was released: 2 holders are second\. Name one by its token, which halocksmith show x lists\n$/
+    expect(await releaseHolder('second')).toMatchObject({ code: 1, err: expect.stringMatching(ambiguous) })
+    expect(await releaseHolder('third')).toMatchObject({ code: 1, err: expect.stringMatching(/no holder is third/) })
     expect(states()).toEqual([false, false, false])
-    expect(await one('first')).toMatchObject({ code: 0, out: 'released x: its holder was told\n' })
+    expect(await releaseHolder('first')).toMatchObject({ code: 0, out: 'released x: its holder was told\n' })
     await expect.poll(states).toEqual([true, false, false])
-    expect(await one(locks[2]!.fencingToken)).toMatchObject({ code: 0 })
+    expect(await releaseHolder(locks[2]!.fencingToken)).toMatchObject({ code: 0 })
     await expect.poll(states).toEqual([true, false, true])
   })
 })

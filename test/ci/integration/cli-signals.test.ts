@@ -9,38 +9,38 @@ import { type CliCall, MAIN, useCli } from '../../support/processes/cli.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** What ends a command, and that no copy of it is left when another may begin. */
+/** How a command is terminated, and that none of its processes is still running when the next holder may start. */
 
 const redis = useRedis()
 const { start, call, shell } = useCli(redis)
 
-const gone = (pid: number) => until(() => processState(pid) === 'gone', { what: `process ${pid} has gone`, timeoutMs: 10_000 })
+const waitForExit = (pid: number) => until(() => processState(pid) === 'gone', { what: `process ${pid} has exited`, timeoutMs: 10_000 })
 
-/** Of a process of ours: how it is, and which signals it was sent and has not taken yet. */
-function statusOf(pid: number): { isWaiting: boolean; pending: bigint } {
+/** Returns whether a child process is sleeping, and the mask of its pending signals. */
+function readStatus(pid: number): { isSleeping: boolean; pending: bigint } {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8')
-  return { isWaiting: /^State:\s*S/m.test(status), pending: BigInt(`0x${/^ShdPnd:\s*(\w+)/m.exec(status)![1]}`) }
+  return { isSleeping: /^State:\s*S/m.test(status), pending: BigInt(`0x${/^ShdPnd:\s*(\w+)/m.exec(status)![1]}`) }
 }
 
-/** Sends a signal, and resolves when the process has dealt with it: it has taken it, and waits again. */
-async function sendAndSee(pid: number, signal: NodeJS.Signals): Promise<void> {
+/** Sends a signal, and resolves once the process has handled it: the signal is no longer pending and the process sleeps again. */
+async function sendAndWait(pid: number, signal: NodeJS.Signals): Promise<void> {
   process.kill(pid, signal)
-  await until(() => statusOf(pid).pending === 0n, { what: `${signal} has arrived` })
-  await until(() => statusOf(pid).isWaiting, { what: `${signal} was dealt with` })
+  await until(() => readStatus(pid).pending === 0n, { what: `${signal} is delivered` })
+  await until(() => readStatus(pid).isSleeping, { what: `${signal} is handled` })
 }
 
 const hasChildren = (pid: number) => readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8') !== ''
 
-/** Prints its number and that of a process that it has started, and waits for that one. */
+/** Prints its own pid and the pid of a child, then waits for the child. */
 const FORKS = 'sleep 60 & echo "pids $$ $!"; wait; echo after'
 
-async function pidsOf(call: { prints(pattern: RegExp): Promise<string> }): Promise<number[]> {
+async function readPids(call: { prints(pattern: RegExp): Promise<string> }): Promise<number[]> {
   return (await call.prints(/pids (\d+ \d+)/)).split(' ').map(Number)
 }
 
 describe('a signal', () => {
   test.each(['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGUSR2'] as const)(
-    '%s is passed on, and ends the call as it ends the command',
+    '%s is forwarded, and terminates the CLI as it terminates the command',
     async (signal) => {
       const running = start(['run', 'x', '--', 'sh', '-c', 'echo ready; exec sleep 30'])
       await running.prints(/ready/)
@@ -50,59 +50,67 @@ describe('a signal', () => {
     },
   )
 
-  test('that the command handles is its own business', async () => {
+  test('that the command handles leaves the exit code to the command', async () => {
     const running = start(['run', 'x', '--', 'sh', '-c', 'trap "echo bye; exit 4" TERM; echo ready; while :; do sleep 0.1; done'])
     await running.prints(/ready/)
     running.child.kill('SIGTERM')
     expect(await running.ended).toMatchObject({ code: 4, out: 'ready\nbye\n' })
   })
 
-  test.skipIf(process.platform !== 'linux')('that comes when the command has just ended does not change the exit code', async () => {
-    const end = join(process.env.HALOCKSMITH_RUN_FOLDER!, `signal-${process.pid}`)
-    const running = start(['run', 'x', '--', 'sh', '-c', 'echo ready; until [ -e "$0" ]; do sleep 0.1; done; echo bye; exit 6', end])
+  test.skipIf(process.platform !== 'linux')('that arrives just after the command has exited does not change the exit code', async () => {
+    const triggerFile = join(process.env.HALOCKSMITH_RUN_FOLDER!, `signal-${process.pid}`)
+    const running = start([
+      'run',
+      'x',
+      '--',
+      'sh',
+      '-c',
+      'echo ready; until [ -e "$0" ]; do sleep 0.1; done; echo bye; exit 6',
+      triggerFile,
+    ])
     await running.prints(/ready/)
-    // It takes a while to give the lock back.
+    // Pause the server so that the release takes a while.
     await redis.server.pause()
     try {
-      writeFileSync(end, '')
+      writeFileSync(triggerFile, '')
       await running.prints(/bye/)
-      // It ends those that listen for signals when it has seen the command end.
-      await until(() => !hasChildren(running.pid), { what: 'the command has ended' })
-      await sendAndSee(running.pid, 'SIGINT')
+      // The CLI stops its signal probe processes once it has seen the command exit.
+      await until(() => !hasChildren(running.pid), { what: 'the command has exited' })
+      await sendAndWait(running.pid, 'SIGINT')
     } finally {
       redis.server.resume()
     }
     expect(await running.ended).toMatchObject({ code: 6, signal: null })
   })
 
-  async function waits(): Promise<{ holder: CliCall; waiting: CliCall }> {
+  async function startHolderAndWaiter(): Promise<{ holder: CliCall; waiting: CliCall }> {
     const holder = start(['run', 'x', '--', 'sh', '-c', 'echo ready; exec sleep 30'])
     await holder.prints(/ready/)
     const waiting = start(['run', 'x', '--', 'echo', 'entered'])
-    await until(async () => (await redis.keys('*:queue')).length === 1, { what: 'it waits', timeoutMs: 10_000 })
+    await until(async () => (await redis.keys('*:queue')).length === 1, { what: 'the second command is queued', timeoutMs: 10_000 })
     return { holder, waiting }
   }
 
-  test.each(['SIGTERM', 'SIGQUIT'] as const)('%s ends a call that waits, which leaves the queue', async (signal) => {
-    const { waiting } = await waits()
+  test.each(['SIGTERM', 'SIGQUIT'] as const)('%s terminates a waiting CLI, which leaves the queue', async (signal) => {
+    const { waiting } = await startHolderAndWaiter()
     waiting.child.kill(signal)
     expect(await waiting.ended).toEqual({ code: null, signal, out: '', err: '' })
     expect(await redis.keys('*:queue')).toEqual([])
   })
 
-  test('that only a command understands means nothing to a call that waits', async () => {
-    const { holder, waiting } = await waits()
+  test('that is meant only for the command is ignored while the CLI waits', async () => {
+    const { holder, waiting } = await startHolderAndWaiter()
     for (const signal of ['SIGUSR1', 'SIGUSR2', 'SIGALRM'] as const) waiting.child.kill(signal)
     holder.child.kill('SIGTERM')
     expect(await waiting.ended).toEqual({ code: 0, signal: null, out: 'entered\n', err: '' })
   })
 
-  test.skipIf(process.platform !== 'linux')('ends a call whose server hangs; a second one does it at once', async () => {
-    const { waiting } = await waits()
+  test.skipIf(process.platform !== 'linux')('terminates the CLI while the server hangs; a second signal does so immediately', async () => {
+    const { waiting } = await startHolderAndWaiter()
     await redis.server.pause()
     try {
-      await sendAndSee(waiting.pid, 'SIGINT')
-      // Another signal, because how the call ends then shows which of the two has ended it.
+      await sendAndWait(waiting.pid, 'SIGINT')
+      // Use a different signal, so that the exit status shows which of the two terminated the CLI.
       waiting.child.kill('SIGTERM')
       expect(await waiting.ended).toMatchObject({ signal: 'SIGTERM' })
     } finally {
@@ -111,33 +119,33 @@ describe('a signal', () => {
   })
 })
 
-describe('a script that a signal ends leaves the program that it was waiting for', () => {
-  let end: string
-  beforeEach(({ task }) => (end = join(process.env.HALOCKSMITH_RUN_FOLDER!, `left-${process.pid}-${task.id}`)))
-  /** Says what it gets, and ends when the file is there. */
+describe('a child process orphaned when a signal kills the script', () => {
+  let triggerFile: string
+  beforeEach(({ task }) => (triggerFile = join(process.env.HALOCKSMITH_RUN_FOLDER!, `left-${process.pid}-${task.id}`)))
+  /** Prints when it receives SIGTERM, and exits once the trigger file exists. */
   const program = () => `
     process.on('SIGTERM', () => console.log('caught'))
-    setInterval(() => require('node:fs').existsSync('${end}') && process.exit(), 50)
+    setInterval(() => require('node:fs').existsSync('${triggerFile}') && process.exit(), 50)
     console.log('ready')`
   const script = ['sh', '-c', '"$0" -e "$1"; echo never', process.execPath]
   const isBusy = async () => (await call('run', '--no-wait', 'x', '--', 'true')).code === 1
 
-  async function endsWithProgram(running: CliCall): Promise<void> {
+  async function expectHeldUntilChildExits(running: CliCall): Promise<void> {
     await running.prints(/caught/)
     expect(await isBusy()).toBe(true)
-    writeFileSync(end, '')
+    writeFileSync(triggerFile, '')
     expect(await running.ended).toMatchObject({ signal: 'SIGTERM', out: 'ready\ncaught\n' })
     expect(await isBusy()).toBe(false)
   }
 
-  test('it gets the signal, and the lock is kept until it has ended', async () => {
+  test('receives the signal, and the lock is held until it exits', async () => {
     const running = start(['run', 'x', '--', ...script, program()])
     await running.prints(/ready/)
     running.child.kill('SIGTERM')
-    await endsWithProgram(running)
+    await expectHeldUntilChildExits(running)
   })
 
-  test('it gets no second one when all were sent it, as by systemd', async () => {
+  test('does not receive the signal twice when the whole group was signaled, as systemd does', async () => {
     const env = { PROGRAM: program() }
     const running = shell(
       `exec setsid '${process.execPath}' '${MAIN}' run x -- sh -c '"$0" -e "$PROGRAM"; echo never' '${process.execPath}'`,
@@ -145,10 +153,10 @@ describe('a script that a signal ends leaves the program that it was waiting for
     )
     await running.prints(/ready/)
     process.kill(-running.pid, 'SIGTERM')
-    await endsWithProgram(running)
+    await expectHeldUntilChildExits(running)
   })
 
-  test('whatever takes long to end is told of; a further signal is for it', async () => {
+  test('is reported if it is slow to exit, and receives further signals', async () => {
     const running = start(['run', 'x', '--', ...script, program()])
     await running.prints(/ready/)
     running.child.kill('SIGTERM')
@@ -157,11 +165,14 @@ describe('a script that a signal ends leaves the program that it was waiting for
     expect(await running.ended).toMatchObject({ signal: 'SIGTERM', out: 'ready\ncaught\n' })
   })
 
-  test.skipIf(process.platform !== 'linux')('what ignores it was left on purpose, and goes on without the lock', async () => {
+  test.skipIf(process.platform !== 'linux')('keeps running without the lock if it ignores the signal, as with nohup', async () => {
     const running = start(['run', 'x', '--', 'sh', '-c', 'nohup sleep 60 >/dev/null 2>&1 & echo "left $!"; exec sleep 60'])
     const pid = Number(await running.prints(/left (\d+)/))
-    // Before that, it is a shell that ignores nothing yet.
-    await until(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8').startsWith('sleep'), { what: 'nohup has begun', timeoutMs: 10_000 })
+    // Until the exec, the process is a shell that does not ignore SIGHUP yet.
+    await until(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8').startsWith('sleep'), {
+      what: 'nohup has started sleep',
+      timeoutMs: 10_000,
+    })
     running.child.kill('SIGHUP')
     expect(await running.ended).toMatchObject({ signal: 'SIGHUP', err: '' })
     expect(processState(pid)).toBe('running')
@@ -169,29 +180,29 @@ describe('a script that a signal ends leaves the program that it was waiting for
   })
 })
 
-describe('a lock that is lost', () => {
-  test('ends the command and all that it has started', async () => {
+describe('losing the lock', () => {
+  test('terminates the command and all its descendants', async () => {
     const running = start(['run', 'x', '--', 'sh', '-c', FORKS])
-    const pids = await pidsOf(running)
+    const pids = await readPids(running)
     expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: its holder was told\n' })
     const { code, out, err } = await running.ended
-    // No process is left when the call ends.
+    // No process is left when the CLI exits.
     expect(pids.map(processState)).toEqual(['gone', 'gone'])
     expect({ code, out }).toEqual({ code: 75, out: expect.not.stringContaining('after') })
     expect(err).toBe('halocksmith: ending the command: the lock "x" was lost: the server no longer has it\n')
   })
 
-  test('kills after the grace what ignores SIGTERM', async () => {
+  test('kills processes that ignore SIGTERM after the grace period', async () => {
     const running = start(['run', '--grace', '1s', 'x', '--', 'sh', '-c', `trap "" TERM; ${FORKS}`])
-    const pids = await pidsOf(running)
-    const beforeMs = performance.now()
+    const pids = await readPids(running)
+    const startMs = performance.now()
     await call('release', '--yes', 'x')
     expect(await running.ended).toMatchObject({ code: 75 })
-    expect(performance.now() - beforeMs).toBeGreaterThan(900)
+    expect(performance.now() - startMs).toBeGreaterThan(900)
     expect(pids.map(processState)).toEqual(['gone', 'gone'])
   })
 
-  test.each([['--grace=30d'], ['--grace=365d', '--ttl=365d']])('gives it all the time there is: %s', async (...times) => {
+  test.each([['--grace=30d'], ['--grace=365d', '--ttl=365d']])('honors a very long grace period: %s', async (...times) => {
     const running = start([
       'run',
       ...times,
@@ -206,7 +217,7 @@ describe('a lock that is lost', () => {
     expect(await running.ended).toMatchObject({ code: 75, out: 'ready\nsaved\n' })
   })
 
-  test('with --lead is taken again, and the command starts anew', async () => {
+  test('with --lead reacquires the lock and restarts the command', async () => {
     const line = '[ -e "$0" ] && next="exit 5" || next="exec sleep 30"; : > "$0"; echo "leads $HALOCKSMITH_TOKEN"; $next'
     const file = `${process.env.HALOCKSMITH_RUN_FOLDER}/lead-${process.pid}`
     const running = start(['run', '--lead', 'x', '--', 'sh', '-c', line, file])
@@ -219,23 +230,23 @@ describe('a lock that is lost', () => {
   })
 })
 
-test('a call that is killed leaves nothing running for longer than the grace', async () => {
+test('no process outlives the grace period after the CLI is killed', async () => {
   const running = start(['run', '--grace', '1s', 'x', '--', 'sh', '-c', `trap "" TERM; ${FORKS}`])
-  const pids = await pidsOf(running)
+  const pids = await readPids(running)
   running.child.kill('SIGKILL')
-  await Promise.all(pids.map(gone))
+  await Promise.all(pids.map(waitForExit))
 })
 
-test('a command whose process id nobody could tell any more is found', async () => {
-  const guardian = new Guardian(1_000)
-  const command = spawn('sh', ['-c', FORKS], { env: { ...process.env, ...guardian.env } })
+test('the watchdog finds a command whose pid was never reported to it', async () => {
+  const watchdog = new Guardian(1_000)
+  const command = spawn('sh', ['-c', FORKS], { env: { ...process.env, ...watchdog.env } })
   const [line] = await once(command.stdout, 'data')
   const pids = /pids (\d+) (\d+)/.exec(String(line))!.slice(1).map(Number)
-  await guardian.stop()
+  await watchdog.stop()
   expect(pids.map(processState)).toEqual(['gone', 'gone'])
 })
 
-test('what the command leaves behind on purpose goes on', async () => {
+test('a process that the command deliberately leaves in the background keeps running', async () => {
   const { out, code } = await call('run', 'x', '--', 'sh', '-c', 'sleep 60 >/dev/null 2>&1 & echo $!')
   expect(code).toBe(0)
   expect(processState(Number(out))).toBe('running')

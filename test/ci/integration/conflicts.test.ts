@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { errorOf, useLocksmiths, waitersOf } from '../../support/locksmiths.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** Data of another program at our place: told as LOCK_CONFLICT with key and type, and left alone. */
+/** Another application's data at one of our keys is reported as LOCK_CONFLICT, with the key and its type, and is left untouched. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
@@ -11,7 +11,7 @@ const STATE = '__halocksmith:{k}'
 const QUEUE = `${STATE}:queue`
 const WAITERS = `${STATE}:waiters`
 
-/** How each type is written and looked at. */
+/** The commands that write and read each Redis type. */
 const TYPES: Record<string, { write: (string | number)[]; read: (string | number)[] }> = {
   string: { write: ['SET', '$', 'theirs'], read: ['GET', '$'] },
   list: { write: ['RPUSH', '$', 'one', 'two'], read: ['LRANGE', '$', 0, -1] },
@@ -21,21 +21,24 @@ const TYPES: Record<string, { write: (string | number)[]; read: (string | number
   stream: { write: ['XADD', '$', '1-1', 'a', 'b'], read: ['XRANGE', '$', '-', '+'] },
 }
 
-/** Puts data of a type in the place of a key, in one step: who waits may write there at any time. What is returned asserts that they are as they were. */
+/**
+ * Replaces a key with data of the given type, atomically, because a waiter may write to the key at any time. Returns a function that
+ * asserts that the data is unchanged.
+ */
 async function occupy(key: string, type: string): Promise<() => Promise<void>> {
   const { write, read } = TYPES[type]!
-  const at = (args: (string | number)[]) => args.map((arg) => (arg === '$' ? key : arg))
-  await redis.command('EVAL', `redis.call('DEL', KEYS[1]) return redis.call(unpack(ARGV))`, 1, key, ...at(write))
-  const before = await redis.command(...at(read))
+  const withKey = (args: (string | number)[]) => args.map((arg) => (arg === '$' ? key : arg))
+  await redis.command('EVAL', `redis.call('DEL', KEYS[1]) return redis.call(unpack(ARGV))`, 1, key, ...withKey(write))
+  const before = await redis.command(...withKey(read))
   return async () => {
-    expect(await redis.command(...at(read))).toEqual(before)
+    expect(await redis.command(...withKey(read))).toEqual(before)
     expect(await redis.command('PTTL', key)).toBe(-1)
     expect(await redis.command('TYPE', key)).toBe(type)
   }
 }
 
-describe.each(Object.keys(TYPES))('a %s in the place of the state', (type) => {
-  test('is a conflict for whatever is asked', async () => {
+describe.each(Object.keys(TYPES))('a %s at the state key', (type) => {
+  test('makes every operation reject with LOCK_CONFLICT', async () => {
     const expectUntouched = await occupy(STATE, type)
     const locksmith = makeLocksmith()
     const errors = [
@@ -66,8 +69,8 @@ describe.each([
   [WAITERS, 'hash'],
   [WAITERS, 'string'],
   [WAITERS, 'zset'],
-])('%s taken by a %s', (key, type) => {
-  test('is a conflict for who would have to wait; who holds is not harmed', async () => {
+])('%s occupied by a %s', (key, type) => {
+  test('rejects a claim that would have to wait, and does not affect the holder', async () => {
     const expectUntouched = await occupy(key, type)
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const lock = await a.acquire('k')
@@ -80,20 +83,20 @@ describe.each([
     expect(lock.state).toBe('held')
     await expect(lock.release()).resolves.toEqual({ released: true })
     await expectUntouched()
-    // Where nobody has to wait, the lock works on.
+    // Uncontended locking keeps working.
     await a.using('k', () => {})
     await expectUntouched()
-    await redis.expectEmpty(STATE, (left) => left.key === key || (left.key === STATE && left.fields.join() === 'token'))
+    await redis.expectEmpty(STATE, (leftover) => leftover.key === key || (leftover.key === STATE && leftover.fields.join() === 'token'))
   })
 
-  test('is a conflict for who waits already, and the holder lets go all the same', async () => {
+  test('rejects an existing waiter, and the holder can still release', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const lock = await a.acquire('k')
     const waiting = errorOf(b.acquire('k', { ttlMs: 400 }))
     await waitersOf(a, 'k')
     const expectUntouched = await occupy(key, type)
     await expect(lock.release()).resolves.toEqual({ released: true })
-    // Its regular check tells it.
+    // The waiter's next poll detects the conflict.
     expect(await waiting).toMatchObject({ code: 'LOCK_CONFLICT', key: 'k' })
     await expectUntouched()
   })
@@ -114,36 +117,39 @@ test.each([
   { 'user.name': 'xavier' },
   { gone: '1', 'user.name': 'carla' },
   { token: '5', 'user.name': 'xavier', colour: 'red' },
-])('a hash of somebody else is known by its fields, whatever their names: %j', async (fields) => {
+])('recognizes a foreign hash, even with field names like ours: %j', async (fields) => {
   await redis.command('HSET', STATE, ...Object.entries(fields).flat())
   for (const options of [{}, { protocol: 'setnx' as const }]) {
     const locksmith = makeLocksmith(options)
-    const asked = [locksmith.acquire('k'), locksmith.forceRelease('k'), locksmith.query({ name: 'k' })].map(errorOf)
-    for (const error of await Promise.all(asked)) {
+    const errors = [locksmith.acquire('k'), locksmith.forceRelease('k'), locksmith.query({ name: 'k' })].map(errorOf)
+    for (const error of await Promise.all(errors)) {
       expect(error).toMatchObject({ code: 'LOCK_CONFLICT', message: `${STATE} holds a hash that is not ours` })
     }
   }
   expect(await redis.leftovers(STATE)).toMatchObject([{ key: STATE, ttlMs: -1, fields: Object.keys(fields) }])
 })
 
-test.each(['string', 'hash'])('a %s in the place of a result: its caller has the result, others get a conflict', async (type) => {
-  const [a, b] = [makeLocksmith(), makeLocksmith()]
-  let expectUntouched = async () => {}
-  const result = await a.once('k', { keepMs: 60_000 }, async () => {
-    expectUntouched = await occupy(`${STATE}:outcome`, type)
-    return 'result'
-  })
-  expect(result).toBe('result')
-  expect((await b.query({ name: 'k' })).held).toEqual([])
-  const error = await errorOf(b.once('k', () => 'again'))
-  expect(error).toMatchObject({ code: 'LOCK_CONFLICT', message: expect.stringContaining(STATE) })
-  await b.forget('k').catch(() => {})
-  await expectUntouched()
-  await redis.command('DEL', `${STATE}:outcome`)
-  expect(await b.once('k', () => 'again')).toBe('again')
-})
+test.each(['string', 'hash'])(
+  'a %s at the result key: the caller that ran the callback gets the result, others get a conflict',
+  async (type) => {
+    const [a, b] = [makeLocksmith(), makeLocksmith()]
+    let expectUntouched = async () => {}
+    const result = await a.once('k', { keepMs: 60_000 }, async () => {
+      expectUntouched = await occupy(`${STATE}:outcome`, type)
+      return 'result'
+    })
+    expect(result).toBe('result')
+    expect((await b.query({ name: 'k' })).held).toEqual([])
+    const error = await errorOf(b.once('k', () => 'again'))
+    expect(error).toMatchObject({ code: 'LOCK_CONFLICT', message: expect.stringContaining(STATE) })
+    await b.forget('k').catch(() => {})
+    await expectUntouched()
+    await redis.command('DEL', `${STATE}:outcome`)
+    expect(await b.once('k', () => 'again')).toBe('again')
+  },
+)
 
-test('data of somebody else under our prefix do not keep a query from telling about the others', async () => {
+test('foreign data under our prefix does not stop a query from listing the other locks', async () => {
   await redis.command('SET', STATE, 'theirs')
   await redis.command('RPUSH', '__halocksmith:{l}:queue', 'theirs')
   const locksmith = makeLocksmith()

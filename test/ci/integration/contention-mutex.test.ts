@@ -7,7 +7,7 @@ import { cycle, enteredWhileAllContend, expectNoTrouble, spawnCrew, tempFile } f
 import { useWorkers } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** Many processes with many claims each on one name, as fast as they can, watched by a witness that knows nothing of Redis. */
+/** Many processes, each with several claims, contend for one name at full speed. The history is checked independently of Redis. */
 
 const PROCESSES = 8
 const CLAIMS = 4
@@ -17,24 +17,24 @@ const redis = useRedis()
 const observer = useObserver(redis)
 useWorkers()
 
-// The time limit is for machines that do much else besides: it takes about 5 s.
+// The test takes about 5 s; the timeout allows for heavily loaded machines.
 test(`${PROCESSES} processes with ${CLAIMS} claims each share a mutex`, async () => {
-  const witnessFile = tempFile('witness')
-  const crew = await spawnCrew(redis, PROCESSES)
-  // A process that had the name to itself would be through with it before the others came.
-  const pin = await crew[0]!.acquire({ name: 'n' })
-  const reports = cycle(crew, () => ({ names: ['n'], claims: CLAIMS, cycles: CYCLES / PROCESSES, witnessFile }))
+  const historyFile = tempFile('witness')
+  const workers = await spawnCrew(redis, PROCESSES)
+  // Hold the lock until all are queued. Otherwise the first process would finish before the others start.
+  const initialLock = await workers[0]!.acquire({ name: 'n' })
+  const reports = cycle(workers, () => ({ names: ['n'], claims: CLAIMS, cycles: CYCLES / PROCESSES, witnessFile: historyFile }))
   await observer.queued('n', serverWaiters(PROCESSES, CLAIMS))
-  await crew[0]!.release(pin.handle)
+  await workers[0]!.release(initialLock.handle)
   expectNoTrouble(await reports)
 
-  const history = readHistory(witnessFile)
-  // Never two inside, and tokens that grow in the order of entry.
+  const history = readHistory(historyFile)
+  // Never two holders at once, and fencing tokens increase in the order of acquisition.
   expect(checkIntervals(history, 1)).toEqual({ entries: CYCLES, maxInside: 1, violations: [] })
 
   const shares = enteredWhileAllContend(history, PROCESSES * CLAIMS)
   const sum = shares.reduce((total, share) => total + share, 0)
-  // The measure says something only if they all contended for most of the time.
+  // The fairness index is meaningful only if all claims contended for most of the run.
   expect(sum).toBeGreaterThan(CYCLES / 2)
   expect(jainIndex(shares)).toBeGreaterThanOrEqual(0.99)
 

@@ -7,17 +7,17 @@ import type { LockWorker } from '../../support/processes/lock-worker.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** A semaphore of four that many processes share, and what becomes of its permits when some of them are killed. */
+/** Many processes share a semaphore with four permits, and no permit leaks when some of the processes are killed. */
 
 const LIMIT = 4
 
 const redis = useRedis()
 const observer = useObserver(redis)
-const crewOf = useCrew(redis, 6)
+const getWorkers = useCrew(redis, 6)
 
 const permits = (count: number) => ({ kind: 'semaphore', limit: LIMIT, permits: count }) as const
 
-/** Whether all permits can be had at once: none has leaked. Leaves nothing behind. */
+/** Asserts that no permit has leaked by acquiring all of them at once, and that no state is left afterwards. */
 async function expectAllPermits(worker: LockWorker): Promise<void> {
   const lock = await worker.acquire({ name: 'n', recipe: permits(LIMIT) })
   expect((await observer.look('n')).held).toMatchObject([{ permits: LIMIT, limit: LIMIT, pid: worker.process.pid }])
@@ -25,87 +25,87 @@ async function expectAllPermits(worker: LockWorker): Promise<void> {
   await redis.expectOnlyTokens()
 }
 
-test('claims on one permit each: never more than four inside, and at times all four', async () => {
-  const crew = crewOf(5)
-  const witnessFile = tempFile('witness')
-  const job = { names: ['n'], recipe: permits(1), claims: 2, cycles: 120, workMs: 2, witnessFile }
-  expectNoTrouble(await cycle(crew, () => job))
-  expect(checkIntervals(readHistory(witnessFile), LIMIT)).toEqual({ entries: 5 * 120, maxInside: LIMIT, violations: [] })
-  await expectAllPermits(crew[0]!)
+test('claims for one permit reach the limit of four holders and never exceed it', async () => {
+  const workers = getWorkers(5)
+  const historyFile = tempFile('witness')
+  const job = { names: ['n'], recipe: permits(1), claims: 2, cycles: 120, workMs: 2, witnessFile: historyFile }
+  expectNoTrouble(await cycle(workers, () => job))
+  expect(checkIntervals(readHistory(historyFile), LIMIT)).toEqual({ entries: 5 * 120, maxInside: LIMIT, violations: [] })
+  await expectAllPermits(workers[0]!)
 })
 
-test('claims on one to three of four permits: no more are in use, and all have their turns', async () => {
-  const crew = crewOf()
-  const witnessFile = tempFile('witness')
-  const job = { names: ['n'], claims: 2, cycles: 60, workMs: 1, witnessFile }
-  expectNoTrouble(await cycle(crew, (i) => ({ ...job, recipe: permits(1 + (i % 3)) })))
-  expect(checkIntervals(readHistory(witnessFile), LIMIT)).toEqual({ entries: 6 * 60, maxInside: LIMIT, violations: [] })
-  await expectAllPermits(crew[0]!)
+test('claims for one to three permits never exceed the limit of four, and none starves', async () => {
+  const workers = getWorkers()
+  const historyFile = tempFile('witness')
+  const job = { names: ['n'], claims: 2, cycles: 60, workMs: 1, witnessFile: historyFile }
+  expectNoTrouble(await cycle(workers, (i) => ({ ...job, recipe: permits(1 + (i % 3)) })))
+  expect(checkIntervals(readHistory(historyFile), LIMIT)).toEqual({ entries: 6 * 60, maxInside: LIMIT, violations: [] })
+  await expectAllPermits(workers[0]!)
 })
 
-test('a claim on many permits is not overtaken by smaller ones that would fit', async () => {
-  const [one, two, three] = crewOf(3) as [LockWorker, LockWorker, LockWorker]
-  await one.acquire({ name: 'n', recipe: permits(2), handle: 'a' })
+test('a claim for many permits is not overtaken by smaller claims that would fit', async () => {
+  const [holder, largeWaiter, smallWaiter] = getWorkers(3) as [LockWorker, LockWorker, LockWorker]
+  await holder.acquire({ name: 'n', recipe: permits(2), handle: 'a' })
   const [large, small] = await queueUp(observer, 'n', [
-    { worker: two, recipe: permits(3), handle: 'large' },
-    { worker: three, recipe: permits(1), handle: 'small' },
+    { worker: largeWaiter, recipe: permits(3), handle: 'large' },
+    { worker: smallWaiter, recipe: permits(1), handle: 'small' },
   ])
-  expect(await three.tryAcquire({ name: 'n', recipe: permits(1) })).toBeNull()
-  await one.release('a')
+  expect(await smallWaiter.tryAcquire({ name: 'n', recipe: permits(1) })).toBeNull()
+  await holder.release('a')
   const [{ fencingToken: first }, { fencingToken: second }] = await Promise.all([large!, small!])
   expect(second).toBeGreaterThan(first)
-  await Promise.all([two.release('large'), three.release('small')])
-  await expectAllPermits(one)
+  await Promise.all([largeWaiter.release('large'), smallWaiter.release('small')])
+  await expectAllPermits(holder)
 })
 
-test('processes that are killed inside keep their permits until their leases end, no longer', async () => {
+test('killed holders keep their permits until their leases expire, and no longer', async () => {
   const [first, second] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
-  const [survivor, ...others] = crewOf(4) as [LockWorker, ...LockWorker[]]
-  const witnessFile = tempFile('witness')
+  const [survivor, ...others] = getWorkers(4) as [LockWorker, ...LockWorker[]]
+  const historyFile = tempFile('witness')
   await survivor.acquire({ name: 'n', recipe: permits(1), handle: 'survivor' })
   const victims = [
     { worker: first, recipe: permits(2) },
     { worker: second, recipe: permits(1) },
   ]
-  const job = { names: ['n'], witnessFile }
-  // Their leases must last until we have looked at them, though the machine may stand still for a while.
-  const doomed = { ...job, options: { ttlMs: 2_500 }, cycles: 1, workMs: 60_000 }
-  for (const { worker, recipe } of victims) void cycle([worker], () => ({ ...doomed, recipe }))
+  const job = { names: ['n'], witnessFile: historyFile }
+  // The leases must last until the test has inspected them, even if the machine stalls for a while.
+  const victimJob = { ...job, options: { ttlMs: 2_500 }, cycles: 1, workMs: 60_000 }
+  for (const { worker, recipe } of victims) void cycle([worker], () => ({ ...victimJob, recipe }))
   const held = await until(
     () => {
-      const history = readHistory(witnessFile)
+      const history = readHistory(historyFile)
       return history.length === victims.length && history
     },
-    { what: 'both are inside' },
+    { what: 'both victims hold permits' },
   )
   const reports = cycle(others, (i) => ({ ...job, recipe: permits(1 + (i % 2)), claims: 2, cycles: 50, workMs: 1 }))
   await observer.queued('n', serverWaiters(others.length, 2))
   await Promise.all(victims.map(({ worker }) => worker.process.kill()))
-  // Dead, they are inside until the server's word for it ends.
-  const endedAtNs = new Map<string, bigint>()
+  // A dead process counts as a holder until its lease expires on the server.
+  const expiredAtNs = new Map<string, bigint>()
   for (const { worker } of victims) {
     const { holder } = held.find((record) => record.holder.startsWith(`${worker.process.pid}.`)) as HistoryRecord
-    endedAtNs.set(holder, (await observer.leaseEnd('n', worker.process.pid)).notBeforeNs)
+    expiredAtNs.set(holder, (await observer.leaseEnd('n', worker.process.pid)).notBeforeNs)
   }
-  // Three permits are there for the others as long as the survivor is inside, then all four.
-  await until(() => readHistory(witnessFile).length > 20, { what: 'the others come and go' })
+  // The other processes have three permits while the survivor holds one, and then all four.
+  await until(() => readHistory(historyFile).length > 20, { what: 'the other processes acquire and release' })
   expect(await survivor.release('survivor')).toMatchObject({ released: true })
   expectNoTrouble(await reports)
-  expect(checkIntervals(readHistory(witnessFile), LIMIT, endedAtNs).violations).toEqual([])
+  expect(checkIntervals(readHistory(historyFile), LIMIT, expiredAtNs).violations).toEqual([])
   await expectAllPermits(others[0]!)
 })
 
-test('processes that are killed as they come leak no permits', async () => {
+test('processes killed at arbitrary points leak no permits', async () => {
   const victims = await spawnCrew(redis, 3)
-  const others = crewOf(3)
-  const witnessFile = tempFile('witness')
-  const job = { names: ['n'], claims: 4, witnessFile }
+  const others = getWorkers(3)
+  const historyFile = tempFile('witness')
+  const job = { names: ['n'], claims: 4, witnessFile: historyFile }
   void cycle(victims, (i) => ({ ...job, recipe: permits(1 + i), options: { ttlMs: 500 }, forMs: 60_000 }))
   const reports = cycle(others, () => ({ ...job, recipe: permits(1), cycles: 200 }))
-  // Each at a moment of its own, wherever its eight claims are then: inside, in the queue, on their way in or out.
+  // Kill each process at a different time, whatever state its claims are in: holding, queued, acquiring or releasing.
   for (const [i, worker] of victims.entries()) {
-    const seen = readHistory(witnessFile).length
-    await until(() => readHistory(witnessFile).length > seen + 40 * (i + 1), { what: 'more has happened' })
+    const recordCount = readHistory(historyFile).length
+    await until(() => readHistory(historyFile).length > recordCount + 40 * (i + 1), { what: 'the history has grown' })
     await worker.process.kill()
   }
   expectNoTrouble(await reports)

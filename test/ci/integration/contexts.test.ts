@@ -9,7 +9,7 @@ import { useWorkers } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** In whose name a program is told of its locks, where it keeps that in an AsyncLocalStorage. Each lock here is called as the request that takes it. */
+/** Which AsyncLocalStorage context lock events and callbacks run in. Each lock is named after the request that acquires it. */
 
 const require = createRequire(import.meta.url)
 const redis = useRedis()
@@ -18,24 +18,24 @@ const spawnWorker = useWorkers()
 const request = new AsyncLocalStorage<string>()
 
 const CHANNELS = ['waiting', 'granted', 'released', 'unknown', 'held', 'lost'].map((event) => `halocksmith:${event}` as LockEventName)
-let heard: string[] = []
+let events: string[] = []
 const listener = (message: unknown, channel: string | symbol) => {
-  heard.push(`${String(channel).slice('halocksmith:'.length)} ${(message as { name: string }).name} in ${request.getStore()}`)
+  events.push(`${String(channel).slice('halocksmith:'.length)} ${(message as { name: string }).name} in ${request.getStore()}`)
 }
 beforeEach(() => {
-  heard = []
+  events = []
   for (const channel of CHANNELS) subscribe(channel, listener)
 })
 afterEach(() => {
   for (const channel of CHANNELS) unsubscribe(channel, listener)
 })
 
-test("what a connection brings runs in nobody's context, also on one that was made in a request", async () => {
-  const asked: unknown[] = []
+test('connection events run in no context, even if the client was created inside a request', async () => {
+  const callContexts: unknown[] = []
   const client = request.run('first', () => new (require('ioredis-6').Redis)(redis.url))
   const { call } = client
   client.call = (...args: unknown[]) => {
-    asked.push(request.getStore())
+    callContexts.push(request.getStore())
     return call.apply(client, args)
   }
   const locksmith = makeLocksmith({ client })
@@ -43,53 +43,53 @@ test("what a connection brings runs in nobody's context, also on one that was ma
   const lock = await holder.acquire('a')
   const waiting = request.run('a', () => locksmith.acquire('a'))
   await waitersOf(holder, 'a')
-  asked.length = 0
+  callContexts.length = 0
   client.stream.destroy()
-  // When it is there again, the claim is asked for anew.
-  await until(() => asked.length > 0)
-  expect(asked).toEqual(asked.map(() => undefined))
+  // After reconnecting, the locksmith resends the acquire request.
+  await until(() => callContexts.length > 0)
+  expect(callContexts).toEqual(callContexts.map(() => undefined))
   await lock.release()
   await (await waiting).release()
   await locksmith.close()
   client.disconnect()
 })
 
-describe('what a request hears of its lock, it hears in its own context:', () => {
+describe('lock events run in the context of the acquiring request:', () => {
   test.each([
-    ['that it was taken away', {}, true],
-    ['that its lease ended', { ttlMs: 1_500, autoExtend: false }, false],
-  ])('%s', async (_, options, taken) => {
+    ['the lock is force-released', {}, true],
+    ['the lease expires', { ttlMs: 1_500, autoExtend: false }, false],
+  ])('%s', async (_, options, isForceReleased) => {
     const locksmith = makeLocksmith()
     const operator = makeLocksmith()
-    // The connection and the timers are made in this one.
+    // The connection and the timers are created in this request.
     const first = await request.run('first', () => locksmith.acquire('first', { ttlMs: 3_000 }))
-    const told = await request.run('second', async () => {
+    const abortContext = await request.run('second', async () => {
       const { signal } = await locksmith.acquire('second', options)
       const aborted = new Promise((resolve) => signal.addEventListener('abort', () => resolve(request.getStore())))
-      if (taken) await operator.forceRelease('second')
+      if (isForceReleased) await operator.forceRelease('second')
       return aborted
     })
-    expect(told).toBe('second')
+    expect(abortContext).toBe('second')
     await request.run('third', () => first.release())
-    expect(heard).toEqual(['granted first in first', 'granted second in second', 'lost second in second', 'released first in first'])
+    expect(events).toEqual(['granted first in first', 'granted second in second', 'lost second in second', 'released first in first'])
   })
 
-  test('that it waits, although another one shows it', async () => {
+  test('waiting and granted, even when another request triggers them', async () => {
     const locksmith = makeLocksmith(HANDING_ON)
     const lock = await request.run('a', () => locksmith.acquire('a'))
-    heard = []
+    events = []
     const waiting = request.run('a', () => locksmith.acquire('a'))
     await waitersOf(locksmith, 'a')
     await request.run('b', () => lock.release())
     await waiting
-    expect(heard).toEqual(['waiting a in a', 'released a in a', 'granted a in a'])
+    expect(events).toEqual(['waiting a in a', 'released a in a', 'granted a in a'])
   })
 })
 
-test('the callbacks of the v2 API run in the context of their call', async () => {
+test('v2 API callbacks run in the context of their caller', async () => {
   const lock = halocksmith({ host: '127.0.0.1', port: redis.port })
   await request.run('first', () => lock('k').then((release) => release()))
-  const seen = await new Promise((resolve) => {
+  const contexts = await new Promise((resolve) => {
     request.run('second', () =>
       lock('k', (_, release) => {
         const inCallback = request.getStore()
@@ -98,14 +98,14 @@ test('the callbacks of the v2 API run in the context of their call', async () =>
     )
   })
   await lock.close()
-  expect(seen).toEqual(['second', 'second'])
+  expect(contexts).toEqual(['second', 'second'])
 })
 
-test.each(['own connection', 'node-redis', 'ioredis'])('a request leaves nothing of itself in the library: %s', async (kind) => {
+test.each(['own connection', 'node-redis', 'ioredis'])('the library retains no request context: %s', async (kind) => {
   const worker = spawnWorker('requests.cjs', {}, { execArgv: ['--expose-gc'], env: { REDIS_URL: redis.url, CLIENT: kind } })
-  const { heard, kept } = await worker.next('done', 30_000)
+  const { heard: events, kept } = await worker.next('done', 30_000)
   expect(kept).toEqual([])
-  const inAnothers = heard.filter((line: string) => !/^\w+ (\w+) in (?:\1|none)$/.test(line))
-  expect(inAnothers).toEqual(['section in b', 'section in b'])
-  expect(heard).toEqual(expect.arrayContaining(['released long in long', 'waiting b in b', 'granted b in b', 'warning forgotten in none']))
+  const inOtherContext = events.filter((line: string) => !/^\w+ (\w+) in (?:\1|none)$/.test(line))
+  expect(inOtherContext).toEqual(['section in b', 'section in b'])
+  expect(events).toEqual(expect.arrayContaining(['released long in long', 'waiting b in b', 'granted b in b', 'warning forgotten in none']))
 })

@@ -3,7 +3,7 @@ import { createLocksmith, type Locksmith } from '../../../src/index.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** Passwords that are renewed while a connection stands, as hosted servers want them: `credentialsProvider` of node-redis. */
+/** Credentials that rotate while a connection is open, as managed servers require: node-redis' `credentialsProvider`. */
 
 interface Credentials {
   username?: string
@@ -21,37 +21,37 @@ afterEach(() => locksmith?.close())
 class Provider {
   readonly type = 'streaming-credentials-provider'
   readonly listeners = new Set<Listener>()
-  readonly problems: Error[] = []
-  constructor(public present: Credentials) {}
+  readonly errors: Error[] = []
+  constructor(public current: Credentials) {}
   async subscribe(listener: Listener): Promise<[Credentials, { dispose(): void }]> {
     this.listeners.add(listener)
-    return [this.present, { dispose: () => this.listeners.delete(listener) }]
+    return [this.current, { dispose: () => this.listeners.delete(listener) }]
   }
   onReAuthenticationError(error: Error): void {
-    this.problems.push(error)
+    this.errors.push(error)
   }
 }
 
-const users = async () => Array.from((await redis.command('CLIENT', 'LIST')).matchAll(/\buser=(\S+)/g), ([, user]) => user)
+const listUsers = async () => Array.from((await redis.command('CLIENT', 'LIST')).matchAll(/\buser=(\S+)/g), ([, user]) => user)
 
-test('a renewed password is used on the connection that stands, and after a lost one', async () => {
+test('uses rotated credentials on the open connection and after a reconnect', async () => {
   const provider = new Provider({ password: 'first' })
   locksmith = createLocksmith({ url: `${redis.host}:${redis.port}`, redis: { credentialsProvider: provider } })
   const lock = await locksmith.acquire('k', { ttlMs: 60_000 })
   await redis.command('ACL', 'SETUSER', 'ann', 'reset', 'on', '>second', '~*', '&*', '+@all')
-  provider.present = { username: 'ann', password: 'second' }
-  for (const listener of provider.listeners) listener.onNext(provider.present)
-  await until(async () => (await users()).includes('ann'), { what: 'the connection is logged in as the other user' })
+  provider.current = { username: 'ann', password: 'second' }
+  for (const listener of provider.listeners) listener.onNext(provider.current)
+  await until(async () => (await listUsers()).includes('ann'), { what: 'the connection is authenticated as the new user' })
   expect(provider.listeners.size).toBe(1)
   await redis.command('CLIENT', 'KILL', 'USER', 'ann')
   await lock.extend()
-  expect(await users()).toContain('ann')
-  expect(provider.problems).toEqual([])
+  expect(await listUsers()).toContain('ann')
+  expect(provider.errors).toEqual([])
   await locksmith.close()
   await until(() => provider.listeners.size === 0)
 })
 
-test('what is wrong with a renewal is told to the provider, in the terms of node-redis', async () => {
+test('reports failed rotations to the provider with the error names of node-redis', async () => {
   const provider = new Provider({ password: 'first' })
   locksmith = createLocksmith({ url: `${redis.host}:${redis.port}`, redis: { credentialsProvider: provider } })
   await locksmith.using('k', () => {})
@@ -59,7 +59,7 @@ test('what is wrong with a renewal is told to the provider, in the terms of node
     listener.onNext({ password: 'wrong' })
     listener.onError(new Error('no token'))
   }
-  await until(() => provider.problems.length === 2)
-  expect(provider.problems.map(({ name }) => name).sort()).toEqual(['CredentialsError', 'UnableToObtainNewCredentialsError'])
+  await until(() => provider.errors.length === 2)
+  expect(provider.errors.map(({ name }) => name).sort()).toEqual(['CredentialsError', 'UnableToObtainNewCredentialsError'])
   await locksmith.using('k', () => {})
 })

@@ -11,35 +11,35 @@ import { useLocksmiths, waitersOf } from '../../support/locksmiths.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { eventually } from '../../support/util/until.js'
 
-// What the handler answers, and to whom. dashboard-page.test.ts has the page in a browser.
+// Responses and access control of the HTTP handler. The page has its own tests in a browser.
 
 const redis = useRedis()
-const make = useLocksmiths(redis)
+const makeLocksmith = useLocksmiths(redis)
 const serve = useServing()
-const inMemory = () => make({ store: new MemoryStore() })
+const createMemoryLocksmith = () => makeLocksmith({ store: new MemoryStore() })
 
 const TOKEN = 'a-token-for-the-tests'
 const FROM_PAGE = { 'x-halocksmith': 'release' }
 
 describe('the page', () => {
-  test.each(['', '/locks', '/a/b/locks'])('is served below %j, with what it loads', async (base) => {
-    const url = await serve(createDashboard(inMemory()))
+  test.each(['', '/locks', '/a/b/locks'])('is served under %j, with its assets', async (base) => {
+    const url = await serve(createDashboard(createMemoryLocksmith()))
     const page = await send(`${url}${base}/`)
     expect(page).toMatchObject({ status: 200, headers: { 'content-type': 'text/html; charset=utf-8' } })
-    const loaded = [...page.text.matchAll(/(?:src|href)="([^"#]+)"/g)].map(([, path]) => path as string)
-    expect(loaded).toContain('main.mjs')
-    for (const path of loaded) expect((await send(new URL(path, `${url}${base}/`).href)).status).toBe(200)
+    const assets = [...page.text.matchAll(/(?:src|href)="([^"#]+)"/g)].map(([, path]) => path as string)
+    expect(assets).toContain('main.mjs')
+    for (const path of assets) expect((await send(new URL(path, `${url}${base}/`).href)).status).toBe(200)
     if (base !== '') expect((await send(url + base)).headers.location).toBe('./locks/')
   })
 
-  test('has less than 60 kB, and loads nothing from elsewhere', () => {
+  test('is smaller than 60 kB and loads no external resources', () => {
     const texts = [...PAGE.values()].map(({ text }) => text)
     expect(texts.reduce((sum, text) => sum + Buffer.byteLength(text), 0)).toBeLessThan(60_000)
     expect(texts.join('').replaceAll('http://www.w3.org/2000/svg', '')).not.toMatch(/https?:|url\(|@import/)
   })
 
-  test('allows nothing inline, and no frame around it', async () => {
-    const url = await serve(createDashboard(inMemory()))
+  test('forbids inline code and framing', async () => {
+    const url = await serve(createDashboard(createMemoryLocksmith()))
     const { headers, text } = await send(`${url}/`)
     expect(headers).toMatchObject({ 'x-frame-options': 'DENY', 'x-content-type-options': 'nosniff', 'referrer-policy': 'no-referrer' })
     expect(headers['content-security-policy']).toMatch(/^default-src 'none'; script-src 'self'; style-src 'self';.* frame-ancestors 'none'/)
@@ -55,12 +55,12 @@ describe('the page', () => {
     ['POST', '/', 405],
     ['PUT', '/locks.json', 405],
   ])('%s %s: %i', async (method, path, status) => {
-    const url = await serve(createDashboard(inMemory()))
+    const url = await serve(createDashboard(createMemoryLocksmith()))
     expect((await send(url + path, {}, method)).status).toBe(status)
   })
 
-  test.each(['GET', 'HEAD'])('is left alone where somebody else has answered %s', async (method) => {
-    const dashboard = createDashboard(inMemory())
+  test.each(['GET', 'HEAD'])('is not sent when another handler has already responded to %s', async (method) => {
+    const dashboard = createDashboard(createMemoryLocksmith())
     const url = await serve((request, response) => {
       dashboard(request, response)
       // As Hono does with HEAD.
@@ -69,8 +69,8 @@ describe('the page', () => {
     for (const path of ['/', '/locks.json', '/nothing.txt']) expect((await send(url + path, {}, method)).status).toBe(204)
   })
 
-  test('is never sent on to another site', async () => {
-    const url = await serve(createDashboard(inMemory()))
+  test('never redirects to another origin', async () => {
+    const url = await serve(createDashboard(createMemoryLocksmith()))
     expect((await send(`${url}//evil`)).headers.location).toBe('./evil/')
     for (const path of ['//evil', '/javascript:alert(1)', '/https:', '/a?//evil']) {
       const { location = '' } = (await send(url + path)).headers
@@ -78,8 +78,8 @@ describe('the page', () => {
     }
   })
 
-  test('survives any path', async () => {
-    const url = await serve(createDashboard(inMemory()))
+  test('survives malformed paths', async () => {
+    const url = await serve(createDashboard(createMemoryLocksmith()))
     for (const path of ['/a\x7f', '/a?\x7f', '/%', '/a?%&name=%ff', 'a', '*', '/\xe9', 'http://other.example/a']) {
       const socket = connect(Number(new URL(url).port), '127.0.0.1')
       socket.end(Buffer.from(`GET ${path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n`, 'latin1'))
@@ -88,8 +88,8 @@ describe('the page', () => {
     expect((await send(`${url}/`)).status).toBe(200)
   })
 
-  test('works in Express and in NestJS, behind their parsers of bodies', async () => {
-    const locksmith = inMemory()
+  test('works in Express and NestJS, behind their body parsers', async () => {
+    const locksmith = createMemoryLocksmith()
     await locksmith.acquire('a')
     @Module({})
     class AppModule {}
@@ -110,55 +110,58 @@ describe('the page', () => {
   })
 })
 
-describe('who may see it', () => {
-  test('with a token, those who have it', async () => {
-    const url = await serve(createDashboard(inMemory(), { token: TOKEN }))
-    const ask = async (authorization?: string) =>
+describe('authentication', () => {
+  test('requires the token when one is configured', async () => {
+    const url = await serve(createDashboard(createMemoryLocksmith(), { token: TOKEN }))
+    const getStatus = async (authorization?: string) =>
       (await send(`${url}/locks.json`, authorization === undefined ? {} : { authorization })).status
-    expect([await ask(), await ask(`Bearer ${TOKEN}x`), await ask(TOKEN), await ask('Bearer ')]).toEqual([401, 401, 401, 401])
-    expect(await ask(`Bearer ${TOKEN}`)).toBe(200)
-    // It has no locks in it, and asks for the token.
+    expect([await getStatus(), await getStatus(`Bearer ${TOKEN}x`), await getStatus(TOKEN), await getStatus('Bearer ')]).toEqual([
+      401, 401, 401, 401,
+    ])
+    expect(await getStatus(`Bearer ${TOKEN}`)).toBe(200)
+    // The page itself contains no lock data, and prompts for the token.
     expect((await send(`${url}/`)).status).toBe(200)
   })
 
-  test('a token has a header of its own beside the password for a proxy', async () => {
-    const url = await serve(createDashboard(inMemory(), { token: TOKEN }))
-    const ask = (token: string, authorization = 'Basic b3BzOnNlY3JldA==') =>
+  test('accepts the token in a separate header when a proxy uses Authorization', async () => {
+    const url = await serve(createDashboard(createMemoryLocksmith(), { token: TOKEN }))
+    const sendWithToken = (token: string, authorization = 'Basic b3BzOnNlY3JldA==') =>
       send(`${url}/locks.json`, { authorization, 'x-halocksmith-token': token })
-    expect((await ask(TOKEN)).status).toBe(200)
-    // With 401 a browser would forget that password.
-    for (const wrong of ['', `${TOKEN}x`]) expect(await ask(wrong)).toMatchObject({ status: 403, body: { needsToken: true } })
-    expect((await ask('', `Bearer ${TOKEN}`)).status).toBe(200)
+    expect((await sendWithToken(TOKEN)).status).toBe(200)
+    // A 401 would make the browser discard the proxy password.
+    for (const wrongToken of ['', `${TOKEN}x`])
+      expect(await sendWithToken(wrongToken)).toMatchObject({ status: 403, body: { needsToken: true } })
+    expect((await sendWithToken('', `Bearer ${TOKEN}`)).status).toBe(200)
   })
 })
 
-describe('a release by force', () => {
+describe('force release', () => {
   async function serveHeld(options = {}): Promise<{ locksmith: Locksmith; url: string; release: string }> {
-    const locksmith = make()
+    const locksmith = makeLocksmith()
     await locksmith.acquire('a b&c')
     const url = await serve(createDashboard(locksmith, { allowRelease: true, ...options }))
     const { held } = await locksmith.query()
     return { locksmith, url, release: `${url}/release.json?name=a+b%26c&newestToken=${held[0]?.fencingToken}` }
   }
-  const countOf = async (locksmith: Locksmith) => (await locksmith.query()).held.length
+  const countHolders = async (locksmith: Locksmith) => (await locksmith.query()).held.length
 
   test.each<[string, Record<string, string>]>([
     ['the page itself', { 'sec-fetch-site': 'same-origin', origin: 'https://behind-a-proxy.example' }],
-    ['a program that is no browser', {}],
-    ['the page behind a proxy that writes the usual port', { origin: 'http://locks.example', host: 'locks.example:80' }],
-  ])('comes from %s', async (_, headers) => {
+    ['a non-browser client', {}],
+    ['the page behind a proxy that appends the default port', { origin: 'http://locks.example', host: 'locks.example:80' }],
+  ])('is accepted from %s', async (_, headers) => {
     const { locksmith, release } = await serveHeld()
     expect((await send(release, { ...FROM_PAGE, ...headers }, 'POST')).body).toEqual({ released: 1 })
-    expect(await countOf(locksmith)).toBe(0)
+    expect(await countHolders(locksmith)).toBe(0)
   })
 
   test.each<[string, object, Record<string, string>, status: number]>([
-    ['knows the token', { token: TOKEN }, { 'x-halocksmith-token': TOKEN }, 200],
-    ['has the token from a proxy', { token: TOKEN }, { authorization: `Bearer ${TOKEN}` }, 403],
-    ['has a name that was let in', { hosts: ['locks.example'] }, { 'x-forwarded-host': 'locks.example:8080, locks.example' }, 200],
-    ['says so itself', {}, { 'x-forwarded-host': 'locks.example:8080' }, 403],
-    ['says so of another port', { hosts: ['locks.example'] }, { 'x-forwarded-host': 'locks.example' }, 403],
-  ])('over HTTP behind a proxy that changes Host, a page that %s: %#', async (_, options, headers, status) => {
+    ['sends the token', { token: TOKEN }, { 'x-halocksmith-token': TOKEN }, 200],
+    ['gets the token from a proxy', { token: TOKEN }, { authorization: `Bearer ${TOKEN}` }, 403],
+    ['is on a listed host', { hosts: ['locks.example'] }, { 'x-forwarded-host': 'locks.example:8080, locks.example' }, 200],
+    ['is vouched for only by X-Forwarded-Host', {}, { 'x-forwarded-host': 'locks.example:8080' }, 403],
+    ['is forwarded for a different port', { hosts: ['locks.example'] }, { 'x-forwarded-host': 'locks.example' }, 403],
+  ])('over HTTP behind a proxy that rewrites Host, from a page that %s: %#', async (_, options, headers, status) => {
     const { release } = await serveHeld(options)
     const reply = await send(release, { ...FROM_PAGE, origin: 'http://locks.example:8080', ...headers }, 'POST')
     expect(reply.status).toBe(status)
@@ -166,19 +169,19 @@ describe('a release by force', () => {
   })
 
   test.each<[string, Record<string, string>]>([
-    ['a form of another site', { origin: 'http://other.example', 'x-halocksmith': '' }],
-    ['a script of another site, over HTTP', { origin: 'http://other.example' }],
-    ['a script of another site, over HTTPS', { origin: 'https://127.0.0.1', 'sec-fetch-site': 'cross-site' }],
-    ['another port of this machine', { origin: 'http://127.0.0.1:1' }],
-    ['a page without an origin', { origin: 'null' }],
-    ['a neighbour of its site', { 'sec-fetch-site': 'same-site' }],
-  ])('does not come from %s', async (_, headers) => {
+    ['a cross-site form', { origin: 'http://other.example', 'x-halocksmith': '' }],
+    ['a cross-site script, over HTTP', { origin: 'http://other.example' }],
+    ['a cross-site script, over HTTPS', { origin: 'https://127.0.0.1', 'sec-fetch-site': 'cross-site' }],
+    ['another port on this machine', { origin: 'http://127.0.0.1:1' }],
+    ['a page with an opaque origin', { origin: 'null' }],
+    ['another origin on the same site', { 'sec-fetch-site': 'same-site' }],
+  ])('is rejected from %s', async (_, headers) => {
     const { locksmith, release } = await serveHeld()
     expect((await send(release, { ...FROM_PAGE, ...headers }, 'POST')).status).toBe(403)
-    expect(await countOf(locksmith)).toBe(1)
+    expect(await countHolders(locksmith)).toBe(1)
   })
 
-  test('needs the option, the method and the token', async () => {
+  test('requires allowRelease, POST and the token', async () => {
     const readOnly = await serveHeld({ allowRelease: false })
     expect((await send(readOnly.release, FROM_PAGE, 'POST')).status).toBe(403)
     expect((await send(`${readOnly.url}/locks.json`)).body.allowRelease).toBe(false)
@@ -186,14 +189,14 @@ describe('a release by force', () => {
     const { locksmith, release } = await serveHeld({ token: TOKEN })
     expect((await send(release, FROM_PAGE)).status).toBe(405)
     expect((await send(release, FROM_PAGE, 'POST')).status).toBe(401)
-    expect(await countOf(locksmith)).toBe(1)
+    expect(await countHolders(locksmith)).toBe(1)
     expect((await send(release, { ...FROM_PAGE, authorization: `Bearer ${TOKEN}` }, 'POST')).status).toBe(200)
   })
 
-  test('spares a holder who came while somebody thought about it', async () => {
+  test('spares a holder that acquired the lock after the page was loaded', async () => {
     const { locksmith, release, url } = await serveHeld()
     await locksmith.forceRelease('a b&c')
-    const next = await make().acquire('a b&c')
+    const next = await makeLocksmith().acquire('a b&c')
     expect((await send(release, FROM_PAGE, 'POST')).status).toBe(409)
     next.assertHeld()
     expect((await send(`${url}/release.json`, FROM_PAGE, 'POST')).status).toBe(400)
@@ -201,62 +204,62 @@ describe('a release by force', () => {
   })
 })
 
-describe('the server is asked', () => {
-  test('once a second for any number of pages, and not when nobody looks', async () => {
-    const locksmith = make()
+describe('the query cache', () => {
+  test('queries the store once a second for any number of pages, and not at all when idle', async () => {
+    const locksmith = makeLocksmith()
     await locksmith.acquire('a')
     const url = await serve(createDashboard(locksmith))
     await send(`${url}/locks.json`)
-    const { result: answers, calls } = await redis.countCommands(async () => {
+    const { result: responses, calls } = await redis.countCommands(async () => {
       const untilMs = performance.now() + 2_500
       const pages = Array.from({ length: 5 }, async () => {
-        let answers = 0
-        for (; performance.now() < untilMs; answers++) await send(`${url}/locks.json`)
-        return answers
+        let responses = 0
+        for (; performance.now() < untilMs; responses++) await send(`${url}/locks.json`)
+        return responses
       })
       return (await Promise.all(pages)).reduce((sum, count) => sum + count, 0)
     })
-    expect(answers).toBeGreaterThan(20)
+    expect(responses).toBeGreaterThan(20)
     expect(calls.scan).toBeGreaterThanOrEqual(1)
     expect(calls.scan).toBeLessThanOrEqual(3)
     const idle = await redis.countCommands(() => new Promise((resolve) => setTimeout(resolve, 1_500)))
     expect(idle.calls.scan).toBeUndefined()
   })
 
-  test('and when it does not answer, what was seen last stays, and says so', async () => {
-    const locksmith = make()
+  test('keeps the last snapshot and reports the problem when the store does not respond', async () => {
+    const locksmith = makeLocksmith()
     await locksmith.acquire('a')
     const url = await serve(createDashboard(locksmith))
-    const look = async () => (await send(`${url}/locks.json`)).body
-    expect(await look()).toMatchObject({ names: 1, rows: [{ name: 'a' }] })
+    const fetchLocks = async () => (await send(`${url}/locks.json`)).body
+    expect(await fetchLocks()).toMatchObject({ names: 1, rows: [{ name: 'a' }] })
     await redis.server.kill()
-    await eventually(async () => expect(await look()).toMatchObject({ names: 1, problem: expect.stringContaining('did not answer') }))
+    await eventually(async () => expect(await fetchLocks()).toMatchObject({ names: 1, problem: expect.stringContaining('did not answer') }))
     await redis.server.start()
-    await eventually(async () => expect((await look()).problem).toBeUndefined())
+    await eventually(async () => expect((await fetchLocks()).problem).toBeUndefined())
   })
 })
 
-test('names are found by all that is known of them, and sorted', async () => {
+test('searches names, labels, metadata and pids, and sorts the results', async () => {
   const store = new MemoryStore()
-  const [one, other] = [make({ store, name: 'Billing' }), make({ store })]
-  await one.acquire('b', { metadata: { order: '8841' } })
+  const [billing, other] = [makeLocksmith({ store, name: 'Billing' }), makeLocksmith({ store })]
+  await billing.acquire('b', { metadata: { order: '8841' } })
   await other.acquire('a')
   await other.semaphore('c', 3).acquire({ permits: 2 })
-  const waiting = one
+  const waiting = billing
     .acquire('c2')
-    .then(() => one.acquire('a'))
+    .then(() => billing.acquire('a'))
     .catch(() => {})
-  await waitersOf(one, 'a')
-  const url = await serve(createDashboard(one))
-  const look = async (query: string) => (await send(`${url}/locks.json?${query}`)).body.rows.map(({ name }: { name: string }) => name)
-  expect(await look('search=BILL')).toEqual(['a', 'b', 'c2'])
-  expect(await look('search=order%3D88')).toEqual(['b'])
-  expect(await look(`search=${process.pid}&sort=name`)).toEqual(['a', 'b', 'c', 'c2'])
-  expect(await look('search=nothing')).toEqual([])
-  expect(await look('sort=waiting')).toEqual(['a', 'b', 'c', 'c2'])
-  expect((await look('sort=held'))[0]).toBe('b')
-  expect((await look('sort=waited'))[0]).toBe('a')
-  await one.close()
+  await waitersOf(billing, 'a')
+  const url = await serve(createDashboard(billing))
+  const fetchNames = async (query: string) => (await send(`${url}/locks.json?${query}`)).body.rows.map(({ name }: { name: string }) => name)
+  expect(await fetchNames('search=BILL')).toEqual(['a', 'b', 'c2'])
+  expect(await fetchNames('search=order%3D88')).toEqual(['b'])
+  expect(await fetchNames(`search=${process.pid}&sort=name`)).toEqual(['a', 'b', 'c', 'c2'])
+  expect(await fetchNames('search=nothing')).toEqual([])
+  expect(await fetchNames('sort=waiting')).toEqual(['a', 'b', 'c', 'c2'])
+  expect((await fetchNames('sort=held'))[0]).toBe('b')
+  expect((await fetchNames('sort=waited'))[0]).toBe('a')
+  await billing.close()
   await waiting
   expect((await send(`${url}/locks.json`)).body.problem).toBeUndefined()
 })

@@ -16,67 +16,72 @@ import { until } from '../../support/util/until.js'
 
 const PROGRAM = fileURLToPath(new URL('../../../demo/main.mjs', import.meta.url))
 const WIDTH = 80
-/** In the environment of the demo, and so of all that it starts. */
-const MARK = 'DEMO_TEST_RUN'
+/** An environment variable that marks the demo and, by inheritance, every process that it starts. */
+const MARKER = 'DEMO_TEST_RUN'
 
-/** The demo as a process of its own, with few increments and a folder for its temporary files. */
+/** Runs the demo as a child process, with few increments and its own temporary directory. */
 class Run {
   output = ''
-  readonly folder = mkdtempSync(join(tmpdir(), 'demo-test-'))
+  readonly dir = mkdtempSync(join(tmpdir(), 'demo-test-'))
   readonly child: ChildProcess
-  private readonly ended: Promise<number | null>
+  private readonly exited: Promise<number | null>
 
   constructor(env: NodeJS.ProcessEnv = {}, args: string[] = []) {
-    // Started by root, PostgreSQL runs as another user.
-    chmodSync(this.folder, 0o755)
+    // When started by root, PostgreSQL runs as another user.
+    chmodSync(this.dir, 0o755)
     const { REDIS_URL: _, DEMO_STORE: __, DATABASE_URL: ___, ...inherited } = process.env
-    const own = { TMPDIR: this.folder, HALOCKSMITH_RUN_FOLDER: this.folder, DEMO_INCREMENTS: '5', [MARK]: this.folder }
-    this.child = spawn(process.execPath, [PROGRAM, ...args], { env: { ...inherited, ...own, ...env }, stdio: ['ignore', 'pipe', 'pipe'] })
+    const overrides = { TMPDIR: this.dir, HALOCKSMITH_RUN_FOLDER: this.dir, DEMO_INCREMENTS: '5', [MARKER]: this.dir }
+    this.child = spawn(process.execPath, [PROGRAM, ...args], {
+      env: { ...inherited, ...overrides, ...env },
+      stdio: ['ignore', 'pipe', 'pipe'],
+    })
     for (const stream of [this.child.stdout, this.child.stderr]) stream?.setEncoding('utf8').on('data', (text) => (this.output += text))
-    this.ended = once(this.child, 'close').then(([code]) => code)
+    this.exited = once(this.child, 'close').then(([code]) => code)
   }
 
-  /** The lines that it printed, once it has ended. */
+  /** Resolves to the printed lines once the process has exited. */
   async lines(): Promise<string[]> {
-    await this.ended
+    await this.exited
     return this.output.trimEnd().split('\n')
   }
 
   async exitCode(): Promise<number | null> {
-    return this.ended
+    return this.exited
   }
 
-  /** Resolves when it has printed this. */
-  async until(text: string): Promise<void> {
-    const ended = this.ended.then(() => Promise.reject(new Error(`it ended without printing ${JSON.stringify(text)}:\n${this.output}`)))
-    while (!this.output.includes(text)) await Promise.race([once(this.child.stdout as NodeJS.ReadableStream, 'data'), ended])
-    ended.catch(() => {})
+  /** Resolves when the output contains `text`. */
+  async waitForOutput(text: string): Promise<void> {
+    const exited = this.exited.then(() =>
+      Promise.reject(new Error(`the demo exited without printing ${JSON.stringify(text)}:\n${this.output}`)),
+    )
+    while (!this.output.includes(text)) await Promise.race([once(this.child.stdout as NodeJS.ReadableStream, 'data'), exited])
+    exited.catch(() => {})
   }
 
-  /** Files, processes, and a server that still listens. */
-  async leftOver(): Promise<string[]> {
-    await this.ended
+  /** Returns leftover files and a port that is still listening, and asserts that no process is left. */
+  async leftovers(): Promise<string[]> {
+    await this.exited
     const port = Number(/started here on port (\d+)/.exec(this.output)?.[1])
-    const left = [...readdirSync(this.folder), ...(port && (await listens(port)) ? [`port ${port}`] : [])]
-    // What was killed last may still be on its way out.
-    await until(() => marked(this.folder).length === 0, { what: 'no process is left' })
-    return left
+    const leftovers = [...readdirSync(this.dir), ...(port && (await isListening(port)) ? [`port ${port}`] : [])]
+    // The process that was killed last may still be exiting.
+    await until(() => findMarkedProcesses(this.dir).length === 0, { what: 'all processes have exited' })
+    return leftovers
   }
 }
 
-/** The processes that have the mark. Only Linux tells. */
-function marked(value: string): string[] {
+/** Returns the pids of the processes that carry the marker. Works only on Linux. */
+function findMarkedProcesses(value: string): string[] {
   if (process.platform !== 'linux') return []
   return readdirSync('/proc').filter((pid) => {
     try {
-      return /^\d+$/.test(pid) && readFileSync(`/proc/${pid}/environ`, 'utf8').includes(`${MARK}=${value}`)
+      return /^\d+$/.test(pid) && readFileSync(`/proc/${pid}/environ`, 'utf8').includes(`${MARKER}=${value}`)
     } catch {
       return false
     }
   })
 }
 
-function listens(port: number): Promise<boolean> {
+function isListening(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ port, host: '127.0.0.1' })
     socket.once('connect', () => resolve(true)).once('error', () => resolve(false))
@@ -84,7 +89,7 @@ function listens(port: number): Promise<boolean> {
   })
 }
 
-/** What every run that ends well has shown. Worker 3 freezes at its second of five increments. */
+/** Asserts the output of a successful run. Worker 3 freezes at the second of its five increments. */
 async function expectSuccess(run: Run): Promise<void> {
   const lines = await run.lines()
   expect(await run.exitCode(), run.output).toBe(0)
@@ -96,7 +101,7 @@ async function expectSuccess(run: Run): Promise<void> {
   expect(lines.at(-1)).toMatch(/^All as promised: expected 16, got 16, in \d+\.\d s\.$/)
   expect(lines.filter((line) => line.length > WIDTH)).toEqual([])
   expect(run.output).not.toContain('\x1b')
-  expect(await run.leftOver()).toEqual([])
+  expect(await run.leftovers()).toEqual([])
 }
 
 const runs: Run[] = []
@@ -111,12 +116,12 @@ afterEach(async () => {
   for (const run of runs.splice(0)) {
     run.child.kill('SIGKILL')
     await run.exitCode()
-    rmSync(run.folder, { recursive: true, force: true })
+    rmSync(run.dir, { recursive: true, force: true })
   }
 })
 
-/** A folder to use as PATH. It has no server and no compiler, only package managers that record each call in a file beside them. */
-function barePath(): { PATH: string; calls: () => string[] } {
+/** Creates a directory to use as PATH. It has no server and no compiler, only stub package managers that record each call in a file. */
+function createBarePath(): { PATH: string; calls: () => string[] } {
   const PATH = mkdtempSync(join(tmpdir(), 'demo-path-'))
   onTestFinished(() => rmSync(PATH, { recursive: true }))
   for (const name of ['apt-get', 'brew', 'sudo', 'npm']) writeFileSync(join(PATH, name), '#!/bin/sh\n: > "$0.called"\n', { mode: 0o755 })
@@ -124,8 +129,8 @@ function barePath(): { PATH: string; calls: () => string[] } {
 }
 
 describe('the demo without a server', () => {
-  test('uses a file by default, installs nothing, and ignores DATABASE_URL', async () => {
-    const { PATH, calls } = barePath()
+  test('uses the SQLite store by default, installs nothing, and ignores DATABASE_URL', async () => {
+    const { PATH, calls } = createBarePath()
     const run = start({ PATH, DATABASE_URL: 'unrelated' })
     await expectSuccess(run)
     expect(run.output).toContain('Lock server: none, the locks are in a SQLite file')
@@ -133,8 +138,8 @@ describe('the demo without a server', () => {
     expect(calls()).toEqual([])
   })
 
-  test('says how to get Redis when asked for it, and installs nothing', async () => {
-    const { PATH, calls } = barePath()
+  test('explains how to install Redis when it is requested but missing, and installs nothing', async () => {
+    const { PATH, calls } = createBarePath()
     const run = start({ PATH }, ['redis'])
     expect(await run.exitCode()).toBe(1)
     expect(run.output).toMatch(/no redis-server.*Install one.*REDIS_URL=/s)
@@ -157,14 +162,14 @@ describe('the demo on Redis', () => {
     expect(run.output).toMatch(/Lock server: (redis|valkey)-server \S+, started here on port \d+\./)
   })
 
-  test('leaves the server at REDIS_URL as it was, also when interrupted', async () => {
+  test('leaves the server at REDIS_URL unchanged, even when interrupted', async () => {
     await redis.command('SET', 'theirs', '1')
     const interrupted = start({ REDIS_URL: redis.url })
-    await interrupted.until('was killed while holding')
+    await interrupted.waitForOutput('was killed while holding')
     interrupted.child.kill('SIGINT')
     expect(await interrupted.exitCode(), interrupted.output).toBe(130)
     expect((await interrupted.lines()).at(-1)).toBe('Interrupted: tidying up.')
-    expect(await interrupted.leftOver()).toEqual([])
+    expect(await interrupted.leftovers()).toEqual([])
     expect(await redis.keys()).toEqual(['theirs'])
 
     const run = start({ REDIS_URL: redis.url })
@@ -183,37 +188,37 @@ describe('the demo on PostgreSQL', () => {
     expect(run.output).toMatch(/Lock server: PostgreSQL, started here on port \d+\./)
   })
 
-  test('locks in the database at DATABASE_URL, and leaves no table there', async () => {
+  test('uses the database at DATABASE_URL, and drops its table afterwards', async () => {
     const database = await postgres.database()
     const tables = () => database.query("SELECT tablename FROM pg_tables WHERE tablename LIKE 'halocksmith%'")
     const run = start({ DATABASE_URL: database.url() }, ['postgres'])
-    await run.until('was killed while holding')
+    await run.waitForOutput('was killed while holding')
     expect(await tables()).toHaveLength(1)
     await expectSuccess(run)
     expect(await tables()).toEqual([])
   })
 })
 
-describe('the demo says why it can not be carried out:', () => {
+describe('the demo explains why it cannot run:', () => {
   test.each([
-    ['a Redis that is not there', async () => ({ REDIS_URL: `redis://user:secret@127.0.0.1:${await freePort()}` }), [], 'ECONNREFUSED'],
+    ['an unreachable Redis server', async () => ({ REDIS_URL: `redis://user:secret@127.0.0.1:${await freePort()}` }), [], 'ECONNREFUSED'],
     [
-      'a PostgreSQL that is not there',
+      'an unreachable PostgreSQL server',
       async () => ({ DATABASE_URL: `postgres://user:secret@127.0.0.1:${await freePort()}/app` }),
       ['postgres'],
       'ECONNREFUSED',
     ],
     ['the URL of another database', () => ({ DATABASE_URL: 'file:dev.db' }), ['postgres'], 'postgres:// or postgresql://'],
-    ['an address that is none', () => ({ REDIS_URL: 'nonsense' }), [], "REDIS_URL can't be used"],
-    ['a number that is none', () => ({ DEMO_INCREMENTS: 'many' }), [], 'DEMO_INCREMENTS must be'],
+    ['an invalid URL', () => ({ REDIS_URL: 'nonsense' }), [], "REDIS_URL can't be used"],
+    ['an invalid number', () => ({ DEMO_INCREMENTS: 'many' }), [], 'DEMO_INCREMENTS must be'],
     ['an unknown option', () => ({}), ['--fast'], '--fast is not an option'],
-    ['two places for the locks', () => ({}), ['redis', '--memory'], 'choose one of redis and --memory'],
+    ['two stores at once', () => ({}), ['redis', '--memory'], 'choose one of redis and --memory'],
   ])('%s', async (_what, env, args, message) => {
     const run = start(await env(), args)
     expect(await run.exitCode()).toBe(1)
     expect(run.output).toContain(message)
     expect(run.output).not.toContain('secret')
-    expect(await run.leftOver()).toEqual([])
+    expect(await run.leftovers()).toEqual([])
   })
 })
 
@@ -227,32 +232,32 @@ describe('the verdict', () => {
     killing: { token: 11, counts: [1, 0, 0, 0], leaseMs: 1_700, next: { worker: 4, token: 12, atMs: 0 }, waitedMs: 1_702 },
     left: 0,
   }
-  const judged = (change: Partial<Round>) => judge({ ...good, ...change }).filter(({ ok }) => !ok).length
+  const countFailures = (change: Partial<Round>) => judge({ ...good, ...change }).filter(({ ok }) => !ok).length
   const killing = (change: Partial<Round['killing']>) => ({ killing: { ...good.killing, ...change } })
 
-  test('is good when all is well', () => {
-    expect(judged({})).toBe(0)
-    expect(judged(killing({ leaseMs: undefined, waitedMs: 12 }))).toBe(0)
+  test('passes a correct run', () => {
+    expect(countFailures({})).toBe(0)
+    expect(countFailures(killing({ leaseMs: undefined, waitedMs: 12 }))).toBe(0)
   })
 
   test.each<[string, Partial<Round>]>([
     ['a lost increment', { got: 2 }],
-    ['an increment too many', { got: 4 }],
-    ['an increment that was counted for another worker', { entries: [entry(1, 1), entry(1, 2), entry(2, 3)] }],
-    ['two increments from the same number', { entries: [entry(1, 1), { ...entry(4, 1), token: 12 }, entry(2, 3)] }],
-    ['a token that is not larger', { entries: [entry(1, 1), { ...entry(4, 2), token: 11 }, entry(2, 3)] }],
+    ['an extra increment', { got: 4 }],
+    ['an increment attributed to the wrong worker', { entries: [entry(1, 1), entry(1, 2), entry(2, 3)] }],
+    ['two increments from the same value', { entries: [entry(1, 1), { ...entry(4, 1), token: 12 }, entry(2, 3)] }],
+    ['a token that does not increase', { entries: [entry(1, 1), { ...entry(4, 2), token: 11 }, entry(2, 3)] }],
     ['a next holder without a larger token', killing({ next: { ...good.killing.next, token: 11 } })],
-    ['an entry before the lease had ended', killing({ waitedMs: 1_600 })],
-    ['an entry long after', killing({ waitedMs: 9_000 })],
-    ['a lease that was gone with its holder', killing({ leaseMs: 0, waitedMs: 1 })],
-    ['an entry long after a kill that frees the lock', killing({ leaseMs: undefined, waitedMs: 4_000 })],
-    ['an entry before that kill', killing({ leaseMs: undefined, waitedMs: -10 })],
-    ['somebody who still waits', { left: 1 }],
-  ])('notices %s', (_what, change) => {
-    expect(judged(change)).toBe(1)
+    ['an acquisition before the lease expired', killing({ waitedMs: 1_600 })],
+    ['an acquisition long after the lease expired', killing({ waitedMs: 9_000 })],
+    ['a lease that vanished with its holder', killing({ leaseMs: 0, waitedMs: 1 })],
+    ['an acquisition long after a kill that frees the lock', killing({ leaseMs: undefined, waitedMs: 4_000 })],
+    ['an acquisition before a kill that frees the lock', killing({ leaseMs: undefined, waitedMs: -10 })],
+    ['a leftover waiter', { left: 1 }],
+  ])('detects %s', (_what, change) => {
+    expect(countFailures(change)).toBe(1)
   })
 
-  test('is good when one worker ran the job', () => {
+  test('passes only if exactly one worker ran the job', () => {
     expect(
       [
         [0, 1, 0, 0],
@@ -264,12 +269,12 @@ describe('the verdict', () => {
 })
 
 describe('on a terminal', () => {
-  /** As much of a terminal as the demo uses. */
-  function terminal(columns: number) {
+  /** Emulates the terminal features that the demo uses. */
+  function createTerminal(columns: number) {
     const written: string[] = []
     const stream = { isTTY: true, columns, hasColors: () => false, write: (text: string) => written.push(text) }
     const screen = new Screen(stream as unknown as NodeJS.WriteStream, {})
-    const shown = () => {
+    const visibleLines = () => {
       let lines: string[] = []
       for (const part of written
         .join('')
@@ -280,31 +285,31 @@ describe('on a terminal', () => {
       }
       return lines
     }
-    return { screen, shown }
+    return { screen, shown: visibleLines }
   }
 
-  test('the workers are redrawn in place, below what stays', () => {
-    const { screen, shown } = terminal(WIDTH)
+  test('redraws the worker lines in place, below the permanent output', () => {
+    const { screen, shown: visibleLines } = createTerminal(WIDTH)
     screen.print('title')
     screen.show(['a 1', 'b 1'], 'plain')
     screen.show(['a 2', 'b 2'], 'plain')
     screen.print('event')
     screen.show(['a 3', 'b 3'], 'plain')
-    expect(shown()).toEqual(['title', 'event', 'a 3', 'b 3'])
+    expect(visibleLines()).toEqual(['title', 'event', 'a 3', 'b 3'])
     screen.settle(['a 4', 'b 4'])
     screen.print('end')
-    expect(shown()).toEqual(['title', 'event', 'a 4', 'b 4', 'end'])
+    expect(visibleLines()).toEqual(['title', 'event', 'a 4', 'b 4', 'end'])
   })
 
-  test('that is too narrow, nothing is redrawn', () => {
-    const { screen, shown } = terminal(40)
+  test('does not redraw if the terminal is too narrow', () => {
+    const { screen, shown: visibleLines } = createTerminal(40)
     screen.show(['a 1'], 'plain 1')
     screen.show(['a 2'], 'plain 2')
-    expect(shown()).toEqual(['plain 1', 'plain 2'])
+    expect(visibleLines()).toEqual(['plain 1', 'plain 2'])
   })
 
-  test('the longest lines fit', () => {
-    const { screen } = terminal(WIDTH)
+  test('fits the longest lines into 80 columns', () => {
+    const { screen } = createTerminal(WIDTH)
     const info = (worker: number) => ({
       name: '',
       mode: 'exclusive' as const,
@@ -315,8 +320,8 @@ describe('on a terminal', () => {
     })
     const held = [{ ...info(1), fencingToken: Number.MAX_SAFE_INTEGER, expiresInMs: 2_000 }]
     const pending = [2, 3, 4].map((worker) => ({ ...info(worker), waitingMs: 100_000, position: worker }))
-    const picture = { counts: [9_998, 9_998, 9_998, 9_998], increments: 9_999, held, pending, killed: undefined }
-    expect(workerLines(picture, screen).filter((line) => line.length > WIDTH)).toEqual([])
-    expect(workerLines(picture, screen)).toHaveLength(4)
+    const snapshot = { counts: [9_998, 9_998, 9_998, 9_998], increments: 9_999, held, pending, killed: undefined }
+    expect(workerLines(snapshot, screen).filter((line) => line.length > WIDTH)).toEqual([])
+    expect(workerLines(snapshot, screen)).toHaveLength(4)
   })
 })

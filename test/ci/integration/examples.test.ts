@@ -1,4 +1,4 @@
-// The examples in the documentation are programs: each block marked `js run` is run as it stands, against a server or in a folder of the test's own.
+// Runs every `js run` block in the documentation verbatim, against a test server or in a temporary directory.
 
 import { execFile } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -13,40 +13,41 @@ import { useRedis } from '../../support/servers/redis.js'
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const redis = useRedis()
 
-/** Where examples have their locks: a folder beside the program. */
-const FOLDER = "'file:locks'"
+/** The URL that the examples use for the SQLite store: a directory next to the program. */
+const FILE_URL = "'file:locks'"
 
 interface Example {
   readonly where: string
   readonly code: string
 }
 
-function examplesIn(file: string): Example[] {
+function findExamples(file: string): Example[] {
   const text = readFileSync(`${root}/${file}`, 'utf8')
-  return [...text.matchAll(/^```js run\n([\s\S]*?)^```/gm)].map((found) => {
-    const line = text.slice(0, found.index).split('\n').length
-    return { where: `${file}:${line}`, code: found[1] as string }
+  return [...text.matchAll(/^```js run\n([\s\S]*?)^```/gm)].map((match) => {
+    const line = text.slice(0, match.index).split('\n').length
+    return { where: `${file}:${line}`, code: match[1] as string }
   })
 }
 
-function documents(): string[] {
+function listPages(): string[] {
   const pages = readdirSync(`${root}/docs`, { recursive: true }).map((file) => `docs/${String(file).replaceAll('\\', '/')}`)
   return ['README.md', ...pages].filter((file) => file.endsWith('.md'))
 }
 
-const examples = documents().flatMap(examplesIn)
+const examples = listPages().flatMap(findExamples)
 
-const inFile = examples.filter(({ code }) => code.includes(FOLDER))
+const inFile = examples.filter(({ code }) => code.includes(FILE_URL))
 const inDatabase = examples.filter(({ code }) => code.includes('env.DATABASE_URL'))
 
-test('there are examples, of which the first needs no server', () => {
+test('the documentation has examples, and the first needs no server', () => {
   expect(examples.length).toBeGreaterThan(10)
   expect(inFile).toContain(examples[0])
 })
 
 test.for(examples.filter((example) => !inFile.includes(example) && !inDatabase.includes(example)))('$where runs', async ({ code }) => {
   const isModule = /^import /m.test(code)
-  // The example of halocksmith 2 has no address in it, and calls the reader's own function; it never closes its connection, which holds nothing up.
+  // The halocksmith 2 example has no address and calls a user-defined function. It never closes its connection, which does not keep the
+  // process alive.
   const program = isModule
     ? code
     : `let done = 0; const doSomething = () => { done++ }; process.on('exit', () => { if (done !== 1) process.exitCode = 1 })
@@ -55,17 +56,17 @@ test.for(examples.filter((example) => !inFile.includes(example) && !inDatabase.i
   await run(program, isModule ? 'module' : 'commonjs')
 })
 
-describe('with locks in a file', () => {
+describe('with the SQLite store', () => {
   test.for(inFile)('$where runs, and prints something each time', async ({ code }) => {
-    const program = code.replace(FOLDER, JSON.stringify(`file:${tempFolder()}`))
+    const program = code.replace(FILE_URL, JSON.stringify(`file:${tempFolder()}`))
     expect(await run(program)).not.toBe('')
     expect(await run(program)).not.toBe('')
   })
 
-  test('what the README says to write for each purpose does run the job', async () => {
-    const shown = readFileSync(`${root}/README.md`, 'utf8').matchAll(/^\| .* \| `(locksmith\.[^`]+)`/gm)
-    // What runs is the reader's own work.
-    const calls = Array.from(shown, ([, call = '']) => call.replace(/\((?:lock)?\) => .*$/, 'job)'))
+  test("each one-liner in the README's table runs the job", async () => {
+    const rows = readFileSync(`${root}/README.md`, 'utf8').matchAll(/^\| .* \| `(locksmith\.[^`]+)`/gm)
+    // Replace the placeholder callback with a real job.
+    const calls = Array.from(rows, ([, call = '']) => call.replace(/\((?:lock)?\) => .*$/, 'job)'))
     expect(calls.length).toBeGreaterThan(5)
     const program = `import { createLocksmith } from 'halocksmith'
       const locksmith = createLocksmith({ url: ${JSON.stringify(`file:${tempFolder()}`)} })
@@ -76,7 +77,7 @@ describe('with locks in a file', () => {
   })
 })
 
-describe('with locks in PostgreSQL', () => {
+describe('with the PostgreSQL store', () => {
   const postgres = usePostgres()
 
   test.for(inDatabase)('$where runs, and prints something', async ({ code }) => {
@@ -84,7 +85,7 @@ describe('with locks in PostgreSQL', () => {
   })
 })
 
-/** What the program prints. */
+/** Runs the program and returns its stdout. */
 async function run(program: string, type = 'module', database = ''): Promise<string> {
   const env = { ...process.env, REDIS_URL: redis.url, DATABASE_URL: database }
   const args = [`--input-type=${type}`, '-e', program]

@@ -5,10 +5,10 @@ import { useLocksmiths } from '../../support/locksmiths.js'
 import { useMachineClocks } from '../../support/processes/machine-clocks.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** The server's date was wrong while somebody held a lock: later holders write all the same, and earlier ones are kept out. */
+/** The server's clock was wrong while a lock was held: later holders can still write, and earlier holders are fenced off. */
 
 const HOUR_MS = 3_600_000
-const DATES = { 'a day': 24 * HOUR_MS, 'a year': 365 * 24 * HOUR_MS, 'ten years': 3_650 * 24 * HOUR_MS }
+const CLOCK_OFFSETS_MS = { 'a day': 24 * HOUR_MS, 'a year': 365 * 24 * HOUR_MS, 'ten years': 3_650 * 24 * HOUR_MS }
 
 const clocks = useMachineClocks()
 const redis = useRedis({ env: clocks.env })
@@ -16,8 +16,8 @@ const makeLocksmith = useLocksmiths(redis)
 let client: Raw
 afterEach(() => client?.destroy())
 
-test.each(Object.entries(DATES))(
-  'after a date that was %s ahead for a moment, also when the name was not used for hours',
+test.each(Object.entries(CLOCK_OFFSETS_MS))(
+  'fences correctly after the clock was briefly %s ahead, even if the lock is idle for hours',
   async (_, wall) => {
     client = await nodeRedis('redis-6', { socket: { port: redis.port, host: '127.0.0.1' } })
     const locksmith = makeLocksmith()

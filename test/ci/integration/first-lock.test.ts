@@ -5,35 +5,38 @@ import { startProxy } from '../../support/servers/proxy.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** The first lock of a locksmith takes few requests: it is had before messages are heard, and nothing is missed by that. */
+/**
+ * A locksmith's first acquire takes few round trips: it completes before the subscription is active, and misses no notification because of
+ * that.
+ */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 
-test('a lock that is taken away before its holder hears messages is soon known to be lost', async () => {
+test("promptly detects a force release that precedes the holder's subscription", async () => {
   const [holder, operator] = [makeLocksmith(), makeLocksmith()]
   await operator.using('warm-up', () => {})
   const lock = await holder.acquire('k', { ttlMs: 600_000 })
   expect(await operator.forceRelease('k')).toBe(1)
-  await until(() => lock.signal.aborted, { what: 'the holder is told' })
+  await until(() => lock.signal.aborted, { what: "the holder's signal aborts" })
 })
 
-test('so is one that is taken away while the server takes long to confirm the subscription', async () => {
+test('detects a force release while the server is slow to confirm the subscription', async () => {
   const proxy = await startProxy(redis)
   let confirm = () => {}
   const subscribing = proxy.onCommand('SUBSCRIBE', () => new Promise((resolve) => (confirm = () => resolve('pass'))))
   const [holder, operator] = [makeLocksmith({ nodes: [proxy.port] }), makeLocksmith()]
   const lock = await holder.acquire('k', { ttlMs: 600_000 })
   await subscribing.hit()
-  const looks = proxy.onCommand('EVALSHA', 'pass')
-  // It goes on without messages after a second, and looks at its locks.
-  await looks.hit()
+  const verifications = proxy.onCommand('EVALSHA', 'pass')
+  // After one second the locksmith continues without a subscription and verifies its locks.
+  await verifications.hit()
   expect(await operator.forceRelease('k')).toBe(1)
   confirm()
-  await until(() => lock.signal.aborted, { what: 'the holder is told' })
+  await until(() => lock.signal.aborted, { what: "the holder's signal aborts" })
 })
 
-test('a first claim that has to wait is woken by a message', async () => {
+test('wakes a first claim that has to wait with a notification', async () => {
   const [holder, waiter] = [makeLocksmith(), makeLocksmith()]
   const lock = await holder.acquire('k')
   const waiting = waiter.acquire('k')
@@ -45,7 +48,7 @@ test('a first claim that has to wait is woken by a message', async () => {
   expect(calls.publish).toBe(1)
 })
 
-test('it joins the queue only when messages arrive, which show the server that it lives', async () => {
+test('joins the queue only after subscribing, because the server uses the subscription to check liveness', async () => {
   const proxy = await startProxy(redis)
   let confirm = () => {}
   const subscribing = proxy.onCommand('SUBSCRIBE', () => new Promise((resolve) => (confirm = () => resolve('pass'))))
@@ -60,11 +63,11 @@ test('it joins the queue only when messages arrive, which show the server that i
   await waiting
 })
 
-const CALLERS = LIBRARIES.filter((library) => library.of !== undefined && isCommon(library))
+const EXTERNAL_CLIENTS = LIBRARIES.filter((library) => library.of !== undefined && isCommon(library))
 
-test.for(CALLERS)('$name: a new locksmith sends the script only to a server that lacks it', async ({ connect }) => {
+test.for(EXTERNAL_CLIENTS)('$name: a new locksmith sends the script source only if the server has not cached it', async ({ connect }) => {
   const proxy = await startProxy(redis)
-  const texts = proxy.onCommand(({ name, args }) => name === 'EVAL' && args.some((arg) => arg.startsWith('A ')), 'pass')
+  const evalCalls = proxy.onCommand(({ name, args }) => name === 'EVAL' && args.some((arg) => arg.startsWith('A ')), 'pass')
   const firstLock = async () => {
     const { raw, dispose } = await connect(proxy.port)
     onTestFinished(dispose)
@@ -72,7 +75,7 @@ test.for(CALLERS)('$name: a new locksmith sends the script only to a server that
   }
   await redis.command('SCRIPT', 'FLUSH')
   await firstLock()
-  expect(texts.hits).toBe(1)
+  expect(evalCalls.hits).toBe(1)
   await firstLock()
-  expect(texts.hits).toBe(1)
+  expect(evalCalls.hits).toBe(1)
 })

@@ -8,7 +8,7 @@ const redis = useRedis()
 const spawnWorker = useWorkers()
 const makeLocksmith = useLocksmiths(redis)
 
-test('a held lock that was dropped is renewed no more, and the process is warned once', async () => {
+test('stops renewing a garbage-collected lock and warns once', async () => {
   const worker = spawnWorker('forgetful.cjs', {}, { execArgv: ['--expose-gc'], env: { REDIS_URL: redis.url } })
   const { held, warnings, dropped, kept } = await worker.next('done', 30_000)
   expect(held).toEqual(['kept'])
@@ -26,14 +26,17 @@ test('a held lock that was dropped is renewed no more, and the process is warned
   expect(await makeLocksmith().tryAcquire(names)).not.toBeNull()
 })
 
-test('a locksmith that nobody refers to closes its connection when it is idle', async () => {
+test('a garbage-collected locksmith closes its connection once it is idle', async () => {
   const worker = spawnWorker('reloading.cjs', {}, { execArgv: ['--expose-gc'], env: { REDIS_URL: redis.url } })
   await worker.next('dropped')
-  // The operator, and those whose lock, recipe or claim somebody has.
-  const count = async () => (await redis.clientList()).length
-  await until(async () => (await count()) <= 4, { what: `4 connections are left`, timeoutMs: 20_000 })
+  // Still connected: the operator, and the locksmiths whose lock, lock definition or claim is still referenced.
+  const countConnections = async () => (await redis.clientList()).length
+  await until(async () => (await countConnections()) <= 4, { what: `4 connections are left`, timeoutMs: 20_000 })
   worker.send('go on' as never)
   expect(await worker.next('went on')).toMatchObject({ outcomes: [{ released: true }, { released: true }] })
-  // It looks again from time to time.
-  await until(async () => (await count()) <= 2, { what: 'the operator and the recipe are left', timeoutMs: 20_000 })
+  // The finalizer rechecks periodically.
+  await until(async () => (await countConnections()) <= 2, {
+    what: 'only the operator and the lock definition are left',
+    timeoutMs: 20_000,
+  })
 })

@@ -8,13 +8,13 @@ import { addUser, LIBRARIES, urlOf, useLibrary } from '../../support/databases/l
 import { tempFolder } from '../../support/file/sqlite.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 
-/** The program in the documentation that guards a transaction, as it stands there. */
+/** Runs the `guard()` example from the documentation verbatim. */
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const postgres = usePostgres()
 useLibrary(postgres, LIBRARIES.pg!)
 
-test('the program writes, and ends', async () => {
+test('the example commits its write and exits', async () => {
   await postgres.run('CREATE TABLE stock (id text, amount integer)', "INSERT INTO stock VALUES ('7', 10)")
   await addUser(postgres, 'ALL ON stock', 'CREATE ON SCHEMA public')
   const [, program = ''] = /^```js\n([\s\S]*?)^```/m.exec(readFileSync(join(root, 'docs/fence.md'), 'utf8')) ?? []

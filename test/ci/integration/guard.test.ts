@@ -8,26 +8,29 @@ import { addUser, LIBRARIES, useLibrary } from '../../support/databases/librarie
 import { usePostgres } from '../../support/servers/postgres.js'
 import { until } from '../../support/util/until.js'
 
-/** Locks and data in one database: what is committed, and who is granted a lock meanwhile. Each locksmith is another process to the others. */
+/**
+ * Locks and data in one database: which transactions commit, and who can acquire the lock meanwhile. Each locksmith acts as a separate
+ * process.
+ */
 
 const postgres = usePostgres()
 const library = useLibrary(postgres, LIBRARIES.pg!)
 
 const prefix = 'shop:'
-const open: { close(): Promise<void> }[] = []
+const resources: { close(): Promise<void> }[] = []
 function makeLocksmith(options: LocksmithOptions = { client: library.pools[0]!, prefix }): Locksmith {
   const locksmith = createLocksmith(options)
-  open.unshift(locksmith)
+  resources.unshift(locksmith)
   return locksmith
 }
 
-/** As a process is that was stopped: it hears nothing, and learns nothing. */
-function makeDeaf(): Locksmith {
+/** Simulates a stopped process: the locksmith receives no notifications and no replies to renewals. */
+function createStalledLocksmith(): Locksmith {
   const store = openPostgres(resolvePostgres({ client: library.pools[0] }, {}, prefix))
-  open.push(store)
-  const still = { listen: async () => async () => {}, renew: () => new Promise(() => {}) }
+  resources.push(store)
+  const overrides = { listen: async () => async () => {}, renew: () => new Promise(() => {}) }
   const get = (_: LockStore, member: string): unknown => {
-    const value = Reflect.get(member in still ? still : store, member)
+    const value = Reflect.get(member in overrides ? overrides : store, member)
     return typeof value === 'function' ? value.bind(store) : value
   }
   return makeLocksmith({ store: new Proxy(store, { get } as ProxyHandler<LockStore>) })
@@ -40,11 +43,11 @@ beforeAll(async () => {
 })
 beforeEach(() => postgres.port && postgres.run('TRUNCATE stock', 'INSERT INTO stock VALUES (0)'))
 afterEach(async () => {
-  for (const one of open.splice(0)) await one.close()
+  for (const resource of resources.splice(0)) await resource.close()
 })
-const amount = async (): Promise<number> => Number((await postgres.run('SELECT amount FROM stock'))[0])
+const readAmount = async (): Promise<number> => Number((await postgres.run('SELECT amount FROM stock'))[0])
 
-/** Writes under a lock. `before` is done between the write and the check, `after` between the check and the commit. */
+/** Writes under a lock. `before` runs between the write and `guard()`, `after` between `guard()` and the commit. */
 const write = (lock: HeldLock, { isolation = 'READ COMMITTED', before = async () => {}, after = async () => {} } = {}): Promise<void> =>
   library.transact(async (transaction, run) => {
     await run(`SET TRANSACTION ISOLATION LEVEL ${isolation}`)
@@ -55,45 +58,45 @@ const write = (lock: HeldLock, { isolation = 'READ COMMITTED', before = async ()
   })
 
 let count = 0
-const fresh = () => `stock:${count++}`
+const uniqueName = () => `stock:${count++}`
 
 describe.each(['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'])('in %s', (isolation) => {
-  test('what is done to the lock meanwhile does not matter while it is held', async () => {
-    const [one, other, name] = [makeLocksmith(), makeLocksmith(), fresh()]
-    const lock = await one.acquire(name)
+  test('renewals and new waiters do not affect the transaction while the lock is held', async () => {
+    const [locksmith, other, name] = [makeLocksmith(), makeLocksmith(), uniqueName()]
+    const lock = await locksmith.acquire(name)
     let next: Promise<HeldLock> | undefined
     const before = async () => {
       await lock.extend()
       next = other.acquire(name)
-      await until(async () => (await one.query({ name })).pending.length === 1)
+      await until(async () => (await locksmith.query({ name })).pending.length === 1)
       await lock.extend()
     }
     await write(lock, { isolation, before })
-    expect(await amount()).toBe(1)
+    expect(await readAmount()).toBe(1)
     await lock.release()
     await write((await next)!, { isolation })
-    expect(await amount()).toBe(2)
+    expect(await readAmount()).toBe(2)
   })
 
-  test('nobody is granted the lock between the check and the commit', async () => {
-    const [one, other, name] = [makeLocksmith(), makeLocksmith(), fresh()]
-    const lock = await one.acquire(name)
+  test('the lock is not granted between guard() and the commit', async () => {
+    const [locksmith, other, name] = [makeLocksmith(), makeLocksmith(), uniqueName()]
+    const lock = await locksmith.acquire(name)
     let next: Promise<HeldLock> | undefined
     const after = async () => {
       expect(await other.forceRelease(name)).toBe(1)
       expect(await other.tryAcquire(name)).toBeNull()
-      // No other lock waits for the commit.
-      await other.using([fresh(), fresh()], () => {})
+      // Other locks do not wait for the commit.
+      await other.using([uniqueName(), uniqueName()], () => {})
       next = other.acquire(name)
     }
     await write(lock, { isolation, after })
-    expect(await amount()).toBe(1)
+    expect(await readAmount()).toBe(1)
     await (await next)!.release()
   })
 
-  test('a holder that does not know of its loss commits nothing', async () => {
-    const [one, other, name] = [makeDeaf(), makeLocksmith(), fresh()]
-    const lock = await one.acquire(name)
+  test('a holder that is unaware of its loss commits nothing', async () => {
+    const [locksmith, other, name] = [createStalledLocksmith(), makeLocksmith(), uniqueName()]
+    const lock = await locksmith.acquire(name)
     await write(lock, { isolation })
     const steal = async () => {
       await other.forceRelease(name)
@@ -102,35 +105,35 @@ describe.each(['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'])('in %s', (i
     await expect(write(lock, { isolation, before: steal })).rejects.toMatchObject({ code: 'LOCK_LOST', key: name })
     expect(lock.state).toBe('held')
     await expect(write(lock, { isolation })).rejects.toMatchObject({ code: 'LOCK_LOST', key: name })
-    expect(await amount()).toBe(1)
+    expect(await readAmount()).toBe(1)
   })
 })
 
-test('locks that are handed on inside a process', async () => {
-  const [one, other, name] = [makeLocksmith(), makeLocksmith(), fresh()]
-  const first = await one.acquire(name)
-  const waiting = [one.acquire(name), one.acquire(name)]
+test('guards locks that are handed off within a process', async () => {
+  const [locksmith, other, name] = [makeLocksmith(), makeLocksmith(), uniqueName()]
+  const first = await locksmith.acquire(name)
+  const waiting = [locksmith.acquire(name), locksmith.acquire(name)]
   await first.release()
   const second = await waiting[0]!
   await write(second)
   await expect(write(first)).rejects.toMatchObject({ code: 'LOCK_LOST' })
-  const granted = () => postgres.run(`SELECT number FROM halocksmith WHERE part = 1 AND name = '${prefix}${name}'`)
+  const readStoredToken = () => postgres.run(`SELECT number FROM halocksmith WHERE part = 1 AND name = '${prefix}${name}'`)
   // The first lock was not guarded, so it was handed off without the server.
-  expect(await granted()).toEqual([`${first.fencingToken}`])
+  expect(await readStoredToken()).toEqual([`${first.fencingToken}`])
   await second.release()
   const third = await waiting[1]!
   await write(third)
-  expect(await amount()).toBe(2)
-  expect(await granted()).toEqual([`${third.fencingToken}`])
+  expect(await readAmount()).toBe(2)
+  expect(await readStoredToken()).toEqual([`${third.fencingToken}`])
   await third.release()
   await (await other.acquire(name)).release()
   await expect(write(third)).rejects.toMatchObject({ code: 'LOCK_LOST' })
 })
 
-test('of several names each is checked, and kept', async () => {
-  const [one, other] = [makeDeaf(), makeLocksmith()]
-  const names = [fresh(), fresh(), fresh()]
-  const lock = await one.acquire(names)
+test('checks and blocks every name of a multi-name lock', async () => {
+  const [locksmith, other] = [createStalledLocksmith(), makeLocksmith()]
+  const names = [uniqueName(), uniqueName(), uniqueName()]
+  const lock = await locksmith.acquire(names)
   const after = async () => {
     for (const name of names) {
       await other.forceRelease(name)
@@ -140,12 +143,12 @@ test('of several names each is checked, and kept', async () => {
   await write(lock, { after })
   await other.acquire(names[1]!)
   await expect(write(lock)).rejects.toMatchObject({ code: 'LOCK_LOST', key: names.join(', ') })
-  expect(await amount()).toBe(1)
+  expect(await readAmount()).toBe(1)
 })
 
-test('for readers, and a writer that became one, there was no writer since', async () => {
-  const [one, other, name] = [makeDeaf(), makeLocksmith(), fresh()]
-  const writer = await one.readWriteLock(name).write.acquire()
+test('accepts readers and a downgraded writer until another writer acquires the lock', async () => {
+  const [locksmith, other, name] = [createStalledLocksmith(), makeLocksmith(), uniqueName()]
+  const writer = await locksmith.readWriteLock(name).write.acquire()
   await write(writer)
   await writer.downgrade()
   const reader = await other.readWriteLock(name).read.acquire()
@@ -153,26 +156,26 @@ test('for readers, and a writer that became one, there was no writer since', asy
   await write(reader)
   await reader.release()
   await write(writer)
-  expect(await amount()).toBe(4)
+  expect(await readAmount()).toBe(4)
   await other.forceRelease(name)
   await other.readWriteLock(name).write.acquire()
   await expect(write(writer)).rejects.toMatchObject({ code: 'LOCK_LOST' })
 })
 
-test('a lock that another process has taken over', async () => {
-  const [one, other] = [makeLocksmith(), makeLocksmith()]
-  const lock = await one.acquire([fresh(), fresh()])
+test('guards a lock that another process has restored', async () => {
+  const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
+  const lock = await locksmith.acquire([uniqueName(), uniqueName()])
   const restored = await other.restore(lock.serialize())
   await write(restored)
   await restored.release()
   await expect(write(restored)).rejects.toMatchObject({ code: 'LOCK_LOST' })
-  expect(await amount()).toBe(1)
+  expect(await readAmount()).toBe(1)
 })
 
-test('a lease that has ended', async () => {
-  const [one, other, name] = [makeLocksmith(), makeLocksmith(), fresh()]
-  const lock = await one.acquire(name, { ttlMs: 200, autoExtend: false })
+test('rejects a lock whose lease has expired', async () => {
+  const [locksmith, other, name] = [makeLocksmith(), makeLocksmith(), uniqueName()]
+  const lock = await locksmith.acquire(name, { ttlMs: 200, autoExtend: false })
   await (await other.acquire(name)).release()
   await expect(write(lock)).rejects.toMatchObject({ code: 'LOCK_LOST' })
-  expect(await amount()).toBe(0)
+  expect(await readAmount()).toBe(0)
 })

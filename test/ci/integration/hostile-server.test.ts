@@ -6,8 +6,8 @@ import { Bytes, type FakeReply, startFakeServer } from '../../support/servers/fa
 import { hostileReply, runs } from '../../support/util/fuzz.js'
 
 /**
- * A server that says anything. It can grant what it likes, for that is its business; but it can't end a process, nor hold it up for longer than a
- * request may take.
+ * A server that sends arbitrary replies. It may grant whatever it likes, but it cannot crash the process or block it for longer than the
+ * request timeout.
  */
 
 async function open(reply: FakeReply): Promise<Locksmith> {
@@ -19,25 +19,25 @@ async function open(reply: FakeReply): Promise<Locksmith> {
 
 const NOW_US = 1_700_000_000_000_000
 
-test('replies of every kind are refused with the cause', async () => {
-  let said: unknown
-  const locksmith = await open(() => said)
+test('rejects arbitrary replies with LOCK_UNAVAILABLE and a cause', async () => {
+  let nextReply: unknown
+  const locksmith = await open(() => nextReply)
   const property = fc.asyncProperty(hostileReply, fc.boolean(), async (reply, isWrapped) => {
-    said = isWrapped ? [NOW_US, reply] : reply
+    nextReply = isWrapped ? [NOW_US, reply] : reply
     const error = await errorOf(locksmith.tryAcquire('a'))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'a', cause: expect.any(Error) })
   })
   await fc.assert(property, runs(60))
 })
 
-test('a grant counts when it is well formed, and for no longer than was asked for', async () => {
-  let said = ''
-  const locksmith = await open(() => `${NOW_US}\n${said}`)
-  said = `1 7 ${Number.MAX_SAFE_INTEGER} 0`
+test('accepts only a well-formed grant, and for no longer than the requested lease', async () => {
+  let nextReply = ''
+  const locksmith = await open(() => `${NOW_US}\n${nextReply}`)
+  nextReply = `1 7 ${Number.MAX_SAFE_INTEGER} 0`
   const lock = await locksmith.acquire('a', { ttlMs: 5_000 })
   expect(lock.fencingToken).toBe(7)
   expect(lock.remainingMs).toBeLessThan(5_000)
-  for (said of ['1 -7 5000 0', '1 7 -5000 0', '1 7 5000', '1 9007199254740993 5000 0', '1 7 5e3 0', '0 -1 5 1', '1']) {
+  for (nextReply of ['1 -7 5000 0', '1 7 -5000 0', '1 7 5000', '1 9007199254740993 5000 0', '1 7 5e3 0', '0 -1 5 1', '1']) {
     expect(await errorOf(locksmith.acquire('b'))).toMatchObject({ code: 'LOCK_UNAVAILABLE', cause: expect.any(Error) })
   }
 })
@@ -60,7 +60,7 @@ test.concurrent.for([
   '+OK\r\n'.repeat(50),
   '-\r\n',
   '',
-])('what is no reply at all, %.30j, is given up in time', async (bytes) => {
+])('rejects the invalid RESP data %.30j without hanging', async (bytes) => {
   const { port, close } = await startFakeServer(() => new Bytes(bytes))
   const locksmith = createLocksmith({ url: `redis://127.0.0.1:${port}` })
   expect(await errorOf(locksmith.tryAcquire('a'))).toMatchObject({ code: 'LOCK_UNAVAILABLE', cause: expect.any(Error) })

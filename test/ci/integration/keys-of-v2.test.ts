@@ -2,13 +2,13 @@ import { describe, expect, test } from 'vitest'
 import { errorOf, useLocksmiths } from '../../support/locksmiths.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** The default protocol meets a key that halocksmith 2 wrote: it says so, and leaves it alone. */
+/** The default protocol reports a key written by halocksmith 2 as a conflict, and leaves the key untouched. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 
 describe.each(['a', '', '%', '{}', 'a b', '%7B', '\u{1F512}'])('the name %j', (name) => {
-  test('is in conflict with a string at its key of halocksmith 2, which stays', async () => {
+  test('conflicts with a string at its halocksmith 2 key, which is left untouched', async () => {
     const key = `__halocksmith:${name}`
     await redis.command('SET', key, '1700000000')
     const locksmith = makeLocksmith()
@@ -34,19 +34,19 @@ describe.each(['a', '', '%', '{}', 'a b', '%7B', '\u{1F512}'])('the name %j', (n
   })
 })
 
-test('one name of a batch that is in conflict harms no other', async () => {
+test('a conflict does not affect the other names in the batch', async () => {
   await redis.command('SET', '__halocksmith:b', '1700000000')
   const locksmith = makeLocksmith()
   const [a, b, c] = await Promise.allSettled(['a', 'b', 'c'].map((name) => locksmith.acquire(name)))
   expect([a?.status, b?.status, c?.status]).toEqual(['fulfilled', 'rejected', 'fulfilled'])
 })
 
-test('data of another type there are none of ours, and no conflict', async () => {
+test('a key of another type is not a halocksmith 2 lock and causes no conflict', async () => {
   await redis.command('HSET', '__halocksmith:a', 'x', 'y')
   await (await makeLocksmith().acquire('a')).release()
 })
 
-test('a name that was used in the last ten seconds is not looked at again', async () => {
+test('skips the check for a name that was used in the last ten seconds', async () => {
   const locksmith = makeLocksmith()
   const cycle = async () => (await locksmith.acquire('a')).release()
   await cycle()
@@ -57,7 +57,7 @@ test('a name that was used in the last ten seconds is not looked at again', asyn
   expect(cold.calls.getrange).toBe(1)
 })
 
-test('after a holder that crashed, a name is looked at too', async () => {
+test('also checks a name whose holder crashed', async () => {
   const locksmith = makeLocksmith()
   await locksmith.acquire('a', { ttlMs: 100, autoExtend: false })
   await redis.command('HSET', '__halocksmith:{a}', 'token', `${Date.now() - 10_500}000`)

@@ -10,13 +10,13 @@ import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 import { useLegacy } from '../../support/v2/legacy.js'
 
-/** Every form in which halocksmith 2 took its options: each keeps the defaults and excludes the others. */
+/** Every form of options that halocksmith 2 accepted: each keeps the defaults and provides mutual exclusion. */
 
 const redis = useRedis()
-const makeLock = useLegacy(redis)
+const createLock = useLegacy(redis)
 const require = createRequire(import.meta.url)
 
-const refused = (options: unknown): LockOptionError => refusal(() => halocksmith(options as HalocksmithOptions))
+const getOptionError = (options: unknown): LockOptionError => refusal(() => halocksmith(options as HalocksmithOptions))
 
 describe('the form', () => {
   const address = () => `${redis.host}:${redis.port}`
@@ -31,8 +31,8 @@ describe('the form', () => {
     "{ 0: 'host:port' }": () => ({ 0: address() }),
     '{ 0: port }': () => ({ 0: redis.port }),
     '{ host, port }': () => ({ host: redis.host, port: redis.port }),
-    '{ port } as text': () => ({ port: `${redis.port}` }),
-    '{ host, port } as texts': () => ({ host: redis.host, port: `${redis.port}` }),
+    '{ port } as a string': () => ({ port: `${redis.port}` }),
+    '{ host, port } as strings': () => ({ host: redis.host, port: `${redis.port}` }),
     "{ nodes: ['host:port'] }": () => ({ nodes: [address()] }),
     "{ nodes: 'host:port' }": () => ({ nodes: address() }),
     '{ nodes: port }': () => ({ nodes: redis.port }),
@@ -42,14 +42,14 @@ describe('the form', () => {
     '{ socket }': () => ({ socket: { host: redis.host, port: redis.port } }),
   }
 
-  test.each(Object.keys(FORMS))('%s keeps prefix, timeout and exclusion', async (form) => {
+  test.each(Object.keys(FORMS))('%s keeps the default prefix and timeout, and excludes other holders', async (form) => {
     const lock = halocksmith(FORMS[form]!())
     const release = await lock('k')
     expect(await redis.keys()).toEqual(['__halocksmith:{k}'])
     const { held } = await lock.locksmith.query({ name: 'k' })
     expect(held[0]?.expiresInMs).toBeGreaterThan(110_000)
     expect(held[0]?.expiresInMs).toBeLessThanOrEqual(120_000)
-    const other = makeLock({ retries: 0 })
+    const other = createLock({ retries: 0 })
     expect((await errorOf(other('k'))).message).toBe('maximum retries hit while aquiring lock for: k')
     await release()
     await (await other('k'))()
@@ -70,29 +70,32 @@ describe('the form', () => {
     [{ url: 'http://x' }, 'url'],
     [{ prefix: 5 }, 'prefix'],
     [{ redisClient: {} }, 'client'],
-  ])('%j is refused because of %s', (options, option) => {
-    expect(refused(options).option).toBe(option)
+  ])('%j is rejected with the option name %s', (options, option) => {
+    expect(getOptionError(options).option).toBe(option)
   })
 })
 
-describe('numbers', () => {
+describe('numeric options', () => {
   test.each([
     ...[0, -1, '2m', '', Number.NaN, null, true].map((value): [string, unknown] => ['timeout', value]),
     ...[-1, 1.5, 'x', Number.NaN, null].map((value): [string, unknown] => ['retries', value]),
     ...[-1, 1.5, '', Number.NaN, null, Number.POSITIVE_INFINITY].map((value): [string, unknown] => ['retryTimeout', value]),
-  ])('%s: %j is refused with its value', (option, value) => {
-    const error = refused({ [option]: value })
+  ])('%s: %j is rejected, and the error shows the value', (option, value) => {
+    const error = getOptionError({ [option]: value })
     expect(error.option).toBe(option)
     expect(error.message).toContain(`got ${typeof value === 'string' ? JSON.stringify(value) : value}`)
   })
 
-  test.each([0.0001, 0.019, Number.POSITIVE_INFINITY, 1e9])('timeout: %d is refused because of the lease that it would be', (timeout) => {
-    expect(refused({ timeout }).message).toContain('timeout × 1000')
-  })
+  test.each([0.0001, 0.019, Number.POSITIVE_INFINITY, 1e9])(
+    'timeout: %d is rejected because the resulting lease is out of range',
+    (timeout) => {
+      expect(getOptionError({ timeout }).message).toContain('timeout × 1000')
+    },
+  )
 })
 
-test('numbers from the environment are the numbers', async () => {
-  const lock = makeLock({ timeout: '50', retries: '0', retryTimeout: '1000' } as any)
+test('accepts numeric strings, as read from environment variables', async () => {
+  const lock = createLock({ timeout: '50', retries: '0', retryTimeout: '1000' } as any)
   await lock('k')
   const { held } = await lock.locksmith.query({ name: 'k' })
   expect(held[0]?.expiresInMs).toBeLessThanOrEqual(50_000)
@@ -100,7 +103,7 @@ test('numbers from the environment are the numbers', async () => {
 })
 
 describe('an options object', () => {
-  test('is not changed, may be frozen, and can be used again', async () => {
+  test('is not mutated, may be frozen, and can be reused', async () => {
     const options = Object.freeze({
       nodes: Object.freeze([redis.port]) as number[],
       prefix: 'mine:',
@@ -110,7 +113,7 @@ describe('an options object', () => {
       database: 3,
     })
     const copy = structuredClone(options)
-    const [a, b] = [makeLock(options), makeLock(options)]
+    const [a, b] = [createLock(options), createLock(options)]
     expect(options).toEqual(copy)
     await a('k')
     expect((await errorOf(b('k'))).message).toBe('maximum retries hit while aquiring lock for: k')
@@ -119,36 +122,36 @@ describe('an options object', () => {
     expect(options).toEqual(copy)
   })
 
-  test('that changes later has no effect', async () => {
+  test('has no effect if it is mutated later', async () => {
     const options = { nodes: [redis.port], prefix: 'mine:', retries: 0 }
-    const lock = makeLock(options)
+    const lock = createLock(options)
     Object.assign(options, { prefix: 'yours:', nodes: [1] })
     await lock('k')
     expect(await redis.keys()).toEqual(['mine:{k}'])
   })
 })
 
-describe("redis' own options", () => {
-  test.each([{ db: 5 }, { database: 5 }])('%j chooses the database', async (options) => {
-    await makeLock(options)('k')
+describe('node-redis options', () => {
+  test.each([{ db: 5 }, { database: 5 }])('%j selects the database', async (options) => {
+    await createLock(options)('k')
     expect(await redis.keys()).toEqual([])
     const client = await redis.connect()
     await client.command('SELECT', 5)
     expect(await client.command('EXISTS', '__halocksmith:{k}')).toBe(1)
   })
 
-  test('name shows in the list of clients', async () => {
-    await makeLock({ name: 'my-app' })('k')
+  test('name appears in CLIENT LIST', async () => {
+    await createLock({ name: 'my-app' })('k')
     expect((await redis.clientList()).map(({ name }) => name)).toContain('my-app')
   })
 
   describe('the password', () => {
-    const locked = useRedis({ password: 'secret-1' })
+    const protectedRedis = useRedis({ password: 'secret-1' })
 
-    test('opens a server that has one', async () => {
-      const { host, port, url } = locked
+    test('authenticates with a server that requires one', async () => {
+      const { host, port, url } = protectedRedis
       const accepted = [{ password: 'secret-1' }, { auth_pass: 'secret-1' }, { username: 'default', password: 'secret-1' }]
-      for (const options of [...accepted.map((one) => ({ host, port, ...one })), { url }]) {
+      for (const options of [...accepted.map((credentials) => ({ host, port, ...credentials })), { url }]) {
         const lock = halocksmith(options)
         await (await lock('k'))()
         await lock.close()
@@ -156,10 +159,10 @@ describe("redis' own options", () => {
     })
 
     test.each([{}, { password: 'wrong-2' }, { auth_pass: 'wrong-2' }])(
-      'that is wrong is told at once, and is in no error: %j',
+      'fails immediately if wrong, and appears in no error: %j',
       async (options) => {
-        const lock = halocksmith({ host: locked.host, port: locked.port, ...options })
-        // Not after the hundred seconds that it would wait for a busy lock.
+        const lock = halocksmith({ host: protectedRedis.host, port: protectedRedis.port, ...options })
+        // The call must not wait the 100 seconds that it would wait for a busy lock.
         const error = await settles(errorOf(lock('k')))
         expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'k' })
         expect(error.message).toMatch(/NOAUTH|WRONGPASS/)
@@ -171,20 +174,20 @@ describe("redis' own options", () => {
 })
 
 describe('redisClient', () => {
-  interface Owned {
+  interface ExternalClient {
     readonly client: any
     ping(): Promise<unknown>
     end(): unknown
   }
 
-  /** A client of the callback style. */
-  const oldStyle = (module: string, ...endArgs: unknown[]): Owned => {
+  /** Creates a callback-style client. */
+  const createCallbackClient = (module: string, ...endArgs: unknown[]): ExternalClient => {
     const client = require(module).createClient(redis.port, redis.host)
     client.on('error', () => {})
     return { client, ping: () => promisify(client.ping).call(client), end: () => client.end(...endArgs) }
   }
 
-  const LIBRARIES: Record<string, () => Promise<Owned>> = {
+  const LIBRARIES: Record<string, () => Promise<ExternalClient>> = {
     'redis 6': async () => {
       const client = await nodeRedis('redis-6', { socket: { host: redis.host, port: redis.port } })
       return { client, ping: () => client.ping(), end: () => client.destroy() }
@@ -193,16 +196,16 @@ describe('redisClient', () => {
       const client = new (require('ioredis-6').Redis)({ host: redis.host, port: redis.port })
       return { client, ping: () => client.ping(), end: () => client.disconnect() }
     },
-    'redis 3': async () => oldStyle('redis-3', false),
-    'redis 0.7': async () => oldStyle('redis-07'),
+    'redis 3': async () => createCallbackClient('redis-3', false),
+    'redis 0.7': async () => createCallbackClient('redis-07'),
   }
 
-  test.each(Object.keys(LIBRARIES))('of %s is used, and never closed', async (library) => {
+  test.each(Object.keys(LIBRARIES))('from %s is used and never closed', async (library) => {
     const { client, ping, end } = await LIBRARIES[library]!()
     try {
-      // Where to connect is the client's business then.
+      // With a client, `nodes` is ignored.
       const lock = halocksmith({ redisClient: client, nodes: ['127.0.0.1:1'], timeout: 5 })
-      const other = makeLock({ retries: 0 })
+      const other = createLock({ retries: 0 })
       const release = await lock('k')
       expect((await errorOf(other('k'))).message).toBe('maximum retries hit while aquiring lock for: k')
       const waiting = lock('k')
@@ -211,7 +214,7 @@ describe('redisClient', () => {
       await (await waiting)()
       await lock.close()
       expect(await ping()).toBeTruthy()
-      await until(async () => (await redis.command('PUBSUB', 'CHANNELS', '*')).length === 0, { what: 'it left its inbox' })
+      await until(async () => (await redis.command('PUBSUB', 'CHANNELS', '*')).length === 0, { what: 'the locksmith has unsubscribed' })
     } finally {
       end()
     }

@@ -7,7 +7,7 @@ import { inMode } from '../../support/mode.mjs'
 import { useRedis } from '../../support/servers/redis.js'
 import { character, runs } from '../../support/util/fuzz.js'
 
-/** Names that break naive key making: each is a lock of its own, and comes back exactly as it was given. */
+/** Names that break naive key construction: each is a distinct lock and is returned exactly as given. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
@@ -20,34 +20,34 @@ const NAMES = [
   ...['ä', 'a\u0308', '\u00e4', '\u{1F512}', '\u{1F468}\u200D\u{1F469}', '\ufeff', '\uffff', 'ﬁ', 'İ', '日本', '\u202Eabc'],
   ...['x'.repeat(511), 'x'.repeat(512), 'ä'.repeat(256), '\u{1F512}'.repeat(128), '%'.repeat(512), '{'.repeat(512)],
 ]
-/** 'ä' stands there twice, as composed by the editor and by its escape. */
+/** 'ä' is listed twice: as a literal and as an escape sequence. */
 const UNIQUE = [...new Set(NAMES)]
 
-test('they are many, and different', () => {
+test('the fixture has many distinct names', () => {
   expect(UNIQUE.length).toBeGreaterThan(70)
 })
 
-describe('names of every kind', () => {
-  test('lock independently of each other, and exclude their own kind', async () => {
+describe('unusual names', () => {
+  test('are independent locks, and each is exclusive', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const locks = await Promise.all(UNIQUE.map((name) => a.tryAcquire(name)))
     expect(locks.map((lock) => lock?.name)).toEqual(UNIQUE)
     expect(await Promise.all(UNIQUE.map((name) => b.tryAcquire(name)))).toEqual(UNIQUE.map(() => null))
     expect(await redis.keys()).toHaveLength(UNIQUE.length)
-    const outcomes = await Promise.all(locks.map((lock) => lock?.release()))
-    expect(outcomes).toEqual(UNIQUE.map(() => ({ released: true })))
+    const results = await Promise.all(locks.map((lock) => lock?.release()))
+    expect(results).toEqual(UNIQUE.map(() => ({ released: true })))
     await redis.expectOnlyTokens()
   })
 
-  test('are found by a query exactly as they were given, alone and all together', async () => {
+  test('are returned unchanged by a query, singly and all together', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     await Promise.all(UNIQUE.map((name) => a.acquire(name)))
-    const all = await b.query()
-    expect(all.held.map(({ name }) => name).toSorted()).toEqual(UNIQUE.toSorted())
+    const snapshot = await b.query()
+    expect(snapshot.held.map(({ name }) => name).toSorted()).toEqual(UNIQUE.toSorted())
     for (const name of UNIQUE) expect((await b.query({ name })).held.map((info) => info.name)).toEqual([name])
   })
 
-  test('are found by what they begin with, and no others', async () => {
+  test('are matched exactly by a prefix query', async () => {
     const locksmith = makeLocksmith()
     await Promise.all(UNIQUE.map((name) => locksmith.acquire(name)))
     for (const prefix of ['', 'a', 'a%', 'a%7', '{', '%', '*', '[', '\\', '__', '\0', '\u{1F512}', 'ä', 'x'.repeat(500)]) {
@@ -56,7 +56,7 @@ describe('names of every kind', () => {
     }
   })
 
-  test('are handed from one to the next, and freed by force', async () => {
+  test('can pass to the next waiter and be force-released', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     await Promise.all(
       UNIQUE.map(async (name) => {
@@ -71,7 +71,7 @@ describe('names of every kind', () => {
     await redis.expectOnlyTokens()
   })
 
-  test('survive being handed over to another locksmith', async () => {
+  test('survive serialize() and restore() in another locksmith', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const lock = await a.acquire(UNIQUE)
     const restored = await b.restore(lock.serialize())
@@ -92,7 +92,7 @@ describe('names of every kind', () => {
   })
 })
 
-test.each(['', 'p', '{tag}:', 'a*[b]?\\', 'ä ', '\n'])('with the prefix %j too', async (prefix) => {
+test.each(['', 'p', '{tag}:', 'a*[b]?\\', 'ä ', '\n'])('unusual names also work with the prefix %j', async (prefix) => {
   const locksmith = makeLocksmith({ prefix })
   const names = ['', '{}', 'a', 'a}', '*', '\u{1F512}']
   const locks = await Promise.all(names.map((name) => locksmith.acquire(name)))
@@ -101,7 +101,7 @@ test.each(['', 'p', '{tag}:', 'a*[b]?\\', 'ä ', '\n'])('with the prefix %j too'
   for (const lock of locks) await expect(lock.release()).resolves.toEqual({ released: true })
 })
 
-describe('what is said about a claim', () => {
+describe("a claim's label and metadata", () => {
   test.each<Record<string, string>>([
     { a: '' },
     { '': 'x' },
@@ -110,7 +110,7 @@ describe('what is said about a claim', () => {
     { a: '\ud800' },
     { a: '\u{1F512}' },
     { a: 'x'.repeat(4_000) },
-  ])('comes back as it was: %j', async (metadata) => {
+  ])('are returned unchanged: %j', async (metadata) => {
     const locksmith = makeLocksmith({ name: '"\n<b>\u{1F512}' })
     const lock = await locksmith.acquire('k', { metadata })
     const waiting = locksmith.acquire('k', { metadata })
@@ -121,15 +121,15 @@ describe('what is said about a claim', () => {
   })
 })
 
-/** What has a meaning in keys, patterns, scripts and messages. */
-const MEANING = [...'%{}:*?[]\\ \n\0"\'257BDbd.-', ':queue', ':waiters', 'inbox:', 'token', '__proto__', '\u{1F512}', 'ä']
-const anyName = fc.oneof(fc.string({ unit: fc.constantFrom(...MEANING), maxLength: 8 }), fc.string({ unit: character, maxLength: 20 }))
+/** Characters and words with a special meaning in keys, patterns, scripts and notifications. */
+const SPECIAL = [...'%{}:*?[]\\ \n\0"\'257BDbd.-', ':queue', ':waiters', 'inbox:', 'token', '__proto__', '\u{1F512}', 'ä']
+const anyName = fc.oneof(fc.string({ unit: fc.constantFrom(...SPECIAL), maxLength: 8 }), fc.string({ unit: character, maxLength: 20 }))
 const anyNames = fc.uniqueArray(
   anyName.filter((text) => Buffer.from(text).toString() === text),
   { minLength: 2, maxLength: 12 },
 )
 
-const ENGINES: Record<string, () => [Locksmith, Locksmith]> = {
+const STORES: Record<string, () => [Locksmith, Locksmith]> = {
   Redis: () => [makeLocksmith(), makeLocksmith()],
   'the memory store': () => {
     const store = new MemoryStore()
@@ -137,24 +137,24 @@ const ENGINES: Record<string, () => [Locksmith, Locksmith]> = {
   },
 }
 
-describe.each(Object.keys(ENGINES))('names that nobody thought of, on %s', (engine) => {
-  test('different names are different locks, and each comes back as it was given', async () => {
-    const [a, b] = (ENGINES[engine] as () => [Locksmith, Locksmith])()
-    const property = fc.asyncProperty(anyNames, async (all) => {
-      const half = Math.floor(all.length / 2)
-      const locks = await Promise.all(all.map((one, i) => (i < half ? a : b).tryAcquire(one)))
-      expect(locks.map((lock) => lock?.name)).toEqual(all)
-      expect(await Promise.all(all.map((one, i) => (i < half ? b : a).tryAcquire(one)))).toEqual(all.map(() => null))
-      expect((await a.query()).held.map((info) => info.name).sort()).toEqual(all.toSorted())
-      expect(await a.forceRelease(all[0] as string)).toBe(1)
-      const outcomes = await Promise.all(locks.slice(1).map((lock) => lock?.release()))
-      expect(outcomes).toEqual(outcomes.map(() => ({ released: true })))
+describe.each(Object.keys(STORES))('random names on %s', (storeName) => {
+  test('distinct names are distinct locks, and each is returned unchanged', async () => {
+    const [a, b] = (STORES[storeName] as () => [Locksmith, Locksmith])()
+    const property = fc.asyncProperty(anyNames, async (names) => {
+      const half = Math.floor(names.length / 2)
+      const locks = await Promise.all(names.map((name, i) => (i < half ? a : b).tryAcquire(name)))
+      expect(locks.map((lock) => lock?.name)).toEqual(names)
+      expect(await Promise.all(names.map((name, i) => (i < half ? b : a).tryAcquire(name)))).toEqual(names.map(() => null))
+      expect((await a.query()).held.map((info) => info.name).sort()).toEqual(names.toSorted())
+      expect(await a.forceRelease(names[0] as string)).toBe(1)
+      const results = await Promise.all(locks.slice(1).map((lock) => lock?.release()))
+      expect(results).toEqual(results.map(() => ({ released: true })))
     })
     await fc.assert(property, runs(25))
   })
 
-  test('metadata come back as they were given', async () => {
-    const [a, b] = (ENGINES[engine] as () => [Locksmith, Locksmith])()
+  test('metadata is returned unchanged', async () => {
+    const [a, b] = (STORES[storeName] as () => [Locksmith, Locksmith])()
     const property = fc.asyncProperty(fc.dictionary(fc.string({ unit: character }), fc.string({ unit: character })), async (metadata) => {
       const lock = await a.acquire('k', { metadata })
       const [info] = (await b.query({ name: 'k' })).held

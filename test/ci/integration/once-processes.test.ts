@@ -6,52 +6,52 @@ import { type Answer, type SectionWorker, spawnSectionWorkers } from '../../supp
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** `once` among processes that are killed, stopped and late, on a server that keeps its data. */
+/** `once` across processes that are killed, stopped or late, on a server with persistence. */
 
 const redis = useRedis({ args: ['--appendonly', 'yes', '--appendfsync', 'always'] })
 const makeLocksmith = useLocksmiths(redis)
 const observer = useObserver(redis)
 useWorkers()
 
-const isFrom = (worker: SectionWorker, ...answers: readonly Answer[]) =>
-  expect(answers.map(({ value, error }) => value?.by ?? error)).toEqual(answers.map(() => worker.process.pid))
+const expectResultsFrom = (worker: SectionWorker, ...results: readonly Answer[]) =>
+  expect(results.map(({ value, error }) => value?.by ?? error)).toEqual(results.map(() => worker.process.pid))
 
-test('10,000 callers in 8 processes: one runs it, and each process asks three times', async () => {
+test('10,000 callers in 8 processes: the callback runs once, and each process sends three requests', async () => {
   const workers = await spawnSectionWorkers(redis, 8)
-  const { result: answers, calls } = await redis.countCommands(async () => {
-    const asked = workers.map((worker) => worker.ask({ method: 'once', name: 'cold', callers: 1_250 }))
-    const runner = await Promise.any(asked.map((one, i) => one.begins().then(() => workers[i]!)))
-    // Not by a query, which would count.
+  const { result: results, calls } = await redis.countCommands(async () => {
+    const requests = workers.map((worker) => worker.ask({ method: 'once', name: 'cold', callers: 1_250 }))
+    const runner = await Promise.any(requests.map((pending, i) => pending.begins().then(() => workers[i]!)))
+    // Use ZCARD, because a query would add to the counted commands.
     await until(async () => (await redis.command('ZCARD', '__halocksmith:{cold}:queue')) === 8, {
-      what: 'all of them wait',
+      what: 'all processes are queued',
       timeoutMs: 15_000,
     })
     runner.end()
-    const all = await Promise.all(asked.map(({ answered }) => answered))
-    expect(asked.flatMap((one) => one.began())).toHaveLength(1)
-    isFrom(runner, ...all.flatMap((one) => one.answers))
-    return all.flatMap((one) => one.answers)
+    const replies = await Promise.all(requests.map(({ answered }) => answered))
+    expect(requests.flatMap((pending) => pending.began())).toHaveLength(1)
+    expectResultsFrom(runner, ...replies.flatMap((pending) => pending.answers))
+    return replies.flatMap((pending) => pending.answers)
   })
-  expect(answers.map(({ times }) => times)).toEqual(workers.map(() => 1_250))
-  const { subscribe = 0, evalsha = 0, eval: asText = 0 } = calls
-  // Whoever runs it also takes the lock, and gives it back.
-  expect(subscribe + evalsha + asText).toBeLessThanOrEqual(3 * workers.length + 2)
+  expect(results.map(({ times }) => times)).toEqual(workers.map(() => 1_250))
+  const { subscribe = 0, evalsha = 0, eval: evals = 0 } = calls
+  // The process that runs the callback also acquires and releases the lock.
+  expect(subscribe + evalsha + evals).toBeLessThanOrEqual(3 * workers.length + 2)
 })
 
-test('its process is killed: the next runs it, and all others have that result', async () => {
+test('when the running process is killed, the next waiter runs the callback and all others get its result', async () => {
   const [first, ...others] = (await spawnSectionWorkers(redis, 4)) as [SectionWorker, ...SectionWorker[]]
   const request = { method: 'once', name: 'job', options: { ttlMs: 2_000 } } as const
   await first.ask(request).begins()
-  const asked = others.map((worker) => worker.ask({ ...request, callers: 20 }))
+  const requests = others.map((worker) => worker.ask({ ...request, callers: 20 }))
   await observer.queued('job', 3)
   await first.process.kill()
-  const next = await Promise.any(asked.map((one, i) => one.begins().then(() => others[i]!)))
+  const next = await Promise.any(requests.map((pending, i) => pending.begins().then(() => others[i]!)))
   next.end()
-  for (const { answered } of asked) isFrom(next, ...(await answered).answers)
-  expect(asked.flatMap((one) => one.began())).toHaveLength(1)
+  for (const { answered } of requests) expectResultsFrom(next, ...(await answered).answers)
+  expect(requests.flatMap((pending) => pending.began())).toHaveLength(1)
 })
 
-test('its process is stopped for longer than its lease: its late result overwrites nothing', async () => {
+test('the late result of a process that was stopped beyond its lease overwrites nothing', async () => {
   const [first, second] = (await spawnSectionWorkers(redis, 2)) as [SectionWorker, SectionWorker]
   const request = { method: 'once', name: 'job', options: { ttlMs: 2_000, keepMs: 60_000 } } as const
   const late = first.ask(request)
@@ -62,44 +62,44 @@ test('its process is stopped for longer than its lease: its late result overwrit
   await next.begins()
   first.process.resume()
   first.end()
-  // Its own caller has it all the same.
-  isFrom(first, ...(await late.answered).answers)
+  // The caller in the stopped process still gets its own result.
+  expectResultsFrom(first, ...(await late.answered).answers)
   second.end()
-  isFrom(second, ...(await next.answered).answers)
-  isFrom(second, ...(await first.ask(request).answered).answers)
+  expectResultsFrom(second, ...(await next.answered).answers)
+  expectResultsFrom(second, ...(await first.ask(request).answered).answers)
 })
 
-test('a cron job that five processes start one after the other runs once', async () => {
+test('a cron job that five processes start in sequence runs once', async () => {
   const workers = await spawnSectionWorkers(redis, 5)
-  const asked = []
+  const requests = []
   for (const worker of workers) {
-    // The clocks of the others are behind: by then it has been done.
-    asked.push(await worker.ask({ method: 'tryOnce', name: 'nightly', options: { keepMs: 10_000 }, workMs: 20 }).answered)
+    // Simulates clocks that lag behind: the job has already finished when the other processes start it.
+    requests.push(await worker.ask({ method: 'tryOnce', name: 'nightly', options: { keepMs: 10_000 }, workMs: 20 }).answered)
   }
-  expect(asked.map(({ answers }) => answers[0]?.value.ran)).toEqual([true, false, false, false, false])
+  expect(requests.map(({ answers: results }) => results[0]?.value.ran)).toEqual([true, false, false, false, false])
 })
 
-test('a webhook is tried again only if it failed, also after a restart of the server', async () => {
+test('a webhook is retried only after a failure, even across a server restart', async () => {
   const workers = await spawnSectionWorkers(redis, 2)
-  const [one, another] = workers as [SectionWorker, SectionWorker]
+  const [first, second] = workers as [SectionWorker, SectionWorker]
   const request = { method: 'once', name: 'event 4711', options: { keepMs: 600_000 } } as const
   const deliver = async (worker: SectionWorker, failure?: string) => {
-    const asked = worker.ask(request)
-    await asked.begins()
+    const call = worker.ask(request)
+    await call.begins()
     worker.end(failure)
-    return (await asked.answered).answers
+    return (await call.answered).answers
   }
-  expect(await deliver(one, 'the database is away')).toMatchObject([{ error: { message: 'the database is away' } }])
-  expect(await deliver(one, 'still away')).toMatchObject([{ error: { message: 'still away' } }])
-  isFrom(another, ...(await deliver(another)))
+  expect(await deliver(first, 'the database is down')).toMatchObject([{ error: { message: 'the database is down' } }])
+  expect(await deliver(first, 'still down')).toMatchObject([{ error: { message: 'still down' } }])
+  expectResultsFrom(second, ...(await deliver(second)))
   await redis.server.kill()
   await redis.server.start()
   for (const worker of [...workers, ...(await spawnSectionWorkers(redis, 1))]) {
     const again = worker.ask(request)
-    isFrom(another, ...(await again.answered).answers)
+    expectResultsFrom(second, ...(await again.answered).answers)
     expect(again.began()).toEqual([])
   }
   const locksmith = makeLocksmith()
   expect(await locksmith.forget(request.name)).toBe(true)
-  isFrom(one, ...(await deliver(one)))
+  expectResultsFrom(first, ...(await deliver(first)))
 })

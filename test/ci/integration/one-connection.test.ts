@@ -4,7 +4,7 @@ import { eventsOf, free, useLocksmiths, waitersOf } from '../../support/locksmit
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** A server that takes no further connection, as small hosted ones do: what a program has must do, and locks need no second one. */
+/** A server at its connection limit, as is common on small managed plans: locks must work over the application's existing connection. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
@@ -16,7 +16,7 @@ afterEach(async () => {
   await client?.dispose()
 })
 
-test.each(libraries)('$name: locks over the connection that works, and says why waiters are late', async (library) => {
+test.each(libraries)('$name: locks over the existing connection, and warns that waiters have to poll', async (library) => {
   client = await library.connect(redis.port)
   const { raw } = client
   await redis.command('CONFIG', 'SET', 'maxclients', (await redis.clientList()).length + 1)
@@ -33,15 +33,15 @@ test.each(libraries)('$name: locks over the connection that works, and says why 
   })
   expect(warnings.filter(({ code }) => code !== 'NO_WAKE_UP')).toEqual([])
 
-  const told = await eventsOf('halocksmith:warning', async () => {
+  const laterWarnings = await eventsOf('halocksmith:warning', async () => {
     const lock = await a.acquire('k')
     const next = makeLocksmith({ client: raw as object }).acquire('k')
     await waitersOf(a, 'k')
     await redis.command('CONFIG', 'SET', 'maxclients', 1_000)
-    // From then on who waits is woken.
-    await until(async () => (await redis.clientList()).some(({ fields }) => Number(fields.sub) > 0), { what: 'messages are heard' })
+    // Once a connection is available, waiters are notified again.
+    await until(async () => (await redis.clientList()).some(({ fields }) => Number(fields.sub) > 0), { what: 'the subscription is active' })
     await lock.release()
     await (await next).release()
   })
-  for (const { message } of [...warnings, ...told]) expect(message).toMatch(/^messages can't be heard, and waiters poll/)
+  for (const { message } of [...warnings, ...laterWarnings]) expect(message).toMatch(/^messages can't be heard, and waiters poll/)
 })

@@ -7,13 +7,13 @@ import { startIndependents } from '../../support/servers/independents.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { settles } from '../../support/util/settles.js'
 
-/** Servers that are no plain, recent Redis: those that ask more of a call, and those that word their refusals otherwise. */
+/** Servers other than a plain, recent Redis: they restrict script calls or word their errors differently. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 
-/** Dragonfly, as it is by default. */
-const REFUSES_UNDECLARED_KEYS = withPrologue(`
+/** Dragonfly's default behavior. */
+const REJECTS_UNDECLARED_KEYS = withPrologue(`
 local declared, keyless = {}, { TIME = true, PUBLISH = true, PUBSUB = true, INFO = true, LASTSAVE = true }
 for _, key in ipairs(KEYS) do declared[key] = true end
 local function refused(name, ...)
@@ -32,8 +32,8 @@ local redis = {
   pcall = function(...) return refused(...) or real.pcall(...) end,
 }`)
 
-/** A proxy that hides a Cluster. */
-const REFUSES_SEVERAL_NAMES: Change = (args) => {
+/** A proxy in front of a Redis Cluster. */
+const REJECTS_SEVERAL_NAMES: Change = (args) => {
   const keys = /^EVAL/.test(args[0] ?? '') ? args.slice(3, 3 + Number(args[2])) : []
   const tags = new Set(keys.map((key) => key.replace(/^.*\{|\}.*$/g, '')))
   return tags.size > 1 ? refusal("CROSSSLOT Keys in request don't hash to the same slot") : args
@@ -45,8 +45,8 @@ async function optionsFor(change: Change): Promise<LocksmithOptions> {
   return { nodes: [await startChangedServer(redis, change)] }
 }
 
-/** Who waits is woken. */
-async function expectHandedOver(holder: Locksmith, waiter: Locksmith, name: string) {
+/** Asserts that a release wakes the waiter without polling. */
+async function expectWaiterWoken(holder: Locksmith, waiter: Locksmith, name: string) {
   await stopPolling()
   const lock = await holder.acquire(name)
   const next = waiter.acquire(name)
@@ -56,11 +56,11 @@ async function expectHandedOver(holder: Locksmith, waiter: Locksmith, name: stri
 }
 
 describe.each([
-  ['keys that were not named', REFUSES_UNDECLARED_KEYS],
-  ['several names in a call', REFUSES_SEVERAL_NAMES],
+  ['undeclared keys', REJECTS_UNDECLARED_KEYS],
+  ['several names in one call', REJECTS_SEVERAL_NAMES],
   ['EVALSHA', HAS_NO_EVALSHA],
-])('a server that refuses %s', (_, change) => {
-  test('has all locks', async () => {
+])('a server that rejects %s', (_, change) => {
+  test('supports every lock operation', async () => {
     const options = await optionsFor(change)
     const [a, b] = [makeLocksmith(options), makeLocksmith(options)]
     const names = Array.from({ length: 20 }, (_, i) => `name ${i}`)
@@ -75,25 +75,25 @@ describe.each([
     expect(await b.forceRelease('forced')).toBe(1)
   })
 
-  test('wakes those who wait, whoever lets go', async () => {
+  test('wakes waiters, whichever locksmith releases', async () => {
     const options = await optionsFor(change)
     const [a, b] = [makeLocksmith(options), makeLocksmith(options)]
-    // The name was used just now, by somebody else: of it there is least to be asked for.
+    // Another locksmith has just used the name, so the following requests take the shortest path.
     await (await makeLocksmith().acquire('k')).release()
-    await expectHandedOver(a, b, 'k')
-    await expectHandedOver(b, a, 'k')
+    await expectWaiterWoken(a, b, 'k')
+    await expectWaiterWoken(b, a, 'k')
   })
 })
 
-test('a quorum of servers that refuse keys that were not named', async ({ skip }) => {
-  const { servers, make } = await startIndependents(3, skip)
-  const ports = await Promise.all(servers.map((server) => startChangedServer(server, REFUSES_UNDECLARED_KEYS)))
+test('a quorum of servers that reject undeclared keys wakes waiters', async ({ skip }) => {
+  const { servers, make: makeQuorumLocksmith } = await startIndependents(3, skip)
+  const ports = await Promise.all(servers.map((server) => startChangedServer(server, REJECTS_UNDECLARED_KEYS)))
   const nodes = ports.map((port) => `127.0.0.1:${port}`)
-  const [a, b] = [make({ nodes }), make({ nodes })]
-  await expectHandedOver(a, b, 'k')
+  const [a, b] = [makeQuorumLocksmith({ nodes }), makeQuorumLocksmith({ nodes })]
+  await expectWaiterWoken(a, b, 'k')
 })
 
-/** Until version 7 an error in a script is a text, and bears the place. */
+/** Before Redis 7, a script error is a string that includes the source location. */
 const REDIS_6 = withPrologue(`
 local redis = setmetatable({
   call = function(...)
@@ -103,7 +103,7 @@ local redis = setmetatable({
   end,
 }, { __index = real })`)
 
-test('a short failover of Redis 6 is waited out', async () => {
+test('waits out a short failover on Redis 6', async () => {
   const locksmith = createLocksmith({ ...(await optionsFor(REDIS_6)), ttlMs: 6_000 })
   const lock = await locksmith.acquire('held')
   await redis.command('REPLICAOF', '127.0.0.1', 1)

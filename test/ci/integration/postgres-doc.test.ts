@@ -4,10 +4,10 @@ import type { PostgresOptions } from '../../../src/store/postgres/options.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { read } from '../../tidy/tree.js'
 
-/** The statements in docs/postgres.md, run as they stand: with them, a role that may do nothing else can lock. */
+/** Runs the statements in docs/postgres.md verbatim: they are enough for a role with no other privileges to acquire locks. */
 
 const postgres = usePostgres()
-const [makeTable, grant, makeSchema] = Array.from(read('docs/postgres.md').matchAll(/^```sql\n([^`]*)\n```/gm), ([, sql = '']) => sql)
+const [createTable, grant, createSchema] = Array.from(read('docs/postgres.md').matchAll(/^```sql\n([^`]*)\n```/gm), ([, sql = '']) => sql)
 
 beforeEach(async () => {
   await postgres.run(
@@ -25,17 +25,17 @@ async function lock(options?: PostgresOptions): Promise<string> {
   return await locksmith.using('x', () => 'held')
 }
 
-test('the table, made by another role, with the rights', async () => {
+test('works with a table created by another role once the privileges are granted', async () => {
   await expect(lock()).rejects.toThrow(/this role lacks rights/)
-  await postgres.run(makeTable as string)
+  await postgres.run(createTable as string)
   await expect(lock()).rejects.toThrow(/this role lacks rights/)
   await postgres.run(grant as string)
   expect(await lock()).toBe('held')
   expect(await lock({ create: false })).toBe('held')
 })
 
-test('a schema of its own', async () => {
-  await postgres.run(makeSchema as string)
+test('works with a dedicated schema', async () => {
+  await postgres.run(createSchema as string)
   expect(await lock({ table: 'locks.halocksmith' })).toBe('held')
   expect(await postgres.run("SELECT schemaname FROM pg_tables WHERE tablename = 'halocksmith'")).toEqual(['locks'])
 })

@@ -26,28 +26,28 @@ const lockWith = (options: { client: object } | { url: string }) => makeLocksmit
 describe.each<[string, (password?: any) => object]>([
   ['pg', (password) => new pg.Pool({ ...server(), password })],
   ['postgres.js', (password) => postgresJs({ ...server(), password })],
-])('a client of %s', (_, makeClient) => {
+])('a %s client', (_, createClient) => {
   test.each([
     ['a string', PASSWORD],
     ['a function', () => PASSWORD],
     ['an async function', async () => PASSWORD],
   ])('logs in with %s as its password', async (_, password) => {
-    expect(await lockWith({ client: makeClient(password) })).toBe('ran')
+    expect(await lockWith({ client: createClient(password) })).toBe('ran')
   })
 
   test.each([
     ['is missing', undefined, /password/],
     ['function throws', () => Promise.reject(new Error('no token')), /no token/],
-  ])('rejects a caller without a time limit if the password %s', async (_, password, cause) => {
-    const error = await errorOf(makeLocksmith({ client: makeClient(password) }).acquire('k'))
+  ])('rejects a caller without waitMs if the password %s', async (_, password, cause) => {
+    const error = await errorOf(makeLocksmith({ client: createClient(password) }).acquire('k'))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringMatching(cause) })
     expect(error.message).toContain(`${HOST}:${postgres.port}`)
   })
 
-  test('tries again after a network error of the password function', async () => {
+  test('retries after a network error in the password function', async () => {
     let failures = 2
     const reset = new TypeError('fetch failed', { cause: { code: 'ECONNRESET' } })
-    expect(await lockWith({ client: makeClient(() => (failures-- > 0 ? Promise.reject(reset) : PASSWORD)) })).toBe('ran')
+    expect(await lockWith({ client: createClient(() => (failures-- > 0 ? Promise.reject(reset) : PASSWORD)) })).toBe('ran')
   })
 })
 

@@ -3,13 +3,13 @@ import { useLocksmiths } from '../../support/locksmiths.js'
 import { MOMENTS, useLeaving } from '../../support/processes/leaving.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** A lock that is held keeps no process alive. A claim that waits does, and so does a request until it is answered. */
+/** A held lock does not keep the process alive. A waiting claim does, and so does an in-flight request. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 const { run, expectFree } = useLeaving(redis, makeLocksmith)
 
-describe('a process with nothing else to do ends by itself while it', () => {
+describe('an otherwise idle process exits when it', () => {
   test.each(['has only made one', 'holds', 'holds several, with a short lease', 'holds through the callback API'])(
     '%s',
     async (scenario) => {
@@ -22,7 +22,7 @@ describe('a process with nothing else to do ends by itself while it', () => {
     },
   )
 
-  test('and what it held ends with its lease', async () => {
+  test('holds locks, which then expire with their lease', async () => {
     const locksmith = makeLocksmith()
     const worker = run('holds several, with a short lease')
     await worker.exited
@@ -31,12 +31,12 @@ describe('a process with nothing else to do ends by itself while it', () => {
   })
 })
 
-describe('a process is kept alive until it is done that', () => {
+describe('a process stays alive while it', () => {
   test.each(['waits for a busy lock', 'waits through the callback API', 'waits in a worker thread'])('%s', async (scenario) => {
     const lock = await makeLocksmith().acquire('taken')
     const worker = run(scenario)
     await worker.next('ready')
-    // Longer than any socket or timer of it lingers, and than a waiter's regular look.
+    // Longer than any of its sockets or timers lingers, and longer than a waiter's polling interval.
     const early = await Promise.race([worker.exited, new Promise((resolve) => setTimeout(resolve, 2_500, 'it waits'))])
     expect(early).toBe('it waits')
     await lock.release()
@@ -44,7 +44,7 @@ describe('a process is kept alive until it is done that', () => {
     expect(await worker.exited).toEqual({ code: 0, signal: null })
   })
 
-  test('waits for a server that is not there', async () => {
+  test('waits for an unreachable server', async () => {
     const worker = run('waits for a server that is not there', { REDIS_URL: 'redis://127.0.0.1:1' })
     expect(await worker.next('gave up')).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     expect(await worker.exited).toEqual({ code: 0, signal: null })
@@ -57,7 +57,7 @@ describe('a process is kept alive until it is done that', () => {
     await redis.expectOnlyTokens()
   })
 
-  test('uses everything once', async () => {
+  test('uses every operation once', async () => {
     await makeLocksmith().acquire('taken')
     const worker = run('uses everything once')
     expect((await worker.next('ready')).results).toEqual(['used', null, 'LOCK_TIMEOUT', 1, 0, 'used'])
@@ -71,6 +71,6 @@ describe('a process is kept alive until it is done that', () => {
   })
 })
 
-test.each(MOMENTS)('what was released before process.exit() is free at once, which exits %s', (when) =>
+test.each(MOMENTS)('a lock released before process.exit() is free immediately, when the process exits %s', (when) =>
   expectFree({ url: redis.url }, { WHEN: when }),
 )

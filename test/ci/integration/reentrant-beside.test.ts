@@ -4,31 +4,31 @@ import { FakeClock, TestStore } from '../../../src/testing/index.js'
 import { errorOf, eventsOf, free, useLocksmiths } from '../../support/locksmiths.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** `reentrant` claims that run beside each other inside the section which holds the lock: they share its hold one after the other. */
+/** Concurrent `reentrant` claims inside the callback that holds the lock share its hold one at a time. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 const store = new TestStore()
 
-const SERVERS: [string, () => Locksmith][] = [
+const STORES: [string, () => Locksmith][] = [
   ['Redis', () => makeLocksmith()],
   ['memory', () => createLocksmith({ store })],
 ]
-const AGAIN = { reentrant: true } as const
+const REENTRANT = { reentrant: true } as const
 
-/** Sections that report how many of them ran at once. Each is left only after all that could join it have done so. */
-class Crowd {
-  private inside = 0
-  most = 0
-  readonly section = async () => {
-    this.most = Math.max(this.most, ++this.inside)
-    for (let turns = 0; turns < 5; turns++) await new Promise((resolve) => setImmediate(resolve))
-    this.inside--
+/** Provides a callback that records its peak concurrency. Each call returns only after all calls that could overlap it have started. */
+class ConcurrencyTracker {
+  private active = 0
+  peak = 0
+  readonly callback = async () => {
+    this.peak = Math.max(this.peak, ++this.active)
+    for (let ticks = 0; ticks < 5; ticks++) await new Promise((resolve) => setImmediate(resolve))
+    this.active--
   }
 }
 
-/** A promise that a test settles. */
-function gate(): { opened: Promise<void>; open(): void } {
+/** Creates a promise that the test resolves. */
+function createGate(): { opened: Promise<void>; open(): void } {
   let open = () => {}
   const opened = new Promise<void>((resolve) => {
     open = resolve
@@ -37,86 +37,91 @@ function gate(): { opened: Promise<void>; open(): void } {
 }
 
 let count = 0
-describe.each(SERVERS)('beside each other, with locks in %s', (_, make) => {
-  const fresh = () => `beside${count++}`
+describe.each(STORES)('concurrent nested claims with the %s store', (_, openLocksmith) => {
+  const uniqueName = () => `nested${count++}`
 
-  const WAYS: [string, (one: Locksmith, name: string, fn: () => Promise<void>) => Promise<unknown>][] = [
-    ['using', (one, name, fn) => one.using(name, AGAIN, fn)],
-    ['using of a mutex', (one, name, fn) => one.mutex(name, AGAIN).using(fn)],
-    ['using of several names', (one, name, fn) => one.using([`${name}:more`, name], AGAIN, fn)],
-    ['using of a writer', (one, name, fn) => one.readWriteLock(name, AGAIN).write.using(fn)],
-    ['using of the only permit', (one, name, fn) => one.semaphore(name, 1, AGAIN).using(fn)],
+  const APIS: [string, (locksmith: Locksmith, name: string, fn: () => Promise<void>) => Promise<unknown>][] = [
+    ['using', (locksmith, name, fn) => locksmith.using(name, REENTRANT, fn)],
+    ['using on a mutex', (locksmith, name, fn) => locksmith.mutex(name, REENTRANT).using(fn)],
+    ['using with several names', (locksmith, name, fn) => locksmith.using([`${name}:more`, name], REENTRANT, fn)],
+    ['using on a write lock', (locksmith, name, fn) => locksmith.readWriteLock(name, REENTRANT).write.using(fn)],
+    ['using on a single-permit semaphore', (locksmith, name, fn) => locksmith.semaphore(name, 1, REENTRANT).using(fn)],
     [
       'acquire and release',
-      async (one, name, fn) => {
-        const lock = await one.acquire(name, AGAIN)
+      async (locksmith, name, fn) => {
+        const lock = await locksmith.acquire(name, REENTRANT)
         await fn().finally(() => lock.release())
       },
     ],
   ]
-  test.each(WAYS)('%s: one runs at a time', async (_way, enter) => {
-    const [one, name, crowd] = [make(), fresh(), new Crowd()]
-    await one.using(name, AGAIN, () => Promise.all([1, 2, 3].map(() => enter(one, name, crowd.section))))
-    expect(crowd.most).toBe(1)
-    await free(one, name)
+  test.each(APIS)('%s: one runs at a time', async (_api, enter) => {
+    const [locksmith, name, tracker] = [openLocksmith(), uniqueName(), new ConcurrencyTracker()]
+    await locksmith.using(name, REENTRANT, () => Promise.all([1, 2, 3].map(() => enter(locksmith, name, tracker.callback))))
+    expect(tracker.peak).toBe(1)
+    await free(locksmith, name)
   })
 
-  test('inside a section within the section too, whatever is nested in one of them', async () => {
-    const [one, name, crowd] = [make(), fresh(), new Crowd()]
-    const nested = () => one.using(name, AGAIN, () => one.using(name, AGAIN, crowd.section))
-    await one.using(name, AGAIN, () => one.using(name, AGAIN, () => Promise.all([nested(), nested(), nested()])))
-    expect(crowd.most).toBe(1)
+  test('are also serialized at deeper nesting levels', async () => {
+    const [locksmith, name, tracker] = [openLocksmith(), uniqueName(), new ConcurrencyTracker()]
+    const nested = () => locksmith.using(name, REENTRANT, () => locksmith.using(name, REENTRANT, tracker.callback))
+    await locksmith.using(name, REENTRANT, () => locksmith.using(name, REENTRANT, () => Promise.all([nested(), nested(), nested()])))
+    expect(tracker.peak).toBe(1)
   })
 
-  test('tryUsing is skipped while another has its turn, and runs afterwards', async () => {
-    const [one, name, busy] = [make(), fresh(), gate()]
-    await one.using(name, AGAIN, async () => {
-      const first = one.tryUsing(name, AGAIN, () => busy.opened)
-      expect(await one.tryUsing(name, AGAIN, () => 'second')).toEqual({ ran: false })
-      expect(await one.tryAcquire(name, AGAIN)).toBeNull()
+  test('tryUsing is skipped while a sibling has the hold, and runs afterwards', async () => {
+    const [locksmith, name, busy] = [openLocksmith(), uniqueName(), createGate()]
+    await locksmith.using(name, REENTRANT, async () => {
+      const first = locksmith.tryUsing(name, REENTRANT, () => busy.opened)
+      expect(await locksmith.tryUsing(name, REENTRANT, () => 'second')).toEqual({ ran: false })
+      expect(await locksmith.tryAcquire(name, REENTRANT)).toBeNull()
       busy.open()
       expect(await first).toEqual({ ran: true, value: undefined })
-      expect(await one.tryUsing(name, AGAIN, () => 'third')).toEqual({ ran: true, value: 'third' })
+      expect(await locksmith.tryUsing(name, REENTRANT, () => 'third')).toEqual({ ran: true, value: 'third' })
     })
   })
 
-  test('one that nobody awaits keeps the next waiting, also when the section around it has ended', async () => {
-    const [one, name, busy] = [make(), fresh(), gate()]
+  test('an unawaited claim blocks the next one, even after its enclosing callback has returned', async () => {
+    const [locksmith, name, busy] = [openLocksmith(), uniqueName(), createGate()]
     const order: string[] = []
-    await one.using(name, AGAIN, async () => {
+    await locksmith.using(name, REENTRANT, async () => {
       let dangling: Promise<unknown> | undefined
-      await one.using(name, AGAIN, async () => {
-        dangling = one.using(name, AGAIN, async () => {
+      await locksmith.using(name, REENTRANT, async () => {
+        dangling = locksmith.using(name, REENTRANT, async () => {
           await busy.opened
           order.push('dangling')
         })
       })
-      const next = one.using(name, AGAIN, () => void order.push('next'))
-      expect(await one.tryUsing(name, AGAIN, () => 'in between')).toEqual({ ran: false })
+      const next = locksmith.using(name, REENTRANT, () => void order.push('next'))
+      expect(await locksmith.tryUsing(name, REENTRANT, () => 'in between')).toEqual({ ran: false })
       busy.open()
       await Promise.all([dangling, next])
     })
     expect(order).toEqual(['dangling', 'next'])
   })
 
-  test('readers and permits run together as they do elsewhere', async () => {
-    const [one, name] = [make(), fresh()]
-    const [readers, writers, encoders, few] = [new Crowd(), new Crowd(), new Crowd(), new Crowd()]
-    const { read, write } = one.readWriteLock(name, AGAIN)
-    const all = (start: () => Promise<unknown>) => Promise.all(Array.from({ length: 4 }, start))
-    await write.using(() => all(() => read.using(readers.section)))
-    await read.using(() => all(() => read.using(readers.section)))
-    await write.using(() => Promise.all([read.using(writers.section), write.using(writers.section), read.using(writers.section)]))
-    await one.using(name, AGAIN, () => all(() => one.semaphore(name, 3, AGAIN).using(encoders.section)))
-    const semaphore = one.semaphore(name, 4, AGAIN)
-    await semaphore.using({ permits: 2 }, () => all(() => semaphore.using(few.section)))
-    expect([readers.most, writers.most, encoders.most, few.most]).toEqual([4, 1, 3, 2])
-    await free(one, name)
+  test('readers and permits run concurrently, as they do without nesting', async () => {
+    const [locksmith, name] = [openLocksmith(), uniqueName()]
+    const [readers, writers, encoders, permitHolders] = [
+      new ConcurrencyTracker(),
+      new ConcurrencyTracker(),
+      new ConcurrencyTracker(),
+      new ConcurrencyTracker(),
+    ]
+    const { read, write } = locksmith.readWriteLock(name, REENTRANT)
+    const runFour = (start: () => Promise<unknown>) => Promise.all(Array.from({ length: 4 }, start))
+    await write.using(() => runFour(() => read.using(readers.callback)))
+    await read.using(() => runFour(() => read.using(readers.callback)))
+    await write.using(() => Promise.all([read.using(writers.callback), write.using(writers.callback), read.using(writers.callback)]))
+    await locksmith.using(name, REENTRANT, () => runFour(() => locksmith.semaphore(name, 3, REENTRANT).using(encoders.callback)))
+    const semaphore = locksmith.semaphore(name, 4, REENTRANT)
+    await semaphore.using({ permits: 2 }, () => runFour(() => semaphore.using(permitHolders.callback)))
+    expect([readers.peak, writers.peak, encoders.peak, permitHolders.peak]).toEqual([4, 1, 3, 2])
+    await free(locksmith, name)
   })
 
-  test('a reader that turns into a writer is refused while others read', async () => {
-    const [one, name, reading] = [make(), fresh(), gate()]
-    const { read, write } = one.readWriteLock(name, AGAIN)
+  test('a reader cannot upgrade to a writer while other readers are active', async () => {
+    const [locksmith, name, reading] = [openLocksmith(), uniqueName(), createGate()]
+    const { read, write } = locksmith.readWriteLock(name, REENTRANT)
     await write.using(async () => {
       const other = read.using(() => reading.opened)
       await read.using(async () => {
@@ -128,122 +133,122 @@ describe.each(SERVERS)('beside each other, with locks in %s', (_, make) => {
     })
   })
 
-  test('a lock of acquire is shared with what asks for it afterwards', async () => {
-    const [one, name] = [make(), fresh()]
-    await one.using(name, AGAIN, async () => {
-      const lock = await one.acquire(name, AGAIN)
-      const waiting = one.using(name, AGAIN, () => 'nested')
+  test('a lock from a nested acquire() is shared with later nested claims', async () => {
+    const [locksmith, name] = [openLocksmith(), uniqueName()]
+    await locksmith.using(name, REENTRANT, async () => {
+      const lock = await locksmith.acquire(name, REENTRANT)
+      const waiting = locksmith.using(name, REENTRANT, () => 'nested')
       expect(await waiting).toBe('nested')
       expect(await lock.release()).toEqual({ released: true })
     })
   })
 })
 
-describe('who waits for its turn', () => {
-  /** A nested section that has its turn until it is told, or its lock is about to go. */
-  async function occupy(one: Locksmith, name: string): Promise<{ leave(): void; left: Promise<unknown> }> {
-    const [entered, busy] = [gate(), gate()]
-    const left = one.using(name, AGAIN, ({ signal }) => {
+describe('a nested claim that waits for a sibling', () => {
+  /** Starts a nested callback that keeps the hold until `finish()` is called or its signal aborts. */
+  async function occupy(locksmith: Locksmith, name: string): Promise<{ finish(): void; finished: Promise<unknown> }> {
+    const [entered, busy] = [createGate(), createGate()]
+    const finished = locksmith.using(name, REENTRANT, ({ signal }) => {
       entered.open()
       signal.addEventListener('abort', busy.open)
       return busy.opened
     })
     await entered.opened
-    return { leave: busy.open, left }
+    return { finish: busy.open, finished }
   }
 
-  async function beside<T>(wait: (one: Locksmith, name: string) => Promise<T>): Promise<T> {
-    const [one, name] = [makeLocksmith(), `wait${count++}`]
-    return one.using(name, AGAIN, async () => {
-      const first = await occupy(one, name)
-      const result = await wait(one, name)
-      first.leave()
-      await first.left
+  async function withBusySibling<T>(wait: (locksmith: Locksmith, name: string) => Promise<T>): Promise<T> {
+    const [locksmith, name] = [makeLocksmith(), `wait${count++}`]
+    return locksmith.using(name, REENTRANT, async () => {
+      const first = await occupy(locksmith, name)
+      const result = await wait(locksmith, name)
+      first.finish()
+      await first.finished
       return result
     })
   }
 
-  test('stops at the end of its time, and hears why', async () => {
-    const error = await beside((one, name) => errorOf(one.using(name, { ...AGAIN, waitMs: 30 }, () => 'never')))
+  test('rejects with LOCK_TIMEOUT and the reason when waitMs elapses', async () => {
+    const error = await withBusySibling((locksmith, name) => errorOf(locksmith.using(name, { ...REENTRANT, waitMs: 30 }, () => 'never')))
     expect(error).toMatchObject({ code: 'LOCK_TIMEOUT', message: expect.stringContaining('a call beside this one has its turn') })
   })
 
-  test('stops with its signal', async () => {
+  test('rejects when its signal aborts', async () => {
     const reason = new Error('enough')
-    const stop = new AbortController()
-    const error = await beside((one, name) => {
-      const waiting = errorOf(one.using(name, { ...AGAIN, signal: stop.signal }, () => 'never'))
-      setImmediate(() => stop.abort(reason))
+    const controller = new AbortController()
+    const error = await withBusySibling((locksmith, name) => {
+      const waiting = errorOf(locksmith.using(name, { ...REENTRANT, signal: controller.signal }, () => 'never'))
+      setImmediate(() => controller.abort(reason))
       return waiting
     })
     expect(error).toBe(reason)
   })
 
-  test('asks the server when the section has ended, as everybody else', async () => {
-    const [one, other, name] = [makeLocksmith(), makeLocksmith(), `wait${count++}`]
+  test('acquires from the store like any other claim once the enclosing callback has returned', async () => {
+    const [locksmith, other, name] = [makeLocksmith(), makeLocksmith(), `wait${count++}`]
     let dangling: Promise<unknown> | undefined
-    await one.using(name, AGAIN, async () => {
-      await occupy(one, name)
-      dangling = one.using(name, AGAIN, async () => (await other.query({ name })).held.length)
+    await locksmith.using(name, REENTRANT, async () => {
+      await occupy(locksmith, name)
+      dangling = locksmith.using(name, REENTRANT, async () => (await other.query({ name })).held.length)
     })
     expect(await dangling).toBe(1)
   })
 
-  test('goes on while its locksmith lets running work finish', async () => {
-    const [one, name] = [makeLocksmith(), `wait${count++}`]
+  test('still runs while the locksmith drains', async () => {
+    const [locksmith, name] = [makeLocksmith(), `wait${count++}`]
     let closing: Promise<void> | undefined
-    await one.using(name, AGAIN, async () => {
-      const first = await occupy(one, name)
-      const waiting = one.using(name, AGAIN, () => 'second')
-      closing = one.close({ drainMs: 10_000 })
-      first.leave()
+    await locksmith.using(name, REENTRANT, async () => {
+      const first = await occupy(locksmith, name)
+      const waiting = locksmith.using(name, REENTRANT, () => 'second')
+      closing = locksmith.close({ drainMs: 10_000 })
+      first.finish()
       expect(await waiting).toBe('second')
-      expect(await one.using(name, AGAIN, () => 'third')).toBe('third')
+      expect(await locksmith.using(name, REENTRANT, () => 'third')).toBe('third')
     })
     await closing
   })
 
   test('is rejected when the locksmith closes', async () => {
-    const [one, name] = [makeLocksmith(), `wait${count++}`]
-    await one.using(name, AGAIN, async () => {
-      const first = await occupy(one, name)
-      const waiting = errorOf(one.using(name, AGAIN, () => 'never'))
+    const [locksmith, name] = [makeLocksmith(), `wait${count++}`]
+    await locksmith.using(name, REENTRANT, async () => {
+      const first = await occupy(locksmith, name)
+      const waiting = errorOf(locksmith.using(name, REENTRANT, () => 'never'))
       await new Promise((resolve) => setImmediate(resolve))
-      void one.close()
+      void locksmith.close()
       expect(await waiting).toMatchObject({ code: 'LOCK_CLOSED' })
-      await first.left
+      await first.finished
     })
   })
 })
 
-test('a call beside others keeps its turn for as long as what it has not awaited', async () => {
+test('a nested call keeps its hold until its unawaited nested calls have finished', async () => {
   const locksmith = createLocksmith({ store })
-  const [begin, end, told] = [gate(), gate(), [] as string[]]
+  const [begin, end, order] = [createGate(), createGate(), [] as string[]]
   const late = async () => {
     begin.open()
     await end.opened
-    told.push('left behind')
+    order.push('left behind')
   }
-  await locksmith.using('turns', AGAIN, async () => {
-    let left: Promise<void> | undefined
-    await locksmith.using('turns', AGAIN, () => {
-      left = locksmith.using('turns', AGAIN, late)
+  await locksmith.using('turns', REENTRANT, async () => {
+    let unawaited: Promise<void> | undefined
+    await locksmith.using('turns', REENTRANT, () => {
+      unawaited = locksmith.using('turns', REENTRANT, late)
       return begin.opened
     })
-    const next = locksmith.using('turns', AGAIN, () => void told.push('next'))
-    for (let turns = 0; turns < 5; turns++) await new Promise((resolve) => setImmediate(resolve))
+    const next = locksmith.using('turns', REENTRANT, () => void order.push('next'))
+    for (let ticks = 0; ticks < 5; ticks++) await new Promise((resolve) => setImmediate(resolve))
     end.open()
-    await Promise.all([left, next])
+    await Promise.all([unawaited, next])
   })
-  expect(told).toEqual(['left behind', 'next'])
+  expect(order).toEqual(['left behind', 'next'])
 })
 
-test('who waits for long for a call beside it is told of, once', async () => {
+test('warns once when a nested claim waits long for a sibling', async () => {
   const clock = new FakeClock()
   const locksmith = createLocksmith({ store: new TestStore({ clock }) })
-  const work = () => locksmith.using('a', AGAIN, () => new Promise<void>((resolve) => void clock.after(10_000, resolve)))
+  const work = () => locksmith.using('a', REENTRANT, () => new Promise<void>((resolve) => void clock.after(10_000, resolve)))
   const messages = await eventsOf('halocksmith:warning', async () => {
-    const done = locksmith.using('a', AGAIN, () => Promise.all([work(), work(), work()]))
+    const done = locksmith.using('a', REENTRANT, () => Promise.all([work(), work(), work()]))
     await clock.advance(30_000)
     await done
   })

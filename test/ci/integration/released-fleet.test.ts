@@ -13,40 +13,40 @@ import { useRedis } from '../../support/servers/redis.js'
 import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
-/** A rolling deploy: processes of a released version and of this one, as it was built, lock side by side. */
+/** A rolling deploy: processes of a released version and of the current build share locks. */
 
 const redis = useRedis()
 const observer = useObserver(redis)
 const makeLocksmith = useLocksmiths(redis)
 useWorkers('file')
 
-const aborted = (signal: AbortSignal) =>
+const waitForAbort = (signal: AbortSignal) =>
   new Promise<void>((resolve) => (signal.aborted ? resolve() : signal.addEventListener('abort', () => resolve(), { once: true })))
 
-describe.each(RELEASES)('$commit and this version', (release) => {
+describe.each(RELEASES)('$commit and the current version', (release) => {
   const sides = useSides(release, redis)
   let released: LockWorker
   beforeEach(() => {
     released = sides().older.worker
   })
   testHandOver(sides, observer)
-  const isLikeThis = ON_ALL_STORES.includes(release)
-  if (isLikeThis) testTogether(sides, observer)
-  testContention(sides, observer, isLikeThis, () => redis.expectOnlyTokens())
+  const hasAllFeatures = ON_ALL_STORES.includes(release)
+  if (hasAllFeatures) testTogether(sides, observer)
+  testContention(sides, observer, hasAllFeatures, () => redis.expectOnlyTokens())
 
-  describe('names that this version uses as the older can not', () => {
-    test('of once: the older waits in the same queue, is woken, and sees who is there', async () => {
-      const [one, other] = [makeLocksmith({ name: 'one' }), makeLocksmith()]
+  describe('features that the older version lacks', () => {
+    test('once: the older version waits in the same queue, is woken, and sees holders and waiters', async () => {
+      const [locksmith, other] = [makeLocksmith({ name: 'one' }), makeLocksmith()]
       await stopPolling(released)
       for (let round = 0; round < 2; round++) {
         const name = `once${round}`
-        const taken = await released.acquire({ name })
-        let end = () => {}
-        const running = one.once(name, { keepMs: 60_000 }, () => new Promise<string>((resolve) => (end = () => resolve('result'))))
+        const olderLock = await released.acquire({ name })
+        let finish = () => {}
+        const running = locksmith.once(name, { keepMs: 60_000 }, () => new Promise<string>((resolve) => (finish = () => resolve('result'))))
         await observer.queued(name, 1)
-        await released.release(taken.handle)
-        await until(async () => (await one.query({ name })).held.length === 1)
-        // In turn before and behind another that wants the result.
+        await released.release(olderLock.handle)
+        await until(async () => (await locksmith.query({ name })).held.length === 1)
+        // The older process queues ahead of a caller that wants the result in one round, and behind it in the other.
         const others = [() => released.acquire({ name }), () => other.once(name, { metadata: { job: '7' } }, () => 'never')]
         if (round % 2 === 1) others.reverse()
         const waiting: Promise<unknown>[] = []
@@ -57,20 +57,20 @@ describe.each(RELEASES)('$commit and this version', (release) => {
         const { held, pending } = await released.query({ name })
         expect(held).toMatchObject([{ name, label: 'one', mode: 'exclusive', pid: process.pid }])
         expect(pending.map(({ pid }) => pid).sort()).toEqual([released.process.pid, process.pid].sort())
-        end()
+        finish()
         expect(await running).toBe('result')
         const results = await settles(Promise.all(waiting))
         const lock = results[round % 2] as RemoteLock
         expect(results[1 - (round % 2)]).toBe('result')
-        expect(await other.once(name, () => 'never'), 'also while the older holds it').toBe('result')
+        expect(await other.once(name, () => 'never'), 'while the older version holds the lock').toBe('result')
         expect(await released.release(lock.handle)).toMatchObject({ released: true })
       }
       expect(await released.query()).toEqual({ held: [], pending: [] })
     })
 
-    test('of once: the older takes the lock from who runs it, and the next runs it', async () => {
-      const [one, other] = [makeLocksmith(), makeLocksmith()]
-      const running = one.once('taken', ({ signal }) => aborted(signal).then(() => 'late'))
+    test('once: the older version force-releases the running caller, and the next waiter runs the callback', async () => {
+      const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
+      const running = locksmith.once('taken', ({ signal }) => waitForAbort(signal).then(() => 'late'))
       await observer.heldBy('taken', process.pid)
       const next = other.once('taken', () => 'next')
       await observer.queued('taken', 1)
@@ -78,13 +78,13 @@ describe.each(RELEASES)('$commit and this version', (release) => {
       expect(await Promise.all([running, next])).toEqual(['late', 'next'])
     })
 
-    test('that were stolen: the older is told, waits as before, and can take them back', async () => {
-      const one = makeLocksmith()
+    test('steal: the older version is notified, keeps waiting, and can force-release the stolen lock', async () => {
+      const locksmith = makeLocksmith()
       const held = await released.acquire({ name: 'loot' })
       const waiting = released.acquire({ name: 'loot' })
       await observer.queued('loot', 1)
       const steal = <T>(callback: (signal: AbortSignal) => Promise<T>) =>
-        one.locks.request('loot', { steal: true }, (lock) => callback((lock as { signal: AbortSignal }).signal))
+        locksmith.locks.request('loot', { steal: true }, (lock) => callback((lock as { signal: AbortSignal }).signal))
       await steal(async () => {
         expect((await released.lost(held.handle)).error.code).toBe('LOCK_LOST')
         expect(await released.query({ name: 'loot' })).toMatchObject({
@@ -93,15 +93,15 @@ describe.each(RELEASES)('$commit and this version', (release) => {
         })
       })
       await released.release((await waiting).handle)
-      const robbed = steal(aborted).catch((error) => error)
+      const stolenRequest = steal(waitForAbort).catch((error) => error)
       await observer.heldBy('loot', process.pid)
       expect(await released.forceRelease('loot')).toBe(1)
-      expect(await robbed).toMatchObject({ name: 'AbortError' })
+      expect(await stolenRequest).toMatchObject({ name: 'AbortError' })
     })
 
-    test('that were downgraded: readers of the older enter, and its writers wait for all', async () => {
-      const one = makeLocksmith()
-      const writer = await one.acquire('page')
+    test('downgrade: older readers acquire the lock, and older writers wait for all readers', async () => {
+      const locksmith = makeLocksmith()
+      const writer = await locksmith.acquire('page')
       const reading = released.acquire({ name: 'page', recipe: { kind: 'read' } })
       await observer.queued('page', 1)
       await writer.downgrade()
@@ -119,10 +119,10 @@ describe.each(RELEASES)('$commit and this version', (release) => {
       await writer.release()
       await released.release((await writing).handle)
 
-      const again = await one.acquire('page')
+      const again = await locksmith.acquire('page')
       await again.downgrade()
       expect(await released.forceRelease('page')).toBe(1)
-      await aborted(again.signal)
+      await waitForAbort(again.signal)
     })
   })
 
@@ -132,7 +132,7 @@ describe.each(RELEASES)('$commit and this version', (release) => {
       spawnLockWorker({ locksmith: { ...locksmith } }),
     ])
 
-  test('they exclude each other where version 2 is in the fleet as well', async () => {
+  test('exclude each other with the halocksmith 2 protocol', async () => {
     const pair = await spawn({ url: redis.url, prefix: 'v2:', protocol: 'setnx' })
     for (const [first, second] of [pair, [...pair].reverse() as typeof pair]) {
       const held = await first.acquire({ name: 'n' })
@@ -141,10 +141,10 @@ describe.each(RELEASES)('$commit and this version', (release) => {
     }
   })
 
-  test('they contend for a lock on several independent servers', async ({ skip }) => {
+  test('contend for a lock on a quorum of independent servers', async ({ skip }) => {
     const { nodes } = await startIndependents(3, skip)
-    const witnessFile = tempFile('witness')
-    expectNoTrouble(await cycle(await spawn({ nodes }), () => ({ names: ['n'], claims: 2, cycles: 50, witnessFile })))
-    expect(checkIntervals(readHistory(witnessFile), 1)).toEqual({ entries: 100, maxInside: 1, violations: [] })
+    const historyFile = tempFile('witness')
+    expectNoTrouble(await cycle(await spawn({ nodes }), () => ({ names: ['n'], claims: 2, cycles: 50, witnessFile: historyFile })))
+    expect(checkIntervals(readHistory(historyFile), 1)).toEqual({ entries: 100, maxInside: 1, violations: [] })
   })
 })

@@ -9,12 +9,12 @@ import { useSides } from '../../support/released-sides.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { useLocksInPostgres } from '../../support/servers/postgres-locks.js'
 
-/** A transaction that one version checks by `guard()` is safe from whoever locks with the other. */
+/** A transaction that one version protects with `guard()` is safe from processes that lock with the other version. */
 
 const postgres = usePostgres()
 useLocksInPostgres()
 
-describe.each(ON_ALL_STORES)('$commit and this version', (release) => {
+describe.each(ON_ALL_STORES)('$commit and the current version', (release) => {
   const sides = useSides(release, postgres)
   const { guard } = createRequire(import.meta.url)(join(dirname(moduleOf(release)), 'fence/index.js')) as typeof fence
   const guards = { older: guard, newer: fence.guard }
@@ -22,14 +22,14 @@ describe.each(ON_ALL_STORES)('$commit and this version', (release) => {
   test.each([
     ['older', 'newer'],
     ['newer', 'older'],
-  ] as const)('the %s one commits while nobody of the %s one was granted the lock', async (one, another) => {
-    const [locksmith, other] = [sides()[one].make(), sides()[another].make()]
+  ] as const)('the %s version commits before the %s version is granted the lock', async (writerVersion, otherVersion) => {
+    const [locksmith, other] = [sides()[writerVersion].make(), sides()[otherVersion].make()]
     const client = await postgres.server.connect()
     /** Leaves the transaction open. */
     const write = async (lock: HeldLock) => {
       await client.query('BEGIN')
       await client.query('CREATE TABLE IF NOT EXISTS stock (amount integer)')
-      await guards[one](lock, client)
+      await guards[writerVersion](lock, client)
     }
     try {
       const lock = await locksmith.acquire('guarded')

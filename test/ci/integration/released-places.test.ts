@@ -7,24 +7,24 @@ import { testContention, testDeath, useSides } from '../../support/released-side
 import { usePostgres } from '../../support/servers/postgres.js'
 import { useLocksInPostgres } from '../../support/servers/postgres-locks.js'
 
-/** A rolling deploy under load, with locks in a folder and in PostgreSQL: nobody is inside who must not be, whoever is killed. */
+/** A rolling deploy under load, on SQLite and PostgreSQL: mutual exclusion holds whichever process is killed. */
 
-describe('in a folder', () => {
+describe('with the SQLite store', () => {
   useFolders()
-  const place = { url: `file:${useFolder()}` }
-  const observer = useObserver(place)
-  describe.each(ON_ALL_STORES)('$commit and this version', (release) => {
-    const sides = useSides(release, place)
+  const backend = { url: `file:${useFolder()}` }
+  const observer = useObserver(backend)
+  describe.each(ON_ALL_STORES)('$commit and the current version', (release) => {
+    const sides = useSides(release, backend)
     testContention(sides, observer, true)
     testDeath(sides, observer, true)
   })
 })
 
-describe('in PostgreSQL', () => {
+describe('with the PostgreSQL store', () => {
   const postgres = usePostgres()
   useLocksInPostgres()
   const observer = useObserver(postgres)
-  describe.each(ON_ALL_STORES)('$commit and this version', (release) => {
+  describe.each(ON_ALL_STORES)('$commit and the current version', (release) => {
     const sides = useSides(release, postgres)
     testContention(sides, observer, true)
     testDeath(sides, observer, false)

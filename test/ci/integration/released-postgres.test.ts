@@ -6,19 +6,19 @@ import { testAtRest, testHandOver, testTogether, useSides } from '../../support/
 import { usePostgres } from '../../support/servers/postgres.js'
 import { useLocksInPostgres } from '../../support/servers/postgres-locks.js'
 
-/** Processes of a released version and of this one lock in one table. */
+/** Processes of a released version and of the current version share one lock table. */
 
 const postgres = usePostgres()
 useLocksInPostgres()
 const observer = useObserver(postgres)
 
-describe.each(ON_ALL_STORES)('$commit and this version', (release) => {
+describe.each(ON_ALL_STORES)('$commit and the current version', (release) => {
   const sides = useSides(release, postgres)
   testHandOver(sides, observer)
   testTogether(sides, observer)
   testAtRest(sides, async () => (await postgres.database()).url())
 
-  test('both refuse a table of a format that they do not know, and leave it as it is', async () => {
+  test('both reject a table in an unknown format and leave it unchanged', async () => {
     const database = await postgres.database()
     const { older, newer } = sides()
     await older.make({ url: database.url() }).using('k', () => {})

@@ -9,41 +9,41 @@ import { usePostgres } from '../../support/servers/postgres.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** What `renewInThread` does for a process whose event loop is blocked for longer than its lease lasts. */
+/** `renewInThread` in a process whose event loop is blocked for longer than the lease. */
 
 const redis = useRedis()
 const postgres = usePostgres()
 useWorkers('file')
 
 const ACTIVE = "SELECT pid FROM pg_stat_activity WHERE application_name = 'halocksmith'"
-const places = {
+const backends = {
   Redis: { url: () => redis.url, connections: async () => (await redis.clientList()).length },
   PostgreSQL: { url: () => postgres.server.url(), connections: async () => (await postgres.run(ACTIVE)).length },
 }
 
 const spawn = (url: string, options = {}): Promise<LockWorker> => spawnLockWorker({ locksmith: { url, ttlMs: 3_000, ...options } })
 
-test.each(['Redis', 'PostgreSQL'] as const)('a blocked event loop keeps its lock on %s', async (place) => {
-  if (place === 'PostgreSQL' && postgres.port === 0) return
-  const { url, connections } = places[place]
-  const busy = await spawn(url(), { renewInThread: true })
-  await busy.acquire({ name: 'first' })
-  const alone = await connections()
-  await until(async () => (await connections()) > alone, { what: 'the thread is connected', timeoutMs: 30_000 })
-  expect(await busy.occupy({ name: 'k', handle: 'k' }, 4_000)).toMatchObject({ state: 'held', aborted: false, held: true })
-  expect(await busy.release('k')).toMatchObject({ released: true })
-  await busy.process.kill()
+test.each(['Redis', 'PostgreSQL'] as const)('keeps the lock on %s while the event loop is blocked', async (backend) => {
+  if (backend === 'PostgreSQL' && postgres.port === 0) return
+  const { url, connections } = backends[backend]
+  const worker = await spawn(url(), { renewInThread: true })
+  await worker.acquire({ name: 'first' })
+  const initialConnections = await connections()
+  await until(async () => (await connections()) > initialConnections, { what: 'the thread is connected', timeoutMs: 30_000 })
+  expect(await worker.occupy({ name: 'k', handle: 'k' }, 4_000)).toMatchObject({ state: 'held', aborted: false, held: true })
+  expect(await worker.release('k')).toMatchObject({ released: true })
+  await worker.process.kill()
 })
 
-test('without the option it is lost, and the message says why, and what helps', async () => {
-  const busy = await spawn(redis.url)
-  const { state, error } = await busy.occupy({ name: 'lost', options: { ttlMs: 500 } }, 1_500, { computes: true })
+test('loses the lock without the option, and the error gives the cause and the fix', async () => {
+  const worker = await spawn(redis.url)
+  const { state, error } = await worker.occupy({ name: 'lost', options: { ttlMs: 500 } }, 1_500, { computes: true })
   expect(state).toBe('lost')
   expect(error?.message).toMatch(/its lease of 500 ms has ended while the event loop was blocked for \d\.\d s; .*renewInThread: true/)
 })
 
-test('the thread is found by a program that could not load the package by its name', async () => {
-  // In the arguments, the package's path would be taken for that of the program.
+test('finds the worker script when the package cannot be resolved by name', async () => {
+  // Passed in the environment: as an argument, the package's path would be mistaken for the program's.
   const env = { ...process.env, PACKAGE: resolve('dist/main.cjs'), REDIS_URL: redis.url }
   const code = `
     const locksmith = require(process.env.PACKAGE).createLocksmith({ url: process.env.REDIS_URL, renewInThread: true })

@@ -9,30 +9,30 @@ import { TestRedis } from '../../support/servers/redis.js'
 import { useReplicaSet } from '../../support/servers/replicas.js'
 import { until } from '../../support/util/until.js'
 
-/** `minReplicas`: a grant counts when replicas have it, and goes back when they don't. On a primary with two replicas. */
+/** `minReplicas` on a primary with two replicas: a grant counts once enough replicas acknowledge it, and is released otherwise. */
 
 const servers = useReplicaSet({ replicas: 2 })
 const require = createRequire(import.meta.url)
-const closing: (() => Promise<unknown>)[] = []
+const cleanups: (() => Promise<unknown>)[] = []
 
 afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close()
+  for (const close of cleanups.splice(0).reverse()) await close()
 })
 
-/** A server that does not say at once what it is counts for none. */
-const thePrimary = () => servers.set.whenPrimary()
+/** Waits for the primary: a server that is slow to report its role is not recognized as one. */
+const waitForPrimary = () => servers.set.whenPrimary()
 
 async function open(options: LocksmithOptions = {}): Promise<Locksmith> {
-  const source = options.client === undefined ? { nodes: [(await thePrimary()).port] } : {}
+  const source = options.client === undefined ? { nodes: [(await waitForPrimary()).port] } : {}
   const locksmith = createLocksmith(inMode({ ...source, ...options }))
-  closing.push(() => locksmith.close())
+  cleanups.push(() => locksmith.close())
   return locksmith
 }
 
-/** The primary, looked at from outside. */
-async function primary(): Promise<TestRedis> {
+/** Returns a test connection for inspecting the primary. */
+async function inspectPrimary(): Promise<TestRedis> {
   const redis = new TestRedis()
-  redis.server = await thePrimary()
+  redis.server = await waitForPrimary()
   return redis
 }
 
@@ -58,18 +58,20 @@ async function redisClient(module: string, port: number): Promise<[Raw, () => un
   return [client, () => client.disconnect()]
 }
 
-/** How a locksmith reaches the primary by each way; undefined is our own connection. */
+/**
+ * Returns the options that connect to the primary through the named client. A name that is not in `CLIENTS` selects the built-in client.
+ */
 async function optionsVia(via: string): Promise<LocksmithOptions> {
-  const make = CLIENTS[via]
-  if (make === undefined) return {}
-  const [client, end] = await make((await thePrimary()).port)
-  closing.push(async () => end())
+  const connect = CLIENTS[via]
+  if (connect === undefined) return {}
+  const [client, end] = await connect((await waitForPrimary()).port)
+  cleanups.push(async () => end())
   return { client }
 }
 
-async function pause(count: number): Promise<void> {
-  const now = await thePrimary()
-  const replicas = servers.set.nodes.filter((node) => node !== now)
+async function pauseReplicas(count: number): Promise<void> {
+  const primary = await waitForPrimary()
+  const replicas = servers.set.nodes.filter((node) => node !== primary)
   await Promise.all(replicas.slice(0, count).map((replica) => replica.pause()))
 }
 
@@ -77,10 +79,10 @@ async function resumeAll(): Promise<void> {
   for (const node of servers.set.nodes) node.resume()
 }
 
-describe.for(['our own connection', ...Object.keys(CLIENTS)])('%s', (via) => {
-  test('a grant that enough replicas have, also of a server that does not know the script yet', async () => {
+describe.for(['the built-in client', ...Object.keys(CLIENTS)])('%s', (via) => {
+  test('grants the lock when enough replicas acknowledge, even if the script is not cached yet', async () => {
     const locksmith = await open({ ...(await optionsVia(via)), minReplicas: 2 })
-    const redis = await primary()
+    const redis = await inspectPrimary()
     await redis.command('SCRIPT', 'FLUSH')
     const { calls } = await redis.countCommands(async () => {
       const lock = await locksmith.acquire('a')
@@ -92,9 +94,9 @@ describe.for(['our own connection', ...Object.keys(CLIENTS)])('%s', (via) => {
     await redis.expectOnlyTokens()
   })
 
-  test('one that too few have goes back, and how many had it is told', async () => {
+  test('releases the grant when too few replicas acknowledge, and reports how many did', async () => {
     const locksmith = await open(await optionsVia(via))
-    await pause(1)
+    await pauseReplicas(1)
     const error = await errorOf(locksmith.acquire('a', { minReplicas: 2, ttlMs: 3_000 }))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'a' })
     expect(error.message).toBe(
@@ -102,62 +104,62 @@ describe.for(['our own connection', ...Object.keys(CLIENTS)])('%s', (via) => {
     )
     const lock = await locksmith.acquire('a', { minReplicas: 1 })
     await lock.release()
-    await (await primary()).expectOnlyTokens()
+    await (await inspectPrimary()).expectOnlyTokens()
   })
 })
 
-test('a primary that is a replica for a while is waited for, as without minReplicas', async () => {
-  const now = await thePrimary()
-  const [replica] = servers.set.nodes.filter((node) => node !== now)
+test('waits for a primary that is temporarily a replica, as without minReplicas', async () => {
+  const primary = await waitForPrimary()
+  const [replica] = servers.set.nodes.filter((node) => node !== primary)
   const locksmith = await open({ minReplicas: 1 })
   await (await locksmith.acquire('a')).release()
-  await now.command('REPLICAOF', '127.0.0.1', replica!.port)
+  await primary.command('REPLICAOF', '127.0.0.1', replica!.port)
   const waiting = locksmith.acquire('a', { waitMs: 15_000 })
   const attempt = await errorOf(locksmith.tryAcquire('b'))
   expect(attempt).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('READONLY') })
-  await now.command('REPLICAOF', 'NO', 'ONE')
+  await primary.command('REPLICAOF', 'NO', 'ONE')
   await (await waiting).release()
 })
 
-describe('an attempt and several names', () => {
-  test('an attempt that too few replicas have is told of, and leaves nothing', async () => {
+describe('tryAcquire and multi-name locks', () => {
+  test('tryAcquire rejects when too few replicas acknowledge, and leaves no state', async () => {
     const locksmith = await open({ minReplicas: 2 })
-    await pause(2)
+    await pauseReplicas(2)
     const error = await errorOf(locksmith.tryAcquire('a', { ttlMs: 400 }))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('only 0 of the 2 replicas') })
     expect(error.message).toContain('within 63 ms')
-    await (await primary()).expectOnlyTokens()
+    await (await inspectPrimary()).expectOnlyTokens()
   })
 
-  test('of several names none is kept', async () => {
+  test('a failed multi-name acquire keeps none of its names', async () => {
     const locksmith = await open()
-    const redis = await primary()
-    await pause(1)
+    const redis = await inspectPrimary()
+    await pauseReplicas(1)
     const options = { minReplicas: 2, ttlMs: 1_000 }
     expect(await errorOf(locksmith.acquire(['a', 'b'], options))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     await redis.expectOnlyTokens()
   })
 
-  test('a busy name is busy', async () => {
+  test('tryAcquire returns null for a busy lock', async () => {
     const [holder, other] = [await open(), await open({ minReplicas: 2 })]
     const lock = await holder.acquire('a')
     expect(await other.tryAcquire('a')).toBeNull()
     await lock.release()
   })
 
-  test('after the server forgot the script', async () => {
+  test('acquire works after the script cache was flushed', async () => {
     const locksmith = await open({ minReplicas: 2 })
     await (await locksmith.acquire('a')).release()
-    await (await primary()).command('SCRIPT', 'FLUSH')
+    await (await inspectPrimary()).command('SCRIPT', 'FLUSH')
     const lock = await locksmith.acquire('a')
     expect((await lock.release()).released).toBe(true)
   })
 })
 
 describe('a waiter', () => {
-  test('is confirmed before it enters', async () => {
+  test('acquires the lock only after the replicas acknowledge', async () => {
     const [holder, waiter] = [await open(), await open({ minReplicas: 2 })]
-    const redis = await primary()
+    const redis = await inspectPrimary()
     const lock = await holder.acquire('a')
     const waiting = waiter.acquire('a')
     await waitersOf(holder, 'a')
@@ -167,46 +169,46 @@ describe('a waiter', () => {
     })
     expect(calls.wait).toBe(1)
     expect(result.fencingToken).toBeGreaterThan(lock.fencingToken)
-    // The whole lease, not a claim window.
+    // The full lease, not just the claim window.
     expect(result.remainingMs).toBeGreaterThan(20_000)
     await result.release()
   })
 
-  test('with too few replicas gives its turn to the next', async () => {
+  test('fails when too few replicas acknowledge, and the next waiter acquires the lock', async () => {
     const [holder, first, second] = [await open(), await open({ minReplicas: 2 }), await open()]
     const lock = await holder.acquire('a')
-    const refused = errorOf(first.acquire('a'))
+    const rejected = errorOf(first.acquire('a'))
     await waitersOf(holder, 'a')
     const waiting = second.acquire('a')
     await waitersOf(holder, 'a', 2)
-    await pause(1)
+    await pauseReplicas(1)
     await lock.release()
-    expect(await refused).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('only 1 of the 2') })
+    expect(await rejected).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('only 1 of the 2') })
     const next = await waiting
     await next.release()
-    await (await primary()).expectOnlyTokens()
+    await (await inspectPrimary()).expectOnlyTokens()
   })
 
-  test('does not share its place, nor its lock, with claims that ask for other replicas', async () => {
+  test('shares neither its queue slot nor its grant with claims that have a different minReplicas', async () => {
     const locksmith = await open()
-    const redis = await primary()
+    const redis = await inspectPrimary()
     const lock = await locksmith.acquire('a', { minReplicas: 1 })
     const { calls } = await redis.countCommands(async () => {
-      const claims = [1, 1, 2, 0].map((minReplicas) => locksmith.acquire('a', { minReplicas }).then((one) => one.release()))
+      const claims = [1, 1, 2, 0].map((minReplicas) => locksmith.acquire('a', { minReplicas }).then((held) => held.release()))
       await lock.release()
       await Promise.all(claims)
     })
-    // Handed on to those that ask for the same, granted anew to the one of two replicas, and to the one of none.
+    // The lock is handed off to claims with the same minReplicas, and granted anew to the claims with 2 and 0.
     expect(calls.wait).toBeGreaterThanOrEqual(1)
     await redis.expectOnlyTokens()
   })
 })
 
-describe('while it is held', () => {
-  test('a renewal that too few replicas have leaves the lock unknown, until they answer', async () => {
+describe('a held lock', () => {
+  test('is unknown while too few replicas acknowledge its renewal', async () => {
     const locksmith = await open({ minReplicas: 1 })
     const lock = await locksmith.acquire('a', { ttlMs: 5_000 })
-    await pause(2)
+    await pauseReplicas(2)
     await until(() => lock.state === 'unknown', { what: 'the lock is unknown' })
     const error = await errorOf(lock.extend())
     expect(error.message).toContain('only 0 of the 1 replicas that minReplicas asks for had the renewal')
@@ -215,34 +217,34 @@ describe('while it is held', () => {
     expect((await lock.release()).released).toBe(true)
   })
 
-  test('and lost when its lease ends', async () => {
+  test('is lost when its lease expires without an acknowledged renewal', async () => {
     const locksmith = await open({ minReplicas: 1 })
     const lock = await locksmith.acquire('a', { ttlMs: 2_000 })
-    await pause(2)
-    await until(() => lock.signal.aborted, { what: 'the signal' })
+    await pauseReplicas(2)
+    await until(() => lock.signal.aborted, { what: 'the signal aborts' })
     expect(lock.state).toBe('lost')
     expect(lock.signal.reason.message).toContain('no renewal got through')
     expect(await lock.release()).toEqual({ released: false, reason: 'lost' })
     await resumeAll()
-    await (await primary()).expectOnlyTokens()
+    await (await inspectPrimary()).expectOnlyTokens()
   })
 
-  test('whoever takes it over from its text renews it by replicas too', async () => {
+  test('keeps its minReplicas when it is serialized and restored', async () => {
     const locksmith = await open()
-    const text = (await locksmith.acquire('a', { minReplicas: 1 })).serialize()
+    const serialized = (await locksmith.acquire('a', { minReplicas: 1 })).serialize()
     const other = await open()
-    const { result, calls } = await (await primary()).countCommands(() => other.restore(text))
+    const { result, calls } = await (await inspectPrimary()).countCommands(() => other.restore(serialized))
     expect(calls.wait).toBe(1)
     await result.release()
   })
 })
 
-test('a replica that is promoted has the grant', async () => {
+test('a promoted replica has the grant', async () => {
   const locksmith = await open({ minReplicas: 2 })
-  const before = await thePrimary()
-  const [, next] = servers.set.nodes.filter((node) => node !== before)
+  const oldPrimary = await waitForPrimary()
+  const [, next] = servers.set.nodes.filter((node) => node !== oldPrimary)
   const lock = await locksmith.acquire('a', { ttlMs: 20_000 })
-  await before.kill()
+  await oldPrimary.kill()
   await servers.set.promote(next as NonNullable<typeof next>)
   const other = await open()
   const { held } = await other.query({ name: 'a' })
@@ -251,10 +253,10 @@ test('a replica that is promoted has the grant', async () => {
   await other.forceRelease('a')
 })
 
-test('claims that ask for no replicas do not wait for them', async () => {
+test('claims without minReplicas do not wait for replicas', async () => {
   const locksmith = await open()
-  const redis = await primary()
-  await pause(2)
+  const redis = await inspectPrimary()
+  await pauseReplicas(2)
   await redis.countCommands(() => locksmith.acquire('warm').then((lock) => lock.release()))
   const order: string[] = []
   const slow = errorOf(locksmith.acquire('a', { minReplicas: 1 })).then(() => order.push('with'))
@@ -267,16 +269,16 @@ test('claims that ask for no replicas do not wait for them', async () => {
   await redis.expectOnlyTokens()
 })
 
-test('with the replicas away, many claims are each told within the wait for one', async () => {
+test('with unreachable replicas, many claims all fail within one WAIT timeout', async () => {
   const locksmith = await open({ minReplicas: 1, batchLimit: 100 })
   await (await locksmith.acquire('warm')).release()
-  await pause(2)
+  await pauseReplicas(2)
   const errors = await Promise.all(Array.from({ length: 40 }, (_, i) => errorOf(locksmith.acquire(`a${i}`))))
   for (const error of errors) expect(error.message).toContain('only 0 of the 1')
-  await (await primary()).expectOnlyTokens()
+  await (await inspectPrimary()).expectOnlyTokens()
 })
 
-test('an engine without replicas says so', async () => {
+test('a store without replicas rejects minReplicas', async () => {
   const locksmith = createLocksmith({ store: new MemoryStore(), minReplicas: 1 })
   const error = await errorOf(locksmith.acquire('a'))
   expect(error).toMatchObject({ code: 'LOCK_OPTION', option: 'minReplicas' })

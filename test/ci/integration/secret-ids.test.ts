@@ -17,39 +17,39 @@ import { character, runs } from '../../support/util/fuzz.js'
 import { until } from '../../support/util/until.js'
 
 /**
- * Whoever knows the id of a claim can speak for it. It has 128 random bits, and is shown nowhere but in the keys and by `serialize()`: not to who
- * reads logs, and not to who may listen to all messages and publish any.
+ * Anyone who knows a claim's id can act on its behalf. The id has 128 random bits and appears only in the Redis keys and in `serialize()`.
+ * It is hidden from log readers, and from clients that may subscribe and publish to every channel.
  */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 
 const STATE = '__halocksmith:{k}'
-/** Whoever holds the name, or waits for it, by the server. */
-const holder = async (): Promise<string> => (await redis.command('HKEYS', STATE)).find((field: string) => field.includes('.'))
-const sessionIn = (id: string): string => id.slice(0, id.indexOf('.'))
+/** Returns the id of the claim that holds the lock, as stored on the server. */
+const getHolderId = async (): Promise<string> => (await redis.command('HKEYS', STATE)).find((field: string) => field.includes('.'))
+const parseSession = (id: string): string => id.slice(0, id.indexOf('.'))
 
-/** All that can be heard without a right to keys. */
-const heard: { channel: string; text: string }[] = []
+/** Everything that a client without key permissions can receive through Pub/Sub. */
+const published: { channel: string; text: string }[] = []
 beforeEach(async () => {
-  heard.length = 0
-  const eavesdropper = await redis.connect()
-  await eavesdropper.subscribe('*', (text, channel) => void heard.push({ channel, text }), 'PSUBSCRIBE')
+  published.length = 0
+  const subscriber = await redis.connect()
+  await subscriber.subscribe('*', (text, channel) => void published.push({ channel, text }), 'PSUBSCRIBE')
 })
 
-test('it is made of 16 bytes from the generator of the system', async () => {
+test('the session id is 16 bytes from crypto.randomBytes', async () => {
   const { randomBytes } = crypto
-  const made: Buffer[] = []
+  const generated: Buffer[] = []
   crypto.randomBytes = ((size: number) => {
-    made.push(randomBytes(size))
-    return made.at(-1)
+    generated.push(randomBytes(size))
+    return generated.at(-1)
   }) as typeof randomBytes
   syncBuiltinESMExports()
   try {
     const locksmith = createLocksmith({ store: new MemoryStore() })
     const [{ id }] = JSON.parse((await locksmith.acquire('a')).serialize()).locks
-    expect(made.map((bytes) => bytes.length)).toEqual([16])
-    expect(sessionIn(id)).toBe(made[0]?.toString('base64url'))
+    expect(generated.map((bytes) => bytes.length)).toEqual([16])
+    expect(parseSession(id)).toBe(generated[0]?.toString('base64url'))
     await locksmith.close()
   } finally {
     crypto.randomBytes = randomBytes
@@ -57,52 +57,52 @@ test('it is made of 16 bytes from the generator of the system', async () => {
   }
 })
 
-describe('it is not shown', () => {
-  const told: unknown[] = []
-  const note = (what: unknown): void => void told.push(what)
+describe('the session id does not appear', () => {
+  const emitted: unknown[] = []
+  const record = (event: unknown): void => void emitted.push(event)
   const events = ['waiting', 'granted', 'held', 'unknown', 'lost', 'released', 'warning'].map((event) => `halocksmith:${event}`)
   beforeEach(() => {
-    told.length = 0
-    for (const event of events) subscribe(event, note)
-    process.on('warning', note)
+    emitted.length = 0
+    for (const event of events) subscribe(event, record)
+    process.on('warning', record)
   })
   afterEach(() => {
-    for (const event of events) unsubscribe(event, note)
-    process.removeListener('warning', note)
+    for (const event of events) unsubscribe(event, record)
+    process.removeListener('warning', record)
   })
 
-  test('by events, errors, queries, messages, names of channels, nor by what is printed', async () => {
+  test('in events, errors, queries, notifications, channel names or inspected objects', async () => {
     const [a, b] = [makeLocksmith(IN_ORDER), makeLocksmith(IN_ORDER)]
     const first = await a.acquire('k')
-    const sessions = [sessionIn(await holder())]
+    const sessions = [parseSession(await getHolderId())]
     const waiting = b.acquire('k')
     await waitersOf(a, 'k')
     startWaitsAtFirstAnswer()
-    const shown: unknown[] = [await a.query(), await errorOf(a.acquire('k', { waitMs: 10 }))]
-    shown.push(await first.release(), first)
+    const exposed: unknown[] = [await a.query(), await errorOf(a.acquire('k', { waitMs: 10 }))]
+    exposed.push(await first.release(), first)
     const second = await waiting
-    sessions.push(sessionIn(await holder()))
+    sessions.push(parseSession(await getHolderId()))
     await a.forceRelease('k')
     await until(() => second.signal.aborted, { what: 'the lock is lost' })
-    shown.push(second, second.signal.reason, await errorOf(second.extend()), await second.release(), a, b, a.mutex('k'))
-    const many = await a.acquire(['k', 'l'])
-    const text = many.serialize()
-    shown.push(many, await redis.command('PUBSUB', 'CHANNELS'), heard, told)
+    exposed.push(second, second.signal.reason, await errorOf(second.extend()), await second.release(), a, b, a.mutex('k'))
+    const multiLock = await a.acquire(['k', 'l'])
+    const serialized = multiLock.serialize()
+    exposed.push(multiLock, await redis.command('PUBSUB', 'CHANNELS'), published, emitted)
     await a.close()
-    shown.push(await errorOf(a.acquire('k')), await errorOf(a.restore(text)))
+    exposed.push(await errorOf(a.acquire('k')), await errorOf(a.restore(serialized)))
 
-    expect(text).toContain(sessions[0])
-    expect([told.length > 5, heard.length > 1, new Set(sessions).size]).toEqual([true, true, 2])
-    for (const one of shown) {
-      const all = everythingIn(one) + (JSON.stringify(one) ?? '') + inspect(one, { depth: 20, customInspect: false })
-      for (const session of sessions) expect(all).not.toContain(session)
+    expect(serialized).toContain(sessions[0])
+    expect([emitted.length > 5, published.length > 1, new Set(sessions).size]).toEqual([true, true, 2])
+    for (const value of exposed) {
+      const dump = everythingIn(value) + (JSON.stringify(value) ?? '') + inspect(value, { depth: 20, customInspect: false })
+      for (const session of sessions) expect(dump).not.toContain(session)
     }
   })
 })
 
-test('who hears all that is said and may say anything can grant nothing and free nothing', async () => {
+test('a client that can subscribe and publish to every channel cannot grant or release a lock', async () => {
   const [a, b] = [makeLocksmith(IN_ORDER), makeLocksmith(IN_ORDER)]
-  // Several grants and hints to learn from.
+  // Produce several grant notifications and hints as material for forgeries.
   for (let round = 0; round < 3; round++) {
     const lock = await a.acquire('k')
     const next = b.acquire('k')
@@ -119,26 +119,26 @@ test('who hears all that is said and may say anything can grant nothing and free
     entered = true
   })
   await waitersOf(a, 'k')
-  const { channel } = heard.find(({ text }) => text.startsWith('g ')) as { channel: string }
-  const words = [...new Set(heard.flatMap(({ text }) => text.split(' ')))]
+  const { channel } = published.find(({ text }) => text.startsWith('g ')) as { channel: string }
+  const words = [...new Set(published.flatMap(({ text }) => text.split(' ')))]
   expect(words.length).toBeGreaterThan(15)
 
   const number = fc.integer({ min: 1, max: 12 }).map((n) => n.toString(36))
   const now = fc.constantFrom(0, 1_000).map((ms) => String(Date.now() + ms))
   const token = now.map((ms) => `${ms}000`)
-  const seal = fc.constantFrom(...words.filter((word) => /^[0-9a-f]{40}$/.test(word)), channel.slice(-40))
+  const signature = fc.constantFrom(...words.filter((word) => /^[0-9a-f]{40}$/.test(word)), channel.slice(-40))
   const forged = fc.oneof(
-    fc.tuple(fc.constant('g'), number, token, now, fc.constantFrom('5000', '0'), fc.constantFrom('0', '1'), seal),
-    fc.tuple(fc.constantFrom('c', 'o'), number, seal),
+    fc.tuple(fc.constant('g'), number, token, now, fc.constantFrom('5000', '0'), fc.constantFrom('0', '1'), signature),
+    fc.tuple(fc.constantFrom('c', 'o'), number, signature),
     fc.array(fc.constantFrom(...words), { maxLength: 8 }),
-    fc.constantFrom(...heard.map(({ text }) => [text])),
+    fc.constantFrom(...published.map(({ text }) => [text])),
     fc.array(fc.string({ unit: character }), { maxLength: 3 }),
   )
   const publisher = await redis.connect()
   const property = fc.asyncProperty(fc.array(forged, { minLength: 5, maxLength: 20 }), async (messages) => {
     const receivers = await Promise.all(messages.map((message) => publisher.command('PUBLISH', channel, message.join(' '))))
     expect(receivers).toEqual(messages.map(() => 2))
-    // Its answer comes behind the messages, on the same connection.
+    // The query's reply arrives after the messages, on the same connection.
     expect((await b.query({ name: 'k' })).pending).toHaveLength(1)
     expect(entered).toBe(false)
     held.assertHeld()
@@ -150,7 +150,7 @@ test('who hears all that is said and may say anything can grant nothing and free
   expect((await waiting).fencingToken).toBeGreaterThan(lock.fencingToken)
 })
 
-test('who may read the keys can let a waiter in too soon, which the server then tells', async () => {
+test('a client that can read the keys can forge an early grant, which the server then reports as lost', async () => {
   const [a, b] = [makeLocksmith(IN_ORDER), makeLocksmith(IN_ORDER)]
   const lock = await a.acquire('k')
   const waiting = b.acquire('k')
@@ -161,7 +161,7 @@ test('who may read the keys can let a waiter in too soon, which the server then 
   const nowMs = Number(seconds) * 1_000 + Math.floor(Number(us) / 1_000)
   await redis.command('PUBLISH', new Keyspace('__halocksmith:').inbox(session), sealed(session, `g ${number} 1 ${nowMs} 5000 0`))
   const forged = await waiting
-  // What it writes to refuses it: this is what tokens are for.
+  // A fenced resource would reject this token; that is what fencing tokens are for.
   expect(forged.fencingToken).toBeLessThan(lock.fencingToken)
   await until(() => forged.signal.aborted, { what: 'the forged lock is lost' })
   lock.assertHeld()

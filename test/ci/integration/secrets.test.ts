@@ -10,7 +10,7 @@ import { refusal } from '../../support/refusal.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** A password is in no error, warning or event, and not in what is printed of a locksmith or a lock; by whichever way it was given. */
+/** However a password is configured, it appears in no error, warning or event, and not in an inspected locksmith or lock. */
 
 const redis = useRedis({ password: 'of the admin' })
 const require = createRequire(import.meta.url)
@@ -18,29 +18,29 @@ const host = '127.0.0.1'
 const SECRET = 'pa55/w0rd@:%é"'
 const FORMS = [SECRET, encodeURIComponent(SECRET), encodeURI(SECRET), JSON.stringify(SECRET).slice(1, -1), 'pa55', 'w0rd']
 
-/** All that the process was told beside the errors. */
-const told: unknown[] = []
-const note = (what: unknown): void => void told.push(what)
+/** All emitted events and warnings. */
+const emitted: unknown[] = []
+const record = (event: unknown): void => void emitted.push(event)
 const EVENTS = ['waiting', 'granted', 'held', 'unknown', 'lost', 'released', 'warning'].map((event) => `halocksmith:${event}`)
-const closing: (() => unknown)[] = []
+const cleanups: (() => unknown)[] = []
 
 beforeAll(() => {
-  for (const event of EVENTS) subscribe(event, note)
-  process.on('warning', note)
+  for (const event of EVENTS) subscribe(event, record)
+  process.on('warning', record)
 })
 
 afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close()
+  for (const close of cleanups.splice(0).reverse()) await close()
 })
 
 afterAll(() => {
-  for (const event of EVENTS) unsubscribe(event, note)
-  process.removeListener('warning', note)
+  for (const event of EVENTS) unsubscribe(event, record)
+  process.removeListener('warning', record)
 })
 
-function expectNoSecret(...shown: unknown[]): void {
-  for (const one of shown) {
-    const text = typeof one === 'string' ? one : everythingIn(one)
+function expectNoSecret(...values: unknown[]): void {
+  for (const value of values) {
+    const text = typeof value === 'string' ? value : everythingIn(value)
     for (const form of FORMS) expect(text).not.toContain(form)
   }
 }
@@ -52,14 +52,14 @@ interface Login {
 
 const url = ({ username, password }: Login): string => `redis://${username}:${encodeURIComponent(password)}@${host}:${redis.port}`
 
-const WAYS: Record<string, (login: Login) => LocksmithOptions | Promise<LocksmithOptions>> = {
+const CONFIGURATIONS: Record<string, (login: Login) => LocksmithOptions | Promise<LocksmithOptions>> = {
   'a URL': (login) => ({ url: url(login) }),
   'a URL as a node': (login) => ({ nodes: [url(login)] }),
-  'a URL among the options of the client': (login) => ({ redis: { url: url(login) } }),
-  'a URL with the password as it is': ({ password }) => ({ url: `redis://app:${password}@${host}:${redis.port}` }),
-  'parameters of a URL': (login) => ({ url: `redis://${host}:${redis.port}?${new URLSearchParams({ ...login })}` }),
-  'options as ioredis has them': (login) => ({ redis: { host, port: redis.port, ...login } }),
-  'options of the client': (login) => ({ nodes: [redis.port], redis: login }),
+  'a URL in the client options': (login) => ({ redis: { url: url(login) } }),
+  'a URL with an unescaped password': ({ password }) => ({ url: `redis://app:${password}@${host}:${redis.port}` }),
+  'URL query parameters': (login) => ({ url: `redis://${host}:${redis.port}?${new URLSearchParams({ ...login })}` }),
+  'ioredis-style options': (login) => ({ redis: { host, port: redis.port, ...login } }),
+  'client options': (login) => ({ nodes: [redis.port], redis: login }),
   'a node': (login) => ({ nodes: [{ host, port: redis.port, ...login }] }),
   'ioredis 6': (login) => ioredis('ioredis-6', { port: redis.port, host, ...login }),
   'ioredis 6, a URL': (login) => ioredis('ioredis-6', url(login)),
@@ -74,7 +74,7 @@ const WAYS: Record<string, (login: Login) => LocksmithOptions | Promise<Locksmit
 function ioredis(module: string, options: object | string): LocksmithOptions {
   const client = new (require(module).Redis)(options)
   client.on('error', () => {})
-  closing.push(() => client.disconnect())
+  cleanups.push(() => client.disconnect())
   return { client }
 }
 
@@ -82,56 +82,62 @@ function nodeRedis(module: string, options: object): LocksmithOptions {
   const client: Raw = require(module).createClient(options)
   client.on('error', () => {})
   client.connect().catch(() => {})
-  closing.push(() => client.isOpen && client.disconnect())
+  cleanups.push(() => client.isOpen && client.disconnect())
   return { client }
 }
 
 function open(options: LocksmithOptions): Locksmith {
   const locksmith = createLocksmith(inMode(options))
-  closing.push(() => locksmith.close())
+  cleanups.push(() => locksmith.close())
   return locksmith
 }
 
-/** What somebody might print. */
-function printed(thing: object): string[] {
-  return [inspect(thing, { depth: 20, showHidden: true, customInspect: false }), JSON.stringify(thing) ?? '']
+/** Returns the forms in which an application might log an object. */
+function toLogStrings(value: object): string[] {
+  return [inspect(value, { depth: 20, showHidden: true, customInspect: false }), JSON.stringify(value) ?? '']
 }
 
-test.each(Object.keys(WAYS))('given by %s', { timeout: 30_000 }, async (way) => {
-  const optionsFor = WAYS[way] as NonNullable<(typeof WAYS)[string]>
+test.each(Object.keys(CONFIGURATIONS))('hides a password configured through %s', { timeout: 30_000 }, async (configuration) => {
+  const optionsFor = CONFIGURATIONS[configuration] as NonNullable<(typeof CONFIGURATIONS)[string]>
   const login = { username: 'app', password: SECRET }
   await redis.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>another', '~*', '&*', '+@all')
-  const wrong = open(await optionsFor(login))
-  const refused = await errorOf(wrong.acquire('a', { waitMs: 2_000 }))
-  expect(refused).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('WRONGPASS') })
-  expectNoSecret(refused, refused.message, refused.stack, ...printed(wrong), await errorOf(wrong.query()))
+  const unauthenticated = open(await optionsFor(login))
+  const authError = await errorOf(unauthenticated.acquire('a', { waitMs: 2_000 }))
+  expect(authError).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('WRONGPASS') })
+  expectNoSecret(authError, authError.message, authError.stack, ...toLogStrings(unauthenticated), await errorOf(unauthenticated.query()))
   await redis.command('ACL', 'SETUSER', 'app', `>${SECRET}`)
   const locksmith = open(await optionsFor(login))
   const lock = await locksmith.acquire('a', { metadata: { who: 'me' } })
-  const many = await locksmith.acquire(['b', 'c'])
-  expectNoSecret(...printed(lock), ...printed(many), ...printed(locksmith.mutex('a')), await locksmith.query(), lock.serialize())
+  const multiLock = await locksmith.acquire(['b', 'c'])
+  expectNoSecret(
+    ...toLogStrings(lock),
+    ...toLogStrings(multiLock),
+    ...toLogStrings(locksmith.mutex('a')),
+    await locksmith.query(),
+    lock.serialize(),
+  )
   await lock.release()
-  told.length = 0
-  // Its end is waited for: too short a lease to print anything in.
+  emitted.length = 0
+  // The test waits for this lease to expire. It is too short for the slow inspections above.
   const short = await locksmith.acquire('a', { ttlMs: 2_000 })
   await redis.command('ACL', 'SETUSER', 'app', '-evalsha', '-eval')
-  await until(() => short.state !== 'held', { what: 'a renewal is refused' })
-  expectNoSecret(await errorOf(short.extend()), await errorOf(locksmith.acquire('d')), await errorOf(many.release()))
+  await until(() => short.state !== 'held', { what: 'a renewal is rejected' })
+  expectNoSecret(await errorOf(short.extend()), await errorOf(locksmith.acquire('d')), await errorOf(multiLock.release()))
   await redis.command('ACL', 'DELUSER', 'app')
   await until(() => short.signal.aborted, { what: 'the lock is lost' })
   expectNoSecret(short.signal.reason, await errorOf(locksmith.acquire('e', { waitMs: 1_000 })), await errorOf(locksmith.forceRelease('a')))
   await locksmith.close()
-  expectNoSecret(await errorOf(locksmith.acquire('f')), ...printed(locksmith))
-  expect(told).not.toEqual([])
-  expectNoSecret(...told)
+  expectNoSecret(await errorOf(locksmith.acquire('f')), ...toLogStrings(locksmith))
+  expect(emitted).not.toEqual([])
+  expectNoSecret(...emitted)
 })
 
-test('given to the function of halocksmith 2', async () => {
+test('hides a password passed to the halocksmith 2 function', async () => {
   await redis.command('ACL', 'SETUSER', 'default', `>${SECRET}`)
   const lock = halocksmith({ nodes: [redis.port], auth_pass: SECRET })
-  closing.push(() => lock.close())
+  cleanups.push(() => lock.close())
   const release = await lock('a')
-  expectNoSecret(...printed(lock), ...printed(release), ...printed(lock.locksmith))
+  expectNoSecret(...toLogStrings(lock), ...toLogStrings(release), ...toLogStrings(lock.locksmith))
   await release()
 })
 
@@ -142,7 +148,7 @@ test.each([
   { redisClient: `h:6380:${SECRET}` },
   `h:6380:${SECRET}`,
   [`app:${SECRET}@h`],
-])('an option of the v2 API that is wrong: %#', (options) => {
+])('hides a password in an invalid v2 option: %#', (options) => {
   expectNoSecret(refusal(() => halocksmith(options as HalocksmithOptions)))
 })
 
@@ -178,6 +184,6 @@ test.each([
   { redis: `redis://app:${SECRET}@h` },
   { prefix: 5, url: `redis://app:${SECRET}@h` },
   `redis://app:${SECRET}@h`,
-])('an option that is wrong: %#', (options) => {
+])('hides a password in an invalid option: %#', (options) => {
   expectNoSecret(refusal(() => createLocksmith(options as LocksmithOptions)))
 })

@@ -12,7 +12,7 @@ import { inMode } from '../../support/mode.mjs'
 import { useRedis } from '../../support/servers/redis.js'
 import { tlsFile } from '../../support/servers/tls.js'
 
-/** Locks over TLS: on a connection of ours, and on clients of the caller's. The certificates are made by scripts/tls-fixtures.mjs. */
+/** Locks over TLS, with the built-in client and with external clients. scripts/tls-fixtures.mjs generates the certificates. */
 
 const read = (name: string): string => readFileSync(tlsFile(name), 'utf8')
 const ca = read('authority.pem')
@@ -20,10 +20,10 @@ const [cert, key] = [read('client.pem'), read('client.key')]
 const PASSWORD = 'a-secret-of-TLS'
 const host = '127.0.0.1'
 
-/** Each server has a plain port beside the one for TLS. */
+/** TLS ports. Each server also has a plaintext port. */
 const [port, strictPort] = [await freePort(), await freePort()]
 
-function settings(tlsPort: number, clients: 'yes' | 'no'): string[] {
+function tlsArgs(tlsPort: number, clients: 'yes' | 'no'): string[] {
   const files = [
     '--tls-cert-file',
     tlsFile('server.pem'),
@@ -35,22 +35,22 @@ function settings(tlsPort: number, clients: 'yes' | 'no'): string[] {
   return ['--tls-port', `${tlsPort}`, '--tls-auth-clients', clients, ...files]
 }
 
-const redis = useRedis({ args: settings(port, 'no'), password: PASSWORD })
-/** It wants to know its clients by their certificates. */
-useRedis({ args: settings(strictPort, 'yes') })
+const redis = useRedis({ args: tlsArgs(port, 'no'), password: PASSWORD })
+/** This server requires client certificates. */
+useRedis({ args: tlsArgs(strictPort, 'yes') })
 
-const closing: (() => unknown)[] = []
+const cleanups: (() => unknown)[] = []
 afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close()
+  for (const close of cleanups.splice(0).reverse()) await close()
 })
 
 function open(options: LocksmithOptions): Locksmith {
   const locksmith = createLocksmith(inMode(options))
-  closing.push(() => locksmith.close())
+  cleanups.push(() => locksmith.close())
   return locksmith
 }
 
-/** Takes, waits, is woken, and leaves nothing. */
+/** Asserts that one locksmith acquires, and that the other waits, is woken and releases. */
 async function expectLocks(a: Locksmith, b: Locksmith): Promise<void> {
   const lock = await a.acquire('a')
   const waiting = b.acquire('a')
@@ -59,24 +59,24 @@ async function expectLocks(a: Locksmith, b: Locksmith): Promise<void> {
   await (await waiting).release()
 }
 
-const OURS: Record<string, LocksmithOptions> = {
+const BUILTIN_OPTIONS: Record<string, LocksmithOptions> = {
   'rediss:// with a password': { url: `rediss://:${PASSWORD}@${host}:${port}`, redis: { socket: { ca } } },
-  'rediss:// to a host by name': { url: `rediss://localhost:${port}`, redis: { socket: { ca }, password: PASSWORD } },
+  'rediss:// with a host name': { url: `rediss://localhost:${port}`, redis: { socket: { ca }, password: PASSWORD } },
   'rediss:// as a node': { nodes: [`rediss://:${PASSWORD}@${host}:${port}`], redis: { socket: { ca } } },
-  'an address, and tls': { nodes: [`${host}:${port}`], redis: { socket: { tls: true, ca }, password: PASSWORD } },
-  'tls as ioredis has it': { redis: { host, port, tls: { ca }, password: PASSWORD } },
-  'tls as a parameter': { url: `redis://:${PASSWORD}@${host}:${port}?tls=true`, redis: { socket: { ca } } },
+  'an address with the tls option': { nodes: [`${host}:${port}`], redis: { socket: { tls: true, ca }, password: PASSWORD } },
+  'ioredis-style tls options': { redis: { host, port, tls: { ca }, password: PASSWORD } },
+  'tls as a query parameter': { url: `redis://:${PASSWORD}@${host}:${port}?tls=true`, redis: { socket: { ca } } },
   'valkeys://': { url: `valkeys://:${PASSWORD}@${host}:${port}`, redis: { tls: { ca } } },
   'tls in the node': { nodes: [{ host, port, socket: { tls: true, ca }, password: PASSWORD }] },
   RESP2: { nodes: [port], redis: { RESP: 2, socket: { tls: true, ca }, password: PASSWORD } },
-  'a certificate of the client': { nodes: [strictPort], redis: { socket: { tls: true, ca, cert, key } } },
+  'a client certificate': { nodes: [strictPort], redis: { socket: { tls: true, ca, cert, key } } },
 }
 
-test.each(Object.entries(OURS))('our own connection: %s', async (_, options) => {
+test.each(Object.entries(BUILTIN_OPTIONS))('built-in client: %s', async (_, options) => {
   await expectLocks(open(options), open(options))
 })
 
-const THEIRS: Record<string, () => Promise<[Raw, () => unknown]>> = {
+const EXTERNAL_CLIENTS: Record<string, () => Promise<[Raw, () => unknown]>> = {
   'ioredis 6': () => ioredis('ioredis-6'),
   'ioredis 5': () => ioredis('ioredis-5'),
   iovalkey: () => ioredis('iovalkey'),
@@ -100,28 +100,28 @@ async function redisClient(module: string): Promise<[Raw, () => unknown]> {
   return [client, () => client.disconnect()]
 }
 
-test.each(Object.keys(THEIRS))('a client of the caller’s: %s', async (library) => {
-  const [client, end] = await (THEIRS[library] as NonNullable<(typeof THEIRS)[string]>)()
-  closing.push(end)
+test.each(Object.keys(EXTERNAL_CLIENTS))('external client: %s', async (library) => {
+  const [client, end] = await (EXTERNAL_CLIENTS[library] as NonNullable<(typeof EXTERNAL_CLIENTS)[string]>)()
+  cleanups.push(end)
   await expectLocks(open({ client }), open({ client }))
 })
 
-describe('what is not trusted is told, with Node’s reason', () => {
-  const SCENES: Record<string, [LocksmithOptions, RegExp]> = {
-    'a certificate of another authority': [
+describe('reports a failed TLS connection with the reason from Node.js', () => {
+  const CASES: Record<string, [LocksmithOptions, RegExp]> = {
+    'a certificate from another CA': [
       { nodes: [port], redis: { socket: { tls: true, ca: read('stranger.pem') }, password: PASSWORD } },
       /certificate/,
     ],
-    'no authority that it knows': [{ url: `rediss://:${PASSWORD}@${host}:${port}` }, /certificate.*redis: { socket: { ca } }/],
+    'no trusted CA': [{ url: `rediss://:${PASSWORD}@${host}:${port}` }, /certificate.*redis: { socket: { ca } }/],
     'a certificate for another host': [
       { nodes: [port], redis: { socket: { tls: true, ca, servername: 'redis.example.com' }, password: PASSWORD } },
       /altnames|does not match/,
     ],
-    'no certificate of the client': [{ nodes: [strictPort], redis: { socket: { tls: true, ca } } }, /./],
-    'no TLS at the port for it': [{ nodes: [port], redis: { password: PASSWORD } }, /may expect TLS/],
+    'no client certificate': [{ nodes: [strictPort], redis: { socket: { tls: true, ca } } }, /./],
+    'plaintext on a TLS port': [{ nodes: [port], redis: { password: PASSWORD } }, /may expect TLS/],
   }
 
-  test.each(Object.entries(SCENES))('%s', async (_, [options, reason]) => {
+  test.each(Object.entries(CASES))('%s', async (_, [options, reason]) => {
     startWaitsAtFirstAnswer()
     const error = await errorOf(open(options).acquire('a', { waitMs: 300 }))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'a', message: expect.stringMatching(reason) })
@@ -130,14 +130,14 @@ describe('what is not trusted is told, with Node’s reason', () => {
     expect(everythingIn(error)).not.toContain(PASSWORD)
   })
 
-  test('TLS at a port that has none: the attempt ends', async () => {
+  test('TLS on a plaintext port times out', async () => {
     const socket = { tls: true, ca, connectTimeout: 300 }
     const error = await errorOf(open({ nodes: [redis.port], redis: { socket, password: PASSWORD } }).acquire('a', { waitMs: 200 }))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('may speak no TLS') })
   })
 })
 
-test('the server is told the name that it was called by, for proxies to find the right one', async () => {
+test('sends the host name with SNI so that proxies can route the connection', async () => {
   const names: unknown[] = []
   const proxy = createServer({ cert: read('server.pem'), key: read('server.key') }, (socket) => {
     names.push(socket.servername)
@@ -146,9 +146,9 @@ test('the server is told the name that it was called by, for proxies to find the
     socket.pipe(server).pipe(socket)
   })
   await new Promise<void>((resolve) => proxy.listen(0, host, resolve))
-  closing.push(() => proxy.close())
-  const to = (name: string) =>
+  cleanups.push(() => proxy.close())
+  const connectTo = (name: string) =>
     open({ url: `rediss://${name}:${(proxy.address() as AddressInfo).port}`, redis: { socket: { ca }, password: PASSWORD } })
-  for (const name of ['localhost', host]) await (await to(name).acquire('a')).release()
+  for (const name of ['localhost', host]) await (await connectTo(name).acquire('a')).release()
   expect(names).toEqual(['localhost', false])
 })

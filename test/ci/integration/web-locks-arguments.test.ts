@@ -7,27 +7,27 @@ import { namesOf } from '../../../src/v2/long-keys.js'
 import { errorOf, eventsOf } from '../../support/locksmiths.js'
 import { modesOf, onEachStore, request } from '../../support/web-locks.js'
 
-/** What a request makes of its arguments: conversions and refusals of Web IDL and of the specification, and the names that may be asked for. */
+/** How `request()` handles its arguments: conversions and errors required by Web IDL and the Web Locks specification, and valid names. */
 
 const signal = new AbortController().signal
 const unreached = () => expect.unreachable('the callback must not run')
 
 describe('arguments', () => {
   const { locks } = createLocksmith({ store: new TestStore() })
-  const ask = locks.request as (...args: unknown[]) => Promise<unknown>
+  const untypedRequest = locks.request as (...args: unknown[]) => Promise<unknown>
 
   test.each<[string, unknown[]]>([
-    ['none', []],
-    ['a name alone', ['a']],
+    ['no arguments', []],
+    ['only a name', ['a']],
     ['undefined as the callback', ['a', undefined]],
     ['null as the callback', ['a', null]],
     ['an object as the callback', ['a', {}]],
     ['a promise as the callback', ['a', Promise.resolve()]],
     ['options and no callback', ['a', { mode: 'shared' }, undefined]],
-    ['a callback in the place of options, and something behind it', ['a', unreached, {}]],
-    ['a text as the options', ['a', 'shared', unreached]],
+    ['a callback in place of the options, followed by another argument', ['a', unreached, {}]],
+    ['a string as the options', ['a', 'shared', unreached]],
     ['a number as the options', ['a', 1, unreached]],
-    ['another mode', ['a', { mode: 'Shared' }, unreached]],
+    ['an unknown mode', ['a', { mode: 'Shared' }, unreached]],
     ['null as the mode', ['a', { mode: null }, unreached]],
     ['a symbol as the mode', ['a', { mode: Symbol('shared') }, unreached]],
     ['a symbol as the name', [Symbol('a'), unreached]],
@@ -35,9 +35,9 @@ describe('arguments', () => {
     ['an object as the signal', ['a', { signal: {} }, unreached]],
     ['another event target as the signal', ['a', { signal: new EventTarget() }, unreached]],
     ['a function as the signal', ['a', { signal: () => {} }, unreached]],
-    ['a wrong mode and a reserved name', ['-a', { mode: 'x' }, unreached]],
-  ])('%s: a TypeError', async (_, args) => {
-    const error = await errorOf(ask(...args))
+    ['an invalid mode and a reserved name', ['-a', { mode: 'x' }, unreached]],
+  ])('%s: rejects with a TypeError', async (_, args) => {
+    const error = await errorOf(untypedRequest(...args))
     expect(error).toBeInstanceOf(TypeError)
     expect(error.message).not.toBe('')
   })
@@ -46,53 +46,54 @@ describe('arguments', () => {
     ["a name that begins with '-'", '-', {}],
     ["a longer name that begins with '-'", '-a', {}],
     ['steal with ifAvailable', 'a', { steal: true, ifAvailable: true }],
-    ['steal of a shared lock', 'a', { steal: true, mode: 'shared' }],
+    ['steal with shared mode', 'a', { steal: true, mode: 'shared' }],
     ['steal with a signal', 'a', { steal: true, signal }],
     ['ifAvailable with a signal', 'a', { ifAvailable: true, signal }],
-    ['ifAvailable with a signal that has aborted', 'a', { ifAvailable: true, signal: AbortSignal.abort() }],
-  ])('%s: a NotSupportedError', async (_, name, options) => {
-    const error = await errorOf(ask(name, options, unreached))
+    ['ifAvailable with an aborted signal', 'a', { ifAvailable: true, signal: AbortSignal.abort() }],
+  ])('%s: rejects with a NotSupportedError', async (_, name, options) => {
+    const error = await errorOf(untypedRequest(name, options, unreached))
     expect(error).toBeInstanceOf(DOMException)
     expect(error).toMatchObject({ name: 'NotSupportedError', code: 9, message: expect.stringMatching(/./) })
   })
 
   test('are converted as in a browser', async () => {
-    const nameOf = (lock: any) => lock.name
-    for (const name of [1, null, undefined, { toString: () => 'a' }, ['a', 'b']]) expect(await ask(name, nameOf)).toBe(`${name}`)
-    const modeOf = (lock: any) => lock.mode
+    const getName = (lock: any) => lock.name
+    for (const name of [1, null, undefined, { toString: () => 'a' }, ['a', 'b']])
+      expect(await untypedRequest(name, getName)).toBe(`${name}`)
+    const getMode = (lock: any) => lock.mode
     for (const options of [undefined, null, {}, () => {}, { mode: undefined, steal: undefined, ifAvailable: 0, signal: undefined }]) {
-      expect(await ask('a', options, modeOf)).toBe('exclusive')
+      expect(await untypedRequest('a', options, getMode)).toBe('exclusive')
     }
-    expect(await ask('a', { mode: { toString: () => 'shared' } }, modeOf, 'what stands here is not looked at')).toBe('shared')
-    expect(await ask('a', { ifAvailable: 'yes' }, modeOf)).toBe('exclusive')
+    expect(await untypedRequest('a', { mode: { toString: () => 'shared' } }, getMode, 'ignored extra argument')).toBe('shared')
+    expect(await untypedRequest('a', { ifAvailable: 'yes' }, getMode)).toBe('exclusive')
   })
 
-  test('are read at the call, each once and in the order of Web IDL', async () => {
+  test('are read synchronously, once each, in Web IDL order', async () => {
     const read: (string | symbol)[] = []
-    const given: Record<string | symbol, unknown> = { mode: 'shared' }
-    const get = (target: typeof given, key: string | symbol) => {
+    const values: Record<string | symbol, unknown> = { mode: 'shared' }
+    const get = (target: typeof values, key: string | symbol) => {
       read.push(key)
       return target[key]
     }
-    const options = new Proxy(given, { get })
-    const granted = ask('a', options, (lock: any) => lock.mode)
-    given.mode = 'exclusive'
+    const options = new Proxy(values, { get })
+    const granted = untypedRequest('a', options, (lock: any) => lock.mode)
+    values.mode = 'exclusive'
     expect(read).toEqual(['ifAvailable', 'mode', 'signal', 'steal'])
     expect(await granted).toBe('shared')
     expect(read).toHaveLength(4)
   })
 
-  test('request and query need no `this`', async () => {
+  test('request and query work without `this`', async () => {
     const { request, query } = locks
     expect(await request('a', () => 1)).toBe(1)
     expect(await query()).toEqual({ held: [], pending: [] })
   })
 })
 
-onEachStore('names', (make) => {
-  test.each(['', 'a\0b', '\uFFFF', 'x-a', ' ', '{}', '}{', 'ключ 🔑', '__proto__'])('%j is a name', async (name) => {
-    const [one, other] = [make().locks, make().locks]
-    const holder = request(one, name)
+onEachStore('names', (makeLocksmith) => {
+  test.each(['', 'a\0b', '\uFFFF', 'x-a', ' ', '{}', '}{', 'ключ 🔑', '__proto__'])('%j is a valid name', async (name) => {
+    const [local, other] = [makeLocksmith().locks, makeLocksmith().locks]
+    const holder = request(local, name)
     expect(await holder.granted).toMatchObject({ name })
     expect(await other.request(name, { ifAvailable: true }, (lock) => lock)).toBeNull()
     expect(await modesOf(other, name)).toEqual({ held: ['exclusive'], pending: [] })
@@ -101,15 +102,15 @@ onEachStore('names', (make) => {
   })
 
   test.each([
-    ['one byte more than a lock of another kind may have', `${'é'.repeat(256)}x`],
+    ['one byte over the limit for other locks', `${'é'.repeat(256)}x`],
     ['a hundred thousand characters', '🔑'.repeat(50_000)],
-    ['a cut in the middle of a pair', `${'x'.repeat(79)}${'🔑'.repeat(300)}`],
+    ['a surrogate pair at the truncation point', `${'x'.repeat(79)}${'🔑'.repeat(300)}`],
   ])('may have any length: %s', async (_, name) => {
-    const [one, other] = [make(), make()]
-    const holder = request(one.locks, name)
+    const [local, other] = [makeLocksmith(), makeLocksmith()]
+    const holder = request(local.locks, name)
     expect(await holder.granted).toMatchObject({ name })
     const next = request(other.locks, name, { mode: 'shared' })
-    // It differs at its end alone.
+    // This name differs only in its last character.
     expect(await other.locks.request(`${name}y`, { ifAvailable: true }, (lock) => lock?.name)).toBe(`${name}y`)
     expect(await modesOf(other.locks, name)).toEqual({ held: ['exclusive'], pending: ['shared'] })
     expect(await other.locks.request(name, { ifAvailable: true }, (lock) => lock)).toBeNull()
@@ -118,12 +119,12 @@ onEachStore('names', (make) => {
     expect(await next.granted).toMatchObject({ name })
     next.end()
     await next.done
-    await one.close()
-    expect(await errorOf(one.locks.request(name, unreached))).toMatchObject({ code: 'LOCK_CLOSED', key: name })
+    await local.close()
+    expect(await errorOf(local.locks.request(name, unreached))).toMatchObject({ code: 'LOCK_CLOSED', key: name })
   })
 
-  test('of up to 512 bytes are those of other locks, and longer ones those of the v2 API', async () => {
-    const locksmith = make()
+  test('of up to 512 bytes are shared with other locks, and longer ones with the v2 API', async () => {
+    const locksmith = makeLocksmith()
     const longest = 'é'.repeat(256)
     await locksmith.using(longest, async () => {
       expect(await locksmith.locks.request(longest, { ifAvailable: true }, (lock) => lock)).toBeNull()
@@ -135,25 +136,25 @@ onEachStore('names', (make) => {
     })
   })
 
-  test.each(['\uD800', `${'x'.repeat(1_000)}\uDC00`])('with half of a surrogate pair are refused', async (name) => {
-    expect(await errorOf(make().locks.request(name, unreached))).toMatchObject({
+  test.each(['\uD800', `${'x'.repeat(1_000)}\uDC00`])('with a lone surrogate are rejected', async (name) => {
+    expect(await errorOf(makeLocksmith().locks.request(name, unreached))).toMatchObject({
       code: 'LOCK_OPTION',
       message: expect.stringMatching(/surrogate/),
     })
   })
 })
 
-onEachStore('a signal', (make, fresh) => {
-  test('that has aborted: the request rejects with its reason', async () => {
-    const { locks } = make()
-    expect(await errorOf(locks.request(fresh(), { signal: AbortSignal.abort('why') }, unreached))).toBe('why')
-    const error = await errorOf(locks.request(fresh(), { signal: AbortSignal.abort() }, unreached))
+onEachStore('a signal', (makeLocksmith, uniqueName) => {
+  test('that is already aborted rejects the request with its reason', async () => {
+    const { locks } = makeLocksmith()
+    expect(await errorOf(locks.request(uniqueName(), { signal: AbortSignal.abort('why') }, unreached))).toBe('why')
+    const error = await errorOf(locks.request(uniqueName(), { signal: AbortSignal.abort() }, unreached))
     expect(error).toMatchObject({ name: 'AbortError', code: 20 })
   })
 
-  test('that aborts in the turn of the request ends it, though the lock was free', async () => {
-    const { locks } = make()
-    const [name, controller] = [fresh(), new AbortController()]
+  test('that aborts in the same tick cancels the request, even if the lock was free', async () => {
+    const { locks } = makeLocksmith()
+    const [name, controller] = [uniqueName(), new AbortController()]
     const aborted = locks.request(name, { signal: controller.signal }, unreached)
     const next = locks.request(name, () => 'next')
     controller.abort()
@@ -161,25 +162,25 @@ onEachStore('a signal', (make, fresh) => {
     expect(await next).toBe('next')
   })
 
-  test('that aborts a request that waits lets those behind it go on', async () => {
-    const [one, other] = [make().locks, make().locks]
-    const [name, controller] = [fresh(), new AbortController()]
-    const reader = request(one, name, { mode: 'shared' })
+  test('that aborts a waiting request unblocks the requests queued behind it', async () => {
+    const [local, other] = [makeLocksmith().locks, makeLocksmith().locks]
+    const [name, controller] = [uniqueName(), new AbortController()]
+    const reader = request(local, name, { mode: 'shared' })
     await reader.granted
-    const writer = one.request(name, { signal: controller.signal }, unreached)
-    await modesOf(one, name)
-    const behind = [one, other].map((locks) => request(locks, name, { mode: 'shared' }))
-    for (const locks of [one, other]) await locks.query()
-    expect(await modesOf(one, name)).toEqual({ held: ['shared'], pending: ['exclusive', 'shared', 'shared'] })
+    const writer = local.request(name, { signal: controller.signal }, unreached)
+    await modesOf(local, name)
+    const behind = [local, other].map((locks) => request(locks, name, { mode: 'shared' }))
+    for (const locks of [local, other]) await locks.query()
+    expect(await modesOf(local, name)).toEqual({ held: ['shared'], pending: ['exclusive', 'shared', 'shared'] })
     controller.abort()
     expect(await errorOf(writer)).toBe(controller.signal.reason)
     await Promise.all(behind.map(({ granted }) => granted))
     for (const { end } of [reader, ...behind]) end()
   })
 
-  test('is not looked at any more once the callback runs', async () => {
-    const { locks } = make()
-    const [name, controller] = [fresh(), new AbortController()]
+  test('is ignored once the callback is running', async () => {
+    const { locks } = makeLocksmith()
+    const [name, controller] = [uniqueName(), new AbortController()]
     const holder = request(locks, name, { signal: controller.signal })
     const lock = await holder.granted
     controller.abort()
@@ -189,9 +190,9 @@ onEachStore('a signal', (make, fresh) => {
     expect(await holder.done).toBe('done')
   })
 
-  test('that aborts between grant and callback: it does not run, and the next one gets the lock', async () => {
-    const { locks } = make()
-    const [name, controller] = [fresh(), new AbortController()]
+  test('that aborts between grant and callback skips the callback, and the next request gets the lock', async () => {
+    const { locks } = makeLocksmith()
+    const [name, controller] = [uniqueName(), new AbortController()]
     const events = await eventsOf('halocksmith:granted', async () => {
       const stop = onLockEvent('halocksmith:granted', () => controller.abort())
       const aborted = locks.request(name, { signal: controller.signal }, unreached)
@@ -202,7 +203,7 @@ onEachStore('a signal', (make, fresh) => {
   })
 })
 
-test('a store that cannot steal is named in the error, and the callback does not run', async () => {
+test('steal rejects with NotSupportedError on a store that cannot steal, and the callback does not run', async () => {
   const store = new MemoryStore()
   const acquire = store.acquire.bind(store)
   store.acquire = ({ steal, ...claim }) => acquire(claim)

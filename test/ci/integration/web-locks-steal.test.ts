@@ -4,23 +4,23 @@ import { errorOf } from '../../support/locksmiths.js'
 import { until } from '../../support/util/until.js'
 import { modesOf, onEachStore, request } from '../../support/web-locks.js'
 
-/** `steal`, and what whoever had the lock hears of it. */
+/** The `steal` option, and how the previous holder is notified. */
 
 const ABORTED = { name: 'AbortError', code: 20, message: expect.stringMatching(/^the lock "resource \d+" was stolen or lost$/) }
 
-onEachStore('a steal', (make, fresh) => {
-  test('of a free lock is like any request', async () => {
-    const { locks } = make()
-    expect(await locks.request(fresh(), { steal: true }, (lock) => lock?.mode)).toBe('exclusive')
+onEachStore('a steal', (makeLocksmith, uniqueName) => {
+  test('of a free lock behaves like a normal request', async () => {
+    const { locks } = makeLocksmith()
+    expect(await locks.request(uniqueName(), { steal: true }, (lock) => lock?.mode)).toBe('exclusive')
   })
 
   test.each(['the same process', 'another process'])(
-    'by %s takes the lock: its request rejects at once, while its callback runs on',
+    "by %s takes the lock: the holder's request rejects immediately while its callback keeps running",
     async (where) => {
-      const one = make().locks
-      const thief = where === 'the same process' ? one : make().locks
-      const name = fresh()
-      const victim = request(one, name)
+      const local = makeLocksmith().locks
+      const thief = where === 'the same process' ? local : makeLocksmith().locks
+      const name = uniqueName()
+      const victim = request(local, name)
       const lock = (await victim.granted) as WebLock
       const stolen = request(thief, name, { steal: true })
       await stolen.granted
@@ -29,26 +29,26 @@ onEachStore('a steal', (make, fresh) => {
       expect(error).toMatchObject(ABORTED)
       expect(error.cause).toMatchObject({ code: 'LOCK_LOST' })
       expect(lock.signal.aborted).toBe(true)
-      // What it comes to now is nobody's business, and the thief still has the lock.
+      // The victim's late result is ignored, and the thief still holds the lock.
       victim.end(Promise.reject(new Error('too late')))
-      expect(await modesOf(one, name)).toEqual({ held: ['exclusive'], pending: [] })
+      expect(await modesOf(local, name)).toEqual({ held: ['exclusive'], pending: [] })
       stolen.end('loot')
       expect(await stolen.done).toBe('loot')
     },
   )
 
-  test('goes before all who wait, and they keep their order behind it', async () => {
-    const [one, other] = [make().locks, make().locks]
-    const name = fresh()
-    const victims = [request(one, name, { mode: 'shared' }), request(other, name, { mode: 'shared' })]
+  test('overtakes all waiters, which keep their order', async () => {
+    const [local, other] = [makeLocksmith().locks, makeLocksmith().locks]
+    const name = uniqueName()
+    const victims = [request(local, name, { mode: 'shared' }), request(other, name, { mode: 'shared' })]
     await Promise.all(victims.map(({ granted }) => granted))
     const order: number[] = []
     const rest: Promise<unknown>[] = []
-    for (const [n, locks] of [one, other, one, other].entries()) {
+    for (const [n, locks] of [local, other, local, other].entries()) {
       rest.push(locks.request(name, () => void order.push(n)))
       await modesOf(locks, name)
     }
-    const thief = request(one, name, { steal: true })
+    const thief = request(local, name, { steal: true })
     await thief.granted
     for (const { done } of victims) expect(await errorOf(done)).toMatchObject(ABORTED)
     expect(await modesOf(other, name)).toEqual({ held: ['exclusive'], pending: Array(4).fill('exclusive') })
@@ -59,15 +59,15 @@ onEachStore('a steal', (make, fresh) => {
   })
 
   test.each(['one process', 'two processes'])(
-    'is itself stolen by the next: of %s, of many at once the last has the lock',
+    'can itself be stolen: of many concurrent steals in %s, the last keeps the lock',
     async (where) => {
-      // No renewal is due before the test is over: they hear of it, and do not find out.
-      const one = make({ ttlMs: 600_000 }).locks
-      const other = where === 'one process' ? one : make({ ttlMs: 600_000 }).locks
-      const name = fresh()
-      // Connected, so that both ask at the same time.
-      await Promise.all([one, other].map((locks) => locks.request(name, { mode: 'shared' }, () => {})))
-      const thieves = [one, other, one, other, one, other].map((locks) => request(locks, name, { steal: true }))
+      // No renewal is due during the test, so only a notification can reveal the loss.
+      const local = makeLocksmith({ ttlMs: 600_000 }).locks
+      const other = where === 'one process' ? local : makeLocksmith({ ttlMs: 600_000 }).locks
+      const name = uniqueName()
+      // Connect first, so that both send their requests at the same time.
+      await Promise.all([local, other].map((locks) => locks.request(name, { mode: 'shared' }, () => {})))
+      const thieves = [local, other, local, other, local, other].map((locks) => request(locks, name, { steal: true }))
       const tokens = await Promise.all(thieves.map(async ({ granted }) => (await granted)?.fencingToken ?? 0))
       const last = Math.max(...tokens)
       const winner = thieves[tokens.indexOf(last)]!
@@ -77,25 +77,25 @@ onEachStore('a steal', (make, fresh) => {
     },
   )
 
-  test('that the callback could not hear of is told when it ends', async () => {
-    const [one, other] = [make().locks, make().locks]
-    const name = fresh()
-    const victim = request(one, name)
+  test('is reported when the callback returns before the notification is processed', async () => {
+    const [local, other] = [makeLocksmith().locks, makeLocksmith().locks]
+    const name = uniqueName()
+    const victim = request(local, name)
     await victim.granted
     const thief = request(other, name, { steal: true })
-    // In one turn with the news, whichever is read first.
+    // The callback returns in the same tick as the notification arrives, in either order.
     void thief.granted.then(() => victim.end('done'))
     expect(await errorOf(victim.done)).toMatchObject(ABORTED)
     thief.end()
     await thief.done
   })
 
-  test('also takes a lock that nobody got as a web lock', async () => {
-    const [one, other] = [make(), make()]
-    const name = fresh()
-    const lock = await one.acquire(name)
+  test('also takes a lock that was not acquired through the Web Locks API', async () => {
+    const [local, other] = [makeLocksmith(), makeLocksmith()]
+    const name = uniqueName()
+    const lock = await local.acquire(name)
     await other.locks.request(name, { steal: true }, () => {})
-    await until(() => lock.signal.aborted, { what: 'the holder has heard of it' })
+    await until(() => lock.signal.aborted, { what: "the holder's signal aborts" })
     expect(lock.state).toBe('lost')
   })
 })

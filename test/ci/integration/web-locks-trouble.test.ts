@@ -6,24 +6,24 @@ import { startIndependents } from '../../support/servers/independents.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { modesOf, onEachStore, request } from '../../support/web-locks.js'
 
-/** What browsers do not know: locks that are lost, servers that are away or can't do all, and a locksmith that is closed. */
+/** Situations that do not occur in browsers: lost locks, unreachable or limited servers, and a closed locksmith. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 const TTL_MS = 10_000
 
-/** A locksmith whose time and whose server are the test's. */
-function stage() {
+/** Creates a locksmith with a fake clock and a test store. */
+function createFixture() {
   const clock = new FakeClock()
   const store = new TestStore({ clock })
   return { clock, store, locks: createLocksmith({ store, ttlMs: TTL_MS }).locks }
 }
 
-const refused = (reason: RegExp) => ({ code: 'LOCK_OPTION', message: expect.stringMatching(reason) })
+const optionError = (reason: RegExp) => ({ code: 'LOCK_OPTION', message: expect.stringMatching(reason) })
 const unreached = () => expect.unreachable('the callback must not run')
 
 test('a lock that the server has lost counts as stolen', async () => {
-  const { store, locks } = stage()
+  const { store, locks } = createFixture()
   const holder = request(locks, 'a')
   const lock = await holder.granted
   await store.loseLock('a')
@@ -31,8 +31,8 @@ test('a lock that the server has lost counts as stolen', async () => {
   expect(lock?.signal.reason).toMatchObject({ code: 'LOCK_LOST' })
 })
 
-test('with the server away, a request rejects when its lease may have ended, and not before', async () => {
-  const { clock, store, locks } = stage()
+test('during an outage, a request rejects when its lease may have expired, and not before', async () => {
+  const { clock, store, locks } = createFixture()
   const holder = request(locks, 'a')
   const lock = await holder.granted
   await store.disconnect()
@@ -42,8 +42,8 @@ test('with the server away, a request rejects when its lease may have ended, and
   expect(await errorOf(holder.done)).toMatchObject({ name: 'AbortError' })
 })
 
-test('a callback that ended in time has its result, though the release was not answered', async () => {
-  const { clock, store, locks } = stage()
+test('a callback that finished in time returns its result even if the release gets no reply', async () => {
+  const { clock, store, locks } = createFixture()
   const holder = request(locks, 'a')
   await holder.granted
   await store.disconnect()
@@ -60,48 +60,48 @@ test('a request waits no longer than the waitMs of its locksmith', async () => {
   holder.end()
 })
 
-test('with the server away, ifAvailable and steal fail, while others wait for its return', async () => {
-  const { store, locks } = stage()
+test('during an outage, ifAvailable and steal fail while other requests wait', async () => {
+  const { store, locks } = createFixture()
   await locks.request('a', () => {})
   await store.disconnect()
-  const waits = locks.request('a', () => 'back')
+  const waiting = locks.request('a', () => 'back')
   for (const options of [{ ifAvailable: true }, { steal: true }]) {
     expect(await errorOf(locks.request('a', options, unreached))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   }
   expect(await errorOf(locks.query())).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   await store.reconnect()
-  expect(await waits).toBe('back')
+  expect(await waiting).toBe('back')
 })
 
-test('requests that were made while the server was away are granted in their order', async () => {
+test('requests made during an outage are granted in order', async () => {
   const { locks } = makeLocksmith()
   await locks.request('a', () => {})
   await redis.server.kill()
   const order: number[] = []
-  const ask = (n: number) => locks.request('a', { mode: n % 3 === 0 ? 'shared' : 'exclusive' }, () => void order.push(n))
-  const early = [0, 1, 2, 3].map(ask)
-  // By now those before have failed, and try again from time to time.
+  const enqueue = (n: number) => locks.request('a', { mode: n % 3 === 0 ? 'shared' : 'exclusive' }, () => void order.push(n))
+  const early = [0, 1, 2, 3].map(enqueue)
+  // By now the earlier requests have failed once and are retrying periodically.
   expect(await errorOf(locks.request('a', { ifAvailable: true }, unreached))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-  const late = [4, 5, 6, 7].map(ask)
+  const late = [4, 5, 6, 7].map(enqueue)
   await redis.server.restart()
-  const afterwards = [8, 9].map(ask)
+  const afterwards = [8, 9].map(enqueue)
   await Promise.all([...early, ...late, ...afterwards])
   expect(order).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9])
 })
 
-onEachStore('close', (make, fresh) => {
-  test('ends those who wait, and lets callbacks that heard of it finish', async () => {
-    const [locksmith, other] = [make(), make()]
-    const name = fresh()
+onEachStore('close', (openLocksmith, uniqueName) => {
+  test('rejects waiters, and lets aborted callbacks finish', async () => {
+    const [locksmith, other] = [openLocksmith(), openLocksmith()]
+    const name = uniqueName()
     const { locks } = locksmith
     const holder = request(locks, name)
     const lock = await holder.granted
     lock?.signal.addEventListener('abort', () => holder.end('finished'))
-    const waits = locks.request(name, unreached)
+    const waiting = locks.request(name, unreached)
     expect((await modesOf(locks, name)).pending).toHaveLength(1)
     const next = other.locks.request(name, () => 'next')
     const closed = locksmith.close()
-    expect(await errorOf(waits)).toMatchObject({ code: 'LOCK_CLOSED' })
+    expect(await errorOf(waiting)).toMatchObject({ code: 'LOCK_CLOSED' })
     expect(await holder.done).toBe('finished')
     expect(await next).toBe('next')
     await closed
@@ -110,24 +110,24 @@ onEachStore('close', (make, fresh) => {
   })
 })
 
-test('beside halocksmith 2 nobody can steal, and the error says why; all else works', async () => {
+test('with the halocksmith 2 protocol, steal is rejected with the reason and other requests work', async () => {
   const { locks } = makeLocksmith({ protocol: 'setnx', pollMs: 10 })
   const holder = request(locks, 'a')
   await holder.granted
-  expect(await errorOf(locks.request('a', { steal: true }, unreached))).toMatchObject(refused(/steal: processes of halocksmith 2/))
+  expect(await errorOf(locks.request('a', { steal: true }, unreached))).toMatchObject(optionError(/steal: processes of halocksmith 2/))
   expect(await locks.request('a', { ifAvailable: true }, (lock) => lock)).toBeNull()
   holder.end('kept')
   expect(await holder.done).toBe('kept')
 })
 
-test('on several independent servers nobody can steal, and the error says why; all else works', async ({ skip }) => {
-  const { make } = await startIndependents(3, skip)
-  const [one, other] = [make().locks, make().locks]
-  const holder = request(one, 'a')
+test('on a quorum of independent servers, steal is rejected with the reason and other requests work', async ({ skip }) => {
+  const { make: openLocksmith } = await startIndependents(3, skip)
+  const [local, other] = [openLocksmith().locks, openLocksmith().locks]
+  const holder = request(local, 'a')
   await holder.granted
-  expect(await errorOf(other.request('a', { steal: true }, unreached))).toMatchObject(refused(/independent servers: use forceRelease/))
+  expect(await errorOf(other.request('a', { steal: true }, unreached))).toMatchObject(optionError(/independent servers: use forceRelease/))
   expect(await other.request('a', { ifAvailable: true }, (lock) => lock)).toBeNull()
-  const readers = [one, other].map((locks) => request(locks, 'a', { mode: 'shared' }))
+  const readers = [local, other].map((locks) => request(locks, 'a', { mode: 'shared' }))
   holder.end('kept')
   expect(await holder.done).toBe('kept')
   expect((await Promise.all(readers.map(({ granted }) => granted))).map((lock) => lock?.mode)).toEqual(['shared', 'shared'])

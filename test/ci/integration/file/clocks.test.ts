@@ -32,7 +32,7 @@ function start(kind: Kind, directory: string): Promise<LockWorker> {
   return spawnLockWorker({ locksmith: { url: `file:${directory}` }, ...(module && { module }) }, { env: clocks.env, execArgv })
 }
 
-/** Runs a job in a process of its own, as cron does. Resolves to whether it ran. */
+/** Runs a job in a new process, as cron does. Resolves to whether the job ran. */
 async function runJob(kind: Kind, directory: string): Promise<boolean> {
   const worker = await start(kind, directory)
   const ran = await worker.tryOnce('job', DAILY)
@@ -43,7 +43,7 @@ async function runJob(kind: Kind, directory: string): Promise<boolean> {
 /** The system clock and the uptime advance, and the monotonic clock does not. */
 const asleep = (ms: number): ClockState => ({ wall: ms, paused: -ms, slept: ms })
 
-async function tokenOf(worker: LockWorker): Promise<number> {
+async function nextToken(worker: LockWorker): Promise<number> {
   const { handle, fencingToken } = await worker.acquire({ name: 'tokens' })
   await worker.release(handle)
   return fencingToken
@@ -51,7 +51,7 @@ async function tokenOf(worker: LockWorker): Promise<number> {
 
 async function expectIncreasingTokens(workers: readonly LockWorker[], lastToken = 0): Promise<void> {
   const tokens = [lastToken]
-  for (let round = 0; round < 20; round++) for (const worker of workers) tokens.push(await tokenOf(worker))
+  for (let round = 0; round < 20; round++) for (const worker of workers) tokens.push(await nextToken(worker))
   expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b))
 }
 
@@ -63,7 +63,7 @@ test.each<[Kind, Kind]>([
   ['no boot id', '28a67e6'],
   ['28a67e6', 'own origin'],
   ['28a67e6', 'no boot id'],
-])('%s holds, %s opens the store: locks stay held, and both have the same time', async (firstKind, secondKind) => {
+])('%s holds, %s opens the store: locks stay held, and both agree on the time', async (firstKind, secondKind) => {
   const directory = tempFolder()
   const [first, second] = await Promise.all([start(firstKind, directory), start(secondKind, directory)])
   await first.acquire({ name: 'bound', handle: 'bound' })
@@ -72,9 +72,9 @@ test.each<[Kind, Kind]>([
 
   expect(await second.tryAcquire({ name: 'bound' })).toBeNull()
   for (const worker of [second, first]) {
-    const leftMs = (await worker.query({ name: 'leased' })).held[0]?.expiresInMs
-    expect(leftMs).toBeLessThan(HOUR_MS + 10)
-    expect(leftMs).toBeGreaterThan(HOUR_MS - 10 - (performance.now() - sinceMs))
+    const remainingMs = (await worker.query({ name: 'leased' })).held[0]?.expiresInMs
+    expect(remainingMs).toBeLessThan(HOUR_MS + 10)
+    expect(remainingMs).toBeGreaterThan(HOUR_MS - 10 - (performance.now() - sinceMs))
   }
   await expectIncreasingTokens([first, second])
   expect(await first.release('bound')).toMatchObject({ released: true })
@@ -85,7 +85,7 @@ test.each<[Kind, Kind]>([
 })
 
 describe.each<Kind>(['Node.js', 'own origin'])('%s', (kind) => {
-  test('sleep counts for cached results and leases, and does not end the lock of a living process', async () => {
+  test('sleep counts toward cached results and leases, and does not expire the lock of a live process', async () => {
     const directory = tempFolder()
     const holder = await start(kind, directory)
     await holder.acquire({ name: 'bound', handle: 'bound' })
@@ -114,7 +114,7 @@ describe.each<Kind>(['Node.js', 'own origin'])('%s', (kind) => {
     const holder = await start(kind, directory)
     await holder.acquire({ name: 'leased', options: LEASE })
     await holder.tryOnce('job', DAILY)
-    const lastToken = await tokenOf(holder)
+    const lastToken = await nextToken(holder)
     await holder.process.pause()
     clocks.set({ wall })
 
@@ -129,7 +129,7 @@ describe.each<Kind>(['Node.js', 'own origin'])('%s', (kind) => {
   })
 })
 
-test('processes that see different dates and boot ids neither take locks from each other nor speed up the time', async () => {
+test("processes that see different dates and boot ids neither steal each other's locks nor advance the time", async () => {
   const directory = tempFolder()
   const first = await spawnLockWorker({ locksmith: { url: `file:${directory}` } })
   const second = await start('other boot id', directory)
@@ -140,15 +140,15 @@ test('processes that see different dates and boot ids neither take locks from ea
 
   clocks.set({ wall: 48 * HOUR_MS })
   await expectIncreasingTokens([first, second])
-  const leftMs = (await second.query({ name: 'leased' })).held[0]?.expiresInMs
-  expect(leftMs).toBeGreaterThan(HOUR_MS - 10 - (performance.now() - sinceMs))
+  const remainingMs = (await second.query({ name: 'leased' })).held[0]?.expiresInMs
+  expect(remainingMs).toBeGreaterThan(HOUR_MS - 10 - (performance.now() - sinceMs))
 })
 
 describe('with no process running in between, a daily job', () => {
   test.each<[string, Kind, ClockState, boolean]>([
     ['runs after a night of sleep', 'Node.js', asleep(25 * HOUR_MS), true],
     ['does not run when the system clock is set ahead', 'Node.js', { wall: 25 * HOUR_MS }, false],
-    ['runs after a reboot that no boot id shows', 'no boot id', { wall: 25 * HOUR_MS, paused: -60_000 }, true],
+    ['runs after a reboot that no boot id reveals', 'no boot id', { wall: 25 * HOUR_MS, paused: -60_000 }, true],
     ['runs a day after the system clock was set back', 'no boot id', { ...asleep(25 * HOUR_MS), wall: -HOUR_MS }, true],
   ])('%s', async (_, kind, state, runs) => {
     const directory = tempFolder()
@@ -159,7 +159,7 @@ describe('with no process running in between, a daily job', () => {
 })
 
 describe('with 28a67e6', () => {
-  test('its leases do not expire during a sleep, which it cannot notice', async () => {
+  test('its leases do not expire during a sleep, which it cannot detect', async () => {
     const directory = tempFolder()
     const [older, running, later] = await Promise.all([
       start('28a67e6', directory),
@@ -167,13 +167,13 @@ describe('with 28a67e6', () => {
       start('own origin', directory),
     ])
     await older.acquire({ name: 'leased', options: LEASE })
-    await tokenOf(running)
+    await nextToken(running)
     clocks.set(asleep(25 * HOUR_MS))
     for (const worker of [later, running]) expect(await worker.tryAcquire({ name: 'leased' })).toBeNull()
     await expectIncreasingTokens([older, running, later])
   })
 
-  test('each version continues the time of the other, also after a sleep', async () => {
+  test("each version continues from the other's time, even after a sleep", async () => {
     const directory = tempFolder()
     expect(await runJob('28a67e6', directory)).toBe(true)
     expect(await runJob('Node.js', directory)).toBe(false)

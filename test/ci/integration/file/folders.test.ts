@@ -11,15 +11,15 @@ import { stopPolling } from '../../../support/processes/polling.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { settles } from '../../../support/util/settles.js'
 
-/** One folder is one set of locks, whatever it is called and however it is written. */
+/** One directory is one set of locks, regardless of its name and of how its path is spelled. */
 
 const makeLocksmith = useFolders()
 const spawnWorker = useWorkers()
 
 const PROGRAM = new URL('../../../support/file/folders.mjs', import.meta.url)
 
-describe('these names are one lock, and the folder is made where it is missing:', () => {
-  /** Ways to write the folder `locks` in `parent`, for a process whose working directory is that. */
+describe('equivalent paths share their locks, and a missing directory is created:', () => {
+  /** Ways to spell the directory `locks` in `parent`, for a process whose working directory is `parent`. */
   const SPELLINGS: Record<string, (parent: string) => string> = {
     relative: () => 'file:locks',
     'with dots': () => 'file:./x/../locks/',
@@ -27,14 +27,14 @@ describe('these names are one lock, and the folder is made where it is missing:'
     'with a host': (parent) => `file://localhost${parent}/locks`,
     'as a URL': (parent) => pathToFileURL(join(parent, 'locks')).href,
     'with two slashes': (parent) => `file:${parent}//locks`,
-    'by a symbolic link': () => 'file:link/locks',
+    'through a symbolic link': () => 'file:link/locks',
   }
 
   test('all spellings', async () => {
     const parent = tempFolder()
     symlinkSync(parent, join(parent, 'link'))
-    const locksmiths = Object.entries(SPELLINGS).map(([spelling, urlOf]) => {
-      const url = urlOf(parent).replace(/^file:(?!\/)/, `file:${relative(process.cwd(), parent)}/`)
+    const locksmiths = Object.entries(SPELLINGS).map(([spelling, toUrl]) => {
+      const url = toUrl(parent).replace(/^file:(?!\/)/, `file:${relative(process.cwd(), parent)}/`)
       return { spelling, locksmith: makeLocksmith('', { url }) }
     })
     for (const { locksmith } of locksmiths) {
@@ -46,7 +46,7 @@ describe('these names are one lock, and the folder is made where it is missing:'
     expect(readdirSync(parent).sort()).toEqual(['link', 'locks'])
   })
 
-  test('a relative one, after the working directory has changed', async () => {
+  test('a relative path, after the working directory has changed', async () => {
     const parent = tempFolder()
     mkdirSync(join(parent, 'elsewhere'))
     const holder = spawnWorker(PROGRAM, { cwd: parent, url: 'file:locks', thenCwd: join(parent, 'elsewhere') })
@@ -54,7 +54,7 @@ describe('these names are one lock, and the folder is made where it is missing:'
     expect(readdirSync(join(parent, 'elsewhere'))).toEqual([])
     const locksmith = makeLocksmith(join(parent, 'locks'))
     expect(await locksmith.tryAcquire('k')).toBeNull()
-    // Its socket is found as well: whoever waits sees its end.
+    // The holder's socket is found too, so a waiter detects when the holder exits.
     await stopPolling()
     const next = locksmith.acquire('k')
     await waitersOf(locksmith, 'k')
@@ -62,21 +62,21 @@ describe('these names are one lock, and the folder is made where it is missing:'
   })
 })
 
-describe('a folder may be called', () => {
+describe('a directory name', () => {
   const NAMES = {
-    'with blanks, commas and quotes': `a b, "c" and 'd'`,
-    'with what ends the path of a URL': '#1?mode=memory&x',
-    'with what seems to be an escape': '100%, %20',
-    'in any language': 'naïve:☕',
-    'longer than the name of a socket may be': `${'long'.repeat(50)}/${'path'.repeat(20)}`,
+    'with spaces, commas and quotes': `a b, "c" and 'd'`,
+    'with URL query and fragment characters': '#1?mode=memory&x',
+    'with what looks like percent-encoding': '100%, %20',
+    'with non-ASCII characters': 'naïve:☕',
+    'longer than the limit for socket paths': `${'long'.repeat(50)}/${'path'.repeat(20)}`,
   }
 
   test.each(Object.entries(NAMES))('%s: processes exclude and wake each other there', async (_, name) => {
-    const folder = join(tempFolder(), name)
-    const locksmith = makeLocksmith(folder)
-    const [other] = (await spawnCrew(folder, 1)) as [LockWorker]
+    const dir = join(tempFolder(), name)
+    const locksmith = makeLocksmith(dir)
+    const [other] = (await spawnCrew(dir, 1)) as [LockWorker]
     await other.acquire({ name: 'k', handle: 'mine' })
-    expect(existsSync(join(folder, 'locks.db'))).toBe(true)
+    expect(existsSync(join(dir, 'locks.db'))).toBe(true)
     expect(await locksmith.tryAcquire('k')).toBeNull()
     await stopPolling()
     const next = locksmith.acquire('k')
@@ -84,17 +84,17 @@ describe('a folder may be called', () => {
     await settles(Promise.all([next, other.release('mine')]))
   })
 
-  test('my app, and be written with an escape behind file:///', async () => {
-    const folder = join(tempFolder(), 'my app')
-    const escaped = makeLocksmith('', { url: `file://${folder.replace(' ', '%20')}` })
+  test('with a space can be percent-encoded in a file:/// URL', async () => {
+    const dir = join(tempFolder(), 'my app')
+    const escaped = makeLocksmith('', { url: `file://${dir.replace(' ', '%20')}` })
     await escaped.acquire('k')
-    expect(await makeLocksmith(folder).tryAcquire('k')).toBeNull()
-    expect(basename(folder)).toBe('my app')
-    expect(existsSync(folder)).toBe(true)
+    expect(await makeLocksmith(dir).tryAcquire('k')).toBeNull()
+    expect(basename(dir)).toBe('my app')
+    expect(existsSync(dir)).toBe(true)
   })
 })
 
-test.each(['file:', 'file://', 'file://server/share', 'file:\0'])('%j is refused, with what to write', (url) => {
+test.each(['file:', 'file://', 'file://server/share', 'file:\0'])('rejects %j and shows the correct form', (url) => {
   expect(() => createLocksmith({ url })).toThrow(
     expect.objectContaining({ code: 'LOCK_OPTION', message: expect.stringContaining('file:') }),
   )

@@ -7,9 +7,9 @@ import { TestStore } from '../../../../src/testing/index.js'
 import { errorOf } from '../../../support/locksmiths.js'
 import { until } from '../../../support/util/until.js'
 
-// How an application's locks end with it, hook by hook.
+// How locks behave in each hook of an application's shutdown.
 
-/** What each hook of a provider is to do; a provider is asked in the order of its application. */
+/** The action for each lifecycle hook of a provider. Nest calls the hooks in the application's shutdown order. */
 type Steps = Partial<Record<'onModuleDestroy' | 'beforeApplicationShutdown' | 'onApplicationShutdown', () => Promise<void>>>
 
 async function start(steps: Steps, locks: DynamicModule, providers: (new (...args: never[]) => object)[] = []) {
@@ -19,14 +19,14 @@ async function start(steps: Steps, locks: DynamicModule, providers: (new (...arg
   return { app, locksmith: app.get<Locksmith>(getLocksmithToken()) }
 }
 
-test('locks are granted until the hook in which providers close what requests need', async () => {
+test('grants locks until onApplicationShutdown, where providers close the resources that requests need', async () => {
   const steps: Steps = {}
   const { app, locksmith } = await start(steps, HalocksmithModule.forRoot({ store: new TestStore() }))
-  const found: string[] = []
+  const results: string[] = []
   const semaphore = locksmith.semaphore('few', 2)
   const { write } = locksmith.readWriteLock('page')
   const tryAll = async () => {
-    const ways = [
+    const operations = [
       () => locksmith.using('a', () => 'using'),
       () => locksmith.once('b', () => 'once'),
       () => semaphore.using({ permits: 2 }, () => 'semaphore'),
@@ -34,16 +34,16 @@ test('locks are granted until the hook in which providers close what requests ne
       () => locksmith.locks.request('c', () => 'request'),
       async () => ((await (await locksmith.acquire('d')).release()).released ? 'acquire' : ''),
     ]
-    for (const way of ways) found.push(await way().catch(({ code }) => code))
+    for (const operation of operations) results.push(await operation().catch(({ code }) => code))
   }
   Object.assign(steps, { onModuleDestroy: tryAll, beforeApplicationShutdown: tryAll, onApplicationShutdown: tryAll })
   await app.close()
-  const all = ['using', 'once', 'semaphore', 'write', 'request', 'acquire']
-  expect(found).toEqual([...all, ...all, ...all.map(() => 'LOCK_CLOSED')])
+  const expected = ['using', 'once', 'semaphore', 'write', 'request', 'acquire']
+  expect(results).toEqual([...expected, ...expected, ...expected.map(() => 'LOCK_CLOSED')])
   expect([semaphore.name, semaphore.limit]).toEqual(['few', 2])
 })
 
-test('a leader is told before other providers close, and nobody here leads any more', async () => {
+test('aborts a leader before other providers close, and starts no new leader', async () => {
   const store = new TestStore()
   const events: string[] = []
   const steps: Steps = {
@@ -54,24 +54,24 @@ test('a leader is told before other providers close, and nobody here leads any m
   const leading = locksmith.lead('leader', async ({ signal }) => {
     events.push('leads')
     await new Promise((resolve) => signal.addEventListener('abort', resolve))
-    events.push('told')
+    events.push('aborted')
   })
-  await until(() => events.length === 1, { what: 'it leads' })
-  const standingBy = locksmith.lead('leader', () => void events.push('leads, too'))
+  await until(() => events.length === 1, { what: 'the leader has started' })
+  const standby = locksmith.lead('leader', () => void events.push('leads, too'))
   await app.close()
-  await Promise.all([leading, standingBy])
-  expect(events).toEqual(['leads', 'told', 'others close', 'LOCK_CLOSED'])
+  await Promise.all([leading, standby])
+  expect(events).toEqual(['leads', 'aborted', 'others close', 'LOCK_CLOSED'])
 })
 
-test('a method that runs at the end can claim more locks, and its own again', async () => {
+test('a method that is running at shutdown can acquire more locks and reenter its own', async () => {
   @Injectable()
   class Orders {
-    goOn = () => {}
+    resume = () => {}
 
     @Locked('order', { reentrant: true })
     async ship(): Promise<string[]> {
       await new Promise<void>((resolve) => {
-        this.goOn = resolve
+        this.resume = resolve
       })
       return [await this.pack(), await this.bill()]
     }
@@ -88,16 +88,16 @@ test('a method that runs at the end can claim more locks, and its own again', as
   }
   const { app } = await start({}, HalocksmithModule.forRoot({ store: new TestStore(), drainMs: 10_000 }), [Orders])
   const orders = app.get(Orders)
-  const { goOn } = orders
+  const { resume } = orders
   const shipped = orders.ship()
-  await until(() => orders.goOn !== goOn, { what: 'the method runs' })
+  await until(() => orders.resume !== resume, { what: 'the method is running' })
   const closed = app.close()
-  orders.goOn()
+  orders.resume()
   expect(await shipped).toEqual(['order', 'bill'])
   await closed
 })
 
-test('whoever waits for a lock at the end keeps waiting, until the locksmith is closed', async () => {
+test('a waiter keeps waiting during shutdown until the locksmith is closed', async () => {
   const store = new TestStore()
   const other = createLocksmith({ store })
   const [first, second] = [await other.acquire('first'), await other.acquire('second')]
@@ -109,20 +109,20 @@ test('whoever waits for a lock at the end keeps waiting, until the locksmith is 
   }
   const { app, locksmith } = await start(steps, HalocksmithModule.forRoot({ store }))
   const granted = locksmith.using('first', () => 'granted')
-  const refused = errorOf(locksmith.using('second', () => {}))
+  const rejected = errorOf(locksmith.using('second', () => {}))
   await app.close()
-  expect(await refused).toMatchObject({ code: 'LOCK_CLOSED' })
+  expect(await rejected).toMatchObject({ code: 'LOCK_CLOSED' })
   await second.release()
   await other.close()
 })
 
-test('a provider that closes the locksmith closes it for good', async () => {
+test('a locksmith that a provider closes stays closed', async () => {
   @Injectable()
-  class Impatient {
+  class ClosingProvider {
     constructor(@InjectLocksmith() readonly locksmith: Locksmith) {}
   }
-  const { app, locksmith } = await start({}, HalocksmithModule.forRoot({ store: new TestStore() }), [Impatient])
-  await app.get(Impatient).locksmith.close()
+  const { app, locksmith } = await start({}, HalocksmithModule.forRoot({ store: new TestStore() }), [ClosingProvider])
+  await app.get(ClosingProvider).locksmith.close()
   expect(await errorOf(locksmith.acquire('a'))).toMatchObject({ code: 'LOCK_CLOSED' })
   await app.close()
   expect(await errorOf(locksmith.acquire('a'))).toMatchObject({ code: 'LOCK_CLOSED' })

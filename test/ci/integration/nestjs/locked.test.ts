@@ -7,15 +7,15 @@ import { lockNames } from '../../../../src/nestjs/lock-names.js'
 import { TestStore } from '../../../../src/testing/index.js'
 import { errorOf, waitersOf } from '../../../support/locksmiths.js'
 
-const closing: (() => Promise<void>)[] = []
-afterEach(() => Promise.all(closing.splice(0).map((close) => close())))
+const cleanups: (() => Promise<void>)[] = []
+afterEach(() => Promise.all(cleanups.splice(0).map((close) => close())))
 
-/** An application with one service, whose locks are in a store that may be shared with others. */
+/** Starts an application with one service. Its store may be shared with other applications. */
 async function start<T>(service: Type<T>, store = new TestStore()): Promise<{ service: T; locksmith: Locksmith; store: TestStore }> {
   @Module({ imports: [HalocksmithModule.forRoot({ store })], providers: [service] })
   class AppModule {}
   const app = await NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false })
-  closing.push(() => app.close())
+  cleanups.push(() => app.close())
   return { service: app.get(service), locksmith: app.get(getLocksmithToken()), store }
 }
 
@@ -25,12 +25,12 @@ const SECRET = Symbol('secret')
 @Injectable()
 class Invoices {
   readonly names: string[] = []
-  meanwhile = async (): Promise<void> => {}
+  whileLocked = async (): Promise<void> => {}
 
   @Locked('invoice:{0}')
   async pay(id: string | number | undefined, amount = 1): Promise<string> {
     this.names.push(currentLock().name)
-    await this.meanwhile()
+    await this.whileLocked()
     return `${id} ${amount}`
   }
 
@@ -56,7 +56,7 @@ class Invoices {
   }
 
   @Locked('invoice:1', { waitMs: 0, metadata: { why: 'test' } })
-  async atOnce(): Promise<HeldLock> {
+  async withoutWaiting(): Promise<HeldLock> {
     return currentLock()
   }
 
@@ -74,37 +74,37 @@ class Invoices {
 test('two applications exclude each other, and each has its own locksmith', async () => {
   const a = await start(Invoices)
   const b = await start(Invoices, a.store)
-  const elsewhere = await start(Invoices)
+  const unrelated = await start(Invoices)
   let finish = () => {}
-  a.service.meanwhile = () => new Promise((resolve) => (finish = resolve))
+  a.service.whileLocked = () => new Promise((resolve) => (finish = resolve))
   const paid = a.service.pay(7, 2)
   const waiting = b.service.pay(7)
   await waitersOf(b.locksmith, 'invoice:7')
   expect(b.service.names).toEqual([])
-  await expect(elsewhere.service.pay(7)).resolves.toBe('7 1')
+  await expect(unrelated.service.pay(7)).resolves.toBe('7 1')
   finish()
   expect(await Promise.all([paid, waiting])).toEqual(['7 2', '7 1'])
 })
 
-describe('the name', () => {
+describe('the lock name', () => {
   test.each([
-    ['text', '7', 'invoice:7'],
+    ['string', '7', 'invoice:7'],
     ['number', 0, 'invoice:0'],
     ['bigint', 7n, 'invoice:7'],
-  ])('takes a %s', async (_, id, name) => {
+  ])('accepts a %s argument', async (_, id, name) => {
     const { service } = await start(Invoices)
     await service.pay(id as string)
     expect(service.names).toEqual([name])
   })
 
-  test('takes properties, several arguments, a function, and several names', async () => {
+  test('supports properties, several arguments, a function, and several names', async () => {
     const { service } = await start(Invoices)
     expect(await service.move({ customer: { id: 'c1' } }, true)).toBe('customer:c1:true')
     expect(await service.report('x', 2030)).toBe('report:x:2030')
     expect(await service.both(1, 2)).toEqual(['a:1', 'b:2'])
   })
 
-  test.each([undefined, null, '', Number.NaN, {}, [1], new Date(), () => 1])('is not made of %s', async (id) => {
+  test.each([undefined, null, '', Number.NaN, {}, [1], new Date(), () => 1])('rejects the argument %s', async (id) => {
     const { service } = await start(Invoices)
     const error = await errorOf(service.pay(id as string))
     expect(error).toMatchObject({ code: 'LOCK_OPTION', option: '{0}' })
@@ -112,7 +112,7 @@ describe('the name', () => {
     expect(service.names).toEqual([])
   })
 
-  test('is not made of a property that is missing, by a function neither', async () => {
+  test('rejects a missing value, in a template or in a function', async () => {
     const { service } = await start(Invoices)
     expect(await errorOf(service.move({}, 1))).toMatchObject({ code: 'LOCK_OPTION', option: '{0.customer.id}' })
     const error = await errorOf(service.report('x'))
@@ -122,57 +122,60 @@ describe('the name', () => {
   })
 
   test.each([(id: unknown) => `report-${id}`, (id: unknown) => `report_${id}.pdf`, (id: unknown) => ['report', `${id}`]])(
-    'is refused when a function made it of nothing: %s',
-    (make) => {
-      const fill = lockNames(make)
+    'is rejected when a function interpolated a missing value: %s',
+    (createName) => {
+      const fill = lockNames(createName)
       for (const id of [undefined, null, Number.NaN, {}]) expect(() => fill([id])).toThrow('missing')
-      expect(fill(['NaNo'])).toEqual(make('NaNo'))
+      expect(fill(['NaNo'])).toEqual(createName('NaNo'))
     },
   )
 
-  test('is refused by the locksmith when a function returns something else', async () => {
+  test('is rejected by the locksmith when a function returns a non-string', async () => {
     const { locksmith } = await start(Invoices)
     const names = lockNames((() => 7) as unknown as () => string)([])
     expect(await errorOf(locksmith.using(names, () => {}))).toMatchObject({ code: 'LOCK_OPTION' })
   })
 
-  test.each(['invoice:{id}', 'invoice:{}', 'invoice:{0', 'invoice:0}', '{{0}}', '{0.}', '{-1}'])('is refused at once: %s', (name) => {
-    expect(() => Locked(name)).toThrow(/\{0\} or \{0\.id\}/)
-  })
+  test.each(['invoice:{id}', 'invoice:{}', 'invoice:{0', 'invoice:0}', '{{0}}', '{0.}', '{-1}'])(
+    'throws at decoration time for the template %s',
+    (name) => {
+      expect(() => Locked(name)).toThrow(/\{0\} or \{0\.id\}/)
+    },
+  )
 
-  test.each([[undefined], [7], [[]], [[7]]])('is refused at once: %j', (names) => {
+  test.each([[undefined], [7], [[]], [[7]]])('throws at decoration time for the value %j', (names) => {
     expect(() => Locked(names as any)).toThrow(expect.objectContaining({ code: 'LOCK_OPTION' }))
   })
 })
 
 describe('a busy lock', () => {
-  test('is an error after waitMs', async () => {
+  test('rejects with LOCK_TIMEOUT after waitMs', async () => {
     const { service, locksmith } = await start(Invoices)
     const lock = await locksmith.acquire('invoice:1')
-    expect(await errorOf(service.atOnce())).toMatchObject({ code: 'LOCK_TIMEOUT', key: 'invoice:1' })
+    expect(await errorOf(service.withoutWaiting())).toMatchObject({ code: 'LOCK_TIMEOUT', key: 'invoice:1' })
     await lock.release()
-    expect((await service.atOnce()).state).toBe('released')
+    expect((await service.withoutWaiting()).state).toBe('released')
   })
 
-  test('is skipped with skipIfBusy, and nothing else is', async () => {
+  test('is skipped with skipIfBusy, and other errors still propagate', async () => {
     const { service, locksmith, store } = await start(Invoices)
     const lock = await locksmith.acquire('tidy')
     expect(await service.tidy()).toBeUndefined()
     await lock.release()
     expect(await service.tidy()).toBe('tidied')
-    const ofAnother = await errorOf(locksmith.using('tidy', () => locksmith.acquire('tidy', { waitMs: 0 })))
-    expect(ofAnother.code).toBe('LOCK_TIMEOUT')
-    expect(await errorOf(service.tidy(ofAnother))).toBe(ofAnother)
+    const innerTimeout = await errorOf(locksmith.using('tidy', () => locksmith.acquire('tidy', { waitMs: 0 })))
+    expect(innerTimeout.code).toBe('LOCK_TIMEOUT')
+    expect(await errorOf(service.tidy(innerTimeout))).toBe(innerTimeout)
     await store.disconnect()
     expect(await errorOf(service.tidy())).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     await store.reconnect()
   })
 })
 
-test('currentLock() has the signal, and is an error elsewhere', async () => {
+test('currentLock() exposes the signal, and throws outside a locked method', async () => {
   const { service, store } = await start(Invoices)
   let isAborted = false
-  service.meanwhile = async () => {
+  service.whileLocked = async () => {
     await store.loseLock('invoice:1')
     isAborted = currentLock().signal.aborted
   }
@@ -181,7 +184,7 @@ test('currentLock() has the signal, and is an error elsewhere', async () => {
   expect(() => currentLock()).toThrow('@Locked')
 })
 
-test('the method keeps its name, its length and what other decorators note on it', () => {
+test('the method keeps its name, its length and the metadata of other decorators', () => {
   const { noted, pay } = Invoices.prototype
   expect([noted.name, noted.length, pay.name, pay.length]).toEqual(['noted', 2, 'pay', 1])
   expect([Reflect.getMetadata('note', noted), Reflect.getMetadata('other', noted)]).toEqual(['below', 'above'])
@@ -189,12 +192,12 @@ test('the method keeps its name, its length and what other decorators note on it
 })
 
 describe('classes', () => {
-  test('a method whose name is a symbol', async () => {
+  test('supports a method whose name is a symbol', async () => {
     const { service } = await start(Invoices)
     expect(await service[SECRET]()).toBe('secret')
   })
 
-  test('one that inherits locked methods, has some of its own, and overrides others', async () => {
+  test('supports a subclass that inherits, adds and overrides locked methods', async () => {
     @Injectable()
     class Special extends Invoices {
       constructor(@InjectLocksmith() readonly locksmith: Locksmith) {
@@ -225,7 +228,7 @@ describe('classes', () => {
     expect(Reflect.ownKeys({ ...service })).not.toContainEqual(expect.any(Symbol))
   })
 
-  test('an object that Nest did not make has no locksmith', async () => {
+  test('an instance that Nest did not create has no locksmith', async () => {
     const error = await errorOf(new Invoices().pay(1))
     expect(error).toMatchObject({ code: 'LOCK_OPTION' })
     expect(error.message).toContain('the locksmith of Invoices is missing')
@@ -233,15 +236,15 @@ describe('classes', () => {
     expect(await errorOf(pay(1))).toMatchObject({ code: 'LOCK_OPTION' })
   })
 
-  test('without the module, the application does not start, and says what is missing', async () => {
+  test('without the module, the application fails to start and names the missing import', async () => {
     @Module({ providers: [Invoices] })
     class AppModule {}
     const error = await errorOf(NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false }))
     expect(error.message).toContain('HalocksmithModule.forRoot()')
   })
 
-  test('a method that returns a value at once would not keep its type', () => {
-    class Wrong {
+  test('decorating a method that returns a value synchronously is a type error', () => {
+    class Invalid {
       // @ts-expect-error: its callers would get a promise
       @Locked('k')
       size(): number {
@@ -251,29 +254,29 @@ describe('classes', () => {
       @Locked('k')
       nothing(): void {}
     }
-    expect(new Wrong().size).toBeTypeOf('function')
+    expect(new Invalid().size).toBeTypeOf('function')
   })
 
-  test('what is no method of an object is refused at once', () => {
-    const wrong = expect.objectContaining({ code: 'LOCK_OPTION' })
+  test('throws when the target is not an instance method', () => {
+    const optionError = expect.objectContaining({ code: 'LOCK_OPTION' })
     const locked = Locked('k') as any
-    expect(() => locked(Invoices, 'make', { value() {} })).toThrow(wrong)
-    expect(() => locked(Invoices.prototype, 'size', { get: () => 1 })).toThrow(wrong)
-    expect(() => locked(Invoices.prototype, 'field')).toThrow(wrong)
-    expect(() => locked(Invoices)).toThrow(wrong)
-    expect(() => locked(() => {}, { kind: 'method', static: true })).toThrow(wrong)
-    expect(() => locked(undefined, { kind: 'field' })).toThrow(wrong)
+    expect(() => locked(Invoices, 'make', { value() {} })).toThrow(optionError)
+    expect(() => locked(Invoices.prototype, 'size', { get: () => 1 })).toThrow(optionError)
+    expect(() => locked(Invoices.prototype, 'field')).toThrow(optionError)
+    expect(() => locked(Invoices)).toThrow(optionError)
+    expect(() => locked(() => {}, { kind: 'method', static: true })).toThrow(optionError)
+    expect(() => locked(undefined, { kind: 'field' })).toThrow(optionError)
     expect(() => InjectLocksmith()(undefined as any, { kind: 'field' } as any)).toThrow('@InjectLocksmith()')
   })
 
-  test('wrong options are refused: those of the decorator at once, those of an acquire at a call', async () => {
+  test('rejects invalid decorator options at decoration time, and invalid acquire options at call time', async () => {
     expect(() => Locked('k', { skipIfBusy: 'yes' as any })).toThrow('skipIfBusy')
     expect(() => Locked('k', { locksmith: '' })).toThrow('locksmith')
-    class Wrong {
+    class Invalid {
       @Locked('k', { timeout: 5 } as object)
       async run(): Promise<void> {}
     }
-    const { service } = await start(Wrong)
+    const { service } = await start(Invalid)
     expect(await errorOf(service.run())).toMatchObject({ code: 'LOCK_OPTION', option: 'timeout' })
   })
 })

@@ -17,21 +17,21 @@ import { errorOf } from '../../../support/locksmiths.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { until } from '../../../support/util/until.js'
 
-const closing: (() => Promise<void>)[] = []
-afterEach(() => Promise.all(closing.splice(0).map((close) => close())))
+const cleanups: (() => Promise<void>)[] = []
+afterEach(() => Promise.all(cleanups.splice(0).map((close) => close())))
 
 async function start(metadata: ModuleMetadata, options: { moduleIdGeneratorAlgorithm?: 'reference' | 'deep-hash' } = {}) {
   @Module(metadata)
   class AppModule {}
   const app = await NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false, ...options })
-  closing.push(() => app.close())
+  cleanups.push(() => app.close())
   return app
 }
 
 const store = new TestStore()
 
-/** Who holds a lock is shown with the label of the locksmith that they have it from. */
-const labelOf = async (locksmith: Locksmith): Promise<string | undefined> =>
+/** Returns a locksmith's label, as shown by `query()` for a lock that it holds. */
+const getLabel = async (locksmith: Locksmith): Promise<string | undefined> =>
   locksmith.using('label', async () => (await locksmith.query({ name: 'label' })).held[0]?.label)
 
 @Injectable()
@@ -50,28 +50,28 @@ describe('forRootAsync', () => {
     ['useFactory', { imports, inject: [Config], useFactory: async (config: Config) => config.createLocksmithOptions() }],
     ['useClass', { useClass: Config }],
     ['useExisting', { imports, useExisting: Config }],
-  ])('takes the options of %s', async (_, options) => {
+  ])('takes its options from %s', async (_, options) => {
     const app = await start({ imports: [HalocksmithModule.forRootAsync(options)] })
-    expect(await labelOf(app.get(getLocksmithToken()))).toBe('from the configuration')
+    expect(await getLabel(app.get(getLocksmithToken()))).toBe('from the configuration')
   })
 
-  test('needs one of them', () => {
+  test('requires exactly one of useFactory, useClass and useExisting', () => {
     expect(() => HalocksmithModule.forRootAsync({})).toThrow('useFactory, useClass and useExisting')
     expect(() => HalocksmithModule.forRootAsync({ useClass: Config, useExisting: Config })).toThrow('exactly one')
   })
 
-  test('does not take a factory that returns nothing for the default server', async () => {
+  test('rejects a factory that returns nothing instead of using the default server', async () => {
     const useFactory = (() => {}) as unknown as () => LocksmithSource
     expect(await errorOf(start({ imports: [HalocksmithModule.forRootAsync({ useFactory })] }))).toMatchObject({ code: 'LOCK_OPTION' })
   })
 })
 
-test.each([{ drainMs: -1 }, { drainMs: '5' }, { timeout: 5 }])('wrong options fail the start: %j', async (options) => {
+test.each([{ drainMs: -1 }, { drainMs: '5' }, { timeout: 5 }])('invalid options fail the startup: %j', async (options) => {
   const error = await errorOf(start({ imports: [HalocksmithModule.forRoot({ store, ...(options as object) })] }))
   expect(error).toMatchObject({ code: 'LOCK_OPTION', option: Object.keys(options)[0] })
 })
 
-test('an application can have several locksmiths, by their names', async () => {
+test('an application can have several named locksmiths', async () => {
   @Injectable()
   class Reports {
     @InjectLocksmith('reports') readonly locksmith!: Locksmith
@@ -96,11 +96,11 @@ test('an application can have several locksmiths, by their names', async () => {
     providers: [Reports],
   })
   const reports = app.get(Reports)
-  expect([await labelOf(reports.main), await labelOf(reports.locksmith)]).toEqual(['a', 'b'])
+  expect([await getLabel(reports.main), await getLabel(reports.locksmith)]).toEqual(['a', 'b'])
   expect([await reports.write(), await reports.read()]).toEqual([1, 0])
 })
 
-test('all modules see the locksmith, unless isGlobal is false', async () => {
+test('all modules can inject the locksmith, unless isGlobal is false', async () => {
   @Injectable()
   class Feature {
     constructor(@InjectLocksmith() readonly locksmith: Locksmith) {}
@@ -114,33 +114,33 @@ test('all modules see the locksmith, unless isGlobal is false', async () => {
   expect(error.message).toContain("can't resolve dependencies of the Feature")
 })
 
-describe('modules without names, each for the module that imports it', () => {
-  /** A module that shows its locksmith as the provider `name`. */
-  function feature(name: string, locksmithModule: DynamicModule): new () => object {
-    const shown: Provider = { provide: name, useFactory: (locksmith: Locksmith) => locksmith, inject: [getLocksmithToken()] }
-    @Module({ imports: [locksmithModule], providers: [shown] })
+describe('unnamed non-global modules', () => {
+  /** Creates a module that exposes its locksmith as the provider `name`. */
+  function createFeatureModule(name: string, locksmithModule: DynamicModule): new () => object {
+    const provider: Provider = { provide: name, useFactory: (locksmith: Locksmith) => locksmith, inject: [getLocksmithToken()] }
+    @Module({ imports: [locksmithModule], providers: [provider] })
     class FeatureModule {}
     return FeatureModule
   }
-  const make = (options: LocksmithSource) => HalocksmithModule.forRoot({ ...options, isGlobal: false })
-  const makeAsync = (options: LocksmithSource) => HalocksmithModule.forRootAsync({ isGlobal: false, useFactory: () => options })
+  const createModule = (options: LocksmithSource) => HalocksmithModule.forRoot({ ...options, isGlobal: false })
+  const createAsyncModule = (options: LocksmithSource) => HalocksmithModule.forRootAsync({ isGlobal: false, useFactory: () => options })
 
   test.each(['reference', 'deep-hash'] as const)(
-    'have locksmiths of their own, where Nest goes by the %s',
+    'each have their own locksmith when Nest identifies modules by %s',
     async (moduleIdGeneratorAlgorithm) => {
-      const shared = make({ store, name: 'shared' })
+      const shared = createModule({ store, name: 'shared' })
       const imports = [
-        feature('a', make({ store, name: 'a' })),
-        feature('b', make({ store, name: 'b' })),
-        feature('c', makeAsync({ store, name: 'c' })),
-        feature('d', makeAsync({ store, name: 'd' })),
-        feature('e', shared),
-        feature('f', shared),
+        createFeatureModule('a', createModule({ store, name: 'a' })),
+        createFeatureModule('b', createModule({ store, name: 'b' })),
+        createFeatureModule('c', createAsyncModule({ store, name: 'c' })),
+        createFeatureModule('d', createAsyncModule({ store, name: 'd' })),
+        createFeatureModule('e', shared),
+        createFeatureModule('f', shared),
       ]
       const app = await start({ imports }, { moduleIdGeneratorAlgorithm })
       const get = (name: string) => app.get<Locksmith>(name, { strict: false })
       const labels = []
-      for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) labels.push(await labelOf(get(name)))
+      for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) labels.push(await getLabel(get(name)))
       expect(labels).toEqual(['a', 'b', 'c', 'd', 'shared', 'shared'])
       expect(get('e')).toBe(get('f'))
     },
@@ -150,17 +150,17 @@ describe('modules without names, each for the module that imports it', () => {
 describe('with a server', () => {
   const redis = useRedis()
 
-  test('a module opens nothing before it is used, and leaves nothing open', async () => {
+  test('a module connects lazily and leaks no connection', async () => {
     for (let reload = 0; reload < 3; reload += 1) {
       HalocksmithModule.forRoot({ url: redis.url })
       const app = await start({ imports: [HalocksmithModule.forRoot({ url: redis.url })] })
       await app.get<Locksmith>(getLocksmithToken()).acquire('a')
       await app.close()
     }
-    await until(async () => (await redis.clientList()).length === 0, { what: 'no connection is left' })
+    await until(async () => (await redis.clientList()).length === 0, { what: 'all connections are closed' })
   })
 
-  test('a client in place of the options is used', async () => {
+  test('accepts a client in place of the options', async () => {
     const client = await nodeRedis('redis-6', { url: redis.url, name: 'mine' })
     try {
       const modules = [HalocksmithModule.forRoot(client), HalocksmithModule.forRootAsync({ useFactory: () => client })]
@@ -175,7 +175,7 @@ describe('with a server', () => {
     }
   })
 
-  test('options may be an object of a class, whose getters count', async () => {
+  test('accepts a class instance with getters as the options', async () => {
     class Settings {
       readonly #prefix = 'mine:'
       readonly drainMs = 0

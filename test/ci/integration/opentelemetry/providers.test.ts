@@ -8,10 +8,10 @@ import { TestStore } from '../../../../src/testing/index.js'
 import { Metrics, useTracing } from '../../../support/opentelemetry.js'
 import { until } from '../../../support/util/until.js'
 
-/** Who gets metrics and spans, and how often. */
+/** Which providers receive metrics and spans, and how many times. */
 
 const { HalocksmithInstrumentation, instrumentLocks } = source
-/** Another copy of the package: the one that is built. */
+/** A second copy of the package: the built one. */
 const built = createRequire(import.meta.url)('halocksmith/opentelemetry') as typeof source
 
 const startTracing = useTracing()
@@ -24,21 +24,21 @@ function makeLocksmith(): Locksmith {
 }
 
 const NAME = 'halocksmith_lock_name'
-const grants = (to: Metrics, labels = {}) => to.sum('halocksmith_grants_total', labels)
+const countGrants = (sink: Metrics, labels = {}) => sink.sum('halocksmith_grants_total', labels)
 
-function warnings(): string[] {
+function recordWarningCodes(): string[] {
   const codes: string[] = []
-  const listen = (warning: Error & { code?: string }) => void codes.push(warning.code ?? warning.message)
-  process.on('warning', listen)
-  onTestFinished(() => void process.off('warning', listen))
+  const onWarning = (warning: Error & { code?: string }) => void codes.push(warning.code ?? warning.message)
+  process.on('warning', onWarning)
+  onTestFinished(() => void process.off('warning', onWarning))
   return codes
 }
 
-describe('switched on more than once,', () => {
-  test('a provider gets each lock once, from whichever copies of the package', async () => {
+describe('when enabled more than once,', () => {
+  test('a provider records each lock once, even with several copies of the package', async () => {
     const { spans } = startTracing()
-    const to = new Metrics()
-    const options = { meterProvider: to.provider }
+    const sink = new Metrics()
+    const options = { meterProvider: sink.provider }
     const instrumentations = [new HalocksmithInstrumentation(options), new built.HalocksmithInstrumentation(options)]
     const stops = [
       instrumentLocks(options),
@@ -48,99 +48,99 @@ describe('switched on more than once,', () => {
     ]
     const locksmith = makeLocksmith()
     for (let i = 0; i < 5; i++) await locksmith.using('report', () => {})
-    expect(await grants(to)).toBe(5)
-    expect(await to.sum('halocksmith_hold_duration_count')).toBe(5)
+    expect(await countGrants(sink)).toBe(5)
+    expect(await sink.sum('halocksmith_hold_duration_count')).toBe(5)
     expect(spans()).toHaveLength(10)
-    // Whoever is left goes on.
+    // Recording continues as long as one registration is left.
     while (stops.length > 0) {
-      const before = await grants(to)
+      const before = await countGrants(sink)
       await locksmith.using('report', () => {})
-      expect(await grants(to)).toBe(before + 1)
+      expect(await countGrants(sink)).toBe(before + 1)
       stops.shift()?.()
     }
     await locksmith.using('report', () => {})
-    expect(await grants(to)).toBe(9)
+    expect(await countGrants(sink)).toBe(9)
   })
 
-  test('each of several providers gets all locks, and stays when another goes', async () => {
+  test('each of several providers records all locks, and continues when another is removed', async () => {
     const [first, second] = [new Metrics(), new Metrics()]
     const stop = instrumentLocks({ meterProvider: first.provider, nameOf: (name) => name })
     const locksmith = makeLocksmith()
     const lock = await locksmith.acquire('a')
     onTestFinished(instrumentLocks({ meterProvider: second.provider }))
     await locksmith.using('b', () => {})
-    expect(await grants(first, { [NAME]: 'b' })).toBe(1)
-    expect(await grants(second)).toBe(1)
+    expect(await countGrants(first, { [NAME]: 'b' })).toBe(1)
+    expect(await countGrants(second)).toBe(1)
     expect(await second.text()).not.toContain(NAME)
     stop()
-    // It knows of what was held before it came.
+    // The second provider also counts locks that were acquired before it was added.
     expect(await second.sum('halocksmith_holder_count')).toBe(1)
     expect(await second.sum('halocksmith_hold_age')).toBeGreaterThan(0)
     await lock.release()
     expect(await second.sum('halocksmith_holder_count')).toBe(0)
   })
 
-  test('names are shown by the last nameOf that was given, and a warning says so', async () => {
-    const codes = warnings()
-    const to = new Metrics()
-    const meterProvider = to.provider
+  test('the most recent nameOf is used, with a warning', async () => {
+    const codes = recordWarningCodes()
+    const sink = new Metrics()
+    const meterProvider = sink.provider
     const locksmith = makeLocksmith()
     const reload = () => instrumentLocks({ meterProvider, nameOf: (name) => name })
     for (const stop of [reload(), reload(), instrumentLocks({ meterProvider })]) onTestFinished(stop)
     await locksmith.using('a', () => {})
-    expect(await grants(to, { [NAME]: 'a' })).toBe(1)
+    expect(await countGrants(sink, { [NAME]: 'a' })).toBe(1)
     expect(codes).toEqual([])
     const stop = instrumentLocks({ meterProvider, nameOf: () => 'other' })
     await locksmith.using('a', () => {})
-    expect(await grants(to, { [NAME]: 'other' })).toBe(1)
+    expect(await countGrants(sink, { [NAME]: 'other' })).toBe(1)
     await until(() => codes.length > 0)
     expect(codes).toEqual(['HALOCKSMITH_NAME_OF'])
     stop()
     await locksmith.using('a', () => {})
-    expect(await grants(to, { [NAME]: 'a' })).toBe(2)
+    expect(await countGrants(sink, { [NAME]: 'a' })).toBe(2)
   })
 
-  test('what is not measured any more is shown as nothing', async () => {
-    const to = new Metrics()
-    const stop = instrumentLocks({ meterProvider: to.provider })
+  test('gauges report 0 after the instrumentation stops', async () => {
+    const sink = new Metrics()
+    const stop = instrumentLocks({ meterProvider: sink.provider })
     const locksmith = makeLocksmith()
     await locksmith.acquire('a')
-    expect(await to.sum('halocksmith_hold_age')).toBeGreaterThan(0)
+    expect(await sink.sum('halocksmith_hold_age')).toBeGreaterThan(0)
     stop()
-    for (let i = 0; i < 2; i++) expect(await to.sum('halocksmith_hold_age')).toBe(0)
-    // What begins at once is not hidden by that.
-    instrumentLocks({ meterProvider: to.provider })()
-    onTestFinished(instrumentLocks({ meterProvider: to.provider }))
+    for (let i = 0; i < 2; i++) expect(await sink.sum('halocksmith_hold_age')).toBe(0)
+    // The reset does not hide the values of an instrumentation that starts immediately afterwards.
+    instrumentLocks({ meterProvider: sink.provider })()
+    onTestFinished(instrumentLocks({ meterProvider: sink.provider }))
     await locksmith.acquire('b')
-    for (let i = 0; i < 2; i++) expect(await to.sum('halocksmith_hold_age')).toBeGreaterThan(0)
+    for (let i = 0; i < 2; i++) expect(await sink.sum('halocksmith_hold_age')).toBeGreaterThan(0)
   })
 })
 
 describe('the provider', () => {
-  test('that is the global one is used also if it is set later, or replaced', async () => {
+  test('follows the global provider when it is set later or replaced', async () => {
     onTestFinished(instrumentLocks())
     const locksmith = makeLocksmith()
     await locksmith.acquire('held')
-    for (const to of [new Metrics(), new Metrics()]) {
+    for (const sink of [new Metrics(), new Metrics()]) {
       metrics.disable()
-      metrics.setGlobalMeterProvider(to.provider)
+      metrics.setGlobalMeterProvider(sink.provider)
       const { spans } = startTracing()
       await locksmith.using('a', () => {})
-      expect(await grants(to)).toBe(1)
-      expect(await to.sum('halocksmith_holder_count')).toBe(1)
+      expect(await countGrants(sink)).toBe(1)
+      expect(await sink.sum('halocksmith_holder_count')).toBe(1)
       expect(spans()).toHaveLength(2)
       trace.disable()
     }
   })
 
-  /** What programs do, in all orders. `NodeSDK` registers first, and then passes on its provider, which is the global one by then. */
+  /** Every order in which applications set up. `NodeSDK` registers first and then passes its provider, which is the global one by then. */
   const ORDERS: Record<string, (instrumentation: source.HalocksmithInstrumentation, global: Metrics) => void> = {
-    'registered without a global one': (instrumentation) => void registerInstrumentations({ instrumentations: [instrumentation] }),
-    'registered before the global one is set': (instrumentation, global) => {
+    'registered without a global provider': (instrumentation) => void registerInstrumentations({ instrumentations: [instrumentation] }),
+    'registered before the global provider is set': (instrumentation, global) => {
       registerInstrumentations({ instrumentations: [instrumentation] })
       metrics.setGlobalMeterProvider(global.provider)
     },
-    'registered when the global one is set': (instrumentation, global) => {
+    'registered after the global provider is set': (instrumentation, global) => {
       metrics.setGlobalMeterProvider(global.provider)
       registerInstrumentations({ instrumentations: [instrumentation] })
     },
@@ -149,44 +149,44 @@ describe('the provider', () => {
       metrics.setGlobalMeterProvider(global.provider)
       instrumentation.setMeterProvider(metrics.getMeterProvider())
     },
-    'enabled by hand': (instrumentation, global) => {
+    'enabled manually': (instrumentation, global) => {
       instrumentation.enable()
       metrics.setGlobalMeterProvider(global.provider)
     },
   }
 
-  test.each(Object.entries(ORDERS))('that was given gets the metrics, and no other: %s', async (_, start) => {
-    const [given, global] = [new Metrics(), new Metrics()]
-    const instrumentation = new HalocksmithInstrumentation({ meterProvider: given.provider })
+  test.each(Object.entries(ORDERS))('from the options is the only one that receives metrics: %s', async (_, start) => {
+    const [explicit, global] = [new Metrics(), new Metrics()]
+    const instrumentation = new HalocksmithInstrumentation({ meterProvider: explicit.provider })
     onTestFinished(() => instrumentation.disable())
     start(instrumentation, global)
     await makeLocksmith().using('a', () => {})
-    expect([await grants(given), await grants(global)]).toEqual([1, 0])
+    expect([await countGrants(explicit), await countGrants(global)]).toEqual([1, 0])
   })
 
-  test.each(Object.entries(ORDERS).slice(1))('that is the global one gets them if none was given: %s', async (_, start) => {
+  test.each(Object.entries(ORDERS).slice(1))('defaults to the global provider: %s', async (_, start) => {
     const global = new Metrics()
     const instrumentation = new HalocksmithInstrumentation()
     onTestFinished(() => instrumentation.disable())
     start(instrumentation, global)
     await makeLocksmith().using('a', () => {})
-    expect(await grants(global)).toBe(1)
+    expect(await countGrants(global)).toBe(1)
   })
 
-  test('that is set later takes over, with the locks that are held', async () => {
-    const [given, later] = [new Metrics(), new Metrics()]
-    const instrumentation = new HalocksmithInstrumentation({ meterProvider: given.provider })
+  test('that is set later takes over, including the held locks', async () => {
+    const [explicit, later] = [new Metrics(), new Metrics()]
+    const instrumentation = new HalocksmithInstrumentation({ meterProvider: explicit.provider })
     registerInstrumentations({ instrumentations: [instrumentation] })
     onTestFinished(() => instrumentation.disable())
     const lock = await makeLocksmith().acquire('a')
     instrumentation.setMeterProvider(later.provider)
-    expect(await given.sum('halocksmith_holder_count')).toBe(0)
+    expect(await explicit.sum('halocksmith_holder_count')).toBe(0)
     expect(await later.sum('halocksmith_holder_count')).toBe(1)
     await lock.release()
     expect(await later.sum('halocksmith_hold_duration_count')).toBe(1)
   })
 
-  test('that is none is refused', () => {
+  test('is rejected if invalid', () => {
     const instrumentation = new HalocksmithInstrumentation()
     expect(() => instrumentation.setMeterProvider({} as never)).toThrow('meterProvider must have a method getMeter()')
     const meterProvider = {
@@ -195,7 +195,7 @@ describe('the provider', () => {
       },
     }
     expect(() => instrumentLocks({ meterProvider })).toThrow('shut down')
-    // Nothing is left of it.
+    // The failed call left no state behind.
     instrumentLocks()()
   })
 })

@@ -8,7 +8,7 @@ import { ALERTS } from '../../../support/prometheus/alerts.js'
 import { until } from '../../../support/util/until.js'
 import { read } from '../../../tidy/tree.js'
 
-/** The dashboard, the alerts, and the tables of docs/monitoring.md have the names that Prometheus gets. */
+/** The Grafana dashboard, the alerts and the tables in docs/monitoring.md use the names that Prometheus receives. */
 
 interface Panel {
   readonly title: string
@@ -30,21 +30,21 @@ const QUERIES: [where: string, query: string][] = [
   ),
 ]
 
-/** Prometheus itself adds these when it reads the metrics. */
-const OF_PROMETHEUS = ['job', 'instance']
+/** Labels that Prometheus adds when it scrapes. */
+const SCRAPE_LABELS = ['job', 'instance']
 
-/** The metrics of a query, and its labels: in selectors, behind `by`, and in `label_values`. */
-function namesIn(query: string): { metrics: string[]; labels: string[] } {
+/** Extracts a query's metrics, and its labels from selectors, `by` clauses and `label_values`. */
+function extractNames(query: string): { metrics: string[]; labels: string[] } {
   const text = query.replaceAll('${suffix}', '')
   const lists = [...text.matchAll(/\bby \((.*?)\)|\{(.*?)\}|\blabel_values\(\w+, (\w+)\)/g)].map(
     ([, by, selector, label]) => by ?? selector ?? label,
   )
   const labels = lists.flatMap((list = '') => list.replace(/".*?"/g, '').match(/\w+/g) ?? [])
-  // A label has the same beginning.
+  // One label has the same prefix as the metrics.
   return { metrics: (text.match(/\bhalocksmith_\w+/g) ?? []).filter((name) => !labels.includes(name)), labels }
 }
 
-let labelsOf: Map<string, Set<string>>
+let labelsByMetric: Map<string, Set<string>>
 let text: string
 
 beforeAll(async () => {
@@ -58,47 +58,50 @@ beforeAll(async () => {
   await store.loseLock('a')
   await lock.release()
   text = await metrics.text()
-  labelsOf = new Map()
+  labelsByMetric = new Map()
   for (const { metric, labels } of await metrics.samples()) {
-    labelsOf.set(metric, new Set([...(labelsOf.get(metric) ?? OF_PROMETHEUS), ...Object.keys(labels)]))
+    labelsByMetric.set(metric, new Set([...(labelsByMetric.get(metric) ?? SCRAPE_LABELS), ...Object.keys(labels)]))
   }
   stop()
   await Promise.all([first.close(), second.close()])
 })
 
-const unknownIn = (query: string): string[] => {
-  const { metrics, labels } = namesIn(query)
+const findUnknownNames = (query: string): string[] => {
+  const { metrics, labels } = extractNames(query)
   expect(metrics).not.toEqual([])
-  const known = metrics.map((metric) => labelsOf.get(metric))
-  return [...metrics.filter((_, i) => known[i] === undefined), ...labels.filter((label) => !known.some((all) => all?.has(label)))]
+  const known = metrics.map((metric) => labelsByMetric.get(metric))
+  return [
+    ...metrics.filter((_, i) => known[i] === undefined),
+    ...labels.filter((label) => !known.some((metricLabels) => metricLabels?.has(label))),
+  ]
 }
 
-test('there are queries of every kind', () => {
+test('finds queries of every kind', () => {
   const kinds = QUERIES.map(([where]) => where.split(' ')[0])
   expect(kinds.filter((kind) => kind === 'alert')).toHaveLength(ALERTS.match(/- alert:/g)?.length ?? 0)
   expect(new Set(kinds)).toEqual(new Set(['panel', 'variable', 'record', 'alert']))
 })
 
-test.each(QUERIES)('%s: each metric and label is one that the exporter writes', (_, query) => {
-  expect(unknownIn(query)).toEqual([])
+test.each(QUERIES)('%s: uses only exported metrics and labels', (_, query) => {
+  expect(findUnknownNames(query)).toEqual([])
 })
 
-describe('this test notices', () => {
+describe('the check detects an unknown name in', () => {
   test.each([
     ['sum(halocksmith_grant_total)', 'halocksmith_grant_total'],
     ['sum by (lock) (halocksmith_grants_total)', 'lock'],
     ['halocksmith_renewal_age{halocksmith_lock_name="a"}', 'halocksmith_lock_name'],
     ['label_values(halocksmith_grants_total, name)', 'name'],
-  ])('%s', (query, wrong) => {
-    expect(unknownIn(query)).toEqual([wrong])
+  ])('%s', (query, unknownName) => {
+    expect(findUnknownNames(query)).toEqual([unknownName])
   })
 })
 
-test('the table of metrics has all of them, with type, unit and attributes', () => {
+test('the documented table lists every metric with its type, unit and attributes', () => {
   const types = Object.fromEntries([...text.matchAll(/^# TYPE (\w+) (\w+)$/gm)].map(([, metric, type]) => [metric, type]))
   const exported = [...text.matchAll(/^# UNIT (halocksmith_\w+) (\S+)$/gm)].map(([, metric = '', unit]) => {
-    const samples = [...labelsOf].filter(([name]) => name.replace(/_(bucket|sum)$|(?<=duration)_count$/, '') === metric)
-    const labels = new Set(samples.flatMap(([, all]) => [...all]).filter((label) => /^(halocksmith_|error_)/.test(label)))
+    const samples = [...labelsByMetric].filter(([name]) => name.replace(/_(bucket|sum)$|(?<=duration)_count$/, '') === metric)
+    const labels = new Set(samples.flatMap(([, metricLabels]) => [...metricLabels]).filter((label) => /^(halocksmith_|error_)/.test(label)))
     return [metric.replace(/_total$/, ''), types[metric], unit, [...labels].sort().join()].join(' ')
   })
   const documented = [...page.matchAll(/^\| `(halocksmith\.[\w.]+)` \| (\w+) \| `(.+?)` \| (.*?) ?\| /gm)].map(

@@ -20,7 +20,7 @@ function traced(options: InstrumentLocksOptions = {}) {
   return tracing
 }
 
-/** Does something in a span of its own, as a request does; resolves to the span's id. */
+/** Runs `work` in its own span, like a request handler. Resolves to the span's id. */
 async function inRequest(name: string, work: () => Promise<unknown>): Promise<string> {
   return trace.getTracer('test').startActiveSpan(name, async (span) => {
     await work()
@@ -29,7 +29,7 @@ async function inRequest(name: string, work: () => Promise<unknown>): Promise<st
   })
 }
 
-test('each request has the spans of its own waiting and holding, with true times', async () => {
+test('each request gets its own wait and hold spans, with accurate timestamps', async () => {
   const { spans } = traced({ nameOf: (name) => name.replace(/\d+/, '*') })
   const [first, second] = [makeLocksmith(), makeLocksmith()]
   const lock = await first.acquire('invoice:1')
@@ -43,15 +43,15 @@ test('each request has the spans of its own waiting and holding, with true times
     expect(wait?.attributes).toEqual({ 'halocksmith.lock.name': 'invoice:*', 'halocksmith.wait.outcome': 'granted' })
     expect(hold?.attributes).toEqual({ 'halocksmith.lock.name': 'invoice:*', 'halocksmith.fencing_token': expect.any(Number) })
     const request = spans().find((span) => span.spanContext().spanId === id)
-    const ms = ([seconds, nanos]: readonly [number, number]) => seconds * 1_000 + nanos / 1e6
-    expect(ms(wait?.duration ?? [0, 0])).toBeGreaterThan(1)
-    // Clocks are read one after the other, in whole milliseconds.
-    expect(ms(wait?.startTime ?? [0, 0])).toBeGreaterThan(ms(request?.startTime ?? [0, 0]) - 2)
-    expect(ms(wait?.endTime ?? [0, 0])).toBeLessThan(ms(request?.endTime ?? [0, 0]) + 2)
+    const toMs = ([seconds, nanos]: readonly [number, number]) => seconds * 1_000 + nanos / 1e6
+    expect(toMs(wait?.duration ?? [0, 0])).toBeGreaterThan(1)
+    // The clocks are read at slightly different times, in whole milliseconds.
+    expect(toMs(wait?.startTime ?? [0, 0])).toBeGreaterThan(toMs(request?.startTime ?? [0, 0]) - 2)
+    expect(toMs(wait?.endTime ?? [0, 0])).toBeLessThan(toMs(request?.endTime ?? [0, 0]) + 2)
   }
 })
 
-test('what went wrong is an error, without the name of the lock', async () => {
+test('marks failed spans as errors without revealing the lock name', async () => {
   const { spans } = traced()
   const locksmith = makeLocksmith()
   const lock = await locksmith.acquire('secret')
@@ -64,11 +64,11 @@ test('what went wrong is an error, without the name of the lock', async () => {
     ['wait for lock', 'LOCK_TIMEOUT'],
     ['hold lock', 'LOCK_LOST'],
   ])
-  const shown = spans().map(({ name, attributes, status, events }) => ({ name, attributes, status, events }))
-  expect(JSON.stringify(shown)).not.toContain('secret')
+  const exported = spans().map(({ name, attributes, status, events }) => ({ name, attributes, status, events }))
+  expect(JSON.stringify(exported)).not.toContain('secret')
 })
 
-test('a lock that is still held has its span when the instrumentation ends', async () => {
+test('ends the span of a lock that is still held when the instrumentation stops', async () => {
   const { spans } = startTracing()
   const stop = instrumentLocks()
   await makeLocksmith().acquire('a')
@@ -77,7 +77,7 @@ test('a lock that is still held has its span when the instrumentation ends', asy
   expect(spans().map(({ name }) => name)).toEqual(['wait for lock', 'hold lock'])
 })
 
-test('it can be registered with others, and gets the providers that are set later', async () => {
+test('works with registerInstrumentations, and uses providers that are set later', async () => {
   const { spans } = startTracing()
   const [before, metrics] = [new Metrics(), new Metrics()]
   const instrumentation = new HalocksmithInstrumentation({ nameOf: (name) => name })
