@@ -138,11 +138,11 @@ test.concurrent('out of memory: a waiter receives the once() result, and a large
 
 test.concurrent('out of memory: waiters keep their queue positions and acquire the lock in order', async (context) => {
   const fixture = await openFixture(context, {})
-  const [locksmith, one, two] = [await fixture.locksmith(), await fixture.locksmith(), await fixture.locksmith()]
+  const [locksmith, first, second] = [await fixture.locksmith(), await fixture.locksmith(), await fixture.locksmith()]
   const lock = await locksmith.acquire(fixture.name)
   const order: string[] = []
   const claims = []
-  for (const [label, waiter] of Object.entries({ one, two })) {
+  for (const [label, waiter] of Object.entries({ first, second })) {
     claims.push(waiter.using(fixture.name, async () => void order.push(label)))
     await fixture.waitersAre(claims.length)
   }
@@ -152,7 +152,7 @@ test.concurrent('out of memory: waiters keep their queue positions and acquire t
   expect(await fixture.waiters()).toHaveLength(2)
   expect(await lock.release()).toEqual({ released: true })
   await Promise.all(claims)
-  expect(order).toEqual(['one', 'two'])
+  expect(order).toEqual(['first', 'second'])
   await restoreMemory(fixture)
 })
 

@@ -42,10 +42,10 @@ async function run(
   const program = inject('redisProgram')
   if (program.path === null) return skip(program.reason)
   const contended = [{ names: ['n'], holdMs, weight: 1 }]
-  const options = { contended, seed: 1, forMs: 3_000, processesFail: false, patience: 3, keep: true }
+  const options = { contended, seed: 1, durationMs: 3_000, processesFail: false, recoveryFactor: 3, keep: true }
   const start = async () => {
-    const site = await SINGLE_THAT_KEEPS.start()
-    return { ...site, source: { options: { ...site.source.options, ...HANDING_ON } } }
+    const deployment = await SINGLE_THAT_KEEPS.start()
+    return { ...deployment, source: { options: { ...deployment.source.options, ...HANDING_ON } } }
   }
   const report = await runHistory({ ...SINGLE_THAT_KEEPS, start, faults }, options)
   const { historyFile = '' } = report
@@ -55,13 +55,13 @@ async function run(
 
 describe.concurrent('the verdict rejects', () => {
   test('a lock that any client can release', { timeout: RUN_MS }, async (context) => {
-    const { wrong } = await run(context, [RELEASED_BY_OTHERS], [50, 100])
-    expect(wrong).toContainEqual(expect.stringMatching(/^entered beside/))
+    const { violations } = await run(context, [RELEASED_BY_OTHERS], [50, 100])
+    expect(violations).toContainEqual(expect.stringMatching(/^entered beside/))
   })
 
   test('a queue that is not served in order', { timeout: RUN_MS }, async (context) => {
-    const { wrong, events } = await run(context, [], [1, 5])
-    expect(wrong).toEqual([])
+    const { violations, events } = await run(context, [], [1, 5])
+    expect(violations).toEqual([])
     // Local handoff lets a process's own claims go first. Check the history as if strict order had been guaranteed.
     const { wrong: orderViolations } = judge(events.map((event) => (event.kind === 'run' ? { ...event, overtaken: 0 } : event)))
     expect(orderViolations).toContainEqual(expect.stringMatching(/came later went before: at most 0 may$/))

@@ -99,9 +99,9 @@ const RESHARDED: Fault<ClusterDeployment> = {
 
 const BASE = {
   faults: [KILLED, STOPPED, REPLICA_KILLED, FAILED_OVER, RESHARDED],
-  promises: {
+  guarantees: {
     exclusive: false,
-    because:
+    reason:
       'replication is asynchronous: a promoted replica may lack the newest grants, and a former primary keeps granting until it is demoted',
   },
   ttlMs: 2_000,

@@ -40,7 +40,7 @@ async function runAll(): Promise<void> {
   if (!(durationMs > 0)) throw new Error(`--seconds must be a number greater than 0, received ${values.seconds}`)
   console.log(`seed ${seed}: pass --seed ${seed} to repeat the same faults and operations\n`)
   for (const topology of topologies) {
-    const { story: summary, wrong: violations, historyFile } = await runHistory(topology, { seed, forMs: durationMs, keep: values.keep })
+    const { summary, violations, historyFile } = await runHistory(topology, { seed, durationMs, keep: values.keep })
     // A worker left over from a failed run would keep this process alive.
     await killWorkers()
     printReport(summary, violations, historyFile)

@@ -74,7 +74,7 @@ export const POSTGRES: Topology<PostgresDeployment> = {
   name: 'one PostgreSQL server',
   start: deploy,
   faults: [KILLED, SESSIONS_TERMINATED, CUT, BLACK_HOLE, REPLIES_LOST],
-  promises: { exclusive: true, because: 'committed data survives a crash', inOrder: true },
+  guarantees: { exclusive: true, reason: 'committed data survives a crash', inOrder: true },
   ttlMs: 2_000,
   recoverMs: 5_000,
 }

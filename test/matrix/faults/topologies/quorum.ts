@@ -73,7 +73,7 @@ export const QUORUM: Topology<QuorumDeployment> = {
     createMinorityFault('two of five', CUT, SILENCED),
     createMinorityFault('two of five', KILLED, STOPPED),
   ],
-  promises: { exclusive: true, because: 'any two majorities share a server, which either has all its data or does not vote' },
+  guarantees: { exclusive: true, reason: 'any two majorities share a server, which either has all its data or does not vote' },
   semaphores: false,
   ttlMs: 3_000,
   recoverMs: 3_000,

@@ -122,7 +122,7 @@ const PROMOTED_MANUALLY: Fault<ReplicaDeployment> = {
 
 const ASYNCHRONOUS = {
   exclusive: false,
-  because:
+  reason:
     'replication is asynchronous: a promoted replica may lack the newest grants, and a former primary keeps granting until it is demoted',
 } as const
 
@@ -132,7 +132,7 @@ export const WITH_SENTINELS: Topology<ReplicaDeployment> = {
   name: 'a primary with two replicas and three sentinels',
   start: () => deploy(3, ({ sentinelAddresses }) => ({ options: { sentinels: sentinelAddresses } })),
   faults: [PRIMARY_KILLED, PRIMARY_STOPPED, REPLICA_KILLED, FAILED_OVER, SENTINEL_KILLED],
-  promises: ASYNCHRONOUS,
+  guarantees: ASYNCHRONOUS,
   ...TIMES,
 }
 
@@ -140,9 +140,9 @@ export const CONFIRMED: Topology<ReplicaDeployment> = {
   ...WITH_SENTINELS,
   name: 'a primary with two replicas and three sentinels, with minReplicas: 1',
   start: () => deploy(3, ({ sentinelAddresses }) => ({ options: { sentinels: sentinelAddresses, minReplicas: 1 } })),
-  promises: {
+  guarantees: {
     exclusive: false,
-    because: 'the replica that acknowledged a grant may not be the one that is promoted',
+    reason: 'the replica that acknowledged a grant may not be the one that is promoted',
   },
 }
 
@@ -150,7 +150,7 @@ export const WITHOUT_SENTINELS: Topology<ReplicaDeployment> = {
   name: 'a primary with two replicas and no sentinels',
   start: () => deploy(0, ({ addresses }) => ({ options: { nodes: addresses } })),
   faults: [PROMOTED_MANUALLY, REPLICA_KILLED],
-  promises: ASYNCHRONOUS,
+  guarantees: ASYNCHRONOUS,
   ...TIMES,
 }
 
@@ -168,7 +168,7 @@ export const PROMOTED_BY_CLIENTS: Topology<ReplicaDeployment> = {
       SHORT_REPLICATION_TIMEOUT,
     ),
   faults: [PRIMARY_KILLED, PRIMARY_STOPPED, REPLICA_KILLED],
-  promises: ASYNCHRONOUS,
+  guarantees: ASYNCHRONOUS,
   warnings: ['HALOCKSMITH_FAILOVER'],
   ...TIMES,
 }

@@ -44,13 +44,13 @@ const CLEANUP_TIMEOUT_MS = 20_000
 
 export interface RunOptions {
   readonly seed: number
-  readonly forMs: number
+  readonly durationMs: number
   /** Default: mutexes, a read-write lock, and a semaphore if the topology supports one. */
   readonly contended?: readonly Contended[]
   /** Whether processes are stopped and killed in addition to the server faults. Default: true. */
   readonly processesFail?: boolean
   /** Multiplies the topology's `recoverMs`, for runs on a busy machine. Default: 1. */
-  readonly patience?: number
+  readonly recoveryFactor?: number
   /** Ends the run early. The history so far is still checked. */
   readonly signal?: AbortSignal
   /** Keeps the history even if there are no violations. Default: false. */
@@ -58,17 +58,17 @@ export interface RunOptions {
   /** The pause between two locks of a claim. Default: almost none. */
   readonly thinkMs?: readonly [min: number, max: number]
   /** Checks and discards the history of a long run at intervals. The callback runs each time, between two faults. */
-  readonly pulse?: {
+  readonly checkpoint?: {
     readonly everyMs: number
-    readonly beat: (pool: Crew, deployment: Site, summary: string) => Promise<void>
+    readonly onCheckpoint: (pool: Crew, deployment: Site, summary: string) => Promise<void>
   }
 }
 
 export interface RunReport {
   /** The faults, the results and the seed. */
-  readonly story: string
+  readonly summary: string
   /** A description of each violation; empty if the run passed. */
-  readonly wrong: readonly string[]
+  readonly violations: readonly string[]
   /** The path of the history, or of its last part. Only set if there are violations or `keep` is true. */
   readonly historyFile: string | undefined
 }
@@ -97,7 +97,7 @@ class Run<S extends Site> {
     private readonly deployment: S,
     private readonly options: RunOptions,
   ) {
-    const { seed, thinkMs = [0, 10], pulse: checkpoint, signal = new AbortController().signal, contended } = options
+    const { seed, thinkMs = [0, 10], checkpoint, signal = new AbortController().signal, contended } = options
     this.#random = new Random(seed)
     this.#signal = signal
     this.#contended = contended ?? [...CONTENDED, ...(topology.semaphores === false ? [] : SEMAPHORE_CONTENDED)]
@@ -129,19 +129,19 @@ class Run<S extends Site> {
     if (entries < MIN_HOLDS) violations.push(`inconclusive: locks were held only ${entries} times`)
     const keep = violations.length > 0 || this.options.keep === true
     this.#history.close(keep)
-    return { story: this.#summarize(), wrong: violations, historyFile: keep ? historyFile : undefined }
+    return { summary: this.#summarize(), violations, historyFile: keep ? historyFile : undefined }
   }
 
   #createRunRecord(): Omit<RunRecord, 'kind' | 'atNs'> {
-    const { name, promises, warnings = [] } = this.topology
+    const { name, guarantees, warnings = [] } = this.topology
     const { handOverLimit = HAND_OVER_LIMIT } = inMode(this.deployment.source.options) as { handOverLimit?: number }
-    const overtaken = promises.inOrder ? { overtaken: overtakenAtMost(PROCESSES, handOverLimit) } : {}
-    return { topology: name, seed: this.options.seed, exclusive: promises.exclusive, warnings, ...overtaken }
+    const overtaken = guarantees.inOrder ? { overtaken: overtakenAtMost(PROCESSES, handOverLimit) } : {}
+    return { topology: name, seed: this.options.seed, exclusive: guarantees.exclusive, warnings, ...overtaken }
   }
 
   /** Injects faults one at a time. Every kind occurs once before any kind repeats. */
   async #injectFaults(): Promise<void> {
-    const { forMs: durationMs, pulse: checkpoint, processesFail = true } = this.options
+    const { durationMs, checkpoint, processesFail = true } = this.options
     const faults = [...this.topology.faults, ...(processesFail ? [this.#createStopFault(), this.#createKillFault()] : [])]
     const endMs = performance.now() + durationMs
     let nextCheckpointMs = performance.now() + (checkpoint?.everyMs ?? Number.POSITIVE_INFINITY)
@@ -155,7 +155,7 @@ class Run<S extends Site> {
       await this.#checkSoFar()
       // Stop while the history with the violation still exists.
       if (this.#verdict.wrong.length > 0) return
-      await checkpoint.beat(this.#pool, this.deployment, this.#verdict.summary)
+      await checkpoint.onCheckpoint(this.#pool, this.deployment, this.#verdict.summary)
     }
   }
 
@@ -200,7 +200,7 @@ class Run<S extends Site> {
   }
 
   async #settle(): Promise<void> {
-    const recoverMs = this.topology.recoverMs * (this.options.patience ?? 1)
+    const recoverMs = this.topology.recoverMs * (this.options.recoveryFactor ?? 1)
     await this.deployment.settled()
     const names = [...new Set(this.#contended.flatMap((contended) => contended.names))]
     this.#history.note('healed', { processes: this.#pool.contenders.map(({ label }) => label), names, recoverMs })

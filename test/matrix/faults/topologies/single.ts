@@ -29,7 +29,7 @@ export const SINGLE_THAT_KEEPS: Topology<SingleSite> = {
   name: 'one server with persistence',
   start: () => deploy(KEEPS_DATA),
   faults: [KILLED, STOPPED, CUT, RESET, SILENCED, WITHOUT_SCRIPTS].map(toFault),
-  promises: { exclusive: true, because: 'grants survive a restart', inOrder: true },
+  guarantees: { exclusive: true, reason: 'grants survive a restart', inOrder: true },
   ...TIMES,
 }
 
@@ -46,6 +46,6 @@ export const SINGLE_THAT_FORGETS: Topology<SingleSite> = {
   name: 'one server without persistence',
   start: () => deploy(),
   faults: [EMPTIED, KILLED, STOPPED, CUT].map(toFault),
-  promises: { exclusive: false, because: 'a server that has lost a lock grants it again while the holder’s lease is still valid' },
+  guarantees: { exclusive: false, reason: 'a server that has lost a lock grants it again while the holder’s lease is still valid' },
   ...TIMES,
 }

@@ -82,16 +82,12 @@ async function soak(): Promise<void> {
     console.log(`${minute} min: ${summary}\n  ${formatSample(sample)}`)
   }
   const everyMs = Math.min(MINUTE_MS, Math.max(MIN_INTERVAL_MS, durationMs / SAMPLES))
-  const {
-    story: summary,
-    wrong: violations,
-    historyFile,
-  } = await runHistory(topology, {
+  const { summary, violations, historyFile } = await runHistory(topology, {
     seed,
-    forMs: durationMs,
+    durationMs,
     thinkMs: THINK_MS,
     signal: interrupted.signal,
-    pulse: { everyMs, beat: onCheckpoint },
+    checkpoint: { everyMs, onCheckpoint },
   })
   await killWorkers()
   const growth = growthIn(samples, NOISE)

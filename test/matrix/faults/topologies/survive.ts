@@ -19,8 +19,8 @@ export const RUN_MS = FAULTS_MS + 240_000
 export async function surviveFaults<S extends Site>(topology: Topology<S>, { skip }: TestContext): Promise<void> {
   const program = inject('redisProgram')
   if (program.path === null) return skip(program.reason)
-  const options = { seed: seedFrom(), forMs: FAULTS_MS, patience: RECOVERY_FACTOR, thinkMs: THINK_MS }
-  const { story: summary, wrong: violations, historyFile } = await runHistory(topology, options)
+  const options = { seed: seedFrom(), durationMs: FAULTS_MS, recoveryFactor: RECOVERY_FACTOR, thinkMs: THINK_MS }
+  const { summary, violations, historyFile } = await runHistory(topology, options)
   console.info(summary)
   expect(violations.slice(0, 20), `${violations.length} violations on ${summary}\nhistory: ${historyFile}`).toEqual([])
 }

@@ -9,7 +9,7 @@ export interface Topology<S extends Site = Site> {
   start(): Promise<S>
   readonly faults: readonly Fault<S>[]
   /** Checked in addition to the universal guarantees: fencing works, no two holders share a token, and every claim settles. */
-  readonly promises: Promises
+  readonly guarantees: Promises
   /** The codes of warnings that processes are expected to emit. */
   readonly warnings?: readonly string[]
   /** Whether the topology supports semaphores with several permits. Default: true. */
@@ -23,7 +23,7 @@ export interface Topology<S extends Site = Site> {
 export interface Promises {
   /** Mutual exclusion holds. If false, only fencing protects the data. */
   readonly exclusive: boolean
-  readonly because: string
+  readonly reason: string
   /**
    * Claims of different processes are granted in arrival order, within the bound for local handoff. Requires one queue on one persistent
    * server.
