@@ -14,7 +14,6 @@ import {
   type ClaimRequest,
   closedFailure,
   type DowngradeReply,
-  type Grant,
   type Life,
   type LockStore,
   OptionFailure,
@@ -29,6 +28,7 @@ import {
 } from '../store.js'
 import { tokenTimeUs } from '../token-time.js'
 import type { Change, Ended, Engine, Listed, Message, Present } from './engine.js'
+import { decodeNotification, encodeNotification, type News } from './notification-codec.js'
 import { HELD_MARK, readState, writeState } from './state-text.js'
 
 /** See `MemoryStoreOptions`, which has the same times. */
@@ -37,13 +37,6 @@ export interface DocumentStoreTimes {
   readonly checkEveryMs: number
   readonly waiterLifeMs: number
 }
-
-type News =
-  | { readonly is: 'granted'; readonly id: string; readonly grant: Grant }
-  | { readonly is: 'changed'; readonly id: string }
-  | { readonly is: 'others wait'; readonly id: string }
-  /** To the next waiter: these sessions hold the lock, so it has to notice when their processes end. */
-  | { readonly is: 'holders'; readonly id: string; readonly sessions: readonly string[] }
 
 /** How often waiters ask if no messages arrive. */
 const UNWOKEN_MS = 200
@@ -89,7 +82,7 @@ export class DocumentStore implements LockStore {
     this.assertOpen()
     this.listeners.set(session, listener)
     const end = await this.engine.listen(session, {
-      heard: (text) => this.heard(JSON.parse(text), listener),
+      heard: (text) => this.heard(decodeNotification(text), listener),
       restored: () => listener.restored(),
       disconnected: (error) => listener.disconnected(error, true),
       warning: (code, message) => listener.warning(code, message),
@@ -274,7 +267,8 @@ export class DocumentStore implements LockStore {
     return this.knowsDeath ? MOST_PATIENCE : Math.max(1, Math.floor(this.times.waiterLifeMs / this.times.checkEveryMs / 3))
   }
 
-  private heard(news: News, listener: SessionListener): void {
+  private heard(news: News | undefined, listener: SessionListener): void {
+    if (news === undefined) return
     if (news.is === 'granted') listener.granted(news.id, this.toMoments(news.grant))
     else if (news.is === 'changed') listener.changed(news.id)
     else if (news.is === 'others wait') listener.othersWait(news.id)
@@ -302,7 +296,7 @@ export class DocumentStore implements LockStore {
 }
 
 function messageTo(news: News): Message {
-  return { session: sessionOf(news.id), text: JSON.stringify(news) }
+  return { session: sessionOf(news.id), text: encodeNotification(news) }
 }
 
 /** The sessions with whose processes the present grants end. */

@@ -1,7 +1,7 @@
 /** If the clock of the server is set back, leases and waits still last as long as they were meant to. */
 
 import { NEVER_MS } from '../rules/lease-ends.js'
-import type { NameState } from '../rules/name-state.js'
+import type { Holder, NameState, Waiter, Withdrawn } from '../rules/name-state.js'
 
 /** Processes estimate the server's time, and differ by less than this. */
 const TOLERANCE_MS = 1_000
@@ -11,9 +11,9 @@ export function followClock(state: NameState, writtenMs: number, nowMs: number):
   const backMs = writtenMs - nowMs
   if (backMs < TOLERANCE_MS) return
   const earlier = (atMs: number) => (atMs < NEVER_MS ? atMs - backMs : atMs)
-  state.holders = state.holders.map((one) => ({ ...one, sinceMs: earlier(one.sinceMs), endsMs: earlier(one.endsMs) }))
-  state.queue = state.queue.map((one) => ({ ...one, sinceMs: earlier(one.sinceMs), seenMs: earlier(one.seenMs) }))
-  state.withdrawn = state.withdrawn.map((one) => ({ ...one, untilMs: earlier(one.untilMs) }))
+  state.holders = state.holders.map((one): Holder => ({ ...one, sinceMs: earlier(one.sinceMs), endsMs: earlier(one.endsMs) }))
+  state.queue = state.queue.map((one): Waiter => ({ ...one, sinceMs: earlier(one.sinceMs), seenMs: earlier(one.seenMs) }))
+  state.withdrawn = state.withdrawn.map((one): Withdrawn => ({ ...one, untilMs: earlier(one.untilMs) }))
   state.usedMs = earlier(state.usedMs)
   const { outcome } = state
   if (outcome !== undefined) {

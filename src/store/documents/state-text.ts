@@ -4,19 +4,27 @@
  */
 
 import { sessionOf } from '../../util/claim-id.js'
-import { type Claim, type Holder, type NameState, unusedName, type Waiter } from '../rules/name-state.js'
+import { type Claim, type Holder, type NameState, type Outcome, unusedName, type Waiter } from '../rules/name-state.js'
 import { followClock } from './set-back.js'
 
 type Value = string | number
 /** id, info, ttlMs, keepForMs, priority, permits (0: exclusive), limit, orOutcome */
 type ClaimFields = [id: string, info: string, ttlMs: number, ...Value[]]
 
-interface Written {
+/** The first line. Its field names, and those of {@link StoredResult}, must not change: other versions read them. */
+interface StoredState {
   /** fencingToken, sinceMs, endsMs, isKept, session (1: that of its id, 0: none), and the claim */
   readonly held?: readonly Value[][]
   readonly withdrawn?: readonly [id: string, untilMs: number][]
-  readonly outcome?: NameState['outcome']
+  readonly outcome?: StoredResult
   readonly last: readonly [token: number, ticket: number, usedMs: number]
+}
+
+interface StoredResult {
+  readonly text: string
+  readonly ticket: number
+  readonly untilMs: number
+  readonly keptUntilMs: number
 }
 
 /** Is in a text only if somebody holds the name, and then near the beginning. Users' texts can't contain it, because JSON escapes their quotes. */
@@ -33,13 +41,13 @@ export function writeState(state: NameState, nowMs: number, former?: string): st
 }
 
 function write({ holders, queue, withdrawn, outcome, lastToken, lastTicket, usedMs }: NameState): string {
-  const written: Written = {
+  const stored: StoredState = {
     ...(holders.length > 0 && { held: holders.map(writeHolder) }),
     ...(withdrawn.length > 0 && { withdrawn: withdrawn.map(({ id, untilMs }) => [id, untilMs]) }),
-    ...(outcome !== undefined && { outcome }),
+    ...(outcome !== undefined && { outcome: toStoredResult(outcome) }),
     last: [lastToken, lastTicket, usedMs],
   }
-  const line = JSON.stringify(written)
+  const line = JSON.stringify(stored)
   return queue.length > 0 ? `${line}\n${JSON.stringify(queue.map(writeWaiter))}` : line
 }
 
@@ -47,19 +55,27 @@ export function readState(text: string | undefined, nowMs: number): NameState {
   if (text === undefined) return unusedName()
   const written = text.indexOf(' ')
   const [line, queue = '[]'] = text.slice(written + 1).split('\n') as [string, string?]
-  const { held = [], withdrawn = [], outcome, last } = JSON.parse(line) as Written
+  const { held = [], withdrawn = [], outcome, last } = JSON.parse(line) as StoredState
   const [lastToken, lastTicket, usedMs] = last
   const state: NameState = {
     holders: held.map(readHolder),
     queue: (JSON.parse(queue) as Value[][]).map(readWaiter),
     withdrawn: withdrawn.map(([id, untilMs]) => ({ id, untilMs })),
-    ...(outcome !== undefined && { outcome }),
+    ...(outcome !== undefined && { outcome: fromStoredResult(outcome) }),
     lastToken,
     lastTicket,
     usedMs,
   }
   followClock(state, Number(text.slice(0, written)), nowMs)
   return state
+}
+
+function toStoredResult(result: Outcome): StoredResult {
+  return { text: result.text, ticket: result.ticket, untilMs: result.untilMs, keptUntilMs: result.keptUntilMs }
+}
+
+function fromStoredResult(stored: StoredResult): Outcome {
+  return { text: stored.text, ticket: stored.ticket, untilMs: stored.untilMs, keptUntilMs: stored.keptUntilMs }
 }
 
 function writeHolder({ claim, fencingToken, sinceMs, endsMs, isKept, session }: Holder): Value[] {
@@ -70,8 +86,14 @@ function writeHolder({ claim, fencingToken, sinceMs, endsMs, isKept, session }: 
 function readHolder([fencingToken, sinceMs, endsMs, isKept, life, ...fields]: Value[]): Holder {
   const claim = readClaim(fields as ClaimFields)
   const session = life === 1 ? sessionOf(claim.id) : life === 0 ? undefined : (life as string)
-  const times = { fencingToken: fencingToken as number, sinceMs: sinceMs as number, endsMs: endsMs as number }
-  return { claim, ...times, session, ...(isKept === 1 && { isKept: true }) }
+  return {
+    claim,
+    fencingToken: fencingToken as number,
+    sinceMs: sinceMs as number,
+    endsMs: endsMs as number,
+    session,
+    ...(isKept === 1 && { isKept: true }),
+  }
 }
 
 /** ticket, sinceMs, seenMs (0: `isSeen`), and the claim */
@@ -80,8 +102,13 @@ function writeWaiter({ claim, ticket, sinceMs, seenMs, isSeen }: Waiter): Value[
 }
 
 function readWaiter([ticket, sinceMs, seenMs, ...fields]: Value[]): Waiter {
-  const times = { ticket: ticket as number, sinceMs: sinceMs as number, seenMs: (seenMs || sinceMs) as number }
-  return { claim: readClaim(fields as ClaimFields), ...times, ...(seenMs === 0 && { isSeen: true }) }
+  return {
+    claim: readClaim(fields as ClaimFields),
+    ticket: ticket as number,
+    sinceMs: sinceMs as number,
+    seenMs: (seenMs || sinceMs) as number,
+    ...(seenMs === 0 && { isSeen: true }),
+  }
 }
 
 function writeClaim({ id, info, ttlMs, keepForMs = 0, priority, mode, permits, limit, orOutcome }: Claim): Value[] {
@@ -91,7 +118,15 @@ function writeClaim({ id, info, ttlMs, keepForMs = 0, priority, mode, permits, l
 }
 
 function readClaim([id, info, ttlMs, keepForMs = 0, priority = 0, permits = 0, limit = 0, orOutcome = 0]: ClaimFields): Claim {
-  const shape = permits === 0 ? ({ mode: 'exclusive', permits: 1 } as const) : ({ mode: 'counted', permits: permits as number } as const)
-  const more = { ...(orOutcome === 1 && { orOutcome: true }), ...(keepForMs !== 0 && { keepForMs: keepForMs as number }) }
-  return { id, ...shape, limit: limit as number, ttlMs, priority: priority as number, info, ...more }
+  return {
+    id,
+    mode: permits === 0 ? 'exclusive' : 'counted',
+    permits: permits === 0 ? 1 : (permits as number),
+    limit: limit as number,
+    ttlMs,
+    priority: priority as number,
+    info,
+    ...(orOutcome === 1 && { orOutcome: true }),
+    ...(keepForMs !== 0 && { keepForMs: keepForMs as number }),
+  }
 }

@@ -11,6 +11,7 @@ import { closedFailure, StoreFailure, type StoreFilter } from '../store.js'
 import { explain, type FolderKind, prepareFolder } from './folder.js'
 import { Line } from './line.js'
 import { BUSY, LockFile, type Sql } from './lock-file.js'
+import { decodeMessage, encodeMessage } from './message-codec.js'
 import { Neighbours } from './neighbours.js'
 import { isBusy } from './sqlite.js'
 import { whoChanges } from './stopped.js'
@@ -318,12 +319,12 @@ export class FileEngine implements Engine {
     if (this.listeners.has(message.session)) {
       void Promise.resolve().then(() => this.listeners.get(message.session)?.heard(message.text))
     } else if (process !== undefined) {
-      this.opened?.neighbours.send(process, JSON.stringify(message))
+      this.opened?.neighbours.send(process, encodeMessage(message))
     }
   }
 
   private heard(line: string): void {
-    const message = messageIn(line)
+    const message = decodeMessage(line)
     if (message === undefined) return
     const deliver = () => this.listeners.get(message.session)?.heard(message.text)
     // A grant expires by the store's time. After a sleep, this process must catch up before it converts that time.
@@ -366,15 +367,6 @@ type Work<Result> = (sql: Sql, opened: Opened) => Result
 interface Row {
   readonly name: string
   readonly state: string
-}
-
-/** Undefined: the line is incomplete, or not ours. */
-function messageIn(line: string): Message | undefined {
-  try {
-    return JSON.parse(line) as Message
-  } catch {
-    return undefined
-  }
 }
 
 /** Escapes a name as in JSON, because SQLite compares texts only up to a NUL. */

@@ -66,6 +66,15 @@ export function unusedName(): NameState {
 }
 
 export function claimOf({ id, mode, permits, limit, ttlMs, priority, info, orOutcome, keepForMs }: ClaimRequest): Claim {
-  const more = { ...(orOutcome === true && { orOutcome }), ...(keepForMs !== undefined && { keepForMs: Math.min(keepForMs, NEVER_MS) }) }
-  return { id, mode, permits, limit, ttlMs, priority, info, ...more }
+  return {
+    id,
+    mode,
+    permits,
+    limit,
+    ttlMs,
+    priority,
+    info,
+    ...(orOutcome === true && { orOutcome }),
+    ...(keepForMs !== undefined && { keepForMs: Math.min(keepForMs, NEVER_MS) }),
+  }
 }

@@ -1,0 +1,66 @@
+/** Notifications that a document store sends to a session, and their JSON form. Processes of other versions read and write that form too. */
+
+import type { Grant } from '../store.js'
+
+export type News =
+  | { readonly is: 'granted'; readonly id: string; readonly grant: Grant }
+  | { readonly is: 'changed' | 'others wait'; readonly id: string }
+  /** To the next waiter: these sessions hold the lock, so it has to notice when their processes exit. */
+  | { readonly is: 'holders'; readonly id: string; readonly sessions: readonly string[] }
+
+/** The transmitted form. Its field names and values must not change. */
+type StoredNotification =
+  | { readonly is: 'granted'; readonly id: string; readonly grant: StoredGrant }
+  | { readonly is: 'changed' | 'others wait'; readonly id: string }
+  | { readonly is: 'holders'; readonly id: string; readonly sessions: readonly string[] }
+
+interface StoredGrant {
+  readonly fencingToken: number
+  readonly validUntilMs: number
+  readonly othersWait: boolean | undefined
+  readonly canHandOn: boolean | undefined
+}
+
+export function encodeNotification(notification: News): string {
+  return JSON.stringify(toStoredNotification(notification))
+}
+
+/** Returns undefined for an unknown type of notification, which a later version may send. */
+export function decodeNotification(payload: string): News | undefined {
+  const stored = JSON.parse(payload) as StoredNotification
+  switch (stored.is) {
+    case 'granted':
+      return { is: 'granted', id: stored.id, grant: fromStoredGrant(stored.grant) }
+    case 'changed':
+    case 'others wait':
+      return { is: stored.is, id: stored.id }
+    case 'holders':
+      return { is: 'holders', id: stored.id, sessions: stored.sessions }
+    default:
+      return undefined
+  }
+}
+
+function toStoredNotification(notification: News): StoredNotification {
+  switch (notification.is) {
+    case 'granted':
+      return { is: 'granted', id: notification.id, grant: toStoredGrant(notification.grant) }
+    case 'holders':
+      return { is: 'holders', id: notification.id, sessions: notification.sessions }
+    default:
+      return { is: notification.is, id: notification.id }
+  }
+}
+
+function toStoredGrant(grant: Grant): StoredGrant {
+  return { fencingToken: grant.fencingToken, validUntilMs: grant.validUntilMs, othersWait: grant.othersWait, canHandOn: grant.canHandOn }
+}
+
+function fromStoredGrant(stored: StoredGrant): Grant {
+  return {
+    fencingToken: stored.fencingToken,
+    validUntilMs: stored.validUntilMs,
+    othersWait: stored.othersWait,
+    canHandOn: stored.canHandOn,
+  }
+}

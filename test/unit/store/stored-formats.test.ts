@@ -1,0 +1,97 @@
+import { expect, test } from 'vitest'
+import type { Listener } from '../../../src/store/documents/engine.js'
+import { decodeNotification } from '../../../src/store/documents/notification-codec.js'
+import { readState, writeState } from '../../../src/store/documents/state-text.js'
+import { decodeMessage, encodeMessage } from '../../../src/store/file/message-codec.js'
+import type { ClaimRequest } from '../../../src/store/store.js'
+import { openDocuments } from '../../support/store/documents.js'
+import { MemoryEngine } from '../../support/store/memory-engine.js'
+import { makeListener } from '../../support/store/session-listener.js'
+
+/** The JSON that the SQLite and PostgreSQL stores write. Released versions read and write the same strings, so they must not change. */
+
+const DOCUMENT =
+  '1700001000000 {"held":[[1700001000000001,1700001000000,1700001000400,0,1,"b.1","",60000]],"withdrawn":[["c.9",1700001030000]],' +
+  '"outcome":{"text":"result","ticket":1700001000000002,"untilMs":1700001000700,"keptUntilMs":1700001001500},' +
+  '"last":[1700001000000001,1700001000000002,1700001000000]}\n' +
+  '[[1700001000000002,1700001000000,0,"c.1","label",60000,90000,0,0,0,1]]'
+const NOTIFICATIONS = [
+  '{"is":"others wait","id":"b.1"}',
+  '{"is":"changed","id":"c.1"}',
+  '{"is":"granted","id":"b.1","grant":{"fencingToken":1700001000000001,"validUntilMs":1700001000400,"othersWait":true,"canHandOn":false}}',
+  '{"is":"holders","id":"c.1","sessions":["b"]}',
+]
+
+function createRequest(id: string, overrides: Partial<ClaimRequest> = {}): ClaimRequest {
+  return {
+    name: 'k',
+    id,
+    mode: 'exclusive',
+    permits: 1,
+    limit: 0,
+    ttlMs: 60_000,
+    priority: 0,
+    ticket: 0,
+    queue: true,
+    info: '',
+    ...overrides,
+  }
+}
+
+/** Produces a document with every optional part, and a notification of every type. */
+async function runScenario() {
+  const payloads: string[] = []
+  class RecordingEngine extends MemoryEngine {
+    override listen(session: string, listener: Listener): Promise<() => Promise<void>> {
+      return super.listen(session, {
+        ...listener,
+        heard: (payload) => {
+          payloads.push(payload)
+          listener.heard(payload)
+        },
+      })
+    }
+  }
+  const { store, engine, clock } = openDocuments(RecordingEngine)
+  const listener = makeListener()
+  for (const session of ['a', 'b', 'c']) await store.listen(session, listener)
+  await store.acquire(createRequest('a.1'))
+  await store.acquire(createRequest('b.1'))
+  await store.acquire(createRequest('c.1', { info: 'label', keepForMs: 90_000, orOutcome: true }))
+  await store.release('k', 'c.9', { withdraw: true })
+  await store.release('k', 'a.1', { outcome: { text: 'result', keepMs: 700 } })
+  await clock.advance(0)
+  return { document: engine.texts.get('k'), payloads, listener }
+}
+
+test('stores the state of a lock in the released format', async () => {
+  expect((await runScenario()).document).toBe(DOCUMENT)
+})
+
+test('decodes every field of a stored state', () => {
+  const nowMs = 1_700_001_000_000
+  expect(writeState(readState(DOCUMENT, nowMs), nowMs)).toBe(DOCUMENT)
+})
+
+test('sends and receives notifications in the released format', async () => {
+  const { payloads, listener } = await runScenario()
+  expect(payloads).toEqual(NOTIFICATIONS)
+  expect(listener.othersWait.mock.calls).toEqual([['b.1']])
+  expect(listener.changed.mock.calls).toEqual([['c.1']])
+  expect(listener.granted.mock.calls).toEqual([
+    ['b.1', { fencingToken: 1_700_001_000_000_001, validUntilMs: 1_000_400, othersWait: true, canHandOn: false }],
+  ])
+})
+
+test('ignores a notification of an unknown type', () => {
+  expect(decodeNotification('{"is":"paused","id":"b.1"}')).toBeUndefined()
+})
+
+test('encodes and decodes a socket message in the released format', () => {
+  const line = String.raw`{"session":"c","text":"{\"is\":\"changed\",\"id\":\"c.1\"}"}`
+  const payload = '{"is":"changed","id":"c.1"}'
+  expect(encodeMessage({ session: 'c', text: payload })).toBe(line)
+  expect(decodeMessage(line)?.session).toBe('c')
+  expect(decodeMessage(line)?.text).toBe(payload)
+  expect(decodeMessage(line.slice(0, -1))).toBeUndefined()
+})
