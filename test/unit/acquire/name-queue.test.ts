@@ -10,121 +10,121 @@ const PERMIT: Claim = { ...CLAIM, mode: 'counted', limit: 3 }
 const READER: Claim = { ...CLAIM, mode: 'counted', limit: 0 }
 
 let clock: FakeClock
-let asked: string[]
+let polledIds: string[]
 let queue: NameQueue
 let count = 0
 
 beforeEach(() => {
   vi.spyOn(Math, 'random').mockReturnValue(0.5)
   clock = new FakeClock()
-  asked = []
+  polledIds = []
   count = 0
-  queue = new NameQueue('a', new Checks(clock), true, (seat) => asked.push(seat.id))
+  queue = new NameQueue('a', new Checks(clock), true, (slot) => polledIds.push(slot.id))
 })
 
 afterEach(() => {
   vi.restoreAllMocks()
 })
 
-function enter(claim: Claim): PendingClaim {
-  const nothing = () => undefined
-  const pending = new PendingClaim(new ClaimId('s', ++count), claim, { waitMs: Number.POSITIVE_INFINITY }, clock, nothing, nothing)
+function enqueue(claim: Claim): PendingClaim {
+  const noop = () => undefined
+  const pending = new PendingClaim(new ClaimId('s', ++count), claim, { waitMs: Number.POSITIVE_INFINITY }, clock, noop, noop)
   queue.add(pending)
   return pending
 }
 
-function seat(pending: PendingClaim): Seat {
-  const made = new Seat(pending, true)
-  pending.seat = made
-  queue.addSeat(made)
-  return made
+function addSlot(pending: PendingClaim): Seat {
+  const slot = new Seat(pending, true)
+  pending.seat = slot
+  queue.addSeat(slot)
+  return slot
 }
 
-/** Claims that stand in the line, each with a seat if it is due one. */
-function enterAll(...claims: Claim[]): (string | undefined)[] {
+/** Enqueues the claims and creates a slot for each one that needs a request. Returns the request kind of each claim. */
+function enqueueAll(...claims: Claim[]): (string | undefined)[] {
   return claims.map((claim) => {
-    const pending = enter(claim)
-    const due = queue.due(pending)
-    if (due !== undefined) seat(pending)
-    return due
+    const pending = enqueue(claim)
+    const requestKind = queue.due(pending)
+    if (requestKind !== undefined) addSlot(pending)
+    return requestKind
   })
 }
 
-describe('what the server is asked for', () => {
-  test('is the first of those who want the whole name', () => {
-    expect(enterAll(CLAIM, CLAIM, CLAIM)).toEqual(['place', undefined, undefined])
+describe('request selection', () => {
+  test('selects only the first of several exclusive claims', () => {
+    expect(enqueueAll(CLAIM, CLAIM, CLAIM)).toEqual(['place', undefined, undefined])
   })
 
-  test('is whoever goes first by priority, although others are asked for already', () => {
-    expect(enterAll(CLAIM, { ...CLAIM, priority: -1 }, { ...CLAIM, priority: 1 })).toEqual(['place', undefined, 'place'])
+  test('selects a new highest-priority claim even if another claim has a slot', () => {
+    expect(enqueueAll(CLAIM, { ...CLAIM, priority: -1 }, { ...CLAIM, priority: 1 })).toEqual(['place', undefined, 'place'])
   })
 
-  test('are as many as may find room beside the first', () => {
-    expect(enterAll(PERMIT, PERMIT, PERMIT, PERMIT)).toEqual(['place', 'attempt', 'attempt', undefined])
-    expect(enterAll({ ...PERMIT, priority: 1, permits: 2 })).toEqual(['place'])
+  test('selects as many semaphore claims as fit within the limit', () => {
+    expect(enqueueAll(PERMIT, PERMIT, PERMIT, PERMIT)).toEqual(['place', 'attempt', 'attempt', undefined])
+    expect(enqueueAll({ ...PERMIT, priority: 1, permits: 2 })).toEqual(['place'])
   })
 
-  test('are all readers', () => {
-    expect(enterAll(READER, READER, READER, READER)).toEqual(['place', 'attempt', 'attempt', 'attempt'])
+  test('selects all readers', () => {
+    expect(enqueueAll(READER, READER, READER, READER)).toEqual(['place', 'attempt', 'attempt', 'attempt'])
   })
 
-  test('is nobody beside the first once the server has said that one must wait', () => {
+  test('selects only the first claim once the store has reported that no permit is free', () => {
     queue.full = true
-    expect(enterAll(READER, READER)).toEqual(['place', undefined])
+    expect(enqueueAll(READER, READER)).toEqual(['place', undefined])
   })
 
-  test('is nobody behind somebody who wants something else, or is not asked for', () => {
-    expect(enterAll(READER, CLAIM, READER, READER)).toEqual(['place', undefined, undefined, undefined])
+  test('selects no claim behind one that has different parameters or no slot', () => {
+    expect(enqueueAll(READER, CLAIM, READER, READER)).toEqual(['place', undefined, undefined, undefined])
     queue = new NameQueue('a', new Checks(clock), true, () => undefined)
-    expect(enterAll(PERMIT, { ...PERMIT, permits: 2 }, PERMIT)).toEqual(['place', undefined, undefined])
+    expect(enqueueAll(PERMIT, { ...PERMIT, permits: 2 }, PERMIT)).toEqual(['place', undefined, undefined])
     queue = new NameQueue('a', new Checks(clock), true, () => undefined)
-    expect(enterAll(PERMIT, { ...PERMIT, ttlMs: 5 }, PERMIT)).toEqual(['place', undefined, undefined])
+    expect(enqueueAll(PERMIT, { ...PERMIT, ttlMs: 5 }, PERMIT)).toEqual(['place', undefined, undefined])
     queue = new NameQueue('a', new Checks(clock), true, () => undefined)
-    expect(enterAll(PERMIT, { ...PERMIT, minReplicas: 1 }, PERMIT)).toEqual(['place', undefined, undefined])
+    expect(enqueueAll(PERMIT, { ...PERMIT, minReplicas: 1 }, PERMIT)).toEqual(['place', undefined, undefined])
   })
 
-  test('is a claim with another limit, wherever it stands: that is a conflict, to be told at once', () => {
-    expect(enterAll(CLAIM, PERMIT, { ...PERMIT, limit: 4 }, READER)).toEqual(['place', undefined, 'place', 'place'])
+  test('selects a claim with a different limit at any position, so that the conflict is reported immediately', () => {
+    expect(enqueueAll(CLAIM, PERMIT, { ...PERMIT, limit: 4 }, READER)).toEqual(['place', undefined, 'place', 'place'])
   })
 })
 
-test('where locks are not handed on, the server is asked for everybody', () => {
+test('selects every claim when handoff is disabled', () => {
   queue = new NameQueue('a', new Checks(clock), false, () => undefined)
-  expect(enterAll(CLAIM, CLAIM, PERMIT, READER)).toEqual(['place', 'place', 'place', 'place'])
+  expect(enqueueAll(CLAIM, CLAIM, PERMIT, READER)).toEqual(['place', 'place', 'place', 'place'])
 })
 
-describe('the check', () => {
-  test('asks for all that have a seat', async () => {
-    const [first, , third] = [enter(CLAIM), enter(CLAIM), enter(CLAIM)]
-    seat(first)
-    seat(third)
+describe('polling', () => {
+  test('polls every claim that has a slot', async () => {
+    const [first, , third] = [enqueue(CLAIM), enqueue(CLAIM), enqueue(CLAIM)]
+    addSlot(first)
+    addSlot(third)
     queue.check.checkWithin(1_000)
     await clock.advance(1_000)
-    expect(asked).toEqual(['s.1', 's.3'])
+    expect(polledIds).toEqual(['s.1', 's.3'])
   })
 
-  test("at the end of the holders' leases asks for one of them", async () => {
-    seat(enter(CLAIM))
-    seat(enter(CLAIM))
+  test('polls one slot when the lease of the holder expires', async () => {
+    addSlot(enqueue(CLAIM))
+    addSlot(enqueue(CLAIM))
     queue.check.expectLeaseEnd(clock.now() + 500)
     await clock.advance(511)
-    expect(asked).toEqual(['s.1'])
+    expect(polledIds).toEqual(['s.1'])
   })
 
-  test('works with seats that go while they are asked for', async () => {
-    queue = new NameQueue('a', new Checks(clock), true, (one) => {
-      asked.push(one.id)
-      queue.removeSeat(one)
+  test('tolerates slots that are removed during the poll', async () => {
+    queue = new NameQueue('a', new Checks(clock), true, (slot) => {
+      polledIds.push(slot.id)
+      queue.removeSeat(slot)
     })
-    seat(enter(CLAIM))
-    seat(enter(CLAIM))
+    addSlot(enqueue(CLAIM))
+    addSlot(enqueue(CLAIM))
     queue.check.checkWithin(1_000)
     await clock.advance(1_000)
-    expect(asked).toEqual(['s.1', 's.2'])
+    expect(polledIds).toEqual(['s.1', 's.2'])
   })
 })
 
-test('others are known to wait since the first news of them, until there are none', () => {
+test('records when contention was first reported, and resets the time when contention ends', () => {
   expect(queue.crowdedSinceMs).toBeUndefined()
   const sinceMs = clock.now()
   queue.setCrowded(true)

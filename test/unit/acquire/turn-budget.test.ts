@@ -2,83 +2,83 @@ import { beforeEach, describe, expect, test } from 'vitest'
 import { TurnBudget } from '../../../src/acquire/turn-budget.js'
 import { turn } from '../../support/store/fake-store.js'
 
-const MOST_STEPS = 32
+const MAX_STEPS = 32
 
-let budget: TurnBudget
-let taken: number[]
+let throttle: TurnBudget
+let executed: number[]
 
 beforeEach(() => {
-  budget = new TurnBudget()
-  taken = []
+  throttle = new TurnBudget()
+  executed = []
 })
 
-const upTo = (count: number) => Array.from({ length: count }, (_, i) => i)
+const range = (count: number) => Array.from({ length: count }, (_, i) => i)
 
-/** Wants so many steps, all at the same moment. */
-function spend(count: number, nowMs = 0): void {
-  for (const i of upTo(count)) budget.spend(nowMs, () => taken.push(i))
+/** Submits `count` steps with the same timestamp. */
+function submitSteps(count: number, nowMs = 0): void {
+  for (const i of range(count)) throttle.spend(nowMs, () => executed.push(i))
 }
 
-describe('in one turn of the event loop', () => {
-  test('32 steps are taken at once', () => {
-    spend(MOST_STEPS)
-    expect(taken).toEqual(upTo(MOST_STEPS))
+describe('within one event loop tick', () => {
+  test('runs 32 steps synchronously', () => {
+    submitSteps(MAX_STEPS)
+    expect(executed).toEqual(range(MAX_STEPS))
   })
 
-  test('the rest waits for the next turn, in its order', async () => {
-    spend(MOST_STEPS + 3)
-    expect(taken).toEqual(upTo(MOST_STEPS))
+  test('defers further steps to the next tick, in order', async () => {
+    submitSteps(MAX_STEPS + 3)
+    expect(executed).toEqual(range(MAX_STEPS))
     await Promise.resolve()
-    expect(taken).toHaveLength(MOST_STEPS)
+    expect(executed).toHaveLength(MAX_STEPS)
     await turn()
-    expect(taken).toEqual(upTo(MOST_STEPS + 3))
+    expect(executed).toEqual(range(MAX_STEPS + 3))
   })
 
   test.each([
     [0.99, 2],
     [1, 1],
-  ])('%d ms after the first step, %d have been taken', async (laterMs, count) => {
-    budget.spend(10, () => taken.push(0))
-    budget.spend(10 + laterMs, () => taken.push(1))
-    expect(taken).toHaveLength(count)
+  ])('%d ms after the first step, %d of two steps run synchronously', async (laterMs, count) => {
+    throttle.spend(10, () => executed.push(0))
+    throttle.spend(10 + laterMs, () => executed.push(1))
+    expect(executed).toHaveLength(count)
     await turn()
-    expect(taken).toEqual([0, 1])
+    expect(executed).toEqual([0, 1])
   })
 })
 
-describe('the next turn', () => {
-  test('begins anew, also after one that took no more than its share', async () => {
+describe('the next tick', () => {
+  test('resets the budget even if the previous tick did not exceed it', async () => {
     for (let round = 0; round < 3; round++) {
-      taken = []
-      spend(MOST_STEPS, round * 100)
-      expect(taken).toHaveLength(MOST_STEPS)
+      executed = []
+      submitSteps(MAX_STEPS, round * 100)
+      expect(executed).toHaveLength(MAX_STEPS)
       await turn()
     }
   })
 
-  test('leaves time for others: an endless chain of steps lets timers and messages come', async () => {
+  test('interrupts an endless chain of steps, so that timers and I/O are not starved', async () => {
     let steps = 0
     let stopped = false
     const step = () => {
       steps += 1
-      // As a lock goes on: whoever gets it runs a microtask later, and hands it on.
-      if (!stopped) void Promise.resolve().then(() => budget.spend(0, step))
+      // Mimics a chain of handoffs: each new holder runs one microtask later and hands the lock off again.
+      if (!stopped) void Promise.resolve().then(() => throttle.spend(0, step))
     }
-    budget.spend(0, step)
+    throttle.spend(0, step)
     for (let round = 1; round <= 5; round++) {
       await turn()
-      expect(steps).toBeGreaterThan((round - 1) * MOST_STEPS)
-      expect(steps).toBeLessThanOrEqual((round + 1) * (MOST_STEPS + 1))
+      expect(steps).toBeGreaterThan((round - 1) * MAX_STEPS)
+      expect(steps).toBeLessThanOrEqual((round + 1) * (MAX_STEPS + 1))
     }
     stopped = true
     await turn()
   })
 })
 
-test('what waits for the next turn can be had at once, and is taken once', async () => {
-  spend(MOST_STEPS + 2)
-  budget.flush()
-  expect(taken).toEqual(upTo(MOST_STEPS + 2))
+test('flush() runs deferred steps synchronously and only once', async () => {
+  submitSteps(MAX_STEPS + 2)
+  throttle.flush()
+  expect(executed).toEqual(range(MAX_STEPS + 2))
   await turn()
-  expect(taken).toHaveLength(MOST_STEPS + 2)
+  expect(executed).toHaveLength(MAX_STEPS + 2)
 })

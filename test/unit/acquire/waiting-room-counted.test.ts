@@ -17,58 +17,58 @@ import {
 } from '../../support/acquire/room-scene.js'
 import { type Asked, turn, unreachable } from '../../support/store/fake-store.js'
 
-/** How readers and claims on permits wait in a process, and go on from one to the next. */
+/** AcquireCoordinator: local queueing and handoff for readers and semaphore claims. */
 
 describe('counted claims', () => {
   const permit = { mode: 'counted', limit: 3 } as const
   const reader = { mode: 'counted', limit: 0 } as const
 
-  const asked = () => {
+  const takeRequests = () => {
     const requests = []
     while (store.open.includes('acquire')) requests.push(store.take('acquire'))
     return requests
   }
 
-  test('are asked for at once while there may be room: one with a place, the others as attempts', () => {
+  test('are sent immediately up to the limit: the first joins the queue, the others are try-acquires', () => {
     for (let i = 0; i < 6; i++) enter(permit)
-    expect(asked().map(({ args: [{ id, queue }] }) => [id, queue])).toEqual([
+    expect(takeRequests().map(({ args: [{ id, queue }] }) => [id, queue])).toEqual([
       ['session.1', true],
       ['session.2', false],
       ['session.3', false],
     ])
   })
 
-  test('stand back when an attempt finds no room, and come when it is their turn', async () => {
+  test('wait locally when a try-acquire finds no free permit, and are sent again at the head of the queue', async () => {
     const entries = Array.from({ length: 4 }, () => enter(permit))
-    const [first, second, third] = asked()
+    const [first, second, third] = takeRequests()
     await first?.reply(granted())
     await second?.reply({ status: 'busy' })
-    // It is the first now: it asks with a place.
+    // The second claim is now at the head, so its request joins the store's queue.
     expect(store.take('acquire').args[0]).toMatchObject({ id: 'session.2', queue: true })
     await third?.reply({ status: 'busy' })
     expect(outcomes(entries)).toEqual(['resolved', 'undecided', 'undecided', 'undecided'])
     expect(store.open).toEqual([])
-    // And nobody tries beside those that wait.
+    // A new claim sends no try-acquire while others are waiting.
     enter(permit)
     expect(store.open).toEqual([])
   })
 
-  test('that stand back after an attempt that was withdrawn ask under another id', async () => {
+  test('use a new request id after their try-acquire was canceled', async () => {
     const entries = [enter(permit), enter(permit)]
-    const [first, second] = asked()
+    const [first, second] = takeRequests()
     await first?.reply(granted())
     await second?.reply({ status: 'busy', isRepeated: true })
-    const withdrawn = [store.take('release'), store.take('release')].map(({ args: [, id] }) => id)
-    expect(withdrawn).toEqual(['session.2', 'session.2'])
-    const again = store.take('acquire')
-    expect(again.args[0]).toMatchObject({ id: 'session.3', queue: true })
-    await again.reply(granted())
+    const canceledIds = [store.take('release'), store.take('release')].map(({ args: [, id] }) => id)
+    expect(canceledIds).toEqual(['session.2', 'session.2'])
+    const retry = store.take('acquire')
+    expect(retry.args[0]).toMatchObject({ id: 'session.3', queue: true })
+    await retry.reply(granted())
     expect(outcomes(entries)).toEqual(['resolved', 'resolved'])
   })
 
-  test('that came into room that was there bring the next, as far as there may be more', async () => {
+  test('trigger requests for the next waiters, up to the limit, when a reply grants a permit', async () => {
     const entries = Array.from({ length: 5 }, () => enter(permit))
-    const [first, second, third] = asked()
+    const [first, second, third] = takeRequests()
     await first?.reply(waiting())
     await second?.reply({ status: 'busy' })
     await third?.reply({ status: 'busy' })
@@ -76,52 +76,52 @@ describe('counted claims', () => {
     room.onChanged('session.1')
     await store.take('acquire').reply(granted())
     expect(entries[0]?.outcome).toBe('resolved')
-    expect(asked().map(({ args: [{ id, queue }] }) => [id, queue])).toEqual([
+    expect(takeRequests().map(({ args: [{ id, queue }] }) => [id, queue])).toEqual([
       ['session.2', true],
       ['session.3', false],
       ['session.4', false],
     ])
   })
 
-  test('that had to wait for their turn bring one: whoever is next', async () => {
+  test('trigger a request for the next waiter only, when a notification grants the permits', async () => {
     Array.from({ length: 3 }, () => enter({ ...permit, permits: 2 }))
     await store.take('acquire').reply(waiting())
     room.onGranted('session.1', grant())
     await turn()
-    expect(asked().map(({ args: [{ id, queue }] }) => [id, queue])).toEqual([['session.2', true]])
+    expect(takeRequests().map(({ args: [{ id, queue }] }) => [id, queue])).toEqual([['session.2', true]])
   })
 
-  test('that read come all together after a writer, whoever told the first of them', async () => {
+  test('are all requested together after a writer if they are readers, even if a notification granted the first', async () => {
     const writer = await hold()
     const readers = Array.from({ length: 10 }, () => enter(reader))
     await store.take('acquire').reply(waiting())
-    for (const request of asked()) await request.reply({ status: 'busy' })
+    for (const request of takeRequests()) await request.reply({ status: 'busy' })
     expect(store.open).toEqual([])
     expect(await handOver(writer)).toBe(false)
     room.onGranted('session.2', grant())
     await turn()
-    const requests = asked()
+    const requests = takeRequests()
     expect(requests).toHaveLength(9)
     for (const request of requests) await request.reply(granted())
     expect(new Set(outcomes(readers))).toEqual(new Set(['resolved']))
     expectEmpty()
   })
 
-  test('that read ask for the places that they would have had, not for later ones', async () => {
+  test('are sent with tickets that reflect their arrival time if they are readers that waited locally', async () => {
     enter(reader)
-    const [first] = asked()
+    const [first] = takeRequests()
     for (let i = 0; i < 2; i++) {
       await clock.advance(10)
       enter(reader)
     }
-    for (const request of asked()) await request.reply({ status: 'busy' })
+    for (const request of takeRequests()) await request.reply({ status: 'busy' })
     await first?.reply({ ...waiting(), newTicket: 5_000 })
     await clock.advance(980)
     room.onGranted('session.1', grant())
     await turn()
-    const [second, third] = asked()
+    const [second, third] = takeRequests()
     expect([second, third].map((request) => request?.args[0].ticket)).toEqual([15_000, 25_000])
-    // The server's clock was set forward meanwhile, by a minute.
+    // The server's clock has jumped forward by one minute.
     await second?.reply({ ...waiting(), newTicket: 61_005_000 })
     await third?.reply({ status: 'busy' })
     room.onGranted('session.2', grant())
@@ -129,70 +129,70 @@ describe('counted claims', () => {
     expect(store.take('acquire').args[0].ticket).toBe(60_025_000)
   })
 
-  test('that read and are asked for at once have new places', async () => {
+  test('are sent without a ticket if they are readers that did not wait locally', async () => {
     enter(reader)
     await store.take('acquire').reply({ ...waiting(), newTicket: 5_000 })
     enter({ ...reader, inOrder: true })
     expect(store.take('acquire').args[0]).toMatchObject({ queue: true, ticket: 0 })
   })
 
-  test('that read come up to the next writer', async () => {
+  test('are not requested past the next writer if they are readers', async () => {
     for (const claim of [reader, reader, CLAIM, reader]) enter(claim)
-    const [first, second] = asked()
+    const [first, second] = takeRequests()
     await first?.reply(waiting())
     await second?.reply({ status: 'busy' })
     room.onGranted('session.1', grant())
     await turn()
-    expect(asked().map(({ args: [{ id }] }) => id)).toEqual(['session.2'])
+    expect(takeRequests().map(({ args: [{ id }] }) => id)).toEqual(['session.2'])
   })
 
-  test('with another limit than those before are told at once that they are in conflict', async () => {
+  test('reject immediately with LOCK_CONFLICT if their limit differs from that of earlier claims', async () => {
     enter(permit)
     enter(permit)
     const other = enter({ ...permit, limit: 4 })
-    const [, , request] = asked()
+    const [, , request] = takeRequests()
     expect(request?.args[0]).toMatchObject({ id: 'session.3', limit: 4, queue: true })
     await request?.reply({ status: 'conflict', limit: 3 })
     expect(other.value).toMatchObject({ code: 'LOCK_CONFLICT' })
   })
 
-  test('hand their permits on to those that want as many', async () => {
-    const tenure = await hold({ ...permit, permits: 2 })
+  test('hand their permits off to claims for the same number of permits', async () => {
+    const sharedGrant = await hold({ ...permit, permits: 2 })
     const entries = Array.from({ length: 20 }, () => enter({ ...permit, permits: 2 }))
     await store.take('acquire').reply(waiting(1))
     for (let i = 1; i <= 15; i++) {
-      expect(await handOver(tenure)).toBe(true)
+      expect(await handOver(sharedGrant)).toBe(true)
       expect(entries[i - 1]?.value).toMatchObject({ fencingToken: FIRST + i, tenure: { id: 'session.1' } })
     }
-    // No token is left.
-    expect(await handOver(tenure)).toBe(false)
+    // The reserved fencing tokens are exhausted.
+    expect(await handOver(sharedGrant)).toBe(false)
   })
 
   test.each([
-    ['is busy', (request: Asked<'acquire'>) => request.reply({ status: 'busy' }), []],
-    ['is not answered', (request: Asked<'acquire'>) => request.fail(unreachable()), ['release', 'release']],
-  ])('that are given up while an attempt is under way which %s', async (_, answer, left) => {
+    ['finds the lock busy', (request: Asked<'acquire'>) => request.reply({ status: 'busy' }), []],
+    ['gets no reply', (request: Asked<'acquire'>) => request.fail(unreachable()), ['release', 'release']],
+  ])('that are aborted during a try-acquire cancel it only if it is in doubt: the request %s', async (_, settle, expectedRequests) => {
     const controller = new AbortController()
     enter(permit)
     enter(permit, { ...FOREVER, signal: controller.signal })
-    const [first, second] = asked()
+    const [first, second] = takeRequests()
     await first?.reply(waiting())
     controller.abort()
     await turn()
     expect(store.open).toEqual([])
-    await answer(second as Asked<'acquire'>)
-    expect(store.open).toEqual(left)
+    await settle(second as Asked<'acquire'>)
+    expect(store.open).toEqual(expectedRequests)
   })
 
-  test('that are handed permits while they are asked for are taken back', async () => {
-    const tenure = await hold(permit)
+  test('cancel their in-flight requests when they receive permits by handoff', async () => {
+    const sharedGrant = await hold(permit)
     const [first, second] = [enter(permit), enter(permit)]
-    const requests = asked()
+    const requests = takeRequests()
     expect(requests).toHaveLength(2)
-    await handOver(tenure)
-    await handOver(tenure)
+    await handOver(sharedGrant)
+    await handOver(sharedGrant)
     expect(outcomes([first, second])).toEqual(['resolved', 'resolved'])
-    // The place is given up at once, the attempt when it turns out to be needed: a busy one leaves nothing behind.
+    // The queued request is canceled immediately. The try-acquire is canceled only if it is granted: a busy reply leaves no state.
     expect(store.take('release').args).toEqual(['a', 'session.2', { withdraw: true }])
     expect(store.open).toEqual([])
     for (const request of requests) await request.reply(granted())
@@ -201,14 +201,14 @@ describe('counted claims', () => {
     expect(first.value.fencingToken).toBe(FIRST + 1)
   })
 
-  test('leave no attempt to who comes in the same turn: that one is asked for itself', async () => {
-    const tenure = await hold(permit)
+  test('do not pass an in-flight try-acquire to a claim that arrives in the same tick', async () => {
+    const sharedGrant = await hold(permit)
     enter(permit)
     enter(permit)
-    expect(asked()).toHaveLength(2)
+    expect(takeRequests()).toHaveLength(2)
     await clock.advance(1)
-    expect([room.handOver('a', tenure), room.handOver('a', tenure)]).toEqual([true, true])
-    // The place of the first goes back at once.
+    expect([room.handOver('a', sharedGrant), room.handOver('a', sharedGrant)]).toEqual([true, true])
+    // The queued request of the first waiter is canceled immediately.
     expect(store.take('release').args).toEqual(['a', 'session.2', { withdraw: true }])
     enter(permit)
     expect(store.take('acquire').args).toMatchObject([{ id: 'session.4', queue: true }])

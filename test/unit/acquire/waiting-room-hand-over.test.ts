@@ -22,10 +22,10 @@ import {
 import { claimId, HAND_OVER } from '../../support/store/claims.js'
 import { turn } from '../../support/store/fake-store.js'
 
-/** How a lock goes from claim to claim inside a process, and how often. */
+/** AcquireCoordinator: handoff between the claims of one process, and its limits. */
 
-describe('the claims of one name', () => {
-  test('are one request, however many they are', async () => {
+describe('claims for the same name', () => {
+  test('share one request, regardless of their number', async () => {
     const entries = Array.from({ length: 100_000 }, () => enter())
     await store.take('acquire').reply(waiting())
     expect(store.open).toEqual([])
@@ -37,7 +37,7 @@ describe('the claims of one name', () => {
     expect(store.open).toEqual([])
   })
 
-  test('are all told that they wait, once each', async () => {
+  test('each emit one waiting event', async () => {
     const ids: unknown[] = []
     const listener = (message: unknown) => ids.push((message as { id: string }).id)
     subscribe('halocksmith:waiting', listener)
@@ -53,18 +53,18 @@ describe('the claims of one name', () => {
     expect(ids).toEqual(['session.2', 'session.1', 'session.3'].map(shownId))
   })
 
-  test('are told that they wait also when they get the lock before the server has answered', async () => {
-    const tenure = await hold()
+  test('emit a waiting event even if a handoff precedes the reply', async () => {
+    const sharedGrant = await hold()
     const ids: unknown[] = []
     const listener = (message: unknown) => ids.push((message as { id: string }).id)
     subscribe('halocksmith:waiting', listener)
     enter()
-    expect(await handOver(tenure)).toBe(true)
+    expect(await handOver(sharedGrant)).toBe(true)
     unsubscribe('halocksmith:waiting', listener)
     expect(ids).toEqual([shownId('session.2')])
   })
 
-  test('that the server knows nothing of are listed, in their order', async () => {
+  test('are listed in queue order if they are queued only locally', async () => {
     enter()
     enter({ info: 'second' })
     enter({ info: 'third', priority: -1 })
@@ -80,70 +80,70 @@ describe('the claims of one name', () => {
   })
 })
 
-describe('a lock that its holder leaves', () => {
-  test('goes on in order of arrival, under one id, with growing tokens, and asks nobody', async () => {
-    let tenure = await hold()
+describe('handoff', () => {
+  test('proceeds in FIFO order under one grant id, with increasing tokens and without a request', async () => {
+    let sharedGrant = await hold()
     const entries = [enter(), enter(), enter()]
     await store.take('acquire').reply(waiting())
-    const tokens = [tenure.firstToken]
+    const tokens = [sharedGrant.firstToken]
     for (const [i, entry] of entries.entries()) {
-      expect(await handOver(tenure)).toBe(true)
+      expect(await handOver(sharedGrant)).toBe(true)
       expect(outcomes(entries)).toEqual(entries.map((_, k) => (k <= i ? 'resolved' : 'undecided')))
       expect(entry.value).toMatchObject({ claimId: claimId(`session.${i + 2}`), tenure: { id: 'session.1' } })
-      tenure = entry.value.tenure
+      sharedGrant = entry.value.tenure
       tokens.push(entry.value.fencingToken)
     }
     expect(tokens).toEqual([FIRST, FIRST + 990, FIRST + 1_980, FIRST + 2_970])
-    // Nobody is left who could sit there.
+    // No waiter is left to reuse the queue slot, so it is canceled.
     expect(store.open).toEqual(['release'])
     expect(store.take('release').args).toEqual(['a', 'session.2', { withdraw: true }])
   })
 
-  test('goes to the highest priority first', async () => {
-    const tenure = await hold()
+  test('prefers the highest priority', async () => {
+    const sharedGrant = await hold()
     const [low, high, higher] = [enter(), enter({ priority: 1 }), enter({ priority: 2 })]
     for (let i = 0; i < 3; i++) await store.take('acquire').reply(waiting(i + 1))
     store.answer('release', () => ({ status: 'absent' }))
-    await handOver(tenure)
+    await handOver(sharedGrant)
     expect(outcomes([low, high, higher])).toEqual(['undecided', 'undecided', 'resolved'])
-    await handOver(tenure)
+    await handOver(sharedGrant)
     expect(outcomes([low, high])).toEqual(['undecided', 'resolved'])
-    await handOver(tenure)
+    await handOver(sharedGrant)
     expect(low.outcome).toBe('resolved')
     expectEmpty()
   })
 
-  test("is nobody's here when nobody waits for it", async () => {
-    const tenure = await hold()
+  test('fails if no local claim waits for the name', async () => {
+    const sharedGrant = await hold()
     enter({ name: 'b' })
-    expect(await handOver(tenure)).toBe(false)
-    expect(tenure.hasLaterToken).toBe(false)
+    expect(await handOver(sharedGrant)).toBe(false)
+    expect(sharedGrant.hasLaterToken).toBe(false)
   })
 
   test.each<[string, Partial<Claim>]>([
-    ['for another time', { ttlMs: 20_000 }],
-    ['as a reader', { mode: 'counted', limit: 0 }],
-    ['as one of several', { mode: 'counted', limit: 5 }],
-  ])('does not go to a claim that wants it %s, nor past it', async (_, other) => {
-    const tenure = await hold()
-    const entries = [enter(other), enter()]
+    ['a different ttlMs', { ttlMs: 20_000 }],
+    ['a read lock', { mode: 'counted', limit: 0 }],
+    ['a semaphore permit', { mode: 'counted', limit: 5 }],
+  ])('fails, and does not skip the next waiter, if that waiter requests %s', async (_, overrides) => {
+    const sharedGrant = await hold()
+    const entries = [enter(overrides), enter()]
     await store.take('acquire').reply(waiting())
-    expect(await handOver(tenure)).toBe(false)
+    expect(await handOver(sharedGrant)).toBe(false)
     expect(outcomes(entries)).toEqual(['undecided', 'undecided'])
   })
 
   test.each<[string, Partial<Claim>]>([
     ['more permits', { permits: 2 }],
-    ['the whole name', { mode: 'exclusive', limit: 1 }],
-    ['another lease', { ttlMs: 20_000 }],
-  ])('that was counted does not go to a claim that wants %s', async (_, other) => {
+    ['an exclusive lock', { mode: 'exclusive', limit: 1 }],
+    ['a different ttlMs', { ttlMs: 20_000 }],
+  ])('of a permit fails if the next waiter requests %s', async (_, overrides) => {
     const permit = { mode: 'counted', limit: 3 } as const
-    const tenure = await hold(permit)
-    enter({ ...permit, ...other })
-    expect(await handOver(tenure)).toBe(false)
+    const sharedGrant = await hold(permit)
+    enter({ ...permit, ...overrides })
+    expect(await handOver(sharedGrant)).toBe(false)
   })
 
-  test('goes on to what the holder of a single attempt left', async () => {
+  test('works for a lock that was obtained by a try-acquire', async () => {
     const attempt = enter({}, { waitMs: 0 })
     await store.take('acquire').reply(granted())
     const next = enter()
@@ -152,16 +152,16 @@ describe('a lock that its holder leaves', () => {
     expect(next.outcome).toBe('resolved')
   })
 
-  test("does not go to a single attempt, which is the server's to answer", async () => {
-    const tenure = await hold()
+  test('never serves a try-acquire, which the store must decide', async () => {
+    const sharedGrant = await hold()
     const attempt = enter({}, { waitMs: 0 })
-    expect(await handOver(tenure)).toBe(false)
+    expect(await handOver(sharedGrant)).toBe(false)
     await store.take('acquire').reply({ status: 'busy' })
     expect(attempt).toMatchObject({ outcome: 'resolved', value: null })
   })
 })
 
-test('where locks are not handed on, each claim has a place of its own in the queue', async () => {
+test('each claim has its own queue slot when handoff is disabled', async () => {
   openWith({ most: 0, forMs: 50 })
   const entries = [enter(), enter(), enter()]
   for (let i = 0; i < 3; i++) await store.take('acquire').reply(waiting(i + 1))
@@ -172,135 +172,135 @@ test('where locks are not handed on, each claim has a place of its own in the qu
   expect(await handOver(entries[1]?.value.tenure)).toBe(false)
 })
 
-describe('how often', () => {
-  /** How often the lock is handed on, one a millisecond, of `claims` that wait. */
-  async function countHandOvers(tenure: Tenure, most = 40): Promise<number> {
+describe('the number of consecutive handoffs', () => {
+  /** Hands the lock off once per millisecond until a handoff fails or `max` is reached. Returns the count. */
+  async function countHandoffs(sharedGrant: Tenure, max = 40): Promise<number> {
     let count = 0
-    while (count < most && (await handOver(tenure))) count += 1
+    while (count < max && (await handOver(sharedGrant))) count += 1
     return count
   }
 
-  test('without end while this process is the only one that waits', async () => {
-    const tenure = await hold()
+  test('is unlimited while no other process waits', async () => {
+    const sharedGrant = await hold()
     for (let i = 0; i < 100; i++) enter()
     await store.take('acquire').reply(waiting(1))
-    expect(await countHandOvers(tenure)).toBe(40)
+    expect(await countHandoffs(sharedGrant)).toBe(40)
   })
 
-  test('sixteen times once the queue holds more than is ours', async () => {
-    const tenure = await hold()
+  test('is limited to 16 once the queue in the store contains another process', async () => {
+    const sharedGrant = await hold()
     for (let i = 0; i < 100; i++) enter()
     await store.take('acquire').reply(waiting(2))
-    expect(await countHandOvers(tenure)).toBe(16)
-    // The seat has gone from claim to claim; it is still the one place in the queue.
+    expect(await countHandoffs(sharedGrant)).toBe(16)
+    // The slot was passed from claim to claim, so no further request was sent.
     expect(store.open).toEqual([])
   })
 
-  test('for a while only, where as many are tried beside the one that waits as the queue holds', async () => {
-    const tenure = await hold({ mode: 'counted', limit: 0 })
+  test('is limited by time under contention, because try-acquires do not count as local entries in the queue', async () => {
+    const sharedGrant = await hold({ mode: 'counted', limit: 0 })
     for (let i = 0; i < 3; i++) enter({ mode: 'counted', limit: 0 })
     await store.take('acquire').reply(waiting(2))
     await clock.advance(HAND_OVER.forMs)
-    expect(await handOver(tenure)).toBe(false)
+    expect(await handOver(sharedGrant)).toBe(false)
   })
 
-  test('sixteen times where the store does not say how many wait', async () => {
-    const tenure = await hold()
+  test('is limited to 16 if the store does not report the number of waiters', async () => {
+    const sharedGrant = await hold()
     for (let i = 0; i < 100; i++) enter()
     await store.take('acquire').reply({ status: 'waiting', ticket: 5, nextEndMs: clock.now() + 60_000 })
-    expect(await countHandOvers(tenure)).toBe(16)
+    expect(await countHandoffs(sharedGrant)).toBe(16)
   })
 
-  test('sixteen times more once a hint says that others wait', async () => {
-    const tenure = await hold()
+  test('is limited to 16 more after a contention notification', async () => {
+    const sharedGrant = await hold()
     for (let i = 0; i < 100; i++) enter()
     await store.take('acquire').reply(waiting(1))
-    expect(await countHandOvers(tenure, 20)).toBe(20)
+    expect(await countHandoffs(sharedGrant, 20)).toBe(20)
     room.onOthersWait('session.2')
-    expect(await countHandOvers(tenure)).toBe(16)
+    expect(await countHandoffs(sharedGrant)).toBe(16)
   })
 
-  test('a hint is not undone by a reply that it overtook, but by the next', async () => {
-    const tenure = await hold()
+  test('stays limited after a reply that predates the contention notification, until the next reply', async () => {
+    const sharedGrant = await hold()
     for (let i = 0; i < 100; i++) enter()
     const request = store.take('acquire')
     room.onOthersWait('session.2')
     expect(store.open).toEqual([])
     await request.reply(waiting(1))
-    expect(await countHandOvers(tenure)).toBe(16)
+    expect(await countHandoffs(sharedGrant)).toBe(16)
     room.onChanged('session.2')
     await store.take('acquire').reply(waiting(1))
-    expect(await countHandOvers(tenure, 20)).toBe(20)
+    expect(await countHandoffs(sharedGrant, 20)).toBe(20)
   })
 
-  test('a hint for a claim that is unknown is nothing', async () => {
-    const tenure = await hold()
+  test('is not affected by a contention notification for an unknown request id', async () => {
+    const sharedGrant = await hold()
     for (let i = 0; i < 100; i++) enter()
     await store.take('acquire').reply(waiting(1))
     room.onOthersWait('session.1')
     room.onOthersWait('session.3')
-    expect(await countHandOvers(tenure, 30)).toBe(30)
+    expect(await countHandoffs(sharedGrant, 30)).toBe(30)
   })
 
   test.each([
     [true, 16],
     [undefined, 16],
     [false, 40],
-  ])('a grant that came to one of many says of others: %s', async (othersWait, times) => {
+  ])('follows othersWait in the grant: %s', async (othersWait, expectedCount) => {
     const entries = Array.from({ length: 100 }, () => enter())
     await store.take('acquire').reply(granted({ othersWait }))
-    expect(await countHandOvers(entries[0]?.value.tenure)).toBe(times)
+    expect(await countHandoffs(entries[0]?.value.tenure)).toBe(expectedCount)
   })
 
-  test('sixteen times while no word of the server has come for those who wait', async () => {
-    const tenure = await hold()
+  test('is limited to 16 until the store replies to the request of the waiters', async () => {
+    const sharedGrant = await hold()
     for (let i = 0; i < 100; i++) enter()
-    expect(await countHandOvers(tenure)).toBe(16)
+    expect(await countHandoffs(sharedGrant)).toBe(16)
   })
 
-  test('sixteen times by two claims that take turns, each of which is gone before the reply to it', async () => {
+  test('is limited to 16 for two alternating claims that each get the lock before their reply arrives', async () => {
     store.answer('release', () => ({ status: 'absent' }))
-    const tenure = await hold()
+    const sharedGrant = await hold()
     let count = 0
     for (; count < 40; count++) {
       const next = enter()
       const request = store.take('acquire')
-      if (!(await handOver(tenure))) break
+      if (!(await handOver(sharedGrant))) break
       expect(next.outcome).toBe('resolved')
       await request.reply(waiting(2))
     }
     expect(count).toBe(16)
   })
 
-  test('for as long as it was set up to', async () => {
+  test('is limited by handOverMs', async () => {
     openWith({ most: 1_000, forMs: 5 })
-    const tenure = await hold()
+    const sharedGrant = await hold()
     for (let i = 0; i < 100; i++) enter()
     await store.take('acquire').reply(waiting(2))
-    expect(await countHandOvers(tenure)).toBe(4)
+    expect(await countHandoffs(sharedGrant)).toBe(4)
   })
 
-  test('never, if it was set up so', async () => {
+  test('is zero if handOverLimit is 0', async () => {
     openWith({ most: 0, forMs: 50 })
-    const tenure = await hold()
+    const sharedGrant = await hold()
     const entry = enter()
     await store.take('acquire').reply(waiting(1))
-    expect(await handOver(tenure)).toBe(false)
+    expect(await handOver(sharedGrant)).toBe(false)
     room.onGranted('session.2', grant())
     await turn()
     expect(entry.outcome).toBe('resolved')
   })
 
-  test('32 times in one turn of the event loop, the rest in the next', async () => {
-    const tenure = await hold()
+  test('is limited to 32 per event loop tick, with the rest deferred to the next tick', async () => {
+    const sharedGrant = await hold()
     const entries = Array.from({ length: 50 }, () => enter())
     await store.take('acquire').reply(waiting(1))
     let nowMs = clock.now()
-    // Time that passes without a turn.
+    // Advances the time without yielding to the event loop.
     vi.spyOn(clock, 'now').mockImplementation(() => nowMs)
     for (let i = 0; i < 40; i++) {
       nowMs += 0.02
-      expect(room.handOver('a', tenure)).toBe(true)
+      expect(room.handOver('a', sharedGrant)).toBe(true)
     }
     await Promise.resolve()
     expect(entries.filter(({ outcome }) => outcome === 'resolved')).toHaveLength(32)

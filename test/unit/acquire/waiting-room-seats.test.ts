@@ -16,23 +16,23 @@ import {
 import { claimId } from '../../support/store/claims.js'
 import { refused, turn, unreachable } from '../../support/store/fake-store.js'
 
-/** What the server is asked for the claims of a process, and whose it is when one of them is decided. */
+/** QueueSlot: the request that represents local claims in the store, and which claim owns it after another one settles. */
 
-describe('the seat', () => {
-  test('passes on when its claim was handed the lock: the next asks under its id, with its info', async () => {
-    const tenure = await hold()
+describe('a queue slot', () => {
+  test('passes to the next waiter after a handoff, which polls with the same id and its own info', async () => {
+    const sharedGrant = await hold()
     const [first, second] = [enter({ info: 'first' }), enter({ info: 'second' })]
     const request = store.take('acquire')
     expect(request.args[0]).toMatchObject({ id: 'session.2', info: 'first', ticket: 0 })
     await request.reply(waiting())
-    await handOver(tenure)
+    await handOver(sharedGrant)
     expect(outcomes([first, second])).toEqual(['resolved', 'undecided'])
     expect(store.open).toEqual([])
     await clock.advance(1_900)
     expect(store.take('acquire').args[0]).toMatchObject({ id: 'session.2', info: 'second', ticket: 5, queue: true })
   })
 
-  test('that was granted for its first claim is for its present one', async () => {
+  test('delivers a grant notification to its current claim, not its original one', async () => {
     const controller = new AbortController()
     const [first, second] = [enter({ info: 'first' }, { ...FOREVER, signal: controller.signal }), enter({ info: 'second' })]
     await store.take('acquire').reply(waiting())
@@ -44,7 +44,7 @@ describe('the seat', () => {
     expectEmpty()
   })
 
-  test('that is granted by a reply which was under way for another is for its present one', async () => {
+  test('delivers the reply to an in-flight request to its current claim', async () => {
     const controller = new AbortController()
     const [first, second] = [enter({}, { ...FOREVER, signal: controller.signal }), enter()]
     const request = store.take('acquire')
@@ -55,7 +55,7 @@ describe('the seat', () => {
     expectEmpty()
   })
 
-  test('does not pass to a claim that wants something else: that one is asked for itself', async () => {
+  test('does not pass to a claim with different parameters, which sends its own request', async () => {
     const controller = new AbortController()
     enter({}, { ...FOREVER, signal: controller.signal })
     enter({ ttlMs: 500 })
@@ -66,7 +66,7 @@ describe('the seat', () => {
     expect(store.take('acquire').args[0]).toMatchObject({ id: 'session.2', ttlMs: 500, ticket: 0 })
   })
 
-  test('does not pass to a claim of another priority, whose place in the queue is another', async () => {
+  test('does not pass to a claim with a different priority, which has a different queue position', async () => {
     const controller = new AbortController()
     enter({ priority: 1 }, { ...FOREVER, signal: controller.signal })
     enter({ priority: 0 })
@@ -78,24 +78,24 @@ describe('the seat', () => {
   })
 })
 
-describe('a seat whose claim was the last in the line and was handed the lock', () => {
-  /** Somebody holds the lock, another waits, and gets it; the rest of the turn is left to the test. */
-  async function free() {
-    const tenure = await hold()
-    const heir = enter()
-    const asked = store.take('acquire')
-    await asked.reply(waiting())
+describe('a parked slot, whose claim was the last waiter and got the lock by handoff', () => {
+  /** Hands a held lock off to the only waiter, which parks its slot. Returns within the same event loop tick. */
+  async function parkSlot() {
+    const sharedGrant = await hold()
+    const nextWaiter = enter()
+    const request = store.take('acquire')
+    await request.reply(waiting())
     await clock.advance(1)
-    expect(room.handOver('a', tenure)).toBe(true)
-    return { tenure, heir, id: asked.args[0].id }
+    expect(room.handOver('a', sharedGrant)).toBe(true)
+    return { sharedGrant, nextWaiter, id: request.args[0].id }
   }
 
-  test('is taken over by who comes in the same turn: two that take turns ask for nothing', async () => {
-    const { tenure } = await free()
+  test('is reused by a claim in the same tick, so two alternating claims send no requests', async () => {
+    const { sharedGrant } = await parkSlot()
     for (let i = 0; i < 100; i++) {
       const next = enter()
       await clock.advance(1)
-      expect(room.handOver('a', tenure)).toBe(true)
+      expect(room.handOver('a', sharedGrant)).toBe(true)
       await Promise.resolve()
       expect(next.outcome).toBe('resolved')
     }
@@ -104,72 +104,72 @@ describe('a seat whose claim was the last in the line and was handed the lock', 
     expect(store.open).toEqual(['release'])
   })
 
-  test('is taken back when that turn is over', async () => {
-    const { id } = await free()
+  test('is canceled at the end of the tick', async () => {
+    const { id } = await parkSlot()
     expect(store.open).toEqual([])
     await turn()
-    const withdrawal = store.take('release')
-    expect(withdrawal.args).toEqual(['a', id, { withdraw: true }])
-    await withdrawal.reply({ status: 'absent' })
+    const cancellation = store.take('release')
+    expect(cancellation.args).toEqual(['a', id, { withdraw: true }])
+    await cancellation.reply({ status: 'absent' })
     expectEmpty()
   })
 
-  test('is taken back before the lock is: else it would be granted', async () => {
-    const { tenure, id } = await free()
-    expect(room.handOver('a', tenure)).toBe(false)
+  test('is canceled before the lock is released, so that the store does not grant it', async () => {
+    const { sharedGrant, id } = await parkSlot()
+    expect(room.handOver('a', sharedGrant)).toBe(false)
     expect(store.take('release').args).toEqual(['a', id, { withdraw: true }])
     await turn()
     expect(store.open).toEqual([])
   })
 
-  test('is not for a claim that wants something else', async () => {
-    const { id } = await free()
+  test('is not reused by a claim with different parameters', async () => {
+    const { id } = await parkSlot()
     enter({ ttlMs: 20_000 })
     expect(store.take('acquire').args[0]).toMatchObject({ ttlMs: 20_000 })
     await turn()
     expect(store.take('release').args).toEqual(['a', id, { withdraw: true }])
   })
 
-  test.each(['granted', 'withdrawn', 'refused'] as const)('and of which the server says "%s" meanwhile goes back at once', async (what) => {
-    const tenure = await hold()
-    const heir = enter()
-    const asked = store.take('acquire')
+  test.each(['granted', 'withdrawn', 'refused'] as const)('is canceled immediately if the store reports "%s"', async (result) => {
+    const sharedGrant = await hold()
+    const nextWaiter = enter()
+    const request = store.take('acquire')
     await clock.advance(1)
-    expect(room.handOver('a', tenure)).toBe(true)
-    if (what === 'granted') room.onGranted(asked.args[0].id, grant())
-    else if (what === 'refused') void asked.fail(refused())
-    else void asked.reply({ status: 'withdrawn' })
+    expect(room.handOver('a', sharedGrant)).toBe(true)
+    if (result === 'granted') room.onGranted(request.args[0].id, grant())
+    else if (result === 'refused') void request.fail(refused())
+    else void request.reply({ status: 'withdrawn' })
     for (let i = 0; i < 5; i++) await Promise.resolve()
-    expect(store.take('release').args).toEqual(['a', asked.args[0].id, { withdraw: true }])
-    expect(heir.outcome).toBe('resolved')
+    expect(store.take('release').args).toEqual(['a', request.args[0].id, { withdraw: true }])
+    expect(nextWaiter.outcome).toBe('resolved')
     await turn()
     expect(store.open).toEqual([])
   })
 
-  test('is taken back by closing', async () => {
-    const { id } = await free()
+  test('is canceled by close()', async () => {
+    const { id } = await parkSlot()
     const closed = room.close()
-    const withdrawal = store.take('release')
-    expect(withdrawal.args).toEqual(['a', id, { withdraw: true }])
-    await withdrawal.reply({ status: 'released' })
+    const cancellation = store.take('release')
+    expect(cancellation.args).toEqual(['a', id, { withdraw: true }])
+    await cancellation.reply({ status: 'released' })
     await closed
     expectEmpty()
   })
 })
 
-describe('a claim that is given up', () => {
-  const controllers = () => [new AbortController(), new AbortController(), new AbortController()] as const
+describe('aborting a claim', () => {
+  const createControllers = () => [new AbortController(), new AbortController(), new AbortController()] as const
 
-  async function three() {
-    const signals = controllers()
-    const entries = signals.map(({ signal }) => enter({}, { ...FOREVER, signal }))
+  async function enqueueThree() {
+    const controllers = createControllers()
+    const entries = controllers.map(({ signal }) => enter({}, { ...FOREVER, signal }))
     await store.take('acquire').reply(waiting())
-    return { signals, entries }
+    return { signals: controllers, entries }
   }
 
-  test('as the first leaves its seat to the next', async () => {
-    const { signals, entries } = await three()
-    signals[0].abort('reason')
+  test('at the head of the queue passes its slot to the next waiter', async () => {
+    const { signals: controllers, entries } = await enqueueThree()
+    controllers[0].abort('reason')
     await turn()
     expect(outcomes(entries)).toEqual(['rejected', 'undecided', 'undecided'])
     expect(store.open).toEqual([])
@@ -178,28 +178,28 @@ describe('a claim that is given up', () => {
     expect(outcomes(entries)).toEqual(['rejected', 'resolved', 'undecided'])
   })
 
-  test.each([1, 2])('behind the first changes nothing for the others: %d', async (place) => {
-    const { signals, entries } = await three()
-    signals[place]?.abort('reason')
+  test.each([1, 2])('behind the head does not affect the other waiters: index %d', async (index) => {
+    const { signals: controllers, entries } = await enqueueThree()
+    controllers[index]?.abort('reason')
     await turn()
     expect(store.open).toEqual([])
-    expect(entries[place]).toMatchObject({ outcome: 'rejected', value: 'reason' })
+    expect(entries[index]).toMatchObject({ outcome: 'rejected', value: 'reason' })
     room.onGranted('session.1', grant())
     await turn()
     expect(entries[0]?.outcome).toBe('resolved')
-    const other = place === 1 ? 3 : 2
-    expect(store.take('acquire').args[0].id).toBe(`session.${other}`)
+    const nextId = index === 1 ? 3 : 2
+    expect(store.take('acquire').args[0].id).toBe(`session.${nextId}`)
   })
 
-  test('as the last of all takes the seat back', async () => {
-    const { signals } = await three()
-    for (const controller of signals.toReversed()) controller.abort('reason')
+  test('cancels the slot if no waiter remains', async () => {
+    const { signals: controllers } = await enqueueThree()
+    for (const controller of controllers.toReversed()) controller.abort('reason')
     await turn()
     await store.take('release').reply({ status: 'released' })
     expectEmpty()
   })
 
-  test('by one signal for all takes one seat back', async () => {
+  test('with a signal that all waiters share sends one cancellation', async () => {
     const controller = new AbortController()
     const entries = Array.from({ length: 1_000 }, () => enter({}, { ...FOREVER, signal: controller.signal }))
     await store.take('acquire').reply(waiting())
@@ -210,19 +210,19 @@ describe('a claim that is given up', () => {
     expect(store.open).toEqual([])
   })
 
-  test('when it is not the first any more does not get the lock', async () => {
-    const tenure = await hold()
+  test('excludes it from the next handoff', async () => {
+    const sharedGrant = await hold()
     const controller = new AbortController()
     const entries = [enter({}, { ...FOREVER, signal: controller.signal }), enter()]
     await store.take('acquire').reply(waiting())
     controller.abort('reason')
-    await handOver(tenure)
+    await handOver(sharedGrant)
     expect(outcomes(entries)).toEqual(['rejected', 'resolved'])
   })
 })
 
-describe('the end of the wait', () => {
-  test('of claims that were never asked for themselves is busy, as the server says', async () => {
+describe('when waitMs elapses', () => {
+  test('a local-only claim resolves to null if the store reported the lock busy', async () => {
     const entries = [enter(), enter({}, { waitMs: 100 }), enter({}, { waitMs: 200 })]
     await store.take('acquire').reply(waiting())
     await clock.advance(100)
@@ -233,7 +233,7 @@ describe('the end of the wait', () => {
     expect(store.open).toEqual([])
   })
 
-  test('of such claims with the server away says so', async () => {
+  test('a local-only claim rejects with LOCK_UNAVAILABLE if the store is unreachable', async () => {
     const entries = [enter(), enter({}, { waitMs: 150 })]
     await store.take('acquire').fail(unreachable('connect ECONNREFUSED'))
     await clock.advance(100)
@@ -243,13 +243,13 @@ describe('the end of the wait', () => {
     expect(entries[0]?.outcome).toBe('undecided')
   })
 
-  test('of such claims before any answer says so', async () => {
+  test('a local-only claim rejects with LOCK_UNAVAILABLE if the store has not replied yet', async () => {
     const entries = [enter(), enter({}, { waitMs: 150 })]
     await clock.advance(150)
     expect(entries[1]?.value).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('no answer') })
   })
 
-  test('of the first passes its seat on, which is heard of as before', async () => {
+  test('the first claim passes its slot, including the last reply, to the next waiter', async () => {
     const entries = [enter({}, { waitMs: 100 }), enter({}, { waitMs: 500 })]
     await store.take('acquire').reply(waiting())
     await clock.advance(100)
@@ -261,25 +261,25 @@ describe('the end of the wait', () => {
     expectEmpty()
   })
 
-  test('does not come for a claim that was handed the lock before', async () => {
-    const tenure = await hold()
+  test('a claim that already got the lock by handoff is not affected', async () => {
+    const sharedGrant = await hold()
     const entry = enter({}, { waitMs: 100 })
     await store.take('acquire').reply(waiting())
     store.answer('release', () => ({ status: 'released' }))
-    await handOver(tenure)
+    await handOver(sharedGrant)
     await clock.advance(100)
     expect(entry.value).toMatchObject({ claimId: claimId('session.2') })
     expectEmpty()
   })
 })
 
-describe('closing', () => {
-  test('rejects all, takes the one seat back, and hands nothing on', async () => {
-    const tenure = await hold()
+describe('close()', () => {
+  test('rejects all claims, cancels the shared slot and stops handoffs', async () => {
+    const sharedGrant = await hold()
     const entries = [enter(), enter(), enter()]
     await store.take('acquire').reply(waiting())
     const closing = room.close()
-    expect(room.handOver('a', tenure)).toBe(false)
+    expect(room.handOver('a', sharedGrant)).toBe(false)
     await turn()
     expect(entries.map(({ value }) => value?.code)).toEqual(['LOCK_CLOSED', 'LOCK_CLOSED', 'LOCK_CLOSED'])
     await store.take('release').reply({ status: 'released' })
@@ -287,10 +287,10 @@ describe('closing', () => {
     expectEmpty()
   })
 
-  test('takes back an attempt that was given up before, and is not answered yet', async () => {
+  test('cancels an aborted try-acquire that is still in flight', async () => {
     store.answer('release', () => ({ status: 'absent' }))
     const releases = vi.spyOn(store, 'release')
-    const withdrawn = () => releases.mock.calls.map(([, id, options]) => [id, options?.withdraw])
+    const getCancellations = () => releases.mock.calls.map(([, id, options]) => [id, options?.withdraw])
     const controller = new AbortController()
     enter({ mode: 'counted', limit: 3 }, { ...FOREVER, signal: controller.signal })
     enter({}, { waitMs: 0, signal: controller.signal })
@@ -298,15 +298,15 @@ describe('closing', () => {
     const requests = [store.take('acquire'), store.take('acquire'), store.take('acquire')]
     controller.abort()
     await turn()
-    expect(withdrawn()).toEqual([['session.1', true]])
+    expect(getCancellations()).toEqual([['session.1', true]])
     await room.close()
-    const all = ['session.1', 'session.2', 'session.3'].map((id) => [id, true])
-    expect(withdrawn().sort()).toEqual(all)
+    const expected = ['session.1', 'session.2', 'session.3'].map((id) => [id, true])
+    expect(getCancellations().sort()).toEqual(expected)
     for (const request of requests) await request.reply(granted())
-    expect(withdrawn().sort()).toEqual(all)
+    expect(getCancellations().sort()).toEqual(expected)
   })
 
-  test('of counted claims takes back each that was asked for', async () => {
+  test('cancels each request that was sent for counted claims', async () => {
     for (let i = 0; i < 5; i++) enter({ mode: 'counted', limit: 3 })
     for (let i = 0; i < 3; i++) store.take('acquire')
     store.answer('release', () => ({ status: 'absent' }))
@@ -317,8 +317,8 @@ describe('closing', () => {
   })
 })
 
-describe('what the server says of a seat', () => {
-  test('that it refuses is for its claim alone: the next is asked for under its own id', async () => {
+describe('a failed request of a slot', () => {
+  test('rejects only the current claim on a permanent error; the next waiter uses its own id', async () => {
     const entries = [enter(), enter()]
     await store.take('acquire').fail(refused())
     expect(entries[0]?.value).toMatchObject({ code: 'LOCK_UNAVAILABLE', cause: { kind: 'refused' } })
@@ -327,7 +327,7 @@ describe('what the server says of a seat', () => {
     expect(store.take('release').args[1]).toBe('session.1')
   })
 
-  test('that it is a conflict is for its claim alone', async () => {
+  test('rejects only the current claim on a conflict', async () => {
     const permit = { mode: 'counted', limit: 1 } as const
     const entries = [enter(permit), enter(permit)]
     await store.take('acquire').reply({ status: 'conflict', limit: 3 })
@@ -336,14 +336,14 @@ describe('what the server says of a seat', () => {
     expect(store.take('acquire').args[0].id).toBe('session.2')
   })
 
-  test('that it was withdrawn is for its claim alone', async () => {
+  test('rejects only the current claim if the store reports the request as canceled', async () => {
     const entries = [enter(), enter()]
     await store.take('acquire').reply({ status: 'withdrawn' })
     expect(outcomes(entries)).toEqual(['rejected', 'undecided'])
     expect(store.take('acquire').args[0].id).toBe('session.2')
   })
 
-  test('that was unanswered for its first claim makes the tenure of its present one stray', async () => {
+  test('marks the shared grant as in doubt even after the slot has passed to another claim', async () => {
     const controller = new AbortController()
     enter({}, { ...FOREVER, signal: controller.signal })
     const second = enter()
