@@ -42,20 +42,20 @@ describe.each(Object.entries(CLASSES))('%s', (name, Class) => {
     expect(isLockError(error, error.code === 'LOCK_LOST' ? 'LOCK_TIMEOUT' : 'LOCK_LOST')).toBe(false)
   })
 
-  test('has no cause and no key unless they are given', () => {
+  test('has no cause or key by default', () => {
     const plain = new Class('x')
     expect('cause' in plain).toBe(false)
     expect(plain.key).toBeUndefined()
   })
 
-  test('reads well', () => {
+  test('prints its name, message and cause', () => {
     expect(String(error)).toBe(`${name}: what happened`)
     expect(inspect(error)).toContain('the cause')
   })
 })
 
 describe('LockOptionError', () => {
-  test('names the option, the reason and the value', () => {
+  test('includes the option, the reason and the value', () => {
     const error = new LockOptionError('ttlMs', -5, 'must be larger')
     expect(error).toMatchObject({ code: 'LOCK_OPTION', name: 'LockOptionError', option: 'ttlMs', message: 'ttlMs must be larger; got -5' })
     expect(isLockError(error, 'LOCK_OPTION')).toBe(true)
@@ -76,12 +76,13 @@ describe('LockOptionError', () => {
     [{ password: 'secret' }, 'an object'],
     [Object.create(null), 'an object'],
     [new Date(0), 'an object'],
-  ])('shows %s in a way that is short and unambiguous', (value, shown) => {
-    expect(new LockOptionError('x', value, 'is wrong').message).toBe(`x is wrong; got ${shown}`)
+  ])('formats %s briefly and unambiguously', (value, expected) => {
+    expect(new LockOptionError('x', value, 'is wrong').message).toBe(`x is wrong; got ${expected}`)
   })
 
-  test('shows a little of a long text, in a time that grows with its length', () => {
-    // A pattern took a second for so many slashes, and minutes for ten times as many: whoever may choose names could stop a process.
+  test('truncates a long string in linear time', () => {
+    // A regular expression took a second for a long run of slashes, and minutes for ten times as many,
+    // so untrusted lock names could block the process.
     const slashes = '/'.repeat(5_000_000)
     expect(new LockOptionError('x', slashes, 'is wrong').message).toBe(`x is wrong; got "${'/'.repeat(80)}…"`)
     expect(new LockOptionError('y'.repeat(1_000), 'x', 'is wrong').message).toBe(`${'y'.repeat(80)}… is wrong; got "x"`)
@@ -96,11 +97,11 @@ describe('LockOptionError', () => {
     ['a@b//c', 'a@b//c'],
     ['//@', '//***@'],
     ['/@', '/@'],
-  ])('shows %s without what may be a password', (value, shown) => {
-    expect(new LockOptionError('x', value, 'is wrong').message).toBe(`x is wrong; got "${shown}"`)
+  ])('redacts possible passwords in %s', (value, expected) => {
+    expect(new LockOptionError('x', value, 'is wrong').message).toBe(`x is wrong; got "${expected}"`)
   })
 
-  test('never calls the code of the caller', () => {
+  test('never invokes user code while formatting the value', () => {
     const call = vi.fn(() => 'x')
     const value = { toString: call, toJSON: call, [Symbol.toPrimitive]: call, [inspect.custom]: call }
     new LockOptionError('x', value, 'is wrong')
@@ -113,7 +114,7 @@ describe('LockOptionError', () => {
   })
 })
 
-test('a long key is whole in the error, and short in its message', () => {
+test('truncates a long key in the message but not in error.key', () => {
   const key = `"${'k'.repeat(10_000)}`
   const error = new LockTimeoutError(`${key}, or ${JSON.stringify(key)}, was busy`, { key })
   expect(error.key).toBe(key)
@@ -122,8 +123,8 @@ test('a long key is whole in the error, and short in its message', () => {
   expect(new LockTimeoutError(name, { key: name }).message).toBe(name)
 })
 
-describe('the catalogue', () => {
-  test('has a class for every code, and a code for every class', () => {
+describe('the error codes', () => {
+  test('map one-to-one to the error classes', () => {
     const classes = Object.keys(errors).filter((name) => /^Lock\w+Error$/.test(name))
     expect(classes.map((name) => CODES[name]).sort()).toEqual([...ERROR_CODES].sort())
   })
@@ -131,13 +132,13 @@ describe('the catalogue', () => {
 
 describe('isLockError', () => {
   test.each([undefined, null, 5, 'LOCK_LOST', {}, new Error('LOCK_LOST'), Object.assign(new Error('x'), { code: 'LOCK_LOST' }), () => 5])(
-    'is false of %s',
+    'returns false for %s',
     (value) => {
       expect(isLockError(value)).toBe(false)
     },
   )
 
-  test('knows the errors of another copy of this library, which instanceof does not', async () => {
+  test('recognizes errors from another copy of the package, unlike instanceof', async () => {
     vi.resetModules()
     const copy = (await import('../../src/errors.js')) as typeof errors
     const foreign = new copy.LockTimeoutError('x', { key: 'k' })

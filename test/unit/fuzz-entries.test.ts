@@ -15,8 +15,8 @@ import { inMode } from '../support/mode.mjs'
 import { anything, expectNoPollution, isWorking, made, optionsOf, runs, SECRET, text, whole } from '../support/util/fuzz.js'
 
 /**
- * Every entry of the package with anything at all: it works, or refuses with LOCK_OPTION before anything is asked of a server. An export or a method
- * that is not in these tables fails the test of its table.
+ * Calls every export of the package with arbitrary arguments. Each call must succeed, or fail with LOCK_OPTION before any request is sent.
+ * An export or method that is missing from these tables fails the completeness test of its table.
  */
 
 const { createLocksmith } = main
@@ -43,7 +43,7 @@ const locksmithOptions = fc.oneof(
   optionsOf({ ...common, client: anything }),
   optionsOf({ ttlMs: whole, store: fc.constant(new memory.MemoryStore()) }),
 )
-const optionsOfV2 = fc.oneof(
+const v2Options = fc.oneof(
   anything,
   address,
   addresses,
@@ -63,45 +63,45 @@ const instrumentOptions = fc.oneof(
 
 afterEach(expectNoPollution)
 
-/** Passes as a client, and is asked nothing. */
-const adapter = { command: () => {}, keepProcessAlive: () => {} }
+/** A stub that passes validation as a client. Its methods are never called. */
+const clientStub = { command: () => {}, keepProcessAlive: () => {} }
 
-/** Passes as a locksmith, and is asked nothing. */
-const viewed = { query: () => {}, forceRelease: () => {} }
+/** A stub that passes validation as a locksmith. Its methods are never called. */
+const locksmithStub = { query: () => {}, forceRelease: () => {} }
 
-/** What can be called, and with what; undefined: it is data, or meant for the library's errors. */
-type Entry = { readonly given: readonly fc.Arbitrary<unknown>[]; readonly call: (...given: never[]) => unknown } | undefined
+/** How to call an export, and with which arguments. Undefined for exports that are not fuzzed, such as constants and error classes. */
+type Entry = { readonly args: readonly fc.Arbitrary<unknown>[]; readonly call: (...args: never[]) => unknown } | undefined
 
 const EXPORTS: Record<string, Record<string, Entry>> = {
   halocksmith: {
-    default: { given: [optionsOfV2], call: (options) => main.default(options).close() },
-    HALocksmith: { given: [optionsOfV2], call: (options) => new main.HALocksmith(options).close() },
-    createLocksmith: { given: [locksmithOptions], call: (options) => createLocksmith(options).close() },
-    isLockError: { given: [anything, anything], call: (value, code) => main.isLockError(value, code) },
+    default: { args: [v2Options], call: (options) => main.default(options).close() },
+    HALocksmith: { args: [v2Options], call: (options) => new main.HALocksmith(options).close() },
+    createLocksmith: { args: [locksmithOptions], call: (options) => createLocksmith(options).close() },
+    isLockError: { args: [anything, anything], call: (value, code) => main.isLockError(value, code) },
     LockError: undefined,
     LockClosedError: undefined,
     LockConflictError: undefined,
     LockDeadlockError: undefined,
     LockLostError: undefined,
     LockOnceFailedError: undefined,
-    LockOptionError: { given: [text, anything], call: (option, value) => new main.LockOptionError(option, value, 'is wrong') },
+    LockOptionError: { args: [text, anything], call: (option, value) => new main.LockOptionError(option, value, 'is wrong') },
     LockTimeoutError: undefined,
     LockUnavailableError: undefined,
     onLockEvent: {
-      given: [fc.constantFrom('halocksmith:held', 'halocksmith:other', 5), fc.constantFrom(() => {}, undefined)],
+      args: [fc.constantFrom('halocksmith:held', 'halocksmith:other', 5), fc.constantFrom(() => {}, undefined)],
       call: (event, listener) => main.onLockEvent(event, listener)(),
     },
   },
   'halocksmith/clients': {
-    toRedisClient: { given: [anything], call: (client) => void clients.toRedisClient(client) },
+    toRedisClient: { args: [anything], call: (client) => void clients.toRedisClient(client) },
     ClientError: undefined,
-    replyError: { given: [text], call: (words) => clients.replyError(words) },
-    slotOf: { given: [text], call: (key) => clients.slotOf(key) },
+    replyError: { args: [text], call: (message) => clients.replyError(message) },
+    slotOf: { args: [text], call: (key) => clients.slotOf(key) },
   },
   'halocksmith/dashboard': {
     createDashboard: {
-      given: [
-        fc.oneof(anything, fc.constant(viewed)),
+      args: [
+        fc.oneof(anything, fc.constant(locksmithStub)),
         fc.oneof(
           anything,
           optionsOf({ allowRelease: fc.boolean(), token: fc.constantFrom(SECRET, 'x'.repeat(16)), hosts: fc.array(fc.domain()) }),
@@ -112,23 +112,23 @@ const EXPORTS: Record<string, Record<string, Entry>> = {
   },
   'halocksmith/fence': {
     fence: {
-      given: [fc.oneof(anything, whole, optionsOf({ fencingToken: whole })), fc.oneof(anything, fc.constant(adapter))],
+      args: [fc.oneof(anything, whole, optionsOf({ fencingToken: whole })), fc.oneof(anything, fc.constant(clientStub))],
       call: (lock, client) => void fencing.fence(lock, client),
     },
-    // Nothing at all is a transaction: its own tests have what people take for one.
+    // No arbitrary value is a transaction. The tests of `guard` cover the likely mistakes.
     guard: undefined,
   },
   'halocksmith/nestjs': {
-    getLocksmithToken: { given: [fc.oneof(anything, text)], call: (locksmith) => nestjs.getLocksmithToken(locksmith) },
-    Locked: { given: [fc.oneof(anything, text)], call: (names) => nestjs.Locked(names) },
+    getLocksmithToken: { args: [fc.oneof(anything, text)], call: (locksmith) => nestjs.getLocksmithToken(locksmith) },
+    Locked: { args: [fc.oneof(anything, text)], call: (names) => nestjs.Locked(names) },
     HalocksmithModule: undefined,
     InjectLocksmith: undefined,
     currentLock: undefined,
   },
   'halocksmith/opentelemetry': {
-    instrumentLocks: { given: [instrumentOptions], call: (options) => opentelemetry.instrumentLocks(options)() },
+    instrumentLocks: { args: [instrumentOptions], call: (options) => opentelemetry.instrumentLocks(options)() },
     HalocksmithInstrumentation: {
-      given: [instrumentOptions],
+      args: [instrumentOptions],
       call: (options) => {
         const instrumentation = new opentelemetry.HalocksmithInstrumentation(options)
         instrumentation.enable()
@@ -138,7 +138,7 @@ const EXPORTS: Record<string, Record<string, Entry>> = {
   },
   'halocksmith/memory': {
     MemoryStore: {
-      given: [fc.oneof(anything, optionsOf({ claimWindowMs: whole, checkEveryMs: whole, waiterLifeMs: whole }))],
+      args: [fc.oneof(anything, optionsOf({ claimWindowMs: whole, checkEveryMs: whole, waiterLifeMs: whole }))],
       call: (options) => new memory.MemoryStore(options),
     },
     OptionFailure: undefined,
@@ -147,9 +147,9 @@ const EXPORTS: Record<string, Record<string, Entry>> = {
   },
   'halocksmith/store': { OptionFailure: undefined, StoreFailure: undefined, SPARE_TOKENS: undefined },
   'halocksmith/testing': {
-    TestStore: { given: [anything], call: (options) => new testing.TestStore(options) },
+    TestStore: { args: [anything], call: (options) => new testing.TestStore(options) },
     FakeClock: undefined,
-    // For the tests of those who write a store or a port.
+    // Test suites for authors of stores and client adapters.
     clientConformance: undefined,
     storeConformance: undefined,
   },
@@ -166,7 +166,7 @@ const SOURCES: Record<string, object> = {
   'halocksmith/testing': testing,
 }
 
-test('there are no other entries', () => {
+test('the table lists every entry point of the package', () => {
   const { exports } = createRequire(import.meta.url)('halocksmith/package.json')
   const paths = Object.keys(exports).filter((path) => path !== './package.json')
   expect(paths.map((path) => path.replace('.', 'halocksmith')).sort()).toEqual(Object.keys(EXPORTS).sort())
@@ -175,21 +175,21 @@ test('there are no other entries', () => {
 describe.each(Object.keys(EXPORTS))('%s', (path) => {
   const entries = EXPORTS[path] as Record<string, Entry>
 
-  test('exports nothing else, built or not', () => {
+  test('has exactly the listed exports, in the source and in the build', () => {
     expect(Object.keys(SOURCES[path] as object).sort()).toEqual(Object.keys(entries).sort())
     const built = Object.keys(createRequire(import.meta.url)(path))
     expect(new Set(['default', ...built])).toEqual(new Set(['default', ...Object.keys(entries)]))
   })
 
-  for (const [entry, what] of Object.entries(entries)) {
-    if (what === undefined) continue
-    test(`${entry} with anything`, async () => {
-      let worked = 0
-      const property = fc.asyncProperty(fc.tuple(...what.given), async (drawn) => {
-        if (await isWorking(() => what.call(...(drawn.map(made) as never[])))) worked += 1
+  for (const [entry, spec] of Object.entries(entries)) {
+    if (spec === undefined) continue
+    test(`${entry} handles arbitrary arguments`, async () => {
+      let successCount = 0
+      const property = fc.asyncProperty(fc.tuple(...spec.args), async (values) => {
+        if (await isWorking(() => spec.call(...(values.map(made) as never[])))) successCount += 1
       })
       await fc.assert(property, runs(100))
-      if (entry !== 'toRedisClient') expect(worked).toBeGreaterThan(0)
+      if (entry !== 'toRedisClient') expect(successCount).toBeGreaterThan(0)
     })
   }
 })
@@ -204,24 +204,25 @@ const acquireMembers = {
   minReplicas: fc.constant(0),
   metadata: fc.dictionary(text, text),
 }
-/** With a real one the name stays taken behind the release, and here everything must be free then. */
+/** Excludes a positive `minHoldMs`, which keeps the name locked after the release. The test expects every lock to be free then. */
 const noMinHold = {
   minHoldMs: fc.oneof(
     fc.constant(0),
     anything.filter((value) => !(typeof value === 'number' && value > 0)),
   ),
 }
-const or = (fitting: fc.Arbitrary<unknown>) => fc.oneof({ weight: 3, arbitrary: fitting }, { weight: 1, arbitrary: anything })
-const name = or(text)
-const names = or(fc.oneof(text, fc.array(text, { minLength: 1, maxLength: 3 })))
-const options = or(fc.option(optionsOf(acquireMembers, noMinHold), { nil: undefined }))
-const onceOptions = or(optionsOf({ ...acquireMembers, keepMs: whole, everyMs: whole }, noMinHold))
-const permits = or(optionsOf({ ...acquireMembers, permits: fc.integer({ min: 0, max: 5 }) }, noMinHold))
+const orAnything = (valid: fc.Arbitrary<unknown>) => fc.oneof({ weight: 3, arbitrary: valid }, { weight: 1, arbitrary: anything })
+const name = orAnything(text)
+const names = orAnything(fc.oneof(text, fc.array(text, { minLength: 1, maxLength: 3 })))
+const options = orAnything(fc.option(optionsOf(acquireMembers, noMinHold), { nil: undefined }))
+const onceOptions = orAnything(optionsOf({ ...acquireMembers, keepMs: whole, everyMs: whole }, noMinHold))
+const permits = orAnything(optionsOf({ ...acquireMembers, permits: fc.integer({ min: 0, max: 5 }) }, noMinHold))
 const done = () => 'done'
-const section = or(fc.constant(done))
-/** What functions of the caller's throw is their business. */
-const noOtherCode = (value: never, ours?: unknown): never => (typeof value === 'function' && value !== ours ? (null as never) : value)
-const serialized = or(
+const section = orAnything(fc.constant(done))
+/** Replaces generated functions with null: errors thrown by user callbacks are out of scope. */
+const dropForeignFunction = (value: never, allowed?: unknown): never =>
+  typeof value === 'function' && value !== allowed ? (null as never) : value
+const serialized = orAnything(
   fc
     .record({
       name: text,
@@ -233,60 +234,61 @@ const serialized = or(
     .map((lock) => JSON.stringify({ version: 1, locks: [lock] })),
 )
 
-interface Deed {
-  readonly given: readonly fc.Arbitrary<unknown>[]
-  readonly call: (locksmith: main.Locksmith, ...given: never[]) => unknown
-  /** Another answer than to work or to refuse. */
-  readonly outcome?: main.LockErrorCode
+interface MethodSpec {
+  readonly args: readonly fc.Arbitrary<unknown>[]
+  readonly call: (locksmith: main.Locksmith, ...args: never[]) => unknown
+  /** An error code that is acceptable in addition to LOCK_OPTION. */
+  readonly allowedCode?: main.LockErrorCode
 }
 
-const DEEDS: Record<Exclude<keyof main.Locksmith, symbol>, Deed> = {
-  acquire: { given: [names, options], call: (locksmith, ...given: [never]) => locksmith.acquire(...given) },
-  tryAcquire: { given: [names, options], call: (locksmith, ...given: [never]) => locksmith.tryAcquire(...given) },
+const METHODS: Record<Exclude<keyof main.Locksmith, symbol>, MethodSpec> = {
+  acquire: { args: [names, options], call: (locksmith, ...args: [never]) => locksmith.acquire(...args) },
+  tryAcquire: { args: [names, options], call: (locksmith, ...args: [never]) => locksmith.tryAcquire(...args) },
   using: {
-    given: [names, options, section],
-    call: (locksmith, all, first, fn) => locksmith.using(all, noOtherCode(first), noOtherCode(fn, done)),
+    args: [names, options, section],
+    call: (locksmith, lockNames, first, fn) => locksmith.using(lockNames, dropForeignFunction(first), dropForeignFunction(fn, done)),
   },
-  mutex: { given: [name, options, options], call: (locksmith, one, first, second) => locksmith.mutex(one, first).acquire(second) },
+  mutex: { args: [name, options, options], call: (locksmith, lockName, first, second) => locksmith.mutex(lockName, first).acquire(second) },
   semaphore: {
-    given: [name, or(fc.integer({ min: 0, max: 5 })), permits],
-    call: (locksmith, one, limit, wanted) => locksmith.semaphore(one, limit).tryAcquire(wanted),
+    args: [name, orAnything(fc.integer({ min: 0, max: 5 })), permits],
+    call: (locksmith, lockName, limit, acquireOptions) => locksmith.semaphore(lockName, limit).tryAcquire(acquireOptions),
   },
   readWriteLock: {
-    given: [name, options, section],
-    call: (locksmith, one, first, fn) => locksmith.readWriteLock(one).read.using(noOtherCode(first), noOtherCode(fn, done)),
+    args: [name, options, section],
+    call: (locksmith, lockName, first, fn) =>
+      locksmith.readWriteLock(lockName).read.using(dropForeignFunction(first), dropForeignFunction(fn, done)),
   },
-  query: { given: [or(optionsOf({ name: text, prefix: text }))], call: (locksmith, filter) => locksmith.query(filter) },
-  forceRelease: { given: [name], call: (locksmith, one) => locksmith.forceRelease(one) },
+  query: { args: [orAnything(optionsOf({ name: text, prefix: text }))], call: (locksmith, filter) => locksmith.query(filter) },
+  forceRelease: { args: [name], call: (locksmith, lockName) => locksmith.forceRelease(lockName) },
   tryUsing: {
-    given: [names, options, section],
-    call: (locksmith, all, first, fn) => locksmith.tryUsing(all, noOtherCode(first), noOtherCode(fn, done)),
+    args: [names, options, section],
+    call: (locksmith, lockNames, first, fn) => locksmith.tryUsing(lockNames, dropForeignFunction(first), dropForeignFunction(fn, done)),
   },
   once: {
-    given: [name, onceOptions, section],
-    call: (locksmith, one, first, fn) => locksmith.once(one, noOtherCode(first), noOtherCode(fn, done)),
+    args: [name, onceOptions, section],
+    call: (locksmith, lockName, first, fn) => locksmith.once(lockName, dropForeignFunction(first), dropForeignFunction(fn, done)),
   },
   tryOnce: {
-    given: [name, onceOptions, section],
-    call: (locksmith, one, first, fn) => locksmith.tryOnce(one, noOtherCode(first), noOtherCode(fn, done)),
+    args: [name, onceOptions, section],
+    call: (locksmith, lockName, first, fn) => locksmith.tryOnce(lockName, dropForeignFunction(first), dropForeignFunction(fn, done)),
   },
   lead: {
-    given: [name, options, section],
-    call: (locksmith, one, first, fn) => locksmith.lead(one, noOtherCode(first), noOtherCode(fn, done)),
+    args: [name, options, section],
+    call: (locksmith, lockName, first, fn) => locksmith.lead(lockName, dropForeignFunction(first), dropForeignFunction(fn, done)),
   },
-  forget: { given: [name], call: (locksmith, one) => locksmith.forget(one) },
-  locks: { given: [], call: (locksmith) => locksmith.locks.query() },
-  restore: { given: [serialized], call: (locksmith, lock) => locksmith.restore(lock), outcome: 'LOCK_LOST' },
-  close: { given: [anything], call: (locksmith, ...given: []) => locksmith.close(...given) },
+  forget: { args: [name], call: (locksmith, lockName) => locksmith.forget(lockName) },
+  locks: { args: [], call: (locksmith) => locksmith.locks.query() },
+  restore: { args: [serialized], call: (locksmith, lock) => locksmith.restore(lock), allowedCode: 'LOCK_LOST' },
+  close: { args: [anything], call: (locksmith, ...args: []) => locksmith.close(...args) },
 }
 
-/** Counts what a server would be asked. */
-function countingStore(): memory.MemoryStore & { asked: number } {
-  const store = Object.assign(new memory.MemoryStore(), { asked: 0 })
+/** Creates a store that counts its requests. */
+function createCountingStore(): memory.MemoryStore & { requestCount: number } {
+  const store = Object.assign(new memory.MemoryStore(), { requestCount: 0 })
   for (const method of ['acquire', 'renew', 'release', 'query', 'forceRelease', 'forget'] as const) {
     const original = store[method].bind(store) as (...args: unknown[]) => never
     store[method] = (...args: unknown[]) => {
-      store.asked += 1
+      store.requestCount += 1
       return original(...args)
     }
   }
@@ -294,36 +296,36 @@ function countingStore(): memory.MemoryStore & { asked: number } {
 }
 
 describe('a locksmith', () => {
-  test('can be asked nothing else', () => {
+  test('has no methods other than those in the table', () => {
     const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(createLocksmith({ store: new memory.MemoryStore() })))
-    const ours = ['constructor', 'closeOnce', 'answer']
-    expect(methods.filter((method) => !ours.includes(method)).sort()).toEqual(Object.keys(DEEDS).sort())
+    const internalMethods = ['constructor', 'closeOnce', 'answer']
+    expect(methods.filter((method) => !internalMethods.includes(method)).sort()).toEqual(Object.keys(METHODS).sort())
   })
 
-  test.each(Object.entries(DEEDS))('%s with anything', async (_, { given, call, outcome }) => {
-    const seen = { worked: 0, refused: 0 }
-    const property = fc.asyncProperty(fc.tuple(...given), async (drawn) => {
-      const store = countingStore()
+  test.each(Object.entries(METHODS))('%s handles arbitrary arguments', async (_, { args, call, allowedCode }) => {
+    const counts = { succeeded: 0, rejected: 0 }
+    const property = fc.asyncProperty(fc.tuple(...args), async (values) => {
+      const store = createCountingStore()
       const locksmith = createLocksmith(inMode({ store }))
-      const worked = await isWorking(() => call(locksmith, ...(drawn.map(made) as never[])), outcome)
-      seen[worked ? 'worked' : 'refused'] += 1
-      if (!worked) expect(store.asked).toBe(0)
+      const succeeded = await isWorking(() => call(locksmith, ...(values.map(made) as never[])), allowedCode)
+      counts[succeeded ? 'succeeded' : 'rejected'] += 1
+      if (!succeeded) expect(store.requestCount).toBe(0)
       await locksmith.close()
       expect(await store.query({})).toEqual({ held: [], pending: [] })
     })
     await fc.assert(property, runs(100))
-    expect(seen.worked).toBeGreaterThan(0)
-    if (call.length > 1) expect(seen.refused).toBeGreaterThan(0)
+    expect(counts.succeeded).toBeGreaterThan(0)
+    if (call.length > 1) expect(counts.rejected).toBeGreaterThan(0)
   })
 })
 
-test('a held lock is extended by anything that is a time, and keeps what it has', async () => {
-  const store = countingStore()
+test('extend() accepts any valid duration, rejects other values without a request, and keeps the lock held', async () => {
+  const store = createCountingStore()
   const locksmith = createLocksmith(inMode({ store }))
   const lock: main.HeldLock = await locksmith.acquire('a')
-  const property = fc.asyncProperty(or(whole), async (ttlMs) => {
-    const { asked } = store
-    if (!(await isWorking(() => lock.extend(made(ttlMs) as number)))) expect(store.asked).toBe(asked)
+  const property = fc.asyncProperty(orAnything(whole), async (ttlMs) => {
+    const { requestCount } = store
+    if (!(await isWorking(() => lock.extend(made(ttlMs) as number)))) expect(store.requestCount).toBe(requestCount)
     lock.assertHeld()
   })
   await fc.assert(property, runs(100))

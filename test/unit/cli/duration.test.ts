@@ -14,15 +14,15 @@ test.each([
   ['5.', 5_000],
   ['0', 0],
   ['2D', 172_800_000],
-])('%s', (text, ms) => {
+])('parses %s', (text, ms) => {
   expect(parseDuration('wait', text)).toBe(ms)
 })
 
-test.each(['', ' ', 'soon', '5x', '-5', '5m!', 'm', '1e3', '5 minutes', '1m1m', '30m1h'])('refuses %j', (text) => {
+test.each(['', ' ', 'soon', '5x', '-5', '5m!', 'm', '1e3', '5 minutes', '1m1m', '30m1h'])('rejects %j', (text) => {
   expect(() => parseDuration('wait', text)).toThrow(/^--wait must be a time such as 90, 90s, 5m or 1h30m, and not /)
 })
 
-test('has a limit', () => {
+test('rejects durations longer than a year', () => {
   expect(() => parseDuration('keep', '366d')).toThrow('at most a year')
 })
 
@@ -35,6 +35,6 @@ test.each([
   [3_905_000, '1h 5m'],
   [3_605_000, '1h'],
   [190_000_000, '2d 4h'],
-])('shows %d as %s', (ms, text) => {
+])('formats %d as %s', (ms, text) => {
   expect(showDuration(ms)).toBe(text)
 })

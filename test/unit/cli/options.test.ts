@@ -6,8 +6,8 @@ import { nearest } from '../../../src/cli/usage.js'
 
 const specs = optionsOf('run')
 
-describe('options', () => {
-  test('before and behind the name, with and without =', () => {
+describe('option parsing', () => {
+  test('accepts options before and after the name, with and without =', () => {
     const parsed = parse(['--wait=5s', 'x', '--slots', '2', '--no-wait', '--', 'ls', '--wait', '--'], specs)
     expect(parsed).toEqual({ values: { wait: '5s', slots: '2', 'no-wait': true }, positionals: ['x'], rest: ['ls', '--wait', '--'] })
   })
@@ -23,11 +23,11 @@ describe('options', () => {
     [['--nonblock', 'x', '--exclusive', '--verbose'], { 'no-wait': true, exclusive: true, verbose: true }],
     [['--timeout', '5', 'x'], { wait: '5' }],
     [['--timeout=5', 'x', '-c', 'a; b'], { wait: '5', command: 'a; b' }],
-  ])('those of flock: %j', (args, values) => {
+  ])('accepts the options of flock(1): %j', (args, values) => {
     expect(parse(args, specs)).toEqual({ values, positionals: ['x'], rest: undefined })
   })
 
-  test('where -- is missing, those of the command stay with it', () => {
+  test('leaves the options of the command to the command if -- is missing', () => {
     expect(parse(['-n', 'x', 'grep', '-n', '--wait'], specs)).toMatchObject({
       values: { 'no-wait': true },
       positionals: ['x', 'grep', '-n', '--wait'],
@@ -44,7 +44,7 @@ describe('options', () => {
     [['--wait='], '--wait needs a value: TIME'],
     [['--wait', '--once'], '--wait needs a value: TIME'],
     [['--once=yes'], '--once takes no value'],
-  ])('%j', (args, message) => {
+  ])('rejects %j', (args, message) => {
     expect(() => parse(args, specs)).toThrow(new RegExp(`^${message.replace('?', '\\?')}$`))
   })
 })
@@ -55,17 +55,17 @@ test.each([
   ['relase', 'release'],
   ['xyz', undefined],
   ['', undefined],
-])('%j is probably %s', (word, meant) => {
-  expect(nearest(word, Object.keys(COMMANDS))).toBe(meant)
+])('for %j, suggests %s', (word, suggestion) => {
+  expect(nearest(word, Object.keys(COMMANDS))).toBe(suggestion)
 })
 
-test.each([undefined, 'completion', ...Object.keys(COMMANDS)])('the help of %s fits a terminal', (command) => {
+test.each([undefined, 'completion', ...Object.keys(COMMANDS)])('the help for %s fits an 80x24 terminal', (command) => {
   const lines = help(command).trimEnd().split('\n')
   expect(lines.length).toBeLessThan(24)
   expect(lines.filter((line) => line.length > 80)).toEqual([])
 })
 
-test.each(['nosuch', 'constructor', '__proto__'])('the help of %s is an error', (command) => {
+test.each(['nosuch', 'constructor', '__proto__'])('throws when help is requested for the unknown command %s', (command) => {
   expect(() => help(command)).toThrow(`there is no command ${command}`)
 })
 

@@ -5,21 +5,21 @@ import { readPlan } from '../../../src/cli/plan.js'
 
 afterEach(() => vi.unstubAllEnvs())
 
-const plan = (...args: string[]) => readPlan(parse(args, optionsOf('run')))
+const parseRun = (...args: string[]) => readPlan(parse(args, optionsOf('run')))
 
-describe('the command', () => {
-  test.each(['/bin/zsh', ''])('of -c is one line for the shell, with SHELL=%j', (shell) => {
+describe('the arguments of run', () => {
+  test.each(['/bin/zsh', ''])('pass the value of -c to the shell as one string, with SHELL=%j', (shell) => {
     vi.stubEnv('SHELL', shell)
     for (const args of [
       ['x', '-c', 'a "b"; c'],
       ['-c', 'a "b"; c', 'x'],
       ['-c', 'a "b"; c', '--', 'x'],
     ])
-      expect(plan(...args)).toMatchObject({ name: 'x', command: [shell || '/bin/sh', '-c', 'a "b"; c'] })
+      expect(parseRun(...args)).toMatchObject({ name: 'x', command: [shell || '/bin/sh', '-c', 'a "b"; c'] })
   })
 
-  test('may have a name that begins with a dash before it', () => {
-    expect(plan('-n', '--', '--dash', '--', 'ls', '--', '-l')).toMatchObject({ name: '--dash', command: ['ls', '--', '-l'], waitMs: 0 })
+  test('may contain a lock name that starts with a dash', () => {
+    expect(parseRun('-n', '--', '--dash', '--', 'ls', '--', '-l')).toMatchObject({ name: '--dash', command: ['ls', '--', '-l'], waitMs: 0 })
   })
 
   test.each([
@@ -30,12 +30,12 @@ describe('the command', () => {
     [['x', '-x', '--slots=2', '--', 'b'], 'choose one of --slots and --exclusive'],
     [['-c', 'a'], 'run needs the name of a lock'],
     [['--', 'a'], 'run needs the name of a lock'],
-  ])('%j is refused', (args, message) => {
-    expect(() => plan(...args)).toThrow(message)
+  ])('are rejected: %j', (args, message) => {
+    expect(() => parseRun(...args)).toThrow(message)
   })
 
-  test('is as alone with --exclusive as without', () => {
-    expect(plan('-x', 'x', '--', 'a')).toEqual(plan('x', '--', 'a'))
-    expect(plan('-e', '--once', 'x', '--', 'a')).toEqual(plan('--once', 'x', '--', 'a'))
+  test('are exclusive by default, so --exclusive changes nothing', () => {
+    expect(parseRun('-x', 'x', '--', 'a')).toEqual(parseRun('x', '--', 'a'))
+    expect(parseRun('-e', '--once', 'x', '--', 'a')).toEqual(parseRun('--once', 'x', '--', 'a'))
   })
 })

@@ -21,18 +21,18 @@ const NAMES = [
   '',
 ]
 
-describe('what a shell reads', () => {
-  test.each(NAMES)('%j stays one word', (name) => {
+describe('shell quoting', () => {
+  test.each(NAMES)('keeps %j as one word', (name) => {
     const quotes = name === '' ? [] : (['', "'", '"'] as const)
     const words = [shellWord(name), ...quotes.map((quote) => `${quote}${wordInBash(name, { words: [], quote, keptLength: 0 })}${quote}`)]
     const script = words.map((word) => `printf '%s\\0' ${word}`).join('\n')
-    const shown = execFileSync('bash', ['-c', script], { encoding: 'utf8', env: { ...process.env, LC_ALL: 'C.UTF-8' } })
-    expect(shown).toBe(`${name}\0`.repeat(words.length))
+    const output = execFileSync('bash', ['-c', script], { encoding: 'utf8', env: { ...process.env, LC_ALL: 'C.UTF-8' } })
+    expect(output).toBe(`${name}\0`.repeat(words.length))
     expect(nameWord(name)).toBe(name.startsWith('-') ? `-- ${name}` : shellWord(name))
   })
 })
 
-describe('a line of bash', () => {
+describe('a bash command line', () => {
   const BREAKS = ' \t\n"\'><=;|&(:'
 
   test.each([
@@ -43,15 +43,15 @@ describe('a line of bash', () => {
     ["h show 'a:$", ['h', 'show', 'a:$'], "'", 0],
     ['h  show my\\ lo\\:c', ['h', 'show', 'my lo:c'], '', 0],
     ["h --prefix '' 'a'b", ['h', '--prefix', '', 'ab'], '', 0],
-  ])('%j', (text, words, quote, keptLength) => {
+  ])('is split into words: %j', (text, words, quote, keptLength) => {
     expect(readBashLine(text, BREAKS)).toEqual({ words, quote, keptLength })
   })
 
-  test.each(['h show $', 'h show "$(a', 'h show `a'])('%j is no text yet', (text) => {
+  test.each(['h show $', 'h show "$(a', 'h show `a'])('is not parsed if it ends in an incomplete expansion: %j', (text) => {
     expect(readBashLine(text, BREAKS)).toBeUndefined()
   })
 
-  test('gets what stands behind the last colon', () => {
+  test('is completed with only the part after the last colon', () => {
     expect(wordInBash('orders:1 2', readBashLine('h show orders:1', BREAKS)!)).toBe('1\\ 2')
   })
 })

@@ -10,7 +10,7 @@ const ROWS = [
 ]
 
 describe('a table', () => {
-  test('has columns, also where letters are wide or take no place', () => {
+  test('aligns columns that contain wide and zero-width characters', () => {
     const lines = table(ROWS)
     expect(lines).toEqual([
       'NAME                        WHO     N',
@@ -19,14 +19,14 @@ describe('a table', () => {
     ])
   })
 
-  test('lets one long text stand out, and not pad every line', () => {
+  test('lets one long cell overflow instead of padding every row', () => {
     const [head, short, long] = table([ROWS[0]!, ['short', 'host:1', '3'], ['L'.repeat(300), 'host:1', '3']])
     expect(head!.indexOf('WHO')).toBe(short!.indexOf('host'))
     expect(short!.length).toBeLessThan(80)
     expect(long).toBe(`${'L'.repeat(300)}  host:1  3`)
   })
 
-  test('may be longer than the arguments that a function takes', () => {
+  test('supports more rows than the maximum number of function arguments', () => {
     expect(table(Array.from({ length: 200_000 }, () => ['a']))).toHaveLength(200_000)
   })
 
@@ -35,13 +35,13 @@ describe('a table', () => {
   })
 })
 
-test('a text is cut between letters', () => {
+test('truncates strings at character boundaries', () => {
   expect(clip('名前名前', 5)).toBe('名前…')
   expect(clip('名前', 4)).toBe('名前')
   expect(clip('abc', 2)).toBe('a…')
 })
 
-test('what others wrote is harmless', () => {
+test('escapes control characters in untrusted strings', () => {
   expect(plain('a\u001b[31m\u009b\n\u202eb')).toBe('a\\u001b[31m\\u009b\\u000a\\u202eb')
   const value = { 'a\u009b': '\u001b\u2028\n' }
   expect(toJson(value)).toBe('{\n  "a\\u009b": "\\u001b\\u2028\\n"\n}')
@@ -54,7 +54,7 @@ test.each([
   [{ isTTY: true }, { NO_COLOR: '1' }, 'x'],
   [{ isTTY: true }, { NO_COLOR: '' }, '\u001b[31mx\u001b[39m'],
   [{ isTTY: true }, { TERM: 'dumb' }, 'x'],
-])('colours for %j with %j', (stream, env, text) => {
+])('selects colors for the stream %j and the environment %j', (stream, env, text) => {
   for (const [name, value] of Object.entries({ TERM: 'xterm', NO_COLOR: '', ...env })) vi.stubEnv(name, value)
   expect(painter(stream)('red', 'x')).toBe(text)
 })

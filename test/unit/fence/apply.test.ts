@@ -4,9 +4,9 @@ import { ClientError, replyError } from '../../../src/store/redis/clients/index.
 import { FakeClient } from '../../support/clients/fake-client.js'
 import { turn } from '../../support/store/fake-store.js'
 
-/** What a fence makes of answers, and of none. */
+/** How a fenced write handles replies, errors and timeouts. */
 
-// The library takes its timers from there, lest a test that replaces the global ones stops it: these tests do.
+// The library uses the native timers from this module so that fake timers cannot stall it. These tests need the fake timers to apply.
 vi.mock('../../../src/util/node.js', async (original) => ({
   ...(await original<object>()),
   setTimeout: (...args: Parameters<typeof setTimeout>) => globalThis.setTimeout(...args),
@@ -21,22 +21,22 @@ beforeEach(() => {
 })
 
 test.each([
-  ['does not know the script', 'NOSCRIPT No matching script.'],
-  ['has no EVALSHA', "ERR unknown command 'EVALSHA'"],
-])('a server that %s is sent the text', async (_, refusal) => {
+  ['has not cached the script', 'NOSCRIPT No matching script.'],
+  ['does not support EVALSHA', "ERR unknown command 'EVALSHA'"],
+])('falls back to EVAL if the server %s', async (_, errorReply) => {
   const written = fenced.set('a', 'b')
   await turn()
   const sent = client.take('EVALSHA')
   const [, hash, ...args] = sent.args
-  await sent.fail(replyError(refusal))
+  await sent.fail(replyError(errorReply))
   expect(hash).toMatch(/^[0-9a-f]{40}$/)
-  const again = client.take('EVAL')
-  expect(again.args.slice(2)).toEqual(args)
-  await again.reply([1, 'OK'])
+  const retry = client.take('EVAL')
+  expect(retry.args.slice(2)).toEqual(args)
+  await retry.reply([1, 'OK'])
   expect(await written).toBe(true)
 })
 
-test('a write that may have been made is not made again', async () => {
+test('does not retry a write that may have been applied', async () => {
   const written = fenced.set('a', 'b').catch((reason) => reason)
   await turn()
   await client.take('EVALSHA').fail(new ClientError('CONNECTION', 'the socket was closed'))
@@ -47,7 +47,7 @@ test('a write that may have been made is not made again', async () => {
   expect(client.open).toEqual([])
 })
 
-test("a caller's adapter is not closed", async () => {
+test('does not close an external client', async () => {
   const written = fenced.del('a')
   await turn()
   await client.take('EVALSHA').reply([0])
@@ -56,30 +56,30 @@ test("a caller's adapter is not closed", async () => {
   expect([client.closed, client.watchers.size]).toEqual([0, 0])
 })
 
-describe('after ten seconds', () => {
+describe('the 10-second timeout', () => {
   beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] }))
   afterEach(() => void vi.useRealTimers())
 
-  /** What a write comes to, and not before its time. */
-  async function endOf(written: Promise<unknown>): Promise<unknown> {
-    const end = vi.fn()
-    written.then(end, end)
+  /** Returns the value or error of a write, and asserts that the write does not settle before the timeout. */
+  async function settleAtTimeout(written: Promise<unknown>): Promise<unknown> {
+    const onSettled = vi.fn()
+    written.then(onSettled, onSettled)
     await vi.advanceTimersByTimeAsync(9_990)
-    expect(end).not.toHaveBeenCalled()
+    expect(onSettled).not.toHaveBeenCalled()
     await vi.advanceTimersByTimeAsync(20)
-    return end.mock.calls[0]?.[0]
+    return onSettled.mock.calls[0]?.[0]
   }
 
-  test('without an answer it says that the write may have been made', async () => {
-    expect(await endOf(fenced.set('a', 'b'))).toMatchObject({
+  test('reports that the write may have been applied if there is no reply', async () => {
+    expect(await settleAtTimeout(fenced.set('a', 'b'))).toMatchObject({
       code: 'LOCK_UNAVAILABLE',
       message: 'there is no answer, and the write may have been made: no answer within 10000 ms',
     })
   })
 
-  test('without a connection it says that nothing was sent, and sends nothing later', async () => {
+  test('reports that nothing was sent if there is no connection, and sends nothing later', async () => {
     client.isUp = false
-    expect(await endOf(fenced.set('a', 'b'))).toMatchObject({
+    expect(await settleAtTimeout(fenced.set('a', 'b'))).toMatchObject({
       code: 'LOCK_UNAVAILABLE',
       message: expect.stringMatching(/^nothing was sent: /),
     })

@@ -3,32 +3,32 @@ import { guard } from '../../../src/fence/index.js'
 import { createLocksmith, type HeldLock, isLockError } from '../../../src/index.js'
 import { MemoryStore } from '../../../src/memory.js'
 
-/** What is asked of a transaction, and what is refused before. The server is another test's business. */
+/** The statements that `guard()` sends and the arguments that it rejects. Other tests cover a real server. */
 
 const guardRow = (name: string) => ({ table: '"public"."locks"', key: name })
 const locksmith = createLocksmith({ store: Object.assign(new MemoryStore(), { guardRow }) })
 afterAll(() => locksmith.close())
 
 const sent: [text: string, values: unknown[]][] = []
-let answer: (text: string) => unknown
-/** As a client of `pg` is. */
+let getRows: (text: string) => unknown
+/** Mimics a `pg` client. */
 const transaction = {
   query: async (text: string, values: unknown[]) => {
     sent.push([text, values])
-    return { rows: answer(text) }
+    return { rows: getRows(text) }
   },
 }
-const found = { xid: '7' }
+const row = { xid: '7' }
 beforeEach(() => {
   sent.length = 0
-  answer = () => [found]
+  getRows = () => [row]
 })
 
 let count = 0
-const fresh = () => `name${count++}`
+const uniqueName = () => `name${count++}`
 
-test('one statement looks at the row, with the names and tokens as parameters', async () => {
-  await using lock = await locksmith.acquire(fresh())
+test('checks the row in one statement, with the name and token as parameters', async () => {
+  await using lock = await locksmith.acquire(uniqueName())
   await guard(lock, transaction)
   expect(sent).toEqual([
     [expect.stringMatching(/ FROM "public"\."locks" .* ORDER BY name FOR SHARE$/), [lock.name, `${lock.fencingToken}`]],
@@ -36,26 +36,26 @@ test('one statement looks at the row, with the names and tokens as parameters', 
   expect(sent[0]![0]).not.toContain(lock.name)
 })
 
-test('of several names all are looked at, each with the token of its own', async () => {
-  const names = [fresh(), fresh()]
+test('checks every name of a multi-name lock against its own token', async () => {
+  const names = [uniqueName(), uniqueName()]
   await using lock = await locksmith.acquire(names)
-  answer = () => [found, found]
+  getRows = () => [row, row]
   await guard(lock, transaction)
   const [first, , second] = sent[0]![1].slice(1)
   expect(sent).toEqual([[expect.any(String), [names[0], first, names[1], second]]])
-  // The larger one could be larger than that of a later holder.
+  // The largest token must not be used for every name: it could exceed the token of a later holder.
   expect([Number(first) < lock.fencingToken, second]).toEqual([true, `${lock.fencingToken}`])
-  answer = () => [found]
+  getRows = () => [row]
   await expect(guard(lock, transaction)).rejects.toMatchObject({ code: 'LOCK_LOST', key: lock.name })
 })
 
-test('a lock that a section shares with the one around it', async () => {
-  const [name, other] = [fresh(), fresh()]
+test('accepts a reentrant lock that is shared with the enclosing section', async () => {
+  const [name, other] = [uniqueName(), uniqueName()]
   await locksmith.using(name, { reentrant: true }, async () => {
     const inner = await locksmith.acquire(name, { reentrant: true })
     await guard(inner, transaction)
     const both = await locksmith.acquire([name, other], { reentrant: true })
-    answer = () => [found, found]
+    getRows = () => [row, row]
     await guard(both, transaction)
     expect(sent.map(([, values]) => values.length)).toEqual([2, 4])
     for (const lock of [both, inner]) {
@@ -65,73 +65,76 @@ test('a lock that a section shares with the one around it', async () => {
   })
 })
 
-describe('nothing is sent for', () => {
-  const refused = async (lock: unknown, what: object): Promise<void> => {
-    await expect(guard(lock as HeldLock, transaction)).rejects.toMatchObject(what)
+describe('rejects without sending a statement', () => {
+  const expectRejected = async (lock: unknown, expected: object): Promise<void> => {
+    await expect(guard(lock as HeldLock, transaction)).rejects.toMatchObject(expected)
     expect(sent).toEqual([])
   }
 
-  test('a lock that was released', async () => {
-    const lock = await locksmith.acquire(fresh())
+  test('a released lock', async () => {
+    const lock = await locksmith.acquire(uniqueName())
     await lock.release()
-    await refused(lock, { code: 'LOCK_LOST', key: lock.name })
+    await expectRejected(lock, { code: 'LOCK_LOST', key: lock.name })
   })
 
-  test('a lock that was lost', async () => {
-    const lock = await locksmith.acquire(fresh())
+  test('a lost lock', async () => {
+    const lock = await locksmith.acquire(uniqueName())
     const lost = new Promise((resolve) => lock.signal.addEventListener('abort', resolve))
     await locksmith.forceRelease(lock.name)
     await lost
-    await refused(lock, { code: 'LOCK_LOST', key: lock.name })
+    await expectRejected(lock, { code: 'LOCK_LOST', key: lock.name })
   })
 
-  test('a permit of several, but for one of a single one', async () => {
-    await refused(await locksmith.semaphore(fresh(), 2).acquire(), { code: 'LOCK_OPTION', message: expect.stringContaining('several') })
-    await guard(await locksmith.semaphore(fresh(), 1).acquire(), transaction)
+  test('a semaphore permit, unless the limit is 1', async () => {
+    await expectRejected(await locksmith.semaphore(uniqueName(), 2).acquire(), {
+      code: 'LOCK_OPTION',
+      message: expect.stringContaining('several'),
+    })
+    await guard(await locksmith.semaphore(uniqueName(), 1).acquire(), transaction)
   })
 
-  test('a lock that is kept elsewhere', async () => {
-    const elsewhere = createLocksmith({ store: new MemoryStore() })
-    const what = { code: 'LOCK_OPTION', option: 'lock', message: expect.stringContaining('docs/fence.md') }
-    await refused(await elsewhere.acquire('a'), what)
-    await refused(await elsewhere.acquire(['b', 'c']), what)
-    await elsewhere.close()
+  test('a lock from another kind of store', async () => {
+    const memoryLocksmith = createLocksmith({ store: new MemoryStore() })
+    const expected = { code: 'LOCK_OPTION', option: 'lock', message: expect.stringContaining('docs/fence.md') }
+    await expectRejected(await memoryLocksmith.acquire('a'), expected)
+    await expectRejected(await memoryLocksmith.acquire(['b', 'c']), expected)
+    await memoryLocksmith.close()
   })
 
-  test.each([undefined, null, 7, 'a', {}, { locks: [null] }])('%j, which is no lock', async (lock) => {
-    await refused(lock, { code: 'LOCK_OPTION', option: 'lock' })
+  test.each([undefined, null, 7, 'a', {}, { locks: [null] }])('%j, which is not a lock', async (lock) => {
+    await expectRejected(lock, { code: 'LOCK_OPTION', option: 'lock' })
   })
 })
 
-test.each([undefined, null, 7, 'BEGIN', {}, () => {}])('%j is no transaction', async (given) => {
-  await using lock = await locksmith.acquire(fresh())
-  await expect(guard(lock, given as object)).rejects.toMatchObject({ code: 'LOCK_OPTION', option: 'transaction' })
+test.each([undefined, null, 7, 'BEGIN', {}, () => {}])('rejects %j as the transaction', async (value) => {
+  await using lock = await locksmith.acquire(uniqueName())
+  await expect(guard(lock, value as object)).rejects.toMatchObject({ code: 'LOCK_OPTION', option: 'transaction' })
 })
 
-test('where no transaction is open the lock on the row is gone at once, and that is noticed', async () => {
-  await using lock = await locksmith.acquire(fresh())
-  answer = () => [{ xid: null }]
+test('rejects a client with no open transaction, where the row lock would be released immediately', async () => {
+  await using lock = await locksmith.acquire(uniqueName())
+  getRows = () => [{ xid: null }]
   await expect(guard(lock, transaction)).rejects.toMatchObject({ code: 'LOCK_OPTION', option: 'transaction' })
-  answer = (text) => [{ xid: text.includes('FOR SHARE') ? null : '7' }]
+  getRows = (text) => [{ xid: text.includes('FOR SHARE') ? null : '7' }]
   await guard(lock, transaction)
 })
 
-describe('an error of the database', () => {
-  const failure = (more: object): Error => Object.assign(new Error('could not serialize access'), { code: '40001', ...more })
+describe('a database error', () => {
+  const createError = (overrides: object): Error => Object.assign(new Error('could not serialize access'), { code: '40001', ...overrides })
   const conflict = { detail: 'Reason code: Canceled on identification as a pivot, during write.' }
-  const circle = new Error('of itself')
-  circle.cause = circle
+  const cyclicError = new Error('of itself')
+  cyclicError.cause = cyclicError
 
   test.each<[string, Error, boolean]>([
-    ['the row was written meanwhile', failure({}), true],
-    ['the same, in an error of another library', new Error('Failed query', { cause: failure({}) }), true],
-    ['another transaction is in the way', failure(conflict), false],
-    ['the same, in an error of another library', new Error('Failed query', { cause: failure(conflict) }), false],
-    ['anything else', failure({ code: '42P01' }), false],
-    ['an error that is its own cause', circle, false],
+    ['becomes LOCK_LOST if the row was updated concurrently', createError({}), true],
+    ['becomes LOCK_LOST if it wraps a concurrent update error', new Error('Failed query', { cause: createError({}) }), true],
+    ['is rethrown if it is a conflict with another transaction', createError(conflict), false],
+    ['is rethrown if it wraps a conflict with another transaction', new Error('Failed query', { cause: createError(conflict) }), false],
+    ['is rethrown if it has another code', createError({ code: '42P01' }), false],
+    ['is rethrown if it is its own cause', cyclicError, false],
   ])('%s', async (_, error, isLoss) => {
-    await using lock = await locksmith.acquire(fresh())
-    answer = () => {
+    await using lock = await locksmith.acquire(uniqueName())
+    getRows = () => {
       throw error
     }
     const thrown = await guard(lock, transaction).catch((reason) => reason)

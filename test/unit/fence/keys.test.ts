@@ -4,14 +4,14 @@ import { fenceKey } from '../../../src/fence/keys.js'
 import { slotOf } from '../../../src/store/redis/clients/index.js'
 import { runs } from '../../support/util/fuzz.js'
 
-/** Names as people have them, and names that are made of what a Cluster looks at. */
+/** Arbitrary keys, including keys that consist of the characters of Redis Cluster hash tags. */
 const anyKey = fc.oneof(
   fc.string({ unit: 'binary' }),
   fc.string({ unit: fc.constantFrom('{', '}', 'a', 'ä', ':', '\0') }),
   fc.string({ unit: 'grapheme', maxLength: 200 }),
 )
 
-test('a fence is in the slot of its key, whatever that is called', () => {
+test('a fence key is in the same hash slot as its data key', () => {
   fc.assert(
     fc.property(anyKey, (key) => {
       expect(slotOf(fenceKey(key))).toBe(slotOf(key))
@@ -20,17 +20,17 @@ test('a fence is in the slot of its key, whatever that is called', () => {
   )
 })
 
-test('no two keys share a fence, and none is the fence of itself', () => {
+test('fence keys are unique and differ from their data keys', () => {
   fc.assert(
-    fc.property(anyKey, anyKey, (one, other) => {
-      expect(fenceKey(one) === fenceKey(other)).toBe(one === other)
-      expect(fenceKey(one)).not.toBe(one)
+    fc.property(anyKey, anyKey, (a, b) => {
+      expect(fenceKey(a) === fenceKey(b)).toBe(a === b)
+      expect(fenceKey(a)).not.toBe(a)
     }),
     runs(1_000),
   )
 })
 
-test('a fence is called like its key at the beginning, so that a prefix stays one', () => {
+test('a fence key starts with its data key, so that key prefixes still match', () => {
   fc.assert(
     fc.property(anyKey, (key) => {
       expect(fenceKey(key).startsWith(key)).toBe(true)
@@ -39,7 +39,7 @@ test('a fence is called like its key at the beginning, so that a prefix stays on
   )
 })
 
-describe('the names do not change with the version', () => {
+describe('fence keys are stable across versions', () => {
   test.each([
     ['{shop}:stock', '{shop}:stock:halocksmith-fence'],
     ['stock', 'stock:halocksmith-fence:QVQVUW'],

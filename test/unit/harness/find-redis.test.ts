@@ -6,55 +6,55 @@ import { findRedisServer } from '../../../scripts/find-redis.mjs'
 import { provideRedis } from '../../support/global-setup.js'
 import { unpackRedis } from '../../support/servers/unpack-redis.mjs'
 
-/** A machine made of shell scripts: these are all the programs on its PATH. Whatever they are called with is in `calls`. */
+/** The only directory on PATH. It contains stub programs, shell scripts that log their arguments to the file `calls`. */
 let bin: string
-let cacheFolder: string
+let cacheDir: string
 
 const calls = () => (existsSync(join(bin, 'calls')) ? readFileSync(join(bin, 'calls'), 'utf8').trim().split('\n') : [])
 
-function program(name: string, script: string): void {
-  const own = 'BIN=${0%/*}; PATH=/usr/bin:/bin'
-  writeFileSync(join(bin, name), `#!/bin/sh\n${own}\necho "${name} $*" >> "$BIN/calls"\n${script}\n`)
+function stubProgram(name: string, script: string): void {
+  const preamble = 'BIN=${0%/*}; PATH=/usr/bin:/bin'
+  writeFileSync(join(bin, name), `#!/bin/sh\n${preamble}\necho "${name} $*" >> "$BIN/calls"\n${script}\n`)
   chmodSync(join(bin, name), 0o755)
 }
 
-const server = (name: string, version: string) => program(name, `echo "${name} v=${version} sha=0"`)
+const stubServer = (name: string, version: string) => stubProgram(name, `echo "${name} v=${version} sha=0"`)
 
 beforeEach(() => {
-  const machine = mkdtempSync(join(tmpdir(), 'halocksmith-machine-'))
-  bin = join(machine, 'bin')
-  cacheFolder = join(machine, 'cache')
+  const rootDir = mkdtempSync(join(tmpdir(), 'halocksmith-machine-'))
+  bin = join(rootDir, 'bin')
+  cacheDir = join(rootDir, 'cache')
   mkdirSync(bin)
   vi.stubEnv('PATH', bin)
   onTestFinished(() => {
     vi.unstubAllEnvs()
-    rmSync(machine, { recursive: true })
+    rmSync(rootDir, { recursive: true })
   })
 })
 
-describe('on PATH', () => {
-  test('redis-server is preferred to valkey-server', async () => {
-    server('redis-server', '7.0.15')
-    server('valkey-server', '8.1.0')
+describe('findRedisServer()', () => {
+  test('prefers redis-server to valkey-server', async () => {
+    stubServer('redis-server', '7.0.15')
+    stubServer('valkey-server', '8.1.0')
     await expect(findRedisServer()).resolves.toEqual({ path: join(bin, 'redis-server'), version: 'redis-server 7.0.15' })
   })
 
-  test('valkey-server will do, also when redis-server does not run', async () => {
-    program('redis-server', 'exit 127')
-    server('valkey-server', '8.1.0')
+  test('falls back to valkey-server if redis-server fails to run', async () => {
+    stubProgram('redis-server', 'exit 127')
+    stubServer('valkey-server', '8.1.0')
     await expect(findRedisServer()).resolves.toEqual({ path: join(bin, 'valkey-server'), version: 'valkey-server 8.1.0' })
   })
 
-  test('when there is none, the reason says what to do, and nothing is installed', async () => {
-    program('apt-get', '')
+  test('explains how to install a server, and installs nothing, if none is on PATH', async () => {
+    stubProgram('apt-get', '')
     await expect(findRedisServer()).resolves.toEqual({ path: null, reason: expect.stringMatching(/no redis-server .* Install one/) })
     expect(calls()).toEqual([])
   })
 })
 
-describe('for the tests', () => {
+describe('provideRedis()', () => {
   beforeEach(() => {
-    program(
+    stubProgram(
       'apt-get',
       `shift 2
       case "$1" in
@@ -62,8 +62,8 @@ describe('for the tests', () => {
         download) shift; for name; do touch "$name.deb"; done ;;
       esac`,
     )
-    // The unpacked server runs only if it is given the unpacked library.
-    program(
+    // The unpacked server runs only if the unpacked library is on its library path.
+    stubProgram(
       'dpkg',
       `mkdir -p "$3/usr/bin"
       case "$2" in
@@ -73,9 +73,9 @@ describe('for the tests', () => {
     )
   })
 
-  test('packages are unpacked once, with missing libraries, and not installed', async () => {
-    await expect(provideRedis(cacheFolder)).resolves.toMatchObject({ version: 'redis-server 7.7.7' })
-    await unpackRedis(cacheFolder)
+  test('unpacks the packages and missing libraries once, without installing them', async () => {
+    await expect(provideRedis(cacheDir)).resolves.toMatchObject({ version: 'redis-server 7.7.7' })
+    await unpackRedis(cacheDir)
     expect(calls().filter((call) => call.startsWith('apt-get'))).toEqual([
       'apt-get -c apt.conf update',
       'apt-get -c apt.conf --simulate --no-install-recommends install redis-tools',
@@ -83,23 +83,23 @@ describe('for the tests', () => {
     ])
   })
 
-  test('two processes at once do not disturb each other', async () => {
-    const [one, other] = await Promise.all([unpackRedis(cacheFolder), unpackRedis(cacheFolder)])
-    expect(one).toBe(other)
-    expect(readdirSync(cacheFolder)).toEqual(['redis'])
+  test('can unpack twice concurrently', async () => {
+    const [first, second] = await Promise.all([unpackRedis(cacheDir), unpackRedis(cacheDir)])
+    expect(first).toBe(second)
+    expect(readdirSync(cacheDir)).toEqual(['redis'])
   })
 
   test.each([
     ['apt-get', `echo 'E: Unable to locate package' >&2; exit 100`, /Install one.* failed: apt-get: E: Unable to locate package$/],
     ['dpkg', 'mkdir -p "$3"', /Install one.* failed: .*redis-server --version$/],
-  ])('if %s yields no server, the reason says so and nothing is cached', async (name, script, reason) => {
-    program(name, script)
-    await expect(provideRedis(cacheFolder)).resolves.toEqual({ path: null, reason: expect.stringMatching(reason) })
-    expect(readdirSync(cacheFolder)).toEqual([])
+  ])('reports the cause and caches nothing if %s yields no server', async (name, script, reason) => {
+    stubProgram(name, script)
+    await expect(provideRedis(cacheDir)).resolves.toEqual({ path: null, reason: expect.stringMatching(reason) })
+    expect(readdirSync(cacheDir)).toEqual([])
   })
 
-  test('unpacking has a deadline', async () => {
-    program('apt-get', 'exec sleep 600')
-    await expect(unpackRedis(cacheFolder, 100)).rejects.toThrow('apt-get: timed out')
+  test('times out if unpacking hangs', async () => {
+    stubProgram('apt-get', 'exec sleep 600')
+    await expect(unpackRedis(cacheDir, 100)).rejects.toThrow('apt-get: timed out')
   })
 })

@@ -6,33 +6,33 @@ import { checkIntervals, type HistoryRecord, readHistory } from '../../support/h
 import { jainIndex, percentile } from '../../support/histories/statistics.js'
 import { Witness } from '../../support/processes/workers/witness.mjs'
 
-type Stay = Partial<Pick<HistoryRecord, 'name' | 'holder' | 'permits' | 'exclusive'>> & { from: number; to?: number; token: number }
+type Hold = Partial<Pick<HistoryRecord, 'name' | 'holder' | 'permits' | 'exclusive'>> & { from: number; to?: number; token: number }
 
-/** Records of stays, in a wrong order on purpose. */
-function history(...stays: Stay[]): HistoryRecord[] {
-  const records = stays.flatMap(({ from, to, token, ...rest }, index) => {
-    const stay = { name: 'n', holder: `h${index}`, fencingToken: token, permits: 1, exclusive: true, ...rest }
-    const enter = { ...stay, kind: 'in' as const, atNs: BigInt(from) }
-    return to === undefined ? [enter] : [enter, { ...stay, kind: 'out' as const, atNs: BigInt(to) }]
+/** Creates the enter and exit records of the holds, deliberately out of order. */
+function history(...holds: Hold[]): HistoryRecord[] {
+  const records = holds.flatMap(({ from, to, token, ...rest }, index) => {
+    const hold = { name: 'n', holder: `h${index}`, fencingToken: token, permits: 1, exclusive: true, ...rest }
+    const enter = { ...hold, kind: 'in' as const, atNs: BigInt(from) }
+    return to === undefined ? [enter] : [enter, { ...hold, kind: 'out' as const, atNs: BigInt(to) }]
   })
   return records.reverse()
 }
 
 const shared = { exclusive: false }
 
-describe('a history is fine', () => {
+describe('the history check accepts', () => {
   test.each<[string, HistoryRecord[], number, number]>([
-    ['when nothing happened', [], 1, 0],
-    ['one after another, even in the same nanosecond', history({ from: 1, to: 2, token: 1 }, { from: 2, to: 4, token: 2 }), 1, 1],
-    ['at once, on two names', history({ from: 1, to: 9, token: 5 }, { from: 2, to: 4, token: 2, name: 'm' }), 1, 1],
+    ['an empty history', [], 1, 0],
+    ['consecutive holds, even within the same nanosecond', history({ from: 1, to: 2, token: 1 }, { from: 2, to: 4, token: 2 }), 1, 1],
+    ['concurrent holds of different names', history({ from: 1, to: 9, token: 5 }, { from: 2, to: 4, token: 2, name: 'm' }), 1, 1],
     [
-      'two of a semaphore of two, in whatever order they were granted',
+      'two holders of a semaphore with limit 2, in any token order',
       history({ from: 1, to: 9, token: 6, ...shared }, { from: 2, to: 4, token: 5, ...shared }),
       2,
       2,
     ],
     [
-      'readers together, and a writer between',
+      'concurrent readers with a writer in between',
       history(
         { from: 1, to: 9, token: 2, ...shared },
         { from: 2, to: 8, token: 1, ...shared },
@@ -50,46 +50,46 @@ describe('a history is fine', () => {
     })
   })
 
-  test('when who never left was killed before the next one entered', () => {
+  test('a holder without an exit record only if it was killed before the next one entered', () => {
     const records = history({ from: 1, token: 1 }, { from: 5, to: 6, token: 2 })
     expect(checkIntervals(records, 1, new Map([['h0', 4n]])).violations).toEqual([])
     expect(checkIntervals(records, 1, new Map([['h0', 6n]])).violations).not.toEqual([])
   })
 })
 
-describe('a history is not fine', () => {
+describe('the history check rejects', () => {
   test.each<[string, HistoryRecord[], number, RegExp]>([
-    ['two at once', history({ from: 1, to: 3, token: 1 }, { from: 2, to: 4, token: 2 }), 1, /^entered beside h0/],
-    ['who never left', history({ from: 1, token: 1 }, { from: 2, to: 4, token: 2 }), 1, /^entered beside h0/],
+    ['overlapping exclusive holds', history({ from: 1, to: 3, token: 1 }, { from: 2, to: 4, token: 2 }), 1, /^entered beside h0/],
+    ['a hold after one that never ended', history({ from: 1, token: 1 }, { from: 2, to: 4, token: 2 }), 1, /^entered beside h0/],
     [
-      'two permits and two more of three',
+      'four permits in use with a limit of 3',
       history({ from: 1, to: 3, token: 1, permits: 2, ...shared }, { from: 2, to: 4, token: 2, permits: 2, ...shared }),
       3,
       /^4 permits of 3/,
     ],
     [
-      'a reader beside a writer',
+      'a reader that enters while a writer holds the lock',
       history({ from: 1, to: 3, token: 1 }, { from: 2, to: 4, token: 2, ...shared }),
       Number.POSITIVE_INFINITY,
       /beside/,
     ],
     [
-      'a writer beside a reader',
+      'a writer that enters while a reader holds the lock',
       history({ from: 1, to: 3, token: 1, ...shared }, { from: 2, to: 4, token: 2 }),
       Number.POSITIVE_INFINITY,
       /beside/,
     ],
-    ['a token that is smaller', history({ from: 1, to: 2, token: 9 }, { from: 3, to: 4, token: 8 }), 1, /^the token is not above 9/],
-    ['a token twice', history({ from: 1, to: 4, token: 9, ...shared }, { from: 3, to: 4, token: 9, ...shared }), 2, /used before/],
+    ['a decreasing token', history({ from: 1, to: 2, token: 9 }, { from: 3, to: 4, token: 8 }), 1, /^the token is not above 9/],
+    ['a duplicate token', history({ from: 1, to: 4, token: 9, ...shared }, { from: 3, to: 4, token: 9, ...shared }), 2, /used before/],
     [
-      "a reader's token that is below that of the writer before",
+      'a reader whose token is below that of the previous writer',
       history({ from: 1, to: 2, token: 9 }, { from: 3, to: 4, token: 8, ...shared }),
       Number.POSITIVE_INFINITY,
       /not above 9/,
     ],
-    ['to leave without having entered', history({ from: 1, to: 4, token: 1 }).slice(0, 1), 1, /^left without/],
+    ['an exit without an entry', history({ from: 1, to: 4, token: 1 }).slice(0, 1), 1, /^left without/],
     [
-      'to enter twice',
+      'a holder that enters twice',
       history({ from: 1, to: 4, token: 1, holder: 'h', ...shared }, { from: 2, token: 2, holder: 'h', ...shared }),
       3,
       /^entered twice/,
@@ -99,23 +99,23 @@ describe('a history is not fine', () => {
   })
 })
 
-test('what the witness wrote is what the reader reads', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'halocksmith-test-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
-  const file = join(folder, 'witness')
-  const stay = { name: 'a "name"\n\u{1f512}', holder: '1.2', fencingToken: 1769000000000001, permits: 2, exclusive: false }
-  const [one, other] = [new Witness(file), new Witness(file)]
-  one.enter(stay)
-  other.enter({ ...stay, holder: '1.3' })
-  one.leave(stay, 7n)
-  for (const witness of [one, other]) witness.close()
+test('reads back the records that two writers appended to one file', () => {
+  const dir = mkdtempSync(join(tmpdir(), 'halocksmith-test-'))
+  onTestFinished(() => rmSync(dir, { recursive: true }))
+  const file = join(dir, 'witness')
+  const hold = { name: 'a "name"\n\u{1f512}', holder: '1.2', fencingToken: 1769000000000001, permits: 2, exclusive: false }
+  const [first, second] = [new Witness(file), new Witness(file)]
+  first.enter(hold)
+  second.enter({ ...hold, holder: '1.3' })
+  first.leave(hold, 7n)
+  for (const writer of [first, second]) writer.close()
   const records = readHistory(file)
   expect(records.map(({ kind, holder }) => [kind, holder])).toEqual([
     ['in', '1.2'],
     ['in', '1.3'],
     ['out', '1.2'],
   ])
-  expect(records[2]).toEqual({ kind: 'out', atNs: 7n, ...stay })
+  expect(records[2]).toEqual({ kind: 'out', atNs: 7n, ...hold })
   expect(records[1]?.atNs).toBeGreaterThanOrEqual(records[0]?.atNs ?? 0n)
 })
 
@@ -125,7 +125,7 @@ test.each<[number[], number]>([
   [[1, 2, 3], 36 / 42],
   [[], 1],
   [[0, 0], 1],
-])('the Jain index of %j', (counts, index) => {
+])('computes the Jain fairness index of %j', (counts, index) => {
   expect(jainIndex(counts)).toBeCloseTo(index, 12)
 })
 
@@ -135,10 +135,10 @@ test.each([
   [51, 6],
   [99, 10],
   [100, 10],
-])('percentile %i of one to ten', (percent, value) => {
+])('computes percentile %i of the numbers 1 to 10', (percent, value) => {
   expect(percentile([10, 1, 9, 2, 8, 3, 7, 4, 6, 5], percent)).toBe(value)
 })
 
-test('no percentile of nothing', () => {
+test('returns NaN as the percentile of an empty list', () => {
   expect(percentile([], 50)).toBeNaN()
 })

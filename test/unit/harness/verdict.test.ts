@@ -3,23 +3,23 @@ import type { HistoryEvent, HistoryRecord, RunRecord } from '../../support/histo
 import { overtakenAtMost } from '../../support/histories/rules/order.js'
 import { judge, Verdict } from '../../support/histories/verdict.js'
 
-/** What the runs with failing servers look for must be found when it is there. Times are in ms. */
+/** Verifies that the history checker of the fault-injection runs detects each kind of violation. Times are in milliseconds. */
 
 const at = (ms: number): bigint => BigInt(Math.round(ms * 1e6))
 
-const run = (promises: Partial<RunRecord> = {}): HistoryEvent => ({
+const run = (guarantees: Partial<RunRecord> = {}): HistoryEvent => ({
   kind: 'run',
   atNs: 0n,
   topology: 'made up',
   seed: 1,
   exclusive: true,
   warnings: [],
-  ...promises,
+  ...guarantees,
 })
 
 type Fields = Partial<HistoryRecord>
 
-const inside = (kind: 'in' | 'out', holder: string, fencingToken: number, atMs: number, more: Fields = {}): HistoryEvent => ({
+const holdEvent = (kind: 'in' | 'out', holder: string, fencingToken: number, atMs: number, overrides: Fields = {}): HistoryEvent => ({
   kind,
   name: 'n',
   holder,
@@ -28,12 +28,12 @@ const inside = (kind: 'in' | 'out', holder: string, fencingToken: number, atMs: 
   permits: 1,
   exclusive: true,
   limit: 1,
-  ...more,
+  ...overrides,
 })
 
-const hold = (holder: string, token: number, fromMs: number, toMs: number, more: Fields = {}): HistoryEvent[] => [
-  inside('in', holder, token, fromMs, more),
-  inside('out', holder, token, toMs, more),
+const hold = (holder: string, token: number, fromMs: number, toMs: number, overrides: Fields = {}): HistoryEvent[] => [
+  holdEvent('in', holder, token, fromMs, overrides),
+  holdEvent('out', holder, token, toMs, overrides),
 ]
 
 const write = (holder: string, fencingToken: number, atMs: number, accepted = true): HistoryEvent => ({
@@ -45,7 +45,7 @@ const write = (holder: string, fencingToken: number, atMs: number, accepted = tr
   accepted,
 })
 
-const ask = (holder: string, atMs: number, more: Partial<Extract<HistoryEvent, { kind: 'ask' }>> = {}): HistoryEvent => ({
+const request = (holder: string, atMs: number, overrides: Partial<Extract<HistoryEvent, { kind: 'ask' }>> = {}): HistoryEvent => ({
   kind: 'ask',
   call: 'acquire',
   holder,
@@ -53,184 +53,204 @@ const ask = (holder: string, atMs: number, more: Partial<Extract<HistoryEvent, {
   boundMs: 1_000,
   atNs: at(atMs),
   limit: 1,
-  ...more,
+  ...overrides,
 })
 
-const told = (holder: string, answer: string, atMs: number): HistoryEvent => ({ kind: 'told', holder, answer, atNs: at(atMs) })
+const settled = (holder: string, result: string, atMs: number): HistoryEvent => ({ kind: 'told', holder, answer: result, atNs: at(atMs) })
 const queued = (holder: string, atMs: number): HistoryEvent => ({ kind: 'queued', holder, name: 'n', atNs: at(atMs) })
 const signal = (kind: 'killed' | 'stopped' | 'continued', process: string, atMs: number): HistoryEvent => ({
   kind,
   process,
   atNs: at(atMs),
 })
-const ended = (code: number | null, output = ''): HistoryEvent => ({ kind: 'ended', process: 'a', code, output, atNs: at(9_000) })
+const exited = (code: number | null, output = ''): HistoryEvent => ({ kind: 'ended', process: 'a', code, output, atNs: at(9_000) })
 
-/** A claim that is granted the lock, has it for a millisecond and lets it go. */
-const visit = (holder: string, askedMs: number, enteredMs: number, more: Partial<Extract<HistoryEvent, { kind: 'ask' }>> = {}) => [
-  ask(holder, askedMs, more),
+/** The events of a claim that is granted, holds the lock for 1 ms and releases it. */
+const acquisition = (
+  holder: string,
+  requestedMs: number,
+  enteredMs: number,
+  overrides: Partial<Extract<HistoryEvent, { kind: 'ask' }>> = {},
+) => [
+  request(holder, requestedMs, overrides),
   ...hold(holder, enteredMs, enteredMs, enteredMs + 1),
-  told(holder, 'granted', enteredMs + 0.5),
+  settled(holder, 'granted', enteredMs + 0.5),
 ]
 
-const wrong = (events: readonly HistoryEvent[], promises?: Partial<RunRecord>): readonly string[] =>
-  // In a wrong order on purpose: each process writes when it comes to it.
-  judge([run(promises), ...events].reverse()).wrong
+const findViolations = (events: readonly HistoryEvent[], guarantees?: Partial<RunRecord>): readonly string[] =>
+  // Deliberately out of order: processes write their events independently.
+  judge([run(guarantees), ...events].reverse()).wrong
 
-const WELL = [...hold('a.1', 1, 0, 10), ...hold('b.1', 2, 11, 20), ...hold('a.1', 3, 21, 30)]
+const VALID_HOLDS = [...hold('a.1', 1, 0, 10), ...hold('b.1', 2, 11, 20), ...hold('a.1', 3, 21, 30)]
 const LOSSY = { exclusive: false }
 
-describe('nothing is wrong', () => {
+describe('reports no violation', () => {
   test.each<[string, HistoryEvent[]]>([
-    ['with holds one after the other', WELL],
+    ['for consecutive holds', VALID_HOLDS],
     [
-      'with a late write that was refused',
-      [...WELL, write('a.1', 1, 1), write('b.1', 2, 12), write('a.1', 1, 13, false), write('b.1', 2, 14)],
+      'for a late write that was rejected',
+      [...VALID_HOLDS, write('a.1', 1, 1), write('b.1', 2, 12), write('a.1', 1, 13, false), write('b.1', 2, 14)],
     ],
-    ['with a claim that was granted, and one that timed out', [...visit('a.1', 1, 2), ask('b.1', 1), told('b.1', 'timed out', 1_001)]],
-    ['with a holder that was killed', [inside('in', 'a.1', 1, 0), signal('killed', 'a', 5), ...hold('b.1', 2, 6, 7)]],
     [
-      'with one that wrote its last between our look and its end',
-      [signal('killed', 'a', 5), inside('in', 'a.1', 1, 5.1), ...hold('b.1', 2, 6, 7)],
+      'for one claim that was granted and one that timed out',
+      [...acquisition('a.1', 1, 2), request('b.1', 1), settled('b.1', 'timed out', 1_001)],
     ],
-    ['with a holder that never learned that its lease was over', [inside('in', 'a.1', 1, 0, { untilNs: at(5) }), ...hold('b.1', 2, 6, 7)]],
-    ['with a call of a process that was killed', [ask('a.1', 1), signal('killed', 'a', 5)]],
-    ['with a call that such a process made between our look and its end', [signal('killed', 'a', 5), ask('a.1', 5.1)]],
+    ['for a holder that was killed', [holdEvent('in', 'a.1', 1, 0), signal('killed', 'a', 5), ...hold('b.1', 2, 6, 7)]],
+    [
+      'for a holder that entered between the kill record and its actual exit',
+      [signal('killed', 'a', 5), holdEvent('in', 'a.1', 1, 5.1), ...hold('b.1', 2, 6, 7)],
+    ],
+    [
+      'for a holder that never noticed that its lease had expired',
+      [holdEvent('in', 'a.1', 1, 0, { untilNs: at(5) }), ...hold('b.1', 2, 6, 7)],
+    ],
+    ['for a pending call of a process that was killed', [request('a.1', 1), signal('killed', 'a', 5)]],
+    ['for a call made between the kill record and the actual exit', [signal('killed', 'a', 5), request('a.1', 5.1)]],
   ])('%s', (_, events) => {
-    expect(wrong(events)).toEqual([])
+    expect(findViolations(events)).toEqual([])
   })
 
-  test('where a process warned of what it should', () => {
+  test('for an expected warning, unlike an unexpected one', () => {
     const output = '(node:1) [HALOCKSMITH_A] HalocksmithWarning: a\n(Use `node --trace-warnings ...` to show where)\n'
-    expect(wrong([ended(0, output)], { warnings: ['HALOCKSMITH_A'] })).toEqual([])
-    expect(wrong([ended(0, output)], { warnings: ['HALOCKSMITH_B'] })).toHaveLength(1)
+    expect(findViolations([exited(0, output)], { warnings: ['HALOCKSMITH_A'] })).toEqual([])
+    expect(findViolations([exited(0, output)], { warnings: ['HALOCKSMITH_B'] })).toHaveLength(1)
   })
 })
 
-describe('wrong on every topology is', () => {
+describe('reports on every topology', () => {
   const healed: HistoryEvent = { kind: 'healed', processes: ['a'], names: ['n'], recoverMs: 1_000, atNs: 0n }
   test.each<[string, HistoryEvent[], RegExp]>([
-    ['a token that was used twice', [...hold('a.1', 1, 0, 10), ...hold('b.1', 1, 20, 30)], /used before: b.1 on 'n' with token 1/],
-    ['a stale write', [write('b.1', 2, 12), write('a.1', 1, 13)], /a stale write of a.1 to 'n' was accepted: 1 after 2/],
-    ['a call that was never settled', [ask('a.1', 1)], /the acquire of a.1 on 'n' .* never settled/],
-    ['a call that took too long', [ask('a.1', 0), told('a.1', 'timed out', 11_001)], /took 11001 ms, with a bound of 1000/],
-    ['an answer that no caller may have', [ask('a.1', 0), told('a.1', 'TypeError: x', 1)], /was told: TypeError: x/],
-    ['an answer to another question', [ask('a.1', 0), told('a.1', 'busy', 1)], /was told: busy/],
-    ['a name that was not had again', [healed], /process a had 'n' never again/],
-    ['a name that was had late', [healed, ...hold('a.1', 1, 1_001, 1_002)], /again only after 1001 ms/],
-    ['a process that failed', [ended(1)], /ended with 1/],
-    ['a process that stayed', [ended(null)], /not by itself/],
-    ['a process that printed something', [ended(0, 'a warning')], /printed: a warning/],
-  ])('%s', (_, events, what) => {
-    expect(wrong(events, LOSSY)).toEqual([expect.stringMatching(what)])
+    ['a duplicate token', [...hold('a.1', 1, 0, 10), ...hold('b.1', 1, 20, 30)], /used before: b.1 on 'n' with token 1/],
+    ['an accepted stale write', [write('b.1', 2, 12), write('a.1', 1, 13)], /a stale write of a.1 to 'n' was accepted: 1 after 2/],
+    ['a call that never settled', [request('a.1', 1)], /the acquire of a.1 on 'n' .* never settled/],
+    [
+      'a call that exceeded its time bound',
+      [request('a.1', 0), settled('a.1', 'timed out', 11_001)],
+      /took 11001 ms, with a bound of 1000/,
+    ],
+    ['a result that no call may return', [request('a.1', 0), settled('a.1', 'TypeError: x', 1)], /was told: TypeError: x/],
+    ['a result that belongs to another kind of call', [request('a.1', 0), settled('a.1', 'busy', 1)], /was told: busy/],
+    ['a lock that was never acquired again after recovery', [healed], /process a had 'n' never again/],
+    ['a lock that was acquired too late after recovery', [healed, ...hold('a.1', 1, 1_001, 1_002)], /again only after 1001 ms/],
+    ['a process that exited with an error', [exited(1)], /ended with 1/],
+    ['a process that did not exit by itself', [exited(null)], /not by itself/],
+    ['a process with unexpected output', [exited(0, 'a warning')], /printed: a warning/],
+  ])('%s', (_, events, expected) => {
+    expect(findViolations(events, LOSSY)).toEqual([expect.stringMatching(expected)])
   })
 })
 
-describe('wrong where no two may be inside at once is', () => {
-  const seats = { exclusive: false, limit: 3 }
-  const page = { limit: undefined }
+describe('reports only where mutual exclusion is guaranteed', () => {
+  const semaphore = { exclusive: false, limit: 3 }
+  const readWrite = { limit: undefined }
   test.each<[string, HistoryEvent[], RegExp]>([
-    ['two inside', [...hold('a.1', 1, 0, 10), ...hold('b.1', 2, 9, 20)], /entered beside a/],
+    ['overlapping holds', [...hold('a.1', 1, 0, 10), ...hold('b.1', 2, 9, 20)], /entered beside a/],
     [
-      'one beside a holder whose lease was renewed',
+      'a hold that overlaps a renewed lease',
       [
-        inside('in', 'a.1', 1, 0, { untilNs: at(5) }),
+        holdEvent('in', 'a.1', 1, 0, { untilNs: at(5) }),
         { kind: 'look', name: 'n', holder: 'a.1', untilNs: at(9), atNs: at(4) },
         ...hold('b.1', 2, 8, 20),
       ],
       /entered beside a/,
     ],
     [
-      'four permits of three',
-      [...hold('a.1', 1, 0, 10, { ...seats, permits: 2 }), ...hold('b.1', 2, 9, 20, { ...seats, permits: 2 })],
+      'four permits in use with a limit of 3',
+      [...hold('a.1', 1, 0, 10, { ...semaphore, permits: 2 }), ...hold('b.1', 2, 9, 20, { ...semaphore, permits: 2 })],
       /4 permits of 3 in use/,
     ],
     [
-      'a reader beside a writer',
-      [...hold('a.1', 1, 0, 10, page), ...hold('b.1', 2, 9, 20, { ...page, exclusive: false })],
+      'a reader that overlaps a writer',
+      [...hold('a.1', 1, 0, 10, readWrite), ...hold('b.1', 2, 9, 20, { ...readWrite, exclusive: false })],
       /entered beside a/,
     ],
-    ['a token that does not grow', [...hold('a.1', 2, 0, 10), ...hold('b.1', 1, 11, 20)], /the token is not above 2/],
-    ['a holder whose write was refused', [...hold('b.1', 2, 11, 20), write('b.1', 2, 15, false)], /refused while it was inside/],
-  ])('%s', (_, events, what) => {
-    expect(wrong(events)).toEqual([expect.stringMatching(what)])
-    expect(wrong(events, LOSSY)).toEqual([])
+    ['a decreasing token', [...hold('a.1', 2, 0, 10), ...hold('b.1', 1, 11, 20)], /the token is not above 2/],
+    ['a rejected write of the current holder', [...hold('b.1', 2, 11, 20), write('b.1', 2, 15, false)], /refused while it was inside/],
+  ])('%s', (_, events, expected) => {
+    expect(findViolations(events)).toEqual([expect.stringMatching(expected)])
+    expect(findViolations(events, LOSSY)).toEqual([])
   })
 })
 
-describe('who waits is overtaken', () => {
-  /** From 1 to 50 in the queue; three come later. */
-  const waiter = (more = {}) => [ask('a.1', 0, more), queued('a.1', 1), ...hold('a.1', 50, 50, 51), told('a.1', 'granted', 50.5)]
-  const others = [...visit('b.1', 2, 3), ...visit('c.1', 4, 5), ...visit('b.1', 6, 7)]
+describe('the fairness rule', () => {
+  /** A waiter that is queued from 1 ms to 50 ms. The three claims in `others` arrive later and overtake it. */
+  const waiter = (overrides = {}) => [
+    request('a.1', 0, overrides),
+    queued('a.1', 1),
+    ...hold('a.1', 50, 50, 51),
+    settled('a.1', 'granted', 50.5),
+  ]
+  const others = [...acquisition('b.1', 2, 3), ...acquisition('c.1', 4, 5), ...acquisition('b.1', 6, 7)]
 
-  test.each([0, 2])('more often than the %i times that were promised', (overtaken) => {
-    expect(wrong([...waiter(), ...others], { overtaken })).toEqual([
+  test.each([0, 2])('reports a waiter that is overtaken more often than the bound of %i', (overtaken) => {
+    expect(findViolations([...waiter(), ...others], { overtaken })).toEqual([
       expect.stringMatching(`a.1 waited .* 3 that came later .* at most ${overtaken}`),
     ])
   })
 
   test.each<[string, HistoryEvent[], Partial<RunRecord>]>([
-    ['as often as was promised', [...waiter(), ...others], { overtaken: 3 }],
-    ['where nothing was promised', [...waiter(), ...others], {}],
-    ['by those that came before it was certainly in the queue', [...waiter(), ...visit('b.1', 0.5, 3)], { overtaken: 0 }],
+    ['up to the bound', [...waiter(), ...others], { overtaken: 3 }],
+    ['if there is no bound', [...waiter(), ...others], {}],
+    ['by claims that arrived before the waiter was known to be queued', [...waiter(), ...acquisition('b.1', 0.5, 3)], { overtaken: 0 }],
     [
-      'by those whose tokens are larger: they were only heard of earlier',
-      [...waiter(), ask('b.1', 2), ...hold('b.1', 60, 49, 49.5)].concat(told('b.1', 'granted', 49.6)),
+      'by claims with larger tokens, which were only notified earlier',
+      [...waiter(), request('b.1', 2), ...hold('b.1', 60, 49, 49.5)].concat(settled('b.1', 'granted', 49.6)),
       { overtaken: 0, exclusive: false },
     ],
-    ['by those of a higher priority', [...waiter(), ...visit('b.1', 2, 3, { priority: 1 })], { overtaken: 0 }],
-    ['by those of its own process', [...waiter(), ...visit('a.2', 2, 3)], { overtaken: 0 }],
-    ['while servers fail', [...waiter(), ...others, { kind: 'fault', what: 'x', atNs: at(8) }], { overtaken: 0 }],
-    ['while its process stands still', [...waiter(), ...others, signal('stopped', 'a', 8)], { overtaken: 0 }],
+    ['by claims with a higher priority', [...waiter(), ...acquisition('b.1', 2, 3, { priority: 1 })], { overtaken: 0 }],
+    ['by claims of the same process', [...waiter(), ...acquisition('a.2', 2, 3)], { overtaken: 0 }],
+    ['during a server fault', [...waiter(), ...others, { kind: 'fault', what: 'x', atNs: at(8) }], { overtaken: 0 }],
+    ['while the process of the waiter is stopped', [...waiter(), ...others, signal('stopped', 'a', 8)], { overtaken: 0 }],
     [
-      'behind others of its process, where locks are handed on',
-      [ask('a.2', 0), ...waiter(), ...others, told('a.2', 'timed out', 60)],
+      'of a waiter behind other local claims when handoff is enabled',
+      [request('a.2', 0), ...waiter(), ...others, settled('a.2', 'timed out', 60)],
       { overtaken: 2 },
     ],
-  ])('not %s', (_, events, promises) => {
-    expect(wrong(events, promises)).toEqual([])
+  ])('allows overtaking %s', (_, events, guarantees) => {
+    expect(findViolations(events, guarantees)).toEqual([])
   })
 
-  test('and is judged though it was never let in', () => {
-    const starved = (untilMs: number) => [ask('a.1', 0), queued('a.1', 1), told('a.1', 'timed out', untilMs), ...others]
-    expect(wrong(starved(900), { overtaken: 2 })).toEqual([expect.stringMatching(/3 that came later/)])
-    // Its grant may have been on its way when it gave up, before those of the others.
-    expect(wrong(starved(50), { overtaken: 2 })).toEqual([])
+  test('also applies to a waiter that never got the lock', () => {
+    const starved = (untilMs: number) => [request('a.1', 0), queued('a.1', 1), settled('a.1', 'timed out', untilMs), ...others]
+    expect(findViolations(starved(900), { overtaken: 2 })).toEqual([expect.stringMatching(/3 that came later/)])
+    // The waiter's grant may have preceded the others and still been in transit when it timed out.
+    expect(findViolations(starved(50), { overtaken: 2 })).toEqual([])
   })
 
   test.each([
     [4, 16, 102],
     [4, 0, 0],
     [1, 16, 0],
-  ])('by %i processes that hand on %i times at most %i times', (processes, limit, most) => {
-    expect(overtakenAtMost(processes, limit)).toBe(most)
+  ])('for %i processes with a handoff limit of %i has a bound of %i', (processes, limit, bound) => {
+    expect(overtakenAtMost(processes, limit)).toBe(bound)
   })
 })
 
-describe('a history that is told in parts', () => {
-  test('is judged as a whole: who is inside stays so, and what is not yet due waits', () => {
+describe('incremental checking', () => {
+  test('keeps open holds across batches and defers events after the cutoff', () => {
     const [first, second] = [hold('a.1', 1, 0, 100), hold('b.1', 2, 90, 110)]
-    const verdict = new Verdict(run() as RunRecord)
-    verdict.add([first[0]!, second[0]!])
-    verdict.judgeUntil(at(50))
-    expect(verdict.wrong).toEqual([])
-    verdict.add([first[1]!, second[1]!])
-    verdict.finish()
-    expect(verdict.wrong).toEqual([expect.stringMatching(/b.1 .*/)])
+    const checker = new Verdict(run() as RunRecord)
+    checker.add([first[0]!, second[0]!])
+    checker.judgeUntil(at(50))
+    expect(checker.wrong).toEqual([])
+    checker.add([first[1]!, second[1]!])
+    checker.finish()
+    expect(checker.wrong).toEqual([expect.stringMatching(/b.1 .*/)])
   })
 
-  test('tells of a call that hangs before the end, and once', () => {
-    const verdict = new Verdict(run() as RunRecord)
-    verdict.add([ask('a.1', 0)])
-    verdict.judgeUntil(at(10_999))
-    expect(verdict.wrong).toEqual([])
-    verdict.judgeUntil(at(11_001))
-    verdict.judgeUntil(at(12_000))
-    verdict.add([told('a.1', 'granted', 12_001)])
-    verdict.finish()
-    expect(verdict.wrong).toEqual([expect.stringMatching(/hangs/)])
+  test('reports a hanging call once, before the run ends', () => {
+    const checker = new Verdict(run() as RunRecord)
+    checker.add([request('a.1', 0)])
+    checker.judgeUntil(at(10_999))
+    expect(checker.wrong).toEqual([])
+    checker.judgeUntil(at(11_001))
+    checker.judgeUntil(at(12_000))
+    checker.add([settled('a.1', 'granted', 12_001)])
+    checker.finish()
+    expect(checker.wrong).toEqual([expect.stringMatching(/hangs/)])
   })
 })
 
-test('a history without its first line is refused', () => {
-  expect(() => judge(WELL)).toThrow('begins with a record of the kind "run"')
+test('throws if the history has no run record', () => {
+  expect(() => judge(VALID_HOLDS)).toThrow('begins with a record of the kind "run"')
 })
