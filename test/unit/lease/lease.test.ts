@@ -7,7 +7,7 @@ import { shownId } from '../../../src/util/claim-id.js'
 import { makeTenure } from '../../support/lease/tenures.js'
 
 const TTL_MS = 1_000
-/** The margin that is kept back of a lease of a second. */
+/** The safety margin of a 1-second lease. */
 const MARGIN_MS = 20
 
 let clock: FakeClock
@@ -16,15 +16,28 @@ beforeEach(() => {
   clock = new FakeClock(50_000)
 })
 
-function makeLease(terms: Partial<LeaseTerms> = {}, pushed = false, validForMs = TTL_MS): Lease {
-  const usual = { name: 'a', claimId: 's.1', info: '', ttlMs: TTL_MS, autoExtend: true, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
-  const all = { ...usual, ...terms }
-  return new Lease(all, makeTenure(clock.now(), { ttlMs: all.ttlMs, validUntilMs: clock.now() + validForMs, pushed }), 7, clock)
+function createLease(terms: Partial<LeaseTerms> = {}, pushed = false, validForMs = TTL_MS): Lease {
+  const defaults = {
+    name: 'a',
+    claimId: 's.1',
+    info: '',
+    ttlMs: TTL_MS,
+    autoExtend: true,
+    maxHoldMs: Number.POSITIVE_INFINITY,
+    minHoldMs: 0,
+  }
+  const leaseTerms = { ...defaults, ...terms }
+  return new Lease(
+    leaseTerms,
+    makeTenure(clock.now(), { ttlMs: leaseTerms.ttlMs, validUntilMs: clock.now() + validForMs, pushed }),
+    7,
+    clock,
+  )
 }
 
-describe('time', () => {
-  test('turns a lease into a loss at its deadline, which is the margin before its end', async () => {
-    const lease = makeLease()
+describe('expiry', () => {
+  test('marks the lease lost at its deadline, one safety margin before it expires in the store', async () => {
+    const lease = createLease()
     expect(lease.deadlineMs).toBe(50_000 + TTL_MS - MARGIN_MS)
     await clock.advance(TTL_MS - MARGIN_MS - 1)
     expect(lease.state).toBe('held')
@@ -39,15 +52,15 @@ describe('time', () => {
     ['signal', (lease: Lease) => lease.signal.aborted],
     ['remainingMs', (lease: Lease) => lease.remainingMs === 0],
     ['lossError', (lease: Lease) => lease.lossError !== undefined],
-  ])('shows in %s without any timer: a process that stood still learns of it by looking', (_, isLost) => {
-    const lease = makeLease()
+  ])('is visible in %s without a timer, so a stalled process detects it on access', (_, isLost) => {
+    const lease = createLease()
     expect(isLost(lease)).toBe(false)
     vi.spyOn(clock, 'now').mockReturnValue(lease.deadlineMs)
     expect(isLost(lease)).toBe(true)
   })
 
-  test('changes nothing of a lease that was released', async () => {
-    const lease = makeLease()
+  test('does not affect a released lease', async () => {
+    const lease = createLease()
     lease.markReleased()
     await clock.advance(10 * TTL_MS)
     expect(lease.state).toBe('released')
@@ -57,25 +70,25 @@ describe('time', () => {
   })
 })
 
-describe('a confirmation', () => {
-  test('moves the deadline, never back', () => {
-    const lease = makeLease()
+describe('a confirmed renewal', () => {
+  test('only moves the deadline forward', () => {
+    const lease = createLease()
     lease.confirm(60_000, TTL_MS)
     expect(lease.deadlineMs).toBe(60_000 - MARGIN_MS)
     lease.confirm(55_000, TTL_MS)
     expect(lease.deadlineMs).toBe(60_000 - MARGIN_MS)
   })
 
-  test('ends the doubt', () => {
-    const lease = makeLease()
+  test('changes the state from unknown to held', () => {
+    const lease = createLease()
     lease.doubt(new Error('no answer'))
     expect(lease.state).toBe('unknown')
     lease.confirm(clock.now() + TTL_MS, TTL_MS)
     expect(lease.state).toBe('held')
   })
 
-  test.each(['lost', 'released'])('comes too late for a lease that is %s', (state) => {
-    const lease = makeLease()
+  test.each(['lost', 'released'])('is ignored if the lease is %s', (state) => {
+    const lease = createLease()
     if (state === 'lost') lease.lose('gone')
     else lease.markReleased()
     lease.confirm(clock.now() + 10 * TTL_MS, TTL_MS)
@@ -84,9 +97,9 @@ describe('a confirmation', () => {
   })
 })
 
-describe('doubt', () => {
-  test('leaves the lock ours until the deadline', async () => {
-    const lease = makeLease()
+describe('the unknown state', () => {
+  test('keeps the lease active until the deadline', async () => {
+    const lease = createLease()
     lease.doubt(new Error('no answer'))
     expect(lease.isActive).toBe(true)
     expect(lease.remainingMs).toBe(TTL_MS - MARGIN_MS)
@@ -96,17 +109,17 @@ describe('doubt', () => {
     expect(lease.lossError?.message).toContain('no renewal got through')
   })
 
-  test('that comes after the deadline is a loss', () => {
-    const lease = makeLease()
+  test('is skipped after the deadline: the lease is lost', () => {
+    const lease = createLease()
     vi.spyOn(clock, 'now').mockReturnValue(lease.deadlineMs)
     lease.doubt(new Error('no answer'))
     expect(lease.state).toBe('lost')
   })
 })
 
-describe('a loss', () => {
+describe('losing a lease', () => {
   test('aborts the signal with a LockLostError that names the lock and the reason', () => {
-    const lease = makeLease()
+    const lease = createLease()
     const { signal } = lease
     lease.lose('the server no longer has it', new Error('the cause'))
     expect(signal.aborted).toBe(true)
@@ -115,16 +128,16 @@ describe('a loss', () => {
     expect(signal.reason.cause).toMatchObject({ message: 'the cause' })
   })
 
-  test('shows in a signal that is asked for afterwards', () => {
-    const lease = makeLease()
+  test('aborts a signal that is first accessed afterwards', () => {
+    const lease = createLease()
     lease.lose('gone')
     expect(lease.signal.aborted).toBe(true)
     expect(lease.signal.reason).toBe(lease.lossError)
     expect(lease.signal).toBe(lease.signal)
   })
 
-  test('happens once, and its first reason stays', () => {
-    const lease = makeLease()
+  test('happens once and keeps the first reason', () => {
+    const lease = createLease()
     let aborts = 0
     lease.signal.addEventListener('abort', () => (aborts += 1))
     lease.lose('first')
@@ -134,8 +147,8 @@ describe('a loss', () => {
     expect(lease.lossError?.message).toContain('first')
   })
 
-  test('is not for what was released, unless the release itself found it', () => {
-    const lease = makeLease()
+  test('is ignored after a release, unless the release itself detected the loss', () => {
+    const lease = createLease()
     lease.markReleased()
     lease.lose('gone')
     expect(lease.state).toBe('released')
@@ -145,25 +158,25 @@ describe('a loss', () => {
   })
 })
 
-describe('what a renewal asks for', () => {
-  test('the whole lease', () => {
-    expect(makeLease().renewalTtlMs()).toBe(TTL_MS)
+describe('the duration that a renewal requests', () => {
+  test('is ttlMs by default', () => {
+    expect(createLease().renewalTtlMs()).toBe(TTL_MS)
   })
 
-  test('no more than is left of maxHoldMs, in whole milliseconds, and at least one', async () => {
-    const lease = makeLease({ maxHoldMs: 1_500 })
+  test('is capped at the remainder of maxHoldMs, rounded down, and is at least 1 ms', async () => {
+    const lease = createLease({ maxHoldMs: 1_500 })
     await clock.advance(600.5)
     expect(lease.renewalTtlMs()).toBe(899)
     vi.spyOn(clock, 'now').mockReturnValue(90_000)
     expect(lease.renewalTtlMs()).toBe(1)
   })
 
-  test('nothing that would lengthen a lease that is not to be extended', () => {
-    expect(makeLease({ autoExtend: false }).renewalTtlMs()).toBe(1)
+  test('is 1 ms if autoExtend is false, which does not extend the lease', () => {
+    expect(createLease({ autoExtend: false }).renewalTtlMs()).toBe(1)
   })
 
-  test('of a pushed one that is not to be extended: what was claimed, counted from the grant', async () => {
-    const lease = makeLease({ autoExtend: false }, true, 500)
+  test('is the remainder of ttlMs for a grant received by notification if autoExtend is false', async () => {
+    const lease = createLease({ autoExtend: false }, true, 500)
     await clock.advance(50)
     expect(lease.renewalTtlMs()).toBe(950)
     lease.confirm(clock.now() + 1, 1)
@@ -173,7 +186,7 @@ describe('what a renewal asks for', () => {
   })
 })
 
-describe('a lock that was handed on', () => {
+describe('a lease after a handoff', () => {
   const terms = {
     name: 'a',
     claimId: 's.2',
@@ -184,10 +197,10 @@ describe('a lock that was handed on', () => {
     minHoldMs: 0,
   }
 
-  test('is one of the tenure, at a time of its own', async () => {
-    const tenure = makeTenure(clock.now(), { id: 's.1', ttlMs: TTL_MS })
+  test('has the id and deadline of the shared grant, but its own token and start time', async () => {
+    const sharedGrant = makeTenure(clock.now(), { id: 's.1', ttlMs: TTL_MS })
     await clock.advance(300)
-    const lease = new Lease(terms, tenure, 8, clock)
+    const lease = new Lease(terms, sharedGrant, 8, clock)
     expect(lease).toMatchObject({ id: 's.1', fencingToken: 8, grantedAtMs: 50_300, deadlineMs: 50_000 + TTL_MS - MARGIN_MS })
     expect(lease.successor).toEqual({ fencingToken: 8, info: 'next' })
   })
@@ -196,29 +209,29 @@ describe('a lock that was handed on', () => {
     [100, true, false],
     [101, true, true],
     [0, false, true],
-  ])('%d ms after its lease began, extended by itself: %s, is to be confirmed soon: %s', async (agoMs, autoExtend, provisional) => {
-    const tenure = makeTenure(clock.now(), { id: 's.1', ttlMs: TTL_MS })
+  ])('%d ms into the grant, with autoExtend: %s, is provisional: %s', async (agoMs, autoExtend, provisional) => {
+    const sharedGrant = makeTenure(clock.now(), { id: 's.1', ttlMs: TTL_MS })
     await clock.advance(agoMs)
-    const lease = new Lease({ ...terms, autoExtend }, tenure, 8, clock)
+    const lease = new Lease({ ...terms, autoExtend }, sharedGrant, 8, clock)
     expect([lease.isProvisional, lease.provisionalSinceMs]).toEqual([provisional, clock.now()])
   })
 
-  test('under a pushed grant counts from that: it stands for a claim window only', async () => {
-    const tenure = makeTenure(clock.now(), { id: 's.1', ttlMs: TTL_MS, pushed: true })
+  test('is provisional from the time of a grant notification, which is valid only for the claim window', async () => {
+    const sharedGrant = makeTenure(clock.now(), { id: 's.1', ttlMs: TTL_MS, pushed: true })
     await clock.advance(30)
-    const lease = new Lease(terms, tenure, 8, clock)
+    const lease = new Lease(terms, sharedGrant, 8, clock)
     expect([lease.isProvisional, lease.provisionalSinceMs]).toEqual([true, 50_000])
   })
 
-  test('lengthens the tenure by its renewals, for whoever comes next', () => {
-    const tenure = makeTenure(clock.now(), { id: 's.1', ttlMs: TTL_MS })
-    new Lease(terms, tenure, 8, clock).confirm(70_000, TTL_MS)
-    expect(new Lease(terms, tenure, 9, clock).deadlineMs).toBe(70_000 - MARGIN_MS)
+  test('extends the shared grant for later holders when it is renewed', () => {
+    const sharedGrant = makeTenure(clock.now(), { id: 's.1', ttlMs: TTL_MS })
+    new Lease(terms, sharedGrant, 8, clock).confirm(70_000, TTL_MS)
+    expect(new Lease(terms, sharedGrant, 9, clock).deadlineMs).toBe(70_000 - MARGIN_MS)
   })
 })
 
-test('the server is told of the claimant where it was granted for another of the same process', () => {
-  const tenure = makeTenure(clock.now(), { ttlMs: TTL_MS, info: 'before' })
+test('has a holder update if the grant was requested for another local claim', () => {
+  const sharedGrant = makeTenure(clock.now(), { ttlMs: TTL_MS, info: 'before' })
   const terms = {
     name: 'a',
     claimId: 's.2',
@@ -228,12 +241,12 @@ test('the server is told of the claimant where it was granted for another of the
     maxHoldMs: Number.POSITIVE_INFINITY,
     minHoldMs: 0,
   }
-  expect(new Lease(terms, tenure, 7, clock).successor).toEqual({ fencingToken: 7, info: 'now' })
-  expect(makeLease().successor).toBeUndefined()
+  expect(new Lease(terms, sharedGrant, 7, clock).successor).toEqual({ fencingToken: 7, info: 'now' })
+  expect(createLease().successor).toBeUndefined()
 })
 
-describe('what can be observed', () => {
-  function record<T>(event: string, work: () => T): unknown[] {
+describe('events', () => {
+  function recordEvents<T>(event: string, work: () => T): unknown[] {
     const messages: unknown[] = []
     const listener = (message: unknown) => messages.push(message)
     subscribe(event, listener)
@@ -242,24 +255,24 @@ describe('what can be observed', () => {
     return messages
   }
 
-  test('unknown, held and lost, each once', () => {
-    const lease = makeLease()
+  test('emits unknown, held and lost once per transition', () => {
+    const lease = createLease()
     const error = new Error('no answer')
     const base = { name: 'a', id: shownId('s.1'), fencingToken: 7 }
-    const doubtTwice = () => {
+    const markUnknownTwice = () => {
       lease.doubt(error)
       lease.doubt(error)
     }
-    expect(record('halocksmith:unknown', doubtTwice)).toEqual([{ ...base, error }])
+    expect(recordEvents('halocksmith:unknown', markUnknownTwice)).toEqual([{ ...base, error }])
     const confirmTwice = () => {
       lease.confirm(clock.now() + TTL_MS, TTL_MS)
       lease.confirm(clock.now() + TTL_MS, TTL_MS)
     }
-    expect(record('halocksmith:held', confirmTwice)).toEqual([base])
+    expect(recordEvents('halocksmith:held', confirmTwice)).toEqual([base])
     const loseTwice = () => {
       lease.lose('gone')
       lease.lose('gone')
     }
-    expect(record('halocksmith:lost', loseTwice)).toEqual([{ ...base, error: lease.lossError }])
+    expect(recordEvents('halocksmith:lost', loseTwice)).toEqual([{ ...base, error: lease.lossError }])
   })
 })

@@ -5,13 +5,13 @@ import { FakeStore, turn } from '../../support/store/fake-store.js'
 
 const TTL_MS = 3_000
 
-test.each([1.2, 1.5, 2, 5.5])('a lock is kept for all of maxHoldMs, %d leases, also if it is looked at', async (leases) => {
+test.each([1.2, 1.5, 2, 5.5])('holds a lock for the full maxHoldMs (%d times ttlMs) even after a verification', async (leases) => {
   const clock = new FakeClock()
   const store = Object.assign(new FakeStore(), { clock })
   let validUntilMs = clock.now() + TTL_MS
   store.answer('acquire', () => ({ status: 'granted', fencingToken: 1, validUntilMs }))
   store.answer('release', () => ({ status: 'absent' }))
-  // As a server does: a renewal never shortens a lease.
+  // As in a real store, a renewal never shortens a lease.
   store.answer('renew', (_name, _id, ttlMs) => {
     validUntilMs = Math.max(validUntilMs, clock.now() + ttlMs)
     return { status: 'held', validUntilMs }

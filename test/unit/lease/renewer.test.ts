@@ -3,56 +3,56 @@ import { type Listed, Renewer, type Report } from '../../../src/lease/renewer.js
 import { FakeClock, settled } from '../../../src/testing/fake-clock.js'
 import { FakeStore, unreachable } from '../../support/store/fake-store.js'
 
-/** What the thread does for another one, which may be busy. */
+/** RenewalWorker: renews leases on behalf of the main thread, whose event loop may be blocked. */
 
 const TTL_MS = 9_000
-/** A lock that is held for so long may need the thread. */
-const OLD_MS = 1_000
-/** Half a lease before its deadline, which is the margin of 100 ms before its end. */
+/** The worker starts to watch a lock after it has been held this long. */
+const WATCH_AFTER_MS = 1_000
+/** Half a lease before the deadline, which is the 100 ms safety margin before expiry. */
 const OVERDUE_MS = TTL_MS / 2 - 100
 
 let clock: FakeClock
 let store: FakeStore
 let reports: Report[]
-let renewer: Renewer
+let worker: Renewer
 
 beforeEach(() => {
   clock = new FakeClock()
   store = new FakeStore()
   reports = []
-  renewer = new Renewer(store, 's', clock, (report) => reports.push(report))
+  worker = new Renewer(store, 's', clock, (report) => reports.push(report))
 })
 
-const listed = (more: Partial<Listed> = {}): Listed => {
+const createEntry = (overrides: Partial<Listed> = {}): Listed => {
   const validUntilMs = clock.now() + TTL_MS
-  return { id: 's.1', name: 'a', ttlMs: TTL_MS, validUntilMs, endsMs: Number.POSITIVE_INFINITY, minReplicas: undefined, ...more }
+  return { id: 's.1', name: 'a', ttlMs: TTL_MS, validUntilMs, endsMs: Number.POSITIVE_INFINITY, minReplicas: undefined, ...overrides }
 }
 const held = () => ({ status: 'held' as const, validUntilMs: clock.now() + TTL_MS })
 
-test('a lock that is released soon costs no connection', async () => {
+test('opens no connection for a lock that is released quickly', async () => {
   const listen = vi.spyOn(store, 'listen')
-  renewer.list(listed())
-  await clock.advance(OLD_MS - 1)
-  renewer.leave('s.1')
+  worker.list(createEntry())
+  await clock.advance(WATCH_AFTER_MS - 1)
+  worker.leave('s.1')
   await clock.advance(TTL_MS)
   expect(listen).not.toHaveBeenCalled()
   expect(store.open).toEqual([])
 })
 
-test('what its own thread renews is not renewed here', async () => {
-  renewer.list(listed())
-  await clock.advance(OLD_MS)
-  // It was not heard what happened to the lock before.
+test('does not renew a lease that the main thread renews in time', async () => {
+  worker.list(createEntry())
+  await clock.advance(WATCH_AFTER_MS)
+  // The worker verifies the lock once, because it may have missed notifications before it subscribed.
   expect(store.take('renew').args).toEqual(['a', 's.1', 1, undefined, undefined])
   for (let count = 0; count < 5; count++) {
-    await clock.advance(TTL_MS / 3 - OLD_MS / 5)
-    renewer.list(listed())
+    await clock.advance(TTL_MS / 3 - WATCH_AFTER_MS / 5)
+    worker.list(createEntry())
   }
   expect(store.open).toEqual([])
 })
 
-test('what is overdue is renewed, again and again, and told', async () => {
-  renewer.list(listed({ minReplicas: 1 }))
+test('renews an overdue lease repeatedly and reports each renewal', async () => {
+  worker.list(createEntry({ minReplicas: 1 }))
   store.answer('renew', held)
   const renew = vi.spyOn(store, 'renew')
   await clock.advance(OVERDUE_MS - 10)
@@ -64,8 +64,8 @@ test('what is overdue is renewed, again and again, and told', async () => {
   expect(reports).toHaveLength(11)
 })
 
-test('a renewal that failed is told of, and tried again until the lease has ended', async () => {
-  renewer.list(listed())
+test('reports a failed renewal and retries until the lease expires', async () => {
+  worker.list(createEntry())
   const renew = vi.spyOn(store, 'renew').mockRejectedValue(unreachable())
   await clock.advance(TTL_MS)
   const attempts = renew.mock.calls.length
@@ -76,17 +76,17 @@ test('a renewal that failed is told of, and tried again until the lease has ende
   expect(reports.filter(({ problem }) => problem === undefined)).toEqual([])
 })
 
-test('the longest hold is not made longer', async () => {
+test('does not renew beyond maxHoldMs', async () => {
   store.answer('renew', (_name, _id, ttlMs) => ({ status: 'held', validUntilMs: clock.now() + ttlMs }))
   const endsMs = clock.now() + TTL_MS + 500
-  renewer.list(listed({ endsMs }))
+  worker.list(createEntry({ endsMs }))
   await clock.advance(10 * TTL_MS)
   expect(reports.map(({ renewed }) => renewed?.validUntilMs)).toEqual([endsMs])
 })
 
-test('a lock that is taken away is told of at once, and not asked for again', async () => {
-  renewer.list(listed())
-  await clock.advance(OLD_MS)
+test('reports a force-released lock immediately and stops renewing it', async () => {
+  worker.list(createEntry())
+  await clock.advance(WATCH_AFTER_MS)
   await store.take('renew').reply(held())
   expect(reports).toEqual([])
   store.listener?.changed('s.1')
@@ -96,12 +96,12 @@ test('a lock that is taken away is told of at once, and not asked for again', as
   expect(store.open).toEqual([])
 })
 
-test('an answer that comes after the release is nobody’s', async () => {
-  renewer.list(listed())
-  await clock.advance(OLD_MS)
-  const asked = store.take('renew')
-  renewer.leave('s.1')
-  await asked.reply({ status: 'lost' })
+test('ignores a reply that arrives after the release', async () => {
+  worker.list(createEntry())
+  await clock.advance(WATCH_AFTER_MS)
+  const renewal = store.take('renew')
+  worker.leave('s.1')
+  await renewal.reply({ status: 'lost' })
   await settled()
   expect(reports).toEqual([])
 })

@@ -3,31 +3,31 @@ import { whatKeptItBusy } from '../../../src/lease/standstill.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import type { Turn } from '../../../src/util/clock.js'
 
-/** A clock whose event loop turned last at some moment, since when the process has computed for a while. */
-class TurningClock extends FakeClock {
-  constructor(private readonly turn: Turn) {
+/** A clock that reports a fixed last event loop tick, and the CPU time used since that tick. */
+class FixedTickClock extends FakeClock {
+  constructor(private readonly lastTick: Turn) {
     super()
   }
 
   turnBefore(dueMs: number): Turn | undefined {
-    return this.turn.atMs <= dueMs ? this.turn : undefined
+    return this.lastTick.atMs <= dueMs ? this.lastTick : undefined
   }
 }
 
-const ENDED = { dueMs: 12_000, grantedAtMs: 10_300, ttlMs: 5_000, remedy: '; do this' }
-const words = (turn: Turn, nowMs: number, ended = ENDED): string => whatKeptItBusy(ended, nowMs, new TurningClock(turn))
+const EXPIRED = { dueMs: 12_000, grantedAtMs: 10_300, ttlMs: 5_000, remedy: '; do this' }
+const diagnose = (lastTick: Turn, nowMs: number, expired = EXPIRED): string => whatKeptItBusy(expired, nowMs, new FixedTickClock(lastTick))
 
-test('who computed is told for how long, and what helps', () => {
-  expect(words({ atMs: 10_000, computedMs: 50_000 }, 70_300)).toBe(' while the event loop was blocked for 60.0 s; do this')
-  expect(words({ atMs: 11_300, computedMs: 5_000 }, 70_300)).toBe(' while the event loop was blocked for 59.0 s; do this')
+test('reports how long the event loop was blocked, and the remedy', () => {
+  expect(diagnose({ atMs: 10_000, computedMs: 50_000 }, 70_300)).toBe(' while the event loop was blocked for 60.0 s; do this')
+  expect(diagnose({ atMs: 11_300, computedMs: 5_000 }, 70_300)).toBe(' while the event loop was blocked for 59.0 s; do this')
 })
 
-test('who was stopped is told that', () => {
-  expect(words({ atMs: 10_000, computedMs: 300 }, 70_300)).toBe(' while this process stood still for 60.0 s')
+test('reports a stopped process if little CPU time was used', () => {
+  expect(diagnose({ atMs: 10_000, computedMs: 300 }, 70_300)).toBe(' while this process stood still for 60.0 s')
 })
 
-test('nothing is told of a lease that ended on time, or where nothing is known', () => {
-  expect(words({ atMs: 10_000, computedMs: 2_000 }, 12_400)).toBe('')
-  expect(words({ atMs: 12_500, computedMs: 2_000 }, 70_300)).toBe('')
-  expect(whatKeptItBusy(ENDED, 70_300, new FakeClock())).toBe('')
+test('reports nothing if the lease expired on time or no tick was recorded', () => {
+  expect(diagnose({ atMs: 10_000, computedMs: 2_000 }, 12_400)).toBe('')
+  expect(diagnose({ atMs: 12_500, computedMs: 2_000 }, 70_300)).toBe('')
+  expect(whatKeptItBusy(EXPIRED, 70_300, new FakeClock())).toBe('')
 })

@@ -28,22 +28,22 @@ beforeEach(() => {
 })
 
 function hold(terms: Partial<LeaseTerms> = {}, { stray = false } = {}): SingleHeldLock {
-  const usual = { name: 'a', claimId: ID, info: '', ttlMs: TTL_MS, autoExtend: false, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
-  const all = { ...usual, ...terms }
-  lease = new Lease(all, makeTenure(clock.now(), { id: ID, ttlMs: all.ttlMs, stray }), 7, clock)
+  const defaults = { name: 'a', claimId: ID, info: '', ttlMs: TTL_MS, autoExtend: false, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
+  const leaseTerms = { ...defaults, ...terms }
+  lease = new Lease(leaseTerms, makeTenure(clock.now(), { id: ID, ttlMs: leaseTerms.ttlMs, stray }), 7, clock)
   keeper.keep(lease)
   return new SingleHeldLock(lease, { store, clock, keeper, handOver, releasing: new Set() })
 }
 
-test('shows what it is', () => {
+test('exposes its name, token, state and remaining time', () => {
   const lock = hold()
   expect(lock).toMatchObject({ name: 'a', names: ['a'], fencingToken: 7, state: 'held', remainingMs: TTL_MS - 310 })
   expect(lock.signal.aborted).toBe(false)
   expect(() => lock.assertHeld()).not.toThrow()
 })
 
-describe('release', () => {
-  test('lets go, and says so', async () => {
+describe('release()', () => {
+  test('releases the lock and resolves to released: true', async () => {
     const lock = hold()
     const releasing = lock.release()
     expect(lock.state).toBe('released')
@@ -56,15 +56,15 @@ describe('release', () => {
     expect(lock.signal.aborted).toBe(false)
   })
 
-  test('at the same time: one request, one answer', async () => {
+  test('sends one request for concurrent calls', async () => {
     const lock = hold()
-    const both = [lock.release(), lock.release()]
+    const releases = [lock.release(), lock.release()]
     await store.take('release').reply({ status: 'released' })
-    expect(await Promise.all(both)).toEqual([{ released: true }, { released: true }])
+    expect(await Promise.all(releases)).toEqual([{ released: true }, { released: true }])
     expect(store.open).toEqual([])
   })
 
-  test('again: it was released already', async () => {
+  test('reports "already released" on a second call', async () => {
     const lock = hold()
     store.answer('release', () => ({ status: 'released' }))
     await lock.release()
@@ -72,7 +72,7 @@ describe('release', () => {
     await expect(lock[Symbol.asyncDispose]()).resolves.toBeUndefined()
   })
 
-  test('of a lock that the server has no more is a loss, and stays one', async () => {
+  test('reports a loss, also on later calls, if the store no longer has the lock', async () => {
     const lock = hold()
     const { signal } = lock
     const releasing = lock.release()
@@ -83,7 +83,7 @@ describe('release', () => {
     await expect(lock.release()).resolves.toEqual({ released: false, reason: 'lost' })
   })
 
-  test('of a lock in whose place there are other data is a loss that the server told of', async () => {
+  test('reports a confirmed loss if the key holds foreign data', async () => {
     const lock = hold()
     const releasing = lock.release()
     await store.take('release').fail(new StoreFailure('conflict', 'a list that is not ours'))
@@ -92,7 +92,7 @@ describe('release', () => {
     expect(lock.isUncertain).toBe(false)
   })
 
-  test('after the loss says so at once, and frees in the background what the server may have', async () => {
+  test('reports a known loss immediately and still releases in the background', async () => {
     const lock = hold()
     await clock.advance(TTL_MS)
     await expect(lock.release()).resolves.toEqual({ released: false, reason: 'lost' })
@@ -102,7 +102,7 @@ describe('release', () => {
     await expectNoTimer(clock)
   })
 
-  test('is sent again until it is answered; done before without a reply is done', async () => {
+  test('retries until it gets a reply, and treats "absent" after a retry as success', async () => {
     const lock = hold()
     const releasing = lock.release()
     await store.take('release').fail(unreachable())
@@ -112,7 +112,7 @@ describe('release', () => {
     await expectNoTimer(clock)
   })
 
-  test('that is answered only after the lease has ended can not say that it was ours until then', async () => {
+  test('reports a loss if the reply to a retry arrives after the lease has expired', async () => {
     const lock = hold({ ttlMs: 1_000 })
     const releasing = lock.release()
     await store.take('release').fail(unreachable())
@@ -123,7 +123,7 @@ describe('release', () => {
     await expect(releasing).resolves.toEqual({ released: false, reason: 'lost' })
   })
 
-  test('with the server away ends after 5 seconds, and is tried on until the lease has ended', async () => {
+  test('settles after 5 seconds if the store is unreachable, and retries in the background until the lease expires', async () => {
     const lock = hold()
     const { signal } = lock
     const settled = vi.fn()
@@ -132,17 +132,17 @@ describe('release', () => {
     await store.take('release').fail(unreachable())
     await clock.advance(4_999)
     expect(settled).not.toHaveBeenCalled()
-    // The pause after the last attempt that begins in time.
+    // Covers the delay after the last attempt that starts before the timeout.
     await clock.advance(1_251)
     expect(settled).toHaveBeenCalledWith({ released: false, reason: 'lost' })
     expect(signal.reason.message).toContain('did not answer at its release')
-    const sofar = attempts.mock.calls.length
+    const callsSoFar = attempts.mock.calls.length
     await clock.advance(TTL_MS)
-    expect(attempts.mock.calls.length).toBeGreaterThan(sofar + 10)
+    expect(attempts.mock.calls.length).toBeGreaterThan(callsSoFar + 10)
     await expectNoTimer(clock)
   })
 
-  test('that the server refuses tells why', async () => {
+  test('rejects with the cause on a permanent error', async () => {
     const lock = hold()
     const releasing = lock.release()
     const rejected = expect(releasing).rejects.toMatchObject({
@@ -160,34 +160,34 @@ describe('release', () => {
     await expect(lock.release()).resolves.toEqual({ released: false, reason: 'already released' })
   })
 
-  test('keeps the name taken for what is left of minHoldMs', async () => {
+  test('keeps the name locked for the remainder of minHoldMs', async () => {
     const lock = hold({ minHoldMs: 1_000 })
     await clock.advance(299.5)
     void lock.release()
     expect(store.take('release').args[2]).toEqual({ keepMs: 701 })
   })
 
-  test('after minHoldMs keeps nothing', async () => {
+  test('frees the name immediately once minHoldMs has elapsed', async () => {
     const lock = hold({ minHoldMs: 1_000 })
     await clock.advance(1_000)
     void lock.release()
     expect(store.take('release').args[2]).toBeUndefined()
   })
 
-  test('shuts out a request that was never answered, whichever of two withdrawals comes last', async () => {
+  test('cancels an in-doubt request twice, so that a tombstone remains in either order of arrival', async () => {
     const lock = hold({}, { stray: true })
     void lock.release()
     expect([store.take('release').args[2], store.take('release').args[2]]).toEqual([{ withdraw: true }, { withdraw: true }])
   })
 
-  test('of a lock that was lost closes that door too', async () => {
+  test('cancels an in-doubt request even if the lock was lost', async () => {
     const lock = hold({}, { stray: true })
     await clock.advance(30_000)
     await expect(lock.release()).resolves.toEqual({ released: false, reason: 'lost' })
     expect([store.take('release').args[2], store.take('release').args[2]]).toEqual([{ withdraw: true }, { withdraw: true }])
   })
 
-  test('by hand, as `await using` does it', async () => {
+  test('is called by Symbol.asyncDispose', async () => {
     const lock = hold()
     const disposing = lock[Symbol.asyncDispose]()
     await store.take('release').reply({ status: 'absent' })
@@ -195,10 +195,10 @@ describe('release', () => {
   })
 })
 
-describe('a release that may hand the lock on', () => {
-  test('asks for it first, and is done when somebody here has it', async () => {
+describe('release() with handoff', () => {
+  test('tries a handoff first and sends no request if it succeeds', async () => {
     const calls: unknown[] = []
-    handOver = (name, tenure) => calls.push([name, tenure.id]) > 0
+    handOver = (name, sharedGrant) => calls.push([name, sharedGrant.id]) > 0
     const lock = hold()
     const remove = vi.spyOn(keeper, 'drop')
     await expect(lock.release()).resolves.toEqual({ released: true })
@@ -210,31 +210,31 @@ describe('a release that may hand the lock on', () => {
   })
 
   test.each<[string, Partial<LeaseTerms>, (lock: SingleHeldLock) => void]>([
-    ['with minHoldMs left', { minHoldMs: 1_000 }, () => undefined],
-    ['while its state is unknown', {}, () => lease.doubt(new Error('no answer'))],
-    ['when it is lost', {}, () => lease.lose('gone')],
-  ])('does not ask %s', async (_, terms, prepare) => {
-    const asked = vi.fn(() => true)
-    handOver = asked
+    ['before minHoldMs has elapsed', { minHoldMs: 1_000 }, () => undefined],
+    ['while the state is unknown', {}, () => lease.doubt(new Error('no answer'))],
+    ['if the lock is lost', {}, () => lease.lose('gone')],
+  ])('does not try a handoff %s', async (_, terms, prepare) => {
+    const handOffSpy = vi.fn(() => true)
+    handOver = handOffSpy
     const lock = hold(terms)
     prepare(lock)
     void lock.release()
-    expect(asked).not.toHaveBeenCalled()
+    expect(handOffSpy).not.toHaveBeenCalled()
     expect(store.open).toEqual(['release'])
   })
 
-  test('after serialize() finds its tenure sealed', () => {
+  test('finds the shared grant sealed after serialize()', () => {
     hold()
-    const open = makeTenure(clock.now(), { canHandOn: true })
-    expect(open.handOff(clock.now() + 1, 0, Number.POSITIVE_INFINITY, { most: 1, forMs: 1 }, 5_000)).toBeDefined()
-    lease = new Lease(lease.terms, open, open.lastToken, clock)
+    const sharedGrant = makeTenure(clock.now(), { canHandOn: true })
+    expect(sharedGrant.handOff(clock.now() + 1, 0, Number.POSITIVE_INFINITY, { most: 1, forMs: 1 }, 5_000)).toBeDefined()
+    lease = new Lease(lease.terms, sharedGrant, sharedGrant.lastToken, clock)
     new SingleHeldLock(lease, { store, clock, keeper, handOver, releasing: new Set() }).serialize()
-    expect(open.handOff(clock.now() + 2, 0, Number.POSITIVE_INFINITY, { most: 1, forMs: 1 }, 5_000)).toBeUndefined()
+    expect(sharedGrant.handOff(clock.now() + 2, 0, Number.POSITIVE_INFINITY, { most: 1, forMs: 1 }, 5_000)).toBeUndefined()
   })
 })
 
-describe('extend', () => {
-  test('asks for no more than is left of maxHoldMs, and then for nothing', async () => {
+describe('extend()', () => {
+  test('requests at most the remainder of maxHoldMs', async () => {
     const lock = hold({ maxHoldMs: TTL_MS + 5_000 })
     await clock.advance(10_000)
     const extending = lock.extend()
@@ -247,7 +247,7 @@ describe('extend', () => {
     expect(store.take('renew').args[2]).toBe(400)
   })
 
-  test('makes the lease last from now, the time of its own by default', async () => {
+  test('extends the lease from now, by ttlMs by default', async () => {
     const lock = hold()
     await clock.advance(10_000)
     const extending = lock.extend()
@@ -258,7 +258,7 @@ describe('extend', () => {
     expect(lock.remainingMs).toBe(TTL_MS - 310)
   })
 
-  test('never makes it shorter', async () => {
+  test('never shortens the lease', async () => {
     const lock = hold()
     const { remainingMs } = lock
     const extending = lock.extend(100)
@@ -267,7 +267,7 @@ describe('extend', () => {
     expect(lock.remainingMs).toBe(remainingMs)
   })
 
-  test('of a lock that the server has no more is a loss', async () => {
+  test('rejects with LOCK_LOST if the store no longer has the lock', async () => {
     const lock = hold()
     const extending = expect(lock.extend()).rejects.toBeInstanceOf(LockLostError)
     await store.take('renew').reply({ status: 'lost' })
@@ -276,7 +276,7 @@ describe('extend', () => {
     expect(lock.signal.aborted).toBe(true)
   })
 
-  test.each(['released', 'lost'])('of a lock that is %s sends nothing', async (state) => {
+  test.each(['released', 'lost'])('rejects without a request if the lock is %s', async (state) => {
     const lock = hold()
     if (state === 'released') void lock.release()
     else lease.lose('gone')
@@ -284,7 +284,7 @@ describe('extend', () => {
     expect(store.open).not.toContain('renew')
   })
 
-  test('that overtakes a release does not bring the lock back', async () => {
+  test('does not revive a lock that is released while the request is in flight', async () => {
     const lock = hold()
     const extending = expect(lock.extend()).rejects.toBeInstanceOf(LockLostError)
     const renewal = store.take('renew')
@@ -295,7 +295,7 @@ describe('extend', () => {
     expect(keeper.has(ID)).toBe(false)
   })
 
-  test('with the server away leaves the lock as it is', async () => {
+  test('rejects with LOCK_UNAVAILABLE and keeps the lock if the store is unreachable', async () => {
     const lock = hold()
     const extending = expect(lock.extend()).rejects.toMatchObject({
       code: 'LOCK_UNAVAILABLE',
@@ -306,7 +306,7 @@ describe('extend', () => {
     expect(lock.state).toBe('held')
   })
 
-  test('with the server away until the lease ended is a loss', async () => {
+  test('rejects with LOCK_LOST if the store is unreachable until the lease expires', async () => {
     const lock = hold()
     const extending = expect(lock.extend()).rejects.toBeInstanceOf(LockLostError)
     await clock.advance(TTL_MS)
@@ -314,22 +314,22 @@ describe('extend', () => {
     await extending
   })
 
-  test('that fails in an unforeseen way says how', async () => {
+  test('rejects with LOCK_UNAVAILABLE on an unexpected error', async () => {
     const lock = hold()
     const extending = expect(lock.extend()).rejects.toBeInstanceOf(LockUnavailableError)
-    await store.take('renew').fail('a bare text')
+    await store.take('renew').fail('a plain string')
     await extending
   })
 
-  test.each([0, -1, 1.5, Number.NaN, '500', 2 ** 53])('%j is refused before any request', async (ttlMs) => {
+  test.each([0, -1, 1.5, Number.NaN, '500', 2 ** 53])('rejects %j without a request', async (ttlMs) => {
     const lock = hold()
     await expect(lock.extend(ttlMs as number)).rejects.toBeInstanceOf(LockOptionError)
     expect(store.open).toEqual([])
   })
 })
 
-describe('a lock that is no longer ours', () => {
-  test('says so when it was released', () => {
+describe('assertHeld()', () => {
+  test('throws after a release, as does serialize()', () => {
     const lock = hold()
     void lock.release()
     expect(() => lock.assertHeld()).toThrow(LockLostError)
@@ -338,22 +338,22 @@ describe('a lock that is no longer ours', () => {
     expect(lock.remainingMs).toBe(0)
   })
 
-  test('says why when it was lost', () => {
+  test('throws the reason after a loss, as does serialize()', () => {
     const lock = hold()
-    lease.lose('somebody took it')
-    expect(() => lock.assertHeld()).toThrow('the lock "a" was lost: somebody took it')
+    lease.lose('force-released')
+    expect(() => lock.assertHeld()).toThrow('the lock "a" was lost: force-released')
     expect(() => lock.serialize()).toThrow(lease.lossError)
     expect(lock.remainingMs).toBe(0)
   })
 
-  test('is found out by the clock alone', () => {
+  test('detects expiry from the clock, without a timer', () => {
     const lock = hold()
     vi.spyOn(clock, 'now').mockReturnValue(clock.now() + TTL_MS)
     expect(() => lock.assertHeld()).toThrow('its lease of 30000 ms has ended')
     expect(lock.state).toBe('lost')
   })
 
-  test('is still ours while the state is unknown', () => {
+  test('does not throw while the state is unknown', () => {
     const lock = hold()
     lease.doubt(new Error('no answer'))
     expect(lock.state).toBe('unknown')
@@ -362,7 +362,7 @@ describe('a lock that is no longer ours', () => {
   })
 })
 
-test('serialize() has what another process needs', () => {
+test('serialize() includes the fields needed to restore the lock', () => {
   const lock = hold({ autoExtend: true })
   expect(parseSerialized(lock.serialize())).toEqual([{ name: 'a', id: ID, ttlMs: TTL_MS, autoExtend: true, fencingToken: 7 }])
 })

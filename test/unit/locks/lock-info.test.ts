@@ -15,11 +15,11 @@ const record = {
   info: claimantInfo(claimant, { job: 'import' }),
   ageMs: 250,
 }
-const holder = (change: Partial<HolderRecord> = {}) => holderInfo({ ...record, fencingToken: 99, expiresInMs: 750, ...change })
-const waiter = (change: Partial<WaiterRecord> = {}) => waiterInfo({ ...record, priority: 3, position: 2, ...change })
+const holder = (overrides: Partial<HolderRecord> = {}) => holderInfo({ ...record, fencingToken: 99, expiresInMs: 750, ...overrides })
+const waiter = (overrides: Partial<WaiterRecord> = {}) => waiterInfo({ ...record, priority: 3, position: 2, ...overrides })
 
-describe('a holder', () => {
-  test('is shown with all that is known', () => {
+describe('holder info', () => {
+  test('includes all fields of the record', () => {
     expect(holder()).toEqual({
       name: 'orders',
       mode: 'exclusive',
@@ -36,13 +36,13 @@ describe('a holder', () => {
     })
   })
 
-  test('of a semaphore has the limit, a reader has none', () => {
+  test('has the limit for a semaphore and null for a reader', () => {
     expect(holder({ mode: 'counted', permits: 2, limit: 5 })).toMatchObject({ mode: 'shared', permits: 2, limit: 5 })
     expect(holder({ mode: 'counted', limit: 0 })).toMatchObject({ mode: 'shared', limit: null })
   })
 })
 
-test('a waiter is shown with its place', () => {
+test('waiter info includes the queue position and no holder fields', () => {
   const info = waiter()
   expect(info).toMatchObject({ name: 'orders', waitingMs: 250, position: 2, priority: 3, label: 'worker' })
   expect(info).not.toHaveProperty('fencingToken')
@@ -50,58 +50,58 @@ test('a waiter is shown with its place', () => {
 })
 
 describe('the client id', () => {
-  test('is the same for all claims of a locksmith, and another for others', () => {
+  test('is the same for all claims of a locksmith and differs between locksmiths', () => {
     expect(clientIdOf(`${SESSION}.1`)).toBe(clientIdOf(`${SESSION}.zz`))
     expect(clientIdOf(`${SESSION}x.1`)).not.toBe(clientIdOf(`${SESSION}.1`))
   })
 
-  test('does not tell the session, with which one could speak for its claims', () => {
+  test('does not reveal the session id, which would allow impersonating its claims', () => {
     expect(JSON.stringify([holder(), waiter()])).not.toContain(SESSION)
     expect(clientIdOf(record.id)).toMatch(/^[\w-]{16}$/)
   })
 })
 
-describe('what stands in the server about a claimant was written by anybody', () => {
+describe('untrusted claimant info from the store', () => {
   const plain = { name: 'orders', mode: 'exclusive', permits: 1, limit: 1, clientId: clientIdOf(record.id) }
 
   test.each(['', 'x', 'null', '5', '"x"', '{}', '[', '[5,"x",7,"y"]', '[null,null,null,null]', '{"label":"a"}'])(
-    '%j shows as nothing',
+    'is ignored if malformed: %j',
     (info) => {
       expect(waiter({ info })).toEqual({ ...plain, waitingMs: 250, position: 2, priority: 3 })
     },
   )
 
-  test.each(['{"a":1}', 'null', '["a"]', '{"a":{"b":"c"}}', '"x"'])('metadata that is no record of texts is left out: %s', (metadata) => {
+  test.each(['{"a":1}', 'null', '["a"]', '{"a":{"b":"c"}}', '"x"'])('omits metadata that is not a record of strings: %s', (metadata) => {
     expect(holder({ info: `["h",1,"a",${metadata}]` })).not.toHaveProperty('metadata')
   })
 
-  test('what is right of it is kept', () => {
+  test('keeps the valid fields', () => {
     expect(holder({ info: '["h","1","a",{},"forged"]' })).toMatchObject({ host: 'h', label: 'a', metadata: {}, clientId: plain.clientId })
     expect(holder({ info: '["h","1","a"]' })).not.toHaveProperty('pid')
   })
 
-  test('a key __proto__ changes no prototype', () => {
+  test('does not pollute the prototype through a __proto__ key', () => {
     const { metadata } = holder({ info: '["h",1,"a",{"__proto__":"x","a":"b"}]' })
     expect(Object.getPrototypeOf(metadata)).toBe(Object.prototype)
     expect(Object.keys(metadata ?? {})).toEqual(['__proto__', 'a'])
   })
 })
 
-describe('what is written of a claimant', () => {
+describe('encoded claimant info', () => {
   test.each([
     [undefined, undefined],
     ['worker', undefined],
     [undefined, { a: 'b\nc' }],
     ['worker', { a: 'b' }],
     ['', {}],
-  ])('is read back: label %j, metadata %j', (label, metadata) => {
+  ])('round-trips: label %j, metadata %j', (label, metadata) => {
     const info = claimantInfo({ label, host: 'h', pid: 1 }, metadata)
     expect(info).not.toContain('\n')
-    const { label: foundLabel, host, pid, metadata: foundMetadata } = holder({ info })
-    expect({ label: foundLabel, host, pid, metadata: foundMetadata }).toEqual({ label, host: 'h', pid: 1, metadata })
+    const { label: decodedLabel, host, pid, metadata: decodedMetadata } = holder({ info })
+    expect({ label: decodedLabel, host, pid, metadata: decodedMetadata }).toEqual({ label, host: 'h', pid: 1, metadata })
   })
 
-  test('is short where nothing is to be said', () => {
+  test('omits an absent label and metadata', () => {
     expect(claimantInfo({ label: undefined, host: 'h', pid: 1 })).toBe('["h",1]')
   })
 })

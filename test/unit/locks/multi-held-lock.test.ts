@@ -6,7 +6,7 @@ import type { ClaimedLock, ReleaseOutcome } from '../../../src/locks/held-lock.j
 import { acquisitionOrder, MultiHeldLock } from '../../../src/locks/multi-held-lock.js'
 import { parseSerialized } from '../../../src/locks/serialized.js'
 
-class Part implements ClaimedLock {
+class FakeLock implements ClaimedLock {
   readonly controller = new AbortController()
   readonly names: readonly string[]
   state: LeaseState = 'held'
@@ -60,19 +60,19 @@ class Part implements ClaimedLock {
 }
 
 let released: string[]
-let a: Part
-let b: Part
+let a: FakeLock
+let b: FakeLock
 let lock: MultiHeldLock
 
 beforeEach(() => {
   released = []
-  a = new Part('a', 5, released)
-  b = new Part('b', 9, released)
+  a = new FakeLock('a', 5, released)
+  b = new FakeLock('b', 9, released)
   lock = new MultiHeldLock([a, b])
 })
 
-describe('the order of acquisition', () => {
-  test('is the same whatever the order of the names, each once', () => {
+describe('the acquisition order', () => {
+  test('is independent of the input order and has no duplicates', () => {
     expect(acquisitionOrder(['b', 'a', 'b', ''])).toEqual(['', 'a', 'b'])
     fc.assert(
       fc.property(fc.uniqueArray(fc.string()), (names) => {
@@ -82,17 +82,17 @@ describe('the order of acquisition', () => {
     )
   })
 
-  test('is by code units, in every locale', () => {
+  test('sorts by code unit, regardless of the locale', () => {
     expect(acquisitionOrder(['ä', 'z', 'Z', 'a', '10', '9'])).toEqual(['10', '9', 'Z', 'a', 'z', 'ä'])
   })
 
-  test('does not change the list', () => {
+  test('does not mutate the input', () => {
     const names = Object.freeze(['b', 'a'])
     expect(acquisitionOrder(names)).toEqual(['a', 'b'])
   })
 })
 
-test('it has all names, the largest token and the least time', () => {
+test('has all names, the largest token and the smallest remaining time', () => {
   b.remainingMs = 50
   expect(lock).toMatchObject({ name: 'a, b', names: ['a', 'b'], fencingToken: 9, remainingMs: 50 })
   expect(Object.isFrozen(lock.names)).toBe(true)
@@ -104,13 +104,13 @@ test.each([
   ['unknown', 'released', 'released'],
   ['released', 'lost', 'lost'],
   ['lost', 'held', 'lost'],
-] as const)('%s and %s is %s', (first, second, both) => {
+] as const)('combines the states %s and %s into %s', (first, second, combined) => {
   a.state = first
   b.state = second
-  expect(lock.state).toBe(both)
+  expect(lock.state).toBe(combined)
 })
 
-test('the loss of one is a loss of all', () => {
+test('is lost when any of its locks is lost', () => {
   const reason = new LockLostError('b is gone')
   expect(lock.signal.aborted).toBe(false)
   b.state = 'lost'
@@ -120,13 +120,13 @@ test('the loss of one is a loss of all', () => {
   expect(() => lock.assertHeld()).toThrow('b is gone')
 })
 
-test('made of parts of which one is lost already, it is lost', () => {
+test('is lost from the start if one of its locks is already lost', () => {
   const reason = new LockLostError('a is gone')
   a.controller.abort(reason)
   expect(new MultiHeldLock([a, b]).signal.reason).toBe(reason)
 })
 
-test('extend() extends each', async () => {
+test('extend() extends every lock', async () => {
   await lock.extend(500)
   await lock.extend()
   expect([a.extended, b.extended]).toEqual([
@@ -137,8 +137,8 @@ test('extend() extends each', async () => {
   await expect(lock.extend()).rejects.toBeInstanceOf(LockLostError)
 })
 
-describe('release', () => {
-  test('releases all, the last acquired first', async () => {
+describe('release()', () => {
+  test('releases all locks in reverse order of acquisition', async () => {
     await expect(lock.release()).resolves.toEqual({ released: true })
     expect(released).toEqual(['b', 'a'])
   })
@@ -150,32 +150,32 @@ describe('release', () => {
       { released: false, reason: 'already released' as const },
       { released: false, reason: 'lost' as const },
     ],
-  ])('is a loss if one was lost', async (first, second) => {
+  ])('reports a loss if any lock was lost', async (first, second) => {
     a.outcome = first
     b.outcome = second
     await expect(lock.release()).resolves.toEqual({ released: false, reason: 'lost' })
     expect(released).toHaveLength(2)
   })
 
-  test('again: it was released already', async () => {
+  test('reports "already released" if all locks were already released', async () => {
     a.outcome = { released: false, reason: 'already released' }
     b.outcome = { released: false, reason: 'already released' }
     await expect(lock.release()).resolves.toEqual({ released: false, reason: 'already released' })
   })
 
-  test('that fails for one releases the others all the same', async () => {
+  test('releases the other locks even if one release fails', async () => {
     b.outcome = new LockUnavailableError('refused')
     await expect(lock.release()).rejects.toThrow('refused')
     expect(released).toEqual(['b', 'a'])
   })
 
-  test('by hand, as `await using` does it', async () => {
+  test('is called by Symbol.asyncDispose', async () => {
     await lock[Symbol.asyncDispose]()
     expect(released).toEqual(['b', 'a'])
   })
 })
 
-test('serialize() has each', () => {
+test('serialize() includes every lock', () => {
   expect(parseSerialized(lock.serialize()).map(({ name, fencingToken }) => [name, fencingToken])).toEqual([
     ['a', 5],
     ['b', 9],

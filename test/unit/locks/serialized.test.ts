@@ -13,10 +13,10 @@ const terms = (name: string): LeaseTerms => ({
   maxHoldMs: Number.POSITIVE_INFINITY,
   minHoldMs: 0,
 })
-const locks = (change: object) =>
-  JSON.stringify({ version: 1, locks: [{ name: 'a', id: ID, ttlMs: 5_000, autoExtend: true, fencingToken: 7, ...change }] })
+const serializeWith = (overrides: object) =>
+  JSON.stringify({ version: 1, locks: [{ name: 'a', id: ID, ttlMs: 5_000, autoExtend: true, fencingToken: 7, ...overrides }] })
 
-function refusal(text: unknown): LockOptionError {
+function getParseError(text: unknown): LockOptionError {
   try {
     parseSerialized(text)
   } catch (error) {
@@ -26,7 +26,7 @@ function refusal(text: unknown): LockOptionError {
   throw new Error('nothing was thrown')
 }
 
-test.each(['a', '', '{}', 'a\nb\0', '\u{1F512}', '__proto__', '"'])('a lock named %j comes back as it was', (name) => {
+test.each(['a', '', '{}', 'a\nb\0', '\u{1F512}', '__proto__', '"'])('round-trips a lock named %j', (name) => {
   expect(parseSerialized(serializeLock(terms(name), ID, 1_700_000_000_000_000, 0))).toEqual([
     { name, id: ID, ttlMs: 5_000, autoExtend: true, fencingToken: 1_700_000_000_000_000 },
   ])
@@ -36,12 +36,12 @@ test.each([
   [{ maxHoldMs: 9_000, minHoldMs: 2_000 }, 500.5, { maxHoldMs: 8_499, minHoldMs: 1_500 }],
   [{ maxHoldMs: 9_000, minHoldMs: 2_000 }, 2_000, { maxHoldMs: 7_000 }],
   [{ maxHoldMs: 9_000 }, 8_999.9, { maxHoldMs: 1 }],
-])('of %j, what is left after %d ms is %j', (limits, heldMs, left) => {
+])('reduces the limits %j after %d ms to %j', (limits, heldMs, remaining) => {
   const text = joinSerialized([serializeLock({ ...terms('a'), ...limits }, ID, 7, heldMs)])
-  expect(parseSerialized(text)).toEqual([{ name: 'a', id: ID, ttlMs: 5_000, autoExtend: true, fencingToken: 7, ...left }])
+  expect(parseSerialized(text)).toEqual([{ name: 'a', id: ID, ttlMs: 5_000, autoExtend: true, fencingToken: 7, ...remaining }])
 })
 
-test('several come back in their order', () => {
+test('preserves the order of multiple locks', () => {
   const text = joinSerialized([serializeLock(terms('b'), ID, 2, 0), serializeLock(terms('a'), ID, 1, 0)])
   expect(parseSerialized(text).map(({ name, fencingToken }) => [name, fencingToken])).toEqual([
     ['b', 2],
@@ -50,7 +50,7 @@ test('several come back in their order', () => {
   expect(parseSerialized(joinSerialized([text, serializeLock(terms('c'), ID, 3, 0)]))).toHaveLength(3)
 })
 
-describe('what serialize() did not make is refused', () => {
+describe('rejects input that serialize() did not produce', () => {
   test.each([
     [undefined, 'must be the text'],
     [5, 'must be the text'],
@@ -67,20 +67,20 @@ describe('what serialize() did not make is refused', () => {
     ['{"version":1,"locks":{"length":1}}', 'at least one lock'],
     ['{"version":1,"locks":[null]}', 'the id of each lock'],
     ['{"version":1,"locks":[5]}', 'the id of each lock'],
-    [locks({ id: undefined }), 'the id of each lock'],
-    [locks({ id: 5 }), 'the id of each lock'],
-    [locks({ id: `${ID} x` }), 'the id of each lock'],
-    [locks({ id: 'short.1' }), 'the id of each lock'],
-    [locks({ id: ID.replace('.', '') }), 'the id of each lock'],
-    [locks({ autoExtend: 1 }), 'must be complete'],
-    [locks({ fencingToken: 'x' }), 'must be complete'],
-    [locks({ fencingToken: 1.5 }), 'must be complete'],
-    [locks({ fencingToken: 2 ** 53 }), 'must be complete'],
+    [serializeWith({ id: undefined }), 'the id of each lock'],
+    [serializeWith({ id: 5 }), 'the id of each lock'],
+    [serializeWith({ id: `${ID} x` }), 'the id of each lock'],
+    [serializeWith({ id: 'short.1' }), 'the id of each lock'],
+    [serializeWith({ id: ID.replace('.', '') }), 'the id of each lock'],
+    [serializeWith({ autoExtend: 1 }), 'must be complete'],
+    [serializeWith({ fencingToken: 'x' }), 'must be complete'],
+    [serializeWith({ fencingToken: 1.5 }), 'must be complete'],
+    [serializeWith({ fencingToken: 2 ** 53 }), 'must be complete'],
   ])('%j', (text, reason) => {
-    const error = refusal(text)
+    const error = getParseError(text)
     expect(error.option).toBe('serialized')
     expect(error.message).toContain(reason)
-    // A text may be a lock that somebody else could take over; anything else is shown.
+    // A string is redacted because it could be used to take over a lock. Other values are shown.
     expect(error.message.includes('not shown')).toBe(typeof text === 'string')
   })
 
@@ -93,13 +93,18 @@ describe('what serialize() did not make is refused', () => {
     [{ maxHoldMs: 0 }, 'maxHoldMs'],
     [{ maxHoldMs: null }, 'maxHoldMs'],
     [{ minHoldMs: -1 }, 'minHoldMs'],
-  ])('%j', (change, option) => {
-    expect(refusal(locks(change)).option).toBe(option)
+  ])('%j', (overrides, option) => {
+    expect(getParseError(serializeWith(overrides)).option).toBe(option)
   })
 
-  test('and never shown: whoever knows it has the lock', () => {
-    for (const text of [locks({ autoExtend: 1 }), `${locks({})}x`, locks({ ttlMs: 1 }), locks({ name: 5 })]) {
-      expect(refusal(text).message).not.toContain('AAAAAAAA')
+  test('without including it in the message, because it grants access to the lock', () => {
+    for (const text of [
+      serializeWith({ autoExtend: 1 }),
+      `${serializeWith({})}x`,
+      serializeWith({ ttlMs: 1 }),
+      serializeWith({ name: 5 }),
+    ]) {
+      expect(getParseError(text).message).not.toContain('AAAAAAAA')
     }
   })
 })
