@@ -5,7 +5,7 @@ import type { AcquireOptions } from '../../../src/options/acquire.js'
 import { makeClaims } from '../../support/store/claims.js'
 import { turn, unreachable } from '../../support/store/fake-store.js'
 
-/** How claims change hands, and how they end with their locksmith. */
+/** LockManager: restoring serialized locks, and shutdown. */
 
 let { clock, store, claims, granted, serve } = makeClaims()
 
@@ -13,8 +13,8 @@ beforeEach(() => {
   ;({ clock, store, claims, granted, serve } = makeClaims())
 })
 
-describe('restore', () => {
-  const serialized = async (names: string[], options: AcquireOptions = {}, heldMs = 0) => {
+describe('restore()', () => {
+  const createSerialized = async (names: string[], options: AcquireOptions = {}, heldMs = 0) => {
     const other = makeClaims({ clock, pid: 2 })
     other.serve()
     const lock = await other.claims.acquire(names, EXCLUSIVE, { ttlMs: 5_000, ...options })
@@ -22,23 +22,23 @@ describe('restore', () => {
     return lock.serialize()
   }
 
-  test('takes the lock over with its id, token and lease', async () => {
-    const text = await serialized(['a'])
-    const restoring = claims.restore(text)
+  test('takes over the lock with its id, token and lease', async () => {
+    const serialized = await createSerialized(['a'])
+    const restoring = claims.restore(serialized)
     const renewal = store.take('renew')
-    expect(renewal.args).toEqual(['a', parseSerialized(text)[0]?.id, 5_000, undefined, undefined])
+    expect(renewal.args).toEqual(['a', parseSerialized(serialized)[0]?.id, 5_000, undefined, undefined])
     await renewal.reply({ status: 'held', validUntilMs: clock.now() + 5_000 })
     const lock = await restoring
     expect(lock).toMatchObject({ name: 'a', fencingToken: 7, state: 'held', remainingMs: 4_940 })
-    // No request for it can still be on its way: there is nothing to withdraw.
+    // A restored lock has no in-doubt request, so the release cancels nothing.
     void lock.release()
-    expect(store.take('release').args).toEqual(['a', parseSerialized(text)[0]?.id, undefined])
+    expect(store.take('release').args).toEqual(['a', parseSerialized(serialized)[0]?.id, undefined])
     expect(store.open).toEqual([])
   })
 
-  test('is held no longer, and let go no sooner, than its claimant asked for', async () => {
-    const text = await serialized(['a'], { maxHoldMs: 4_000, minHoldMs: 3_000 }, 1_000)
-    const restoring = claims.restore(text)
+  test('honors the original maxHoldMs and minHoldMs', async () => {
+    const serialized = await createSerialized(['a'], { maxHoldMs: 4_000, minHoldMs: 3_000 }, 1_000)
+    const restoring = claims.restore(serialized)
     const renewal = store.take('renew')
     expect(renewal.args[2]).toBe(3_000)
     await renewal.reply({ status: 'held', validUntilMs: clock.now() + 3_000 })
@@ -48,50 +48,50 @@ describe('restore', () => {
     expect(store.take('release').args[2]).toMatchObject({ keepMs: 2_000 })
   })
 
-  test('of several is one lock again', async () => {
-    const text = await serialized(['b', 'a'])
+  test('restores a multi-name lock as one handle', async () => {
+    const serialized = await createSerialized(['b', 'a'])
     serve()
-    expect(await claims.restore(text)).toMatchObject({ names: ['a', 'b'], state: 'held' })
+    expect(await claims.restore(serialized)).toMatchObject({ names: ['a', 'b'], state: 'held' })
   })
 
-  test('of a lock that was lost is a loss', async () => {
-    const text = await serialized(['a'])
+  test('rejects with LOCK_LOST if the lock was lost', async () => {
+    const serialized = await createSerialized(['a'])
     store.answer('renew', () => ({ status: 'lost' }))
     const before = clock.pending
-    await expect(claims.restore(text)).rejects.toMatchObject({ code: 'LOCK_LOST', key: 'a' })
+    await expect(claims.restore(serialized)).rejects.toMatchObject({ code: 'LOCK_LOST', key: 'a' })
     expect(clock.pending).toBe(before)
   })
 
-  test('of several of which one was lost keeps none of them', async () => {
-    const text = await serialized(['a', 'b'])
+  test('renews none of the names if one of them was lost', async () => {
+    const serialized = await createSerialized(['a', 'b'])
     store.answer('renew', (name) => (name === 'a' ? { status: 'held', validUntilMs: clock.now() + 5_000 } : { status: 'lost' }))
     const before = clock.pending
-    await expect(claims.restore(text)).rejects.toMatchObject({ code: 'LOCK_LOST', key: 'b' })
+    await expect(claims.restore(serialized)).rejects.toMatchObject({ code: 'LOCK_LOST', key: 'b' })
     expect(clock.pending).toBe(before)
   })
 
-  test('with the server away says so', async () => {
-    const text = await serialized(['a'])
-    const restoring = expect(claims.restore(text)).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'a' })
+  test('rejects with LOCK_UNAVAILABLE if the store is unreachable', async () => {
+    const serialized = await createSerialized(['a'])
+    const restoring = expect(claims.restore(serialized)).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'a' })
     await store.take('renew').fail(unreachable())
     await restoring
   })
 
-  test('while the locksmith is closed keeps nothing', async () => {
-    const text = await serialized(['a'])
-    const restoring = expect(claims.restore(text)).rejects.toMatchObject({ code: 'LOCK_CLOSED' })
+  test('rejects with LOCK_CLOSED and starts no renewal if the locksmith closes in the meantime', async () => {
+    const serialized = await createSerialized(['a'])
+    const restoring = expect(claims.restore(serialized)).rejects.toMatchObject({ code: 'LOCK_CLOSED' })
     const renewal = store.take('renew')
     await claims.close()
     const before = clock.pending
     await renewal.reply({ status: 'held', validUntilMs: clock.now() + 5_000 })
     await restoring
     expect(clock.pending).toBe(before)
-    await expect(claims.restore(text)).rejects.toMatchObject({ code: 'LOCK_CLOSED' })
+    await expect(claims.restore(serialized)).rejects.toMatchObject({ code: 'LOCK_CLOSED' })
   })
 })
 
-describe('close', () => {
-  test('waits for a release that is under way', async () => {
+describe('close()', () => {
+  test('waits for an in-flight release', async () => {
     store.answer('acquire', granted)
     const lock = await claims.acquire(['a'], EXCLUSIVE, {})
     const releasing = lock.release()
@@ -104,7 +104,7 @@ describe('close', () => {
     await expect(releasing).resolves.toEqual({ released: true })
   })
 
-  test.each([0, 1, 2, 3, 4, 5, 6, 7, 8])('waits for what was granted %d microtasks ago to be given back', async (microtasks) => {
+  test.each([0, 1, 2, 3, 4, 5, 6, 7, 8])('waits for the release of a lock that was granted %d microtasks earlier', async (microtasks) => {
     const acquiring = claims.acquire(['a'], EXCLUSIVE, {}).then(
       (lock) => lock.state,
       (error) => error.code,
@@ -122,7 +122,7 @@ describe('close', () => {
     expect(['LOCK_CLOSED', 'released', 'held']).toContain(await acquiring)
   })
 
-  test('does not wait for a server that does not answer', async () => {
+  test('times out if the store does not reply', async () => {
     store.answer('acquire', granted)
     await claims.acquire(['a'], EXCLUSIVE, {})
     const closed = vi.fn()
@@ -134,7 +134,7 @@ describe('close', () => {
     expect(store.left).toBe(1)
   })
 
-  test('ends the listening, and leaves no timer', async () => {
+  test('unsubscribes and leaves no timer', async () => {
     serve()
     const lock = await claims.acquire(['a'], EXCLUSIVE, {})
     await claims.close()

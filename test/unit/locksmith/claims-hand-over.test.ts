@@ -21,10 +21,10 @@ import { expectNoTimer } from '../../support/lease/timers.js'
 import { makeClaims, TTL_MS } from '../../support/store/claims.js'
 import { turn, unreachable } from '../../support/store/fake-store.js'
 
-/** A lock that goes from one claim of a process to the next, as their holders see it. */
+/** Handoff between the claims of one process, as seen through the lock handles. */
 
-describe('a release', () => {
-  test('hands the lock on, with a larger token, and asks nobody', async () => {
+describe('release()', () => {
+  test('hands the lock off to a local waiter with a larger token and without a request', async () => {
     const { first, second } = await handOver()
     expect([first.state, second.state]).toEqual(['released', 'held'])
     expect([first.fencingToken, second.fencingToken]).toEqual([FIRST, FIRST + 990])
@@ -32,19 +32,19 @@ describe('a release', () => {
     expect(store.open).toEqual([])
   })
 
-  test('of several names hands none of them on below the token of the whole, and tells the server', async () => {
+  test('of a multi-name lock does not hand a name off below the combined token, and sends that token to the store', async () => {
     const acquiring = claims.acquire(['a', 'b'], EXCLUSIVE, {})
     await turn()
     await store.take('acquire').reply(granted())
     await clock.advance(1)
-    // Another server's clock may be ahead, or this one's tokens behind, as a tenure's are after a while.
+    // The tokens can differ: another server's clock may be ahead, and the tokens of a shared grant fall behind over time.
     await store.take('acquire').reply({ ...granted(), fencingToken: FIRST + 5_000 })
-    const whole = await acquiring
+    const multiLock = await acquiring
     const next = wait()
     await turn()
     await store.take('acquire').reply(waiting())
-    expect(whole.fencingToken).toBe(FIRST + 5_000)
-    const releasing = whole.release()
+    expect(multiLock.fencingToken).toBe(FIRST + 5_000)
+    const releasing = multiLock.release()
     const requests = [store.take('release'), store.take('release')]
     expect(requests.map(({ args: [name, , options] }) => [name, options?.fencingToken])).toEqual([
       ['b', undefined],
@@ -55,7 +55,7 @@ describe('a release', () => {
     expect(next.lock).toBeUndefined()
   })
 
-  test('by the last of them tells the server the last token', async () => {
+  test('by the last local holder sends the last token to the store', async () => {
     const { second } = await handOver()
     const releasing = second.release()
     const request = store.take('release')
@@ -66,13 +66,13 @@ describe('a release', () => {
     expect(store.open).toEqual([])
   })
 
-  test('that keeps the name taken for a while tells it too', async () => {
+  test('sends the last token even if minHoldMs keeps the name locked', async () => {
     const { second } = await handOver({ minHoldMs: 1 })
     void second.release()
     expect(store.take('release').args[2]).toEqual({ keepMs: 1, fencingToken: FIRST + 990 })
   })
 
-  test('with minHoldMs left hands nothing on; when it has passed, it does', async () => {
+  test('hands the lock off only after minHoldMs has elapsed', async () => {
     const { first, entry } = await holdAndWait({ minHoldMs: 1_000 })
     await clock.advance(999)
     void first.release()
@@ -81,14 +81,14 @@ describe('a release', () => {
     expect(store.take('release').args).toEqual(['a', tenureId(), { keepMs: 1 }])
 
     openWith(makeClaims())
-    const again = await holdAndWait({ minHoldMs: 1_000 })
+    const secondRun = await holdAndWait({ minHoldMs: 1_000 })
     await clock.advance(1_000)
-    void again.first.release()
+    void secondRun.first.release()
     await turn()
-    expect(again.entry.lock?.state).toBe('held')
+    expect(secondRun.entry.lock?.state).toBe('held')
   })
 
-  test('after serialize() hands nothing on: whoever has the text speaks for the id', async () => {
+  test('does not hand off after serialize(), because another process may use the grant id', async () => {
     const { first, entry } = await holdAndWait()
     first.serialize()
     await store.take('renew').reply({ status: 'held', validUntilMs: clock.now() + 30_000 })
@@ -99,7 +99,7 @@ describe('a release', () => {
     expect(store.take('release').args).toEqual(['a', tenureId(), undefined])
   })
 
-  test('while the state is unknown hands nothing on', async () => {
+  test('does not hand off while the state is unknown', async () => {
     const { first, entry } = await holdAndWait()
     await clock.advance(10_000)
     for (const method of store.open) await store.take(method).fail(unreachable())
@@ -110,7 +110,7 @@ describe('a release', () => {
     expect(store.open).toContain('release')
   })
 
-  test('of a lost lock hands nothing on', async () => {
+  test('does not hand off a lost lock', async () => {
     const { first, entry } = await holdAndWait({ autoExtend: false })
     store.answer('acquire', waiting)
     await clock.advance(TTL_MS)
@@ -121,7 +121,7 @@ describe('a release', () => {
     expect(store.take('release').args).toEqual(['a', tenureId(), undefined])
   })
 
-  test('again, and late, changes nothing for whoever holds the lock by now', async () => {
+  test('by a previous holder does not affect the current holder', async () => {
     const { first, second } = await handOver()
     await expect(first.release()).resolves.toEqual({ released: false, reason: 'already released' })
     await clock.advance(TTL_MS / 4)
@@ -131,9 +131,9 @@ describe('a release', () => {
   })
 
   test.each<[string, () => AcquireOptions]>([
-    ['another lease', () => ({ ttlMs: 5_000 })],
-    ['to hold it for no longer than a time that is shorter than the lease', () => ({ maxHoldMs: 5_000 })],
-  ])("is the server's to answer when the next claim wants %s", async (_, options) => {
+    ['a different ttlMs', () => ({ ttlMs: 5_000 })],
+    ['a maxHoldMs shorter than the lease', () => ({ maxHoldMs: 5_000 })],
+  ])('sends a request instead of handing off if the next waiter has %s', async (_, options) => {
     const { first, entry } = await holdAndWait({}, options())
     await clock.advance(1)
     void first.release()
@@ -143,8 +143,8 @@ describe('a release', () => {
   })
 })
 
-test('a handle that was forgotten does not end the lock of whoever holds it after', async () => {
-  const watched: { held: unknown; target: object }[] = []
+test('garbage collection of a released handle does not affect the next holder', async () => {
+  const registered: { held: unknown; target: object }[] = []
   let collect = (_: unknown) => {}
   vi.stubGlobal(
     'FinalizationRegistry',
@@ -152,45 +152,45 @@ test('a handle that was forgotten does not end the lock of whoever holds it afte
       constructor(callback: (held: unknown) => void) {
         collect = callback
       }
-      register(target: object, kept: unknown) {
-        watched.push({ target, held: kept })
+      register(target: object, heldValue: unknown) {
+        registered.push({ target, held: heldValue })
       }
     },
   )
   vi.resetModules()
   const emitted = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  const fresh = await import('../../support/store/claims.js')
-  openWith(fresh.makeClaims())
+  const reloaded = await import('../../support/store/claims.js')
+  openWith(reloaded.makeClaims())
   const { first, entry } = await holdAndWait()
-  // Held for long: from here on its handle is watched.
+  // The handle is registered for finalization only once the lock has been held for a while.
   await clock.advance(TTL_MS / 3)
   store.answer('renew', () => held())
   while (store.open.length > 0) {
     if (store.open[0] === 'acquire') await store.take('acquire').reply(waiting())
     else await store.take('renew').reply(held())
   }
-  expect(watched.map(({ target }) => target)).toEqual([first])
+  expect(registered.map(({ target }) => target)).toEqual([first])
   void first.release()
   await turn()
-  // Handles of other tests may have been collected since.
+  // Handles from other tests may have been collected in the meantime.
   emitted.mockClear()
-  collect(watched[0]?.held)
+  collect(registered[0]?.held)
   expect(emitted).not.toHaveBeenCalled()
   store.answer('acquire', waiting)
   store.answer('release', () => ({ status: 'released' }))
   await clock.advance(10 * TTL_MS)
   expect(entry.lock?.state).toBe('held')
-  // Its own handle, once it is collected, does end it.
-  expect(watched.map(({ target }) => target)).toEqual([first, entry.lock])
+  // Collecting the current holder's handle does let the lease expire.
+  expect(registered.map(({ target }) => target)).toEqual([first, entry.lock])
   emitted.mockClear()
-  collect(watched[1]?.held)
+  collect(registered[1]?.held)
   expect(emitted).toHaveBeenCalledTimes(1)
   await clock.advance(TTL_MS)
   expect(entry.lock?.state).toBe('lost')
 })
 
-describe('close', () => {
-  test('hands nothing on: who waits is rejected, what is held is released', async () => {
+describe('close()', () => {
+  test('rejects waiters and releases held locks instead of handing them off', async () => {
     const { first, entry } = await holdAndWait()
     await clock.advance(1)
     const closing = claims.close()
@@ -209,7 +209,7 @@ describe('close', () => {
     expect(store.open).toEqual([])
   })
 
-  test.each([0, 1, 2, 3, 4, 5, 6])('releases what was handed on %d microtasks ago', async (microtasks) => {
+  test.each([0, 1, 2, 3, 4, 5, 6])('releases a lock that was handed off %d microtasks earlier', async (microtasks) => {
     const { first, entry } = await holdAndWait()
     store.answer('release', () => ({ status: 'released' }))
     const releases = vi.spyOn(store, 'release')
@@ -222,21 +222,21 @@ describe('close', () => {
     expect([entry.lock?.state ?? entry.error?.code, clock.pending]).toEqual([expect.stringMatching(/released|LOCK_CLOSED/), 0])
   })
 
-  test('waits for a lock that goes on in the next turn of the event loop only, and gives it back', async () => {
+  test('releases a lock whose handoff was deferred to the next event loop tick', async () => {
     const first = await hold()
     const entries = Array.from({ length: 40 }, () => wait())
     await turn()
     await store.take('acquire').reply(waiting())
     let nowMs = clock.now()
     vi.spyOn(clock, 'now').mockImplementation(() => nowMs)
-    // Each in the same turn, until this has had its share.
-    let present: HeldLock | undefined = first
+    // Hands off within one tick until the throttle defers a handoff.
+    let holder: HeldLock | undefined = first
     let count = 0
-    while (present !== undefined) {
+    while (holder !== undefined) {
       nowMs += 0.01
-      void present.release()
+      void holder.release()
       for (let i = 0; i < 10; i++) await Promise.resolve()
-      present = entries[count]?.lock
+      holder = entries[count]?.lock
       count += 1
     }
     expect(count).toBe(33)

@@ -18,10 +18,10 @@ import {
 import { TTL_MS } from '../../support/store/claims.js'
 import { turn, unreachable } from '../../support/store/fake-store.js'
 
-/** A lock that has gone from one claim of a process to the next: what its new holder has, and what a query shows. */
+/** A lock after a handoff: the state of the new holder, and the result of `query()`. */
 
-describe('a lock that was handed on', () => {
-  test('has all of its own: what the next claimant asked for', async () => {
+describe('a lock received by handoff', () => {
+  test('uses the options of its own claim', async () => {
     const first = await hold()
     const entry = wait({ metadata: { job: 'x' }, minHoldMs: 500 })
     await turn()
@@ -31,14 +31,14 @@ describe('a lock that was handed on', () => {
     await turn()
     await store.take('release').reply({ status: 'released' })
     await clock.advance(300)
-    // Counted from when it had the lock, not from the grant.
+    // minHoldMs counts from the handoff, not from the original grant.
     void entry.lock?.release()
     await turn()
     const requests = store.open.includes('renew') ? [store.take('renew'), store.take('release')] : [store.take('release')]
     expect(requests.at(-1)?.args[2]).toMatchObject({ keepMs: 200 })
   })
 
-  test('and that is held for long is renewed with the token and the info of its present holder', async () => {
+  test('is renewed with the token and info of the current holder', async () => {
     const first = await hold()
     const entry = wait({ metadata: { job: 'x' } })
     await turn()
@@ -51,21 +51,21 @@ describe('a lock that was handed on', () => {
     const renewal = store.take('renew')
     const holder = { fencingToken: FIRST + 990, info: '["h",1,null,{"job":"x"}]' }
     expect(renewal.args).toEqual(['a', tenureId(), TTL_MS, holder, 0])
-    // Until the server has said that it knows.
+    // The holder update is resent until the store acknowledges it.
     await renewal.fail(unreachable())
     await clock.advance(1_000)
-    const again = store.take('renew')
-    expect(again.args[3]).toEqual(holder)
-    await again.reply(held())
+    const retry = store.take('renew')
+    expect(retry.args[3]).toEqual(holder)
+    await retry.reply(held())
     await clock.advance(TTL_MS / 3)
     expect(store.take('renew').args[3]).toBeUndefined()
     expect(entry.lock?.state).toBe('held')
   })
 
   test.each<[string, AcquireOptions, number]>([
-    ['is not extended by itself', { autoExtend: false }, 1],
-    ['has part of its lease left', {}, 4_000],
-  ])('and %s is renewed after 50 ms, with its present holder', async (_, options, heldMs) => {
+    ['autoExtend is false', { autoExtend: false }, 1],
+    ['part of the lease has elapsed', {}, 4_000],
+  ])('is renewed after 50 ms with a holder update if %s', async (_, options, heldMs) => {
     const { first, entry } = await holdAndWait(options)
     await clock.advance(heldMs)
     while (store.open.includes('acquire')) await store.take('acquire').reply(waiting())
@@ -83,7 +83,7 @@ describe('a lock that was handed on', () => {
     expect(entry.lock?.remainingMs).toBeGreaterThan(TTL_MS - 50 - 311)
   })
 
-  test('is counted on for no longer than the lease that the server gave', async () => {
+  test('is valid only for the remainder of the lease in the store', async () => {
     const { first, entry } = await holdAndWait({ autoExtend: false })
     await clock.advance(4_000)
     while (store.open.includes('acquire')) await store.take('acquire').reply(waiting())
@@ -92,7 +92,7 @@ describe('a lock that was handed on', () => {
     expect(entry.lock?.remainingMs).toBe(TTL_MS - 4_000 - 310)
   })
 
-  test('is not counted on for longer than was asked for when the one before had made it longer', async () => {
+  test('is not possible if the previous holder extended the lease beyond the requested duration', async () => {
     const { first, entry } = await holdAndWait({ maxHoldMs: TTL_MS })
     const extending = first.extend(3_600_000)
     await store.take('renew').reply(held(3_600_000))
@@ -104,7 +104,7 @@ describe('a lock that was handed on', () => {
     expect(store.open).toEqual(['release'])
   })
 
-  test('is lost when the renewal of the one before found it so', async () => {
+  test('is lost if a renewal sent for the previous holder reports the loss', async () => {
     const { first, entry } = await holdAndWait()
     await clock.advance(TTL_MS / 3)
     while (store.open[0] === 'acquire') await store.take('acquire').reply(waiting())
@@ -118,7 +118,7 @@ describe('a lock that was handed on', () => {
     expect([first.state, entry.lock?.state]).toEqual(['released', 'lost'])
   })
 
-  test('is lost when the one before found it so while it extended it', async () => {
+  test('is lost if an extend() by the previous holder reports the loss', async () => {
     const { first, entry } = await holdAndWait()
     const extending = first.extend().catch((error) => error)
     const renewal = store.take('renew')
@@ -131,7 +131,7 @@ describe('a lock that was handed on', () => {
     expect(signal.aborted).toBe(true)
   })
 
-  test('profits from a renewal that the one before had asked for', async () => {
+  test('inherits the deadline from a renewal by the previous holder', async () => {
     const { first, entry } = await holdAndWait()
     await clock.advance(TTL_MS / 3)
     while (store.open[0] === 'acquire') await store.take('acquire').reply(waiting())
@@ -143,7 +143,7 @@ describe('a lock that was handed on', () => {
     expect(entry.lock?.remainingMs).toBe(TTL_MS - 310)
   })
 
-  test('is asked about when the server hints that it was taken away', async () => {
+  test('is verified after a notification that it may have been force-released', async () => {
     const { first, second } = await handOver()
     const { signal } = second
     store.listener?.changed(tenureId())
@@ -153,7 +153,7 @@ describe('a lock that was handed on', () => {
     await expect(second.release()).resolves.toEqual({ released: false, reason: 'lost' })
   })
 
-  test('has a message of its own, under the id of its claim', async () => {
+  test('emits its own events, with the id of its claim', async () => {
     const { subscribe, unsubscribe } = await import('node:diagnostics_channel')
     const messages: unknown[] = []
     const listener = (message: unknown, name: string | symbol) => messages.push([name, message])
@@ -162,48 +162,48 @@ describe('a lock that was handed on', () => {
     void second.release()
     await store.take('release').reply({ status: 'released' })
     for (const name of ['halocksmith:granted', 'halocksmith:released']) unsubscribe(name, listener)
-    const [one, two] = [shownId(`${store.session}.1`), shownId(`${store.session}.2`)]
+    const [firstId, secondId] = [shownId(`${store.session}.1`), shownId(`${store.session}.2`)]
     expect(messages).toEqual([
-      ['halocksmith:granted', { name: 'a', id: one, fencingToken: FIRST, waitedMs: 0 }],
-      ['halocksmith:released', { name: 'a', id: one, fencingToken: FIRST, released: true }],
-      ['halocksmith:granted', { name: 'a', id: two, fencingToken: FIRST + 990, waitedMs: 1 }],
-      ['halocksmith:released', { name: 'a', id: two, fencingToken: FIRST + 990, released: true }],
+      ['halocksmith:granted', { name: 'a', id: firstId, fencingToken: FIRST, waitedMs: 0 }],
+      ['halocksmith:released', { name: 'a', id: firstId, fencingToken: FIRST, released: true }],
+      ['halocksmith:granted', { name: 'a', id: secondId, fencingToken: FIRST + 990, waitedMs: 1 }],
+      ['halocksmith:released', { name: 'a', id: secondId, fencingToken: FIRST + 990, released: true }],
     ])
   })
 
-  test('can be serialized, with the id that the server knows', async () => {
+  test('is serialized with the grant id that the store knows', async () => {
     const { second } = await handOver()
     expect(JSON.parse(second.serialize()).locks).toMatchObject([{ id: tenureId(), fencingToken: FIRST + 990 }])
   })
 })
 
-describe('a query', () => {
+describe('query()', () => {
   const record = { name: 'a', mode: 'exclusive', permits: 1, limit: 1, ageMs: 5 } as const
 
-  test('shows the present holder where the server does not know it yet, and changes nothing else', async () => {
+  test('shows the current local holder if the store has not been updated yet, and leaves other holders unchanged', async () => {
     const { second } = await handOver()
     await clock.advance(20.7)
-    const mine = { ...record, id: tenureId(), info: 'old', fencingToken: FIRST, expiresInMs: 500 }
-    const theirs = { ...mine, id: 'other.1' }
-    vi.spyOn(store, 'query').mockResolvedValue({ held: [mine, theirs], pending: [] })
-    const { held: shown } = await claims.query({ name: 'a' })
-    expect(shown).toEqual([{ ...mine, fencingToken: second.fencingToken, info: '["h",1]', ageMs: 20 }, theirs])
+    const local = { ...record, id: tenureId(), info: 'old', fencingToken: FIRST, expiresInMs: 500 }
+    const remote = { ...local, id: 'other.1' }
+    vi.spyOn(store, 'query').mockResolvedValue({ held: [local, remote], pending: [] })
+    const { held: holders } = await claims.query({ name: 'a' })
+    expect(holders).toEqual([{ ...local, fencingToken: second.fencingToken, info: '["h",1]', ageMs: 20 }, remote])
   })
 
-  test('leaves a holder as the server has it once that knows it', async () => {
+  test('returns the record from the store once the store has been updated', async () => {
     const { second } = await handOver()
-    const mine = { ...record, id: tenureId(), info: 'i', fencingToken: second.fencingToken, expiresInMs: 500 }
-    vi.spyOn(store, 'query').mockResolvedValue({ held: [mine], pending: [] })
-    expect((await claims.query({})).held).toEqual([mine])
+    const local = { ...record, id: tenureId(), info: 'i', fencingToken: second.fencingToken, expiresInMs: 500 }
+    vi.spyOn(store, 'query').mockResolvedValue({ held: [local], pending: [] })
+    expect((await claims.query({})).held).toEqual([local])
   })
 
-  test('shows who waits behind the first of this process behind all that the server knows', async () => {
+  test('lists local-only waiters after the waiters in the store', async () => {
     await holdAndWait()
     wait({ metadata: { job: 'x' } })
     wait()
     await clock.advance(30.5)
-    const known = { ...record, id: `${store.session}.2`, info: 'i', priority: 0, position: 2 }
-    vi.spyOn(store, 'query').mockResolvedValue({ held: [], pending: [{ ...known, id: 'other.1', position: 1 }, known] })
+    const queued = { ...record, id: `${store.session}.2`, info: 'i', priority: 0, position: 2 }
+    vi.spyOn(store, 'query').mockResolvedValue({ held: [], pending: [{ ...queued, id: 'other.1', position: 1 }, queued] })
     const { pending } = await claims.query({})
     expect(pending.slice(2)).toEqual([
       { ...record, id: `${store.session}.3`, info: '["h",1,null,{"job":"x"}]', priority: 0, position: 3, ageMs: 30 },
@@ -212,23 +212,23 @@ describe('a query', () => {
     expect(pending.slice(0, 2).map(({ id }) => id)).toEqual(['other.1', `${store.session}.2`])
   })
 
-  test('shows them before those elsewhere whose priority is lower', async () => {
+  test('lists local-only waiters before remote waiters with a lower priority', async () => {
     await holdAndWait()
     wait()
-    const mine = { ...record, id: `${store.session}.2`, info: 'i', priority: 0, position: 1 }
-    const low = { ...mine, id: 'other.1', priority: -1, position: 2 }
-    const elsewhere = { ...low, name: 'b', id: 'other.2', position: 1 }
-    vi.spyOn(store, 'query').mockResolvedValue({ held: [], pending: [mine, low, elsewhere] })
+    const local = { ...record, id: `${store.session}.2`, info: 'i', priority: 0, position: 1 }
+    const low = { ...local, id: 'other.1', priority: -1, position: 2 }
+    const otherName = { ...low, name: 'b', id: 'other.2', position: 1 }
+    vi.spyOn(store, 'query').mockResolvedValue({ held: [], pending: [local, low, otherName] })
     const { pending } = await claims.query({})
     expect(pending.map(({ name, id, position }) => [name, id, position])).toEqual([
-      ['a', mine.id, 1],
+      ['a', local.id, 1],
       ['a', `${store.session}.3`, 2],
       ['a', low.id, 3],
-      ['b', elsewhere.id, 1],
+      ['b', otherName.id, 1],
     ])
   })
 
-  test('shows those of the names that are asked for', async () => {
+  test('applies the filter to local-only waiters', async () => {
     await holdAndWait()
     wait()
     const count = async (filter: object) => (await claims.query(filter)).pending.length

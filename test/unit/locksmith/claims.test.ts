@@ -13,8 +13,8 @@ beforeEach(() => {
   ;({ clock, store, claims, granted, serve } = makeClaims())
 })
 
-/** The names and kinds of the requests that were made while `work` ran. */
-async function requestsOf(work: () => unknown): Promise<string[]> {
+/** Returns the kind and lock name of each request that is sent while `work` runs. */
+async function recordRequests(work: () => unknown): Promise<string[]> {
   const log: string[] = []
   const spies = [
     vi.spyOn(store, 'acquire').mockImplementation(async ({ name }) => {
@@ -32,7 +32,7 @@ async function requestsOf(work: () => unknown): Promise<string[]> {
 }
 
 describe('a claim', () => {
-  test('begins to listen before it asks, once for all', async () => {
+  test('subscribes once for all claims, before the first request', async () => {
     const listen = vi.spyOn(store, 'listen')
     serve()
     await Promise.all([claims.acquire(['a'], EXCLUSIVE, {}), claims.acquire(['b'], EXCLUSIVE, {})])
@@ -41,7 +41,7 @@ describe('a claim', () => {
     expect(store.session).toMatch(/^[\w-]{22}$/)
   })
 
-  test('listens again at the next attempt when that failed', async () => {
+  test('retries a failed subscription on the next attempt', async () => {
     const listen = vi.spyOn(store, 'listen').mockRejectedValueOnce(unreachable())
     serve()
     await expect(claims.acquire(['a'], EXCLUSIVE, {}, true)).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
@@ -49,19 +49,19 @@ describe('a claim', () => {
     expect(listen).toHaveBeenCalledTimes(2)
   })
 
-  test('asks for no longer a lease than it may be held', async () => {
+  test('caps the requested lease at maxHoldMs', async () => {
     void claims.acquire(['a'], EXCLUSIVE, { maxHoldMs: 500 })
     await turn()
     expect(store.take('acquire').args[0].ttlMs).toBe(500)
   })
 
-  test('has its metadata told', async () => {
+  test('sends its metadata to the store', async () => {
     void claims.acquire(['a'], EXCLUSIVE, { metadata: { job: 'x' } })
     await turn()
     expect(store.take('acquire').args[0].info).toBe('["h",1,null,{"job":"x"}]')
   })
 
-  test('on a busy lock says for how long it waited, or is null', async () => {
+  test('rejects with LOCK_TIMEOUT if the lock is busy, or resolves to null for a try-acquire', async () => {
     store.answer('acquire', () => ({ status: 'busy' }))
     await expect(claims.acquire(['a'], EXCLUSIVE, { waitMs: 0 })).rejects.toMatchObject({
       code: 'LOCK_TIMEOUT',
@@ -71,7 +71,7 @@ describe('a claim', () => {
     await expect(claims.acquire(['a'], EXCLUSIVE, { waitMs: 5_000 }, true)).resolves.toBeNull()
   })
 
-  test('that was granted is told of, with the time that it waited', async () => {
+  test('emits a granted event with the wait time', async () => {
     const messages: unknown[] = []
     const listener = (message: unknown) => messages.push(message)
     subscribe('halocksmith:granted', listener)
@@ -84,19 +84,19 @@ describe('a claim', () => {
   })
 })
 
-describe('using', () => {
+describe('using()', () => {
   beforeEach(() => serve())
 
-  test('gives the lock, the result, and lets go', async () => {
-    const log = await requestsOf(async () => {
+  test('passes the lock to the callback, returns the result and releases the lock', async () => {
+    const log = await recordRequests(async () => {
       await expect(claims.run(['a'], EXCLUSIVE, undefined, async (lock) => lock.name)).resolves.toEqual({ ran: true, value: 'a' })
       await expect(claims.run(['a'], EXCLUSIVE, undefined, () => 5)).resolves.toEqual({ ran: true, value: 5 })
     })
     expect(log).toEqual(['acquire a', 'release a', 'acquire a', 'release a'])
   })
 
-  test('of something that is no function is refused before any request', async () => {
-    const log = await requestsOf(async () => {
+  test('rejects a callback that is not a function, without a request', async () => {
+    const log = await recordRequests(async () => {
       await expect(claims.run(['a'], EXCLUSIVE, undefined, undefined as never)).rejects.toMatchObject({
         code: 'LOCK_OPTION',
         option: 'fn',
@@ -118,7 +118,7 @@ describe('using', () => {
   })
 
   test.each([new Error('x'), 'text', undefined, null, 5, Symbol.for('s'), () => 5, frozen, sealed, hostile])(
-    'lets out what the function throws, whatever becomes of the release: %#',
+    'rethrows the value that the callback throws, even if the release fails: %#',
     async (thrown) => {
       vi.spyOn(store, 'release').mockRejectedValue(refused())
       const fail = () => {
@@ -132,7 +132,7 @@ describe('using', () => {
     },
   )
 
-  test('puts the problem of the release beside the error', async () => {
+  test('attaches a failed release to the thrown error as releaseError', async () => {
     vi.spyOn(store, 'release').mockRejectedValue(refused())
     const thrown = new Error('x')
     await expect(claims.run(['a'], EXCLUSIVE, undefined, () => Promise.reject(thrown))).rejects.toBe(thrown)
@@ -140,14 +140,14 @@ describe('using', () => {
     expect(Object.keys(thrown)).toEqual([])
   })
 
-  test('puts a loss beside the error', async () => {
+  test('attaches a lock loss to the thrown error as releaseError', async () => {
     store.answer('release', () => ({ status: 'absent' }))
     const thrown: { releaseError?: unknown } = {}
     await expect(claims.run(['a'], EXCLUSIVE, undefined, () => Promise.reject(thrown))).rejects.toBe(thrown)
     expect(thrown.releaseError).toMatchObject({ code: 'LOCK_LOST', key: 'a' })
   })
 
-  test('puts nothing beside it when the release went well, or was made inside', async () => {
+  test('attaches no releaseError if the callback released the lock itself', async () => {
     const thrown = new Error('x')
     await expect(
       claims.run(['a'], EXCLUSIVE, undefined, async (lock) => {
@@ -158,7 +158,7 @@ describe('using', () => {
     expect(thrown).not.toHaveProperty('releaseError')
   })
 
-  test('gives the result although the release has a problem, and warns', async () => {
+  test('returns the result and emits a warning if the release finds the lock lost', async () => {
     const warnings: unknown[] = []
     const listener = (message: unknown) => warnings.push(message)
     subscribe('halocksmith:warning', listener)
@@ -169,9 +169,9 @@ describe('using', () => {
   })
 })
 
-describe('several names', () => {
-  test('are asked for in one order, each once, and let go the last first', async () => {
-    const log = await requestsOf(async () => {
+describe('multiple names', () => {
+  test('are deduplicated, acquired in sorted order and released in reverse order', async () => {
+    const log = await recordRequests(async () => {
       const lock = await claims.acquire(['b', 'a', 'b'], EXCLUSIVE, {})
       expect(lock.names).toEqual(['a', 'b'])
       await lock.release()
@@ -179,7 +179,7 @@ describe('several names', () => {
     expect(log).toEqual(['acquire a', 'acquire b', 'release b', 'release a'])
   })
 
-  test('are given back when a later one is busy', async () => {
+  test('are rolled back if a later name is busy', async () => {
     const acquiring = claims.acquire(['a', 'b', 'c'], EXCLUSIVE, {}, true)
     await turn()
     await store.take('acquire').reply(granted())
@@ -192,7 +192,7 @@ describe('several names', () => {
     expect(store.open).toEqual([])
   })
 
-  test('are given back at once, however long they were to be held at the least', async () => {
+  test('are rolled back immediately, regardless of minHoldMs', async () => {
     const acquiring = claims.acquire(['a', 'b'], EXCLUSIVE, { minHoldMs: 10_000 }, true)
     await turn()
     await store.take('acquire').reply(granted())
@@ -203,7 +203,7 @@ describe('several names', () => {
     await expect(acquiring).resolves.toBeNull()
   })
 
-  test('are given back when a later one fails', async () => {
+  test('are rolled back if a later name fails', async () => {
     const acquiring = expect(claims.acquire(['a', 'b'], EXCLUSIVE, {})).rejects.toMatchObject({ code: 'LOCK_CONFLICT', key: 'b' })
     await turn()
     await store.take('acquire').reply(granted())
@@ -212,7 +212,7 @@ describe('several names', () => {
     await acquiring
   })
 
-  test('share one wait', async () => {
+  test('share one waitMs timeout', async () => {
     const acquiring = expect(claims.acquire(['a', 'b'], EXCLUSIVE, { waitMs: 1_000 })).rejects.toMatchObject({
       code: 'LOCK_TIMEOUT',
       key: 'a, b',
@@ -230,7 +230,7 @@ describe('several names', () => {
     await acquiring
   })
 
-  test('leave the queue when the signal aborts, and what was granted is given back', async () => {
+  test('are canceled and rolled back when the signal aborts', async () => {
     const controller = new AbortController()
     const acquiring = expect(claims.acquire(['a', 'b'], EXCLUSIVE, { signal: controller.signal })).rejects.toBe('reason')
     await turn()
@@ -246,8 +246,8 @@ describe('several names', () => {
   })
 })
 
-describe('what is heard', () => {
-  test('a grant that comes twice is no news', async () => {
+describe('notifications', () => {
+  test('a duplicate grant is ignored', async () => {
     const acquiring = claims.acquire(['a'], EXCLUSIVE, {})
     await turn()
     await store.take('acquire').reply({ status: 'waiting', ticket: 1, nextEndMs: clock.now() + TTL_MS })
@@ -258,7 +258,7 @@ describe('what is heard', () => {
     expect([lock.state, store.open]).toEqual(['held', []])
   })
 
-  test('a hint about a held lock is asked about', async () => {
+  test('a change notification for a held lock triggers a verification', async () => {
     store.answer('acquire', granted)
     const lock = await claims.acquire(['a'], EXCLUSIVE, {})
     store.listener?.changed(`${store.session}.1`)
@@ -266,7 +266,7 @@ describe('what is heard', () => {
     expect(lock.state).toBe('lost')
   })
 
-  test('a warning is published and emitted', async () => {
+  test('a store warning is emitted as a process warning', async () => {
     const emitted = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     serve()
     await claims.acquire(['a'], EXCLUSIVE, {})
@@ -275,7 +275,7 @@ describe('what is heard', () => {
     emitted.mockRestore()
   })
 
-  test('a lost connection is why a wait failed', async () => {
+  test('a disconnect turns a timeout into LOCK_UNAVAILABLE', async () => {
     const acquiring = expect(claims.acquire(['a'], EXCLUSIVE, { waitMs: 100 })).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     await turn()
     await store.take('acquire').reply({ status: 'waiting', ticket: 1, nextEndMs: clock.now() + TTL_MS })
@@ -285,10 +285,10 @@ describe('what is heard', () => {
   })
 })
 
-test('recipes take their own options first, and change neither', async () => {
+test('per-call options override the defaults of a lock definition, and neither is mutated', async () => {
   const defaults = Object.freeze({ ttlMs: 1_000, priority: 3 })
-  const own = Object.freeze({ priority: 5, permits: 2 })
-  void makeSemaphore(claims, 'a', 5, defaults).acquire(own)
+  const callOptions = Object.freeze({ priority: 5, permits: 2 })
+  void makeSemaphore(claims, 'a', 5, defaults).acquire(callOptions)
   await turn()
   expect(store.take('acquire').args[0]).toMatchObject({ mode: 'counted', permits: 2, limit: 5, ttlMs: 1_000, priority: 5 })
 })

@@ -4,7 +4,7 @@ import { FakeClock, TestStore } from '../../../src/testing/index.js'
 import { pause } from '../../../src/util/bounded.js'
 import { errorOf } from '../../support/locksmiths.js'
 
-/** Closing a locksmith under work that goes on: whoever holds a lock is told before anybody else can have it. */
+/** Closing a locksmith while callbacks run: a holder's signal aborts before another process can acquire the lock. */
 
 let clock: FakeClock
 let store: TestStore
@@ -18,8 +18,8 @@ beforeEach(() => {
   another = createLocksmith({ store })
 })
 
-/** Work that ends when the test says so, and what it has seen of its lock. */
-function work() {
+/** Creates a callback that runs until `finish()` is called and exposes the signal of its lock. */
+function createJob() {
   const state = { signal: undefined as AbortSignal | undefined, finish: () => {} }
   const run = async (lock: { signal: AbortSignal }) => {
     state.signal = lock.signal
@@ -29,8 +29,8 @@ function work() {
   return Object.assign(state, { run })
 }
 
-/** When the next process got the lock: what the signal of the one before said then. */
-function next(name: string, { signal }: { signal: AbortSignal | undefined }) {
+/** Queues another locksmith for the lock, and records whether the previous holder's signal had aborted when it entered. */
+function queueNextHolder(name: string, { signal }: { signal: AbortSignal | undefined }) {
   const state = { entered: false, signalHadFired: false }
   void another.using(name, () => {
     Object.assign(state, { entered: true, signalHadFired: signal?.aborted })
@@ -39,9 +39,9 @@ function next(name: string, { signal }: { signal: AbortSignal | undefined }) {
 }
 
 test.each<[string, (run: (lock: any) => Promise<unknown>) => [Promise<unknown>, () => Promise<void>]]>([
-  ['using', (run) => [locksmith.using('a', run), () => locksmith.close()]],
-  ['using of several names', (run) => [locksmith.using(['a', 'b'], run), () => locksmith.close()]],
-  ['using of a recipe', (run) => [locksmith.mutex('a').using(run), () => locksmith.close()]],
+  ['using()', (run) => [locksmith.using('a', run), () => locksmith.close()]],
+  ['using() with multiple names', (run) => [locksmith.using(['a', 'b'], run), () => locksmith.close()]],
+  ['mutex().using()', (run) => [locksmith.mutex('a').using(run), () => locksmith.close()]],
   [
     'the v2 API',
     (run) => {
@@ -52,46 +52,46 @@ test.each<[string, (run: (lock: any) => Promise<unknown>) => [Promise<unknown>, 
       ]
     },
   ],
-])('%s: a section that ends on its signal has its lock until then', async (_, start) => {
-  const job = work()
+])('%s: aborts the signal and holds the lock until the callback returns', async (_, start) => {
+  const job = createJob()
   const [result, close] = start(job.run)
   await clock.advance(100)
-  const other = next('a', job)
+  const nextHolder = queueNextHolder('a', job)
   const closed = close()
   await clock.advance(1_500)
   expect(job.signal).toMatchObject({ aborted: true, reason: { code: 'LOCK_LOST', cause: { code: 'LOCK_CLOSED' } } })
-  expect(other.entered).toBe(false)
+  expect(nextHolder.entered).toBe(false)
   job.finish()
   await clock.advance(10)
-  expect(other).toEqual({ entered: true, signalHadFired: true })
+  expect(nextHolder).toEqual({ entered: true, signalHadFired: true })
   expect(await result).toBe('done')
   await closed
 })
 
-test('a section that does not end loses its lock after two seconds, and keeps its result', async () => {
-  const job = work()
+test('releases the lock of a running callback after two seconds, and still returns its result', async () => {
+  const job = createJob()
   const result = locksmith.using('a', job.run)
   await clock.advance(1)
-  const other = next('a', job)
+  const nextHolder = queueNextHolder('a', job)
   const closed = locksmith.close()
   await clock.advance(1_990)
-  expect(other.entered).toBe(false)
+  expect(nextHolder.entered).toBe(false)
   await clock.advance(20)
-  expect(other).toEqual({ entered: true, signalHadFired: true })
+  expect(nextHolder).toEqual({ entered: true, signalHadFired: true })
   await closed
   job.finish()
   expect(await result).toBe('done')
 })
 
-test('a lock of acquire() is released at once, and told of before', async () => {
+test('aborts the signal of a lock from acquire(), then releases the lock immediately', async () => {
   const lock = await locksmith.acquire('a')
-  const other = next('a', lock)
+  const nextHolder = queueNextHolder('a', lock)
   await Promise.all([locksmith.close(), clock.advance(1)])
-  expect(other).toEqual({ entered: true, signalHadFired: true })
+  expect(nextHolder).toEqual({ entered: true, signalHadFired: true })
   expect(lock.state).toBe('released')
 })
 
-test('very many locks are all given back, however long that takes, while some are all the time', async () => {
+test('waits for all releases as long as they keep making progress', async () => {
   const slow = new TestStore({ clock })
   const release = slow.release.bind(slow)
   let count = 0
@@ -113,8 +113,8 @@ test('very many locks are all given back, however long that takes, while some ar
 })
 
 describe('drainMs', () => {
-  test('lets work finish undisturbed, renewals included', async () => {
-    const job = work()
+  test('lets callbacks finish without aborting them, and keeps renewing', async () => {
+    const job = createJob()
     const result = locksmith.using('a', { ttlMs: 3_000 }, job.run)
     await clock.advance(1)
     const waiting = errorOf(locksmith.acquire('a'))
@@ -129,8 +129,8 @@ describe('drainMs', () => {
     expect((await another.query()).held).toEqual([])
   })
 
-  test('is over at some time', async () => {
-    const job = work()
+  test('aborts the signals when it elapses', async () => {
+    const job = createJob()
     void locksmith.using('a', job.run)
     await clock.advance(1)
     const closed = locksmith.close({ drainMs: 5_000 })
@@ -147,7 +147,7 @@ describe('drainMs', () => {
     [{ drainMs: '5' }, 'drainMs'],
     [{ drain: 5 }, 'drain'],
     [5, 'options'],
-  ])('%o is refused, and nothing is closed', async (options, option) => {
+  ])('rejects %o and leaves the locksmith open', async (options, option) => {
     expect(await errorOf(locksmith.close(options as object))).toMatchObject({ code: 'LOCK_OPTION', option })
     await locksmith.using('a', () => {})
   })

@@ -3,50 +3,50 @@ import { createLocksmith } from '../../../src/index.js'
 import { FakeClock, TestStore } from '../../../src/testing/index.js'
 import { errorOf } from '../../support/locksmiths.js'
 
-/** Whoever does not get a lock is told who has it. */
+/** A failed acquisition reports the current holders of the lock. */
 
-const make = () => {
+const createFixture = () => {
   const clock = new FakeClock()
   const store = new TestStore({ clock })
   return { clock, store, holder: createLocksmith({ store, name: 'editor' }), locksmith: createLocksmith({ store }) }
 }
 const EDITOR = { name: 'a', label: 'editor', pid: process.pid, metadata: { user: 'Ann' } }
 
-test('a timeout has the holders, also after a single attempt', async () => {
-  const { clock, holder, locksmith } = make()
+test('LOCK_TIMEOUT includes the holders, even with waitMs: 0', async () => {
+  const { clock, holder, locksmith } = createFixture()
   const lock = await holder.acquire('a', { metadata: { user: 'Ann' } })
   expect(await errorOf(locksmith.acquire('a', { waitMs: 0 }))).toMatchObject({ code: 'LOCK_TIMEOUT', holders: [EDITOR] })
-  const late = errorOf(locksmith.acquire(['b', 'a'], { waitMs: 1_000 }))
+  const timingOut = errorOf(locksmith.acquire(['b', 'a'], { waitMs: 1_000 }))
   await clock.advance(1_000)
-  expect(await late).toMatchObject({ holders: [{ ...EDITOR, fencingToken: lock.fencingToken, heldMs: 1_000 }] })
+  expect(await timingOut).toMatchObject({ holders: [{ ...EDITOR, fencingToken: lock.fencingToken, heldMs: 1_000 }] })
 })
 
-test.each(['tryUsing', 'tryOnce'] as const)('what %s skipped has them too, and equals what it was without', async (method) => {
-  const { holder, locksmith } = make()
+test.each(['tryUsing', 'tryOnce'] as const)('a skipped %s result has a non-enumerable holders property', async (method) => {
+  const { holder, locksmith } = createFixture()
   await holder.acquire('a', { metadata: { user: 'Ann' } })
   const never = () => 'never'
-  const tried = await (method === 'tryUsing' ? locksmith.tryUsing('a', never) : locksmith.tryOnce('a', never))
-  expect(tried).toStrictEqual({ ran: false })
-  expect(JSON.stringify(tried)).toBe('{"ran":false}')
-  expect(tried.ran ? [] : tried.holders).toMatchObject([EDITOR])
+  const result = await (method === 'tryUsing' ? locksmith.tryUsing('a', never) : locksmith.tryOnce('a', never))
+  expect(result).toStrictEqual({ ran: false })
+  expect(JSON.stringify(result)).toBe('{"ran":false}')
+  expect(result.ran ? [] : result.holders).toMatchObject([EDITOR])
 })
 
-test('of several names the holders are those of the busy one, and recipes have them as well', async () => {
-  const { holder, locksmith } = make()
+test('reports the holders of the busy name for multiple names, and also for mutex()', async () => {
+  const { holder, locksmith } = createFixture()
   await holder.acquire('b')
-  const tried = await locksmith.tryUsing(['a', 'b'], () => 'never')
-  expect(tried).toMatchObject({ holders: [{ name: 'b', label: 'editor' }] })
+  const result = await locksmith.tryUsing(['a', 'b'], () => 'never')
+  expect(result).toMatchObject({ holders: [{ name: 'b', label: 'editor' }] })
   expect(await locksmith.mutex('b').tryUsing(() => 'never')).toMatchObject({ holders: [{ name: 'b' }] })
 })
 
-test('where nobody holds it any more there are none', async () => {
-  const { locksmith } = make()
+test('reports no holders if the lock has been released', async () => {
+  const { locksmith } = createFixture()
   await locksmith.once('a', { keepMs: 60_000 }, () => 'done')
   expect(await locksmith.tryOnce('a', { keepMs: 60_000 }, () => 'again')).toMatchObject({ ran: false, holders: [] })
 })
 
-test('who holds it sees how many claims wait, although few of them have a place in the queue', async () => {
-  const { clock, holder, locksmith } = make()
+test('query() reports the total number of waiting claims even though few have a queue slot', async () => {
+  const { clock, holder, locksmith } = createFixture()
   await holder.acquire('a')
   const claims = Array.from({ length: 300 }, () => errorOf(locksmith.acquire('a', { waitMs: 10_000 })))
   await clock.advance(5_000)

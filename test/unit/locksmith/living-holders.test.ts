@@ -4,15 +4,15 @@ import { eventsOf } from '../../support/locksmiths.js'
 import { openDocuments } from '../../support/store/documents.js'
 import { eventually } from '../../support/util/until.js'
 
-/** On a store that sees when a process ends, a lock lasts as long as its holder's. */
+/** On a store that detects process exit, a lock lasts as long as the holder's process. */
 
-const make = () => {
+const createFixture = () => {
   const { clock, store } = openDocuments()
   return { clock, locksmith: createLocksmith({ store }), another: createLocksmith({ store }) }
 }
 
-test('who waits for long is told so', async () => {
-  const { clock, locksmith, another } = make()
+test('the slow-wait warning says that the lock lasts until its holder releases it or exits', async () => {
+  const { clock, locksmith, another } = createFixture()
   const messages = await eventsOf('halocksmith:warning', async () => {
     const held = await another.acquire('a')
     const claim = locksmith.acquire('a')
@@ -23,15 +23,15 @@ test('who waits for long is told so', async () => {
   expect(messages).toMatchObject([{ code: 'WAITING', message: expect.stringMatching(/ \(until it releases it or ends\)$/) }])
 })
 
-test('one that is passed on has a lease, and then lasts as long as the process that restores it', async () => {
-  const { locksmith, another } = make()
-  const endOf = async () => (await another.query({ name: 'a' })).held[0]?.expiresInMs
+test('a serialized lock has a lease until it is restored, and is then bound to the restoring process', async () => {
+  const { locksmith, another } = createFixture()
+  const getExpiresInMs = async () => (await another.query({ name: 'a' })).held[0]?.expiresInMs
   const lock = await locksmith.acquire('a')
-  expect(await endOf()).toBe(Number.POSITIVE_INFINITY)
-  const text = lock.serialize()
+  expect(await getExpiresInMs()).toBe(Number.POSITIVE_INFINITY)
+  const serialized = lock.serialize()
   expect(lock.remainingMs).toBeGreaterThan(25_000)
-  await eventually(async () => expect(await endOf()).toBeLessThanOrEqual(30_000))
-  const restored = await another.restore(text)
-  expect(await endOf()).toBe(Number.POSITIVE_INFINITY)
+  await eventually(async () => expect(await getExpiresInMs()).toBeLessThanOrEqual(30_000))
+  const restored = await another.restore(serialized)
+  expect(await getExpiresInMs()).toBe(Number.POSITIVE_INFINITY)
   await restored.release()
 })

@@ -3,16 +3,16 @@ import { createLocksmith } from '../../../src/index.js'
 import { FakeClock, TestStore } from '../../../src/testing/index.js'
 import { errorOf, eventsOf } from '../../support/locksmiths.js'
 
-/** What is said of claims that wait for long, and to whom. */
+/** Warnings about claims that wait for a long time. */
 
-const make = () => {
+const createFixture = () => {
   const clock = new FakeClock()
   const store = new TestStore({ clock })
   return { clock, store, locksmith: createLocksmith({ store }), another: createLocksmith({ store }) }
 }
 
-test('an outage is told of once it has lasted two seconds, and the next one again', async () => {
-  const { clock, store, locksmith } = make()
+test('warns once per outage, after two seconds', async () => {
+  const { clock, store, locksmith } = createFixture()
   const messages = await eventsOf('halocksmith:warning', async () => {
     for (const name of ['a', 'b']) {
       await store.disconnect()
@@ -32,8 +32,8 @@ test('an outage is told of once it has lasted two seconds, and the next one agai
   ])
 })
 
-test('a short outage, and a busy lock, are not', async () => {
-  const { clock, store, locksmith, another } = make()
+test('does not warn about a short outage or a busy lock', async () => {
+  const { clock, store, locksmith, another } = createFixture()
   const messages = await eventsOf('halocksmith:warning', async () => {
     await store.disconnect()
     const claim = locksmith.acquire('a')
@@ -47,8 +47,8 @@ test('a short outage, and a busy lock, are not', async () => {
   expect(messages).toEqual([])
 })
 
-test('a claim that waits for what its own locksmith has held all the time is told of, once', async () => {
-  const { clock, locksmith } = make()
+test('warns once about a nested claim that waits for the lock of its enclosing section', async () => {
+  const { clock, locksmith } = createFixture()
   const messages = await eventsOf('halocksmith:warning', async () => {
     const nested = locksmith.using('a', () => errorOf(locksmith.acquire('a', { waitMs: 20_000 })))
     await clock.advance(20_000)
@@ -59,9 +59,9 @@ test('a claim that waits for what its own locksmith has held all the time is tol
   expect(messages).toMatchObject([{ name: 'a', code: 'NESTED', message: expect.stringContaining('is held by this very process') }])
 })
 
-describe('a claim without a limit', () => {
-  test('says once for each name who has the lock, since when and until when', async () => {
-    const { clock, store, locksmith } = make()
+describe('a claim without a timeout', () => {
+  test('warns once per name with the holder, the hold time and the lease expiry', async () => {
+    const { clock, store, locksmith } = createFixture()
     const web = createLocksmith({ store, name: 'web' })
     const messages = await eventsOf('halocksmith:warning', async () => {
       const held = await web.acquire('a')
@@ -76,8 +76,8 @@ describe('a claim without a limit', () => {
     )
   })
 
-  test('says so where the holder waits for what is held here, as two who acquire do', async () => {
-    const { clock, locksmith, another } = make()
+  test('warns of a possible deadlock between acquire() calls if the holder waits for a lock held here', async () => {
+    const { clock, locksmith, another } = createFixture()
     const messages = await eventsOf('halocksmith:warning', async () => {
       const [a, b] = [await locksmith.acquire('a'), await another.acquire('b')]
       const claims = [locksmith.acquire('b'), another.acquire('a')]
@@ -91,8 +91,8 @@ describe('a claim without a limit', () => {
     ])
   })
 
-  test('that stands by to lead says nothing, nor does one that gives up soon', async () => {
-    const { clock, locksmith, another } = make()
+  test('does not warn if it comes from lead(), nor does a claim with a short waitMs', async () => {
+    const { clock, locksmith, another } = createFixture()
     const messages = await eventsOf('halocksmith:warning', async () => {
       const held = await another.acquire('a')
       const leads = locksmith.lead('a', () => {})
@@ -104,8 +104,8 @@ describe('a claim without a limit', () => {
     expect(messages).toEqual([])
   })
 
-  test('fills no log where programs wait by design: five names are told of', async () => {
-    const { clock, locksmith, another } = make()
+  test('warns for at most five names, so that intentional waiting does not flood the log', async () => {
+    const { clock, locksmith, another } = createFixture()
     const names = Array.from({ length: 30 }, (_, i) => `job:${i}`)
     const messages = await eventsOf('halocksmith:warning', async () => {
       const held = await another.acquire(names)
@@ -118,16 +118,16 @@ describe('a claim without a limit', () => {
   })
 })
 
-test('only a claim inside the section that holds its lock hears that it waits for itself', async () => {
-  const { clock, locksmith } = make()
+test('does not warn about nesting for a claim outside the section that holds the lock', async () => {
+  const { clock, locksmith } = createFixture()
   const messages = await eventsOf('halocksmith:warning', async () => {
-    let end = () => {}
-    const first = locksmith.using('a', () => new Promise<void>((resolve) => (end = resolve)))
+    let finish = () => {}
+    const first = locksmith.using('a', () => new Promise<void>((resolve) => (finish = resolve)))
     await clock.advance(0)
     const second = errorOf(locksmith.using('a', { waitMs: 30_000 }, () => {}))
     await clock.advance(30_000)
     expect((await second).message).toMatch(/is held by this very process, for 30 s$/)
-    end()
+    finish()
     await first
   })
   expect(messages).toEqual([])

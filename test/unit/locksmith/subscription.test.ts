@@ -5,7 +5,7 @@ import { errorOf } from '../../support/locksmiths.js'
 import { FakeStore, turn, unreachable } from '../../support/store/fake-store.js'
 import { eventually } from '../../support/util/until.js'
 
-/** On a store where claims may be made before messages are heard. */
+/** Lazy subscription, on a store that accepts acquire requests before the session has subscribed. */
 
 let clock: FakeClock
 let store: FakeStore & { listensLater?: boolean }
@@ -26,7 +26,7 @@ async function acquire() {
   return acquiring
 }
 
-test('a lock that is held for a moment needs no subscription', async () => {
+test('does not subscribe for a lock that is held briefly', async () => {
   const lock = await acquire()
   await clock.advance(99)
   expect(store.listener).toBeUndefined()
@@ -38,7 +38,7 @@ test('a lock that is held for a moment needs no subscription', async () => {
   expect(store.listener).toBeUndefined()
 })
 
-test('one that is held for longer is looked at as soon as messages are heard', async () => {
+test('subscribes after 100 ms and then verifies the held lock', async () => {
   const lock = await acquire()
   await clock.advance(100)
   expect(store.listener).toBeDefined()
@@ -46,12 +46,12 @@ test('one that is held for longer is looked at as soon as messages are heard', a
   expect(lock.state).toBe('lost')
 })
 
-test('it is looked at once more when the server confirms the subscription late', async () => {
+test('verifies the lock again if the server confirms the subscription late', async () => {
   const lock = await acquire()
   await clock.advance(100)
   const held = { status: 'held' as const, validUntilMs: clock.now() + 30_000 }
   await store.take('renew').reply(held)
-  // After a lost connection, only uncertain locks are renewed at once.
+  // After a plain reconnect, only leases in the unknown state are renewed immediately.
   store.listener?.restored()
   expect(store.open).toEqual([])
   store.listener?.restored(true)
@@ -59,7 +59,7 @@ test('it is looked at once more when the server confirms the subscription late',
   expect(lock.state).toBe('lost')
 })
 
-test('the look renews a lock that is unknown', async () => {
+test('verifies a lock in the unknown state with a full renewal', async () => {
   const lock = await acquire()
   await clock.advance(100)
   await store.take('renew').fail(unreachable())
@@ -68,7 +68,7 @@ test('the look renews a lock that is unknown', async () => {
   expect(store.take('renew').args[2]).toBe(30_000)
 })
 
-test('a lock that is held while the subscription can’t be had tries again', async () => {
+test('retries a failed subscription while a lock is held', async () => {
   const listen = vi.spyOn(store, 'listen').mockRejectedValueOnce(unreachable())
   await acquire()
   await clock.advance(1_099)
@@ -77,8 +77,8 @@ test('a lock that is held while the subscription can’t be had tries again', as
   expect(store.listener).toBeDefined()
 })
 
-describe('a first claim', () => {
-  /** Lets the subscription take its time. Returns what confirms it. */
+describe('the first claim', () => {
+  /** Keeps the subscription pending. Returns a function that confirms it. */
   function delaySubscription(): () => Promise<void> {
     let confirm = (_: () => Promise<void>): void => {}
     vi.spyOn(store, 'listen').mockReturnValue(new Promise((resolve) => (confirm = resolve)))
@@ -88,13 +88,13 @@ describe('a first claim', () => {
     }
   }
 
-  /** The open requests: the name, the number of the claim, and whether it asks for a place. */
-  const asked = () =>
+  /** Takes the pending requests and formats each as its name, its claim number and whether it joins the queue. */
+  const takeRequests = () =>
     store.open
       .map(() => store.take('acquire').args[0])
       .map(({ name, id, queue }) => `${name} ${id.split('.')[1]} ${queue ? 'place' : 'attempt'}`)
 
-  test('asks for the lock only; if that is busy, for a place when messages arrive', async () => {
+  test('sends a probe, and joins the queue after subscribing if the lock is busy', async () => {
     const confirm = delaySubscription()
     const acquiring = locksmith.acquire('k')
     const first = store.take('acquire')
@@ -109,17 +109,17 @@ describe('a first claim', () => {
     expect((await acquiring).state).toBe('held')
   })
 
-  test('is not overtaken by later claims for its name, and holds up no others', async () => {
+  test('is not overtaken by later claims for its name, and does not block other names', async () => {
     locksmith = createLocksmith({ store, handOverLimit: 0 })
     for (const name of ['k', 'k', 'other']) void locksmith.acquire(name)
     const first = store.take('acquire')
     await turn()
-    expect(asked()).toEqual(['other 3 attempt'])
+    expect(takeRequests()).toEqual(['other 3 attempt'])
     await first.reply({ status: 'busy' })
-    expect(asked()).toEqual(['k 1 place', 'k 2 place'])
+    expect(takeRequests()).toEqual(['k 1 place', 'k 2 place'])
   })
 
-  test('whose request fails lets the next one ask, and subscribes for its own next try', async () => {
+  test('unblocks the next claim if its probe fails, and subscribes before it retries', async () => {
     locksmith = createLocksmith({ store, handOverLimit: 0 })
     for (const name of ['k', 'k', 'other']) void locksmith.acquire(name)
     const [first, other] = [store.take('acquire'), store.take('acquire')]
@@ -128,11 +128,11 @@ describe('a first claim', () => {
     await clock.advance(100)
     expect(store.open).toEqual([])
     await confirm()
-    expect(asked()).toEqual(['k 2 place', 'k 1 place', 'other 3 place'])
+    expect(takeRequests()).toEqual(['k 2 place', 'k 1 place', 'other 3 place'])
   })
 
   test.each([
-    ['once', () => locksmith.once('k', () => {})],
+    ['once()', () => locksmith.once('k', () => {})],
     ['a Web Lock', () => locksmith.locks.request('k', () => {})],
   ])('of %s waits for the subscription', async (_, claim) => {
     Object.assign(store, { forget: async () => false })
@@ -141,37 +141,37 @@ describe('a first claim', () => {
     await eventually(() => expect(store.listen).toHaveBeenCalled())
     expect(store.open).toEqual([])
     await confirm()
-    expect(asked()).toEqual(['k 1 place'])
+    expect(takeRequests()).toEqual(['k 1 place'])
   })
 
-  test.each([{}, { name: 'k' }])('reaches the server before a later query for %j', async (filter) => {
+  test.each([{}, { name: 'k' }])('reaches the store before a later query for %j', async (filter) => {
     const confirm = delaySubscription()
     const query = vi.spyOn(store, 'query')
     void locksmith.acquire('k')
-    const asking = locksmith.query(filter)
+    const querying = locksmith.query(filter)
     await store.take('acquire').reply({ status: 'busy' })
     expect(query).not.toHaveBeenCalled()
     await locksmith.query({ name: 'other' })
     const acquire = vi.spyOn(store, 'acquire')
     await confirm()
-    await asking
+    await querying
     expect(query.mock.invocationCallOrder[1]).toBeGreaterThan(acquire.mock.invocationCallOrder[0] as number)
   })
 
-  test('holds up no query while the server has never answered', async () => {
+  test('does not block a query if the store has never replied', async () => {
     store.hasAnswered = false
     void locksmith.acquire('k')
     expect(await locksmith.query()).toEqual({ held: [], pending: [] })
   })
 
-  test('that is a single attempt needs no subscription, even if the lock is busy', async () => {
+  test('does not subscribe if it is a try-acquire, even if the lock is busy', async () => {
     const trying = locksmith.tryAcquire('k')
     await store.take('acquire').reply({ status: 'busy' })
     expect(await trying).toBeNull()
     expect([store.listener, store.open]).toEqual([undefined, []])
   })
 
-  test('whose wait ends during the subscription has timed out, and has nothing to withdraw', async () => {
+  test('rejects with LOCK_TIMEOUT and cancels nothing if waitMs elapses while subscribing', async () => {
     const confirm = delaySubscription()
     const failing = errorOf(locksmith.acquire('k', { waitMs: 20 }))
     await store.take('acquire').reply({ status: 'busy' })
@@ -184,7 +184,7 @@ describe('a first claim', () => {
   test.each([
     ['busy', () => ({ status: 'busy' as const }), []],
     ['granted', granted, ['release']],
-  ])('that is aborted before the answer "%s" leaves nothing behind', async (_, reply, then) => {
+  ])('leaves no state if it is aborted before the reply "%s"', async (_, reply, expectedRequests) => {
     const controller = new AbortController()
     const failing = errorOf(locksmith.acquire('k', { signal: controller.signal }))
     const first = store.take('acquire')
@@ -192,26 +192,26 @@ describe('a first claim', () => {
     await failing
     expect(store.open).toEqual([])
     await first.reply(reply())
-    expect(store.open).toEqual(then)
+    expect(store.open).toEqual(expectedRequests)
   })
 
-  test('whose request was sent twice is not withdrawn before it asks for a place', async () => {
+  test('is not canceled before it joins the queue, even if its probe was sent twice', async () => {
     void locksmith.acquire('k')
     await store.take('acquire').reply({ status: 'busy', isRepeated: true })
-    expect(asked()).toEqual(['k 1 place'])
+    expect(takeRequests()).toEqual(['k 1 place'])
   })
 })
 
-test('a subscription that is confirmed after close() is ended', async () => {
-  const end = vi.fn(async () => {})
-  let confirm = (_: typeof end): void => {}
+test('unsubscribes if the subscription is confirmed after close()', async () => {
+  const unsubscribe = vi.fn(async () => {})
+  let confirm = (_: typeof unsubscribe): void => {}
   vi.spyOn(store, 'listen').mockReturnValue(new Promise((resolve) => (confirm = resolve)))
   const lock = await acquire()
   await clock.advance(100)
   store.answer('release', () => ({ status: 'released' }))
   await lock.release()
   await locksmith.close()
-  confirm(end)
+  confirm(unsubscribe)
   await turn()
-  expect(end).toHaveBeenCalledOnce()
+  expect(unsubscribe).toHaveBeenCalledOnce()
 })

@@ -7,22 +7,22 @@ import { refusal } from '../../support/refusal.js'
 
 const resolve = (options: object) => resolveAcquireOptions(options, ACQUIRE_DEFAULTS)
 const YEAR = String(LONGEST_MS)
-const WRONG_NUMBERS = [-1, Number.NaN, 1.5, '100', 2 ** 53, Number.NEGATIVE_INFINITY, null, true, [], 10n, Symbol('s')]
+const INVALID_NUMBERS = [-1, Number.NaN, 1.5, '100', 2 ** 53, Number.NEGATIVE_INFINITY, null, true, [], 10n, Symbol('s')]
 
-describe('numbers of an acquire', () => {
-  test.each(['ttlMs', 'waitMs', 'maxHoldMs', 'minHoldMs'].flatMap((option) => WRONG_NUMBERS.map((value) => [option, value] as const)))(
-    '%s: %s is refused with its name, its value and the bounds',
+describe('numeric acquire options', () => {
+  test.each(['ttlMs', 'waitMs', 'maxHoldMs', 'minHoldMs'].flatMap((option) => INVALID_NUMBERS.map((value) => [option, value] as const)))(
+    'rejects %s: %s, and reports the option, the value and the bounds',
     (option, value) => {
       const error = refusal(() => resolve({ [option]: value }))
       expect(error.option).toBe(option)
       expect(error.message.startsWith(`${option} must be a whole number from `)).toBe(true)
       expect(error.message).toContain(` to ${YEAR}`)
-      const shown = typeof value === 'string' ? JSON.stringify(value) : Array.isArray(value) ? 'an array of 0' : String(value)
-      expect(error.message).toContain(`got ${shown}`)
+      const formatted = typeof value === 'string' ? JSON.stringify(value) : Array.isArray(value) ? 'an array of 0' : String(value)
+      expect(error.message).toContain(`got ${formatted}`)
     },
   )
 
-  test('a text from the environment is told how to become a number', () => {
+  test('suggests Number() for a numeric string, such as an environment variable', () => {
     expect(refusal(() => resolve({ ttlMs: '30000' })).message).toContain('and not a text: write Number("30000"); got "30000"')
     expect(refusal(() => resolveLocksmithOptions({ waitMs: '5' as never })).message).toContain('Number("5")')
     const { message } = refusal(() => resolve({ ttlMs: '30s' }))
@@ -30,7 +30,7 @@ describe('numbers of an acquire', () => {
     expect(message).not.toContain('Number(')
   })
 
-  test.each([-1_000_001, 1_000_001, 0.5, Number.NaN, Number.POSITIVE_INFINITY, '1', null])('priority: %j is refused', (priority) => {
+  test.each([-1_000_001, 1_000_001, 0.5, Number.NaN, Number.POSITIVE_INFINITY, '1', null])('rejects priority: %j', (priority) => {
     const error = refusal(() => resolve({ priority }))
     expect(error.message).toContain('priority must be a whole number from -1000000 to 1000000')
   })
@@ -44,11 +44,11 @@ describe('numbers of an acquire', () => {
     ['minHoldMs', LONGEST_MS + 1],
     ['maxHoldMs', 19],
     ['ttlMs', 0],
-  ])('%s: %d is out of bounds', (option, value) => {
+  ])('rejects %s: %d as out of range', (option, value) => {
     expect(refusal(() => resolve({ [option]: value })).message).toContain(`got ${value}`)
   })
 
-  test('a lease that is shorter than its safety margin allows says so, with both', () => {
+  test('reports the minimum and the safety margin if ttlMs is too short', () => {
     const { message } = refusal(() => resolve({ ttlMs: 19 }))
     expect(message).toContain('at least 20 ms')
     expect(message).toContain('10.2 ms of it are kept back as safety margin')
@@ -68,24 +68,24 @@ describe('numbers of an acquire', () => {
     { maxHoldMs: Number.POSITIVE_INFINITY },
     { minHoldMs: 0 },
     { minHoldMs: LONGEST_MS },
-  ])('%j is within the bounds', (options) => {
+  ])('accepts %j', (options) => {
     expect(resolve(options)).toMatchObject(options)
   })
 
-  test('minHoldMs over maxHoldMs names both', () => {
+  test('rejects minHoldMs greater than maxHoldMs and reports both', () => {
     const { message } = refusal(() => resolve({ minHoldMs: 501, maxHoldMs: 500 }))
     expect(message).toContain('minHoldMs must not be larger than maxHoldMs, which is 500')
     expect(message).toContain('got 501')
     expect(resolve({ minHoldMs: 500, maxHoldMs: 500 })).toMatchObject({ minHoldMs: 500 })
   })
 
-  test('the relation holds between a call and its defaults too', () => {
+  test('also checks minHoldMs against a default maxHoldMs', () => {
     const base = resolve({ maxHoldMs: 500 })
     expect(() => resolveAcquireOptions({ minHoldMs: 501 }, base)).toThrow('maxHoldMs, which is 500')
   })
 })
 
-describe('other options of an acquire', () => {
+describe('other acquire options', () => {
   test.each([
     ['autoExtend', 1, 'must be true or false'],
     ['autoExtend', null, 'must be true or false'],
@@ -99,26 +99,26 @@ describe('other options of an acquire', () => {
     ['metadata', ['x'], 'must be an object'],
     ['metadata', null, 'must be an object'],
     ['metadata', { a: 1 }, 'metadata.a must be a string'],
-  ])('%s: %j is refused', (option, value, reason) => {
+  ])('rejects %s: %j', (option, value, reason) => {
     expect(refusal(() => resolve({ [option]: value })).message).toContain(reason)
   })
 
-  test('an unknown one is named, with those that are known', () => {
+  test('rejects an unknown option and lists the known ones', () => {
     const error = refusal(() => resolve({ tllMs: 5 }))
     expect(error.option).toBe('tllMs')
     expect(error.message).toContain('tllMs is not an option of an acquire; known are autoExtend, maxHoldMs, metadata')
     expect(error.message).toContain('got 5')
   })
 
-  test('permits belong to a semaphore: elsewhere they would be ignored without a word', () => {
+  test('rejects permits outside a semaphore instead of ignoring it silently', () => {
     expect(refusal(() => resolve({ permits: 2 })).option).toBe('permits')
   })
 
-  test.each([null, 5, 'x', [], true])('%j is no object of options', (options) => {
+  test.each([null, 5, 'x', [], true])('rejects %j as the options object', (options) => {
     expect(refusal(() => resolveAcquireOptions(options as never, ACQUIRE_DEFAULTS)).option).toBe('options')
   })
 
-  test('metadata may have 4,096 bytes as JSON, and no more', () => {
+  test('limits metadata to 4,096 bytes of JSON', () => {
     const empty = Buffer.byteLength(JSON.stringify({ a: '' }))
     expect(resolve({ metadata: { a: 'x'.repeat(4_096 - empty) } }).metadata?.a).toHaveLength(4_096 - empty)
     expect(refusal(() => resolve({ metadata: { a: 'x'.repeat(4_097 - empty) } })).message).toContain(
@@ -127,13 +127,13 @@ describe('other options of an acquire', () => {
     expect(refusal(() => resolve({ metadata: { a: '\u{1F512}'.repeat(1_030) } })).message).toContain('at most 4096 bytes')
   })
 
-  test('metadata keeps every key, even __proto__', () => {
-    const given = JSON.parse('{"__proto__":"p","constructor":"c","":"e"}')
-    const { metadata } = resolve({ metadata: given })
+  test('preserves every metadata key, including __proto__', () => {
+    const input = JSON.parse('{"__proto__":"p","constructor":"c","":"e"}')
+    const { metadata } = resolve({ metadata: input })
     expect(JSON.stringify(metadata)).toBe('{"__proto__":"p","constructor":"c","":"e"}')
   })
 
-  test('metadata is a copy', () => {
+  test('copies and freezes metadata', () => {
     const metadata = { who: 'me' }
     const resolved = resolve({ metadata })
     metadata.who = 'you'
@@ -142,8 +142,8 @@ describe('other options of an acquire', () => {
   })
 })
 
-describe('resolving', () => {
-  test('no options are the defaults themselves', () => {
+describe('resolveAcquireOptions()', () => {
+  test('returns the defaults object itself if no options are given', () => {
     expect(resolveAcquireOptions(undefined, ACQUIRE_DEFAULTS)).toBe(ACQUIRE_DEFAULTS)
     expect(ACQUIRE_DEFAULTS).toEqual({
       ttlMs: 30_000,
@@ -159,12 +159,12 @@ describe('resolving', () => {
     })
   })
 
-  test('what is undefined is as if it were not given', () => {
+  test('treats undefined values as absent', () => {
     const options = Object.fromEntries(Object.keys(ACQUIRE_DEFAULTS).map((key) => [key, undefined]))
     expect(resolve(options)).toEqual(ACQUIRE_DEFAULTS)
   })
 
-  test('what the caller’s own code throws is the cause of a refusal', () => {
+  test('wraps an error from a getter or proxy as the cause of LOCK_OPTION', () => {
     const cause = new Error('not today')
     const error = refusal(() =>
       resolve({
@@ -181,28 +181,28 @@ describe('resolving', () => {
     expect(refusal(() => resolveLocksmithOptions(proxy as object)).option).toBe('options')
   })
 
-  test('frozen options work, are not changed, and can be used again', () => {
+  test('accepts frozen options and does not mutate them', () => {
     const options = Object.freeze({ ttlMs: 5_000, metadata: Object.freeze({ a: 'b' }) })
     expect(resolve(options)).toEqual(resolve(options))
     expect(options).toEqual({ ttlMs: 5_000, metadata: { a: 'b' } })
   })
 
-  test('the result is frozen', () => {
+  test('returns a frozen object', () => {
     expect(Object.isFrozen(resolve({}))).toBe(true)
     expect(Object.isFrozen(ACQUIRE_DEFAULTS)).toBe(true)
   })
 })
 
-describe('a semaphore', () => {
-  test.each([0, -1, 1.5, '2', Number.NaN, Number.POSITIVE_INFINITY, 2 ** 31, undefined])('limit: %j is refused', (limit) => {
+describe('semaphore options', () => {
+  test.each([0, -1, 1.5, '2', Number.NaN, Number.POSITIVE_INFINITY, 2 ** 31, undefined])('rejects limit: %j', (limit) => {
     expect(refusal(() => checkLimit(limit)).message).toContain('limit must be a whole number from 1 to 2147483647')
   })
 
-  test.each([0, -1, 1.5, '2', Number.NaN, Number.POSITIVE_INFINITY, 2 ** 31])('permits: %j is refused', (permits) => {
+  test.each([0, -1, 1.5, '2', Number.NaN, Number.POSITIVE_INFINITY, 2 ** 31])('rejects permits: %j', (permits) => {
     expect(refusal(() => checkPermits(permits, 5)).message).toContain('permits must be a whole number from 1 to 2147483647')
   })
 
-  test('permits over the limit name both', () => {
+  test('rejects permits greater than the limit and reports both', () => {
     expect(checkPermits(5, 5)).toBe(5)
     const { message } = refusal(() => checkPermits(6, 5))
     expect(message).toContain('the limit of the semaphore, which is 5')

@@ -6,16 +6,16 @@ import { NodesStore } from '../../../src/store/redis/topology/nodes-store.js'
 import { refusal } from '../../support/refusal.js'
 import { FakeStore } from '../../support/store/fake-store.js'
 
-/** What a locksmith with these options is made of. */
+/** Resolves the options and opens the store, as `createLocksmith()` does. */
 function setUp(options: LocksmithOptions) {
   const { place, ...settings } = resolveLocksmithOptions(options)
   return { ...settings, ...openStore(place) }
 }
 
-describe('a locksmith', () => {
+describe('locksmith options', () => {
   const store = new FakeStore()
 
-  test('has the documented defaults', () => {
+  test('have the documented defaults', () => {
     const setup = setUp({ store })
     expect(setup).toEqual({
       store,
@@ -29,14 +29,14 @@ describe('a locksmith', () => {
     expect(Object.isFrozen(setup.defaults)).toBe(true)
   })
 
-  test('passes its own defaults on to every acquire', () => {
+  test('set the defaults for every acquire', () => {
     expect(setUp({ store, ttlMs: 500, waitMs: 0, name: 'me' })).toMatchObject({
       defaults: { ttlMs: 500, waitMs: 0 },
       label: 'me',
     })
   })
 
-  test('says how often and how long claims of a process may pass a lock on', () => {
+  test('set the handoff count and time limits', () => {
     expect(setUp({ store, handOverLimit: 0, handOverMs: 1 }).handOver).toEqual({ most: 0, forMs: 1 })
     expect(setUp({ store, handOverLimit: 1_000_000 }).handOver).toEqual({ most: 1_000_000, forMs: 50 })
   })
@@ -98,7 +98,7 @@ describe('a locksmith', () => {
     [{ url: 'redis://x', nodes: ['x'] }, 'nodes'],
     [{ client: {}, store }, 'store'],
     [{ url: 'redis://x', client: {} }, 'client'],
-  ])('%j is refused because of %s', (options, option) => {
+  ])('are rejected: %j, because of %s', (options, option) => {
     expect(refusal(() => setUp(options as object)).option).toBe(option)
   })
 
@@ -108,14 +108,14 @@ describe('a locksmith', () => {
     [{ retries: 3 }, 'write waitMs'],
     [{ host: 'h' }, 'as a member of redis: { host }'],
     [{ password: 'secret' }, 'as a member of redis: { password }'],
-  ])('%j names the right option', (options, right) => {
+  ])('are rejected with the correct option name as a hint: %j', (options, hint) => {
     const { message } = refusal(() => setUp(options as object))
-    expect(message).toContain(right)
+    expect(message).toContain(hint)
     expect(message).not.toContain('secret')
   })
 
   test.each(['h:6380,password=secret,ssl=True', 'h:6380:secret', 'me:secret@h'])(
-    'an address in the wrong place is not shown: %s',
+    'redact a connection string in the wrong option: %s',
     (text) => {
       for (const option of ['options', 'nodes', 'sentinels', 'redis', 'client', 'store']) {
         const options = option === 'options' ? text : { [option]: text }
@@ -128,33 +128,33 @@ describe('a locksmith', () => {
     },
   )
 
-  test.each([null, 5, 'redis://x', []])('%j is no object of options', (options) => {
+  test.each([null, 5, 'redis://x', []])('must be an object, not %j', (options) => {
     expect(refusal(() => setUp(options as never)).option).toBe('options')
   })
 
-  test.each(['redis://x', 'file:locks'])('the address %s in place of the options is told where it belongs', (address) => {
+  test.each(['redis://x', 'file:locks'])('are rejected with a hint to use url if they are the connection string %s', (address) => {
     expect(refusal(() => setUp(address as never)).message).toContain('for an address, write { url: … }')
   })
 
-  test('takes frozen options, and one object for several', () => {
+  test('may be frozen and reused', () => {
     const options = Object.freeze({ nodes: Object.freeze(['127.0.0.1:1']) as string[], redis: Object.freeze({ database: 2 }), ttlMs: 100 })
     expect(setUp(options).defaults).toEqual(setUp(options).defaults)
     expect(options).toEqual({ nodes: ['127.0.0.1:1'], redis: { database: 2 }, ttlMs: 100 })
   })
 
-  test('several addresses in a URL are a list of nodes', () => {
+  test('treat a URL with several hosts as a list of nodes', () => {
     for (const options of [{ url: 'a:1,b:2,c:3' }, { redis: { url: 'redis://a:1,b:2,c:3' } }, { nodes: ['a:1', 'b:2', 'c:3'] }]) {
       expect(setUp({ ...options, failover: 'promote' }).store).toBeInstanceOf(NodesStore)
     }
   })
 
-  test('nodes may turn out to be sentinels, of which one primary is meant', () => {
+  test('accept sentinelName with nodes, which may turn out to be sentinels', () => {
     for (const options of [{ nodes: ['a:1'] }, { url: 'a:1,b:2' }, { sentinels: ['a:1'] }]) {
       expect(setUp({ ...options, sentinelName: 'mymaster' }).store).toBeInstanceOf(NodesStore)
     }
   })
 
-  test('a store with a method missing is told which', () => {
+  test('are rejected with the name of the missing method if the store is incomplete', () => {
     const { message } = refusal(() => setUp({ store: { listen() {} } as never }))
     expect(message).toContain('it has no acquire()')
   })

@@ -3,47 +3,47 @@ import { checkName, checkNames } from '../../../src/options/names.js'
 import { checkPrefix } from '../../../src/store/redis/options/redis-options.js'
 import { refusal } from '../../support/refusal.js'
 
-describe('names', () => {
+describe('lock names', () => {
   test.each(['', ' ', '{}', 'a\nb', 'a\0b', '\u{1F512}', '__proto__', 'x'.repeat(512), 'ä'.repeat(256), '\u{1F512}'.repeat(128)])(
-    '%j is a name',
+    'accepts %j',
     (name) => {
       expect(checkName(name)).toBe(name)
     },
   )
 
-  test.each([undefined, null, 5, Symbol('s'), {}, ['a'], () => 'a', 10n])('%s is none', (name) => {
+  test.each([undefined, null, 5, Symbol('s'), {}, ['a'], () => 'a', 10n])('rejects %s, which is not a string', (name) => {
     const error = refusal(() => checkName(name))
     expect(error.option).toBe('name')
     expect(error.message).toContain('must be a string')
   })
 
-  test.each([['x'.repeat(513)], ['ä'.repeat(257)], ['\u{1F512}'.repeat(129)]])('too long: %s', (name) => {
+  test.each([['x'.repeat(513)], ['ä'.repeat(257)], ['\u{1F512}'.repeat(129)]])('rejects a name longer than 512 bytes: %s', (name) => {
     const { message } = refusal(() => checkName(name))
     expect(message).toContain(`at most 512 bytes in UTF-8, this one has ${Buffer.byteLength(name)}`)
     expect(message.length).toBeLessThan(250)
   })
 
-  test.each(['\ud800', 'a\udc00b', '\udc00\ud800'])('half of a surrogate pair: %j', (name) => {
+  test.each(['\ud800', 'a\udc00b', '\udc00\ud800'])('rejects a lone surrogate: %j', (name) => {
     expect(refusal(() => checkName(name)).message).toContain('half of a surrogate pair')
   })
 
-  test('one name or a list of them', () => {
+  test('accepts one name or a non-empty array of names', () => {
     expect(checkNames('a')).toEqual(['a'])
     expect(checkNames(['b', 'a'])).toEqual(['b', 'a'])
     expect(refusal(() => checkNames([])).message).toContain('must name at least one lock')
     expect(refusal(() => checkNames(['a', 1])).option).toBe('name')
     expect(refusal(() => checkNames({ 0: 'a' })).option).toBe('name')
-    // A hole, which `map` passes over.
+    // A sparse array: `map` skips holes.
     expect(refusal(() => checkNames(new Array(2).fill('a', 1))).message).toContain('name must be a string; got undefined')
   })
 })
 
-describe('a prefix', () => {
-  test.each(['', 'p:', 'a b', '{tag}:', 'x{', '}{', '{a}{}', 'x'.repeat(512)])('%j works', (prefix) => {
+describe('key prefixes', () => {
+  test.each(['', 'p:', 'a b', '{tag}:', 'x{', '}{', '{a}{}', 'x'.repeat(512)])('accepts %j', (prefix) => {
     expect(checkPrefix(prefix)).toBe(prefix)
   })
 
-  test.each([5, null, '{}', 'a{}b', 'x'.repeat(513), 'a\ud800'])('%j is refused', (prefix) => {
+  test.each([5, null, '{}', 'a{}b', 'x'.repeat(513), 'a\ud800'])('rejects %j', (prefix) => {
     expect(refusal(() => checkPrefix(prefix)).option).toBe('prefix')
   })
 })

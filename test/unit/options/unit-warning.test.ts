@@ -2,7 +2,7 @@ import { afterAll, beforeEach, describe, expect, test, vi } from 'vitest'
 import { FakeClock } from '../../../src/testing/index.js'
 import { FakeStore } from '../../support/store/fake-store.js'
 
-/** A number that was hardly meant in its unit is accepted, and told of once in a process: each test has modules of its own, as a process has. */
+/** A value that is probably in the wrong unit is accepted with one warning per process. Each test resets the modules to simulate a new process. */
 
 const emitted = vi.spyOn(process, 'emitWarning')
 
@@ -13,19 +13,19 @@ beforeEach(() => {
 
 afterAll(() => emitted.mockRestore())
 
-/** The warnings that options give rise to, in a process of their own. */
-async function warningsOf(options: object): Promise<string[]> {
+/** Returns the warnings that the options cause in a new process. */
+async function collectWarnings(options: object): Promise<string[]> {
   const { default: halocksmith, createLocksmith } = await import('../../../src/index.js')
-  const isOfV2 = 'timeout' in options || 'retryTimeout' in options
+  const isV2 = 'timeout' in options || 'retryTimeout' in options
   const store = new FakeStore()
-  const make = isOfV2 ? halocksmith : createLocksmith
-  await make({ ...options, store }).close()
-  await make({ ...options, store }).close()
+  const create = isV2 ? halocksmith : createLocksmith
+  await create({ ...options, store }).close()
+  await create({ ...options, store }).close()
   for (const [, details] of emitted.mock.calls) expect(details).toEqual({ type: 'HalocksmithWarning', code: 'HALOCKSMITH_UNIT' })
   return emitted.mock.calls.map(([message]) => String(message))
 }
 
-describe('a warning names the unit', () => {
+describe('warns about a probable unit mistake', () => {
   test.each([
     [{ ttlMs: 30 }, 'ttlMs: 30 is a lease of 30 milliseconds; if 30 seconds are meant, write ttlMs: 30000'],
     [{ ttlMs: 60 }, '60 milliseconds'],
@@ -38,7 +38,7 @@ describe('a warning names the unit', () => {
     [{ timeout: 3_600_000 }, '1000.0 hours'],
     [{ retryTimeout: 1 }, 'retryTimeout: 1 is a wait of 1 milliseconds'],
   ])('%j', async (options, message) => {
-    expect(await warningsOf(options)).toEqual([expect.stringContaining(message)])
+    expect(await collectWarnings(options)).toEqual([expect.stringContaining(message)])
   })
 })
 
@@ -57,19 +57,19 @@ test.each([
   { timeout: 4_000 },
   { retryTimeout: 0 },
   { retryTimeout: 100 },
-])('there are reasons for %j', async (options) => {
-  expect(await warningsOf(options)).toEqual([])
+])('does not warn about the plausible value %j', async (options) => {
+  expect(await collectWarnings(options)).toEqual([])
 })
 
-test('of an acquire and an extension is told too, but not of what the v2 API converts', async () => {
+test('warns for extend(), but not for a per-call waitMs or values that the v2 API converts', async () => {
   const { default: halocksmith, createLocksmith } = await import('../../../src/index.js')
   const { MemoryStore } = await import('../../../src/memory.js')
-  // On a busy machine so short a lease is over before it is released.
+  // Uses a fake clock: on a busy machine, such a short lease would expire before the release.
   const lock = halocksmith({ timeout: 0.05, retries: 1, retryTimeout: 20, store: new MemoryStore({ clock: new FakeClock() }) })
   await (await lock('a'))()
   expect(emitted).not.toHaveBeenCalled()
   const locksmith = createLocksmith({ store: new MemoryStore() })
-  // A single claim may have a reason for a short wait.
+  // A short waitMs is plausible for an individual call.
   const held = await locksmith.acquire('a', { waitMs: 5 })
   expect(emitted).not.toHaveBeenCalled()
   await held.extend(60)

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 
-test('timers fire in the order of their time, each at its own, equal ones as they were set', async () => {
+test('fires each timer at its due time, and timers with equal times in creation order', async () => {
   const clock = new FakeClock(0)
   const fired: [string, number][] = []
   const set = (name: string, ms: number) => clock.after(ms, () => fired.push([name, clock.now()]))
@@ -18,21 +18,21 @@ test('timers fire in the order of their time, each at its own, equal ones as the
   expect([clock.now(), clock.pending]).toEqual([30, 1])
 })
 
-test('what a timer causes happens before the next one fires, new timers included', async () => {
+test('runs the microtasks and new timers of a callback before later timers', async () => {
   const clock = new FakeClock(0)
-  const seen: string[] = []
+  const log: string[] = []
   clock.after(10, () => {
     void Promise.resolve()
       .then(() => Promise.resolve())
-      .then(() => seen.push(`promise at ${clock.now()}`))
-    clock.after(5, () => seen.push(`timer at ${clock.now()}`))
+      .then(() => log.push(`promise at ${clock.now()}`))
+    clock.after(5, () => log.push(`timer at ${clock.now()}`))
   })
-  clock.after(20, () => seen.push(`last at ${clock.now()}`))
+  clock.after(20, () => log.push(`last at ${clock.now()}`))
   await clock.advance(20)
-  expect(seen).toEqual(['promise at 10', 'timer at 15', 'last at 20'])
+  expect(log).toEqual(['promise at 10', 'timer at 15', 'last at 20'])
 })
 
-test('a cancelled timer does not fire, and to cancel again does no harm', async () => {
+test('does not fire a canceled timer, and cancel() is idempotent', async () => {
   const clock = new FakeClock(0)
   let fired = 0
   const timer = clock.after(5, () => (fired += 1))

@@ -3,39 +3,39 @@ import halocksmith, { createLocksmith, type HeldLock, type LocksmithOptions } fr
 import { FakeClock, TestStore } from '../../../src/testing/index.js'
 import { errorOf, eventsOf } from '../../support/locksmiths.js'
 
-/** A program under test, another process, and what a test tells them. */
-function scene(options: LocksmithOptions = {}) {
+/** Creates a TestStore with two locksmiths: the application under test and another process. */
+function createFixture(options: LocksmithOptions = {}) {
   const clock = new FakeClock()
   const store = new TestStore({ clock })
   return { clock, store, locksmith: createLocksmith({ store, ...options }), other: createLocksmith({ store }) }
 }
 
-type Scene = ReturnType<typeof scene> & { readonly lock: HeldLock }
+type Fixture = ReturnType<typeof createFixture> & { readonly lock: HeldLock }
 
-async function clockRuns(clock: FakeClock, ms: number, outcome: Promise<unknown>): Promise<void> {
+async function advanceAndAwait(clock: FakeClock, ms: number, outcome: Promise<unknown>): Promise<void> {
   await clock.advance(ms)
   await outcome
 }
 
 const CODE = { timeout: { code: 'LOCK_TIMEOUT' }, unavailable: { code: 'LOCK_UNAVAILABLE' }, lost: { code: 'LOCK_LOST' } }
 
-describe('a lock that is lost', () => {
-  test('has told its holder when loseLock resolves, and nobody else', async () => {
-    const { store, locksmith } = scene()
+describe('loseLock()', () => {
+  test('notifies only the holder of that lock, before it resolves', async () => {
+    const { store, locksmith } = createFixture()
     const lock = await locksmith.acquire('a')
-    const kept = await locksmith.acquire('b')
+    const unaffected = await locksmith.acquire('b')
     const { signal } = lock
-    const told = await eventsOf('halocksmith:lost', () => store.loseLock('a'))
+    const events = await eventsOf('halocksmith:lost', () => store.loseLock('a'))
     expect(signal.reason).toMatchObject({ ...CODE.lost, key: 'a' })
     expect(lock.state).toBe('lost')
     expect(() => lock.assertHeld()).toThrow(signal.reason)
     expect(await lock.release()).toEqual({ released: false, reason: 'lost' })
-    expect(told).toMatchObject([{ name: 'a', fencingToken: lock.fencingToken, error: signal.reason }])
-    expect([kept.state, kept.signal.aborted]).toEqual(['held', false])
+    expect(events).toMatchObject([{ name: 'a', fencingToken: lock.fencingToken, error: signal.reason }])
+    expect([unaffected.state, unaffected.signal.aborted]).toEqual(['held', false])
   })
 
-  test('goes to whoever waits for it, with a larger token', async () => {
-    const { store, locksmith, other } = scene()
+  test('grants the lock to the next waiter with a larger token', async () => {
+    const { store, locksmith, other } = createFixture()
     const lock = await locksmith.acquire('a')
     const next = other.acquire('a')
     await store.loseLock('a')
@@ -43,23 +43,23 @@ describe('a lock that is lost', () => {
     expect(lock.state).toBe('lost')
   })
 
-  test('was lost by all who shared it', async () => {
-    const { store, locksmith, other } = scene()
+  test('affects all holders of a shared lock', async () => {
+    const { store, locksmith, other } = createFixture()
     const permits = await Promise.all([locksmith.semaphore('a', 2).acquire(), other.semaphore('a', 2).acquire()])
     await store.loseLock('a')
     expect(permits.map(({ state }) => state)).toEqual(['lost', 'lost'])
   })
 
-  test('must have had a holder', async () => {
-    const { store, locksmith } = scene()
+  test('rejects if the lock is not held', async () => {
+    const { store, locksmith } = createFixture()
     await expect(store.loseLock('a')).rejects.toThrow('nobody holds the lock "a"; held are: none')
     const lock = await locksmith.acquire('b')
     await expect(store.loseLock('a')).rejects.toThrow('nobody holds the lock "a"; held are: "b"')
     expect(lock.state).toBe('held')
   })
 
-  test('while nobody can be told is lost once they can', async () => {
-    const { clock, store, locksmith } = scene()
+  test('notifies the holder after the reconnect if the store is disconnected', async () => {
+    const { clock, store, locksmith } = createFixture()
     const lock = await locksmith.acquire('a')
     await store.disconnect()
     await store.loseLock('a')
@@ -71,9 +71,9 @@ describe('a lock that is lost', () => {
   })
 })
 
-describe('a store that was disconnected', () => {
-  test('answers nobody, and everybody when it is back', async () => {
-    const { store, locksmith } = scene()
+describe('a disconnected store', () => {
+  test('fails all requests until it reconnects', async () => {
+    const { store, locksmith } = createFixture()
     const lock = await locksmith.acquire('held')
     await store.disconnect()
     for (const call of [
@@ -91,19 +91,19 @@ describe('a store that was disconnected', () => {
     expect(await locksmith.tryAcquire('a')).toMatchObject({ state: 'held' })
   })
 
-  test('has claims wait for it, as long as they want to', async () => {
-    const { clock, store, locksmith } = scene()
+  test('keeps claims waiting until it reconnects or their waitMs elapses', async () => {
+    const { clock, store, locksmith } = createFixture()
     await store.disconnect()
-    const patient = locksmith.acquire('a')
-    const impatient = errorOf(locksmith.acquire('a', { waitMs: 5_000 }))
+    const withoutTimeout = locksmith.acquire('a')
+    const withTimeout = errorOf(locksmith.acquire('a', { waitMs: 5_000 }))
     await clock.advance(5_000)
-    expect(await impatient).toMatchObject(CODE.unavailable)
+    expect(await withTimeout).toMatchObject(CODE.unavailable)
     await store.reconnect()
-    expect((await patient).state).toBe('held')
+    expect((await withoutTimeout).state).toBe('held')
   })
 
-  test('leaves a held lock unknown, and held again if it is back in time', async () => {
-    const { clock, store, locksmith } = scene({ ttlMs: 30_000 })
+  test('leaves a held lock unknown, and held again after a reconnect within the lease', async () => {
+    const { clock, store, locksmith } = createFixture({ ttlMs: 30_000 })
     const lock = await locksmith.acquire('a')
     await store.disconnect()
     await clock.advance(20_000)
@@ -114,8 +114,8 @@ describe('a store that was disconnected', () => {
     expect(await lock.release()).toEqual({ released: true })
   })
 
-  test('loses a held lock with its lease, before another can have it', async () => {
-    const { clock, store, locksmith, other } = scene({ ttlMs: 30_000 })
+  test('loses a held lock when its lease expires, before another locksmith can acquire it', async () => {
+    const { clock, store, locksmith, other } = createFixture({ ttlMs: 30_000 })
     const lock = await locksmith.acquire('a')
     await store.disconnect()
     await clock.advance(30_000)
@@ -124,8 +124,8 @@ describe('a store that was disconnected', () => {
     expect(await other.tryAcquire('a')).toMatchObject({ state: 'held' })
   })
 
-  test('hears of no grant, but of its own when it is back', async () => {
-    const { clock, store, locksmith, other } = scene()
+  test('delivers a grant from the outage after it reconnects', async () => {
+    const { clock, store, locksmith, other } = createFixture()
     await other.acquire('a')
     const waiting = locksmith.acquire('a', { waitMs: 60_000 })
     await clock.advance(0)
@@ -135,8 +135,8 @@ describe('a store that was disconnected', () => {
     expect((await waiting).state).toBe('held')
   })
 
-  test('can be disconnected, or connected, twice', async () => {
-    const { store, locksmith } = scene()
+  test('tolerates repeated disconnect() and reconnect() calls', async () => {
+    const { store, locksmith } = createFixture()
     await store.reconnect()
     await store.disconnect()
     await store.disconnect()
@@ -144,8 +144,8 @@ describe('a store that was disconnected', () => {
     expect(await locksmith.tryAcquire('a')).toMatchObject({ state: 'held' })
   })
 
-  test('tells a locksmith that was closed nothing more', async () => {
-    const { store, locksmith } = scene()
+  test('does not notify a closed locksmith', async () => {
+    const { store, locksmith } = createFixture()
     const lock = await locksmith.acquire('a')
     await locksmith.close()
     const events = await eventsOf('halocksmith:unknown', async () => {
@@ -156,37 +156,40 @@ describe('a store that was disconnected', () => {
   })
 })
 
-describe('close() after an outage, on a clock that stands still', () => {
-  /** What a program has on its hands when the store goes away. */
-  const burdens: [string, (scene: Scene) => Promise<unknown>][] = [
-    ['a claim that timed out', ({ clock, locksmith }) => clockRuns(clock, 5_000, errorOf(locksmith.acquire('a', { waitMs: 5_000 })))],
-    ['one that did long ago', ({ clock, locksmith }) => clockRuns(clock, 90_000, errorOf(locksmith.acquire('a', { waitMs: 5_000 })))],
-    ['a claim that waits', async ({ locksmith }) => void locksmith.acquire('a').catch(() => {})],
-    ['a lock that it holds', async () => {}],
-    ['a lock that it releases', async ({ lock }) => void lock.release().catch(() => {})],
+describe('close() after an outage, without advancing the clock', () => {
+  /** Work that an application may have outstanding during an outage. */
+  const scenarios: [string, (fixture: Fixture) => Promise<unknown>][] = [
+    ['a claim that timed out', ({ clock, locksmith }) => advanceAndAwait(clock, 5_000, errorOf(locksmith.acquire('a', { waitMs: 5_000 })))],
+    [
+      'a claim that timed out long ago',
+      ({ clock, locksmith }) => advanceAndAwait(clock, 90_000, errorOf(locksmith.acquire('a', { waitMs: 5_000 }))),
+    ],
+    ['a waiting claim', async ({ locksmith }) => void locksmith.acquire('a').catch(() => {})],
+    ['a held lock', async () => {}],
+    ['a pending release', async ({ lock }) => void lock.release().catch(() => {})],
   ]
 
-  test.each(burdens)('ends with %s, and leaves nothing behind', async (_, burden) => {
-    const all = scene({ ttlMs: 100_000 })
-    const { store, locksmith, other } = all
+  test.each(scenarios)('resolves with %s and leaves no state', async (_, startWork) => {
+    const fixture = createFixture({ ttlMs: 100_000 })
+    const { store, locksmith, other } = fixture
     const lock = await locksmith.acquire('held')
     await store.disconnect()
-    await burden({ ...all, lock })
+    await startWork({ ...fixture, lock })
     await store.reconnect()
     await locksmith.close()
     expect(await other.query()).toEqual({ held: [], pending: [] })
   })
 
-  test.each(burdens)('ends with %s while the store is still away', async (_, burden) => {
-    const all = scene({ ttlMs: 100_000 })
-    const lock = await all.locksmith.acquire('held')
-    await all.store.disconnect()
-    await burden({ ...all, lock })
-    expect(await all.locksmith.close()).toBeUndefined()
+  test.each(scenarios)('resolves with %s while the store is still disconnected', async (_, startWork) => {
+    const fixture = createFixture({ ttlMs: 100_000 })
+    const lock = await fixture.locksmith.acquire('held')
+    await fixture.store.disconnect()
+    await startWork({ ...fixture, lock })
+    expect(await fixture.locksmith.close()).toBeUndefined()
   })
 
-  test('a release fails with the reason, and one that the clock goes on for ends with the lease', async () => {
-    const { clock, store, locksmith } = scene({ ttlMs: 3_000 })
+  test('release() reports a loss if the clock advances past the lease, and otherwise rejects with the reason', async () => {
+    const { clock, store, locksmith } = createFixture({ ttlMs: 3_000 })
     const [a, b] = [await locksmith.acquire('a'), await locksmith.acquire('b')]
     await store.disconnect()
     const releasing = a.release()
@@ -200,27 +203,27 @@ describe('close() after an outage, on a clock that stands still', () => {
   })
 })
 
-test('another locksmith is another process: busy, out of time, then granted', async () => {
-  const { clock, locksmith, other } = scene()
-  const theirs = await other.acquire('a')
+test('a second locksmith acts as another process: busy, timed out, then granted', async () => {
+  const { clock, locksmith, other } = createFixture()
+  const otherLock = await other.acquire('a')
   expect(await locksmith.tryAcquire('a')).toBeNull()
-  const late = errorOf(locksmith.acquire('a', { waitMs: 5_000 }))
+  const timingOut = errorOf(locksmith.acquire('a', { waitMs: 5_000 }))
   await clock.advance(5_000)
-  expect(await late).toMatchObject({
+  expect(await timingOut).toMatchObject({
     ...CODE.timeout,
     message: expect.stringContaining('the lock "a" was busy for 5000 ms: "a" is held by this very process'),
   })
-  const ours = locksmith.acquire('a')
-  await theirs.release()
-  expect((await ours).fencingToken).toBeGreaterThan(theirs.fencingToken)
+  const acquiring = locksmith.acquire('a')
+  await otherLock.release()
+  expect((await acquiring).fencingToken).toBeGreaterThan(otherLock.fencingToken)
 })
 
 describe('the lock function of halocksmith 2', () => {
-  // Whatever a program has in its options: the store comes in place of the servers.
+  // The store overrides any server addresses in the application's options.
   const config = { nodes: ['redis.internal:6379'], prefix: 'app:', timeout: 30, retries: 5, retryTimeout: 1_000, password: 'x' }
 
-  test('works on it', async () => {
-    const { clock, store, other } = scene()
+  test('works with a TestStore', async () => {
+    const { clock, store, other } = createFixture()
     const lock = halocksmith({ ...config, store })
     const release = await new Promise<any>((resolve, reject) => lock('a', (err, release) => (err ? reject(err) : resolve(release))))
     expect(await other.tryAcquire('a')).toBeNull()
@@ -229,9 +232,9 @@ describe('the lock function of halocksmith 2', () => {
     expect(await errorOf(release())).toMatchObject({ message: 'you released your lock after expiration on key: a' })
 
     await other.acquire('b')
-    const late = new Promise((resolve) => lock('b', resolve))
+    const timingOut = new Promise((resolve) => lock('b', resolve))
     await clock.advance(5_000)
-    expect(await late).toMatchObject(CODE.timeout)
+    expect(await timingOut).toMatchObject(CODE.timeout)
 
     await store.disconnect()
     const down = new Promise((resolve) => lock('c', resolve))
@@ -243,39 +246,39 @@ describe('the lock function of halocksmith 2', () => {
 describe("with a test runner's fake timers", () => {
   afterEach(() => void vi.useRealTimers())
 
-  test('and no clock of its own, the store goes by them', async () => {
+  test('the store follows the fake timers if it has no clock option', async () => {
     vi.useFakeTimers()
     const store = new TestStore()
     const locksmith = createLocksmith({ store, ttlMs: 30_000 })
     const lock = await locksmith.acquire('a')
-    const late = errorOf(createLocksmith({ store }).acquire('a', { waitMs: 60_000 }))
+    const timingOut = errorOf(createLocksmith({ store }).acquire('a', { waitMs: 60_000 }))
     await vi.advanceTimersByTimeAsync(60_000)
-    expect([lock.state, await late]).toMatchObject(['held', CODE.timeout])
+    expect([lock.state, await timingOut]).toMatchObject(['held', CODE.timeout])
     await store.disconnect()
     await vi.advanceTimersByTimeAsync(30_000)
     expect(lock.state).toBe('lost')
   })
 
-  test('whoever waits hears of its grant while they stand still', async () => {
-    // As Jest does by default.
+  test('a waiter receives its grant without advancing the timers', async () => {
+    // Jest fakes all of these by default.
     vi.useFakeTimers({ toFake: ['setTimeout', 'setImmediate', 'performance', 'queueMicrotask'] })
     const store = new TestStore()
-    const theirs = await createLocksmith({ store }).acquire('a')
-    const ours = createLocksmith({ store }).acquire('a')
+    const otherLock = await createLocksmith({ store }).acquire('a')
+    const acquiring = createLocksmith({ store }).acquire('a')
     await vi.advanceTimersByTimeAsync(0)
-    await theirs.release()
-    expect((await ours).state).toBe('held')
+    await otherLock.release()
+    expect((await acquiring).state).toBe('held')
   })
 
-  test('a FakeClock is moved by its own advance alone', async () => {
+  test('a FakeClock advances only through its own advance()', async () => {
     vi.useFakeTimers()
-    const { clock, locksmith, other } = scene()
+    const { clock, locksmith, other } = createFixture()
     await other.acquire('a')
-    const outcome = { late: undefined }
-    void errorOf(locksmith.acquire('a', { waitMs: 5_000 })).then((error) => (outcome.late = error))
+    const outcome = { error: undefined }
+    void errorOf(locksmith.acquire('a', { waitMs: 5_000 })).then((error) => (outcome.error = error))
     await vi.advanceTimersByTimeAsync(60_000)
-    expect(outcome.late).toBeUndefined()
+    expect(outcome.error).toBeUndefined()
     await clock.advance(5_000)
-    expect(outcome.late).toMatchObject(CODE.timeout)
+    expect(outcome.error).toMatchObject(CODE.timeout)
   })
 })

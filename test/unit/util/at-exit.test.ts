@@ -1,7 +1,7 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import { atExit } from '../../../src/util/at-exit.js'
 
-/** `process` here is the test runner's own: its event is not sent, its listeners are called. */
+/** `process` belongs to the test runner, so the test calls the exit listeners directly instead of emitting the event. */
 
 const before = process.listeners('exit')
 const added = () => process.listeners('exit').filter((listener) => !before.includes(listener))
@@ -13,7 +13,7 @@ afterEach(() => {
   for (const listener of added()) process.off('exit', listener)
 })
 
-test('what is left to say is said once, by one listener, and not what was said meanwhile', () => {
+test('runs each registered task once from a single listener, and skips unregistered tasks', () => {
   for (let i = 0; i < 3; i++) {
     atExit(first, true)
     atExit(first, true)

@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest'
 import { ChurningMap, ChurningSet } from '../../../src/util/churning.js'
 import { runs } from '../../support/util/fuzz.js'
 
-describe('a churning map', () => {
-  test('does what a Map does', () => {
+describe('CompactingMap', () => {
+  test('supports the basic Map operations', () => {
     const map = new ChurningMap<string, number>()
     map.set('a', 1)
     map.set('b', 2)
@@ -19,13 +19,13 @@ describe('a churning map', () => {
     expect([map.size, map.keys()]).toEqual([1, ['b']])
   })
 
-  test('keeps what is in it, in its order, while thousands come and go', () => {
+  test('preserves entries and their order across thousands of insertions and deletions', () => {
     const map = new ChurningMap<number, number>()
     const expected = new Map<number, number>()
     for (let i = 0; i < 20_000; i++) {
       map.set(i, -i)
       expected.set(i, -i)
-      // A hundred stay at any time, and some stay for good.
+      // About a hundred entries are live at any time, and some are never deleted.
       if (i < 100 || i % 1_000 === 0) continue
       map.delete(i - 50)
       expected.delete(i - 50)
@@ -35,7 +35,7 @@ describe('a churning map', () => {
     expect(map.values()).toEqual([...expected.values()])
   })
 
-  test('is replaced now and then, but not for each few removals while it is large', () => {
+  test('replaces the inner Map after many deletions, and less often when it is large', () => {
     const map = new ChurningMap<number, number>()
     const inner = () => (map as unknown as { map: Map<number, number> }).map
     const churn = (times: number) => {
@@ -58,20 +58,21 @@ describe('a churning map', () => {
     expect(inner()).not.toBe(second)
   })
 
-  test('does the same as a Map, whatever comes and goes', () => {
+  test('matches a Map for any sequence of operations', () => {
     const steps = fc.array(fc.record({ isSet: fc.boolean(), key: fc.nat(3), value: fc.nat() }))
-    const property = fc.property(steps, (all) => {
+    const property = fc.property(steps, (operations) => {
       const [map, expected] = [new ChurningMap<number, number>(), new Map<number, number>()]
-      for (const { isSet, key, value } of all) {
-        for (const one of [map, expected]) isSet ? one.set(key, value) : one.delete(key)
+      for (const { isSet, key, value } of operations) {
+        for (const target of [map, expected]) isSet ? target.set(key, value) : target.delete(key)
         expect([map.size, map.keys(), map.values()]).toEqual([expected.size, [...expected.keys()], [...expected.values()]])
-        for (const any of [0, 1, 2, 3]) expect([map.has(any), map.get(any)]).toEqual([expected.has(any), expected.get(any)])
+        for (const probeKey of [0, 1, 2, 3])
+          expect([map.has(probeKey), map.get(probeKey)]).toEqual([expected.has(probeKey), expected.get(probeKey)])
       }
     })
     fc.assert(property, runs(100))
   })
 
-  test('lists what is in it at that moment', () => {
+  test('returns a snapshot of its keys', () => {
     const map = new ChurningMap<string, number>()
     map.set('a', 1)
     for (const key of map.keys()) map.delete(key)
@@ -79,7 +80,7 @@ describe('a churning map', () => {
   })
 })
 
-test('a churning set', () => {
+test('CompactingSet deduplicates values and returns snapshots', () => {
   const set = new ChurningSet<string>()
   set.add('a')
   set.add('b')

@@ -25,7 +25,7 @@ describe('a timer', () => {
     expect(fire).toHaveBeenCalledTimes(1)
   })
 
-  test('never fires early: a fraction of a millisecond is rounded up', () => {
+  test('rounds a fractional delay up, so it never fires early', () => {
     const fire = vi.fn()
     memoryClock.after(10.2, fire)
     vi.advanceTimersByTime(10)
@@ -34,7 +34,7 @@ describe('a timer', () => {
     expect(fire).toHaveBeenCalledTimes(1)
   })
 
-  test('whose time has passed fires at the next turn, not at once', () => {
+  test('fires asynchronously if the delay is negative', () => {
     const fire = vi.fn()
     memoryClock.after(-5, fire)
     expect(fire).not.toHaveBeenCalled()
@@ -42,7 +42,7 @@ describe('a timer', () => {
     expect(fire).toHaveBeenCalledTimes(1)
   })
 
-  test.each([30, 365])('keeps a delay of %d days, which is beyond the limit of setTimeout', (days) => {
+  test.each([30, 365])('supports a delay of %d days, which exceeds the limit of setTimeout', (days) => {
     const fire = vi.fn()
     memoryClock.after(days * DAY_MS, fire)
     vi.advanceTimersByTime(days * DAY_MS - 1)
@@ -51,7 +51,7 @@ describe('a timer', () => {
     expect(fire).toHaveBeenCalledTimes(1)
   })
 
-  test('can be cancelled at any time, also in the second of several steps', () => {
+  test('can be canceled after a long delay was rescheduled', () => {
     const fire = vi.fn()
     const timer = memoryClock.after(60 * DAY_MS, fire)
     vi.advanceTimersByTime(40 * DAY_MS)
@@ -61,7 +61,7 @@ describe('a timer', () => {
     expect(vi.getTimerCount()).toBe(0)
   })
 
-  test('may be cancelled after it fired', () => {
+  test('can be canceled after it has fired', () => {
     const timer = memoryClock.after(1, () => {})
     vi.advanceTimersByTime(1)
     expect(() => timer.cancel()).not.toThrow()
@@ -76,22 +76,22 @@ describe('a timer', () => {
   })
 })
 
-test('neither clock is the wall clock', () => {
+test('neither clock follows the wall clock', () => {
   const before = [systemClock.now(), memoryClock.now()] as const
   vi.setSystemTime(Date.now() + 10 * DAY_MS)
   expect(systemClock.now() - before[0]).toBeLessThan(DAY_MS)
   expect(memoryClock.now() - before[1]).toBeLessThan(DAY_MS)
 })
 
-describe("a test's fake timers", () => {
-  test('do nothing to the system clock', async () => {
+describe('fake timers', () => {
+  test('do not affect the system clock', async () => {
     const before = systemClock.now()
     vi.advanceTimersByTime(DAY_MS)
     expect(systemClock.now() - before).toBeLessThan(DAY_MS)
     await new Promise<void>((resolve) => void systemClock.after(1, resolve))
   })
 
-  test('move the clock of the process, with what was set before they came', () => {
+  test('advance the memory clock, including timers that were set earlier', () => {
     vi.useRealTimers()
     const fire = vi.fn()
     memoryClock.after(DAY_MS, fire)
@@ -102,7 +102,7 @@ describe("a test's fake timers", () => {
     expect(fire).toHaveBeenCalledTimes(1)
   })
 
-  test('leave nothing behind that would not fire any more', async () => {
+  test('do not strand pending timers when real timers are restored', async () => {
     const fired = new Promise<void>((resolve) => void memoryClock.after(5, resolve))
     vi.useRealTimers()
     memoryClock.now()
@@ -110,23 +110,23 @@ describe("a test's fake timers", () => {
   })
 })
 
-describe('time that the monotonic clock missed', () => {
+describe('time that the monotonic clock does not count', () => {
   const wait = (clock: typeof storeClock, delayMs: number, early?: boolean) =>
     new Promise<void>((resolve) => void clock.after(delayMs, resolve, early))
 
   beforeEach(() => void vi.useRealTimers())
 
-  test('while the machine slept has passed: what is due fires', async () => {
+  test('is added after a suspend, and due timers fire', async () => {
     const before = systemClock.now()
     const due = wait(systemClock, DAY_MS)
     machine.sleptMs += DAY_MS
-    // Nobody looks at the time: the clock does so itself.
+    // Nothing calls now() here: the clock detects the suspend by itself.
     await due
     expect(systemClock.now() - before).toBeGreaterThanOrEqual(DAY_MS)
     expect(systemClock.missedMs(before)).toBe(0)
   })
 
-  test('or not, as only the wall clock says so, makes those fire that ask for it', async () => {
+  test('fires only the timers that opted in if just the wall clock jumped', async () => {
     const before = systemClock.now()
     const early = wait(systemClock, DAY_MS, true)
     const fire = vi.fn()
@@ -139,7 +139,7 @@ describe('time that the monotonic clock missed', () => {
     timer.cancel()
   })
 
-  test.each(['sleptMs', 'steppedMs'] as const)('a store without a clock has missed, whatever it was: %s', async (kind) => {
+  test.each(['sleptMs', 'steppedMs'] as const)('is reported as missed by the default store clock, for either cause: %s', async (kind) => {
     const before = storeClock.now()
     const early = wait(storeClock, DAY_MS, true)
     machine[kind] += DAY_MS

@@ -13,99 +13,105 @@ import { eventsOf } from '../../support/locksmiths.js'
 import { turn } from '../../support/store/fake-store.js'
 
 const request = new AsyncLocalStorage<string>()
-const here = () => request.getStore()
+const currentRequest = () => request.getStore()
 
 afterEach(() => void vi.restoreAllMocks())
 
-describe('a context', () => {
-  test('that was kept is come back to', () => {
+describe('an async context', () => {
+  test('can be captured and re-entered', () => {
     const context = request.run('a', contextNow)
-    expect(request.run('b', () => within(context, here))).toBe('a')
+    expect(request.run('b', () => within(context, currentRequest))).toBe('a')
   })
 
-  test('that something else keeps is come back to for as long', () => {
+  test('can be re-entered while its owner is alive', () => {
     const owner = {}
     const context = request.run('a', () => keptBy(owner, contextNow()))
-    expect(within(context, here)).toBe('a')
-    expect(request.run('b', () => within(undefined, here))).toBeUndefined()
+    expect(within(context, currentRequest)).toBe('a')
+    expect(request.run('b', () => within(undefined, currentRequest))).toBeUndefined()
   })
 
-  test('is left, with all that is begun outside', async () => {
-    const seen = await request.run('a', () =>
-      outside(() => Promise.all([here(), new Promise((resolve) => setImmediate(() => resolve(here()))), Promise.resolve().then(here)])),
+  test('is not inherited by work that starts outside all contexts', async () => {
+    const observed = await request.run('a', () =>
+      outside(() =>
+        Promise.all([
+          currentRequest(),
+          new Promise((resolve) => setImmediate(() => resolve(currentRequest()))),
+          Promise.resolve().then(currentRequest),
+        ]),
+      ),
     )
-    expect(seen).toEqual([undefined, undefined, undefined])
+    expect(observed).toEqual([undefined, undefined, undefined])
   })
 
-  test('that is entered outside does not stay there', () => {
+  test('does not leak if enterWith() is called outside all contexts', () => {
     outside(() => request.enterWith('a'))
-    expect(outside(here)).toBeUndefined()
+    expect(outside(currentRequest)).toBeUndefined()
   })
 })
 
-test('a timer fires in the context of nobody', async () => {
-  const seen = await request.run('a', () => new Promise((resolve) => void systemClock.after(1, () => resolve(here()))))
-  expect(seen).toBeUndefined()
+test('a timer fires outside all contexts', async () => {
+  const observed = await request.run('a', () => new Promise((resolve) => void systemClock.after(1, () => resolve(currentRequest()))))
+  expect(observed).toBeUndefined()
 })
 
-test('a warning is published in the context of nobody', async () => {
+test('a warning is emitted outside all contexts', async () => {
   const emitted = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  let seen: unknown = 'nothing'
+  let observed: unknown = 'nothing'
   emitted.mockImplementation(() => {
-    seen = here()
+    observed = currentRequest()
   })
   expect(await eventsOf('halocksmith:warning', async () => request.run('a', () => warn('CODE', 'text')))).toHaveLength(1)
-  expect(seen).toBeUndefined()
+  expect(observed).toBeUndefined()
 })
 
-test('a loss that another request finds is told in the context of the acquire', async () => {
+test('a loss detected in another context is reported in the context of the acquire', async () => {
   const clock = new FakeClock()
   const locksmith = createLocksmith({ store: new MemoryStore({ clock }) })
   const lock = await request.run('a', () => locksmith.acquire('k', { ttlMs: 1_000 }))
-  let told: unknown
+  let listenerContext: unknown
   lock.signal.addEventListener('abort', () => {
-    told = here()
+    listenerContext = currentRequest()
   })
   vi.spyOn(clock, 'now').mockReturnValue(clock.now() + 1_000)
   expect(request.run('b', () => lock.state)).toBe('lost')
-  expect(told).toBe('a')
+  expect(listenerContext).toBe('a')
 })
 
-test('a claim that goes on because another one leaves asks in its own context', async () => {
-  const asked: unknown[] = []
+test('a claim that is unblocked by another claim sends its request in its own context', async () => {
+  const requests: unknown[] = []
   class Store extends MemoryStore {
     override acquire(claim: ClaimRequest) {
-      asked.push([claim.ttlMs, here()])
+      requests.push([claim.ttlMs, currentRequest()])
       return super.acquire(claim)
     }
   }
   const locksmith = createLocksmith({ store: new Store() })
   const first = await request.run('a', () => locksmith.acquire('k', { ttlMs: 1_000 }))
-  // Of two that don't want the same, the second is not asked for before the first has its lock.
+  // If two claims have different parameters, the second is not sent until the first has the lock.
   const second = request.run('b', () => locksmith.acquire('k', { ttlMs: 2_000 }))
   const third = request.run('c', () => locksmith.acquire('k', { ttlMs: 3_000 }))
   await turn()
   await request.run('d', () => first.release())
   await request.run('d', async () => (await second).release())
   await (await third).release()
-  expect(asked).toEqual([
+  expect(requests).toEqual([
     [1_000, 'a'],
     [2_000, 'b'],
     [3_000, 'c'],
   ])
 })
 
-test('a call to the server has the context of its only caller, or none if there are several', async () => {
+test('a batch runs in the context of its only caller, or in none if there are several', async () => {
   const client = new FakeClient()
   const command = vi.spyOn(client, 'command')
-  const seen: unknown[] = []
-  command.mockImplementation(async () => void seen.push(here()))
-  const exchange = new Exchange(client, new FakeClock(), { source: '', sha1: '' })
-  const send = (name: string) => request.run(name, () => void exchange.send(name, 'Q', () => undefined).catch(() => {}))
+  const observed: unknown[] = []
+  command.mockImplementation(async () => void observed.push(currentRequest()))
+  const pipeline = new Exchange(client, new FakeClock(), { source: '', sha1: '' })
+  const send = (name: string) => request.run(name, () => void pipeline.send(name, 'Q', () => undefined).catch(() => {}))
   send('a')
   await turn()
   send('b')
   send('c')
   await turn()
-  expect(seen).toEqual(['a', undefined])
+  expect(observed).toEqual(['a', undefined])
 })

@@ -8,7 +8,7 @@ interface Entry extends HeapEntry {
 
 const entry = (name: number): Entry => ({ name, dueMs: 0, heapIndex: -1 })
 
-/** Empties the heap from its top. */
+/** Removes all entries in order and returns their due times. */
 function drain(heap: DeadlineHeap<Entry>): number[] {
   const dueMs: number[] = []
   for (let first = heap.first; first !== undefined; first = heap.first) {
@@ -18,20 +18,20 @@ function drain(heap: DeadlineHeap<Entry>): number[] {
   return dueMs
 }
 
-test('an empty heap has no first', () => {
+test('an empty heap has no first entry', () => {
   const heap = new DeadlineHeap<Entry>()
   expect(heap.first).toBeUndefined()
   expect(heap.size).toBe(0)
 })
 
-test('what is due first is on top, whatever the order of arrival', () => {
+test('orders entries by due time, regardless of insertion order', () => {
   const heap = new DeadlineHeap<Entry>()
   for (const dueMs of [5, 3, 8, 1, 9, 2, 2, 7]) heap.set(entry(dueMs), dueMs)
   expect(heap.size).toBe(8)
   expect(drain(heap)).toEqual([1, 2, 2, 3, 5, 7, 8, 9])
 })
 
-test('setting an entry again moves it and does not add it a second time', () => {
+test('set() moves an existing entry instead of adding it twice', () => {
   const heap = new DeadlineHeap<Entry>()
   const [a, b, c] = [entry(1), entry(2), entry(3)]
   heap.set(a, 10)
@@ -44,7 +44,7 @@ test('setting an entry again moves it and does not add it a second time', () => 
   expect(heap.size).toBe(3)
 })
 
-test('removing what is not in it does no harm', () => {
+test('remove() ignores an entry that is not in the heap', () => {
   const heap = new DeadlineHeap<Entry>()
   const [a, b] = [entry(1), entry(2)]
   heap.set(a, 1)
@@ -67,8 +67,8 @@ test('a removed entry can be added again', () => {
 
 const action = fc.record({ kind: fc.constantFrom('set', 'remove'), name: fc.nat(15), dueMs: fc.integer({ min: -5, max: 5 }) })
 
-describe('like a sorted list, whatever is done to it', () => {
-  test('the first is one of the earliest, and every entry knows its place', () => {
+describe('for any sequence of operations', () => {
+  test('the first entry has the earliest due time, and heapIndex reflects membership', () => {
     fc.assert(
       fc.property(fc.array(action, { maxLength: 80 }), (actions) => {
         const heap = new DeadlineHeap<Entry>()
@@ -84,7 +84,7 @@ describe('like a sorted list, whatever is done to it', () => {
           }
           expect(heap.size).toBe(model.size)
           expect(heap.first?.dueMs).toBe(model.size === 0 ? undefined : Math.min(...model.values()))
-          for (const one of entries) expect(one.heapIndex !== -1).toBe(model.has(one.name))
+          for (const item of entries) expect(item.heapIndex !== -1).toBe(model.has(item.name))
         }
         expect(drain(heap)).toEqual([...model.values()].sort((a, b) => a - b))
       }),

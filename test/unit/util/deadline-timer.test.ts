@@ -8,74 +8,74 @@ const entry = (): HeapEntry => ({ dueMs: 0, heapIndex: -1 })
 
 function setUp() {
   const clock = new FakeClock()
-  const rings: number[] = []
+  const firedAtMs: number[] = []
   const timer: DeadlineTimer<HeapEntry> = new DeadlineTimer(clock, () => {
-    rings.push(clock.now() - START_MS)
+    firedAtMs.push(clock.now() - START_MS)
     for (let first = timer.first; first !== undefined && first.dueMs <= clock.now(); first = timer.first) timer.remove(first)
   })
-  return { clock, rings, timer }
+  return { clock, rings: firedAtMs, timer }
 }
 
-test('rings at the time of whatever is due first, with one timer for all', async () => {
-  const { clock, rings, timer } = setUp()
+test('fires at each due time, using one underlying timer', async () => {
+  const { clock, rings: firedAtMs, timer } = setUp()
   for (const dueMs of [300, 100, 200, 100]) timer.set(entry(), START_MS + dueMs)
   expect(clock.pending).toBe(1)
   await clock.advance(1_000)
-  expect(rings).toEqual([100, 200, 300])
+  expect(firedAtMs).toEqual([100, 200, 300])
   expect(clock.pending).toBe(0)
 })
 
-test('what becomes due while it rings comes next', async () => {
+test('fires again for an entry that is rescheduled from the callback', async () => {
   const clock = new FakeClock()
-  const rings: number[] = []
-  const one = entry()
+  const firedAtMs: number[] = []
+  const entryA = entry()
   const timer: DeadlineTimer<HeapEntry> = new DeadlineTimer(clock, () => {
-    rings.push(clock.now() - START_MS)
-    if (rings.length < 4) timer.set(one, clock.now() + (rings.length === 2 ? 0 : 50))
-    else timer.remove(one)
+    firedAtMs.push(clock.now() - START_MS)
+    if (firedAtMs.length < 4) timer.set(entryA, clock.now() + (firedAtMs.length === 2 ? 0 : 50))
+    else timer.remove(entryA)
   })
-  timer.set(one, START_MS + 50)
+  timer.set(entryA, START_MS + 50)
   await clock.advance(1_000)
-  expect(rings).toEqual([50, 100, 100, 150])
+  expect(firedAtMs).toEqual([50, 100, 100, 150])
 })
 
-test('rests when nothing is due, and begins again', async () => {
-  const { clock, rings, timer } = setUp()
-  const [one, other] = [entry(), entry()]
-  timer.set(one, START_MS + 100)
-  timer.set(other, START_MS + 200)
-  timer.remove(one)
+test('clears the timer when it is empty, and rearms it for a new entry', async () => {
+  const { clock, rings: firedAtMs, timer } = setUp()
+  const [entryA, entryB] = [entry(), entry()]
+  timer.set(entryA, START_MS + 100)
+  timer.set(entryB, START_MS + 200)
+  timer.remove(entryA)
   timer.rest()
   expect(clock.pending).toBe(1)
-  timer.remove(other)
+  timer.remove(entryB)
   timer.rest()
   expect(clock.pending).toBe(0)
-  timer.set(one, START_MS + 300)
+  timer.set(entryA, START_MS + 300)
   await clock.advance(1_000)
-  expect(rings).toEqual([300])
+  expect(firedAtMs).toEqual([300])
 })
 
-test('rings no more after its end', async () => {
-  const { clock, rings, timer } = setUp()
+test('does not fire after close()', async () => {
+  const { clock, rings: firedAtMs, timer } = setUp()
   timer.set(entry(), START_MS + 100)
   timer.close()
   timer.set(entry(), START_MS + 50)
   expect(clock.pending).toBe(0)
   await clock.advance(1_000)
-  expect(rings).toEqual([])
+  expect(firedAtMs).toEqual([])
 })
 
-test('goes on after an error', async () => {
+test('keeps firing after the callback throws', async () => {
   const clock = new FakeClock()
-  const rings: number[] = []
+  const firedAtMs: number[] = []
   const timer: DeadlineTimer<HeapEntry> = new DeadlineTimer(clock, () => {
-    rings.push(clock.now() - START_MS)
+    firedAtMs.push(clock.now() - START_MS)
     timer.remove(timer.first as HeapEntry)
-    if (rings.length === 1) throw new Error('of the first')
+    if (firedAtMs.length === 1) throw new Error('of the first')
   })
   timer.set(entry(), START_MS + 50)
   timer.set(entry(), START_MS + 100)
   await expect(clock.advance(60)).rejects.toThrow('of the first')
   await clock.advance(1_000)
-  expect(rings).toEqual([50, 100])
+  expect(firedAtMs).toEqual([50, 100])
 })

@@ -3,41 +3,41 @@ import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { KeepAlive, LINGER_MS } from '../../../src/util/keep-alive.js'
 
 let clock: FakeClock
-let told: boolean[]
+let changes: boolean[]
 let keepAlive: KeepAlive
 
 beforeEach(() => {
   clock = new FakeClock()
-  told = []
-  keepAlive = new KeepAlive(clock, (active) => told.push(active))
+  changes = []
+  keepAlive = new KeepAlive(clock, (active) => changes.push(active))
 })
 
-test('the process is held from the first thing to wait for until a moment after the last', async () => {
+test('keeps the process alive from the first activity until LINGER_MS after the last', async () => {
   keepAlive.set(false)
-  expect(told).toEqual([])
+  expect(changes).toEqual([])
   keepAlive.set(true)
-  expect(told).toEqual([true])
+  expect(changes).toEqual([true])
   keepAlive.set(false)
   await clock.advance(LINGER_MS - 1)
-  expect(told).toEqual([true])
+  expect(changes).toEqual([true])
   await clock.advance(1)
-  expect(told).toEqual([true, false])
+  expect(changes).toEqual([true, false])
 })
 
-test('one thing after the other holds it once', async () => {
+test('does not toggle between consecutive activities', async () => {
   for (let i = 0; i < 10; i++) {
     keepAlive.set(true)
     await clock.advance(LINGER_MS)
     keepAlive.set(false)
     await clock.advance(LINGER_MS / 2)
   }
-  expect(told).toEqual([true])
+  expect(changes).toEqual([true])
 })
 
-test('after its end nothing holds it', () => {
+test('does not keep the process alive after close()', () => {
   keepAlive.set(true)
   keepAlive.close()
   keepAlive.set(true)
-  expect(told).toEqual([true, false])
+  expect(changes).toEqual([true, false])
   expect(clock.pending).toBe(0)
 })

@@ -3,49 +3,49 @@ import { MachineTime } from '../../../src/util/machine-time.js'
 
 const HOUR_MS = 3_600_000
 
-/** A machine whose clocks the test moves. */
-class Machine {
-  readonly shown = { monotonic: 5_000, wall: 1_700_000_000_000, uptime: 90_000 }
-  /** What each reading of the monotonic clock takes. */
+/** A fake machine whose clocks the test controls. */
+class FakeMachine {
+  readonly readings = { monotonic: 5_000, wall: 1_700_000_000_000, uptime: 90_000 }
+  /** The time that each read of the monotonic clock takes. */
   slownessMs = 0
   monotonicMs = (): number => {
-    this.shown.monotonic += this.slownessMs
-    return this.shown.monotonic
+    this.readings.monotonic += this.slownessMs
+    return this.readings.monotonic
   }
-  wallMs = (): number => this.shown.wall
-  // In hundredths of a second.
-  uptimeMs = (): number => Math.floor(this.shown.uptime / 10) * 10
+  wallMs = (): number => this.readings.wall
+  // Uptime has a resolution of 10 ms.
+  uptimeMs = (): number => Math.floor(this.readings.uptime / 10) * 10
 
   run(ms: number): void {
-    this.shown.monotonic += ms
+    this.readings.monotonic += ms
     this.sleep(ms)
   }
 
   sleep(ms: number): void {
-    this.shown.wall += ms
-    this.shown.uptime += ms
+    this.readings.wall += ms
+    this.readings.uptime += ms
   }
 }
 
-let machine: Machine
-let missed: ReturnType<typeof vi.fn<() => void>>
+let machine: FakeMachine
+let onMissed: ReturnType<typeof vi.fn<() => void>>
 let time: MachineTime
 
 beforeEach(() => {
-  machine = new Machine()
-  missed = vi.fn()
-  time = new MachineTime(machine, missed)
+  machine = new FakeMachine()
+  onMissed = vi.fn()
+  time = new MachineTime(machine, onMissed)
 })
 
-test('is that of the monotonic clock while the machine runs', () => {
+test('follows the monotonic clock while the machine runs', () => {
   machine.run(HOUR_MS)
   expect(time.now()).toBe(HOUR_MS + 5_000)
   expect(time.missedMs(0)).toBe(0)
-  expect(missed).not.toHaveBeenCalled()
+  expect(onMissed).not.toHaveBeenCalled()
 })
 
-describe('after a sleep', () => {
-  test('it has gone on, by no less than the machine slept, and says so once', () => {
+describe('after a suspend', () => {
+  test('advances by at least the suspended time and calls the listener once', () => {
     for (const ms of [HOUR_MS, 160.7, 2_345]) {
       const before = time.now()
       machine.sleep(ms)
@@ -53,46 +53,46 @@ describe('after a sleep', () => {
       expect(time.now() - before).toBeGreaterThanOrEqual(ms + 3)
       expect(time.now() - before).toBeLessThan(ms + 3 + 30)
     }
-    expect(missed).toHaveBeenCalledTimes(3)
+    expect(onMissed).toHaveBeenCalledTimes(3)
   })
 
-  test('a clock that sleep is not added to has missed it', () => {
+  test('reports the time as missed only for a clock that excludes suspends', () => {
     time.now()
     machine.sleep(HOUR_MS)
-    const wokenMs = time.now()
+    const resumedAtMs = time.now()
     expect(time.missedMs(5_000)).toBe(0)
     expect(time.missedMs(5_000, true)).toBeGreaterThanOrEqual(HOUR_MS)
-    expect(time.missedMs(wokenMs, true)).toBe(0)
+    expect(time.missedMs(resumedAtMs, true)).toBe(0)
   })
 
-  test('a wall clock that was set back meanwhile hides nothing', () => {
+  test('detects the suspend even if the wall clock was set back', () => {
     machine.sleep(HOUR_MS)
-    machine.shown.wall -= 2 * HOUR_MS
+    machine.readings.wall -= 2 * HOUR_MS
     expect(time.now()).toBeGreaterThanOrEqual(HOUR_MS + 5_000)
   })
 })
 
-describe('a wall clock that was set', () => {
-  test('ahead may be right: the time stays, and so much may have been missed', () => {
+describe('a wall clock step', () => {
+  test('forward does not advance the time but is reported as a possible suspend', () => {
     machine.run(10)
-    machine.shown.wall += HOUR_MS
-    const setMs = time.now()
-    expect(setMs).toBe(5_010)
-    expect(missed).toHaveBeenCalledTimes(1)
-    expect([time.missedMs(5_009), time.missedMs(setMs)]).toEqual([HOUR_MS, 0])
+    machine.readings.wall += HOUR_MS
+    const steppedAtMs = time.now()
+    expect(steppedAtMs).toBe(5_010)
+    expect(onMissed).toHaveBeenCalledTimes(1)
+    expect([time.missedMs(5_009), time.missedMs(steppedAtMs)]).toEqual([HOUR_MS, 0])
   })
 
-  test('back says nothing', () => {
-    machine.shown.wall -= HOUR_MS
+  test('backward is ignored', () => {
+    machine.readings.wall -= HOUR_MS
     expect(time.now()).toBe(5_000)
     expect(time.missedMs(0)).toBe(0)
-    expect(missed).not.toHaveBeenCalled()
+    expect(onMissed).not.toHaveBeenCalled()
   })
 
-  test('again and again is remembered as a whole', () => {
+  test('that repeats is accumulated', () => {
     for (let i = 0; i < 100; i++) {
       machine.run(1_000)
-      machine.shown.wall += 1_000
+      machine.readings.wall += 1_000
       time.now()
     }
     expect(time.missedMs(0)).toBe(100_000)
@@ -100,29 +100,29 @@ describe('a wall clock that was set', () => {
   })
 })
 
-test('a slow drift of the clocks is no step', () => {
+test('does not treat slow clock drift as a step', () => {
   for (let i = 0; i < 1_000; i++) {
     machine.run(1_000)
-    machine.shown.wall += 0.5
+    machine.readings.wall += 0.5
     time.now()
   }
-  expect(missed).not.toHaveBeenCalled()
+  expect(onMissed).not.toHaveBeenCalled()
 })
 
-test('nor is the time between two readings', () => {
+test('does not treat a delay between two clock reads as a step', () => {
   machine.slownessMs = 60
   machine.wallMs = () => {
     machine.run(machine.slownessMs)
     machine.slownessMs = 0
-    return machine.shown.wall
+    return machine.readings.wall
   }
   time.now()
-  expect(missed).not.toHaveBeenCalled()
+  expect(onMissed).not.toHaveBeenCalled()
 })
 
-test('where no clock counts sleep, the wall clock alone tells of it', () => {
+test('falls back to the wall clock if no clock counts suspended time', () => {
   machine.uptimeMs = () => Number.NaN
-  time = new MachineTime(machine, missed)
+  time = new MachineTime(machine, onMissed)
   machine.sleep(HOUR_MS)
   expect(time.now()).toBe(5_000)
   expect(time.missedMs(0)).toBe(HOUR_MS)

@@ -5,7 +5,7 @@ afterEach(() => {
   vi.resetModules()
 })
 
-test('loaded under the fake timers of a test, it has the clocks and timers of Node all the same', async () => {
+test('exports the native clocks and timers even if it is loaded under fake timers', async () => {
   const real = { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate, clearImmediate, queueMicrotask }
   const { now } = Date
   vi.useFakeTimers({ now: 5_000, toFake: [...(Object.keys(real) as (keyof typeof real)[]), 'Date'] })

@@ -14,7 +14,7 @@ describe('the safety margin', () => {
     expect(safetyMarginMs(leaseMs)).toBeCloseTo(marginMs)
   })
 
-  test('leaves something of every lease that is allowed, and keeps at least 10 ms back', () => {
+  test('is at least 10 ms and shorter than any valid lease', () => {
     for (const leaseMs of LEASES_MS) {
       expect(safetyMarginMs(leaseMs)).toBeLessThan(leaseMs)
       expect(safetyMarginMs(leaseMs)).toBeGreaterThanOrEqual(10)
@@ -22,13 +22,13 @@ describe('the safety margin', () => {
   })
 })
 
-test('the deadline is the margin of the lease before its end', () => {
+test('the deadline is one safety margin before the lease expires', () => {
   expect(deadlineMs(10_000, 1_000)).toBe(9_980)
   for (const leaseMs of LEASES_MS) expect(deadlineMs(5_000 + leaseMs, leaseMs)).toBeLessThan(5_000 + leaseMs)
 })
 
 describe('a renewal', () => {
-  test('is due after a third of the lease, or up to a fifteenth of the lease sooner', () => {
+  test('is due after a third of the lease, minus jitter of up to a fifteenth', () => {
     const deadline = deadlineMs(30_000, 30_000)
     expect(renewalDueMs(deadline, 30_000, 0)).toBeCloseTo(deadline - 20_000)
     expect(renewalDueMs(deadline, 30_000, 1)).toBeCloseTo(deadline - 22_000)
@@ -41,19 +41,19 @@ describe('a renewal', () => {
   })
 })
 
-describe('the delay after a renewal that failed', () => {
+describe('the retry delay after a failed renewal', () => {
   test.each([
-    ['an eighth of what is left', 4_000, 500],
+    ['an eighth of the remaining lease', 4_000, 500],
     ['at most a second', 3_600_000, 1_000],
     ['at least 25 ms', 10, 25],
-    ['at least 25 ms when nothing is left', -500, 25],
+    ['at least 25 ms after the deadline', -500, 25],
   ])('is %s', (_, remainingMs, delayMs) => {
     expect(retryDelayMs(remainingMs, 0.5)).toBeCloseTo(delayMs)
     expect(retryDelayMs(remainingMs, 0)).toBeCloseTo(delayMs * 0.75)
     expect(retryDelayMs(remainingMs, 1)).toBeCloseTo(delayMs * 1.25)
   })
 
-  test('allows for several attempts in what is left', () => {
+  test('allows several attempts within the remaining lease', () => {
     let leftMs = 20_000
     let attempts = 0
     while (leftMs > 0) {

@@ -12,101 +12,101 @@ class Entry implements LineEntry<Entry> {
   ) {}
 }
 
-const idsOf = (line: WaitingLine<Entry>) => Array.from(line, ({ id }) => id)
+const getIds = (queue: WaitingLine<Entry>) => Array.from(queue, ({ id }) => id)
 
-/** A line of entries with these priorities, whose ids are their places in the list. */
-function makeLine(...priorities: number[]) {
-  const line = new WaitingLine<Entry>()
+/** Creates a queue of entries with the given priorities. The id of each entry is its argument index. */
+function createQueue(...priorities: number[]) {
+  const queue = new WaitingLine<Entry>()
   const entries = priorities.map((priority, id) => new Entry(id, priority))
-  for (const entry of entries) line.add(entry)
-  return { line, entries }
+  for (const entry of entries) queue.add(entry)
+  return { queue, entries }
 }
 
-test('an empty line has nobody in it', () => {
-  const { line } = makeLine()
-  expect([line.size, line.first, idsOf(line)]).toEqual([0, undefined, []])
+test('an empty queue has no entries', () => {
+  const { queue } = createQueue()
+  expect([queue.size, queue.first, getIds(queue)]).toEqual([0, undefined, []])
 })
 
-test('equal ones stand in the order of their arrival', () => {
-  expect(idsOf(makeLine(0, 0, 0).line)).toEqual([0, 1, 2])
+test('orders entries of equal priority first in, first out', () => {
+  expect(getIds(createQueue(0, 0, 0).queue)).toEqual([0, 1, 2])
 })
 
-test('a higher priority stands before a lower one, whenever it comes', () => {
-  const { line, entries } = makeLine(0, 5, -5, 5, 0, 7)
-  expect(idsOf(line)).toEqual([5, 1, 3, 0, 4, 2])
-  expect(line.first).toBe(entries[5])
+test('orders higher priorities first, regardless of insertion order', () => {
+  const { queue, entries } = createQueue(0, 5, -5, 5, 0, 7)
+  expect(getIds(queue)).toEqual([5, 1, 3, 0, 4, 2])
+  expect(queue.first).toBe(entries[5])
 })
 
-describe('who leaves', () => {
+describe('remove()', () => {
   test.each([
-    ['the first', 0, [1, 2]],
-    ['one in the middle', 1, [0, 2]],
-    ['the last', 2, [0, 1]],
-  ])('may be %s', (_, place, left) => {
-    const { line, entries } = makeLine(0, 0, 0)
-    line.remove(entries[place] as Entry)
-    expect([line.size, idsOf(line), line.first?.id]).toEqual([2, left, left[0]])
+    ['the first entry', 0, [1, 2]],
+    ['an entry in the middle', 1, [0, 2]],
+    ['the last entry', 2, [0, 1]],
+  ])('removes %s', (_, index, remaining) => {
+    const { queue, entries } = createQueue(0, 0, 0)
+    queue.remove(entries[index] as Entry)
+    expect([queue.size, getIds(queue), queue.first?.id]).toEqual([2, remaining, remaining[0]])
   })
 
-  test('leads to nobody any more, and can come again, as the last', () => {
-    const { line, entries } = makeLine(0, 0, 0)
+  test('unlinks the entry, which can be added again at the end', () => {
+    const { queue, entries } = createQueue(0, 0, 0)
     const [first] = entries as [Entry]
-    line.remove(first)
+    queue.remove(first)
     expect([first.before, first.behind]).toEqual([undefined, undefined])
-    line.add(first)
-    expect(idsOf(line)).toEqual([1, 2, 0])
+    queue.add(first)
+    expect(getIds(queue)).toEqual([1, 2, 0])
   })
 
-  test('is not in the way of who comes after', () => {
-    const { line, entries } = makeLine(0, 0)
-    line.remove(entries[1] as Entry)
-    line.add(new Entry(2))
-    expect(idsOf(line)).toEqual([0, 2])
+  test('of the last entry does not affect a later add()', () => {
+    const { queue, entries } = createQueue(0, 0)
+    queue.remove(entries[1] as Entry)
+    queue.add(new Entry(2))
+    expect(getIds(queue)).toEqual([0, 2])
   })
 
-  test('takes nobody of another priority along', () => {
-    const { line, entries } = makeLine(5, 0)
-    line.remove(entries[1] as Entry)
-    expect(idsOf(line)).toEqual([0])
+  test('does not affect entries of another priority', () => {
+    const { queue, entries } = createQueue(5, 0)
+    queue.remove(entries[1] as Entry)
+    expect(getIds(queue)).toEqual([0])
   })
 
-  test('leaves no trace of a priority that nobody has', () => {
-    const { line, entries } = makeLine(1, 2, 3)
-    for (const entry of entries) line.remove(entry)
-    expect((line as unknown as { ranks: unknown[] }).ranks).toEqual([])
+  test('drops a priority level when it becomes empty', () => {
+    const { queue, entries } = createQueue(1, 2, 3)
+    for (const entry of entries) queue.remove(entry)
+    expect((queue as unknown as { ranks: unknown[] }).ranks).toEqual([])
   })
 })
 
-test('neighbours are those of the same priority only', () => {
-  const [a, b, c, d] = makeLine(0, 1, 0, 1).entries as [Entry, Entry, Entry, Entry]
+test('links only entries of the same priority', () => {
+  const [a, b, c, d] = createQueue(0, 1, 0, 1).entries as [Entry, Entry, Entry, Entry]
   expect([a.before, a.behind, c.before, c.behind]).toEqual([undefined, c, a, undefined])
   expect([b.before, b.behind, d.before, d.behind]).toEqual([undefined, d, b, undefined])
 })
 
-test('a sorted array of all that is in it would be the same, whoever comes and goes', () => {
-  // A priority: one with it comes; a share: whoever stands there leaves.
+test('matches a sorted array for any sequence of operations', () => {
+  // A step either adds an entry with a priority, or removes the entry at a relative position.
   const step = fc.oneof(
-    fc.record({ comes: fc.integer({ min: -2, max: 2 }) }),
-    fc.record({ leaves: fc.double({ min: 0, max: 0.999, noNaN: true }) }),
+    fc.record({ addPriority: fc.integer({ min: -2, max: 2 }) }),
+    fc.record({ removeAt: fc.double({ min: 0, max: 0.999, noNaN: true }) }),
   )
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
-      const line = new WaitingLine<Entry>()
+      const queue = new WaitingLine<Entry>()
       let model: Entry[] = []
       let count = 0
-      for (const one of steps) {
-        if ('comes' in one) {
-          const entry = new Entry(count++, one.comes)
-          line.add(entry)
+      for (const operation of steps) {
+        if ('addPriority' in operation) {
+          const entry = new Entry(count++, operation.addPriority)
+          queue.add(entry)
           model = [...model, entry].sort((a, b) => b.priority - a.priority || a.id - b.id)
         } else if (model.length > 0) {
-          const [entry] = model.splice(Math.floor(one.leaves * model.length), 1) as [Entry]
-          line.remove(entry)
+          const [entry] = model.splice(Math.floor(operation.removeAt * model.length), 1) as [Entry]
+          queue.remove(entry)
         }
-        expect([...line]).toEqual(model)
-        expect([line.size, line.first]).toEqual([model.length, model[0]])
-        for (const [place, entry] of model.entries()) {
-          const [before, behind] = [model[place - 1], model[place + 1]]
+        expect([...queue]).toEqual(model)
+        expect([queue.size, queue.first]).toEqual([model.length, model[0]])
+        for (const [index, entry] of model.entries()) {
+          const [before, behind] = [model[index - 1], model[index + 1]]
           expect(entry.before).toBe(before?.priority === entry.priority ? before : undefined)
           expect(entry.behind).toBe(behind?.priority === entry.priority ? behind : undefined)
         }
@@ -115,22 +115,22 @@ test('a sorted array of all that is in it would be the same, whoever comes and g
   )
 })
 
-test('adding to and taking from a long line looks at no others', () => {
-  let looks = 0
-  class Watched implements LineEntry<Watched> {
-    before: Watched | undefined
-    behind: Watched | undefined
+test('add() and remove() do not scan a long queue', () => {
+  let priorityReads = 0
+  class CountingEntry implements LineEntry<CountingEntry> {
+    before: CountingEntry | undefined
+    behind: CountingEntry | undefined
 
     get priority(): number {
-      looks += 1
+      priorityReads += 1
       return 0
     }
   }
-  const line = new WaitingLine<Watched>()
-  const entries = Array.from({ length: 10_000 }, () => new Watched())
-  for (const entry of entries) line.add(entry)
-  for (const entry of entries) line.remove(entry)
-  expect(line.size).toBe(0)
-  expect(looks).toBeGreaterThan(0)
-  expect(looks).toBeLessThan(10 * entries.length)
+  const queue = new WaitingLine<CountingEntry>()
+  const entries = Array.from({ length: 10_000 }, () => new CountingEntry())
+  for (const entry of entries) queue.add(entry)
+  for (const entry of entries) queue.remove(entry)
+  expect(queue.size).toBe(0)
+  expect(priorityReads).toBeGreaterThan(0)
+  expect(priorityReads).toBeLessThan(10 * entries.length)
 })
