@@ -5,18 +5,28 @@ import { type Documents, openDocuments, TIMES } from '../../support/store/docume
 import { MemoryEngine } from '../../support/store/memory-engine.js'
 import { makeListener } from '../../support/store/session-listener.js'
 
-/** What the conformance suite can't say, because it sees a store from one process: who notices that a holder's process has ended, and who is told. */
+/** Cases that the single-process conformance suite cannot cover: which process detects a holder's exit, and which waiters are notified. */
 
-const USUAL = { name: 'k', mode: 'exclusive', permits: 1, limit: 0, ttlMs: 60_000, priority: 0, ticket: 0, queue: true, info: '' } as const
-const claim = (id: string, more: Partial<ClaimRequest> = {}): ClaimRequest => ({ ...USUAL, id, ...more })
+const DEFAULT_REQUEST = {
+  name: 'k',
+  mode: 'exclusive',
+  permits: 1,
+  limit: 0,
+  ttlMs: 60_000,
+  priority: 0,
+  ticket: 0,
+  queue: true,
+  info: '',
+} as const
+const claim = (id: string, overrides: Partial<ClaimRequest> = {}): ClaimRequest => ({ ...DEFAULT_REQUEST, id, ...overrides })
 
-/** Each message overtakes those before it, as those of different processes may. */
-class LateEngine extends MemoryEngine {
+/** Delivers notifications in reverse order, as can happen when they come from different processes. */
+class ReorderingBackend extends MemoryEngine {
   static readonly FIRST_MS = 50
-  private lateMs = LateEngine.FIRST_MS
+  private delayMs = ReorderingBackend.FIRST_MS
 
   override listen(session: string, listener: Listener): Promise<() => Promise<void>> {
-    const heard = (text: string) => void documents.clock.after(this.lateMs--, () => listener.heard(text))
+    const heard = (text: string) => void documents.clock.after(this.delayMs--, () => listener.heard(text))
     return super.listen(session, { ...listener, heard })
   }
 }
@@ -26,19 +36,19 @@ beforeEach(() => {
   documents = openDocuments()
 })
 
-async function join(session: string) {
+async function subscribe(session: string) {
   const listener = makeListener()
   return { ...listener, end: await documents.store.listen(session, listener) }
 }
 
-test('it has answered after its first reply, and not before', async () => {
+test('sets hasAnswered only after the first reply', async () => {
   expect(documents.store.hasAnswered).toBe(false)
   await documents.store.acquire(claim('a.1'))
   expect(documents.store.hasAnswered).toBe(true)
 })
 
-test('a claim that does not wait gets a lock whose holder has ended unnoticed', async () => {
-  const [holder] = [await join('a'), await join('b')]
+test('grants a try-acquire when the holder has exited undetected', async () => {
+  const [holder] = [await subscribe('a'), await subscribe('b')]
   await documents.store.acquire(claim('a.1'))
   expect((await documents.store.acquire(claim('b.1', { queue: false }))).status).toBe('busy')
   documents.engine.haveEnded = async () => {
@@ -48,9 +58,9 @@ test('a claim that does not wait gets a lock whose holder has ended unnoticed', 
   expect((await documents.store.acquire(claim('b.2', { queue: false }))).status).toBe('granted')
 })
 
-describe('when another process was the first to notice that a holder has ended', () => {
-  test('who waits here asks again', async () => {
-    const [, waiter] = [await join('a'), await join('b')]
+describe('when another process detects the exit of a holder first', () => {
+  test('notifies a local waiter to retry', async () => {
+    const [, waiter] = [await subscribe('a'), await subscribe('b')]
     await documents.store.acquire(claim('a.1'))
     await documents.store.acquire(claim('b.1'))
     await documents.tell(['c'], false)
@@ -59,8 +69,8 @@ describe('when another process was the first to notice that a holder has ended',
     expect(waiter.changed.mock.calls).toEqual([['b.1']])
   })
 
-  test('so does who waited before that one held the lock', async () => {
-    const [, waiter, next] = [await join('a'), await join('b'), await join('c')]
+  test('notifies a waiter that was queued before that holder was granted the lock', async () => {
+    const [, waiter, next] = [await subscribe('a'), await subscribe('b'), await subscribe('c')]
     await documents.store.acquire(claim('a.1'))
     await documents.store.acquire(claim('b.1'))
     await documents.store.acquire(claim('c.1', { priority: 1 }))
@@ -71,8 +81,8 @@ describe('when another process was the first to notice that a holder has ended',
     expect(waiter.changed.mock.calls).toEqual([['b.1']])
   })
 
-  test('so does who became the next only because the one before it gave up', async () => {
-    const [, , , waiter] = [await join('a'), await join('b'), await join('c'), await join('d')]
+  test('notifies a waiter that became next only because its predecessor canceled', async () => {
+    const [, , , waiter] = [await subscribe('a'), await subscribe('b'), await subscribe('c'), await subscribe('d')]
     for (const id of ['a.1', 'b.1', 'c.1', 'd.1']) await documents.store.acquire(claim(id))
     await documents.store.release('k', 'a.1')
     await documents.store.release('k', 'c.1', { withdraw: true })
@@ -81,20 +91,20 @@ describe('when another process was the first to notice that a holder has ended',
     expect(waiter.changed.mock.calls).toEqual([['d.1']])
   })
 
-  test('so does who has heard of an earlier holder last', async () => {
-    documents = openDocuments(LateEngine)
-    const [, , , waiter] = [await join('a'), await join('b'), await join('c'), await join('d')]
+  test('notifies a waiter whose latest notification was about an earlier holder', async () => {
+    documents = openDocuments(ReorderingBackend)
+    const [, , , waiter] = [await subscribe('a'), await subscribe('b'), await subscribe('c'), await subscribe('d')]
     for (const id of ['a.1', 'b.1', 'd.1']) await documents.store.acquire(claim(id))
     await documents.store.release('k', 'a.1')
     await documents.store.acquire(claim('c.1', { priority: 1 }))
     await documents.store.release('k', 'b.1')
-    await documents.clock.advance(LateEngine.FIRST_MS)
+    await documents.clock.advance(ReorderingBackend.FIRST_MS)
     await documents.tell(['c'], false)
     expect(waiter.changed.mock.calls).toEqual([['d.1']])
   })
 
-  test('a session that has ended here hears nothing', async () => {
-    const [, waiter] = [await join('a'), await join('b')]
+  test('does not notify a session that has unsubscribed', async () => {
+    const [, waiter] = [await subscribe('a'), await subscribe('b')]
     await documents.store.acquire(claim('a.1'))
     await documents.store.acquire(claim('b.1'))
     await waiter.end()
@@ -103,9 +113,9 @@ describe('when another process was the first to notice that a holder has ended',
   })
 })
 
-describe('a waiter that does not ask again for long', () => {
-  async function waitLong() {
-    const [, waiter] = [await join('a'), await join('b')]
+describe('a waiter that does not poll for a long time', () => {
+  async function releaseAfterLongWait() {
+    const [, waiter] = [await subscribe('a'), await subscribe('b')]
     await documents.store.acquire(claim('a.1'))
     await documents.store.acquire(claim('b.1'))
     await documents.clock.advance(10 * TIMES.waiterLifeMs)
@@ -114,16 +124,16 @@ describe('a waiter that does not ask again for long', () => {
     return waiter.granted
   }
 
-  test('keeps its place while its process lives', async () => {
-    expect(await waitLong()).toHaveBeenCalledOnce()
+  test('keeps its queue position while its process is alive', async () => {
+    expect(await releaseAfterLongWait()).toHaveBeenCalledOnce()
   })
 
-  test('loses it where nobody sees whether its process lives', async () => {
+  test('loses its queue position if the backend cannot detect process exit', async () => {
     documents = openDocuments(
       class extends MemoryEngine {
         override readonly knowsDeath = false
       },
     )
-    expect(await waitLong()).not.toHaveBeenCalled()
+    expect(await releaseAfterLongWait()).not.toHaveBeenCalled()
   })
 })

@@ -11,65 +11,65 @@ beforeEach(() => {
   store = new FakeStore()
 })
 
-test.each(['released', 'absent'] as const)('%s at the first answer is certain', async (status) => {
-  const letting = letGo(store, clock, 'a', 's.1', clock.now() + 1_000, { withdraw: true })
+test.each(['released', 'absent'] as const)('reports %s as certain if the first attempt gets a reply', async (status) => {
+  const releasing = letGo(store, clock, 'a', 's.1', clock.now() + 1_000, { withdraw: true })
   const request = store.take('release')
   expect(request.args).toEqual(['a', 's.1', { withdraw: true }])
   await request.reply({ status })
-  await expect(letting).resolves.toEqual({ status, uncertain: false })
+  await expect(releasing).resolves.toEqual({ status, uncertain: false })
   expect(clock.pending).toBe(0)
 })
 
-test('after an attempt that was not answered it is not certain who did it', async () => {
-  const letting = letGo(store, clock, 'a', 's.1', clock.now() + 1_000)
+test('reports the result as uncertain after an attempt without a reply', async () => {
+  const releasing = letGo(store, clock, 'a', 's.1', clock.now() + 1_000)
   await store.take('release').fail(unreachable())
   await clock.advance(200)
   await store.take('release').reply({ status: 'absent' })
-  await expect(letting).resolves.toEqual({ status: 'absent', uncertain: true })
+  await expect(releasing).resolves.toEqual({ status: 'absent', uncertain: true })
 })
 
-test('ends when its time is over, and asks once even if that was before it began', async () => {
-  const letting = letGo(store, clock, 'a', 's.1', clock.now() - 1)
+test('stops at the deadline, but makes one attempt even if the deadline has already passed', async () => {
+  const releasing = letGo(store, clock, 'a', 's.1', clock.now() - 1)
   await store.take('release').fail(unreachable())
   await clock.advance(50)
-  await expect(letting).resolves.toEqual({ status: 'unanswered', uncertain: true })
+  await expect(releasing).resolves.toEqual({ status: 'unanswered', uncertain: true })
   expect(store.open).toEqual([])
   expect(clock.pending).toBe(0)
 })
 
-describe('what asking again does not help is not asked again', () => {
+describe('does not retry a permanent error', () => {
   test.each([
-    ['a refusal', refused()],
-    ['an error of another kind', new TypeError('x')],
+    ['a store failure of kind refused', refused()],
+    ['any other error', new TypeError('x')],
   ])('%s', async (_, error) => {
-    const letting = expect(letGo(store, clock, 'a', 's.1', clock.now() + 1_000)).rejects.toBe(error)
+    const releasing = expect(letGo(store, clock, 'a', 's.1', clock.now() + 1_000)).rejects.toBe(error)
     await store.take('release').fail(error)
-    await letting
+    await releasing
     await clock.advance(2_000)
     expect(store.open).toEqual([])
   })
 })
 
-describe('an outcome that the server does not take', () => {
+describe('when the server rejects the cached result', () => {
   const outcome = { text: 'r1', keepMs: 1_000 }
 
-  test.each(['released', 'absent'] as const)('is left out, and the lock released all the same: %s', async (status) => {
+  test.each(['released', 'absent'] as const)('releases the lock without the result: %s', async (status) => {
     const warned = new Promise((resolve) => process.once('warning', resolve))
-    const letting = letGo(store, clock, 'a', 's.1', clock.now() + 1_000, { keepMs: 5, outcome })
+    const releasing = letGo(store, clock, 'a', 's.1', clock.now() + 1_000, { keepMs: 5, outcome })
     await store.take('release').fail(refused())
-    const again = store.take('release')
-    expect(again.args).toEqual(['a', 's.1', { keepMs: 5 }])
-    await again.reply({ status })
-    // The script may have done it before it failed.
-    await expect(letting).resolves.toEqual({ status, uncertain: true })
+    const retry = store.take('release')
+    expect(retry.args).toEqual(['a', 's.1', { keepMs: 5 }])
+    await retry.reply({ status })
+    // The script may have released the lock before it failed.
+    await expect(releasing).resolves.toEqual({ status, uncertain: true })
     expect(await warned).toMatchObject({ code: 'HALOCKSMITH_ONCE_RESULT', message: expect.stringContaining('others run it again') })
   })
 
-  test('is not the reason where the lock can not be released without it either', async () => {
+  test('rejects with the original error if the release also fails without the result', async () => {
     const error = refused()
-    const letting = expect(letGo(store, clock, 'a', 's.1', clock.now() + 1_000, { outcome })).rejects.toBe(error)
+    const releasing = expect(letGo(store, clock, 'a', 's.1', clock.now() + 1_000, { outcome })).rejects.toBe(error)
     await store.take('release').fail(error)
     await store.take('release').fail(refused())
-    await letting
+    await releasing
   })
 })

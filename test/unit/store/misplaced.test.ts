@@ -11,26 +11,26 @@ import { FakeClient } from '../../support/clients/fake-client.js'
 import { ioredis, nodeRedis, nowhere, serveNobody, USABLE } from '../../support/clients/unconnected.js'
 import { refusal } from '../../support/refusal.js'
 
-/** Where options lead that have a client, or a store, in the place of something else. Nothing connects. */
+/** Resolution of options that have a client or store in the wrong position. No test opens a connection. */
 
 const require = createRequire(import.meta.url)
 serveNobody()
 
 const resolve = (options: unknown) => resolveLocksmithOptions(options as LocksmithOptions).place
-const clientOf = (options: unknown) => (resolve(options) as RedisSettings).client
-const serversOf = (options: unknown) => (resolve(options) as RedisSettings).servers?.nodes.map(({ describe: at }) => at)
+const resolveClient = (options: unknown) => (resolve(options) as RedisSettings).client
+const resolveServers = (options: unknown) => (resolve(options) as RedisSettings).servers?.nodes.map(({ describe: label }) => label)
 
-const PLACES: [string, (value: unknown) => unknown][] = [
+const POSITIONS: [string, (value: unknown) => unknown][] = [
   ['the options', (value) => value],
   ['redis', (value) => ({ redis: value })],
   ['url', (value) => ({ url: value })],
   ['nodes', (value) => ({ nodes: value })],
-  ['the only one of nodes', (value) => ({ nodes: [value] })],
+  ['the only element of nodes', (value) => ({ nodes: [value] })],
   ['client', (value) => ({ client: value })],
   ['store', (value) => ({ store: value })],
 ]
 
-describe('a client is used, wherever it was given', () => {
+describe('accepts a client in any position', () => {
   const glide = { customCommand: async () => 'PONG', isClosed: false }
   const clients = [
     ...USABLE,
@@ -38,12 +38,12 @@ describe('a client is used, wherever it was given', () => {
     ['an adapter', () => toRedisClient(nodeRedis('redis-6')), ''],
   ] as typeof USABLE
 
-  test.each(clients)('%s', (_, make) => {
-    const client = make()
-    for (const [, put] of PLACES) expect(clientOf(put(client))).toBe(client)
+  test.each(clients)('%s', (_, create) => {
+    const client = create()
+    for (const [, toOptions] of POSITIONS) expect(resolveClient(toOptions(client))).toBe(client)
   })
 
-  test('with the options beside it', () => {
+  test('keeps the sibling options', () => {
     const client = nodeRedis('redis-6')
     expect(resolve({ redis: client, prefix: 'p:', batchLimit: 5 })).toMatchObject({ client, prefix: 'p:', batchLimit: 5 })
     class Settings {
@@ -56,17 +56,17 @@ describe('a client is used, wherever it was given', () => {
   })
 })
 
-describe('a store is used, wherever it was given', () => {
+describe('accepts a store in any position', () => {
   test.each([
     ['a MemoryStore', new MemoryStore()],
     ['a TestStore', new TestStore()],
   ])('%s', (_, store) => {
-    for (const [, put] of PLACES) expect(resolve(put(store))).toBe(store)
+    for (const [, toOptions] of POSITIONS) expect(resolve(toOptions(store))).toBe(store)
     expect(refusal(() => resolve({ client: store, prefix: 'p:' })).option).toBe('prefix')
   })
 })
 
-describe('a client that has to share its place is refused, with what to write', () => {
+describe('rejects a client combined with other servers, and suggests the fix', () => {
   test.each<[string, (client: unknown) => object, RegExp]>([
     ['nodes', (client) => ({ nodes: [client, 'host:6379'] }), /addresses only, and has a client: one alone is the option client/],
     ['nodes', (client) => ({ nodes: [client, client, client] }), /addresses only, and has a client/],
@@ -81,24 +81,24 @@ describe('a client that has to share its place is refused, with what to write', 
     ['redis.useValue', (client) => ({ redis: { provide: 'REDIS', useValue: client } }), /is a client: write client/],
     ['useValue', (client) => ({ provide: 'REDIS', useValue: client }), /is a client: write client/],
     ['client', (client) => ({ client: [client, client] }), /is an array: pass one client, or the addresses of several servers as nodes/],
-  ])('%s: %s', (option, put, text) => {
+  ])('%s: %s', (option, toOptions, expected) => {
     for (const client of [nodeRedis('redis-6'), ioredis('ioredis-6')]) {
       const error = refusal(() => {
-        const settings = resolve(put(client)) as RedisSettings
+        const settings = resolve(toOptions(client)) as RedisSettings
         toRedisClient(settings.client)
       })
       expect(error.option).toBe(option)
-      expect(error.message).toMatch(text)
+      expect(error.message).toMatch(expected)
     }
   })
 
-  test('also inside of something else', () => {
+  test('names the property of a wrapper object that holds the client', () => {
     const provider = { provide: 'REDIS', useValue: nodeRedis('redis-6') }
     expect(refusal(() => toRedisClient(provider)).message).toContain('is no client, but has one: pass its member useValue')
   })
 })
 
-describe('what only has to do with a client is refused', () => {
+describe('rejects values that are related to a client but are not clients', () => {
   const connecting = async () => nodeRedis('redis-6')
   test.each<[string, () => unknown]>([
     ['a promise', connecting],
@@ -115,13 +115,13 @@ describe('what only has to do with a client is refused', () => {
         })(),
     ],
     ['a Map', () => new Map([['url', 'host:1']])],
-  ])('%s', (_, make) => {
-    const value = make()
-    for (const [, put] of PLACES) refusal(() => toRedisClient((resolve(put(value)) as RedisSettings).client))
+  ])('%s', (_, create) => {
+    const value = create()
+    for (const [, toOptions] of POSITIONS) refusal(() => toRedisClient((resolve(toOptions(value)) as RedisSettings).client))
   })
 })
 
-describe('an address that was given as something else is told the right option, and not shown', () => {
+describe('names the correct option for a misplaced address without revealing the address', () => {
   const address = 'redis://me:secret@host:1/2'
   test.each<[unknown, string]>([
     [address, 'write { url: … }'],
@@ -134,18 +134,18 @@ describe('an address that was given as something else is told the right option, 
     [[address], '{ nodes: […] }'],
     [6_380, 'write { nodes: [6380] }'],
     [{ client: { host: 'host', password: 'secret' } }, 'must be a client that was made'],
-  ])('%j', (options, text) => {
+  ])('%j', (options, expected) => {
     const { message } = refusal(() => resolve(options))
-    expect(message).toContain(text)
+    expect(message).toContain(expected)
     expect(message).not.toContain('secret')
   })
 
-  test('as a URL object among nodes it is one', () => {
-    expect(serversOf({ nodes: [new URL('redis://host:1'), 'host:2'] })).toEqual(['host:1', 'host:2'])
+  test('accepts a URL object in nodes as an address', () => {
+    expect(resolveServers({ nodes: [new URL('redis://host:1'), 'host:2'] })).toEqual(['host:1', 'host:2'])
   })
 })
 
-describe('options may be an object of a class', () => {
+describe('accepts a class instance as options', () => {
   class Connection {
     get host() {
       return 'host'
@@ -165,31 +165,31 @@ describe('options may be an object of a class', () => {
     validate() {}
   }
 
-  test('whose getters name the server', () => {
-    expect(serversOf({ redis: new Connection() })).toEqual(['host:7000'])
-    expect(serversOf({ nodes: [new Connection()] })).toEqual(['host:7000'])
-    expect(serversOf(new Settings())).toEqual(['host:7001'])
-    expect(serversOf(new Settings(new Connection()))).toEqual(['host:7000'])
+  test('with getters that specify the server', () => {
+    expect(resolveServers({ redis: new Connection() })).toEqual(['host:7000'])
+    expect(resolveServers({ nodes: [new Connection()] })).toEqual(['host:7000'])
+    expect(resolveServers(new Settings())).toEqual(['host:7001'])
+    expect(resolveServers(new Settings(new Connection()))).toEqual(['host:7000'])
   })
 
-  test('whose getters repeat what is said elsewhere', () => {
-    expect(serversOf({ url: 'other:1', redis: new Connection() })).toEqual(['other:1'])
+  test('with getters that are overridden by a URL', () => {
+    expect(resolveServers({ url: 'other:1', redis: new Connection() })).toEqual(['other:1'])
     class Named extends Connection {
       url = 'redis://other:1'
     }
-    expect(serversOf({ redis: new Named() })).toEqual(['other:1'])
+    expect(resolveServers({ redis: new Named() })).toEqual(['other:1'])
   })
 
-  test('or have functions as members, as other clients do', () => {
-    expect(serversOf({ redis: { host: 'host', retryStrategy: () => 100 } })).toEqual(['host:6379'])
-    expect(serversOf({ url: 'host:1', redis: { retryStrategy: () => 100 } })).toEqual(['host:1'])
+  test('with function properties, as in the options of other clients', () => {
+    expect(resolveServers({ redis: { host: 'host', retryStrategy: () => 100 } })).toEqual(['host:6379'])
+    expect(resolveServers({ url: 'host:1', redis: { retryStrategy: () => 100 } })).toEqual(['host:1'])
   })
 })
 
-test.each(['client', 'store'])('a %s that is undefined does not lead to the default server in silence', async (option) => {
+test.each(['client', 'store'])('warns when an undefined %s falls back to the default server', async (option) => {
   const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   try {
-    expect(serversOf({ [option]: undefined })).toEqual(['127.0.0.1:6379'])
+    expect(resolveServers({ [option]: undefined })).toEqual(['127.0.0.1:6379'])
     expect(emitWarning.mock.calls).toEqual([
       [expect.stringContaining(`${option} is undefined: `), { code: 'HALOCKSMITH_NO_EFFECT', type: 'HalocksmithWarning' }],
     ])
@@ -200,31 +200,31 @@ test.each(['client', 'store'])('a %s that is undefined does not lead to the defa
   }
 })
 
-test('options behind a client are refused, but not the index that map() adds', () => {
-  const make = createLocksmith as (...given: unknown[]) => unknown
-  expect(refusal(() => make(new FakeClient(), { prefix: 'p:' })).message).toContain('createLocksmith({ client, prefix, … })')
-  expect([new MemoryStore()].map(make)).toHaveLength(1)
+test('rejects options after a client argument, but not the index that map() passes', () => {
+  const create = createLocksmith as (...args: unknown[]) => unknown
+  expect(refusal(() => create(new FakeClient(), { prefix: 'p:' })).message).toContain('createLocksmith({ client, prefix, … })')
+  expect([new MemoryStore()].map(create)).toHaveLength(1)
 })
 
 describe('the v2 API', () => {
-  const made = (options: unknown) => resolveOptions(options as HalocksmithOptions).locksmith
+  const resolveLocksmith = (options: unknown) => resolveOptions(options as HalocksmithOptions).locksmith
 
   test.each<[string, (client: object) => unknown]>([
     ['the options', (client) => client],
-    ['the only one of an array', (client) => [client]],
+    ['the only element of an array', (client) => [client]],
     ['url', (client) => ({ url: client })],
     ['nodes', (client) => ({ nodes: client })],
     ['0', (client) => ({ 0: client })],
     ['store', (client) => ({ store: client })],
-  ])('uses a client that was given as %s', (_, put) => {
+  ])('uses a client passed as %s', (_, toOptions) => {
     const client = new FakeClient()
-    made(put(client))
+    resolveLocksmith(toOptions(client))
     expect([...client.watchers]).not.toEqual([])
   })
 
-  test('uses a store that was given as a client', async () => {
+  test('uses a store passed as a client', async () => {
     const store = new MemoryStore()
-    await using lock = await made({ redisClient: store }).acquire('a')
+    await using lock = await resolveLocksmith({ redisClient: store }).acquire('a')
     expect((await store.query({})).held).toMatchObject([{ name: lock.name }])
   })
 
@@ -233,8 +233,8 @@ describe('the v2 API', () => {
     ['client', (client) => ({ client }), 'write redisClient'],
     ['ioredis', (client) => ({ ioredis: client }), 'write redisClient'],
     ['nodes', (client) => [client, 'host:1'], 'one alone is the option redisClient'],
-  ])('refuses one that is called %s', (option, put, text) => {
-    const error = refusal(() => made(put(nodeRedis('redis-6'))))
-    expect([error.option, error.message]).toEqual([option, expect.stringContaining(text)])
+  ])('rejects a client passed as %s', (option, toOptions, expected) => {
+    const error = refusal(() => resolveLocksmith(toOptions(nodeRedis('redis-6'))))
+    expect([error.option, error.message]).toEqual([option, expect.stringContaining(expected)])
   })
 })

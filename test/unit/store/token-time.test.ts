@@ -2,11 +2,11 @@ import { expect, test } from 'vitest'
 import { tokenTimeUs } from '../../../src/store/token-time.js'
 
 test.each([
-  ['a date that may be right', 1_750_000_000_000.25, 1_750_000_000_000_250],
+  ['a plausible date', 1_750_000_000_000.25, 1_750_000_000_000_250],
   ['1970', 5_000, 1_000_000_005_000_000],
-  ['before 1970', -5_000, 1_000_000_000_000_000],
+  ['a date before 1970', -5_000, 1_000_000_000_000_000],
   ['the year 2300', 10_413_792_000_000, 8_413_792_000_000_000],
-])('of %s: 16 digits, which JavaScript has exactly', (_, wallMs, us) => {
+])('converts %s to a 16-digit safe integer', (_, wallMs, us) => {
   expect(tokenTimeUs(wallMs)).toBe(us)
   expect(tokenTimeUs(wallMs + 7) - us).toBe(wallMs < 0 ? 0 : 7_000)
 })

@@ -2,12 +2,12 @@ import { describe, expect, test } from 'vitest'
 import { type ClaimRequest, MemoryStore, type SessionListener } from '../../../../src/memory.js'
 import { FakeClock } from '../../../../src/testing/fake-clock.js'
 
-/** What the conformance suite can't say: it holds for the memory store, or needs hours. */
+/** Cases outside the conformance suite: they are specific to MemoryStore, or need hours of clock time. */
 
 const HOUR_MS = 3_600_000
 
 function request(id: string, overrides: Partial<ClaimRequest> = {}): ClaimRequest {
-  const usual = {
+  const defaults = {
     name: 'name',
     mode: 'exclusive',
     permits: 1,
@@ -18,15 +18,15 @@ function request(id: string, overrides: Partial<ClaimRequest> = {}): ClaimReques
     queue: true,
     info: '',
   } as const
-  return { id, ...usual, ...overrides }
+  return { id, ...defaults, ...overrides }
 }
 
-function listener(granted: (id: string) => void): SessionListener {
-  const nothing = () => {}
-  return { granted, changed: nothing, othersWait: nothing, restored: nothing, disconnected: nothing, warning: nothing }
+function createListener(granted: (id: string) => void): SessionListener {
+  const noop = () => {}
+  return { granted, changed: noop, othersWait: noop, restored: noop, disconnected: noop, warning: noop }
 }
 
-async function tokenOf(store: MemoryStore, claim: ClaimRequest): Promise<number> {
+async function acquireToken(store: MemoryStore, claim: ClaimRequest): Promise<number> {
   const reply = await store.acquire(claim)
   if (reply.status !== 'granted') throw new Error(`not granted: ${reply.status}`)
   return reply.fencingToken
@@ -38,19 +38,19 @@ function setUp(options = {}) {
 }
 
 describe('fencing tokens', () => {
-  test('are microseconds of wall time, as a server gives them, and go on with the monotonic clock', async () => {
+  test('are wall-clock microseconds, as on a server, and advance with the monotonic clock', async () => {
     const before = Date.now() * 1_000
     const { clock, store } = setUp()
-    const first = await tokenOf(store, request('a.1'))
+    const first = await acquireToken(store, request('a.1'))
     expect(first).toBeGreaterThanOrEqual(before)
     expect(first).toBeLessThanOrEqual(Date.now() * 1_000)
     await clock.advance(60_000)
-    expect(await tokenOf(store, request('a.2'))).toBe(first + 60_000_000)
+    expect(await acquireToken(store, request('a.2'))).toBe(first + 60_000_000)
   })
 
-  test('are remembered for an hour after the last use, and then forgotten with the name', async () => {
+  test('are retained for an hour after the last use, then removed with the name', async () => {
     const { clock, store } = setUp()
-    await tokenOf(store, request('a.1', { ttlMs: 2 * HOUR_MS }))
+    await acquireToken(store, request('a.1', { ttlMs: 2 * HOUR_MS }))
     await clock.advance(2.5 * HOUR_MS)
     await store.query({})
     expect(store.size).toBe(1)
@@ -60,8 +60,8 @@ describe('fencing tokens', () => {
   })
 })
 
-describe('what it remembers', () => {
-  test('grows neither with time nor with what was asked of unused names', async () => {
+describe('retained state', () => {
+  test('does not grow over time or with operations on unused names', async () => {
     const { clock, store } = setUp()
     for (let i = 0; i < 1_000; i++) {
       const name = `name ${i}`
@@ -84,7 +84,7 @@ describe('what it remembers', () => {
     expect(store.size).toBe(0)
   })
 
-  test('a withdrawn id is refused for half a minute', async () => {
+  test('rejects a canceled id for 30 seconds', async () => {
     const { clock, store } = setUp()
     await store.release('name', 'a.1', { withdraw: true })
     await clock.advance(29_999)
@@ -101,8 +101,8 @@ describe('what it remembers', () => {
   })
 })
 
-describe('a kept name', () => {
-  test('is nobody’s: not to be renewed, and its old request finds it taken', async () => {
+describe('a name reserved by keepMs', () => {
+  test('has no owner: renewal fails, and a repeated request finds it busy', async () => {
     const { clock, store } = setUp()
     await store.acquire(request('a.1'))
     await store.release('name', 'a.1', { keepMs: 1_000 })
@@ -112,7 +112,7 @@ describe('a kept name', () => {
     expect(await store.acquire(request('b.1'))).toMatchObject({ status: 'granted' })
   })
 
-  test('is not kept for longer because the release was sent twice', async () => {
+  test('is not reserved for longer when the release is sent twice', async () => {
     const { clock, store } = setUp()
     await store.acquire(request('a.1'))
     await store.release('name', 'a.1', { keepMs: 1_000 })
@@ -124,43 +124,43 @@ describe('a kept name', () => {
 })
 
 describe('sessions', () => {
-  test('hear of a grant after the operation that caused it', async () => {
+  test('are notified of a grant after the operation that caused it', async () => {
     const { store } = setUp()
-    const heard: string[] = []
+    const grantedIds: string[] = []
     await store.listen(
       'b',
-      listener((id) => heard.push(id)),
+      createListener((id) => grantedIds.push(id)),
     )
     await store.acquire(request('a.1'))
     await store.acquire(request('b.1'))
     const released = store.release('name', 'a.1')
-    expect(heard).toEqual([])
+    expect(grantedIds).toEqual([])
     await released
     await Promise.resolve()
-    expect(heard).toEqual(['b.1'])
+    expect(grantedIds).toEqual(['b.1'])
   })
 
-  test('that began to listen anew are not ended by the end of the first time', async () => {
+  test('keep a new subscription when the previous one is unsubscribed', async () => {
     const { store } = setUp()
-    const heard: string[] = []
-    const leaveFirst = await store.listen(
+    const grantedIds: string[] = []
+    const unsubscribeFirst = await store.listen(
       'b',
-      listener(() => {}),
+      createListener(() => {}),
     )
     await store.listen(
       'b',
-      listener((id) => heard.push(id)),
+      createListener((id) => grantedIds.push(id)),
     )
-    await leaveFirst()
+    await unsubscribeFirst()
     await store.acquire(request('a.1'))
     await store.acquire(request('b.1'))
     await store.release('name', 'a.1')
     await Promise.resolve()
-    expect(heard).toEqual(['b.1'])
+    expect(grantedIds).toEqual(['b.1'])
   })
 })
 
-test.each(['claimWindowMs', 'checkEveryMs', 'waiterLifeMs'])('%s is a whole number of milliseconds', (option) => {
+test.each(['claimWindowMs', 'checkEveryMs', 'waiterLifeMs'])('requires %s to be an integer number of milliseconds', (option) => {
   for (const value of [0, -1, 1.5, Number.NaN, Number.POSITIVE_INFINITY, 2 ** 35, '5', null]) {
     expect(() => new MemoryStore({ [option]: value })).toThrow(expect.objectContaining({ code: 'LOCK_OPTION', option }))
   }
@@ -168,11 +168,11 @@ test.each(['claimWindowMs', 'checkEveryMs', 'waiterLifeMs'])('%s is a whole numb
   expect(() => new MemoryStore({ [option]: undefined })).not.toThrow()
 })
 
-test('an option that it does not know is refused', () => {
+test('rejects an unknown option', () => {
   expect(() => new MemoryStore({ claimWindow: 5 } as object)).toThrow(/claimWindow is not an option of MemoryStore/)
 })
 
-test('the process’s own clock is the default', async () => {
+test('uses the system clock by default', async () => {
   const store = new MemoryStore()
   const beforeMs = performance.now()
   const reply = await store.acquire(request('a.1', { ttlMs: 1_000 }))

@@ -2,7 +2,7 @@ import pg from 'pg'
 import { expect, test } from 'vitest'
 import { addressOf } from '../../../../src/store/postgres/address.js'
 
-/** What the driver would connect to. */
+/** Returns the connection parameters that the driver derives from a connection string. */
 function parse(connectionString: string) {
   const { host, port, user, password, database } = new pg.Client({ connectionString })
   return { host, port, user, password, database }
@@ -26,7 +26,7 @@ test.each([
   'postgres://app@/shop?host=/run/postgresql',
   'postgres://app:secret@%2Frun%2Fpostgresql/shop',
   'postgresql:///shop?host=/run/postgresql',
-])('%s means the same as to the driver', (url) => {
+])('interprets %s as the driver does', (url) => {
   expect(parse(addressOf('url', url))).toEqual(parse(url))
 })
 
@@ -46,7 +46,7 @@ test.each([
   '/abc',
   '123?a',
   'päß wörd',
-])('the password %s works without percent-encoding', (password) => {
+])('accepts the password %s without percent-encoding', (password) => {
   const url = addressOf('url', `postgres://app:${password}@db:5433/shop?application_name=api`)
   expect(parse(url)).toEqual({ host: 'db', port: 5433, user: 'app', password, database: 'shop' })
 })
@@ -57,7 +57,7 @@ test.each([
   'postgres://app:secret@db:99999/shop?application_name=api@v2',
   'postgres://app:secret@one:5432,two:5432?application_name=api@v2',
   'postgres://app:secret@db:99999/shop',
-])('%s is rejected without showing the password', (url) => {
+])('rejects %s without revealing the password', (url) => {
   expect(() => addressOf('url', url)).toThrow(
     expect.objectContaining({ code: 'LOCK_OPTION', message: expect.not.stringMatching(/secret/) }),
   )

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import { driverOf } from '../../../../src/store/postgres/drivers.js'
 
-test('a connection is closed if the server refuses its first statement', async () => {
+test('closes the connection if the server rejects its first statement', async () => {
   const destroy = vi.fn()
   class Client {
     readonly connection = { stream: { destroy } }

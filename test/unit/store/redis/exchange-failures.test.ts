@@ -17,11 +17,11 @@ describe('a failure', () => {
     [replyError('OOM no memory'), 'unreachable', 'OOM no memory'],
     [replyError('WRONGTYPE of a key'), 'conflict', 'another type'],
     ['a bare text', 'unreachable', 'a bare text'],
-  ])('%s is %s', async (error, kind, message) => {
-    const both = [send(), send()]
+  ])('classifies %s as %s', async (error, kind, message) => {
+    const results = [send(), send()]
     await turn()
     await client.take('EVALSHA').fail(error)
-    for (const sent of both) {
+    for (const sent of results) {
       expect(sent.error).toMatchObject({ name: 'StoreFailure', kind })
       expect(sent.error.message).toContain(message)
     }
@@ -45,11 +45,11 @@ describe('a failure', () => {
     [777, null],
     [777, 1],
     ['-777', [1]],
-    // What the client makes of a map in RESP3: it has no text.
+    // The client decodes a RESP3 map to an object without a prototype, which cannot be converted to a string.
     Object.create(null),
     [Object.create(null), [1]],
     [777, Object.create(null)],
-  ])('a reply that is none of ours is one: %j', async (reply) => {
+  ])('rejects a malformed reply: %j', async (reply) => {
     const sent = send()
     await turn()
     await client.take('EVALSHA').reply(reply)
@@ -58,8 +58,8 @@ describe('a failure', () => {
   })
 })
 
-describe('a connection that is not there', () => {
-  test('is asked for, and what waits is sent when it stands', async () => {
+describe('while disconnected', () => {
+  test('requests a connection and sends queued operations once it is up', async () => {
     client.isUp = false
     const sent = send('k', 'Q')
     await turn()
@@ -69,7 +69,7 @@ describe('a connection that is not there', () => {
     expect(sent.answer?.fields).toEqual(['1'])
   })
 
-  test('fails what waits when the attempt fails', async () => {
+  test('fails queued operations when the connection attempt fails', async () => {
     client.isUp = false
     const sent = send()
     await turn()
@@ -78,7 +78,7 @@ describe('a connection that is not there', () => {
     await expectLetGo()
   })
 
-  test('that never comes fails what waits after its time', async () => {
+  test('times out queued operations if the connection never opens', async () => {
     await answerFirst()
     client.isUp = false
     const sent = send()
@@ -90,7 +90,7 @@ describe('a connection that is not there', () => {
   })
 })
 
-test('before the first answer the limit is longer: loading the library and connecting are in it', async () => {
+test('uses a longer timeout before the first reply, to cover loading the library and connecting', async () => {
   const sent = send()
   await clock.advance(4_999)
   expect(sent.error).toBeUndefined()
@@ -98,7 +98,7 @@ test('before the first answer the limit is longer: loading the library and conne
   expect(sent.error).toMatchObject({ kind: 'unreachable', message: 'no answer within 5000 ms' })
 })
 
-test('the shorter limit holds as soon as there is an answer, for what is under way as well', async () => {
+test('applies the shorter timeout after the first reply, including to requests in flight', async () => {
   send()
   await turn()
   const first = client.take('EVALSHA')
@@ -111,10 +111,10 @@ test('the shorter limit holds as soon as there is an answer, for what is under w
   expect(second.error).toMatchObject({ message: 'no answer within 2000 ms' })
 })
 
-describe('an answer that does not come', () => {
+describe('the request timeout', () => {
   beforeEach(() => answerFirst())
 
-  test('fails after its time, with the last that was heard of the connection', async () => {
+  test('fails the request and includes the last connection error', async () => {
     await client.down('the line was cut')
     client.isUp = true
     const sent = send()
@@ -123,7 +123,7 @@ describe('an answer that does not come', () => {
     await expectLetGo()
   })
 
-  test('fails each request at its own time, with one timer', async () => {
+  test('fails each request at its own deadline, using one timer', async () => {
     const first = send()
     await clock.advance(500)
     const second = send()
@@ -137,7 +137,7 @@ describe('an answer that does not come', () => {
     expect(clock.pending).toBe(0)
   })
 
-  test('twice in a row gives the connection up for a new one', async () => {
+  test('forces a reconnect after two consecutive timeouts', async () => {
     send()
     await clock.advance(REQUEST_TIMEOUT_MS)
     expect(client.reconnects).toBe(0)
@@ -149,7 +149,7 @@ describe('an answer that does not come', () => {
     expect(client.reconnects).toBe(1)
   })
 
-  test('counts only when it is overdue, not when it is awaited as the timer fires', async () => {
+  test('counts only overdue requests, not those that are merely pending when the timer fires', async () => {
     send()
     await turn()
     await client.take('EVALSHA').reply('777000\n1')
@@ -160,7 +160,7 @@ describe('an answer that does not come', () => {
     expect(client.reconnects).toBe(0)
   })
 
-  test('twice with an answer in between does not', async () => {
+  test('does not force a reconnect if a reply arrives between two timeouts', async () => {
     send()
     await clock.advance(REQUEST_TIMEOUT_MS)
     client.take('EVALSHA')
@@ -172,7 +172,7 @@ describe('an answer that does not come', () => {
     expect(client.reconnects).toBe(0)
   })
 
-  test('has more time where answers take long', async () => {
+  test('grows when replies are slow', async () => {
     await answerFirst()
     const late = send()
     await turn()
@@ -191,7 +191,7 @@ describe('an answer that does not come', () => {
     expect(third.error).toMatchObject({ message: 'no answer within 4800 ms' })
   })
 
-  test('that comes late tells nobody', async () => {
+  test('discards the result of a late reply', async () => {
     const sent = send()
     await turn()
     const call = client.take('EVALSHA')
@@ -201,23 +201,23 @@ describe('an answer that does not come', () => {
     expect(exchange.hasAnswered).toBe(true)
   })
 
-  test('only because this process stood still gets a turn of the event loop more', async () => {
+  test('waits one more event loop tick if the process was stalled', async () => {
     const sent = send()
     await turn()
     const call = client.take('EVALSHA')
-    // The timer comes late: replies may be waiting to be read.
-    const late = clock.advance.bind(clock)
+    // The timer fires late, so replies may be waiting in the socket buffer.
+    const advance = clock.advance.bind(clock)
     Object.assign(clock, { nowMs: clock.now() + 5 * REQUEST_TIMEOUT_MS })
-    const moving = late(0)
+    const advancing = advance(0)
     await call.reply('777000\n1')
-    await moving
+    await advancing
     expect(sent.error).toBeUndefined()
     expect(sent.answer?.fields).toEqual(['1'])
   })
 })
 
-describe('closing', () => {
-  test('fails whatever is under way or waits', async () => {
+describe('close()', () => {
+  test('fails requests that are in flight or queued', async () => {
     const sent = send()
     await turn()
     const call = client.take('EVALSHA')
@@ -233,7 +233,7 @@ describe('closing', () => {
     expect(sent.answer).toBeUndefined()
   })
 
-  test('fails at once whatever comes after it, without a command', async () => {
+  test('fails later requests immediately, without sending a command', async () => {
     exchange.close()
     const sent = send()
     await turn()

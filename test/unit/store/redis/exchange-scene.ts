@@ -8,7 +8,7 @@ import { turn } from '../../../support/store/fake-store.js'
 
 export const SCRIPT = { source: 'the text', sha1: 'its-sha1' }
 
-/** An exchange over a client that the test answers for. */
+/** A ScriptPipeline on a client whose replies the test controls. */
 export class Scene {
   readonly clock = new FakeClock()
   readonly client = new FakeClient()
@@ -18,7 +18,7 @@ export class Scene {
     this.exchange = new Exchange(this.client, this.clock, SCRIPT, undefined, explain)
   }
 
-  /** An operation, and what has become of it so far. */
+  /** Sends an operation and returns an object that receives its reply or error. */
   readonly send = (key = 'k', text = 'Q') => {
     const state: { answer?: Answer; error?: any } = {}
     this.exchange
@@ -30,21 +30,21 @@ export class Scene {
     return state
   }
 
-  /** From then on the limit of a request is the shorter one. */
+  /** Completes one request, so that the shorter request timeout applies from then on. */
   readonly answerFirst = async () => {
     this.send()
     await turn()
     await this.client.take('EVALSHA').reply('777000\n1')
   }
 
-  /** Nothing is under way: some milliseconds later nothing keeps the process alive. */
+  /** Asserts that the idle pipeline stops keeping the process alive after the linger period. */
   readonly expectLetGo = async () => {
     await this.clock.advance(LINGER_MS)
     expect(this.client.keepsAlive).toBe(false)
   }
 }
 
-/** The keys and texts of a batch. */
+/** Returns the key and encoded operation of each entry in a batch. */
 export function operationsOf(args: readonly string[]): [string, string][] {
   const count = Number(args[2])
   return Array.from({ length: count }, (_, i) => [args[3 + i] as string, args[3 + count + i] as string])

@@ -12,7 +12,7 @@ beforeEach(() => {
 })
 
 describe('an operation', () => {
-  test('travels as a call of the script, of one text for each', async () => {
+  test('is sent as a script call with one argument per operation', async () => {
     const sent = send('p:{a}', 'R s.1 500')
     expect(client.open).toEqual([])
     await turn()
@@ -23,10 +23,10 @@ describe('an operation', () => {
     expect(sent.answer).toEqual({ fields: ['1', 'x'], sentAtMs: 1_000_000, receivedAtMs: 1_000_030, serverNowMs: 777 })
   })
 
-  test('travels together with all others of the same turn', async () => {
-    const all = [send('a', '1'), send('b', '2')]
+  test('is batched with the other operations of the same tick', async () => {
+    const results = [send('a', '1'), send('b', '2')]
     await Promise.resolve()
-    all.push(send('c', '3'))
+    results.push(send('c', '3'))
     await turn()
     const call = client.take('EVALSHA')
     expect(operationsOf(call.args)).toEqual([
@@ -36,10 +36,10 @@ describe('an operation', () => {
     ])
     expect(client.open).toEqual([])
     await call.reply('777000\n1 a\n2\n3 ')
-    expect(all.map(({ answer }) => answer?.fields)).toEqual([['1', 'a'], ['2'], ['3', '']])
+    expect(results.map(({ answer }) => answer?.fields)).toEqual([['1', 'a'], ['2'], ['3', '']])
   })
 
-  test('does not travel with more than 127 others', async () => {
+  test('is sent in a batch of at most 128', async () => {
     for (let i = 0; i < 300; i++) send(`k${i}`)
     await turn()
     const counts = [client.take('EVALSHA'), client.take('EVALSHA'), client.take('EVALSHA')].map(({ args }) => Number(args[2]))
@@ -48,33 +48,33 @@ describe('an operation', () => {
   })
 })
 
-describe('very many operations in one turn', () => {
+describe('a large number of operations in one tick', () => {
   const COUNT = 10_000
-  const answerAll = async () => {
+  const replyToAll = async () => {
     const calls = client.open.map(() => client.take('EVALSHA'))
     for (const call of calls) {
-      // Longer in all than the limit of one.
+      // The delays add up to more than the timeout of one request.
       await clock.advance(50)
       await call.reply(`777000${'\n1'.repeat(Number(call.args[2]))}`)
     }
     return calls.reduce((sum, { args }) => sum + Number(args[2]), 0)
   }
 
-  test('are sent as room comes, and each has its time from then on', async () => {
-    const all = Array.from({ length: COUNT }, (_, i) => send(`k${i}`))
+  test('are sent as capacity frees up, and the timeout of each starts when it is sent', async () => {
+    const results = Array.from({ length: COUNT }, (_, i) => send(`k${i}`))
     await turn()
-    const counts = [await answerAll(), await answerAll(), await answerAll(), await answerAll()]
+    const counts = [await replyToAll(), await replyToAll(), await replyToAll(), await replyToAll()]
     expect(Math.max(...counts)).toBeLessThanOrEqual(4_096)
     expect(counts.reduce((sum, count) => sum + count)).toBe(COUNT)
-    expect(all.filter(({ answer }) => answer !== undefined)).toHaveLength(COUNT)
+    expect(results.filter(({ answer }) => answer !== undefined)).toHaveLength(COUNT)
     await expectLetGo()
   })
 
-  test('fail as one does when the server is silent, or gone', async () => {
-    const all = Array.from({ length: COUNT }, (_, i) => send(`k${i}`))
+  test('all fail when the server is unresponsive or disconnected', async () => {
+    const results = Array.from({ length: COUNT }, (_, i) => send(`k${i}`))
     await turn()
     await clock.advance(5_001)
-    expect(all.every(({ error }) => error?.kind === 'unreachable')).toBe(true)
+    expect(results.every(({ error }) => error?.kind === 'unreachable')).toBe(true)
     const others = Array.from({ length: COUNT }, (_, i) => send(`k${i}`, 'L s.1'))
     await turn()
     await client.down()
@@ -82,8 +82,8 @@ describe('very many operations in one turn', () => {
     await expectLetGo()
   })
 
-  test('that may be repeated are sent on the next connection, also those that were not sent yet', async () => {
-    const all = Array.from({ length: COUNT }, (_, i) => send(`k${i}`, 'R s.1 500'))
+  test('are resent on the next connection if retryable, including those not yet sent', async () => {
+    const results = Array.from({ length: COUNT }, (_, i) => send(`k${i}`, 'R s.1 500'))
     await turn()
     const lost = client.open.map(() => client.take('EVALSHA'))
     client.isUp = false
@@ -91,13 +91,13 @@ describe('very many operations in one turn', () => {
     for (const call of lost) await call.fail(new ClientError('CONNECTION', 'lost'))
     client.isUp = true
     await client.up()
-    while (client.open.length > 0) await answerAll()
-    expect(all.filter(({ answer }) => answer !== undefined)).toHaveLength(COUNT)
+    while (client.open.length > 0) await replyToAll()
+    expect(results.filter(({ answer }) => answer !== undefined)).toHaveLength(COUNT)
   })
 
-  test('are confirmed by replicas one call after the other, each in its own time', async () => {
+  test('are acknowledged by replicas one call at a time, each with its own timeout', async () => {
     const confirmation = { replicas: 1, withinMs: 1_000 }
-    const all = Array.from({ length: 600 }, (_, i) => exchange.send(`k${i}`, 'A', ({ replicas }) => replicas, confirmation))
+    const results = Array.from({ length: 600 }, (_, i) => exchange.send(`k${i}`, 'A', ({ replicas }) => replicas, confirmation))
     const counts: number[] = []
     for (await turn(); client.open.length > 0; ) {
       const [call, wait] = [client.take(counts.length === 0 ? 'EVAL' : 'EVALSHA'), client.take('WAIT')]
@@ -107,20 +107,20 @@ describe('very many operations in one turn', () => {
       await wait.reply(1)
     }
     expect(counts).toEqual([128, 128, 128, 128, 88])
-    expect(new Set(await Promise.all(all))).toEqual(new Set([1]))
+    expect(new Set(await Promise.all(results))).toEqual(new Set([1]))
   })
 
-  test('fail when it is closed', async () => {
-    const all = Array.from({ length: COUNT }, (_, i) => send(`k${i}`))
+  test('fail when the pipeline is closed', async () => {
+    const results = Array.from({ length: COUNT }, (_, i) => send(`k${i}`))
     await turn()
     exchange.close()
     await turn()
-    expect(all.every(({ error }) => error?.kind === 'refused')).toBe(true)
+    expect(results.every(({ error }) => error?.kind === 'refused')).toBe(true)
   })
 })
 
-describe('a script that the server does not know', () => {
-  test('is loaded by the same call, unseen by whoever asked', async () => {
+describe('an uncached script', () => {
+  test('is loaded transparently by resending the call with EVAL', async () => {
     const sent = send('k', 'Q')
     await turn()
     await client.take('EVALSHA').fail(replyError('NOSCRIPT No matching script.'))
@@ -130,7 +130,7 @@ describe('a script that the server does not know', () => {
     expect(sent.answer?.fields).toEqual(['1'])
   })
 
-  test('any other failure is not tried twice', async () => {
+  test('is not assumed for other errors, which are not retried', async () => {
     const sent = send()
     await turn()
     await client.take('EVALSHA').fail(replyError('NOPERM no rights'))
@@ -139,8 +139,8 @@ describe('a script that the server does not know', () => {
   })
 })
 
-describe('of the operations of one call', () => {
-  test('one that failed fails alone, also where the others are lines', async () => {
+describe('within one batch', () => {
+  test('a failed operation does not affect the others, even if their replies are strings', async () => {
     const [good, bad] = [send('a'), send('b')]
     await turn()
     await client.take('EVALSHA').reply(['777000', '1 5', [-1, 'OOM no memory']])
@@ -148,7 +148,7 @@ describe('of the operations of one call', () => {
     expect(bad.error).toMatchObject({ kind: 'unreachable', message: 'OOM no memory' })
   })
 
-  test('one whose answer means nothing fails alone', async () => {
+  test('an operation whose reply cannot be parsed does not affect the others', async () => {
     const failing = expect(exchange.send('a', 'Q', () => JSON.parse('x'))).rejects.toThrow(SyntaxError)
     const good = send('b')
     await turn()
@@ -157,7 +157,7 @@ describe('of the operations of one call', () => {
     expect(good.answer?.fields).toEqual(['2'])
   })
 
-  test('a conflict is explained before it is told', async () => {
+  test('a conflict is diagnosed before it is reported', async () => {
     const explained = new StoreFailure('conflict', 'it holds a list')
     ;({ client, send } = new Scene(async (key, { kind }) => {
       expect([key, kind]).toEqual(['k', 'conflict'])
@@ -171,7 +171,7 @@ describe('of the operations of one call', () => {
 })
 
 describe("the server's clock", () => {
-  test('is bounded by the last exchange', async () => {
+  test('is bounded by the last round trip', async () => {
     expect(exchange.hasAnswered).toBe(false)
     expect(exchange.notLaterThan(5)).toBeNaN()
     send()
@@ -184,7 +184,7 @@ describe("the server's clock", () => {
     expect(exchange.notLaterThan(49_000)).toBe(sentAtMs - 1_000)
   })
 
-  test('is forgotten with the connection: another server may answer next', async () => {
+  test('is reset on disconnect, because another server may reply next', async () => {
     send()
     await turn()
     await client.take('EVALSHA').reply('50000000\n1')
@@ -194,7 +194,7 @@ describe("the server's clock", () => {
     for (const watcher of client.watchers) watcher.down(new ClientError('CONNECTION', 'gone'))
     expect(exchange.hasAnswered).toBe(true)
     expect(exchange.notLaterThan(50_000)).toBeNaN()
-    // From the old connection.
+    // This reply belongs to the previous connection.
     await late.reply('50000000\n1')
     expect(exchange.notLaterThan(50_000)).toBeNaN()
     for (const watcher of client.watchers) watcher.up()
@@ -206,7 +206,7 @@ describe("the server's clock", () => {
   })
 
   test.each(['READONLY', 'MASTERDOWN', 'NOREPLICAS', 'LOADING'])(
-    'a server that is no primary (%s) makes the client look again',
+    'refreshes the topology when the server is not a primary (%s)',
     async (code) => {
       send()
       await turn()
@@ -225,7 +225,7 @@ describe("the server's clock", () => {
 })
 
 describe('the process', () => {
-  test('is kept alive while a request is under way, and some milliseconds longer', async () => {
+  test('is kept alive while a request is in flight and for the linger period after it', async () => {
     expect(client.keepsAlive).toBeUndefined()
     send()
     expect(client.keepsAlive).toBe(true)
@@ -238,7 +238,7 @@ describe('the process', () => {
     expect(client.keepsAlive).toBe(false)
   })
 
-  test('is kept alive by what is under way when those milliseconds are over', async () => {
+  test('is kept alive by a request that is in flight when the linger period ends', async () => {
     await answerFirst()
     await clock.advance(LINGER_MS - 1)
     send()
@@ -249,7 +249,7 @@ describe('the process', () => {
     await expectLetGo()
   })
 
-  test('is kept alive by a plain command as well', async () => {
+  test('is also kept alive by a plain command', async () => {
     const reply = exchange.requests.command(['INFO', 'memory'])
     expect(client.keepsAlive).toBe(true)
     await turn()
@@ -271,7 +271,7 @@ describe('a plain command', () => {
     await expect(reply).resolves.toBe('x')
   })
 
-  test('fails with the connection', async () => {
+  test('fails when the connection fails', async () => {
     client.isUp = false
     const reply = expect(exchange.requests.command(['INFO'])).rejects.toMatchObject({ kind: 'unreachable', message: 'connection lost' })
     await client.down()
@@ -280,14 +280,14 @@ describe('a plain command', () => {
     expect(clock.pending).toBe(0)
   })
 
-  test('fails when the server refuses', async () => {
+  test('fails on an error reply', async () => {
     const reply = expect(exchange.requests.command(['INFO'])).rejects.toMatchObject({ kind: 'refused' })
     await turn()
     await client.take('INFO').fail(replyError('NOPERM no rights'))
     await reply
   })
 
-  test('fails after its time', async () => {
+  test('times out', async () => {
     await answerFirst()
     const reply = expect(exchange.requests.command(['SCAN', '0'])).rejects.toMatchObject({ message: 'SCAN: no answer within 2000 ms' })
     await clock.advance(REQUEST_TIMEOUT_MS)

@@ -12,14 +12,14 @@ import { FakeClock } from '../../../../src/testing/fake-clock.js'
 import { FakeClient } from '../../../support/clients/fake-client.js'
 import { hostileReply, runs } from '../../../support/util/fuzz.js'
 
-/** Whatever a server answers: it means something, or the store says that it does not; and in time. */
+/** For any server reply, the store promptly returns a valid result or throws a StoreFailure. */
 
 const NOW_US = 1_700_000_000_000_000
 const numeral = fc.oneof(
   fc.integer({ min: -5, max: 5 }).map(String),
   fc.constantFrom('1000', String(NOW_US), '9007199254740993', '1e3', '0x1', '', '-', 'NaN', 'Infinity', '9'.repeat(400)),
 )
-/** Nearly what the scripts say: a few words or lines too many, too few, or other ones. */
+/** Near-valid script output, with extra, missing or wrong fields or lines. */
 const line = fc.array(numeral, { maxLength: 5 }).map((words) => words.join(' '))
 const field = fc.oneof(numeral, fc.constantFrom('ends', 'span', 'token', 'limit', 's.1', 's.2'))
 const record = fc.oneof(
@@ -34,8 +34,8 @@ const inspection = fc
 const reply = fc.oneof(
   hostileReply,
   fc.tuple(numeral, line).map((lines) => lines.join('\n')),
-  line.map((one) => `${NOW_US}\n${one}`),
-  fc.oneof(inspection, hostileReply, line).map((one) => [String(NOW_US), one]),
+  line.map((value) => `${NOW_US}\n${value}`),
+  fc.oneof(inspection, hostileReply, line).map((value) => [String(NOW_US), value]),
   fc.tuple(numeral, fc.array(fc.oneof(hostileReply, fc.constant('p:{k}')))),
   fc.string().map((text) => replyError(text)),
 )
@@ -46,7 +46,7 @@ class HostileClient extends FakeClient {
     super()
   }
   override async command(): Promise<unknown> {
-    // A scan that never ends goes on for ten thousand rounds.
+    // Ends the scan, which would otherwise continue for 10,000 iterations.
     const next = this.answered < 20 ? this.replies[this.answered % this.replies.length] : ['0', []]
     this.answered += 1
     if (next instanceof Error) throw next
@@ -74,48 +74,50 @@ const REQUESTS: Record<string, (store: LockStore) => Promise<unknown>> = {
   release: (store) => store.release('k', 's.1'),
   forceRelease: (store) => store.forceRelease('k'),
   'query of a name': (store) => store.query({ name: 'k' }),
-  'query of all': (store) => store.query({}),
+  'query of all names': (store) => store.query({}),
 }
 
-/** No number in an answer is none, or negative; but a moment may lie in the past. */
-function expectMeaning(answer: unknown): void {
-  if (typeof answer === 'number') expect(Number.isSafeInteger(answer) && answer >= 0).toBe(true)
-  if (typeof answer !== 'object' || answer === null) return
-  for (const [name, value] of Object.entries(answer)) {
+/**
+ * Asserts that every number in a result is a nonnegative safe integer. Times, which may be in the past, and priorities need only be finite.
+ */
+function expectValidNumbers(result: unknown): void {
+  if (typeof result === 'number') expect(Number.isSafeInteger(result) && result >= 0).toBe(true)
+  if (typeof result !== 'object' || result === null) return
+  for (const [name, value] of Object.entries(result)) {
     if (/^(?:validUntilMs|nextEndMs|priority)$/.test(name)) expect(Number.isFinite(value)).toBe(true)
-    else expectMeaning(value)
+    else expectValidNumbers(value)
   }
 }
 
-test.each(Object.keys(REQUESTS))('%s', async (what) => {
-  const seen = { answered: 0, failed: 0 }
+test.each(Object.keys(REQUESTS))('%s', async (operation) => {
+  const counts = { answered: 0, failed: 0 }
   const property = fc.asyncProperty(fc.array(reply, { minLength: 1, maxLength: 4 }), async (replies) => {
     const client = new HostileClient(replies)
     const store = new RedisStore({ client, prefix: 'p:', clock: new FakeClock() })
     try {
-      expectMeaning(await REQUESTS[what]?.(store))
-      seen.answered += 1
+      expectValidNumbers(await REQUESTS[operation]?.(store))
+      counts.answered += 1
     } catch (error) {
       if (!(error instanceof StoreFailure)) throw error
       expect(error.message.length).toBeLessThan(2_000)
-      seen.failed += 1
+      counts.failed += 1
     } finally {
       await store.close()
     }
   })
   await fc.assert(property, runs(150))
-  expect(Math.min(seen.answered, seen.failed)).toBeGreaterThan(0)
+  expect(Math.min(counts.answered, counts.failed)).toBeGreaterThan(0)
 })
 
-/** What nodes, sentinels and Clusters say of themselves and of each other names servers, or is refused. */
+/** Topology replies from nodes, sentinels and Clusters either yield valid server addresses or are rejected. */
 
 const ADDRESS = /^.+:(\d+)$/s
 const port = fc.oneof({ weight: 4, arbitrary: fc.integer({ min: 1, max: 65_535 }) }, { weight: 1, arbitrary: hostileReply })
 const host = fc.oneof({ weight: 4, arbitrary: fc.constantFrom('10.0.0.1', '::1', 'h') }, { weight: 1, arbitrary: hostileReply })
 
 function expectAddress(address: string): void {
-  const found = Number(ADDRESS.exec(address)?.[1])
-  expect(found > 0 && found < 65_536).toBe(true)
+  const portNumber = Number(ADDRESS.exec(address)?.[1])
+  expect(portNumber > 0 && portNumber < 65_536).toBe(true)
 }
 
 test('INFO', () => {
@@ -131,9 +133,9 @@ test('INFO', () => {
     fc.string().map((text) => replyError(text)),
   )
   const property = fc.property(fc.array(answer, { minLength: 1, maxLength: 5 }), (answers) => {
-    const nodes = answers.map((said, i) => ({ describe: `10.0.0.${i}:6379`, answer: said }))
-    const found = decide(nodes)
-    if (isUndecided(found)) expect(found.reason).not.toBe('')
+    const nodes = answers.map((nodeReply, i) => ({ describe: `10.0.0.${i}:6379`, answer: nodeReply }))
+    const topology = decide(nodes)
+    if (isUndecided(topology)) expect(topology.reason).not.toBe('')
     const primary = nodes[primaryOf(nodes)]?.answer
     if (primary !== undefined) expect(primary).toMatchObject({ kind: 'primary' })
   })
@@ -152,7 +154,7 @@ test('CLUSTER SLOTS', () => {
   fc.assert(property, runs(150))
 })
 
-test('redirections: to a server, and not for ever', async () => {
+test('follows a bounded number of redirections, and only to valid addresses', async () => {
   const word = fc.oneof(
     fc.constantFrom('1', 'h:1', ':1', ':1.', 'h:1e3', '::1:7000', 'h:', 'h', 'h:99999', 'a'.repeat(100_000), ':'.repeat(100_000)),
     fc.string(),
@@ -178,8 +180,8 @@ class HostileSentinel extends FakeClient {
     super()
   }
   async opened(): Promise<void> {}
-  override async command([, question]: readonly string[]): Promise<unknown> {
-    return this.replies[question === 'MASTER' ? 0 : 1]
+  override async command([, subcommand]: readonly string[]): Promise<unknown> {
+    return this.replies[subcommand === 'MASTER' ? 0 : 1]
   }
 }
 
@@ -190,19 +192,19 @@ test('sentinels', async () => {
     epoch.map((number) => ({ 'config-epoch': number })),
     hostileReply,
   )
-  const word = fc.tuple(details, fc.oneof(fc.tuple(host, port), hostileReply))
-  let found = 0
-  const property = fc.asyncProperty(fc.array(word, { minLength: 1, maxLength: 3 }), async (words) => {
-    const sentinels = words.map((replies, i) => ({ client: new HostileSentinel(replies), describe: `s${i}:26379` }))
-    const targetAt = (at: string, number: number) => ({ options: {}, describe: `${at}:${number}` })
-    const finder = new BySentinels({ sentinels, name: 'm', targetAt }, new FakeClock())
+  const sentinelReply = fc.tuple(details, fc.oneof(fc.tuple(host, port), hostileReply))
+  let resolvedCount = 0
+  const property = fc.asyncProperty(fc.array(sentinelReply, { minLength: 1, maxLength: 3 }), async (sentinelReplies) => {
+    const sentinels = sentinelReplies.map((replies, i) => ({ client: new HostileSentinel(replies), describe: `s${i}:26379` }))
+    const targetAt = (hostname: string, number: number) => ({ options: {}, describe: `${hostname}:${number}` })
+    const resolver = new BySentinels({ sentinels, name: 'm', targetAt }, new FakeClock())
     try {
-      expectAddress((await finder.find()).describe)
-      found += 1
+      expectAddress((await resolver.find()).describe)
+      resolvedCount += 1
     } catch (error) {
       expect(error).toBeInstanceOf(ClientError)
     }
   })
   await fc.assert(property, runs(150))
-  expect(found).toBeGreaterThan(0)
+  expect(resolvedCount).toBeGreaterThan(0)
 })

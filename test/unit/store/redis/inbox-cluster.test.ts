@@ -9,7 +9,7 @@ import { FakeClient } from '../../../support/clients/fake-client.js'
 import { turn } from '../../../support/store/fake-store.js'
 import { makeListener, sealed } from '../../../support/store/session-listener.js'
 
-/** How a session is woken on a Cluster: by PUBLISH at first, and by SPUBLISH of the name's node when it listens there. */
+/** On a Cluster a session is notified by PUBLISH at first, and by SPUBLISH once it has subscribed on the node that owns the name. */
 
 const SESSION = 'AAAAAAAAAAAAAAAAAAAAAA'
 const KEYS = new Keyspace('p:')
@@ -31,81 +31,84 @@ class ClusterClient extends FakeClient {
 
 let clock: FakeClock
 let client: ClusterClient
-let inbox: Inbox
+let subscriber: Inbox
 const listener = makeListener()
 
 beforeEach(async () => {
   vi.clearAllMocks()
   clock = new FakeClock()
   client = new ClusterClient()
-  const exchange = new Exchange(client, clock, { source: 'the text', sha1: 'its-sha1' })
-  inbox = new Inbox(client, clock, KEYS, exchange, true, () => {})
-  await inbox.open(SESSION, listener)
+  const pipeline = new Exchange(client, clock, { source: 'the text', sha1: 'its-sha1' })
+  subscriber = new Inbox(client, clock, KEYS, pipeline, true, () => {})
+  await subscriber.open(SESSION, listener)
 })
 
-async function waits(name: string, id = `${SESSION}.1`, reply: ClaimReply = WAITING): Promise<void> {
-  await inbox.hearNearby({ id, name }, Promise.resolve(reply))
+async function enqueue(name: string, id = `${SESSION}.1`, reply: ClaimReply = WAITING): Promise<void> {
+  await subscriber.hearNearby({ id, name }, Promise.resolve(reply))
   await turn()
 }
 
-test('it can be told from the beginning, by PUBLISH', () => {
+test('is reachable by PUBLISH from the start', () => {
   expect([...client.channels.keys()]).toEqual([`p:inbox:${DIGEST}`])
-  expect(inbox.wakeOf(SESSION, 'n')).toBe('c')
+  expect(subscriber.wakeOf(SESSION, 'n')).toBe('c')
 })
 
-test('a pushed grant is a hint: the bound of one node’s clock says nothing of another’s', () => {
+test('treats a pushed grant as a hint, because the clock bound of one node does not apply to another', () => {
   client.channels.get(`p:inbox:${DIGEST}`)?.message(sealed(SESSION, 'g 1 7 1000 5000 0'))
   expect(listener.changed).toHaveBeenCalledWith(`${SESSION}.1`)
   expect(listener.granted).not.toHaveBeenCalled()
 })
 
-describe('a claim that has to wait', () => {
-  test('is asked for again when its session listens nearby, and is woken by SPUBLISH from then on', async () => {
-    await waits('a{b')
+describe('a waiting claim', () => {
+  test('is resent once the sharded subscription is active, and is then notified by SPUBLISH', async () => {
+    await enqueue('a{b')
     expect([...client.sharded.keys()]).toEqual([`p:{a%7Bb}:inbox:${DIGEST}`])
     expect(listener.changed).toHaveBeenCalledExactlyOnceWith(`${SESSION}.1`)
-    expect(inbox.wakeOf(SESSION, 'a{b')).toBe('s')
-    expect(inbox.wakeOf(SESSION, 'other')).toBe('c')
+    expect(subscriber.wakeOf(SESSION, 'a{b')).toBe('s')
+    expect(subscriber.wakeOf(SESSION, 'other')).toBe('c')
     client.sharded.get(`p:{a%7Bb}:inbox:${DIGEST}`)?.message(sealed(SESSION, 'c 2'))
     expect(listener.changed).toHaveBeenLastCalledWith(`${SESSION}.2`)
   })
 
-  test('is asked for again when the subscription was away', async () => {
-    await waits('n')
-    await waits('n', `${SESSION}.2`)
+  test('is resent when the subscription is restored', async () => {
+    await enqueue('n')
+    await enqueue('n', `${SESSION}.2`)
     client.sharded.get(`p:{n}:inbox:${DIGEST}`)?.restored()
     expect(listener.changed).toHaveBeenLastCalledWith(`${SESSION}.2`)
   })
 
-  test.each(['granted', 'busy'])('and one that is %s is none', async (status) => {
-    await waits('n', undefined, { status } as ClaimReply)
+  test.each(['granted', 'busy'])('is the only kind that subscribes: a %s claim does not', async (status) => {
+    await enqueue('n', undefined, { status } as ClaimReply)
     expect(client.sharded.size).toBe(0)
   })
 
-  test('is told by PUBLISH where the node is away, and listens at the next attempt', async () => {
+  test('falls back to PUBLISH while the node is unreachable, and subscribes on the next attempt', async () => {
     client.shardedError = new ClientError('CONNECTION', 'reset')
-    await waits('n')
-    expect(inbox.wakeOf(SESSION, 'n')).toBe('c')
+    await enqueue('n')
+    expect(subscriber.wakeOf(SESSION, 'n')).toBe('c')
     client.shardedError = undefined
-    await waits('n')
-    expect(inbox.wakeOf(SESSION, 'n')).toBe('s')
+    await enqueue('n')
+    expect(subscriber.wakeOf(SESSION, 'n')).toBe('s')
   })
 
-  test.each(["ERR unknown command 'SSUBSCRIBE'", 'NOPERM no permissions'])('is told by PUBLISH for good after %s', async (text) => {
-    client.shardedError = replyError(text)
-    await waits('n')
-    client.shardedError = undefined
-    await waits('n')
-    expect(client.sharded.size).toBe(0)
-  })
+  test.each(["ERR unknown command 'SSUBSCRIBE'", 'NOPERM no permissions'])(
+    'falls back to PUBLISH permanently after %s',
+    async (message) => {
+      client.shardedError = replyError(message)
+      await enqueue('n')
+      client.shardedError = undefined
+      await enqueue('n')
+      expect(client.sharded.size).toBe(0)
+    },
+  )
 })
 
-test('a session listens nearby for at most 1,000 names, and only while somebody waits for them', async () => {
-  for (let i = 0; i < 1_001; i++) await waits(`n${i}`)
+test('keeps sharded subscriptions for at most 1,000 names, and only while they have waiters', async () => {
+  for (let i = 0; i < 1_001; i++) await enqueue(`n${i}`)
   expect(client.sharded.size).toBe(1_000)
-  expect(inbox.wakeOf(SESSION, 'n1000')).toBe('c')
+  expect(subscriber.wakeOf(SESSION, 'n1000')).toBe('c')
   await clock.advance(40_000)
-  expect(inbox.wakeOf(SESSION, 'n7')).toBe('s')
+  expect(subscriber.wakeOf(SESSION, 'n7')).toBe('s')
   await clock.advance(50_000)
   await turn()
   expect([...client.sharded.keys()]).toEqual([`p:{n7}:inbox:${DIGEST}`])
@@ -115,10 +118,10 @@ test('a session listens nearby for at most 1,000 names, and only while somebody 
   expect(clock.pending).toBe(0)
 })
 
-test('a session that leaves ends all of it', async () => {
-  const leave = await inbox.open(SESSION, listener)
-  await waits('n')
-  await leave()
+test('removes all subscriptions when the session unsubscribes', async () => {
+  const unsubscribe = await subscriber.open(SESSION, listener)
+  await enqueue('n')
+  await unsubscribe()
   await turn()
   expect([client.channels.size, client.sharded.size]).toEqual([0, 0])
 })

@@ -8,14 +8,14 @@ const operation = (key: string, text: string): Operation => {
   return { key, text, madeAtMs: 0, confirmation: undefined, read: () => undefined, resolve: () => undefined, reject: () => undefined }
 }
 
-test('when the process ends, the releases under way are sent, each name by itself', () => {
+test('sends pending releases at process exit, one call per name', () => {
   const client = new FakeClient()
-  const texts = ['A s.1 x 1 0 500', 'L s.2 0 0 7', 'R s.3 500', 'D 0 9 s.4 0 0 7r1', '5000 L s.5 0 1 0', 'Q', 'F']
+  const encodedOperations = ['A s.1 x 1 0 500', 'L s.2 0 0 7', 'R s.3 500', 'D 0 9 s.4 0 0 7r1', '5000 L s.5 0 1 0', 'Q', 'F']
   sendLast(
     client,
     SCRIPT,
-    texts.map((text, i) => operation(`p:{${i}}`, text)),
+    encodedOperations.map((text, i) => operation(`p:{${i}}`, text)),
   )
   const sent = client.open.map(() => client.take('EVAL').args)
-  expect(sent.map((args) => [args[1], args.at(-1)])).toEqual([1, 3, 4].map((i) => [SCRIPT.source, texts[i]]))
+  expect(sent.map((args) => [args[1], args.at(-1)])).toEqual([1, 3, 4].map((i) => [SCRIPT.source, encodedOperations[i]]))
 })

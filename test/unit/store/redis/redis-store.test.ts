@@ -19,14 +19,14 @@ const CLAIM = {
   info: '["h",1]',
 } as const
 
-/** The reply to an inspection: three lists, each with its length before it but the last. */
-const NOBODY = [0, 0, 0]
+/** An empty inspect reply: three lists, of which all but the last have a length prefix. */
+const EMPTY_INSPECT_REPLY = [0, 0, 0]
 
 let clock: FakeClock
 let client: FakeClient
 let store: RedisStore
 
-function makeStore(options: Partial<RedisStoreOptions> = {}): RedisStore {
+function createStore(options: Partial<RedisStoreOptions> = {}): RedisStore {
   store = new RedisStore({ client, prefix: 'p:', clock, ...options })
   return store
 }
@@ -34,14 +34,14 @@ function makeStore(options: Partial<RedisStoreOptions> = {}): RedisStore {
 beforeEach(() => {
   clock = new FakeClock()
   client = new FakeClient()
-  makeStore()
+  createStore()
 })
 
 afterEach(() => {
   vi.restoreAllMocks()
 })
 
-/** Listens, and answers the look at the server's memory. */
+/** Subscribes a session and replies to the store's INFO memory check. */
 async function listen(memory: string | Error = 'maxmemory:0\r\nmaxmemory_policy:noeviction\r\n') {
   const listener = makeListener()
   const leave = await store.listen(SESSION, listener)
@@ -51,8 +51,8 @@ async function listen(memory: string | Error = 'maxmemory:0\r\nmaxmemory_policy:
   return { listener, leave }
 }
 
-/** Answers the next call of the script with the reply to its one operation; what that was is returned. */
-async function answer(reply: unknown): Promise<string[]> {
+/** Replies to the next script call, which has one operation, and returns the key and that operation. */
+async function replyWith(reply: unknown): Promise<string[]> {
   await turn()
   const call = client.take('EVALSHA')
   await call.reply(typeof reply === 'string' ? `5000000\n${reply}` : ['5000000', reply])
@@ -60,82 +60,82 @@ async function answer(reply: unknown): Promise<string[]> {
 }
 
 describe('an operation', () => {
-  test('acquire says all that is claimed, and how the session can be woken', async () => {
+  test('acquire encodes the whole request and the wake code of the session', async () => {
     void store.acquire({ ...CLAIM, id: `${SESSION}.1` })
-    expect(await answer('1 7 1000 0')).toEqual(['p:{k}', `A ${SESSION}.1 c 2 5 1000 -3 7 1 - ["h",1]`])
+    expect(await replyWith('1 7 1000 0')).toEqual(['p:{k}', `A ${SESSION}.1 c 2 5 1000 -3 7 1 - ["h",1]`])
     await listen()
     void store.acquire({ ...CLAIM, id: `${SESSION}.1`, mode: 'exclusive', permits: 1, limit: 0, queue: false, info: '' })
-    expect(await answer('2')).toEqual(['p:{k}', `A ${SESSION}.1 x 1 0 1000 -3 7 0 p `])
+    expect(await replyWith('2')).toEqual(['p:{k}', `A ${SESSION}.1 x 1 0 1000 -3 7 0 p `])
   })
 
   test('renew, release, forceRelease', async () => {
     const renewed = store.renew('k', 's.1', 500)
-    expect(await answer('1')).toEqual(['p:{k}', 'R s.1 500'])
+    expect(await replyWith('1')).toEqual(['p:{k}', 'R s.1 500'])
     await expect(renewed).resolves.toEqual({ status: 'held', validUntilMs: clock.now() + 499 })
     const released = store.release('k', 's.1')
-    expect(await answer('1')).toEqual(['p:{k}', 'L s.1 0 0 0'])
+    expect(await replyWith('1')).toEqual(['p:{k}', 'L s.1 0 0 0'])
     await expect(released).resolves.toEqual({ status: 'released' })
     void store.release('k', 's.1', { keepMs: 30, withdraw: true })
-    expect((await answer('0'))[1]).toBe('L s.1 30 1 0')
+    expect((await replyWith('0'))[1]).toBe('L s.1 30 1 0')
     void store.release('k', 's.1', { fencingToken: 1_700_000_000_000_000 })
-    expect((await answer('1'))[1]).toBe('L s.1 0 0 1700000000000000')
+    expect((await replyWith('1'))[1]).toBe('L s.1 0 0 1700000000000000')
     void store.renew('k', 's.1', 500, { fencingToken: 1_700_000_000_000_000, info: '["a b",1]' })
-    expect((await answer('1'))[1]).toBe('R s.1 500 1700000000000000 ["a b",1]')
+    expect((await replyWith('1'))[1]).toBe('R s.1 500 1700000000000000 ["a b",1]')
     const removed = store.forceRelease('{')
-    expect(await answer('3')).toEqual(['p:{%7B}', 'F'])
+    expect(await replyWith('3')).toEqual(['p:{%7B}', 'F'])
     await expect(removed).resolves.toBe(3)
   })
 
-  test('that failed by itself is told as what it is', async () => {
+  test('that fails within its batch rejects with its own error', async () => {
     const failing = expect(store.renew('k', 's.1', 500)).rejects.toMatchObject({ kind: 'unreachable', message: 'OOM no memory' })
-    await answer([-1, 'OOM no memory'])
+    await replyWith([-1, 'OOM no memory'])
     await failing
-    // Without its outcome the lock can be released at once.
+    // Not retryable, because the lock can be released immediately without the cached result.
     const outcome = { text: 'r1', keepMs: 500 }
     const refused = expect(store.release('k', 's.1', { outcome })).rejects.toMatchObject({ kind: 'refused', message: 'OOM no memory' })
-    await answer([-1, 'OOM no memory'])
+    await replyWith([-1, 'OOM no memory'])
     await refused
   })
 })
 
-describe('other data in our place', () => {
+describe('foreign data under a lock key', () => {
   const WRONGTYPE = [-1, 'WRONGTYPE Operation against a key holding the wrong kind of value']
 
-  test('are told with key and type', async () => {
+  test('is reported with its key and type', async () => {
     const failing = expect(store.renew('k', 's.1', 500)).rejects.toMatchObject({
       kind: 'conflict',
       message: 'p:{k}:queue holds a list that is not ours; a lock needs a zset there',
     })
-    await answer(WRONGTYPE)
+    await replyWith(WRONGTYPE)
     await client.take('TYPE').reply('hash')
     await client.take('TYPE').reply('list')
     await failing
     expect(client.open).toEqual([])
   })
 
-  test('are told as the server tells it, where it does not say more', async () => {
+  test("is reported with the server's error if TYPE is not permitted", async () => {
     const failing = expect(store.renew('k', 's.1', 500)).rejects.toMatchObject({
       kind: 'conflict',
       message: expect.stringContaining('p:{k}'),
     })
-    await answer(WRONGTYPE)
+    await replyWith(WRONGTYPE)
     for (let i = 0; i < 3; i++) await client.take('TYPE').fail(replyError('NOPERM no rights'))
     await failing
   })
 
-  test('do not keep a query of all names from telling about the others', async () => {
+  test('does not stop a query of all names from reporting the other names', async () => {
     const querying = store.query({})
     await turn()
     await client.take('SCAN').reply(['0', ['p:{a}', 'p:{b}']])
     const call = client.take('EVALSHA')
-    await call.reply(['5000000', WRONGTYPE, NOBODY])
+    await call.reply(['5000000', WRONGTYPE, EMPTY_INSPECT_REPLY])
     await client.take('TYPE').reply('string')
     await expect(querying).resolves.toEqual({ held: [], pending: [] })
   })
 })
 
 describe('a query', () => {
-  test('of all names looks through the keys, and at each name once', async () => {
+  test('of all names scans the keys and inspects each name once', async () => {
     const querying = store.query({ prefix: 'a' })
     await turn()
     const scan = client.take('SCAN')
@@ -146,33 +146,33 @@ describe('a query', () => {
     await next.reply(['0', ['p:{ab}', 'p:inbox:x']])
     const call = client.take('EVALSHA')
     expect(call.args.slice(2, 7)).toEqual(['2', 'p:{ab}', 'p:{a}', 'Q', 'Q'])
-    await call.reply(['5000000', NOBODY, NOBODY])
+    await call.reply(['5000000', EMPTY_INSPECT_REPLY, EMPTY_INSPECT_REPLY])
     await expect(querying).resolves.toEqual({ held: [], pending: [] })
   })
 
-  test('of very many names looks at some after the others, so that none is answered too late', async () => {
+  test('of many names inspects them in chunks, so that no request times out', async () => {
     const querying = store.query({})
     await turn()
     await client.take('SCAN').reply(['0', Array.from({ length: 1_500 }, (_, i) => `p:{${i}}`)])
-    const asked = []
+    const chunkSizes = []
     for (let calls = client.open.length; calls > 0; calls = client.open.length) {
       const sent = Array.from({ length: calls }, () => client.take('EVALSHA'))
       const names = sent.map(({ args }) => Number(args[2]))
-      asked.push(names.reduce((sum, count) => sum + count, 0))
-      for (const [i, call] of sent.entries()) await call.reply(['5000000', ...Array(names[i]).fill(NOBODY)])
+      chunkSizes.push(names.reduce((sum, count) => sum + count, 0))
+      for (const [i, call] of sent.entries()) await call.reply(['5000000', ...Array(names[i]).fill(EMPTY_INSPECT_REPLY)])
     }
-    expect(asked).toEqual([1_000, 500])
+    expect(chunkSizes).toEqual([1_000, 500])
     await expect(querying).resolves.toEqual({ held: [], pending: [] })
   })
 
-  test('that would have to look for too long says so, and tells nothing', async () => {
+  test('that would scan too many keys rejects instead of returning partial results', async () => {
     vi.spyOn(client, 'command').mockResolvedValue(['1', ['p:{a}']])
     await expect(store.query({})).rejects.toThrow('more than 100,000,000 keys')
   })
 
-  test('of one name looks at that alone', async () => {
+  test('of one name inspects only that name', async () => {
     const querying = store.query({ name: 'k' })
-    expect(await answer(NOBODY)).toEqual(['p:{k}', 'Q'])
+    expect(await replyWith(EMPTY_INSPECT_REPLY)).toEqual(['p:{k}', 'Q'])
     await querying
     expect(client.open).toEqual([])
   })
@@ -186,26 +186,26 @@ describe('warnings', () => {
     ['maxmemory:0\r\nmaxmemory_policy:allkeys-lru\r\n', 0],
     ['', 0],
     [replyError('NOPERM no rights'), 0],
-  ])('of a server that may evict locks: %j', async (memory, count) => {
+  ])('warns if the server may evict locks: %j', async (memory, count) => {
     const { listener } = await listen(memory)
     expect(listener.warning).toHaveBeenCalledTimes(count)
     if (count) expect(listener.warning).toHaveBeenCalledWith('EVICTION', expect.stringContaining('Use noeviction'))
   })
 
-  test('of the client are told to each session, and of the server only asked for once', async () => {
+  test('sends client warnings to each session, and checks the server only once', async () => {
     client.warnings = [{ code: 'KEY_PREFIX', message: 'it has a prefix' }]
     const { listener } = await listen('maxmemory:1\r\nmaxmemory_policy:allkeys-lru\r\n')
     const later = makeListener()
     await store.listen('BBBBBBBBBBBBBBBBBBBBBB', later)
     expect(client.open).toEqual([])
-    const codes = (one: typeof listener) => one.warning.mock.calls.map(([code]) => code).sort()
+    const codes = (sessionListener: typeof listener) => sessionListener.warning.mock.calls.map(([code]) => code).sort()
     expect(codes(later)).toEqual(['EVICTION', 'KEY_PREFIX'])
     expect(codes(listener)).toContain('EVICTION')
   })
 })
 
 describe('the connection', () => {
-  test('that comes and goes is told to those who listen', async () => {
+  test('notifies subscribed sessions of disconnects and reconnects', async () => {
     const { listener, leave } = await listen()
     await client.down('reset')
     await client.up()
@@ -216,7 +216,7 @@ describe('the connection', () => {
     expect(listener.restored).toHaveBeenCalledTimes(1)
   })
 
-  test('is closed with the store, and nothing is left', async () => {
+  test('is closed with the store, leaving no watchers or timers', async () => {
     const { leave } = await listen()
     await leave()
     await store.close()
@@ -224,17 +224,17 @@ describe('the connection', () => {
     await expect(store.renew('k', 's.1', 500)).rejects.toMatchObject({ kind: 'refused' })
   })
 
-  test('that can not hear is made up for by asking more often', () => {
+  test('is polled more often if it cannot receive notifications', () => {
     expect(store.checkEveryMs).toBe(2_000)
     client.wake = 'none'
-    expect(makeStore().checkEveryMs).toBe(200)
-    expect(makeStore({ checkEveryMs: 70, claimWindowMs: 300 })).toMatchObject({ checkEveryMs: 70, claimWindowMs: 300 })
+    expect(createStore().checkEveryMs).toBe(200)
+    expect(createStore({ checkEveryMs: 70, claimWindowMs: 300 })).toMatchObject({ checkEveryMs: 70, claimWindowMs: 300 })
   })
 
-  test('has answered once something was answered', async () => {
+  test('sets hasAnswered after the first reply', async () => {
     expect(store.hasAnswered).toBe(false)
     void store.renew('k', 's.1', 500)
-    await answer('1')
+    await replyWith('1')
     expect(store.hasAnswered).toBe(true)
   })
 })

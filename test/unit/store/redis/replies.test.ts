@@ -12,9 +12,9 @@ import {
 } from '../../../../src/store/redis/replies.js'
 import { StoreFailure } from '../../../../src/store/store.js'
 
-const answer = (...fields: unknown[]): Answer => ({ fields, sentAtMs: 1_000, receivedAtMs: 1_040, serverNowMs: 50_000 })
+const createReply = (...fields: unknown[]): Answer => ({ fields, sentAtMs: 1_000, receivedAtMs: 1_040, serverNowMs: 50_000 })
 
-function failure(call: () => unknown): StoreFailure {
+function catchFailure(call: () => unknown): StoreFailure {
   try {
     call()
   } catch (error) {
@@ -24,7 +24,7 @@ function failure(call: () => unknown): StoreFailure {
   throw new Error('nothing was thrown')
 }
 
-describe('a whole number', () => {
+describe('parsing an integer', () => {
   test.each([
     [5, 5],
     [0, 0],
@@ -34,36 +34,36 @@ describe('a whole number', () => {
     ['1700000000000000', 1_700_000_000_000_000],
     [Buffer.from('7'), 7],
     [8n, 8],
-  ])('from %s', (value, number) => {
+  ])('accepts %s', (value, number) => {
     expect(integer(value)).toBe(number)
   })
 
   test.each([null, undefined, '', ' ', 'x', '1.5', 1.5, Number.NaN, '0x10', '1e3', 2 ** 53, '9007199254740993', [[]], {}, true])(
-    'not from %j',
+    'rejects %j',
     (value) => {
-      expect(failure(() => integer(value)).kind).toBe('refused')
+      expect(catchFailure(() => integer(value)).kind).toBe('refused')
     },
   )
 })
 
-/** Tokens, leases, tickets, times and counts are never that. */
+/** Tokens, leases, tickets, times and counts are never negative. */
 const NEGATIVE: [number[]][] = [[[1, -7, 5, 0]], [[1, 7, -5, 0]], [[0, -1, 5, 1]], [[0, 1, -5, 1]], [[0, 1, 5, -1]], [[3, -5]]]
 
 describe('the reply to a claim', () => {
   test('granted: the lease counts from before the request was sent', () => {
-    expect(claimReply(answer('1', '1700000000000000', '5000', '1'))).toEqual({
+    expect(claimReply(createReply('1', '1700000000000000', '5000', '1'))).toEqual({
       status: 'granted',
       fencingToken: 1_700_000_000_000_000,
       validUntilMs: 5_999,
       othersWait: true,
-      // The server's clock stands far behind this token.
+      // The server's clock is far behind this token.
       canHandOn: false,
     })
-    expect(claimReply(answer('1', '7', '5000', '1'))).toMatchObject({ fencingToken: 7, othersWait: true, canHandOn: true })
+    expect(claimReply(createReply('1', '7', '5000', '1'))).toMatchObject({ fencingToken: 7, othersWait: true, canHandOn: true })
   })
 
-  test("waiting: the next lease's end counts from the receipt", () => {
-    expect(claimReply(answer('0', '77', '500', '3'))).toEqual({
+  test('waiting: the next lease expiry counts from when the reply was received', () => {
+    expect(claimReply(createReply('0', '77', '500', '3'))).toEqual({
       status: 'waiting',
       ticket: 77,
       nextEndMs: 1_540,
@@ -78,7 +78,7 @@ describe('the reply to a claim', () => {
     [['3', '0'], { status: 'conflict', limit: 0 }],
     [[4], { status: 'withdrawn' }],
   ])('%j', (fields, reply) => {
-    expect(claimReply(answer(...fields))).toEqual(reply)
+    expect(claimReply(createReply(...fields))).toEqual(reply)
   })
 
   test.each([
@@ -88,36 +88,36 @@ describe('the reply to a claim', () => {
     ],
     [['5', 'p:a', 'text'], 'p:a holds a string that is not a halocksmith 2 lock'],
     [['5', 'p:a', 'type'], 'p:a holds data of another type'],
-  ])('%j is a conflict', (fields, text) => {
-    expect(() => claimReply(answer(...fields))).toThrow(
-      expect.objectContaining({ kind: 'conflict', message: expect.stringContaining(text) }),
+  ])('%j is a conflict', (fields, description) => {
+    expect(() => claimReply(createReply(...fields))).toThrow(
+      expect.objectContaining({ kind: 'conflict', message: expect.stringContaining(description) }),
     )
   })
 
   test.each([[[]], [[7]], [[1]], [[1, 'x', 5, 0]], [[1, 7, 5]], [[0, 1]], [[0, 1, 5]], [[null]], [['granted']], ...NEGATIVE])(
-    '%j is none of ours',
+    'rejects %j as malformed',
     (fields) => {
-      expect(failure(() => claimReply(answer(...fields)))).toMatchObject({ kind: 'refused' })
+      expect(catchFailure(() => claimReply(createReply(...fields)))).toMatchObject({ kind: 'refused' })
     },
   )
 })
 
 test('the reply to a renewal', () => {
-  expect(renewReply(answer(1), 300)).toEqual({ status: 'held', validUntilMs: 1_299 })
-  expect(renewReply(answer('0'), 300)).toEqual({ status: 'lost' })
-  expect(renewReply(answer(2), 300)).toEqual({ status: 'held', validUntilMs: 1_299, tokenRefused: true })
-  expect(failure(() => renewReply(answer(3), 300)).kind).toBe('refused')
-  expect(failure(() => renewReply(answer(), 300)).kind).toBe('refused')
+  expect(renewReply(createReply(1), 300)).toEqual({ status: 'held', validUntilMs: 1_299 })
+  expect(renewReply(createReply('0'), 300)).toEqual({ status: 'lost' })
+  expect(renewReply(createReply(2), 300)).toEqual({ status: 'held', validUntilMs: 1_299, tokenRefused: true })
+  expect(catchFailure(() => renewReply(createReply(3), 300)).kind).toBe('refused')
+  expect(catchFailure(() => renewReply(createReply(), 300)).kind).toBe('refused')
 })
 
 test('the reply to a release', () => {
-  expect(releaseReply(answer(1))).toEqual({ status: 'released' })
-  expect(releaseReply(answer(0))).toEqual({ status: 'absent' })
-  expect(failure(() => releaseReply(answer(7))).kind).toBe('refused')
+  expect(releaseReply(createReply(1))).toEqual({ status: 'released' })
+  expect(releaseReply(createReply(0))).toEqual({ status: 'absent' })
+  expect(catchFailure(() => releaseReply(createReply(7))).kind).toBe('refused')
 })
 
 test('the reply to a forced release', () => {
-  expect(count(answer('3'))).toBe(3)
+  expect(count(createReply('3'))).toBe(3)
 })
 
 describe('a failure', () => {
@@ -135,11 +135,11 @@ describe('a failure', () => {
     'OOM',
     'NOVOTE',
     'UNBLOCKED',
-  ])('%s may be gone when asked again', (code) => {
+  ])('%s is retryable', (code) => {
     expect(serverFailure(code, `${code} wait`)).toMatchObject({ kind: 'unreachable', message: `${code} wait` })
   })
 
-  test.each(['NOPERM', 'NOAUTH', 'WRONGPASS', 'ERR', 'NOSCRIPT', 'UNKILLABLE'])('%s stays', (code) => {
+  test.each(['NOPERM', 'NOAUTH', 'WRONGPASS', 'ERR', 'NOSCRIPT', 'UNKILLABLE'])('%s is permanent', (code) => {
     expect(serverFailure(code, `${code} no`)).toMatchObject({ kind: 'refused', message: `${code} no` })
   })
 
@@ -151,7 +151,7 @@ describe('a failure', () => {
   })
 
   test.each(['ERR max number of clients reached', 'ERR max number of clients + cluster connections reached'])(
-    'of a server that takes no more connections may be gone when asked again: %s',
+    'is retryable if the server has reached its connection limit: %s',
     (text) => {
       expect(serverFailure('ERR', text).kind).toBe('unreachable')
     },
@@ -161,7 +161,7 @@ describe('a failure', () => {
     '@user_script: 200: -READONLY You can not write',
     'ERR Error running script (call to f_1f): @user_script:9: @user_script: 9: -READONLY You can not write',
     'ERR Error running script (call to 1f): @user_script:9: READONLY You can not write',
-  ])('a refusal inside a script, as Redis 6, KeyDB or Dragonfly tells it: %s', (text) => {
+  ])('is extracted from a script error as Redis 6, KeyDB or Dragonfly formats it: %s', (text) => {
     expect(serverFailure('ERR', text)).toMatchObject({ kind: 'unreachable', replyCode: 'READONLY', message: 'READONLY You can not write' })
   })
 
@@ -169,19 +169,19 @@ describe('a failure', () => {
     ['@user_script: 9: Lua script attempted to execute a command while the cluster is down', 'unreachable'],
     ['@user_script: 9: Unknown Redis command called from Lua script', 'refused'],
     ['user_script:9: attempt to compare number with nil', 'refused'],
-  ])('what has no word of its own behind the place in a script: %s', (text, kind) => {
+  ])('keeps the code ERR if no code follows the script location: %s', (text, kind) => {
     const failure = serverFailure('ERR', text)
     expect(failure).toMatchObject({ kind, replyCode: 'ERR' })
     expect(failure.message).toContain(`ERR ${text.slice(text.indexOf('9: ') + 3)}`)
   })
 
-  test('of a server that has become a replica, which refuses WAIT by words alone', () => {
+  test('is retryable if a demoted primary rejects WAIT without a specific error code', () => {
     const failure = serverFailure('ERR', 'ERR WAIT cannot be used with replica instances. Please also note')
     expect(failure).toMatchObject({ kind: 'unreachable', replyCode: 'READONLY' })
     expect(serverFailure('UNBLOCKED', 'UNBLOCKED force unblock from blocking operation').kind).toBe('unreachable')
   })
 
-  test('for want of a right names the right', () => {
+  test('names the missing permission', () => {
     expect(serverFailure('NOPERM', 'NOPERM No permissions to access a key', 'p:{a}').message).toContain('grant the user ~p:*')
     expect(serverFailure('NOPERM', 'NOPERM No permissions to access a key').message).toBe('NOPERM No permissions to access a key')
     const { message } = serverFailure('ERR', "ERR The user executing the script can't run this command or subcommand", 'p:{a}')
@@ -190,13 +190,13 @@ describe('a failure', () => {
   })
 
   test.each(['Redis command called from Lua script', 'Redis command called from script', 'command called from script'])(
-    'for want of a command in a script says which it needs: Unknown %s',
+    'lists the required commands if a script calls an unknown one: Unknown %s',
     (text) => {
       expect(serverFailure('ERR', `ERR Unknown ${text}`).message).toMatch(/; locks need .*HMGET/)
     },
   )
 
-  test('of one operation in a batch is told by its first word', () => {
+  test('of one operation in a batch is classified by its error code', () => {
     expect(failureIn([1, 2], 'k')).toBeUndefined()
     expect(failureIn([-1, 'WRONGTYPE Operation'], 'k')?.kind).toBe('conflict')
     expect(failureIn(['-1', 'OOM command not allowed'], 'k')?.kind).toBe('unreachable')
@@ -205,24 +205,24 @@ describe('a failure', () => {
     expect(failureIn([-1], 'k')?.kind).toBe('refused')
   })
 
-  test('is never a line', () => {
+  test('is never a string reply', () => {
     expect(failureIn('-1 OOM', 'k')).toBeUndefined()
   })
 
-  test.each([null, undefined, 5, {}])('an answer that is neither a line nor a list is none of ours: %j', (fields) => {
+  test.each([null, undefined, 5, {}])('is reported for a reply that is neither a string nor an array: %j', (fields) => {
     expect(failureIn(fields as never, 'k')?.kind).toBe('refused')
   })
 })
 
-describe('an inspection', () => {
-  /** The summary of an exclusive holder whose lease of a second ends in 700 ms, and of what was last granted. */
+describe('an inspect reply', () => {
+  /** Summary fields for an exclusive holder whose 1 s lease expires in 700 ms, and for the last grant. */
   const SUMMARY = ['token', '49700000', 'mode', 'x', 'used', '1', 'ends', '50700', 'span', '1000']
   const COUNTED = 'c2 50700 1000 49700000 ["h",1]'
   const WAITER = 'c 2 5 30000 -3 1700000000000001 49000 48000 p ["h",2]'
   const inspect = (state: unknown[], queue: unknown[] = [], waiters: unknown[] = []) =>
-    inspection('a', answer(0, state.length, ...state, queue.length, ...queue, ...waiters))
+    inspection('a', createReply(0, state.length, ...state, queue.length, ...queue, ...waiters))
 
-  test('tells who holds and who waits', () => {
+  test('lists holders and waiters', () => {
     expect(inspect([...SUMMARY, 's1.1', 'x["h",1]'], ['1700000000000001 s2.1'], ['s2.1', WAITER])).toEqual({
       held: [
         {
@@ -241,7 +241,7 @@ describe('an inspection', () => {
     })
   })
 
-  test('tells of each of several holders', () => {
+  test('lists each of several holders', () => {
     const other = COUNTED.replace('c2 50700', 'c1 50900').replace('49700000', '49900000')
     const { held } = inspect(['token', '49900000', 'mode', 'c', 'used', '3', 'limit', '5', 's1.1', COUNTED, 's1.2', other])
     expect(held).toMatchObject([
@@ -250,29 +250,29 @@ describe('an inspection', () => {
     ])
   })
 
-  test('leaves out whoever is over, withdrawn or not ours', () => {
+  test('omits expired, canceled and foreign records', () => {
     const state = ['s1.1', COUNTED.replace('50700', '50000'), 's1.2', 'w60000', 'their.field', 'their value', 'token', '5']
     const { held, pending } = inspect(state, ['1700000000000001 s2.1', '1700000000000002 s2.2'], ['s2.2', WAITER])
     expect(held).toEqual([])
     expect(pending.map(({ id, position }) => [id, position])).toEqual([['s2.2', 1]])
   })
 
-  test('leaves out an exclusive holder that is over', () => {
+  test('omits an expired exclusive holder', () => {
     expect(inspect([...SUMMARY.with(7, '50000'), 's1.1', 'x'])).toEqual({ held: [], pending: [] })
   })
 
-  test('a lease never lasts longer than its length, whatever the clock of the server did', () => {
+  test("caps the remaining lease at its duration, even if the server's clock jumped", () => {
     expect(inspect([...SUMMARY.with(7, '9999999'), 's1.1', 'x']).held[0]?.expiresInMs).toBe(1_000)
     expect(inspect(['s1.1', COUNTED.replace('50700', '9999999')]).held[0]?.expiresInMs).toBe(1_000)
     expect(inspect(['s1.1', COUNTED.replace('49700000', '60000000')]).held[0]?.ageMs).toBe(0)
   })
 
-  test('takes info with line breaks, and none', () => {
-    const found = inspect(['s1.1', COUNTED.replace('["h",1]', 'a\nb c'), 's1.2', COUNTED.replace('["h",1]', '')])
-    expect(found.held.map(({ info }) => info)).toEqual(['a\nb c', ''])
+  test('accepts info that is empty or contains line breaks', () => {
+    const snapshot = inspect(['s1.1', COUNTED.replace('["h",1]', 'a\nb c'), 's1.2', COUNTED.replace('["h",1]', '')])
+    expect(snapshot.held.map(({ info }) => info)).toEqual(['a\nb c', ''])
   })
 
-  test.each(['', 'x', '-5', '1.5', '9'.repeat(17)])('leaves out who has a number that is none: %j', (number) => {
+  test.each(['', 'x', '-5', '1.5', '9'.repeat(17)])('omits records with an invalid number: %j', (number) => {
     expect(inspect([...SUMMARY.with(1, number), 's1.1', 'x']).held).toEqual([])
     expect(inspect(['s1.1', COUNTED.replace('49700000', number)]).held).toEqual([])
     const { pending } = inspect([], ['1700000000000001 s2.1'], ['s2.1', WAITER.replace('48000', number)])
@@ -280,14 +280,14 @@ describe('an inspection', () => {
     expect(inspect(['limit', number, 's1.1', COUNTED]).held[0]?.limit).toBe(0)
   })
 
-  test('of nothing is nothing', () => {
+  test('is empty for an unused name', () => {
     expect(inspect([])).toEqual({ held: [], pending: [] })
     expect(inspect(['odd'])).toEqual({ held: [], pending: [] })
-    // As the server has it for short.
-    expect(inspection('a', answer(0))).toEqual({ held: [], pending: [] })
+    // The server's short form of an empty reply.
+    expect(inspection('a', createReply(0))).toEqual({ held: [], pending: [] })
   })
 
-  test.each([[[0, null]], [[0, 5, 'x']], [[0, 0, 'x']]])('that is cut or malformed is none of ours: %j', (fields) => {
-    expect(failure(() => inspection('a', answer(...fields))).kind).toBe('refused')
+  test.each([[[0, null]], [[0, 5, 'x']], [[0, 0, 'x']]])('is rejected if truncated or malformed: %j', (fields) => {
+    expect(catchFailure(() => inspection('a', createReply(...fields))).kind).toBe('refused')
   })
 })

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { markWanted, unmarked } from '../../../../src/store/redis/wanted-outcome.js'
 
-/** The end of a claimant's information by which scripts of all versions know that it wants the outcome of a section. */
+/** The suffix of a claim's info that tells the scripts of all versions that the claim accepts a cached result. */
 
 test.each([
   ['["h",1]', '["h",1,null,null,"once"]'],
@@ -10,7 +10,7 @@ test.each([
   ['', ' ["once"]'],
   ['anything', 'anything ["once"]'],
   ['[1,2,3,4,5]', '[1,2,3,4,5] ["once"]'],
-])('%s is written as %s, and read as it was', (info, marked) => {
+])('encodes %s as %s and decodes it back', (info, marked) => {
   expect(markWanted(info)).toBe(marked)
   expect(markWanted(marked)).toBe(marked)
   expect(unmarked(marked)).toBe(info)

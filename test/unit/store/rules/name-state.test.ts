@@ -6,9 +6,9 @@ import { type NameState, unusedName } from '../../../../src/store/rules/name-sta
 import type { Surroundings } from '../../../../src/store/rules/surroundings.js'
 import type { ClaimRequest } from '../../../../src/store/store.js'
 
-/** What is known of a name is data: kept as JSON between any two operations, it comes to the same. */
+/** Lock state is plain data: a JSON round trip between any two operations does not change behavior. */
 
-type Operation = (name: NameRules, nowMs: number) => unknown
+type Operation = (machine: NameRules, nowMs: number) => unknown
 
 const id = fc.constantFrom('a.1', 'a.2', 'b.1', 'c.1')
 const claim = fc.record({
@@ -25,59 +25,61 @@ const claim = fc.record({
   orOutcome: fc.boolean(),
   steal: fc.constantFrom(false, false, false, true),
 })
-const on = (operate: (id: string) => Operation) => id.map(operate)
+const withId = (operate: (id: string) => Operation) => id.map(operate)
 const operation: fc.Arbitrary<Operation> = fc.oneof(
-  { weight: 4, arbitrary: claim.map((one) => (name: NameRules, nowMs: number) => name.acquire(requestOf(one), nowMs)) },
-  on((one) => (name, nowMs) => name.renew(one, 500, nowMs)),
-  on((one) => (name, nowMs) => name.renew(one, 500, nowMs, { fencingToken: nowMs * 1_000 + 5, info: 'heir' })),
-  on((one) => (name, nowMs) => name.renew(one, 500, nowMs, undefined, { session: undefined })),
-  on((one) => (name, nowMs) => name.renew(one, 500, nowMs, undefined, { session: 'b', keepForMs: Number.POSITIVE_INFINITY })),
-  on((one) => (name, nowMs) => name.bury(new Set([one.slice(0, 1)]), nowMs)),
-  on((one) => (name, nowMs) => name.release(one, {}, nowMs)),
-  on((one) => (name, nowMs) => name.release(one, { keepMs: 80 }, nowMs)),
-  on((one) => (name, nowMs) => name.release(one, { withdraw: true }, nowMs)),
-  on((one) => (name, nowMs) => name.release(one, { outcome: { text: 'done', keepMs: 60 } }, nowMs)),
-  on((one) => (name, nowMs) => name.downgrade(one, 0, nowMs)),
-  fc.constant<Operation>((name, nowMs) => name.forget(nowMs)),
-  fc.constant<Operation>((name, nowMs) => name.forceRelease(nowMs)),
-  fc.constant<Operation>((name, nowMs) => name.isForgettable(nowMs)),
+  { weight: 4, arbitrary: claim.map((request) => (machine: NameRules, nowMs: number) => machine.acquire(toRequest(request), nowMs)) },
+  withId((claimId) => (machine, nowMs) => machine.renew(claimId, 500, nowMs)),
+  withId((claimId) => (machine, nowMs) => machine.renew(claimId, 500, nowMs, { fencingToken: nowMs * 1_000 + 5, info: 'heir' })),
+  withId((claimId) => (machine, nowMs) => machine.renew(claimId, 500, nowMs, undefined, { session: undefined })),
+  withId(
+    (claimId) => (machine, nowMs) => machine.renew(claimId, 500, nowMs, undefined, { session: 'b', keepForMs: Number.POSITIVE_INFINITY }),
+  ),
+  withId((claimId) => (machine, nowMs) => machine.bury(new Set([claimId.slice(0, 1)]), nowMs)),
+  withId((claimId) => (machine, nowMs) => machine.release(claimId, {}, nowMs)),
+  withId((claimId) => (machine, nowMs) => machine.release(claimId, { keepMs: 80 }, nowMs)),
+  withId((claimId) => (machine, nowMs) => machine.release(claimId, { withdraw: true }, nowMs)),
+  withId((claimId) => (machine, nowMs) => machine.release(claimId, { outcome: { text: 'done', keepMs: 60 } }, nowMs)),
+  withId((claimId) => (machine, nowMs) => machine.downgrade(claimId, 0, nowMs)),
+  fc.constant<Operation>((machine, nowMs) => machine.forget(nowMs)),
+  fc.constant<Operation>((machine, nowMs) => machine.forceRelease(nowMs)),
+  fc.constant<Operation>((machine, nowMs) => machine.isForgettable(nowMs)),
 )
 
-function requestOf({ shape, orOutcome, ...rest }: typeof claim extends fc.Arbitrary<infer T> ? T : never): ClaimRequest {
+function toRequest({ shape, orOutcome, ...rest }: typeof claim extends fc.Arbitrary<infer T> ? T : never): ClaimRequest {
   return { name: 'n', ...rest, ...shape, orOutcome: orOutcome && shape.mode === 'exclusive', ticket: 0, info: rest.id }
 }
 
-/** Carries out everything on one name, and tells all that comes of it. */
-function history(steps: readonly (readonly [Operation, number])[], keep: (state: NameState) => NameState): unknown[] {
-  const told: unknown[] = []
-  const around: Surroundings = {
+/** Runs the steps on one name and returns every result, notification and snapshot. */
+function runSteps(steps: readonly (readonly [Operation, number])[], persist: (state: NameState) => NameState): unknown[] {
+  const events: unknown[] = []
+  const context: Surroundings = {
     claimWindowMs: 100,
     waiterLifeMs: 200,
     microseconds: (nowMs) => nowMs * 1_000,
-    sessionOf: (one) => one.slice(0, 1),
-    isListening: (one) => !one.startsWith('c'),
+    sessionOf: (claimId) => claimId.slice(0, 1),
+    isListening: (claimId) => !claimId.startsWith('c'),
     sees: (session) => session !== 'c',
-    tellGranted: (one, grant) => told.push(['granted', one, grant]),
-    tellChanged: (one) => told.push(['changed', one]),
-    tellOthersWait: (one) => told.push(['others wait', one]),
+    tellGranted: (claimId, grant) => events.push(['granted', claimId, grant]),
+    tellChanged: (claimId) => events.push(['changed', claimId]),
+    tellOthersWait: (claimId) => events.push(['others wait', claimId]),
   }
   let state = unusedName()
   let nowMs = 1_000_000
-  for (const [operate, laterMs] of steps) {
-    nowMs += laterMs
-    state = keep(state)
-    told.push(operate(new NameRules('n', state, around), nowMs))
-    told.push(new NameRules('n', keep(structuredClone(state)), around).inspect(nowMs))
+  for (const [operate, delayMs] of steps) {
+    nowMs += delayMs
+    state = persist(state)
+    events.push(operate(new NameRules('n', state, context), nowMs))
+    events.push(new NameRules('n', persist(structuredClone(state)), context).inspect(nowMs))
   }
-  return told
+  return events
 }
 
-test('kept as a text between operations, a name behaves as before', () => {
+test('behaves identically when the state is serialized between operations', () => {
   const steps = fc.array(fc.tuple(operation, fc.constantFrom(0, 1, 30, 120)), { maxLength: 25 })
   fc.assert(
-    fc.property(steps, (all) => {
-      const asText = history(all, (state) => readState(writeState(state, 0), 0))
-      expect(asText).toEqual(history(all, (state) => state))
+    fc.property(steps, (sequence) => {
+      const serialized = runSteps(sequence, (state) => readState(writeState(state, 0), 0))
+      expect(serialized).toEqual(runSteps(sequence, (state) => state))
     }),
     { seed: 7, numRuns: 500 },
   )

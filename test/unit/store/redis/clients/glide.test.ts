@@ -4,7 +4,7 @@ import { GlideAdapter } from '../../../../../src/store/redis/clients/glide/clien
 import { type GlideClient, glideError } from '../../../../../src/store/redis/clients/glide/wire.js'
 import { FakeClock } from '../../../../../src/testing/index.js'
 
-/** What the port makes of a client that tells it nothing but how its commands end. */
+/** GLIDE emits no connection events, so the adapter infers the connection state from the results of commands. */
 
 class TimeoutError extends Error {
   override readonly name = 'TimeoutError'
@@ -18,7 +18,7 @@ class RequestError extends Error {
   override readonly name = 'RequestError'
 }
 
-interface Sent {
+interface SentCommand {
   readonly args: readonly string[]
   resolve(reply: unknown): void
   reject(error: Error): void
@@ -26,98 +26,98 @@ interface Sent {
 
 function setup() {
   const clock = new FakeClock()
-  const sent: Sent[] = []
+  const sent: SentCommand[] = []
   const fake = {
     isClosed: false,
     customCommand: (args: readonly string[]) => new Promise((resolve, reject) => sent.push({ args, resolve, reject })),
   }
-  const port = new GlideAdapter(fake as unknown as GlideClient, clock)
-  const heard: string[] = []
-  port.watch({ up: () => heard.push('up'), down: (error) => heard.push(`down: ${error.message}`) })
-  const take = (name: string): Sent => {
+  const adapter = new GlideAdapter(fake as unknown as GlideClient, clock)
+  const events: string[] = []
+  adapter.watch({ up: () => events.push('up'), down: (error) => events.push(`down: ${error.message}`) })
+  const take = (name: string): SentCommand => {
     const next = sent.shift()
-    if (next?.args[0] !== name) throw new Error(`sent was ${next?.args}`)
+    if (next?.args[0] !== name) throw new Error(`unexpected command: ${next?.args}`)
     return next
   }
-  return { clock, fake, port, heard, sent, take }
+  return { clock, fake, adapter, events, sent, take }
 }
 
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+const tick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-test('of one limit that ran out nothing follows, when the server answers then', async () => {
-  const { port, heard, take } = setup()
-  const slow = port.command(['GET', 'k'])
+test('stays up after a single timeout if the server replies to the probe', async () => {
+  const { adapter, events, take } = setup()
+  const slow = adapter.command(['GET', 'k'])
   take('GET').reject(new TimeoutError('timed out'))
   await expect(slow).rejects.toMatchObject({ code: 'CONNECTION' })
-  expect(port.isUp).toBe(true)
+  expect(adapter.isUp).toBe(true)
   take('PING').resolve('PONG')
-  await turn()
-  expect(heard).toEqual([])
+  await tick()
+  expect(events).toEqual([])
 })
 
-test('it is down while nothing is answered, and asked one question at a time', async () => {
-  const { clock, port, heard, sent, take } = setup()
-  const slow = [port.command(['GET', 'k']), port.command(['GET', 'k'])]
-  for (const one of slow) {
+test('is down while the server does not reply, and sends one probe at a time', async () => {
+  const { clock, adapter, events, sent, take } = setup()
+  const slow = [adapter.command(['GET', 'k']), adapter.command(['GET', 'k'])]
+  for (const reply of slow) {
     take('GET').reject(new TimeoutError('timed out'))
-    await expect(one).rejects.toBeInstanceOf(ClientError)
+    await expect(reply).rejects.toBeInstanceOf(ClientError)
   }
-  const why = "down: no answer within the client's requestTimeout"
+  const downEvent = "down: no answer within the client's requestTimeout"
   for (const downs of [1, 2, 3]) {
     take('PING').reject(new TimeoutError('timed out'))
-    await turn()
-    expect(heard).toEqual(Array(downs).fill(why))
+    await tick()
+    expect(events).toEqual(Array(downs).fill(downEvent))
     expect(sent).toEqual([])
-    await expect(port.command(['GET', 'k'])).rejects.toMatchObject({ code: 'CONNECTION' })
-    port.reconnect()
+    await expect(adapter.command(['GET', 'k'])).rejects.toMatchObject({ code: 'CONNECTION' })
+    adapter.reconnect()
     expect(sent).toEqual([])
     await clock.advance(100)
   }
   take('PING').resolve('PONG')
-  await turn()
-  expect(heard.at(-1)).toBe('up')
-  expect(port.isUp).toBe(true)
+  await tick()
+  expect(events.at(-1)).toBe('up')
+  expect(adapter.isUp).toBe(true)
 })
 
-test('a lost connection has taken all commands along', async () => {
-  const { port, heard, take } = setup()
-  const lost = port.command(['GET', 'k'])
+test('goes down immediately on a connection error, which fails all commands', async () => {
+  const { adapter, events, take } = setup()
+  const lost = adapter.command(['GET', 'k'])
   take('GET').reject(new ConnectionError('Received connection error'))
   await expect(lost).rejects.toMatchObject({ code: 'CONNECTION' })
-  expect(heard).toEqual(['down: Received connection error'])
+  expect(events).toEqual(['down: Received connection error'])
   take('PING').reject(new RequestError('An error was signalled by the server: - BusyLoadingError: wait'))
-  await turn()
-  expect(heard.at(-1)).toBe('up')
+  await tick()
+  expect(events.at(-1)).toBe('up')
 })
 
-test('who was closed asks no more', async () => {
-  const { clock, port, heard, sent, take } = setup()
-  const lost = port.command(['GET', 'k'])
+test('stops probing after close()', async () => {
+  const { clock, adapter, events, sent, take } = setup()
+  const lost = adapter.command(['GET', 'k'])
   take('GET').reject(new ConnectionError('lost'))
   await expect(lost).rejects.toBeInstanceOf(ClientError)
   take('PING').reject(new TimeoutError('timed out'))
-  await turn()
-  await port.close()
+  await tick()
+  await adapter.close()
   await clock.advance(1_000)
   expect(sent).toEqual([])
-  expect(heard).toHaveLength(2)
-  expect(port.isUp).toBe(false)
+  expect(events).toHaveLength(2)
+  expect(adapter.isUp).toBe(false)
 })
 
-test('a script is asked for by its hash only after its text was sent, once for each connection', async () => {
-  const { port, sent, take } = setup()
+test('sends EVALSHA only after the script source was sent on the current connection', async () => {
+  const { adapter, sent, take } = setup()
   const sha = 'e0e1f9fabfc9d4800c877a703b823ac0578ff8db'
-  const unknown = { code: 'REPLY', replyCode: 'NOSCRIPT' }
-  await expect(port.command(['EVALSHA', sha, '0'])).rejects.toMatchObject(unknown)
+  const noScript = { code: 'REPLY', replyCode: 'NOSCRIPT' }
+  await expect(adapter.command(['EVALSHA', sha, '0'])).rejects.toMatchObject(noScript)
   expect(sent).toEqual([])
-  void port.command(['EVAL', 'return 1', '0'])
+  void adapter.command(['EVAL', 'return 1', '0'])
   take('EVAL').resolve(1)
-  const lost = port.command(['EVALSHA', sha, '0'])
+  const lost = adapter.command(['EVALSHA', sha, '0'])
   take('EVALSHA').reject(new ConnectionError('lost'))
   await expect(lost).rejects.toMatchObject({ code: 'CONNECTION' })
   take('PING').resolve('PONG')
-  await turn()
-  await expect(port.command(['EVALSHA', sha, '0'])).rejects.toMatchObject(unknown)
+  await tick()
+  await expect(adapter.command(['EVALSHA', sha, '0'])).rejects.toMatchObject(noScript)
 })
 
 test.each([

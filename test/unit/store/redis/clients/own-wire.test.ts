@@ -7,72 +7,72 @@ import type { NodeRedisOptions } from '../../../../../src/store/redis/clients/no
 import { LIBRARY, RespWire } from '../../../../../src/store/redis/clients/own/wire.js'
 import { until } from '../../../../support/util/until.js'
 
-/** The connection that the library makes itself, and a server that says what a test wants. */
+/** Tests the built-in transport against a mock server with scripted replies. */
 
-const closing: (() => unknown)[] = []
+const cleanups: (() => unknown)[] = []
 afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close()
+  for (const close of cleanups.splice(0).reverse()) await close()
 })
 
-interface Peer {
+interface MockServer {
   readonly port: number
-  readonly asked: string[][]
+  readonly commands: string[][]
   readonly sockets: Socket[]
-  say(text: string): void
+  write(text: string): void
 }
 
-/** @param answer what is sent for a command, in RESP; undefined: nothing */
-async function listen(answer: (command: string[]) => string | undefined = () => '+OK\r\n'): Promise<Peer> {
-  const [asked, sockets]: [string[][], Socket[]] = [[], []]
+/** @param getReply Returns the RESP reply to a command, or undefined to send no reply. */
+async function listen(getReply: (command: string[]) => string | undefined = () => '+OK\r\n'): Promise<MockServer> {
+  const [commands, sockets]: [string[][], Socket[]] = [[], []]
   const server = createServer((socket) => {
     const parser = new RespParser()
     sockets.push(socket.on('error', () => {}))
     socket.on('data', (chunk) =>
       parser.push(chunk, (command: string[]) => {
-        asked.push(command)
-        socket.write(answer(command) ?? '')
+        commands.push(command)
+        socket.write(getReply(command) ?? '')
       }),
     )
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  closing.push(() => {
+  cleanups.push(() => {
     server.close()
     for (const socket of sockets) socket.destroy()
   })
-  return { port: (server.address() as AddressInfo).port, asked, sockets, say: (text) => sockets.at(-1)?.write(text) }
+  return { port: (server.address() as AddressInfo).port, commands, sockets, write: (text) => sockets.at(-1)?.write(text) }
 }
 
-function wireTo(port: number, { socket, ...options }: NodeRedisOptions = {}, protocol = 3) {
-  const told: unknown[] = []
-  const wire = new RespWire({ ...options, socket: { host: '127.0.0.1', port, ...socket } }, protocol, {
-    message: (...heard) => told.push(heard),
-    lost: (error) => told.push((error as Error).message),
-    misplaced: (channel) => told.push({ misplaced: channel }),
+function createTransport(port: number, { socket, ...options }: NodeRedisOptions = {}, protocol = 3) {
+  const events: unknown[] = []
+  const transport = new RespWire({ ...options, socket: { host: '127.0.0.1', port, ...socket } }, protocol, {
+    message: (...args) => events.push(args),
+    lost: (error) => events.push((error as Error).message),
+    misplaced: (channel) => events.push({ misplaced: channel }),
   })
-  closing.push(() => wire.destroy())
-  return { wire, told }
+  cleanups.push(() => transport.destroy())
+  return { transport, events }
 }
 
-async function open(answer?: Parameters<typeof listen>[0], protocol?: number) {
-  const peer = await listen((command) => (/^(?:HELLO|CLIENT)$/.test(command[0] as string) ? '+OK\r\n' : answer?.(command)))
-  const { wire, told } = wireTo(peer.port, {}, protocol)
-  await wire.connect()
-  return { ...peer, wire, told }
+async function open(getReply?: Parameters<typeof listen>[0], protocol?: number) {
+  const peer = await listen((command) => (/^(?:HELLO|CLIENT)$/.test(command[0] as string) ? '+OK\r\n' : getReply?.(command)))
+  const { transport, events } = createTransport(peer.port, {}, protocol)
+  await transport.connect()
+  return { ...peer, transport, events }
 }
 
-/** The sockets that are opened while something is done. */
-function socketsOf(work: () => void): Socket[] {
+/** Returns the sockets that `action` opens. */
+function captureSockets(action: () => void): Socket[] {
   const sockets: Socket[] = []
-  const take = (message: unknown) => void sockets.push((message as { socket: Socket }).socket)
-  subscribe('net.client.socket', take)
-  work()
-  unsubscribe('net.client.socket', take)
+  const onSocket = (message: unknown) => void sockets.push((message as { socket: Socket }).socket)
+  subscribe('net.client.socket', onSocket)
+  action()
+  unsubscribe('net.client.socket', onSocket)
   return sockets
 }
 
-describe('the login', () => {
+describe('the handshake', () => {
   const [username, password, name] = ['ann', 's3cret', 'night']
-  const about = [
+  const setInfoCommands = [
     ['CLIENT', 'SETINFO', 'LIB-NAME', 'halocksmith'],
     ['CLIENT', 'SETINFO', 'LIB-VER', packageJson.version],
   ]
@@ -101,187 +101,187 @@ describe('the login', () => {
     ],
   ])('in RESP%i with %o', async (protocol, options, steps) => {
     const peer = await listen()
-    await wireTo(peer.port, options, protocol).wire.connect()
-    expect(peer.asked).toEqual([...steps, ...about])
+    await createTransport(peer.port, options, protocol).transport.connect()
+    expect(peer.commands).toEqual([...steps, ...setInfoCommands])
   })
 
-  test("follows node-redis' options for the protocol, the client's name and the queue's length", async () => {
+  test('honors the node-redis options for the protocol, the client name and the queue length', async () => {
     const peer = await listen(([command]) => (command === 'PING' ? undefined : '+OK\r\n'))
-    await wireTo(peer.port, { readonly: true, clientInfoTag: 'shop' }).wire.connect()
+    await createTransport(peer.port, { readonly: true, clientInfoTag: 'shop' }).transport.connect()
     const tagged = ['CLIENT', 'SETINFO', 'LIB-NAME', 'halocksmith(shop)']
-    expect(peer.asked.splice(0)).toEqual([['HELLO', '3'], ['READONLY'], tagged, about[1]])
-    const { wire } = wireTo(peer.port, { disableClientInfo: true, commandsQueueMaxLength: 2, keyPrefix: 'no effect' })
-    await wire.connect()
-    expect(peer.asked).toEqual([['HELLO', '3']])
-    for (let i = 0; i < 2; i++) wire.send(['PING']).catch(() => {})
-    await expect(wire.send(['PING'])).rejects.toThrow('The queue is full')
+    expect(peer.commands.splice(0)).toEqual([['HELLO', '3'], ['READONLY'], tagged, setInfoCommands[1]])
+    const { transport } = createTransport(peer.port, { disableClientInfo: true, commandsQueueMaxLength: 2, keyPrefix: 'no effect' })
+    await transport.connect()
+    expect(peer.commands).toEqual([['HELLO', '3']])
+    for (let i = 0; i < 2; i++) transport.send(['PING']).catch(() => {})
+    await expect(transport.send(['PING'])).rejects.toThrow('The queue is full')
   })
 
-  test('what we say of ourselves may be refused, and nothing else', async () => {
-    const refuse = (word: string) => (command: string[]) => (command.includes(word) ? '-ERR no\r\n' : '+OK\r\n')
-    await wireTo((await listen(refuse('SETINFO'))).port).wire.connect()
+  test('tolerates an error reply only to CLIENT SETINFO', async () => {
+    const failOn = (word: string) => (command: string[]) => (command.includes(word) ? '-ERR no\r\n' : '+OK\r\n')
+    await createTransport((await listen(failOn('SETINFO'))).port).transport.connect()
     for (const word of ['HELLO', 'SELECT']) {
-      const { wire } = wireTo((await listen(refuse(word))).port, { database: 1 })
-      await expect(wire.connect()).rejects.toMatchObject({ code: 'REPLY', message: 'ERR no' })
+      const { transport } = createTransport((await listen(failOn(word))).port, { database: 1 })
+      await expect(transport.connect()).rejects.toMatchObject({ code: 'REPLY', message: 'ERR no' })
     }
   })
 
-  test('the version is that of the package', () => {
+  test('reports the package name and version', () => {
     expect(LIBRARY).toEqual({ name: packageJson.name, version: packageJson.version })
   })
 })
 
-test('what is asked for in one turn of the event loop leaves in one write, before the next', async () => {
+test('sends the commands of one event loop tick in one write, before the next tick', async () => {
   const peer = await listen(([, text]) => `+${text}\r\n`)
-  const { wire } = wireTo(peer.port)
+  const { transport } = createTransport(peer.port)
   let connected: Promise<void> | undefined
-  const [socket] = socketsOf(() => {
-    connected = wire.connect()
+  const [socket] = captureSockets(() => {
+    connected = transport.connect()
   }) as [Socket]
   await connected
   await new Promise(setImmediate)
   const written: unknown[] = []
   const write = socket.write.bind(socket) as (text: string) => boolean
   socket.write = (text: unknown) => written.push(text) > 0 && write(text as string)
-  const replies = [wire.send(['ECHO', 'a']), Promise.resolve().then(() => wire.send(['ECHO', 'b']))]
+  const replies = [transport.send(['ECHO', 'a']), Promise.resolve().then(() => transport.send(['ECHO', 'b']))]
   await new Promise((resolve) => process.nextTick(resolve))
-  replies.push(wire.send(['ECHO', 'c']))
+  replies.push(transport.send(['ECHO', 'c']))
   await new Promise(setImmediate)
   expect(written).toHaveLength(2)
   expect(await Promise.all(replies)).toEqual(['a', 'b', 'c'])
-  wire.writeLast(['ECHO', 'd'])
+  transport.writeLast(['ECHO', 'd'])
   expect(written).toHaveLength(3)
 })
 
 describe.each([3, 2])('in RESP%i', (protocol) => {
-  const told = (...words: string[]): string =>
+  const frame = (...words: string[]): string =>
     `${protocol === 3 ? '>' : '*'}${words.length}\r\n${words.map((word) => `+${word}\r\n`).join('')}`
 
-  test('a subscription stands once the server has confirmed each channel', async () => {
+  test('resolves a subscription once the server has confirmed every channel', async () => {
     const peer = await open(undefined, protocol)
-    let stands = false
-    const done = peer.wire.subscribe(['a', 'b\ud800']).then(() => (stands = true))
-    peer.say(told('subscribe', 'a', '1') + told('message', 'a', 'early'))
-    await until(() => peer.told.length === 1)
-    expect(stands).toBe(false)
-    peer.say(told('subscribe', 'b\ufffd', '2'))
+    let isSubscribed = false
+    const done = peer.transport.subscribe(['a', 'b\ud800']).then(() => (isSubscribed = true))
+    peer.write(frame('subscribe', 'a', '1') + frame('message', 'a', 'early'))
+    await until(() => peer.events.length === 1)
+    expect(isSubscribed).toBe(false)
+    peer.write(frame('subscribe', 'b\ufffd', '2'))
     await done
-    const left = peer.wire.unsubscribe(['a'])
-    peer.say(told('unsubscribe', 'a', '1') + told('smessage', 'c', 'x'))
-    await left
-    await until(() => peer.told.length === 2)
-    expect(peer.told).toEqual([
+    const unsubscribed = peer.transport.unsubscribe(['a'])
+    peer.write(frame('unsubscribe', 'a', '1') + frame('smessage', 'c', 'x'))
+    await unsubscribed
+    await until(() => peer.events.length === 2)
+    expect(peer.events).toEqual([
       ['a', 'early'],
       ['c', 'x'],
     ])
   })
 
-  test('a refused subscription rejects, and what follows has its own answer', async () => {
+  test('rejects a denied subscription, and matches the next reply to the next command', async () => {
     const peer = await open(([name]) => (name === 'subscribe' ? '-NOPERM no\r\n' : '+PONG\r\n'), protocol)
-    const both = await Promise.allSettled([peer.wire.subscribe(['a', 'b']), peer.wire.send(['PING'])])
-    expect(both).toMatchObject([{ reason: { replyCode: 'NOPERM' } }, { value: 'PONG' }])
+    const results = await Promise.allSettled([peer.transport.subscribe(['a', 'b']), peer.transport.send(['PING'])])
+    expect(results).toMatchObject([{ reason: { replyCode: 'NOPERM' } }, { value: 'PONG' }])
   })
 
-  test('a slot that moves ends subscriptions, whatever is being asked', async () => {
+  test('reports subscriptions that a slot migration ends, regardless of pending requests', async () => {
     const peer = await open(undefined, protocol)
-    const [asked, left] = [peer.wire.subscribeSharded('b'), peer.wire.unsubscribeSharded('c')]
-    peer.say(
-      told('sunsubscribe', 'a', '0') + told('ssubscribe', 'b', '1') + told('sunsubscribe', 'd', '0') + told('sunsubscribe', 'c', '0'),
+    const [subscribed, unsubscribed] = [peer.transport.subscribeSharded('b'), peer.transport.unsubscribeSharded('c')]
+    peer.write(
+      frame('sunsubscribe', 'a', '0') + frame('ssubscribe', 'b', '1') + frame('sunsubscribe', 'd', '0') + frame('sunsubscribe', 'c', '0'),
     )
-    await Promise.all([asked, left])
-    expect(peer.told).toEqual([{ misplaced: 'a' }, { misplaced: 'd' }])
+    await Promise.all([subscribed, unsubscribed])
+    expect(peer.events).toEqual([{ misplaced: 'a' }, { misplaced: 'd' }])
   })
 })
 
-test('a slot that moves while its channel is left shifts no answer', async () => {
+test('keeps replies aligned when a slot migrates during an unsubscribe', async () => {
   const peer = await open(([name, key]) => (name === 'GET' ? `+of ${key}\r\n` : ''))
-  const asked = [peer.wire.unsubscribeSharded('c'), peer.wire.send(['GET', 'a']), peer.wire.send(['GET', 'b'])]
-  // The server's own end of the subscription, and its refusal of ours.
-  peer.say('>3\r\n+sunsubscribe\r\n+c\r\n:0\r\n-MOVED 1 127.0.0.1:1\r\n')
-  expect((await Promise.all(asked)).slice(1)).toEqual(['of a', 'of b'])
-  expect(peer.told).toEqual([])
+  const replies = [peer.transport.unsubscribeSharded('c'), peer.transport.send(['GET', 'a']), peer.transport.send(['GET', 'b'])]
+  // The server's unsolicited unsubscribe, then its error reply to the client's SUNSUBSCRIBE.
+  peer.write('>3\r\n+sunsubscribe\r\n+c\r\n:0\r\n-MOVED 1 127.0.0.1:1\r\n')
+  expect((await Promise.all(replies)).slice(1)).toEqual(['of a', 'of b'])
+  expect(peer.events).toEqual([])
 })
 
-describe('the connection ends, with all that was asked and all that will be', () => {
-  test.each<[string, (peer: Peer) => void, RegExp]>([
-    ['when the server ends it', ({ sockets }) => sockets[0]?.end(), /closed unexpectedly/],
-    ['when it breaks', ({ sockets }) => sockets[0]?.resetAndDestroy(), /ECONNRESET/],
-    ['when something else is said than RESP', ({ say }) => say('HTTP/1.1 400 Bad Request\r\n'), /not the protocol of Redis/],
+describe('closes the connection and rejects pending and later commands', () => {
+  test.each<[string, (peer: MockServer) => void, RegExp]>([
+    ['when the server closes it', ({ sockets }) => sockets[0]?.end(), /closed unexpectedly/],
+    ['when it is reset', ({ sockets }) => sockets[0]?.resetAndDestroy(), /ECONNRESET/],
+    ['when the server sends data that is not RESP', ({ write }) => write('HTTP/1.1 400 Bad Request\r\n'), /not the protocol of Redis/],
   ])('%s', async (_, end, reason) => {
     const peer = await open()
-    const asked = Promise.allSettled([peer.wire.send(['GET', 's3cret']), peer.wire.subscribe(['c'])])
-    await until(() => peer.asked.at(-1)?.[0] === 'subscribe')
+    const replies = Promise.allSettled([peer.transport.send(['GET', 's3cret']), peer.transport.subscribe(['c'])])
+    await until(() => peer.commands.at(-1)?.[0] === 'subscribe')
     end(peer)
-    await until(() => peer.told.length > 0)
-    const reasons = (await asked).map((one) => ('reason' in one ? one.reason.message : one.value))
+    await until(() => peer.events.length > 0)
+    const reasons = (await replies).map((result) => ('reason' in result ? result.reason.message : result.value))
     expect(reasons.at(-1)).toMatch(reason)
-    await expect(peer.wire.send(['GET', 's3cret'])).rejects.toThrow(reason)
-    peer.wire.destroy()
-    expect(peer.told).toEqual([expect.stringMatching(reason)])
+    await expect(peer.transport.send(['GET', 's3cret'])).rejects.toThrow(reason)
+    peer.transport.destroy()
+    expect(peer.events).toEqual([expect.stringMatching(reason)])
     await until(() => peer.sockets[0]?.destroyed)
   })
 
-  test('when there are more answers than questions', async () => {
+  test('when there are more replies than requests', async () => {
     const peer = await open()
-    peer.say('+OK\r\n')
-    await until(() => peer.told.length > 0)
-    expect(peer.told).toEqual(['the server answers what nobody asked'])
+    peer.write('+OK\r\n')
+    await until(() => peer.events.length > 0)
+    expect(peer.events).toEqual(['the server answers what nobody asked'])
   })
 
-  test('in the very packet that lets us in', async () => {
-    const peer = await listen(([, , what]) => (what === 'LIB-VER' ? '+OK\r\nwhat?' : '+OK\r\n'))
-    await expect(wireTo(peer.port).wire.connect()).rejects.toThrow('not the protocol of Redis')
+  test('when invalid data is in the same packet as the last handshake reply', async () => {
+    const peer = await listen(([, , attribute]) => (attribute === 'LIB-VER' ? '+OK\r\nwhat?' : '+OK\r\n'))
+    await expect(createTransport(peer.port).transport.connect()).rejects.toThrow('not the protocol of Redis')
   })
 })
 
-describe('a wire that is destroyed leaves no socket', () => {
+describe('destroy() leaves no open socket', () => {
   test.each([{ tls: false }, { tls: true }])('%o', async (socket) => {
-    for (const stage of ['created', 'connecting', 'accepted', 'spoken to'] as const) {
+    for (const stage of ['created', 'connecting', 'accepted', 'received data'] as const) {
       const peer = await listen(() => '')
-      const { wire, told } = wireTo(peer.port, { socket })
+      const { transport, events } = createTransport(peer.port, { socket })
       if (stage !== 'created') {
         let connected: Promise<unknown> | undefined
-        const [first] = socketsOf(() => {
-          connected = wire.connect().catch((error: Error) => error.message)
+        const [first] = captureSockets(() => {
+          connected = transport.connect().catch((error: Error) => error.message)
         })
         if (stage === 'accepted') await until(() => peer.sockets.length === 1)
-        if (stage === 'spoken to') await until(() => (peer.sockets[0]?.bytesRead ?? 0) > 0)
-        wire.destroy()
+        if (stage === 'received data') await until(() => (peer.sockets[0]?.bytesRead ?? 0) > 0)
+        transport.destroy()
         expect(await connected).toBe('the connection was given up')
-        await until(() => first?.destroyed, { what: `${stage}: it is closed` })
-        await until(() => peer.sockets.every((one) => one.destroyed), { what: `${stage}: the server saw that` })
+        await until(() => first?.destroyed, { what: `${stage}: the client socket is closed` })
+        await until(() => peer.sockets.every((peerSocket) => peerSocket.destroyed), { what: `${stage}: the server socket is closed` })
       }
-      wire.destroy()
-      expect(told).toEqual([])
-      await expect(wire.send(['PING'])).rejects.toThrow('given up')
+      transport.destroy()
+      expect(events).toEqual([])
+      await expect(transport.send(['PING'])).rejects.toThrow('given up')
     }
   })
 })
 
 test.each<[string, NodeRedisOptions]>([
-  ['a port that is none', { socket: { port: 70_000 } }],
-  ['a key that is none', { socket: { tls: true, key: 'x', cert: 'y' } }],
-  ['a name that is no text', { name: 5 }],
-])('options that can not be used reject, and nothing else does: %s', async (_, options) => {
+  ['an invalid port', { socket: { port: 70_000 } }],
+  ['an invalid TLS key', { socket: { tls: true, key: 'x', cert: 'y' } }],
+  ['a name that is not a string', { name: 5 }],
+])('reports invalid options only by rejecting connect(): %s', async (_, options) => {
   for (const protocol of [3, 2]) {
-    const { wire } = wireTo((await listen()).port, { password: 's3cret', ...options }, protocol)
-    await expect(wire.connect()).rejects.toThrow()
-    wire.destroy()
+    const { transport } = createTransport((await listen()).port, { password: 's3cret', ...options }, protocol)
+    await expect(transport.connect()).rejects.toThrow()
+    transport.destroy()
   }
 })
 
-test('it connects and answers while a test has taken nextTick away', async () => {
+test('connects and replies while process.nextTick is mocked', async () => {
   const peer = await listen()
   const { nextTick } = process
-  const taken: Parameters<typeof nextTick>[] = []
-  process.nextTick = (...call) => void taken.push(call)
+  const deferredCalls: Parameters<typeof nextTick>[] = []
+  process.nextTick = (...call) => void deferredCalls.push(call)
   try {
-    const { wire } = wireTo(peer.port)
-    await wire.connect()
-    expect(await wire.send(['PING'])).toBe('OK')
+    const { transport } = createTransport(peer.port)
+    await transport.connect()
+    expect(await transport.send(['PING'])).toBe('OK')
   } finally {
     process.nextTick = nextTick
-    // Node hands over messages in this way, and the test runner waits for its own for ever.
-    for (const call of taken) nextTick(...call)
+    // Node.js delivers IPC messages through nextTick, so the test runner would otherwise wait forever.
+    for (const call of deferredCalls) nextTick(...call)
   }
 })

@@ -4,15 +4,15 @@ import { ClientError } from '../../../../../src/store/redis/clients/client.js'
 import { Decoder, encode } from '../../../../../src/store/redis/clients/own/resp.js'
 import { runs } from '../../../../support/util/fuzz.js'
 
-/** What a decoder tells of chunks; a push is in an object. */
+/** Returns the replies decoded from the chunks. A push message is wrapped as `{ push }`. */
 function decode(chunks: readonly (string | Buffer)[]): unknown[] {
-  const told: unknown[] = []
-  const decoder = new Decoder((reply, isPush) => told.push(isPush ? { push: reply } : reply))
+  const replies: unknown[] = []
+  const decoder = new Decoder((reply, isPush) => replies.push(isPush ? { push: reply } : reply))
   for (const chunk of chunks) decoder.write(Buffer.from(chunk))
-  return told
+  return replies
 }
 
-/** A value on the line, and what it is to come out as. */
+/** An encoded value and its expected decoded form. */
 interface Case {
   readonly line: string
   readonly value: unknown
@@ -21,28 +21,28 @@ interface Case {
 const bulk = (kind: string, text: string): string => `${kind}${Buffer.byteLength(text)}\r\n${text}\r\n`
 const error = (text: string): ClientError => new ClientError('REPLY', text, /^[A-Z]+/.exec(text)?.[0] ?? 'ERR')
 
-describe('each type of reply', () => {
+describe('decodes each reply type', () => {
   const CASES: Record<string, [line: string, value: unknown]> = {
     status: ['+OK\r\n', 'OK'],
     'an empty status': ['+\r\n', ''],
     error: ['-WRONGPASS no such user\r\n', error('WRONGPASS no such user')],
-    'long error': [bulk('!', 'SYNTAX a\r\nb'), error('SYNTAX a\r\nb')],
+    'bulk error': [bulk('!', 'SYNTAX a\r\nb'), error('SYNTAX a\r\nb')],
     integer: [':-12\r\n', -12],
-    'integer with a plus': [':+12\r\n', 12],
-    text: [bulk('$', 'ünïcödé 鍵 🔒\r\n'), 'ünïcödé 鍵 🔒\r\n'],
-    'empty text': ['$0\r\n\r\n', ''],
-    'text with its kind': [bulk('=', 'txt:role:master'), 'role:master'],
-    'no text': ['$-1\r\n', null],
-    'no list': ['*-1\r\n', null],
+    'integer with a plus sign': [':+12\r\n', 12],
+    'bulk string': [bulk('$', 'ünïcödé 鍵 🔒\r\n'), 'ünïcödé 鍵 🔒\r\n'],
+    'empty bulk string': ['$0\r\n\r\n', ''],
+    'verbatim string': [bulk('=', 'txt:role:master'), 'role:master'],
+    'null bulk string': ['$-1\r\n', null],
+    'null array': ['*-1\r\n', null],
     null: ['_\r\n', null],
     true: ['#t\r\n', true],
     false: ['#f\r\n', false],
     double: [',-1.5e3\r\n', -1_500],
     infinity: [',-inf\r\n', Number.NEGATIVE_INFINITY],
     'not a number': [',nan\r\n', Number.NaN],
-    'a number of any length': ['(-3492890328409238509324850943850943825024385\r\n', '-3492890328409238509324850943850943825024385'],
-    'an empty list': ['*0\r\n', []],
-    'a list, with an error in it': ['*3\r\n:1\r\n*1\r\n-ERR no\r\n*0\r\n', [1, [error('ERR no')], []]],
+    'big number': ['(-3492890328409238509324850943850943825024385\r\n', '-3492890328409238509324850943850943825024385'],
+    'empty array': ['*0\r\n', []],
+    'array containing an error': ['*3\r\n:1\r\n*1\r\n-ERR no\r\n*0\r\n', [1, [error('ERR no')], []]],
     set: ['~1\r\n+a\r\n', ['a']],
     map: ['%2\r\n+a\r\n:1\r\n+b\r\n%0\r\n', ['a', 1, 'b', []]],
     'a value with attributes': ['|1\r\n+ttl\r\n:3600\r\n*2\r\n|1\r\n+a\r\n*1\r\n:0\r\n:1\r\n|0\r\n:2\r\n', [1, 2]],
@@ -57,13 +57,13 @@ describe('each type of reply', () => {
   })
 })
 
-test('an error is told without the arguments that the server repeats', () => {
-  const [told] = decode(["-ERR unknown command 'HELLO', with args beginning with: '3' 'AUTH' 'default' 's3cret'\r\n"])
-  expect(told).toMatchObject({ code: 'REPLY', replyCode: 'ERR', message: "ERR unknown command 'HELLO'" })
+test('strips the arguments that the server echoes in an error', () => {
+  const [decoded] = decode(["-ERR unknown command 'HELLO', with args beginning with: '3' 'AUTH' 'default' 's3cret'\r\n"])
+  expect(decoded).toMatchObject({ code: 'REPLY', replyCode: 'ERR', message: "ERR unknown command 'HELLO'" })
 })
 
-const text = fc.string({ unit: 'binary' }).map((one) => Buffer.from(one).toString())
-const line = fc.string({ unit: 'grapheme' }).map((one) => one.replace(/[\r\n]/g, ' '))
+const text = fc.string({ unit: 'binary' }).map((value) => Buffer.from(value).toString())
+const line = fc.string({ unit: 'grapheme' }).map((value) => value.replace(/[\r\n]/g, ' '))
 const list = (kind: string, items: readonly Case[], size = items.length): Case => ({
   line: `${kind}${size}\r\n${items.map((item) => item.line).join('')}`,
   value: items.map((item) => item.value),
@@ -86,36 +86,36 @@ const { reply } = fc.letrec<{ reply: Case; items: Case[] }>((tie) => ({
   ),
 }))
 
-function cutAt(bytes: Buffer, places: readonly number[]): Buffer[] {
-  const ends = [...new Set(places.map((place) => place % (bytes.length + 1)))].sort((a, b) => a - b)
+function splitAt(bytes: Buffer, offsets: readonly number[]): Buffer[] {
+  const ends = [...new Set(offsets.map((offset) => offset % (bytes.length + 1)))].sort((a, b) => a - b)
   return [...ends, bytes.length].map((end, i) => bytes.subarray(ends[i - 1] ?? 0, end))
 }
 
-test('whatever is sent arrives, wherever it is cut', () => {
-  const property = fc.property(fc.array(reply, { maxLength: 8 }), fc.array(fc.nat(), { maxLength: 20 }), (replies, places) => {
-    const bytes = Buffer.from(replies.map((one) => one.line).join(''))
-    expect(decode(cutAt(bytes, places))).toEqual(replies.map((one) => one.value))
+test('decodes any reply sequence, however it is split into chunks', () => {
+  const property = fc.property(fc.array(reply, { maxLength: 8 }), fc.array(fc.nat(), { maxLength: 20 }), (replies, offsets) => {
+    const bytes = Buffer.from(replies.map((item) => item.line).join(''))
+    expect(decode(splitAt(bytes, offsets))).toEqual(replies.map((item) => item.value))
   })
   fc.assert(property, runs(300))
 })
 
-test('what is no RESP is refused, or waited for; it never comes to more than was sent', () => {
+test('rejects or buffers invalid input, and never emits more replies than input bytes', () => {
   const piece = fc.oneof(
     fc.uint8Array({ maxLength: 30 }).map((bytes) => Buffer.from(bytes)),
     fc
       .constantFrom('$', '*', '%', '>', '|', '=', '-1', '1', '3', '99999999999', '\r\n', '\r', '\n', 'message', ':', '+')
-      .map((one) => Buffer.from(one)),
-    reply.map((one) => Buffer.from(one.line)),
+      .map((item) => Buffer.from(item)),
+    reply.map((item) => Buffer.from(item.line)),
   )
   const property = fc.property(fc.array(piece, { maxLength: 20 }), (pieces) => {
-    let told = 0
-    const decoder = new Decoder(() => told++)
+    let replyCount = 0
+    const decoder = new Decoder(() => replyCount++)
     try {
       for (const chunk of pieces) decoder.write(chunk)
-    } catch (problem) {
-      expect(problem).toEqual(new Error('what it sends is not the protocol of Redis'))
+    } catch (thrown) {
+      expect(thrown).toEqual(new Error('what it sends is not the protocol of Redis'))
     }
-    expect(told).toBeLessThanOrEqual(Buffer.concat(pieces).length)
+    expect(replyCount).toBeLessThanOrEqual(Buffer.concat(pieces).length)
   })
   fc.assert(property, runs(1_000))
 })
@@ -137,37 +137,39 @@ test.each([
   ',1x\r\n',
   '(1.5\r\n',
   '*1\r\n>1\r\n+a\r\n',
-])('%j is no RESP', (bytes) => {
+])('rejects %j as invalid RESP', (bytes) => {
   expect(() => decode([bytes])).toThrow('not the protocol of Redis')
 })
 
-test('a line without an end is given up', () => {
+test('rejects an overlong unterminated line', () => {
   expect(() => decode(new Array(40).fill('+'.repeat(50_000)))).toThrow('not the protocol of Redis')
 })
 
-describe('in linear time', () => {
-  const CHUNK = 1_000
-  const cpuMsFor = (bytes: Buffer): number => {
-    const chunks = Array.from({ length: Math.ceil(bytes.length / CHUNK) }, (_, i) => bytes.subarray(i * CHUNK, (i + 1) * CHUNK))
-    let told = 0
-    const decoder = new Decoder(() => told++)
+describe('decodes in linear time', () => {
+  const CHUNK_BYTES = 1_000
+  const measureCpuMs = (bytes: Buffer): number => {
+    const chunks = Array.from({ length: Math.ceil(bytes.length / CHUNK_BYTES) }, (_, i) =>
+      bytes.subarray(i * CHUNK_BYTES, (i + 1) * CHUNK_BYTES),
+    )
+    let replyCount = 0
+    const decoder = new Decoder(() => replyCount++)
     const before = process.cpuUsage()
     for (const chunk of chunks) decoder.write(chunk)
-    const tookMs = process.cpuUsage(before).user / 1_000
-    expect(told).toBe(1)
-    return tookMs
+    const elapsedMs = process.cpuUsage(before).user / 1_000
+    expect(replyCount).toBe(1)
+    return elapsedMs
   }
 
-  // Were it put together anew at each chunk, each would take minutes.
+  // Each case would take minutes if the decoder reassembled its input on every chunk.
   test.each([
-    ['a long text', bulk('$', 'x'.repeat(20_000_000))],
-    ['a long list', `*1000000\r\n${':1\r\n'.repeat(1_000_000)}`],
-    ['a deep list', `${'*2\r\n:1\r\n'.repeat(500_000)}:1\r\n`],
-  ])('%s', (_, whole) => {
-    expect(cpuMsFor(Buffer.from(whole))).toBeLessThan(10_000)
+    ['a long string', bulk('$', 'x'.repeat(20_000_000))],
+    ['a long array', `*1000000\r\n${':1\r\n'.repeat(1_000_000)}`],
+    ['a deeply nested array', `${'*2\r\n:1\r\n'.repeat(500_000)}:1\r\n`],
+  ])('%s', (_, encoded) => {
+    expect(measureCpuMs(Buffer.from(encoded))).toBeLessThan(10_000)
   })
 })
 
-test('a command is a list of texts, counted in bytes', () => {
+test('encodes a command as an array of bulk strings with lengths in bytes', () => {
   expect(encode(['SET', 'ü', ''])).toBe('*3\r\n$3\r\nSET\r\n$2\r\nü\r\n$0\r\n\r\n')
 })

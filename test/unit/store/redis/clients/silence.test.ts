@@ -2,32 +2,32 @@ import { expect, test } from 'vitest'
 import { Silence } from '../../../../../src/store/redis/clients/common/silence.js'
 import { FakeClock } from '../../../../../src/testing/fake-clock.js'
 
-function scene() {
+function createFixture() {
   const clock = new FakeClock()
-  const noticed: (() => boolean)[] = []
-  return { clock, noticed, silence: new Silence(clock, (isOver) => noticed.push(isOver)) }
+  const detections: (() => boolean)[] = []
+  return { clock, detections, silence: new Silence(clock, (hasRecovered) => detections.push(hasRecovered)) }
 }
 
-test('silence is noticed within a second, once for each time that somebody asks', async () => {
-  const { clock, noticed, silence } = scene()
+test('detects an unresponsive connection within a second, and again after each new request', async () => {
+  const { clock, detections, silence } = createFixture()
   silence.asked(['EVALSHA'])
   silence.asked(['EVALSHA'])
   await clock.advance(749)
-  expect(noticed).toHaveLength(0)
+  expect(detections).toHaveLength(0)
   await clock.advance(1)
-  expect(noticed.map((isOver) => isOver())).toEqual([false])
+  expect(detections.map((hasRecovered) => hasRecovered())).toEqual([false])
   await clock.advance(5_000)
-  expect(noticed).toHaveLength(1)
+  expect(detections).toHaveLength(1)
   expect(clock.pending).toBe(0)
   silence.asked(['EVALSHA'])
   await clock.advance(750)
-  expect(noticed).toHaveLength(2)
+  expect(detections).toHaveLength(2)
   silence.answered()
-  expect(noticed.map((isOver) => isOver())).toEqual([true, true])
+  expect(detections.map((hasRecovered) => hasRecovered())).toEqual([true, true])
 })
 
-test('answers to others will do, and while nothing is asked there is no timer', async () => {
-  const { clock, noticed, silence } = scene()
+test('counts replies to other requests, and sets no timer while idle', async () => {
+  const { clock, detections, silence } = createFixture()
   silence.asked(['SLOW'])
   for (let i = 0; i < 10; i++) {
     await clock.advance(500)
@@ -42,15 +42,15 @@ test('answers to others will do, and while nothing is asked there is no timer', 
   await clock.advance(700)
   silence.answered()
   await clock.advance(10_000)
-  expect(noticed).toEqual([])
+  expect(detections).toEqual([])
   expect(clock.pending).toBe(0)
 })
 
-test('while the server may wait for replicas, it answers nothing', async () => {
-  const { clock, noticed, silence } = scene()
+test('extends the timeout by the time that WAIT may block', async () => {
+  const { clock, detections, silence } = createFixture()
   for (const args of [['EVALSHA'], ['WAIT', '1', '1000'], ['EVALSHA'], ['WAIT', '1', '1000']]) silence.asked(args)
   await clock.advance(2_700)
-  expect(noticed).toHaveLength(0)
+  expect(detections).toHaveLength(0)
   await clock.advance(300)
-  expect(noticed).toHaveLength(1)
+  expect(detections).toHaveLength(1)
 })

@@ -7,7 +7,7 @@ import type { Wire } from '../../../../../src/store/redis/clients/common/wire.js
 import { FakeClock } from '../../../../../src/testing/fake-clock.js'
 import { turn } from '../../../../support/store/fake-store.js'
 
-test('while the connection in place of the caller’s is made anew, it says why', async () => {
+test('exposes the reason while the fallback connection is reconnecting', async () => {
   const clock = new FakeClock()
   let attempts = 0
   const makeWire = () => {
@@ -15,21 +15,21 @@ test('while the connection in place of the caller’s is made anew, it says why'
     const connect = () => (attempts === 1 ? Promise.resolve() : new Promise<void>(() => {}))
     return { connect, send: async () => 'OK', hold: () => {}, destroy: () => {} } as unknown as Wire
   }
-  const standIn = new StandIn({
+  const fallback = new StandIn({
     theirs: { isUp: true, send: async () => 'OK' },
     explain: toClientError,
     makeOwn: () => new Connection({ describe: 'ours', attemptMs: 5_000, clock, makeWire }),
     listener: { up: () => {}, down: () => {} },
     clock,
   })
-  expect(standIn.problem).toBeUndefined()
-  standIn.leave('the server says READONLY')
+  expect(fallback.problem).toBeUndefined()
+  fallback.leave('the server says READONLY')
   await turn()
-  expect([standIn.isOurs, standIn.isUp, standIn.problem]).toEqual([true, true, undefined])
-  standIn.leave('the server says READONLY')
+  expect([fallback.isOurs, fallback.isUp, fallback.problem]).toEqual([true, true, undefined])
+  fallback.leave('the server says READONLY')
   await clock.advance(1_000)
-  expect(standIn.isUp).toBe(false)
-  expect(standIn.problem).toEqual(new ClientError('CONNECTION', 'ours: the server says READONLY'))
-  standIn.close()
-  expect(standIn.problem).toBeUndefined()
+  expect(fallback.isUp).toBe(false)
+  expect(fallback.problem).toEqual(new ClientError('CONNECTION', 'ours: the server says READONLY'))
+  fallback.close()
+  expect(fallback.problem).toBeUndefined()
 })

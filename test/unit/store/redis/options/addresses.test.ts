@@ -2,10 +2,10 @@ import { describe, expect, test } from 'vitest'
 import { targetsOfNodes, targetsOfUrl } from '../../../../../src/store/redis/options/servers.js'
 import { refusal } from '../../../../support/refusal.js'
 
-/** Addresses as text, as they stand in `.env` files, examples and the settings of other libraries: each is done as it is meant, or refused. */
+/** Connection strings as found in `.env` files, examples and other libraries. Each is parsed as intended or rejected. */
 
-/** `host:port`, or a path, and what else there is. */
-const read = (url: unknown): unknown[] =>
+/** Parses a URL into `host:port` or a socket path for each server, plus any other options. */
+const parse = (url: unknown): unknown[] =>
   targetsOfUrl(url).map(({ describe: at, options: { socket, ...options } }) => {
     const { host: _, port: __, path: ___, ...rest } = socket as Record<string, unknown>
     return Object.keys({ ...options, ...rest }).length === 0 ? at : { at, ...options, ...rest }
@@ -40,11 +40,11 @@ describe('one server', () => {
     ['/run/redis.sock', '/run/redis.sock'],
     ['/run/redis.sock?db=2', { at: '/run/redis.sock', database: 2 }],
   ])('%j', (url, server) => {
-    expect(read(url)).toEqual([server])
+    expect(parse(url)).toEqual([server])
   })
 
   test('as a URL object', () => {
-    expect(read(new URL('redis://:p%40w@cache:7000/2'))).toEqual([{ at: 'cache:7000', password: 'p@w', database: 2 }])
+    expect(parse(new URL('redis://:p%40w@cache:7000/2'))).toEqual([{ at: 'cache:7000', password: 'p@w', database: 2 }])
   })
 })
 
@@ -67,7 +67,7 @@ describe('the database and parameters', () => {
     ['redis://h?protocol=3&db=1', { RESP: 3, database: 1 }],
     ['redis://h?username=me&password=p%40%26+w=', { username: 'me', password: 'p@&+w=' }],
   ])('%s', (url, settings) => {
-    expect(read(url)).toEqual([{ at: expect.any(String), ...settings }])
+    expect(parse(url)).toEqual([{ at: expect.any(String), ...settings }])
   })
 
   test.each([
@@ -87,8 +87,8 @@ describe('the database and parameters', () => {
     ['redis://h/99999999999', 'a number as the database'],
     ['redis:///run/redis.sock', 'unix:///run/redis.sock'],
     ['redis://h/0#comment', 'has a # in it'],
-  ])('%s is refused: %s', (url, reason) => {
-    const { option, message } = refusal(() => read(url))
+  ])('rejects %s: %s', (url, reason) => {
+    const { option, message } = refusal(() => parse(url))
     expect(option).toBe('url')
     expect(message).toContain(reason)
   })
@@ -112,8 +112,8 @@ describe('a password', () => {
     ['redis://me:100%wrong@h', '100%wrong'],
     ['redis://:p%C3%A9@h', 'pé'],
     ['redis://:pé w@h', 'pé w'],
-  ])('of %s', (url, password) => {
-    expect(read(url)).toEqual([expect.objectContaining({ at: 'h:6379', password })])
+  ])('is parsed from %s', (url, password) => {
+    expect(parse(url)).toEqual([expect.objectContaining({ at: 'h:6379', password })])
   })
 
   test.each([
@@ -121,7 +121,7 @@ describe('a password', () => {
     ['redis://me:12?s3cret@h', '?', '%3F'],
     ['redis://me:12#s3cret@h', '#', '%23'],
     ['redis://s3cret/x@h', '/', '%2F'],
-    // This is a comment behind an address, and no login at example.com.
+    // This is a comment after an address, not credentials for example.com.
     ['redis://cache:6379/0 # s3cret@example.com', '/', '%2F'],
     ['redis://:s3cret@h:1?name=a@b', '?', '%3F'],
     ['redis://:s3cret/x@h:1/0?name=a@b', '?', '%3F'],
@@ -131,8 +131,8 @@ describe('a password', () => {
     ['redis://a:1,me:s3cret@b:1', ',', '%2C'],
     ['redis://:s3cret%40%zz@h', '%', '%25'],
     ['redis://:s3cret%ff@h', '%', '%25'],
-  ])('of %s could be something else: %s is written %s', (url, character, escaped) => {
-    const { option, message } = refusal(() => read(url))
+  ])('is ambiguous in %s: %s must be encoded as %s', (url, character, escaped) => {
+    const { option, message } = refusal(() => parse(url))
     expect(option).toBe('url')
     expect(message).toContain(`can be read in two ways: a ${character} in a user or a password is written ${escaped}`)
     expect(message).not.toContain('s3cret')
@@ -155,8 +155,8 @@ describe('a password', () => {
     ['redis://h?s3cret', 'an unknown parameter'],
     ['redis://h?s3cret=', 'an unknown parameter'],
     ['redis://h?password=x&scret=y', 'an unknown parameter'],
-  ])('in the wrong place is not shown: %s', (url, reason) => {
-    const errors = [refusal(() => read(url)), refusal(() => targetsOfNodes([url], 'nodes'))]
+  ])('is not revealed when misplaced: %s', (url, reason) => {
+    const errors = [refusal(() => parse(url)), refusal(() => targetsOfNodes([url], 'nodes'))]
     for (const { message } of errors) {
       expect(message).toContain(reason)
       expect(message).not.toMatch(/s3?cret|2024/)
@@ -164,7 +164,7 @@ describe('a password', () => {
   })
 })
 
-describe('a variable that is not set', () => {
+describe('an unset environment variable', () => {
   test.each([
     '',
     ' ',
@@ -188,19 +188,19 @@ describe('a variable that is not set', () => {
     'a:1,',
     'a:1,,b:1',
     null,
-  ])('%j is never this machine', (url) => {
-    const { option, message } = refusal(() => read(url))
+  ])('%j never falls back to localhost', (url) => {
+    const { option, message } = refusal(() => parse(url))
     expect(option).toBe('url')
     expect(message).toContain('perhaps an environment variable is not set')
   })
 
-  test.each(['redis://${REDIS_HOST}:6379', '%REDIS_HOST%:6379', '<host>:6379'])('%s was not filled in', (url) => {
-    expect(refusal(() => read(url)).option).toBe('url')
+  test.each(['redis://${REDIS_HOST}:6379', '%REDIS_HOST%:6379', '<host>:6379'])('rejects the unexpanded placeholder in %s', (url) => {
+    expect(refusal(() => parse(url)).option).toBe('url')
   })
 })
 
 describe('several servers', () => {
-  const login = { password: 'pw' }
+  const credentials = { password: 'pw' }
 
   test.each<[string, unknown[]]>([
     ['a:1,b:2', ['a:1', 'b:2']],
@@ -211,28 +211,28 @@ describe('several servers', () => {
     [
       'redis://:pw@a:1,b:2',
       [
-        { at: 'a:1', ...login },
-        { at: 'b:2', ...login },
+        { at: 'a:1', ...credentials },
+        { at: 'b:2', ...credentials },
       ],
     ],
     [
       'rediss://:pw@a:1,b:2/3',
       [
-        { at: 'a:1', ...login, tls: true, database: 3 },
-        { at: 'b:2', ...login, tls: true, database: 3 },
+        { at: 'a:1', ...credentials, tls: true, database: 3 },
+        { at: 'b:2', ...credentials, tls: true, database: 3 },
       ],
     ],
-    ['redis://:pw@a:1,redis://b:2', [{ at: 'a:1', ...login }, 'b:2']],
+    ['redis://:pw@a:1,redis://b:2', [{ at: 'a:1', ...credentials }, 'b:2']],
     [
       'redis://:pw@a:1,rediss://:other@b:2',
       [
-        { at: 'a:1', ...login },
+        { at: 'a:1', ...credentials },
         { at: 'b:2', password: 'other', tls: true },
       ],
     ],
   ])('%s', (url, servers) => {
-    expect(read(url)).toEqual(servers)
-    // An environment variable that was taken apart means the same.
+    expect(parse(url)).toEqual(servers)
+    // Splitting the environment variable at its commas gives the same result.
     const nodes = url.split(',')
     if (!url.endsWith('/3')) expect(targetsOfNodes(nodes, 'nodes')).toEqual(targetsOfUrl(url))
   })
@@ -241,28 +241,28 @@ describe('several servers', () => {
     ['a:1,rediss://b:2', 'must begin with a scheme'],
     ['a:1,a:1', 'has a:1 twice'],
     ['redis://a:1/2,b:2', 'behind the last host'],
-  ])('%s is refused: %s', (url, reason) => {
-    expect(refusal(() => read(url)).message).toContain(reason)
+  ])('rejects %s: %s', (url, reason) => {
+    expect(refusal(() => parse(url)).message).toContain(reason)
   })
 })
 
 describe('a port', () => {
-  test.each(['h:0', 'h:65536', 'redis://h:0', 'redis://h:99999'])('%s is out of bounds', (url) => {
-    expect(refusal(() => read(url)).message).toContain('from 1 to 65535')
+  test.each(['h:0', 'h:65536', 'redis://h:0', 'redis://h:99999'])('is out of range in %s', (url) => {
+    expect(refusal(() => parse(url)).message).toContain('from 1 to 65535')
   })
 
-  test('behind an IPv6 address needs brackets', () => {
-    expect(refusal(() => read('::1:6379')).message).toContain('[::1]:6379')
+  test('after an IPv6 address requires brackets', () => {
+    expect(refusal(() => parse('::1:6379')).message).toContain('[::1]:6379')
   })
 })
 
 test.each([':', '/', ',', '@', '%', ' ', '?', '&', '#', '[', 'a,', ',redis://', 'a@', 'a@b?', '@/ ', '%4'])(
-  'many %j are read at once',
+  'parses many repetitions of %j quickly',
   (part) => {
-    // A pattern whose time grows with the square of the length would take minutes for so many.
-    const many = part.repeat(100_000)
+    // A regular expression with quadratic running time would take minutes on this input.
+    const repeated = part.repeat(100_000)
     const before = process.cpuUsage()
-    for (const url of [`${many}/`, `redis://${many}/x`]) expect(refusal(() => read(url)).option).toBe('url')
+    for (const url of [`${repeated}/`, `redis://${repeated}/x`]) expect(refusal(() => parse(url)).option).toBe('url')
     expect(process.cpuUsage(before).user / 1_000).toBeLessThan(10_000)
   },
 )

@@ -12,10 +12,10 @@ import {
 } from '../../../../../src/store/redis/options/servers.js'
 import { refusal } from '../../../../support/refusal.js'
 
-/** Nodes and options as objects; what texts may say is in addresses.test.ts. */
+/** Nodes and options given as objects. addresses.test.ts covers connection strings. */
 
-const targetOfNode = (node: unknown, redis = {}): RedisTarget => targetsOfNodes([node], 'nodes', redis)[0]!
-const targetOfOptions = (redis?: object): RedisTarget => targetsOfOptions(redis as Record<string, unknown>)[0]!
+const targetFromNode = (node: unknown, redis = {}): RedisTarget => targetsOfNodes([node], 'nodes', redis)[0]!
+const targetFromOptions = (redis?: object): RedisTarget => targetsOfOptions(redis as Record<string, unknown>)[0]!
 
 const address = ({ options, describe: text }: RedisTarget) => {
   const { host, port } = options.socket as { host: string; port: number }
@@ -41,7 +41,7 @@ describe('a node', () => {
     [{ url: 'redis://redis.example:7000' }, 'redis.example', 7000, 'redis.example:7000'],
     [{ socket: { host: 'redis.example' } }, 'redis.example', 6379, 'redis.example:6379'],
   ])('%j', (node, host, port, text) => {
-    expect(address(targetOfNode(node))).toEqual({ host, port, text })
+    expect(address(targetFromNode(node))).toEqual({ host, port, text })
   })
 
   test.each([
@@ -75,8 +75,8 @@ describe('a node', () => {
     [{ host: 'h', db: 1.5 }, 'db'],
     [{ host: 'h', db: -1 }, 'db'],
     [{ host: 'h', url: 'redis://me:secret@h' }, 'url'],
-  ])('%j is refused because of %s', (node, option) => {
-    const error = refusal(() => targetOfNode(node))
+  ])('rejects %j because of %s', (node, option) => {
+    const error = refusal(() => targetFromNode(node))
     expect(error.option).toBe(option)
     expect(error.message).not.toContain('secret')
   })
@@ -94,14 +94,14 @@ describe('a node', () => {
     [{ hostname: undefined, port: 7000 }, 'node.host'],
     [{ host: 'h', port: '' }, 'port'],
     [{ host: 'h', port: 'undefined' }, 'port'],
-  ])('%j is not 127.0.0.1: a variable may not be set', (node, option) => {
-    const error = refusal(() => targetOfNode(node))
+  ])('does not default %j to 127.0.0.1, because a variable may be unset', (node, option) => {
+    const error = refusal(() => targetFromNode(node))
     expect(error.option).toBe(option)
     expect(error.message).toContain('an environment variable is not set')
   })
 })
 
-describe('options by another name', () => {
+describe('misnamed options', () => {
   test.each([
     [{ hots: 'h', port: 1 }, 'hots', 'host'],
     [{ Host: 'h' }, 'Host', 'host'],
@@ -118,31 +118,31 @@ describe('options by another name', () => {
     [{ host: 'h', pass: 'secret' }, 'pass', 'password'],
     [{ sentinels: [{ host: 'h' }], name: 'mymaster' }, 'sentinels', 'sentinels'],
     [{ host: 'h', redisOptions: { tls: {} } }, 'redisOptions', 'its members'],
-  ])('%j names the right one', (options, option, right) => {
-    for (const read of [targetOfNode, targetOfOptions]) {
-      const error = refusal(() => read(options))
+  ])('suggests the correct name for %j', (options, option, suggestion) => {
+    for (const parse of [targetFromNode, targetFromOptions]) {
+      const error = refusal(() => parse(options))
       expect(error.option).toBe(option)
-      expect(error.message).toContain(right)
+      expect(error.message).toContain(suggestion)
       expect(error.message).not.toContain('secret')
     }
   })
 
-  test('a node that has a port, and a text that may be its host', () => {
-    expect(refusal(() => targetOfNode({ primary: 'h', port: 1 })).message).toContain('must have a host, and primary is no name of it')
+  test('rejects a node with a port and an unknown string property that may be its host', () => {
+    expect(refusal(() => targetFromNode({ primary: 'h', port: 1 })).message).toContain('must have a host, and primary is no name of it')
   })
 
-  test('what the client may know goes to it', () => {
+  test('passes through options that the client may support', () => {
     const others = { RESP: 2, name: 'app', keyPrefix: 'p', unheardOf: 1, maxRetriesPerRequest: null, role: 'master', hosts: undefined }
-    expect(targetOfOptions(others).options).toEqual({ ...others, socket: { host: '127.0.0.1', port: 6379 } })
+    expect(targetFromOptions(others).options).toEqual({ ...others, socket: { host: '127.0.0.1', port: 6379 } })
   })
 })
 
-describe('options for the client', () => {
-  test('without an address mean 127.0.0.1:6379', () => {
+describe('client options', () => {
+  test('default to 127.0.0.1:6379', () => {
     for (const redis of [undefined, {}, { password: 'p' }, { url: undefined }, { socket: {} }, { socket: { host: undefined } }]) {
-      expect(targetOfOptions(redis).describe).toBe('127.0.0.1:6379')
+      expect(targetFromOptions(redis).describe).toBe('127.0.0.1:6379')
     }
-    expect(refusal(() => targetOfOptions({ host: undefined })).option).toBe('node.host')
+    expect(refusal(() => targetFromOptions({ host: undefined })).option).toBe('node.host')
   })
 
   test.each([
@@ -155,12 +155,12 @@ describe('options for the client', () => {
     [{ socket: { path: '/run/redis.sock' } }, '/run/redis.sock'],
     [{ socket: { host: 'h', port: 1 } }, 'h:1'],
     [{ url: 'redis://h:1' }, 'h:1'],
-  ])('%j leads to %s', (redis, text) => {
-    expect(targetOfOptions(redis).describe).toBe(text)
+  ])('%j resolves to %s', (redis, text) => {
+    expect(targetFromOptions(redis).describe).toBe(text)
   })
 
-  test('pass through, those of the node before those of all', () => {
-    const { options } = targetOfNode({ host: 'h', port: 1, username: 'me', RESP: 2 }, { username: 'you', name: 'app' })
+  test('are passed through, and per-node options override shared options', () => {
+    const { options } = targetFromNode({ host: 'h', port: 1, username: 'me', RESP: 2 }, { username: 'you', name: 'app' })
     expect(options).toEqual({ username: 'me', RESP: 2, name: 'app', socket: { host: 'h', port: 1 } })
   })
 
@@ -175,22 +175,22 @@ describe('options for the client', () => {
     [{ database: 4, db: 3 }, { database: 4 }],
     [{ database: 0 }, { database: 0 }],
     [{ connectionName: 'app' }, { name: 'app' }],
-  ])('%j has the names of today: %j', (given, expected) => {
-    const { socket: _, ...options } = targetOfOptions(given).options
+  ])('%j is normalized to %j', (input, expected) => {
+    const { socket: _, ...options } = targetFromOptions(input).options
     expect(options).toEqual(expected)
   })
 
-  test('of the socket stay beside the address', () => {
-    const { options } = targetOfNode({ host: 'h', port: 1, socket: { noDelay: true } }, { socket: { tls: true, connectTimeout: 5 } })
+  test('keep socket options alongside the address', () => {
+    const { options } = targetFromNode({ host: 'h', port: 1, socket: { noDelay: true } }, { socket: { tls: true, connectTimeout: 5 } })
     expect(options.socket).toEqual({ tls: true, connectTimeout: 5, noDelay: true, host: 'h', port: 1 })
-    expect(targetOfOptions({ family: 6, connectTimeout: 5 }).options.socket).toMatchObject({ family: 6, connectTimeout: 5 })
+    expect(targetFromOptions({ family: 6, connectTimeout: 5 }).options.socket).toMatchObject({ family: 6, connectTimeout: 5 })
   })
 
-  test('have an address for nodes that name none, or only a part', () => {
+  test('supply the missing parts of a node address', () => {
     const redis = { socket: { host: 'redis.example', port: 7000 } }
-    expect(targetOfNode(7001, redis).describe).toBe('redis.example:7001')
-    expect(targetOfNode('h', redis).describe).toBe('h:7000')
-    expect(targetOfNode('h:1', redis).describe).toBe('h:1')
+    expect(targetFromNode(7001, redis).describe).toBe('redis.example:7001')
+    expect(targetFromNode('h', redis).describe).toBe('h:7000')
+    expect(targetFromNode('h:1', redis).describe).toBe('h:1')
   })
 
   test.each([
@@ -205,58 +205,58 @@ describe('options for the client', () => {
     [{ password: {} }, 'password'],
     [{ password: Object.create(null) }, 'password'],
     [{ username: ['me'] }, 'username'],
-  ])('%j is refused because of %s', (redis, option) => {
-    expect(refusal(() => targetOfOptions(redis)).option).toBe(option)
+  ])('%j is rejected because of %s', (redis, option) => {
+    expect(refusal(() => targetFromOptions(redis)).option).toBe(option)
   })
 
-  test('are not changed', () => {
+  test('are not mutated', () => {
     const redis = Object.freeze({ auth_pass: 'p', socket: Object.freeze({ keepAlive: 1 }), tls: Object.freeze({ ca: 'x' }) })
     const node = Object.freeze({ host: 'h', db: 1 })
-    targetOfNode(node, redis)
+    targetFromNode(node, redis)
     expect(redis).toEqual({ auth_pass: 'p', socket: { keepAlive: 1 }, tls: { ca: 'x' } })
     expect(node).toEqual({ host: 'h', db: 1 })
   })
 })
 
-describe('options beside an address', () => {
-  test('have what it does not say', () => {
+describe('options combined with an address', () => {
+  test('supply the settings that the address omits', () => {
     const provider = { credentialsProvider: {}, name: 'app' }
     const { options } = targetsOfUrl('redis://:p@h/1', { username: 'me', password: 'q', database: 2, ...provider })[0]!
     expect(options).toEqual({ username: 'me', password: 'p', database: 1, name: 'app', socket: { host: 'h', port: 6379 } })
     expect(targetsOfUrl('redis://h', provider)[0]!.options).toMatchObject(provider)
   })
 
-  test.each([{ host: 'h' }, { port: 1 }, 'h:1', 1])('with a URL and the node %j are refused, without its being shown', (node) => {
-    const error = refusal(() => targetOfNode(node, { url: 'redis://me:secret@host' }))
+  test.each([{ host: 'h' }, { port: 1 }, 'h:1', 1])('reject a URL combined with the node %j, without revealing the URL', (node) => {
+    const error = refusal(() => targetFromNode(node, { url: 'redis://me:secret@host' }))
     expect(error.option).toBe('url')
     expect(error.message).not.toContain('secret')
   })
 
-  test('may name the same server, and no other', () => {
+  test('may name the same server, but not a different one', () => {
     for (const redis of [{ host: 'h' }, { host: 'h', port: 1 }]) {
       expect(targetsOfUrl('redis://h:1', redis)[0]!.describe).toBe('h:1')
       expect(targetsOfNodes(['a:1', 'h:1'], 'nodes', redis)).toHaveLength(2)
       expect(refusal(() => targetsOfUrl('redis://other:1', redis)).option).toBe('host')
-      expect(refusal(() => targetOfNode('other:1', redis)).option).toBe('host')
+      expect(refusal(() => targetFromNode('other:1', redis)).option).toBe('host')
     }
     expect(refusal(() => targetsOfUrl('redis://h', { url: 'redis://other' })).option).toBe('url')
   })
 })
 
 describe('TLS', () => {
-  const on = { tls: true, host: 'h', port: 6379 }
+  const withTls = { tls: true, host: 'h', port: 6379 }
 
   test.each([
-    [{ tls: true }, on],
-    [{ tls: {} }, on],
-    [{ tls: 'true' }, on],
-    [{ ssl: true }, on],
-    [{ tls: { ca: 'x', servername: 'y' } }, { ...on, ca: 'x', servername: 'y' }],
-    [{ socket: { tls: true, ca: 'x' } }, { ...on, ca: 'x' }],
-    [{ socket: { tls: { ca: 'x' } } }, { ...on, ca: 'x' }],
+    [{ tls: true }, withTls],
+    [{ tls: {} }, withTls],
+    [{ tls: 'true' }, withTls],
+    [{ ssl: true }, withTls],
+    [{ tls: { ca: 'x', servername: 'y' } }, { ...withTls, ca: 'x', servername: 'y' }],
+    [{ socket: { tls: true, ca: 'x' } }, { ...withTls, ca: 'x' }],
+    [{ socket: { tls: { ca: 'x' } } }, { ...withTls, ca: 'x' }],
     [
       { tls: true, socket: { ca: 'x' } },
-      { ...on, ca: 'x' },
+      { ...withTls, ca: 'x' },
     ],
     [
       { tls: false, socket: { ca: 'x' } },
@@ -264,15 +264,19 @@ describe('TLS', () => {
     ],
     [{ tls: null }, { host: 'h', port: 6379 }],
   ])('%j', (redis, socket) => {
-    expect(targetOfNode('h', redis).options.socket).toEqual(socket)
-    expect(targetOfNode({ host: 'h', ...redis }).options.socket).toEqual(socket)
-    expect(targetOfOptions({ host: 'h', ...redis }).options.socket).toEqual(socket)
+    expect(targetFromNode('h', redis).options.socket).toEqual(socket)
+    expect(targetFromNode({ host: 'h', ...redis }).options.socket).toEqual(socket)
+    expect(targetFromOptions({ host: 'h', ...redis }).options.socket).toEqual(socket)
   })
 
-  test('is what a node says of itself, else what is said of all', () => {
+  test('uses the setting of the node, or else the shared setting', () => {
     const redis = { tls: { ca: 'x' } }
-    expect(targetOfNode({ host: 'h', socket: { connectTimeout: 5 } }, redis).options.socket).toEqual({ ...on, ca: 'x', connectTimeout: 5 })
-    expect(targetOfNode({ host: 'h', tls: false }, redis).options.socket).not.toHaveProperty('tls')
+    expect(targetFromNode({ host: 'h', socket: { connectTimeout: 5 } }, redis).options.socket).toEqual({
+      ...withTls,
+      ca: 'x',
+      connectTimeout: 5,
+    })
+    expect(targetFromNode({ host: 'h', tls: false }, redis).options.socket).not.toHaveProperty('tls')
   })
 
   test.each([
@@ -280,11 +284,11 @@ describe('TLS', () => {
     [{ tls: '' }, 'tls'],
     [{ tls: [] }, 'tls'],
     [{ tls: true, socket: { tls: false } }, 'socket.tls'],
-    // Without TLS they would be ignored, and a password would travel in plain text.
+    // Without TLS these options would be ignored, and the password would be sent in plain text.
     [{ socket: { ca: 'x' } }, 'socket.ca'],
     [{ socket: { rejectUnauthorized: false } }, 'socket.rejectUnauthorized'],
-  ])('%j is refused because of %s', (redis, option) => {
-    expect(refusal(() => targetOfNode('h', redis)).option).toBe(option)
+  ])('rejects %j because of %s', (redis, option) => {
+    expect(refusal(() => targetFromNode('h', redis)).option).toBe(option)
   })
 
   test.each([
@@ -293,15 +297,15 @@ describe('TLS', () => {
     ['redis://h', { tls: { ca: 'x' } }, 'without TLS: rediss://'],
     ['rediss://h', { tls: false }, 'with TLS'],
   ])('%s contradicts %j', (url, redis, reason) => {
-    for (const read of [() => targetsOfUrl(url, redis), () => targetOfNode(url, redis), () => targetOfNode({ url, ...redis })]) {
-      const error = refusal(read)
+    for (const parse of [() => targetsOfUrl(url, redis), () => targetFromNode(url, redis), () => targetFromNode({ url, ...redis })]) {
+      const error = refusal(parse)
       expect(error.option).toBe('tls')
       expect(error.message).toContain(reason)
     }
   })
 })
 
-describe('another server that is connected to in the same way', () => {
+describe('reusing connection settings for another server', () => {
   test.each([
     [
       { host: 'h', port: 1, password: 'p', socket: { tls: true } },
@@ -310,8 +314,8 @@ describe('another server that is connected to in the same way', () => {
     ['redis://me:p%40q@h:1/2', { username: 'me', password: 'p@q', database: 2, socket: {} }],
     ['rediss://h', { socket: { tls: true } }],
     [{ socket: { path: '/run/redis.sock' } }, { socket: {} }],
-  ])('as %j', (node, options) => {
-    const target = targetOfNode(node)
+  ])('derives the settings from %j', (node, options) => {
+    const target = targetFromNode(node)
     expect(withoutAddress(target)).toEqual(options)
     expect(targetAt(target, '::1', 7000)).toEqual({
       options: { ...options, socket: { ...options.socket, host: '::1', port: 7000 } },
@@ -319,7 +323,7 @@ describe('another server that is connected to in the same way', () => {
     })
   })
 
-  test('a primary as options say, wherever they lead, with TLS where those who name it have it', () => {
+  test('applies the options to a primary regardless of their address, and inherits TLS from the sentinels', () => {
     const nodes = targetsOfUrl('redis://s:1')
     for (const redis of [{ tls: true, password: 'p', host: undefined }, { url: 'rediss://:p@a,b' }]) {
       expect(withoutAddress(targetOfPrimary(redis, nodes))).toEqual({ password: 'p', socket: { tls: true } })
@@ -336,17 +340,17 @@ describe('another server that is connected to in the same way', () => {
     ['[::1]:7000', { host: '::1', port: 7000 }],
     ['/run/redis.sock', undefined],
     ['/run/redis:1', undefined],
-  ])('%s in parts', (describe, parts) => {
+  ])('splits %s into host and port', (describe, parts) => {
     expect(hostAndPort(describe)).toEqual(parts)
   })
 })
 
 describe('a list of nodes', () => {
-  test('with a hole in it is refused', () => {
+  test('is rejected if it is sparse', () => {
     expect(refusal(() => targetsOfNodes(new Array(2).fill('h:1', 1), 'nodes')).option).toBe('node')
   })
 
-  test('each has its own options and those of all', () => {
+  test('merges per-node and shared options', () => {
     const targets = targetsOfNodes(['h:1', { host: 'h', port: 2, password: 'p' }], 'nodes', { username: 'me' })
     expect(targets.map(({ describe }) => describe)).toEqual(['h:1', 'h:2'])
     expect(targets.map(({ options }) => [options.username, options.password])).toEqual([
@@ -355,7 +359,7 @@ describe('a list of nodes', () => {
     ])
   })
 
-  test('may have several in one text', () => {
+  test('may contain several nodes in one string', () => {
     expect(targetsOfNodes(['a:1,b:2', 3], 'nodes').map(({ describe }) => describe)).toEqual(['a:1', 'b:2', '127.0.0.1:3'])
   })
 
@@ -363,7 +367,7 @@ describe('a list of nodes', () => {
     ['h:1', 'must be an array'],
     [[], 'at least one node'],
     [['h:1', 'h:2', { host: 'h', port: 1, password: 'secret' }], 'has h:1 twice'],
-  ])('%j is refused', (nodes, reason) => {
+  ])('%j is rejected', (nodes, reason) => {
     const { message, option } = refusal(() => targetsOfNodes(nodes, 'nodes'))
     expect(option).toBe('nodes')
     expect(message).toContain(reason)

@@ -19,73 +19,73 @@ const REQUEST: ClaimRequest = {
   info: '',
 }
 
-interface Asked {
-  answer(reply: ClaimReply): void
+interface PendingRequest {
+  reply(reply: ClaimReply): void
   fail(): void
 }
 
-/** An election among three servers that answer when the test says so. `asked` has the requests, server by server in each round. */
-function hold() {
+/** Creates a QuorumAcquirer on three servers whose replies the test controls. `requests` is ordered by round, then by server. */
+function createFixture() {
   const clock = new FakeClock()
-  const asked: Asked[] = []
-  const givenBack: number[] = []
-  const troubles: { atMs: number; message: string }[] = []
-  const voter = (describe: string) => ({
+  const requests: PendingRequest[] = []
+  const released: number[] = []
+  const warnings: { atMs: number; message: string }[] = []
+  const createNode = (describe: string) => ({
     describe,
     ask: () =>
       new Promise((resolve, reject) => {
-        asked.push({ answer: resolve, fail: () => reject(new StoreFailure('unreachable', 'cut off')) })
+        requests.push({ reply: resolve, fail: () => reject(new StoreFailure('unreachable', 'cut off')) })
       }),
   })
-  const voters = ['a', 'b', 'c'].map(voter) as unknown as Voter[]
-  const giveBack = async (index: number) => void givenBack.push(index)
-  const election = new Election(
+  const voters = ['a', 'b', 'c'].map(createNode) as unknown as Voter[]
+  const release = async (index: number) => void released.push(index)
+  const acquirer = new Election(
     voters,
     clock,
     new HybridClock(),
     () => {},
-    giveBack,
-    ({ message }) => troubles.push({ atMs: clock.now(), message }),
+    release,
+    ({ message }) => warnings.push({ atMs: clock.now(), message }),
   )
   const granted = (): ClaimReply => ({ status: 'granted', fencingToken: 7_000, validUntilMs: clock.now() + TTL_MS, othersWait: false })
-  return { clock, asked, givenBack, troubles, election, granted }
+  return { clock, requests, released, warnings, acquirer, granted }
 }
 
-/** Granted by two servers, and asked again; then the third answers the first request. */
-async function askAgain(request: ClaimRequest) {
-  const scene = hold()
-  const { clock, asked, election, granted } = scene
-  const first = election.stand(request)
-  for (const one of asked) if (one !== asked[2]) one.answer(granted())
+/** Two servers grant the claim and the request is repeated. The third server then replies to the first request. */
+async function repeatRequest(request: ClaimRequest) {
+  const fixture = createFixture()
+  const { clock, requests, acquirer, granted } = fixture
+  const first = acquirer.stand(request)
+  for (const pending of requests) if (pending !== requests[2]) pending.reply(granted())
   expect(await first).toMatchObject({ status: 'granted', fencingToken: 7_000 })
-  const again = election.stand(request)
-  again.catch(() => undefined)
-  asked[2]?.answer(granted())
+  const repeated = acquirer.stand(request)
+  repeated.catch(() => undefined)
+  requests[2]?.reply(granted())
   await clock.advance(1_000)
-  return { ...scene, again }
+  return { ...fixture, repeated }
 }
 
-test.each([false, true])('a late answer to a former request decides nothing about the next one (queue: %s)', async (queue) => {
-  const { asked, again, granted, givenBack } = await askAgain({ ...REQUEST, queue })
-  for (const one of asked.slice(3, 5)) one.answer(granted())
-  expect(await again).toMatchObject({ status: 'granted', fencingToken: 7_000 })
-  expect(givenBack).toEqual([])
+test.each([false, true])('a late reply to an earlier request does not decide the next request (queue: %s)', async (queue) => {
+  const { requests, repeated, granted, released } = await repeatRequest({ ...REQUEST, queue })
+  for (const pending of requests.slice(3, 5)) pending.reply(granted())
+  expect(await repeated).toMatchObject({ status: 'granted', fencingToken: 7_000 })
+  expect(released).toEqual([])
 })
 
-test('nor does it stand for those that do not answer this time', async () => {
-  const { asked, again } = await askAgain(REQUEST)
-  for (const one of asked.slice(3, 5)) one.fail()
-  await expect(again).rejects.toThrow('fewer than 2 of 3 servers answered: a: cut off; b: cut off')
+test('a late reply does not count toward a majority when the other servers fail', async () => {
+  const { requests, repeated } = await repeatRequest(REQUEST)
+  for (const pending of requests.slice(3, 5)) pending.fail()
+  await expect(repeated).rejects.toThrow('fewer than 2 of 3 servers answered: a: cut off; b: cut off')
 })
 
-test('servers that do not answer are told of 500 ms after each claim, whenever it came', async () => {
-  const { clock, election, troubles } = hold()
+test('reports unresponsive servers 500 ms after each claim starts', async () => {
+  const { clock, acquirer, warnings } = createFixture()
   const startedMs = clock.now()
-  election.stand(REQUEST).catch(() => undefined)
+  acquirer.stand(REQUEST).catch(() => undefined)
   await clock.advance(400)
-  election.stand({ ...REQUEST, id: 'session.2' }).catch(() => undefined)
+  acquirer.stand({ ...REQUEST, id: 'session.2' }).catch(() => undefined)
   await clock.advance(600)
-  expect(troubles.map(({ atMs }) => atMs - startedMs).slice(0, 2)).toEqual([500, 900])
-  expect(troubles[0]?.message).toContain('a: no answer')
-  election.close()
+  expect(warnings.map(({ atMs }) => atMs - startedMs).slice(0, 2)).toEqual([500, 900])
+  expect(warnings[0]?.message).toContain('a: no answer')
+  acquirer.close()
 })

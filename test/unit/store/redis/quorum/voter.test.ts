@@ -6,39 +6,39 @@ import { FakeClient } from '../../../../support/clients/fake-client.js'
 
 let clock: FakeClock
 let client: FakeClient
-let voter: Voter
+let node: Voter
 
 beforeEach(() => {
   clock = new FakeClock()
   client = new FakeClient()
-  voter = new Voter({ client, describe: 'a:1', prefix: 'p:', memoryKey: 'p:voter', clock }, async () => {})
+  node = new Voter({ client, describe: 'a:1', prefix: 'p:', memoryKey: 'p:voter', clock }, async () => {})
 })
 
-const unanswered = () => Promise.reject(new StoreFailure('unreachable', 'no answer'))
+const timeOut = () => Promise.reject(new StoreFailure('unreachable', 'no answer'))
 
-describe('a server that let a request go unanswered', () => {
-  test('is asked by one request a second, and the others are told at once', async () => {
-    const request = vi.fn(unanswered)
-    const ask = () => expect(voter.ask(1, request)).rejects.toThrow('no answer')
-    await ask()
-    await ask()
+describe('a server that did not reply to a request', () => {
+  test('receives one request per second, and the other requests fail immediately', async () => {
+    const request = vi.fn(timeOut)
+    const expectTimeout = () => expect(node.ask(1, request)).rejects.toThrow('no answer')
+    await expectTimeout()
+    await expectTimeout()
     await clock.advance(999)
-    await ask()
+    await expectTimeout()
     expect(request).toHaveBeenCalledTimes(1)
     await clock.advance(1)
-    await Promise.all([ask(), ask(), ask()])
+    await Promise.all([expectTimeout(), expectTimeout(), expectTimeout()])
     expect(request).toHaveBeenCalledTimes(2)
   })
 
-  test('is asked as ever when it has answered one, or is connected anew', async () => {
-    const answered = async () => 'answer'
-    await expect(voter.ask(1, unanswered)).rejects.toThrow('no answer')
+  test('receives requests normally again after a reply or a reconnect', async () => {
+    const succeed = async () => 'answer'
+    await expect(node.ask(1, timeOut)).rejects.toThrow('no answer')
     await clock.advance(1_000)
-    for (let i = 0; i < 3; i++) expect(await voter.ask(1, answered)).toBe('answer')
-    await expect(voter.ask(1, unanswered)).rejects.toThrow('no answer')
+    for (let i = 0; i < 3; i++) expect(await node.ask(1, succeed)).toBe('answer')
+    await expect(node.ask(1, timeOut)).rejects.toThrow('no answer')
     await client.down()
-    await expect(voter.ask(1, answered)).rejects.toThrow('connection lost')
+    await expect(node.ask(1, succeed)).rejects.toThrow('connection lost')
     await client.up()
-    expect(await voter.ask(1, answered)).toBe('answer')
+    expect(await node.ask(1, succeed)).toBe('answer')
   })
 })

@@ -5,16 +5,16 @@ import { FakeClock } from '../../../../../src/testing/fake-clock.js'
 import { FakeClient } from '../../../../support/clients/fake-client.js'
 import { turn } from '../../../../support/store/fake-store.js'
 
-/** A sentinel whose every answer the test gives. */
+/** A sentinel whose replies the test controls. */
 class FakeSentinel extends FakeClient {
-  away = false
+  isDown = false
 
   async opened(): Promise<void> {
-    if (this.away) throw new ClientError('CONNECTION', 'connect ECONNREFUSED')
+    if (this.isDown) throw new ClientError('CONNECTION', 'connect ECONNREFUSED')
   }
 
-  /** Answers what it is asked at a look. */
-  async say(port: number, epoch: number): Promise<void> {
+  /** Replies to the two commands of a primary lookup. */
+  async replyWith(port: number, epoch: number): Promise<void> {
     await this.take('SENTINEL').reply(['10.0.0.1', String(port)])
     await this.take('SENTINEL').reply(['name', 'm', 'config-epoch', String(epoch)])
   }
@@ -22,106 +22,106 @@ class FakeSentinel extends FakeClient {
 
 let clock: FakeClock
 let sentinels: FakeSentinel[]
-let finder: BySentinels
+let resolver: BySentinels
 
 beforeEach(() => {
   clock = new FakeClock()
   sentinels = [new FakeSentinel(), new FakeSentinel(), new FakeSentinel()]
   const named = sentinels.map((client, i) => ({ client, describe: `s${i}:26379` }))
   const targetAt = (host: string, port: number) => ({ options: {}, describe: `${host}:${port}` })
-  finder = new BySentinels({ sentinels: named, name: 'm', targetAt }, clock)
+  resolver = new BySentinels({ sentinels: named, name: 'm', targetAt }, clock)
 })
 
-async function look(...words: ([port: number, epoch: number] | undefined)[]): Promise<string> {
-  const found = finder.find().then(
+async function resolvePrimary(...replies: ([port: number, epoch: number] | undefined)[]): Promise<string> {
+  const result = resolver.find().then(
     ({ describe: address }) => address,
     (error: Error) => error.message,
   )
   await turn()
-  for (const [i, word] of words.entries()) if (word !== undefined) await sentinels[i]?.say(...word)
+  for (const [i, reply] of replies.entries()) if (reply !== undefined) await sentinels[i]?.replyWith(...reply)
   await clock.advance(2_000)
-  return found
+  return result
 }
 
-describe('where the primary is', () => {
-  test('is what the sentinel says that knows of the latest failover', async () => {
-    expect(await look([1, 0], [2, 1], [1, 0])).toBe('10.0.0.1:2')
+describe('the primary address', () => {
+  test('comes from the sentinel that knows of the latest failover', async () => {
+    expect(await resolvePrimary([1, 0], [2, 1], [1, 0])).toBe('10.0.0.1:2')
   })
 
-  test('does not go back when the one that knew is away', async () => {
-    expect(await look([1, 0], [2, 1], [1, 0])).toBe('10.0.0.1:2')
-    expect(await look([1, 0], undefined, [1, 0])).toBe('10.0.0.1:2')
-    expect(await look([1, 2], [2, 1], [1, 2])).toBe('10.0.0.1:1')
+  test('does not revert when that sentinel is unreachable', async () => {
+    expect(await resolvePrimary([1, 0], [2, 1], [1, 0])).toBe('10.0.0.1:2')
+    expect(await resolvePrimary([1, 0], undefined, [1, 0])).toBe('10.0.0.1:2')
+    expect(await resolvePrimary([1, 2], [2, 1], [1, 2])).toBe('10.0.0.1:1')
   })
 
-  test('is believed again when a majority has known nothing of that failover for ten seconds', async () => {
-    expect(await look([1, 5], [1, 5], [1, 5])).toBe('10.0.0.1:1')
-    for (let i = 0; i < 5; i++) expect(await look([2, 0], [2, 0], [2, 0])).toBe('10.0.0.1:1')
-    for (const sentinel of sentinels.slice(1)) sentinel.away = true
-    expect(await look([2, 0])).toBe('10.0.0.1:1')
-    for (const sentinel of sentinels) sentinel.away = false
-    expect(await look([2, 0], [2, 0], [2, 0])).toBe('10.0.0.1:2')
-    // Each time anew.
-    expect(await look([1, 5], [2, 0], [2, 0])).toBe('10.0.0.1:1')
-    expect(await look([2, 0], [2, 0], [2, 0])).toBe('10.0.0.1:1')
+  test('reverts to a lower epoch once a majority has been unaware of the failover for ten seconds', async () => {
+    expect(await resolvePrimary([1, 5], [1, 5], [1, 5])).toBe('10.0.0.1:1')
+    for (let i = 0; i < 5; i++) expect(await resolvePrimary([2, 0], [2, 0], [2, 0])).toBe('10.0.0.1:1')
+    for (const sentinel of sentinels.slice(1)) sentinel.isDown = true
+    expect(await resolvePrimary([2, 0])).toBe('10.0.0.1:1')
+    for (const sentinel of sentinels) sentinel.isDown = false
+    expect(await resolvePrimary([2, 0], [2, 0], [2, 0])).toBe('10.0.0.1:2')
+    // The ten seconds restart with each failover.
+    expect(await resolvePrimary([1, 5], [2, 0], [2, 0])).toBe('10.0.0.1:1')
+    expect(await resolvePrimary([2, 0], [2, 0], [2, 0])).toBe('10.0.0.1:1')
   })
 
-  test('may change without a failover: somebody reconfigured them', async () => {
-    expect(await look([1, 0], [1, 0], [1, 0])).toBe('10.0.0.1:1')
-    expect(await look([2, 0], [2, 0], [2, 0])).toBe('10.0.0.1:2')
+  test('may change without a failover if the sentinels were reconfigured', async () => {
+    expect(await resolvePrimary([1, 0], [1, 0], [1, 0])).toBe('10.0.0.1:1')
+    expect(await resolvePrimary([2, 0], [2, 0], [2, 0])).toBe('10.0.0.1:2')
   })
 
-  test('is told by one that is left', async () => {
-    for (const sentinel of sentinels.slice(1)) sentinel.away = true
-    expect(await look([1, 0])).toBe('10.0.0.1:1')
+  test('is accepted from the only reachable sentinel', async () => {
+    for (const sentinel of sentinels.slice(1)) sentinel.isDown = true
+    expect(await resolvePrimary([1, 0])).toBe('10.0.0.1:1')
   })
 
-  test('is known soon after two answers, and within a second of one; a silent one is given up', async () => {
-    const found = finder.find()
+  test('resolves soon after two replies or within a second of one, and an unresponsive sentinel is reconnected', async () => {
+    const result = resolver.find()
     let settled = false
-    void found.then(() => {
+    void result.then(() => {
       settled = true
     })
     await turn()
-    await sentinels[0]?.say(1, 0)
+    await sentinels[0]?.replyWith(1, 0)
     await clock.advance(500)
     expect(settled).toBe(false)
-    await sentinels[1]?.say(1, 0)
+    await sentinels[1]?.replyWith(1, 0)
     await clock.advance(100)
     expect(settled).toBe(true)
     await clock.advance(1_000)
     expect(sentinels.map(({ reconnects }) => reconnects)).toEqual([0, 0, 1])
   })
 
-  test('is not known when nobody tells: each is named with its reason', async () => {
-    for (const sentinel of sentinels.slice(1)) sentinel.away = true
-    const found = finder.find().catch((error: Error) => error.message)
+  test('is unknown if no sentinel reports it, and the error lists the failure of each', async () => {
+    for (const sentinel of sentinels.slice(1)) sentinel.isDown = true
+    const result = resolver.find().catch((error: Error) => error.message)
     await turn()
     await sentinels[0]?.take('SENTINEL').reply(null)
     await sentinels[0]?.take('SENTINEL').fail(new ClientError('REPLY', 'ERR No such master with that name', 'ERR'))
-    const text = await found
+    const message = await result
     for (const [i, reason] of ['No such master', 'ECONNREFUSED', 'ECONNREFUSED'].entries()) {
-      expect(text).toContain(`s${i}:26379`)
-      expect(text).toContain(reason)
+      expect(message).toContain(`s${i}:26379`)
+      expect(message).toContain(reason)
     }
   })
 })
 
-test('news are heard from each, also from one that was away at first, and not after close()', async () => {
-  let news = 0
+test('subscribes to every sentinel until close(), including one that was unreachable at first', async () => {
+  let notifications = 0
   const late = sentinels[2] as FakeSentinel
   late.subscribeError = new ClientError('CONNECTION', 'away')
-  finder.listen(() => (news += 1))
+  resolver.listen(() => (notifications += 1))
   await turn()
   expect([...(sentinels[0]?.channels.keys() ?? [])].sort()).toEqual(['+promoted-slave', '+switch-master'])
   sentinels[0]?.channels.get('+switch-master')?.message('m 10.0.0.1 1 10.0.0.1 2')
-  expect(news).toBe(1)
+  expect(notifications).toBe(1)
   expect(late.channels.size).toBe(0)
   late.subscribeError = undefined
   for (const watcher of late.watchers) watcher.up()
   await turn()
   expect(late.channels.size).toBe(2)
-  await finder.close()
+  await resolver.close()
   expect(sentinels.map(({ watchers, closed }) => [watchers.size, closed])).toEqual([
     [0, 1],
     [0, 1],

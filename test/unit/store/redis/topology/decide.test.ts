@@ -3,19 +3,19 @@ import { ClientError } from '../../../../../src/store/redis/clients/client.js'
 import { type Asked, type NodeReport, parseInfo } from '../../../../../src/store/redis/topology/ask.js'
 import { decide, primaryOf } from '../../../../../src/store/redis/topology/decide.js'
 
-/** What nodes say, in short: see `node`. */
+/** Default node info. See `node` for the shorthand that overrides it. */
 const REPORT: NodeReport = { kind: 'primary', histories: [], follows: undefined, linkUp: false, offset: 0, promotable: true, watches: [] }
 
 /**
- * A node named `a:1` by its letter, and what it is:
+ * Creates the probe result of a node from a shorthand. Nodes are named `a:1`, `b:1` and so on by index.
  *
- * - `P x`: a primary with the history x; `P x y`: which came out of y
- * - `R x a`: a replica with the history x that follows a and is linked; `r x a`: that does not reach it
- * - `S m`: a sentinel that watches m; `C`: of a Cluster; `-`: silent; `!`: refuses us
+ * - `P x`: a primary with replication ID x; `P x y`: with previous replication ID y
+ * - `R x a`: a replica of a with replication ID x and its link up; `r x a`: with its link down
+ * - `S m`: a sentinel that monitors m; `C`: a Cluster node; `-`: unreachable; `!`: rejects the password
  */
-function node(text: string, index: number): Asked {
+function node(spec: string, index: number): Asked {
   const describe = `${'abcdefg'[index]}:1`
-  const [kind, first = '', second = ''] = text.split(' ')
+  const [kind, first = '', second = ''] = spec.split(' ')
   switch (kind) {
     case 'P':
       return { describe, answer: { ...REPORT, histories: [first, second].filter(Boolean) } }
@@ -33,60 +33,64 @@ function node(text: string, index: number): Asked {
   }
 }
 
-const nodes = (texts: string[]): Asked[] => texts.map(node)
+const nodes = (specs: string[]): Asked[] => specs.map(node)
 
-describe('what the nodes are', () => {
+describe('topology classification', () => {
   test.each([
     ['one server', ['P x'], 'single'],
     ['independent primaries', ['P x', 'P y', 'P z'], 'quorum'],
-    ['two of them', ['P x', 'P y'], 'quorum'],
-    ['with one away', ['P x', '-', 'P z'], 'quorum'],
-    ['with two of five away', ['P x', '-', 'P z', '-', 'P w'], 'quorum'],
+    ['two independent primaries', ['P x', 'P y'], 'quorum'],
+    ['independent primaries, one unreachable', ['P x', '-', 'P z'], 'quorum'],
+    ['independent primaries, two of five unreachable', ['P x', '-', 'P z', '-', 'P w'], 'quorum'],
     ['a primary and its replicas', ['P x', 'R x a', 'R x a'], 'replicas'],
-    ['in another order', ['R x b', 'P x', 'R x b'], 'replicas'],
-    ['a primary and one', ['P x', 'R x a'], 'replicas'],
-    ['with a replica away', ['P x', 'R x a', '-'], 'replicas'],
-    ['with the primary away', ['-', 'r x a', 'r x a'], 'replicas'],
-    ['a replica that was told another name of the primary', ['P x', 'R x q', '-'], 'replicas'],
+    ['a primary listed between its replicas', ['R x b', 'P x', 'R x b'], 'replicas'],
+    ['a primary and one replica', ['P x', 'R x a'], 'replicas'],
+    ['a replica set with an unreachable replica', ['P x', 'R x a', '-'], 'replicas'],
+    ['a replica set with an unreachable primary', ['-', 'r x a', 'r x a'], 'replicas'],
+    ['a replica that knows the primary by another name', ['P x', 'R x q', '-'], 'replicas'],
     ['a replica of a replica', ['P x', 'R x a', 'R x b'], 'replicas'],
-    ['a former primary that came back with nothing', ['P z', 'P x', 'R x b'], 'replicas'],
-    ['a former primary that does not know yet', ['P x', 'P y x', 'R y b'], 'replicas'],
-    ['that and no replica: they have a history in common', ['P x', 'P y x', '-'], 'replicas'],
-    ['replicas none of which has heard of the other yet', ['r x b', 'r y a', '-'], 'replicas'],
+    ['a former primary that restarted without data', ['P z', 'P x', 'R x b'], 'replicas'],
+    ['a former primary that is unaware of the failover', ['P x', 'P y x', 'R y b'], 'replicas'],
+    ['a former and a new primary that share a replication ID, without a replica', ['P x', 'P y x', '-'], 'replicas'],
+    ['replicas of each other that have not synchronized yet', ['r x b', 'r y a', '-'], 'replicas'],
     ['a replica that has not reached the primary yet', ['P x', 'r y a', 'R x a'], 'replicas'],
-    ['one whose primary is not known to be of the set, as long as it does not reach it', ['P x', 'R x a', 'r y q'], 'replicas'],
+    ['a replica of an unlisted primary, while its link is down', ['P x', 'R x a', 'r y q'], 'replicas'],
     ['a Cluster', ['C', 'C', 'C'], 'cluster'],
-    ['a node of a Cluster', ['C'], 'cluster'],
+    ['a Cluster node', ['C'], 'cluster'],
     ['sentinels', ['S m', 'S m', '-'], 'sentinels'],
-  ])('%s', (_, texts, kind) => {
-    expect(decide(nodes(texts)).kind).toBe(kind)
+  ])('%s', (_, specs, kind) => {
+    expect(decide(nodes(specs)).kind).toBe(kind)
   })
 
-  test('the names that sentinels know are put together', () => {
+  test('merges the primary names that the sentinels monitor', () => {
     expect(decide(nodes(['S m', 'S m,o', 'S']))).toEqual({ kind: 'sentinels', watches: ['m', 'o'] })
   })
 })
 
-describe('a list that is nothing names each node and its role', () => {
+describe('reports each node and its role for an inconsistent list', () => {
   test.each([
     ['a sentinel among data nodes', ['S m', 'P x', 'P y'], ['a:1 is a sentinel of m', 'b:1 is a primary', 'c:1 is a primary']],
-    ['also with one away', ['S m', 'P x', '-'], ['a:1 is a sentinel of m', 'b:1 is a primary', 'connect ECONNREFUSED c:1']],
-    ['a node of a Cluster among others', ['C', 'P x', 'C'], ['a:1 is a node of a Cluster', 'b:1 is a primary']],
-    ['a replica alone', ['R x q'], ['a:1 is a replica of q:1']],
+    [
+      'a sentinel among data nodes, one unreachable',
+      ['S m', 'P x', '-'],
+      ['a:1 is a sentinel of m', 'b:1 is a primary', 'connect ECONNREFUSED c:1'],
+    ],
+    ['Cluster nodes mixed with other nodes', ['C', 'P x', 'C'], ['a:1 is a node of a Cluster', 'b:1 is a primary']],
+    ['a single replica', ['R x q'], ['a:1 is a replica of q:1']],
     ['replicas without their primary', ['R x q', 'R x q'], ['a:1 is a replica of q:1', 'b:1 is a replica of q:1']],
     ['a replica of another primary', ['P x', 'R x a', 'R y q'], ['c:1 is a replica of q:1']],
-    ['two sets', ['P x', 'R x a', 'P y', 'R y c'], ['b:1 is a replica of a:1', 'd:1 is a replica of c:1']],
+    ['two replica sets', ['P x', 'R x a', 'P y', 'R y c'], ['b:1 is a replica of a:1', 'd:1 is a replica of c:1']],
     ['independent primaries, and a replica of one', ['P x', 'P y', 'P z', 'R z c'], ['d:1 is a replica of c:1']],
-    ['a primary that was a replica of another, among independent ones', ['P x', 'P y x', 'P z'], ['b:1 is a primary', 'were replicas']],
-    ['a primary, and a replica of somebody else', ['P x', 'R y q'], ['b:1 is a replica of q:1']],
-  ])('%s', (_, texts, said) => {
-    const decision = decide(nodes(texts))
+    ['a promoted replica among independent primaries', ['P x', 'P y x', 'P z'], ['b:1 is a primary', 'were replicas']],
+    ['a primary, and a replica of an unlisted server', ['P x', 'R y q'], ['b:1 is a replica of q:1']],
+  ])('%s', (_, specs, expected) => {
+    const decision = decide(nodes(specs))
     expect(decision).toMatchObject({ kind: 'contradiction' })
-    for (const text of said) expect((decision as { reason: string }).reason).toContain(text)
+    for (const text of expected) expect((decision as { reason: string }).reason).toContain(text)
   })
 })
 
-describe('too few answers name each node and its error', () => {
+describe('reports each node and its error when too few reply', () => {
   test.each([
     [['-'], 'unreachable'],
     [['P x', '-'], 'unreachable'],
@@ -95,38 +99,38 @@ describe('too few answers name each node and its error', () => {
     [['!'], 'refused'],
     [['!', '!', 'P x'], 'refused'],
     [['!', '-', 'P x'], 'unreachable'],
-  ])('%j', (texts, kind) => {
-    const decision = decide(nodes(texts)) as { kind: string; reason: string }
+  ])('%j', (specs, kind) => {
+    const decision = decide(nodes(specs)) as { kind: string; reason: string }
     expect(decision.kind).toBe(kind)
-    for (const [i, text] of texts.entries()) {
-      const said =
-        { '-': `connect ECONNREFUSED ${'abcd'[i]}:1`, '!': `${'abcd'[i]}:1: WRONGPASS no` }[text] ?? `${'abcd'[i]}:1 is a primary`
-      expect(decision.reason).toContain(said)
+    for (const [i, spec] of specs.entries()) {
+      const expected =
+        { '-': `connect ECONNREFUSED ${'abcd'[i]}:1`, '!': `${'abcd'[i]}:1: WRONGPASS no` }[spec] ?? `${'abcd'[i]}:1 is a primary`
+      expect(decision.reason).toContain(expected)
     }
   })
 
-  test('of sentinels one may be enough', () => {
+  test('accepts a single sentinel when one reply is enough', () => {
     expect(decide(nodes(['-', 'S m', '-']), 1).kind).toBe('sentinels')
   })
 })
 
-describe('which node is the primary', () => {
+describe('finding the primary', () => {
   test.each([
-    ['the only one', ['R x b', 'P x', 'R x b'], 1],
-    ['none while it is away', ['-', 'r x a', 'r x a'], -1],
-    ['the one that is followed', ['P x', 'P y', 'R y b'], 1],
-    ['the one that more follow', ['P x', 'P y', 'R y b', 'R x a', 'R y b'], 1],
-    ['not a former one while the new one is away', ['P x', '-', 'r y b'], -1],
-    ['of two that nobody follows, the one promoted later', ['P x', 'P y x', '-'], 1],
-    ['of two with as many followers too', ['P x', 'P y x', 'R x a', 'R y b'], 1],
-    ['nobody knows', ['P x', 'P y', '-'], -1],
-    ['one that a replica was told by another name', ['P x', 'R x q', 'R x q'], 0],
-  ])('%s', (_, texts, index) => {
-    expect(primaryOf(nodes(texts))).toBe(index)
+    ['the only primary', ['R x b', 'P x', 'R x b'], 1],
+    ['none while the primary is unreachable', ['-', 'r x a', 'r x a'], -1],
+    ['the primary that has a replica', ['P x', 'P y', 'R y b'], 1],
+    ['the primary with more replicas', ['P x', 'P y', 'R y b', 'R x a', 'R y b'], 1],
+    ['not a former primary while the new one is unreachable', ['P x', '-', 'r y b'], -1],
+    ['the later promoted of two primaries without replicas', ['P x', 'P y x', '-'], 1],
+    ['the later promoted of two primaries with equally many replicas', ['P x', 'P y x', 'R x a', 'R y b'], 1],
+    ['none of two unrelated primaries', ['P x', 'P y', '-'], -1],
+    ['a primary that its replicas know by another name', ['P x', 'R x q', 'R x q'], 0],
+  ])('%s', (_, specs, index) => {
+    expect(primaryOf(nodes(specs))).toBe(index)
   })
 })
 
-describe('what INFO says', () => {
+describe('parsing INFO', () => {
   const info = (fields: Record<string, string | number>) =>
     `# Part\r\n${Object.entries(fields)
       .map(([name, value]) => `${name}:${value}\r\n`)
@@ -138,7 +142,7 @@ describe('what INFO says', () => {
     expect(parseInfo(text)).toEqual({ ...REPORT, histories: ['x'], offset: 12 })
   })
 
-  test('a replica, of an IPv6 address', () => {
+  test('a replica of a primary with an IPv6 address', () => {
     const link = { master_host: '::1', master_port: 7000, master_link_status: 'up', slave_repl_offset: 5, master_repl_offset: 4 }
     const text = info({ server_mode: 'standalone', role: 'slave', ...link, master_replid: 'x', master_replid2: 'y' })
     expect(parseInfo(text)).toEqual({ ...REPORT, kind: 'replica', histories: ['x', 'y'], follows: '[::1]:7000', linkUp: true, offset: 5 })
@@ -149,7 +153,7 @@ describe('what INFO says', () => {
     expect(parseInfo(text)).toEqual({ ...REPORT, kind: 'sentinel', watches: ['m', 'o'] })
   })
 
-  test('a node of a Cluster', () => {
+  test('a Cluster node', () => {
     expect(parseInfo(info({ role: 'master', cluster_enabled: 1 })).kind).toBe('cluster')
   })
 })

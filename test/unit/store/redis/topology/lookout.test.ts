@@ -7,94 +7,94 @@ const target = (describe: string): RedisTarget => ({ options: {}, describe })
 
 let clock: FakeClock
 let primary: string | Error
-let finds: number
+let lookups: number
 let moves: string[]
 let closed: number
-let news: () => void
+let notify: () => void
 
 beforeEach(() => {
   clock = new FakeClock()
   primary = 'a:1'
-  finds = 0
+  lookups = 0
   moves = []
   closed = 0
 })
 
-function lookout(doubtAfterMs?: number): Lookout {
-  const finder = {
+function createMonitor(staleAfterMs?: number): Lookout {
+  const resolver = {
     async find() {
-      finds += 1
+      lookups += 1
       if (primary instanceof Error) throw primary
       return target(primary)
     },
-    listen: (heard: () => void) => {
-      news = heard
+    listen: (onChange: () => void) => {
+      notify = onChange
     },
     async close() {
       closed += 1
     },
   }
-  return new Lookout(finder, clock, (reason) => moves.push(reason), doubtAfterMs)
+  return new Lookout(resolver, clock, (reason) => moves.push(reason), staleAfterMs)
 }
 
-describe('it looks', () => {
-  test('whenever a connection is to be made', async () => {
-    const at = lookout()
-    expect(at.describe).toBe('the primary')
-    expect((await at.locate()).describe).toBe('a:1')
+describe('resolves the primary', () => {
+  test('before every connection attempt', async () => {
+    const monitor = createMonitor()
+    expect(monitor.describe).toBe('the primary')
+    expect((await monitor.locate()).describe).toBe('a:1')
     primary = 'b:1'
-    expect((await at.locate()).describe).toBe('b:1')
-    expect(at.describe).toBe('b:1')
-    // Whoever makes the connection knows.
+    expect((await monitor.locate()).describe).toBe('b:1')
+    expect(monitor.describe).toBe('b:1')
+    // No change is reported, because the caller is already connecting to the new primary.
     expect(moves).toEqual([])
   })
 
-  test('each second while requests are made, and for a minute after the last', async () => {
-    const at = lookout()
-    await at.locate()
-    at.use(true)
+  test('every second while requests are active, and for a minute after the last one', async () => {
+    const monitor = createMonitor()
+    await monitor.locate()
+    monitor.use(true)
     await clock.advance(5_000)
-    expect(finds).toBe(6)
-    at.use(false)
+    expect(lookups).toBe(6)
+    monitor.use(false)
     await clock.advance(120_000)
-    expect(finds).toBeLessThan(70)
+    expect(lookups).toBeLessThan(70)
     expect(clock.pending).toBe(0)
-    at.use(true)
+    monitor.use(true)
     await clock.advance(1_000)
     expect(clock.pending).toBe(1)
-    await at.close()
+    await monitor.close()
     expect(clock.pending).toBe(0)
     expect(closed).toBe(1)
   })
 
-  test('when it is told to, and when it hears something; once, for all who ask at the same time', async () => {
-    const at = lookout()
-    await at.locate()
-    news()
-    at.look()
-    at.look()
+  test('on demand and on a notification, once for concurrent triggers', async () => {
+    const monitor = createMonitor()
+    await monitor.locate()
+    notify()
+    monitor.look()
+    monitor.look()
     await clock.advance(0)
-    expect(finds).toBe(2)
+    expect(lookups).toBe(2)
   })
 
-  test('not before there was a connection, and not after the end', async () => {
-    const at = lookout()
-    at.look()
-    expect(finds).toBe(0)
-    await at.locate()
-    await at.close()
-    at.look()
-    at.use(true)
+  test('neither before the first connection nor after close()', async () => {
+    const monitor = createMonitor()
+    monitor.look()
+    expect(lookups).toBe(0)
+    await monitor.locate()
+    await monitor.close()
+    monitor.look()
+    monitor.use(true)
     await clock.advance(5_000)
-    expect(finds).toBe(1)
+    expect(lookups).toBe(1)
   })
 })
 
-describe('it tells', () => {
-  test('that the primary moved, once, with both addresses', async () => {
-    const at = lookout()
-    await at.locate()
-    at.use(true)
+describe('reports', () => {
+  test('a change of primary once, with both addresses', async () => {
+    const monitor = createMonitor()
+    await monitor.locate()
+    monitor.use(true)
     await clock.advance(2_000)
     expect(moves).toEqual([])
     primary = 'b:1'
@@ -102,20 +102,20 @@ describe('it tells', () => {
     expect(moves).toEqual(['the primary is b:1 now, and not a:1'])
   })
 
-  test('nothing while nobody knows where the primary is: the connection is the better witness', async () => {
-    const at = lookout()
-    await at.locate()
-    at.use(true)
+  test('nothing while the primary is unknown, because the connection is better evidence', async () => {
+    const monitor = createMonitor()
+    await monitor.locate()
+    monitor.use(true)
     primary = new Error('no primary')
     await clock.advance(30_000)
     expect(moves).toEqual([])
-    await expect(at.locate()).rejects.toThrow('no primary')
+    await expect(monitor.locate()).rejects.toThrow('no primary')
   })
 
-  test('unless others may have another by then', async () => {
-    const at = lookout(5_000)
-    await at.locate()
-    at.use(true)
+  test('an unknown primary once other clients may have switched to another one', async () => {
+    const monitor = createMonitor(5_000)
+    await monitor.locate()
+    monitor.use(true)
     await clock.advance(10_000)
     primary = new Error('no majority')
     await clock.advance(4_000)

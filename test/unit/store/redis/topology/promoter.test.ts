@@ -5,7 +5,7 @@ import { choose, strays } from '../../../../../src/store/redis/topology/promoter
 
 const REPORT: NodeReport = { kind: 'primary', histories: [], follows: undefined, linkUp: false, offset: 0, promotable: true, watches: [] }
 
-function away(describe: string): Asked {
+function unreachable(describe: string): Asked {
   return { describe, answer: new ClientError('CONNECTION', 'connect ECONNREFUSED') }
 }
 
@@ -13,64 +13,76 @@ function primary(describe: string, ...histories: string[]): Asked {
   return { describe, answer: { ...REPORT, histories } }
 }
 
-/** One that follows `a:1` and does not reach it. */
-function replica(describe: string, offset: number, more: Partial<NodeReport> = {}): Asked {
-  return { describe, answer: { ...REPORT, kind: 'replica', histories: ['x'], follows: 'a:1', offset, ...more } }
+/** A replica of `a:1` whose link is down. */
+function replica(describe: string, offset: number, overrides: Partial<NodeReport> = {}): Asked {
+  return { describe, answer: { ...REPORT, kind: 'replica', histories: ['x'], follows: 'a:1', offset, ...overrides } }
 }
 
-describe('which replica is promoted', () => {
+describe('choosing the replica to promote', () => {
   test.each<[string, Asked[], string | undefined]>([
-    ['the one with the largest offset', [away('a:1'), replica('b:1', 5), replica('c:1', 7)], 'c:1'],
-    ['of equals the first by address', [away('a:1'), replica('c:1', 5), replica('b:1', 5)], 'b:1'],
-    ['none that its owner keeps from it', [away('a:1'), replica('b:1', 7, { promotable: false }), replica('c:1', 5)], 'c:1'],
+    ['the replica with the largest offset', [unreachable('a:1'), replica('b:1', 5), replica('c:1', 7)], 'c:1'],
+    ['the first by address if the offsets are equal', [unreachable('a:1'), replica('c:1', 5), replica('b:1', 5)], 'b:1'],
     [
-      'none with another history, however long',
-      [away('a:1'), replica('b:1', 9, { histories: ['y'] }), replica('c:1', 5), replica('d:1', 5)],
+      'not a replica that is configured as ineligible',
+      [unreachable('a:1'), replica('b:1', 7, { promotable: false }), replica('c:1', 5)],
       'c:1',
     ],
-    ['one that was promoted already', [away('a:1'), primary('b:1', 'y', 'x'), replica('c:1', 7)], 'b:1'],
-    ['not a stranger that is a primary', [away('a:1'), primary('b:1', 'y'), replica('c:1', 7)], 'c:1'],
-    ['none while one of them reaches the primary', [away('a:1'), replica('b:1', 5), replica('c:1', 7, { linkUp: true })], undefined],
     [
-      'one of a circle: nobody in it reaches a primary',
-      [away('c:1'), replica('a:1', 5, { follows: 'b:1', linkUp: true }), replica('b:1', 7, { follows: 'a:1', linkUp: true })],
+      'not a replica with another replication ID, whatever its offset',
+      [unreachable('a:1'), replica('b:1', 9, { histories: ['y'] }), replica('c:1', 5), replica('d:1', 5)],
+      'c:1',
+    ],
+    ['a replica that was already promoted', [unreachable('a:1'), primary('b:1', 'y', 'x'), replica('c:1', 7)], 'b:1'],
+    ['not an unrelated primary', [unreachable('a:1'), primary('b:1', 'y'), replica('c:1', 7)], 'c:1'],
+    [
+      'none while a replica is linked to the primary',
+      [unreachable('a:1'), replica('b:1', 5), replica('c:1', 7, { linkUp: true })],
+      undefined,
+    ],
+    [
+      'a member of a replication cycle, which has no primary',
+      [unreachable('c:1'), replica('a:1', 5, { follows: 'b:1', linkUp: true }), replica('b:1', 7, { follows: 'a:1', linkUp: true })],
       'b:1',
     ],
     [
-      'none while the one that another follows reaches the primary',
+      'none while a replica chain is linked to the primary',
       [replica('b:1', 5, { linkUp: true }), replica('c:1', 7, { follows: 'b:1', linkUp: true })],
       undefined,
     ],
-    ['none where there is none', [away('a:1'), primary('b:1', 'y')], undefined],
-  ])('%s', (_, asked, expected) => {
-    expect(choose(asked)?.describe).toBe(expected)
+    ['none if there is no replica', [unreachable('a:1'), primary('b:1', 'y')], undefined],
+  ])('%s', (_, results, expected) => {
+    expect(choose(results)?.describe).toBe(expected)
   })
 })
 
-describe('which nodes are made replicas of the primary', () => {
+describe('choosing the nodes to reattach to the primary', () => {
   const follower = (describe: string) => replica(describe, 0, { follows: 'b:1', linkUp: true })
 
   test.each<[string, Asked[], string[]]>([
     ['a former primary', [primary('a:1', 'x'), primary('b:1', 'y', 'x'), follower('c:1')], ['a:1']],
     [
-      'a replica of one that is not there',
-      [away('a:1'), primary('b:1', 'y', 'x'), follower('c:1'), replica('d:1', 5), follower('e:1')],
+      'a replica of an unreachable node',
+      [unreachable('a:1'), primary('b:1', 'y', 'x'), follower('c:1'), replica('d:1', 5), follower('e:1')],
       ['d:1'],
     ],
-    ['none that is on its way', [away('a:1'), primary('b:1', 'y', 'x'), follower('c:1'), replica('d:1', 5, { follows: 'b:1' })], []],
     [
-      'none that follows a node of the set',
-      [away('a:1'), primary('b:1', 'y'), follower('c:1'), replica('d:1', 5, { follows: 'c:1', linkUp: true })],
+      'not a replica that is still connecting',
+      [unreachable('a:1'), primary('b:1', 'y', 'x'), follower('c:1'), replica('d:1', 5, { follows: 'b:1' })],
       [],
     ],
     [
-      'none that follows somebody who is not named',
-      [away('a:1'), primary('b:1', 'y'), follower('c:1'), replica('d:1', 5, { follows: 'q:1' })],
+      'not a replica of another node in the set',
+      [unreachable('a:1'), primary('b:1', 'y'), follower('c:1'), replica('d:1', 5, { follows: 'c:1', linkUp: true })],
       [],
     ],
-    ['none while no majority is agreed', [primary('a:1', 'x'), primary('b:1', 'y', 'x'), away('c:1')], []],
-    ['none that is away', [away('a:1'), primary('b:1', 'y', 'x'), follower('c:1')], []],
-  ])('%s', (_, asked, expected) => {
-    expect(strays(asked, asked[1] as Asked).map(({ describe }) => describe)).toEqual(expected)
+    [
+      'not a replica of an unlisted server',
+      [unreachable('a:1'), primary('b:1', 'y'), follower('c:1'), replica('d:1', 5, { follows: 'q:1' })],
+      [],
+    ],
+    ['none until a majority agrees', [primary('a:1', 'x'), primary('b:1', 'y', 'x'), unreachable('c:1')], []],
+    ['not an unreachable node', [unreachable('a:1'), primary('b:1', 'y', 'x'), follower('c:1')], []],
+  ])('%s', (_, results, expected) => {
+    expect(strays(results, results[1] as Asked).map(({ describe }) => describe)).toEqual(expected)
   })
 })
