@@ -11,58 +11,64 @@ import { useWorkers } from '../../support/processes/processes.js'
 import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
-/** Somebody was stopped in the middle of a change, which keeps all others from theirs: they wait, are told why if they can't, and go on behind it. */
+/**
+ * A process is stopped inside a write transaction and blocks all other writers. They wait, report the cause if they time out, and continue
+ * when the transaction ends.
+ */
 
-const makeLocksmith = useFolders()
+const createLocksmith = useFolders()
 useWorkers()
 
 const TTL_MS = 500
 
-let folder: string
+let dir: string
 let locksmith: Locksmith
 let holder: LockWorker
-/** Is in the middle of a change from now on. */
+/** Holds an open write transaction from the start of each test. */
 let stopped: OtherDatabase
 beforeEach(async () => {
-  folder = tempFolder()
-  locksmith = makeLocksmith(folder)
-  const [worker] = (await spawnCrew(folder, 1)) as [LockWorker]
+  dir = tempFolder()
+  locksmith = createLocksmith(dir)
+  const [worker] = (await spawnCrew(dir, 1)) as [LockWorker]
   holder = worker
   await holder.acquire({ name: 'held', handle: 'mine', options: { ttlMs: TTL_MS } })
   await locksmith.query()
-  stopped = new OtherDatabase(join(folder, 'locks.db'))
+  stopped = new OtherDatabase(join(dir, 'locks.db'))
   await stopped.run('BEGIN IMMEDIATE')
 })
 
-/** Those who come to a change that does not end. */
-const COMERS: Record<string, () => Locksmith> = {
-  'a process that has locked there before': () => locksmith,
-  'the first call of a program': () => makeLocksmith(folder),
+/** Callers that encounter the open transaction. */
+const CALLERS: Record<string, () => Locksmith> = {
+  'a process that has used the directory before': () => locksmith,
+  'the first call of a process': () => createLocksmith(dir),
 }
 
-test.each(Object.entries(COMERS))('whoever has time waits, and has the lock when the change is over: %s', async (_, come) => {
-  const waiting = come().acquire('k')
-  waiting.catch(() => {})
-  // For longer than anybody looks for a moment at which nobody changes anything.
-  expect(await errorOf(locksmith.acquire('n', { waitMs: 4_000 }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-  await stopped.run('COMMIT')
-  await settles(waiting)
-})
+test.each(Object.entries(CALLERS))(
+  'waits without a timeout and acquires the lock when the transaction ends: %s',
+  async (_, getLocksmith) => {
+    const waiting = getLocksmith().acquire('k')
+    waiting.catch(() => {})
+    // Longer than the time for which a busy database is retried.
+    expect(await errorOf(locksmith.acquire('n', { waitMs: 4_000 }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+    await stopped.run('COMMIT')
+    await settles(waiting)
+  },
+)
 
 test.each([
   ['acquire', () => locksmith.acquire('k', { waitMs: 500 })],
   ['tryAcquire', () => locksmith.tryAcquire('k')],
   ['query', () => locksmith.query()],
-  ['the first call of a program', () => makeLocksmith(folder).acquire('k', { waitMs: 500 })],
-] as const)('whoever has none is told what holds it up, and what to do: %s', async (_, call) => {
+  ['the first call of a process', () => createLocksmith(dir).acquire('k', { waitMs: 500 })],
+] as const)('reports the cause and the fix when the call times out: %s', async (_, call) => {
   const error = await settles(errorOf(call()))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-  for (const word of [folder, /in the middle/, /let it go on/]) expect(error.message).toMatch(word)
+  for (const pattern of [dir, /in the middle/, /let it go on/]) expect(error.message).toMatch(pattern)
 })
 
-test('a holder keeps its lock meanwhile, and can release it afterwards', async () => {
+test('keeps a held lock during the transaction, and releases it afterward', async () => {
   expect(await errorOf(locksmith.acquire('held', { waitMs: 4 * TTL_MS }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-  // Its regular check of the lock fails too, which does not end the lock.
+  // The holder's periodic check also fails, but that does not end the lock.
   await until(async () => (await holder.look('mine')).state === 'unknown', { what: 'a check has failed' })
   expect(await holder.look('mine')).toMatchObject({ held: true, aborted: false, remainingMs: Number.POSITIVE_INFINITY })
   await stopped.run('COMMIT')
@@ -74,7 +80,7 @@ test('a holder keeps its lock meanwhile, and can release it afterwards', async (
   await settles(next)
 })
 
-test('a release is not lost, though it can only be made later', async () => {
+test('does not lose a release that has to be delayed', async () => {
   const releasing = holder.release('mine')
   expect(await errorOf(locksmith.acquire('n', { waitMs: 3_000 }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   await stopped.run('COMMIT')
@@ -82,7 +88,7 @@ test('a release is not lost, though it can only be made later', async () => {
   await settles(locksmith.acquire('held'))
 })
 
-test('if it is killed, its change has not happened, and all go on', async () => {
+test('rolls the transaction back and continues when the stopped process is killed', async () => {
   await stopped.run('DELETE FROM names')
   const next = locksmith.acquire('k')
   await settles(Promise.all([next, stopped.process.kill()]))

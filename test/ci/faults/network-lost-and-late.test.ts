@@ -4,85 +4,85 @@ import { failure, type Lab, useLabs, VIAS, type Via, within } from '../../suppor
 import type { CommandRule } from '../../support/servers/proxy.js'
 import { hintAbout } from '../../support/store/session-listener.js'
 
-/** C1, C2, C8: a request is carried out and its reply is lost with the connection, or it arrives when nobody wants it any more. */
+/** C1, C2, C8: a request is executed but its reply is lost with the connection, or a request arrives after its claim has ended. */
 
-const openLab = useLabs()
+const openFixture = useLabs()
 
-async function open(lab: Lab, via: Via) {
-  const [locksmith, other] = [await lab.locksmith({ via }), await lab.locksmith({ direct: true })]
-  await lab.warmUp(locksmith, other)
+async function open(fixture: Lab, via: Via) {
+  const [locksmith, other] = [await fixture.locksmith({ via }), await fixture.locksmith({ direct: true })]
+  await fixture.warmUp(locksmith, other)
   return { locksmith, other }
 }
 
-test.concurrent.for(VIAS)('%s: of a grant: the claim finds it, and nothing holds the lock after its release', async (via, context) => {
-  const lab = await openLab(context)
-  const { locksmith, other } = await open(lab, via)
-  const lost = lab.proxy.dropReplies(lab.carries('A'))
-  const lock = await locksmith.acquire(lab.name)
+test.concurrent.for(VIAS)('%s: lost grant reply: the claim recovers the grant, and the release frees the lock', async (via, context) => {
+  const fixture = await openFixture(context)
+  const { locksmith, other } = await open(fixture, via)
+  const lost = fixture.proxy.dropReplies(fixture.carries('A'))
+  const lock = await locksmith.acquire(fixture.name)
   expect(lost.hits).toBe(1)
-  const { token } = await lab.state()
+  const { token } = await fixture.state()
   expect(lock.fencingToken).toBe(Number(token))
-  expect(await lab.holders()).toHaveLength(1)
-  expect(await other.tryAcquire(lab.name)).toBeNull()
+  expect(await fixture.holders()).toHaveLength(1)
+  expect(await other.tryAcquire(fixture.name)).toBeNull()
   expect(await lock.release()).toEqual({ released: true })
-  expect(lab.diary.all('granted')).toHaveLength(1)
-  expect(lab.diary.all('lost')).toEqual([])
-  expect(await lab.holders()).toEqual([])
+  expect(fixture.diary.all('granted')).toHaveLength(1)
+  expect(fixture.diary.all('lost')).toEqual([])
+  expect(await fixture.holders()).toEqual([])
 })
 
-test.concurrent('of a grant, in silence: the claim finds it over a new connection', async (context) => {
-  const lab = await openLab(context)
-  const { locksmith } = await open(lab, 'our own connection')
-  lab.proxy.dropReplies(lab.carries('A'), { by: 'hole' })
-  const lock = await locksmith.acquire(lab.name, { waitMs: 10_000 })
-  expect(lock.fencingToken).toBe(Number((await lab.state()).token))
-  expect(await lab.holders()).toHaveLength(1)
+test.concurrent('lost grant reply on a silent connection: the claim recovers the grant on a new connection', async (context) => {
+  const fixture = await openFixture(context)
+  const { locksmith } = await open(fixture, 'our own connection')
+  fixture.proxy.dropReplies(fixture.carries('A'), { by: 'hole' })
+  const lock = await locksmith.acquire(fixture.name, { waitMs: 10_000 })
+  expect(lock.fencingToken).toBe(Number((await fixture.state()).token))
+  expect(await fixture.holders()).toHaveLength(1)
   expect(await lock.release()).toEqual({ released: true })
 })
 
-test.concurrent.for(VIAS)('%s: of a grant to a single attempt: found, or told as unavailable, and never kept', async (via, context) => {
-  const lab = await openLab(context)
-  const { locksmith, other } = await open(lab, via)
-  const lost = lab.proxy.dropReplies(lab.carries('A'))
-  const found = await locksmith.tryAcquire(lab.name)
+test.concurrent.for(VIAS)('%s: lost tryAcquire reply: the grant is recovered or released, never leaked', async (via, context) => {
+  const fixture = await openFixture(context)
+  const { locksmith, other } = await open(fixture, via)
+  const lost = fixture.proxy.dropReplies(fixture.carries('A'))
+  const recovered = await locksmith.tryAcquire(fixture.name)
   expect(lost.hits).toBe(1)
-  expect(await found?.release()).toEqual({ released: true })
-  lab.proxy.dropReplies(lab.carries('A'), { times: 2 })
-  expect(await failure(locksmith.tryAcquire(lab.name))).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: lab.name })
-  // Long before the end of the lease of 30 s.
-  const lock = await other.acquire(lab.name, { waitMs: 10_000 })
-  expect(await lab.holders()).toHaveLength(1)
+  expect(await recovered?.release()).toEqual({ released: true })
+  fixture.proxy.dropReplies(fixture.carries('A'), { times: 2 })
+  expect(await failure(locksmith.tryAcquire(fixture.name))).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: fixture.name })
+  // Long before the 30 s lease expires.
+  const lock = await other.acquire(fixture.name, { waitMs: 10_000 })
+  expect(await fixture.holders()).toHaveLength(1)
   await lock.release()
 })
 
-test.concurrent.for(VIAS)('%s: of a place in the queue: the claim has that one and no second', async (via, context) => {
-  const lab = await openLab(context)
-  const { locksmith, other } = await open(lab, via)
-  // Not of the holder's process, which would hand it the lock.
-  const third = await lab.locksmith({ direct: true })
-  await lab.warmUp(third)
-  const held = await other.acquire(lab.name)
-  const lost = lab.proxy.dropReplies(lab.carries('A'))
-  const waiting = locksmith.acquire(lab.name)
+test.concurrent.for(VIAS)('%s: lost waiting reply: the claim has exactly one queue slot', async (via, context) => {
+  const fixture = await openFixture(context)
+  const { locksmith, other } = await open(fixture, via)
+  // Uses a separate locksmith, because the holder's would hand the lock off locally.
+  const third = await fixture.locksmith({ direct: true })
+  await fixture.warmUp(third)
+  const held = await other.acquire(fixture.name)
+  const lost = fixture.proxy.dropReplies(fixture.carries('A'))
+  const waiting = locksmith.acquire(fixture.name)
   await lost.hit()
-  const behind = third.acquire(lab.name)
-  await lab.diary.seen('waiting', 2)
-  const ids = await lab.waiters()
+  const behind = third.acquire(fixture.name)
+  await fixture.diary.seen('waiting', 2)
+  const ids = await fixture.waiters()
   expect(ids).toHaveLength(2)
-  await lab.inboxesAre(3)
+  await fixture.inboxesAre(3)
   expect(await held.release()).toEqual({ released: true })
   const lock = await waiting
-  expect(await lab.holders()).toEqual([ids[0]])
+  expect(await fixture.holders()).toEqual([ids[0]])
   expect(await lock.release()).toEqual({ released: true })
   await (await behind).release()
-  expect(lab.diary.all('granted').map(({ message }) => message.id)).toEqual([expect.any(String), ...ids.map(shownId)])
+  expect(fixture.diary.all('granted').map(({ message }) => message.id)).toEqual([expect.any(String), ...ids.map(shownId)])
 })
 
-test.concurrent.for(VIAS)('%s: of a release: reported as released', async (via, context) => {
-  const lab = await openLab(context)
-  const { locksmith } = await open(lab, via)
-  const lock = await locksmith.acquire(lab.name)
-  const lost = lab.proxy.dropReplies(lab.carries('L'))
+test.concurrent.for(VIAS)('%s: lost release reply: reports the lock as released', async (via, context) => {
+  const fixture = await openFixture(context)
+  const { locksmith } = await open(fixture, via)
+  const lock = await locksmith.acquire(fixture.name)
+  const lost = fixture.proxy.dropReplies(fixture.carries('L'))
   expect(await lock.release()).toEqual({ released: true })
   expect(lost.hits).toBe(1)
   expect(lock.state).toBe('released')
@@ -90,235 +90,232 @@ test.concurrent.for(VIAS)('%s: of a release: reported as released', async (via, 
   expect(await lock.release()).toEqual({ released: false, reason: 'already released' })
 })
 
-test.concurrent.for(VIAS)('%s: of a release, for which others wait: reported as released, and only one enters', async (via, context) => {
-  const lab = await openLab(context)
-  const { locksmith, other } = await open(lab, via)
-  const lock = await locksmith.acquire(lab.name)
-  const waiting = [other.acquire(lab.name), other.acquire(lab.name)] as const
-  await lab.diary.seen('waiting', 2)
-  lab.proxy.dropReplies(lab.carries('L'))
+test.concurrent.for(VIAS)('%s: lost release reply with waiters: reports the lock as released, and grants it once', async (via, context) => {
+  const fixture = await openFixture(context)
+  const { locksmith, other } = await open(fixture, via)
+  const lock = await locksmith.acquire(fixture.name)
+  const waiting = [other.acquire(fixture.name), other.acquire(fixture.name)] as const
+  await fixture.diary.seen('waiting', 2)
+  fixture.proxy.dropReplies(fixture.carries('L'))
   expect(await lock.release()).toEqual({ released: true })
   const next = await waiting[0]
-  expect(await lab.holders()).toHaveLength(1)
-  expect(await lab.waiters()).toHaveLength(1)
+  expect(await fixture.holders()).toHaveLength(1)
+  expect(await fixture.waiters()).toHaveLength(1)
   await next.release()
   await (await waiting[1]).release()
 })
 
-test.concurrent.for(VIAS)('%s: of a renewal: unknown until the next one', async (via, context) => {
-  const lab = await openLab(context)
-  const { locksmith } = await open(lab, via)
-  const lock = await locksmith.acquire(lab.name, { ttlMs: 6_000 })
+test.concurrent.for(VIAS)('%s: lost renewal reply: the state is unknown until the next renewal', async (via, context) => {
+  const fixture = await openFixture(context)
+  const { locksmith } = await open(fixture, via)
+  const lock = await locksmith.acquire(fixture.name, { ttlMs: 6_000 })
   const { signal } = lock
-  lab.proxy.dropReplies(lab.carries('R'))
-  const { message } = await lab.diary.seen('unknown')
+  fixture.proxy.dropReplies(fixture.carries('R'))
+  const { message } = await fixture.diary.seen('unknown')
   expect(message.error).toBeInstanceOf(Error)
-  await lab.diary.seen('held')
+  await fixture.diary.seen('held')
   expect(lock.state).toBe('held')
   expect(signal.aborted).toBe(false)
   expect(await lock.release()).toEqual({ released: true })
-  expect(lab.diary.kinds).toEqual(['granted', 'unknown', 'held', 'released'])
+  expect(fixture.diary.kinds).toEqual(['granted', 'unknown', 'held', 'released'])
 })
 
-test.concurrent.for(VIAS)(
-  '%s: of a withdrawal, with the request lost once and the reply once: the place is given up',
-  async (via, context) => {
-    const lab = await openLab(context)
-    const { locksmith, other } = await open(lab, via)
-    const held = await other.acquire(lab.name)
-    const aborting = new AbortController()
-    const waiting = failure(locksmith.acquire(lab.name, { signal: aborting.signal }))
-    await lab.diary.seen('waiting')
-    const unheard = lab.proxy.onCommand(lab.carries('L'), 'cut before', { times: 1 })
-    const unanswered = lab.proxy.dropReplies(lab.carries('L'))
-    aborting.abort(new Error('not any more'))
-    expect(await within(50, waiting)).toBe(aborting.signal.reason)
-    await unheard.hit()
-    expect(await lab.waiters()).toHaveLength(1)
-    await unanswered.hit()
-    await lab.waitersAre(0)
-    await held.release()
-    expect(await lab.holders()).toEqual([])
-  },
-)
+test.concurrent.for(VIAS)('%s: lost cancel request, then lost cancel reply: the queue slot is removed', async (via, context) => {
+  const fixture = await openFixture(context)
+  const { locksmith, other } = await open(fixture, via)
+  const held = await other.acquire(fixture.name)
+  const controller = new AbortController()
+  const waiting = failure(locksmith.acquire(fixture.name, { signal: controller.signal }))
+  await fixture.diary.seen('waiting')
+  const droppedRequest = fixture.proxy.onCommand(fixture.carries('L'), 'cut before', { times: 1 })
+  const droppedReply = fixture.proxy.dropReplies(fixture.carries('L'))
+  controller.abort(new Error('not any more'))
+  expect(await within(50, waiting)).toBe(controller.signal.reason)
+  await droppedRequest.hit()
+  expect(await fixture.waiters()).toHaveLength(1)
+  await droppedReply.hit()
+  await fixture.waitersAre(0)
+  await held.release()
+  expect(await fixture.holders()).toEqual([])
+})
 
-const WITHDRAWN = ['4']
+const CANCELED_REPLY = ['4']
 
-/** The request that the network lost at first reaches the server now; resolves to the reply, which nobody gets. */
-async function arrivesLate(lab: Lab, lost: CommandRule): Promise<string[]> {
+/** Delivers the dropped request to the server and resolves to the reply, which no client receives. */
+async function deliverLate(fixture: Lab, lost: CommandRule): Promise<string[]> {
   const { name, args } = await lost.hit()
-  const [time, ...replies] = String(await lab.redis.command(name, ...args)).split('\n')
+  const [time, ...replies] = String(await fixture.redis.command(name, ...args)).split('\n')
   expect(time).toMatch(/^\d{16}$/)
   return replies
 }
 
-const loseRequest = (lab: Lab): CommandRule => lab.proxy.onCommand(lab.carries('A'), 'cut before', { times: 1 })
+const loseRequest = (fixture: Lab): CommandRule => fixture.proxy.onCommand(fixture.carries('A'), 'cut before', { times: 1 })
 
-/** The server has been told that the claim is not wanted any more. */
-const withdrawn = (lab: Lab) => lab.eventually(async () => expect(await lab.state()).toHaveProperty('gone'))
+/** Waits until the server has a tombstone for the claim. */
+const waitForTombstone = (fixture: Lab) => fixture.eventually(async () => expect(await fixture.state()).toHaveProperty('gone'))
 
-test.concurrent('through the old connection: refused, as the claim was withdrawn through the new one', async (context) => {
-  const lab = await openLab(context)
-  const locksmith = await lab.locksmith()
-  await lab.warmUp(locksmith)
-  const arrived = lab.proxy.onCommand(lab.carries('A'), 'hole before', { times: 1 })
-  const timedOut = failure(locksmith.acquire(lab.name, { waitMs: 500 }))
+test.concurrent('late request on the old connection: rejected after the claim was canceled on the new one', async (context) => {
+  const fixture = await openFixture(context)
+  const locksmith = await fixture.locksmith()
+  await fixture.warmUp(locksmith)
+  const arrived = fixture.proxy.onCommand(fixture.carries('A'), 'hole before', { times: 1 })
+  const timedOut = failure(locksmith.acquire(fixture.name, { waitMs: 500 }))
   await arrived.hit()
   expect(await timedOut).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-  // Two requests that nobody answers for two seconds each, and a new connection is made.
-  await withdrawn(lab)
-  expect(lab.proxy.links.size).toBe(2)
-  const before = await lab.state()
-  lab.proxy.heal('late')
-  // The old connection ends when the server has read what came by it.
-  await lab.eventually(async () => expect(lab.proxy.links.size).toBe(1))
-  expect(await lab.state()).toEqual(before)
-  expect(await lab.holders()).toEqual([])
-  expect(await lab.waiters()).toEqual([])
+  // Two requests time out after two seconds each, and then the client reconnects.
+  await waitForTombstone(fixture)
+  expect(fixture.proxy.links.size).toBe(2)
+  const before = await fixture.state()
+  fixture.proxy.heal('late')
+  // The old connection closes once the server has read its data.
+  await fixture.eventually(async () => expect(fixture.proxy.links.size).toBe(1))
+  expect(await fixture.state()).toEqual(before)
+  expect(await fixture.holders()).toEqual([])
+  expect(await fixture.waiters()).toEqual([])
 })
 
-for (const [what, patience, code] of [
+for (const [outcome, waitOptions, code] of [
   ['aborted', { waitMs: 60_000 }, 'ABORTED'],
   ['timed out', { waitMs: 50 }, 'LOCK_UNAVAILABLE'],
   ['a single attempt', { waitMs: 0 }, 'LOCK_UNAVAILABLE'],
 ] as const) {
-  test.concurrent(`of a claim that was ${what}: refused`, async (context) => {
-    const lab = await openLab(context)
-    const locksmith = await lab.locksmith()
-    await lab.warmUp(locksmith)
+  test.concurrent(`late request of a claim that was ${outcome}: rejected`, async (context) => {
+    const fixture = await openFixture(context)
+    const locksmith = await fixture.locksmith()
+    await fixture.warmUp(locksmith)
     const loseAndRefuse = () => {
-      lab.proxy.refuse()
+      fixture.proxy.refuse()
       return 'cut before' as const
     }
-    const lost = lab.proxy.onCommand(lab.carries('A'), loseAndRefuse, { times: 1 })
-    const aborting = new AbortController()
-    const error = failure(locksmith.acquire(lab.name, { ...patience, signal: aborting.signal }))
+    const lost = fixture.proxy.onCommand(fixture.carries('A'), loseAndRefuse, { times: 1 })
+    const controller = new AbortController()
+    const error = failure(locksmith.acquire(fixture.name, { ...waitOptions, signal: controller.signal }))
     await lost.hit()
-    if (code === 'ABORTED') aborting.abort(Object.assign(new Error(), { code }))
+    if (code === 'ABORTED') controller.abort(Object.assign(new Error(), { code }))
     expect(await error).toMatchObject({ code })
-    await lab.proxy.accept()
-    await withdrawn(lab)
-    expect(await arrivesLate(lab, lost)).toEqual(WITHDRAWN)
-    expect(await lab.holders()).toEqual([])
-    const { token } = await lab.state()
+    await fixture.proxy.accept()
+    await waitForTombstone(fixture)
+    expect(await deliverLate(fixture, lost)).toEqual(CANCELED_REPLY)
+    expect(await fixture.holders()).toEqual([])
+    const { token } = await fixture.state()
     expect(token).toBeUndefined()
   })
 }
 
-test.concurrent.for(VIAS)('%s: of a claim that was asked for again, waited, and was aborted: refused', async (via, context) => {
-  const lab = await openLab(context)
-  const [locksmith, other] = [await lab.locksmith({ via }), await lab.locksmith({ direct: true })]
-  await lab.warmUp(locksmith)
-  const held = await other.acquire(lab.name)
-  const lost = loseRequest(lab)
-  const aborting = new AbortController()
-  const error = failure(locksmith.acquire(lab.name, { signal: aborting.signal }))
-  await lab.diary.seen('waiting')
-  aborting.abort(new Error('not any more'))
-  expect(await error).toBe(aborting.signal.reason)
-  await lab.waitersAre(0)
+test.concurrent.for(VIAS)('%s: late request of a claim that was resent, queued and aborted: rejected', async (via, context) => {
+  const fixture = await openFixture(context)
+  const [locksmith, other] = [await fixture.locksmith({ via }), await fixture.locksmith({ direct: true })]
+  await fixture.warmUp(locksmith)
+  const held = await other.acquire(fixture.name)
+  const lost = loseRequest(fixture)
+  const controller = new AbortController()
+  const error = failure(locksmith.acquire(fixture.name, { signal: controller.signal }))
+  await fixture.diary.seen('waiting')
+  controller.abort(new Error('not any more'))
+  expect(await error).toBe(controller.signal.reason)
+  await fixture.waitersAre(0)
   await held.release()
-  await withdrawn(lab)
-  expect(await arrivesLate(lab, lost)).toEqual(WITHDRAWN)
-  expect(await lab.holders()).toEqual([])
+  await waitForTombstone(fixture)
+  expect(await deliverLate(fixture, lost)).toEqual(CANCELED_REPLY)
+  expect(await fixture.holders()).toEqual([])
 })
 
-test.concurrent.for(VIAS)('%s: of a claim that was asked for again, granted and released: refused', async (via, context) => {
-  const lab = await openLab(context)
-  const locksmith = await lab.locksmith({ via })
-  await lab.warmUp(locksmith)
-  const lost = loseRequest(lab)
-  const lock = await locksmith.acquire(lab.name)
+test.concurrent.for(VIAS)('%s: late request of a claim that was resent, granted and released: rejected', async (via, context) => {
+  const fixture = await openFixture(context)
+  const locksmith = await fixture.locksmith({ via })
+  await fixture.warmUp(locksmith)
+  const lost = loseRequest(fixture)
+  const lock = await locksmith.acquire(fixture.name)
   expect(await lock.release()).toEqual({ released: true })
-  await withdrawn(lab)
-  expect(await arrivesLate(lab, lost)).toEqual(WITHDRAWN)
-  expect(await lab.holders()).toEqual([])
+  await waitForTombstone(fixture)
+  expect(await deliverLate(fixture, lost)).toEqual(CANCELED_REPLY)
+  expect(await fixture.holders()).toEqual([])
 })
 
-/** A claim that waits, and its regular request, which is held up on its way until the connection is cut. */
-async function asksAgain(lab: Lab, options: { signal?: AbortSignal } = {}) {
-  const [locksmith, other] = [await lab.locksmith(), await lab.locksmith({ direct: true })]
-  await lab.warmUp(locksmith, other)
-  const held = await other.acquire(lab.name)
-  const entering = locksmith.acquire(lab.name, options)
-  await lab.diary.seen('waiting')
-  await lab.waitersAre(1)
-  const [id = ''] = await lab.waiters()
+/** Sets up a waiting claim whose poll request the proxy holds back until the connection is cut. */
+async function holdBackPoll(fixture: Lab, options: { signal?: AbortSignal } = {}) {
+  const [locksmith, other] = [await fixture.locksmith(), await fixture.locksmith({ direct: true })]
+  await fixture.warmUp(locksmith, other)
+  const held = await other.acquire(fixture.name)
+  const entering = locksmith.acquire(fixture.name, options)
+  await fixture.diary.seen('waiting')
+  await fixture.waitersAre(1)
+  const [id = ''] = await fixture.waiters()
   let cut = () => {}
   const isCut = new Promise<'cut before'>((resolve) => {
     cut = () => resolve('cut before')
   })
-  const lost = lab.proxy.onCommand(lab.carries('A'), () => isCut, { times: 1 })
-  await lab.redis.command('PUBLISH', lab.keys.inbox(sessionOf(id)), hintAbout(id))
+  const lost = fixture.proxy.onCommand(fixture.carries('A'), () => isCut, { times: 1 })
+  await fixture.redis.command('PUBLISH', fixture.keys.inbox(sessionOf(id)), hintAbout(id))
   await lost.hit()
   return { held, entering, lost, cut }
 }
 
-test.concurrent('of a claim that was granted by a message, and released over a new connection: refused', async (context) => {
-  const lab = await openLab(context)
-  const { held, entering, lost, cut } = await asksAgain(lab)
+test.concurrent('late request of a claim that was granted by a notification and released on a new connection: rejected', async (context) => {
+  const fixture = await openFixture(context)
+  const { held, entering, lost, cut } = await holdBackPoll(fixture)
   await held.release()
   const lock = await entering
-  // It comes behind the request that is held up, and so over the new connection.
-  const confirmation = lab.proxy.onCommand(lab.carries('R'), 'pass')
+  // The renewal is queued behind the delayed request, so it arrives on the new connection.
+  const confirmation = fixture.proxy.onCommand(fixture.carries('R'), 'pass')
   cut()
   await confirmation.hit()
   expect(await lock.release()).toEqual({ released: true })
-  await withdrawn(lab)
-  expect(await arrivesLate(lab, lost)).toEqual(WITHDRAWN)
-  expect(await lab.holders()).toEqual([])
+  await waitForTombstone(fixture)
+  expect(await deliverLate(fixture, lost)).toEqual(CANCELED_REPLY)
+  expect(await fixture.holders()).toEqual([])
 })
 
-test.concurrent('of a claim that was granted by a message, whose release was lost with it: refused', async (context) => {
-  const lab = await openLab(context)
-  const { held, entering, lost, cut } = await asksAgain(lab)
+test.concurrent('late request of a claim that was granted by a notification and whose release was also lost: rejected', async (context) => {
+  const fixture = await openFixture(context)
+  const { held, entering, lost, cut } = await holdBackPoll(fixture)
   await held.release()
   const releasing = (await entering).release()
   cut()
   expect(await releasing).toEqual({ released: true })
-  await withdrawn(lab)
-  expect(await arrivesLate(lab, lost)).toEqual(WITHDRAWN)
-  expect(await lab.holders()).toEqual([])
+  await waitForTombstone(fixture)
+  expect(await deliverLate(fixture, lost)).toEqual(CANCELED_REPLY)
+  expect(await fixture.holders()).toEqual([])
 })
 
-test.concurrent('of a claim that was aborted meanwhile, with a place in the queue: refused', async (context) => {
-  const lab = await openLab(context)
-  const aborting = new AbortController()
-  const { held, entering, lost, cut } = await asksAgain(lab, { signal: aborting.signal })
+test.concurrent('late request of a queued claim that was aborted in the meantime: rejected', async (context) => {
+  const fixture = await openFixture(context)
+  const controller = new AbortController()
+  const { held, entering, lost, cut } = await holdBackPoll(fixture, { signal: controller.signal })
   const aborted = failure(entering)
-  aborting.abort(new Error('not any more'))
-  expect(await aborted).toBe(aborting.signal.reason)
+  controller.abort(new Error('not any more'))
+  expect(await aborted).toBe(controller.signal.reason)
   cut()
-  await lab.waitersAre(0)
+  await fixture.waitersAre(0)
   await held.release()
-  await withdrawn(lab)
-  expect(await arrivesLate(lab, lost)).toEqual(WITHDRAWN)
-  expect(await lab.holders()).toEqual([])
+  await waitForTombstone(fixture)
+  expect(await deliverLate(fixture, lost)).toEqual(CANCELED_REPLY)
+  expect(await fixture.holders()).toEqual([])
 })
 
-test.concurrent('while the lock is held: the same lock, with the same token', async (context) => {
-  const lab = await openLab(context)
-  const locksmith = await lab.locksmith()
-  await lab.warmUp(locksmith)
-  const lost = loseRequest(lab)
-  const lock = await locksmith.acquire(lab.name)
-  expect(await arrivesLate(lab, lost)).toEqual([`1 ${lock.fencingToken} 30000 0`])
-  expect(await lab.holders()).toHaveLength(1)
+test.concurrent('late request while the lock is held: returns the same grant and token', async (context) => {
+  const fixture = await openFixture(context)
+  const locksmith = await fixture.locksmith()
+  await fixture.warmUp(locksmith)
+  const lost = loseRequest(fixture)
+  const lock = await locksmith.acquire(fixture.name)
+  expect(await deliverLate(fixture, lost)).toEqual([`1 ${lock.fencingToken} 30000 0`])
+  expect(await fixture.holders()).toHaveLength(1)
   expect(await lock.release()).toEqual({ released: true })
 })
 
-test.concurrent('renewals and releases of an earlier holder change nothing for a later one', async (context) => {
-  const lab = await openLab(context)
-  const locksmith = await lab.locksmith()
-  const renewal = lab.proxy.onCommand(lab.carries('R'), 'pass', { times: 1 })
-  const release = lab.proxy.onCommand(lab.carries('L'), 'pass', { times: 1 })
-  const first = await locksmith.acquire(lab.name)
+test.concurrent('late renewals and releases of an earlier holder do not affect a later holder', async (context) => {
+  const fixture = await openFixture(context)
+  const locksmith = await fixture.locksmith()
+  const renewal = fixture.proxy.onCommand(fixture.carries('R'), 'pass', { times: 1 })
+  const release = fixture.proxy.onCommand(fixture.carries('L'), 'pass', { times: 1 })
+  const first = await locksmith.acquire(fixture.name)
   await first.extend()
   await first.release()
-  const second = await locksmith.acquire(lab.name)
-  const before = await lab.state()
-  expect(await arrivesLate(lab, renewal)).toEqual(['0'])
-  expect(await arrivesLate(lab, release)).toEqual(['0'])
-  expect(await lab.state()).toEqual(before)
+  const second = await locksmith.acquire(fixture.name)
+  const before = await fixture.state()
+  expect(await deliverLate(fixture, renewal)).toEqual(['0'])
+  expect(await deliverLate(fixture, release)).toEqual(['0'])
+  expect(await fixture.state()).toEqual(before)
   expect(await second.release()).toEqual({ released: true })
 })

@@ -7,11 +7,11 @@ import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import type { PostgresServer } from '../../support/servers/postgres-server.js'
 import { settles } from '../../support/util/settles.js'
 
-/** A replica takes the place of the server, under the same address. */
+/** A replica is promoted and replaces the primary at the same address. */
 
-describe.each([true, false])('if replication is synchronous: %j', (synchronous) => {
+describe.each([true, false])('synchronous replication: %j', (synchronous) => {
   const postgres = usePostgres()
-  const makeLocksmith = useLocksInPostgres()
+  const createLocksmith = useLocksInPostgres()
   useWorkers()
 
   async function startReplica(): Promise<PostgresServer> {
@@ -25,7 +25,7 @@ describe.each([true, false])('if replication is synchronous: %j', (synchronous) 
     return replica
   }
 
-  test('locking goes on, and only what was not replicated can be lost', async () => {
+  test('continues locking, and can lose only unreplicated writes', async () => {
     const { server } = postgres
     const database = await postgres.database()
     const replica = await startReplica()
@@ -38,7 +38,7 @@ describe.each([true, false])('if replication is synchronous: %j', (synchronous) 
     proxy.leadTo(replica.port)
     proxy.cut()
     await proxy.accept()
-    // A grant that was lost with its holder's release may have to end by its lease.
+    // If a release was lost in the failover, its grant may have to expire first.
     await contenders.entered()
     for (let holds = 0; holds < 50; holds++) await contenders.entered()
     const { violations, failures } = await contenders.end()
@@ -46,11 +46,11 @@ describe.each([true, false])('if replication is synchronous: %j', (synchronous) 
     if (synchronous) expect(violations).toEqual([])
   })
 
-  test('an address that leads to a replica is refused, until that is the primary', async () => {
+  test('rejects the address of a replica until the replica is promoted', async () => {
     const database = await postgres.database()
     const replica = await startReplica()
-    const locksmith = makeLocksmith({ url: replica.url({ database: database.name }) })
-    // It may be the primary's former self, and the address lead elsewhere soon: whoever can wait does.
+    const locksmith = createLocksmith({ url: replica.url({ database: database.name }) })
+    // The replica may be a demoted primary whose address will soon point elsewhere, so a call without a timeout keeps waiting.
     const waiting = locksmith.acquire('k')
     await expectRefusal(() => locksmith.acquire('other', { waitMs: 1_000 }), /replica|read-only|standby/, /primary/)
     await postgres.server.stop()
@@ -58,9 +58,12 @@ describe.each([true, false])('if replication is synchronous: %j', (synchronous) 
     await settles(waiting)
   })
 
-  test.runIf(synchronous)('an old primary that still runs grants nothing more', async () => {
+  test.runIf(synchronous)('grants no more locks on a former primary that is still running', async () => {
     const database = await postgres.database()
-    const [before, after] = [makeLocksmith({ url: database.url() }), () => makeLocksmith({ url: replica.url({ database: database.name }) })]
+    const [before, after] = [
+      createLocksmith({ url: database.url() }),
+      () => createLocksmith({ url: replica.url({ database: database.name }) }),
+    ]
     await before.using('k', () => {})
     const replica = await startReplica()
     await replica.promote()
@@ -69,7 +72,7 @@ describe.each([true, false])('if replication is synchronous: %j', (synchronous) 
       code: expect.stringMatching(/LOCK_(UNAVAILABLE|TIMEOUT)/),
     })
     lock.assertHeld()
-    // Nothing is committed there any more, so nobody could close in order.
+    // The former primary cannot commit anymore, so a graceful close would be impossible.
     await postgres.server.stop()
   })
 })

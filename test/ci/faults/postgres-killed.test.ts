@@ -9,24 +9,24 @@ import { Contenders, spawnCrew, useLocksInPostgres } from '../../support/servers
 import { Random, seedFrom } from '../../support/util/random.mjs'
 import { settles } from '../../support/util/settles.js'
 
-/** The server crashes, and comes back. `HALOCKSMITH_KILLS=100` has it do so a hundred times. */
+/** The server crashes and restarts. `HALOCKSMITH_KILLS=100` repeats the crash 100 times. */
 
 const KILLS = Number(process.env.HALOCKSMITH_KILLS ?? 4)
 
-/** Locking that goes on has not waited for a lease to expire. */
-const LONG = { ttlMs: 600_000 }
+/** The lease outlasts the test, so progress never depends on a lease expiring. */
+const LONG_LEASE = { ttlMs: 600_000 }
 
 const postgres = usePostgres()
-const makeLocksmith = useLocksInPostgres()
+const createLocksmith = useLocksInPostgres()
 useWorkers()
 
-test('no two are ever inside while it crashes, and locking goes on when it is back', { timeout: 60_000 + KILLS * 10_000 }, async () => {
+test('preserves mutual exclusion across crashes, and resumes after each restart', { timeout: 60_000 + KILLS * 10_000 }, async () => {
   const seed = seedFrom(process.env.HALOCKSMITH_FUZZ_SEED)
   const random = new Random(seed)
   const database = await postgres.database()
-  const contenders = await Contenders.start(database.url(), LONG)
+  const contenders = await Contenders.start(database.url(), LONG_LEASE)
   for (let kill = 0; kill < KILLS; kill++) {
-    // At any moment of a cycle, and after a number of them.
+    // Crash at a random point of a cycle, after a random number of cycles.
     for (let holds = random.within([1, 40]); holds > 0; holds--) await contenders.entered()
     await postgres.server.stop(random.pick(['SIGQUIT', 'SIGKILL']))
     await postgres.server.start()
@@ -35,14 +35,14 @@ test('no two are ever inside while it crashes, and locking goes on when it is ba
   expect(await contenders.end(), `seed ${seed}`).toMatchObject({ violations: [], failures: [] })
 })
 
-test('what is held stays held, and who waits keeps its place', async () => {
+test('keeps held locks and queue positions across a restart', async () => {
   const database = await postgres.database()
-  const locksmith = makeLocksmith({ url: database.url(), ...LONG })
+  const locksmith = createLocksmith({ url: database.url(), ...LONG_LEASE })
   const [first, second] = (await spawnCrew(database.url(), 2)) as [LockWorker, LockWorker]
   const lock = await locksmith.acquire('k')
-  const places = [first.acquire({ name: 'k', handle: 'mine' })]
+  const waiting = [first.acquire({ name: 'k', handle: 'mine' })]
   await waitersOf(locksmith, 'k', 1)
-  places.push(second.acquire({ name: 'k', handle: 'mine' }))
+  waiting.push(second.acquire({ name: 'k', handle: 'mine' }))
   await waitersOf(locksmith, 'k', 2)
 
   await postgres.server.stop()
@@ -50,29 +50,29 @@ test('what is held stays held, and who waits keeps its place', async () => {
   await postgres.server.start()
 
   expect(await settles(lock.release())).toEqual({ released: true })
-  const next = await settles(places[0] as (typeof places)[0])
+  const next = await settles(waiting[0] as (typeof waiting)[0])
   expect(next.fencingToken).toBeGreaterThan(lock.fencingToken)
   expect((await locksmith.query({ name: 'k' })).pending).toHaveLength(1)
   await stopPolling(second)
   await first.release('mine')
-  await settles(places[1] as (typeof places)[0])
+  await settles(waiting[1] as (typeof waiting)[0])
 })
 
-test('who asks while it is away has the lock when it is back, or is told in time', async () => {
+test('grants a lock requested during an outage after the restart, or rejects when waitMs elapses', async () => {
   const database = await postgres.database()
-  const locksmith = makeLocksmith({ url: database.url() })
+  const locksmith = createLocksmith({ url: database.url() })
   await locksmith.using('k', () => {})
   await postgres.server.stop()
   const waiting = locksmith.acquire('k')
-  const late = expect(locksmith.acquire('other', { waitMs: 500 })).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'other' })
-  await settles(late)
+  const timedOut = expect(locksmith.acquire('other', { waitMs: 500 })).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'other' })
+  await settles(timedOut)
   await postgres.server.start()
   await settles(waiting)
 })
 
-test('a lock whose lease ends while it is away is lost, and its holder is told', async () => {
+test('reports a lock as lost when its lease expires during an outage', async () => {
   const database = await postgres.database()
-  const locksmith = makeLocksmith({ url: database.url(), ttlMs: 2_000 })
+  const locksmith = createLocksmith({ url: database.url(), ttlMs: 2_000 })
   const lock = await locksmith.acquire('k')
   await postgres.server.stop()
   await abortedBefore(lock.signal, endOf(performance.now() + lock.remainingMs, 2_000))
@@ -81,10 +81,10 @@ test('a lock whose lease ends while it is away is lost, and its holder is told',
   await settles(locksmith.acquire('k'))
 })
 
-test('an administrator who ends all sessions interrupts nobody', async () => {
+test('is unaffected when an administrator terminates all sessions', async () => {
   const database = await postgres.database()
-  const contenders = await Contenders.start(database.url(), LONG, 3)
-  for (let time = 0; time < 10; time++) {
+  const contenders = await Contenders.start(database.url(), LONG_LEASE, 3)
+  for (let round = 0; round < 10; round++) {
     await database.query(
       'SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()',
     )

@@ -8,16 +8,16 @@ import { Contenders, expectNoSecret, useLocksInPostgres } from '../../support/se
 import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { settles } from '../../support/util/settles.js'
 
-/** The server is well, and the way to it is not. */
+/** The server is healthy, but the network to it fails. */
 
 const postgres = usePostgres()
-const makeLocksmith = useLocksInPostgres()
+const createLocksmith = useLocksInPostgres()
 useWorkers()
 
-/** Locking that goes on has not waited for a lease to expire. */
-const LONG = { ttlMs: 600_000 }
+/** The lease outlasts the test, so progress never depends on a lease expiring. */
+const LONG_LEASE = { ttlMs: 600_000 }
 
-test('a server that takes the connection and says nothing: who asks is told', async () => {
+test('rejects with LOCK_UNAVAILABLE when the server accepts the connection but never replies', async () => {
   const sockets = new Set<Socket>()
   const server = createServer((socket) => sockets.add(socket.on('error', () => {})))
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -26,17 +26,17 @@ test('a server that takes the connection and says nothing: who asks is told', as
     server.close()
   })
   const { port } = server.address() as { port: number }
-  const locksmith = makeLocksmith({ url: postgres.server.url({ port }) })
+  const locksmith = createLocksmith({ url: postgres.server.url({ port }) })
   const error = await settles(errorOf(locksmith.acquire('k', { waitMs: 1_000 })))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'k', message: expect.stringContaining(`127.0.0.1:${port}`) })
   expectNoSecret(error)
   await settles(locksmith.close())
 })
 
-test('connections that were dropped in silence are noticed by who waits for a lock', async () => {
+test('detects silently dropped connections while waiting for a lock', async () => {
   const database = await postgres.database()
   const proxy = await PostgresProxy.start(postgres.port)
-  const [holder, waiter] = [makeLocksmith({ url: database.url() }), makeLocksmith({ url: database.url({ port: proxy.port }) })]
+  const [holder, waiter] = [createLocksmith({ url: database.url() }), createLocksmith({ url: database.url({ port: proxy.port }) })]
   const lock = await holder.acquire('k')
   const waiting = waiter.acquire('k')
   await waitersOf(holder, 'k')
@@ -45,40 +45,40 @@ test('connections that were dropped in silence are noticed by who waits for a lo
   await settles(waiting)
 })
 
-test('connections are cut again and again, and no two are inside', async () => {
+test('preserves mutual exclusion when connections are cut repeatedly', async () => {
   const database = await postgres.database()
   const proxy = await PostgresProxy.start(postgres.port)
-  const contenders = await Contenders.start(database.url({ port: proxy.port }), LONG, 3)
-  for (let time = 0; time < 15; time++) {
+  const contenders = await Contenders.start(database.url({ port: proxy.port }), LONG_LEASE, 3)
+  for (let round = 0; round < 15; round++) {
     proxy.cut()
     await contenders.entered()
   }
   expect(await contenders.end()).toMatchObject({ violations: [], failures: [] })
 })
 
-test('answers are lost to what the server did: nobody enters twice, and nothing stays locked', { timeout: 120_000 }, async () => {
+test('neither grants a lock twice nor leaks it when replies are lost', { timeout: 120_000 }, async () => {
   const database = await postgres.database()
   const proxy = await PostgresProxy.start(postgres.port)
-  const contenders = await Contenders.start(database.url({ port: proxy.port }), LONG, 3)
-  for (let time = 0; time < 20; time++) {
+  const contenders = await Contenders.start(database.url({ port: proxy.port }), LONG_LEASE, 3)
+  for (let round = 0; round < 20; round++) {
     proxy.loseReplies()
     await contenders.entered()
-    // A grant that nobody knows of would last as long as its lease.
+    // A leaked grant would block the lock until its lease expires.
     await contenders.entered()
   }
   proxy.loseReplies(0)
   expect(await contenders.end()).toMatchObject({ violations: [], failures: [] })
 })
 
-test('a server that is far away slows down, and breaks nothing', async () => {
+test('works correctly over a high-latency connection', async () => {
   const database = await postgres.database()
   const proxy = await PostgresProxy.start(postgres.port)
   proxy.delay(100)
-  const [a, b] = [0, 1].map(() => makeLocksmith({ url: database.url({ port: proxy.port }) }))
+  const [a, b] = [0, 1].map(() => createLocksmith({ url: database.url({ port: proxy.port }) }))
   await stopPolling()
   const lock = await a?.acquire('k')
   const waiting = b?.acquire('k')
-  await waitersOf(makeLocksmith({ url: database.url() }), 'k')
+  await waitersOf(createLocksmith({ url: database.url() }), 'k')
   await lock?.release()
   await settles(Promise.resolve(waiting))
 })

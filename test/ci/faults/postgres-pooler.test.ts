@@ -6,10 +6,10 @@ import { type Bouncer, findBouncer, NO_BOUNCER, startBouncer } from '../../suppo
 import { Contenders, useLocksInPostgres } from '../../support/servers/postgres-locks.js'
 import { settles } from '../../support/util/settles.js'
 
-/** Programs that reach the server through a PgBouncer in transaction mode, and know nothing of that. */
+/** Applications that connect through PgBouncer in transaction mode without being configured for it. */
 
 const postgres = usePostgres()
-const makeLocksmith = useLocksInPostgres()
+const createLocksmith = useLocksInPostgres()
 useWorkers()
 
 let bouncer: Bouncer
@@ -19,28 +19,31 @@ beforeEach(async ({ skip }) => {
   onTestFinished(() => bouncer.close())
 })
 
-test('a short program has its lock at once', async () => {
+test('grants a lock to a short-lived application immediately', async () => {
   const database = await postgres.database()
-  await makeLocksmith({ url: database.url() }).using('k', () => {})
-  const locksmith = makeLocksmith({ url: database.url({ port: bouncer.port }) })
+  await createLocksmith({ url: database.url() }).using('k', () => {})
+  const locksmith = createLocksmith({ url: database.url({ port: bouncer.port }) })
   await settles(locksmith.using('k', () => {}))
 })
 
-test('waiters get their turn without messages, and somebody says how they would get it sooner', async () => {
+test('grants locks to waiters without notifications, and suggests listenUrl in a warning', async () => {
   const warnings: string[] = []
-  const note = (warning: Error) => void warnings.push(warning.message)
-  process.on('warning', note)
-  onTestFinished(() => void process.off('warning', note))
+  const onWarning = (warning: Error) => void warnings.push(warning.message)
+  process.on('warning', onWarning)
+  onTestFinished(() => void process.off('warning', onWarning))
   const database = await postgres.database()
-  const [a, b] = [0, 1].map(() => makeLocksmith({ url: database.url({ port: bouncer.port }) })) as [ReturnType<typeof makeLocksmith>, any]
+  const [a, b] = [0, 1].map(() => createLocksmith({ url: database.url({ port: bouncer.port }) })) as [
+    ReturnType<typeof createLocksmith>,
+    any,
+  ]
   const lock = await a.acquire('k')
   const waiting = b.acquire('k')
   await waitersOf(a, 'k')
   await settles(Promise.all([lock.release(), waiting]))
-  expect(warnings.filter((text) => text.includes('listenUrl')).length).toBeGreaterThan(0)
+  expect(warnings.filter((message) => message.includes('listenUrl')).length).toBeGreaterThan(0)
 })
 
-test.each([true, false])('no two of five processes are ever inside, with an address for messages: %j', async (direct) => {
+test.each([true, false])('preserves mutual exclusion among five processes (listenUrl: %j)', async (direct) => {
   const database = await postgres.database()
   const url = database.url({ port: bouncer.port })
   const contenders = await Contenders.start(url, direct ? { postgres: { listenUrl: database.url() } } : {})
@@ -48,11 +51,11 @@ test.each([true, false])('no two of five processes are ever inside, with an addr
   expect(await contenders.end()).toMatchObject({ violations: [], failures: [] })
 })
 
-test('a pooler that is started anew interrupts nobody', async () => {
+test('is unaffected by a restart of the pooler', async () => {
   const database = await postgres.database()
   const url = database.url({ port: bouncer.port })
   const contenders = await Contenders.start(url, { postgres: { listenUrl: database.url() }, ttlMs: 600_000 }, 3)
-  for (let time = 0; time < 3; time++) {
+  for (let round = 0; round < 3; round++) {
     await bouncer.close()
     bouncer = await startBouncer(postgres.server, { poolSize: 2, port: bouncer.port })
     await contenders.entered()

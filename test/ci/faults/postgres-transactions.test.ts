@@ -9,20 +9,20 @@ import { useLocksInPostgres } from '../../support/servers/postgres-locks.js'
 import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
-/** Transactions of the caller and of others, beside the locks. */
+/** Transactions of the caller and of other sessions that run concurrently with locks. */
 
 const postgres = usePostgres()
-const makeLocksmith = useLocksInPostgres()
+const createLocksmith = useLocksInPostgres()
 useWorkers()
 
 const TTL_MS = 2_000
 
-describe('a pool of one connection, which the section needs for longer than a lease', () => {
-  test('of pg', async () => {
+describe('a single-connection pool that the callback occupies for longer than a lease', () => {
+  test('keeps the lock with pg', async () => {
     const database = await postgres.database()
     const pool = new pg.Pool({ connectionString: database.url(), max: 1 })
     onTestFinished(() => pool.end())
-    const locksmith = makeLocksmith({ client: pool, ttlMs: TTL_MS })
+    const locksmith = createLocksmith({ client: pool, ttlMs: TTL_MS })
     await settles(
       locksmith.using('k', async ({ signal }) => {
         const client = await pool.connect()
@@ -35,11 +35,11 @@ describe('a pool of one connection, which the section needs for longer than a le
     )
   })
 
-  test('of postgres.js', async () => {
+  test('keeps the lock with postgres.js', async () => {
     const database = await postgres.database()
     const sql = postgresJs(database.url(), { max: 1 })
     onTestFinished(() => sql.end())
-    const locksmith = makeLocksmith({ client: sql, ttlMs: TTL_MS })
+    const locksmith = createLocksmith({ client: sql, ttlMs: TTL_MS })
     await settles(
       locksmith.using('k', async ({ signal }) => {
         await sql.begin(async (transaction) => {
@@ -51,12 +51,12 @@ describe('a pool of one connection, which the section needs for longer than a le
     )
   })
 
-  test('stays open when the locksmith is closed, and has no more listeners than before', async () => {
+  test('stays open after the locksmith closes, with no extra listeners', async () => {
     const database = await postgres.database()
     const pool = new pg.Pool({ connectionString: database.url(), max: 1 })
     onTestFinished(() => pool.end())
     const before = pool.eventNames().map((event) => [event, pool.listenerCount(event)])
-    const locksmith = makeLocksmith({ client: pool })
+    const locksmith = createLocksmith({ client: pool })
     await locksmith.using('k', () => {})
     await locksmith.close()
     expect(pool.eventNames().map((event) => [event, pool.listenerCount(event)])).toEqual(before)
@@ -64,9 +64,9 @@ describe('a pool of one connection, which the section needs for longer than a le
   })
 })
 
-describe('a transaction that has checked its lock, and hangs in its commit', () => {
-  /** Takes the row that only grants change, as `guard()` does. Resolves to what ends it. */
-  async function hang(database: TestDatabase, name: string): Promise<() => Promise<void>> {
+describe('a guarded transaction that hangs before it commits', () => {
+  /** Locks the row that only grants modify, as `guard()` does. Resolves to a function that commits. */
+  async function beginGuardedTransaction(database: TestDatabase, name: string): Promise<() => Promise<void>> {
     const client = await database.connect()
     await client.query('BEGIN')
     const { rowCount } = await client.query('SELECT FROM halocksmith WHERE right(name, length($1)) = $1 AND part = 1 FOR SHARE', [name])
@@ -77,46 +77,46 @@ describe('a transaction that has checked its lock, and hangs in its commit', () 
     }
   }
 
-  /** Many cycles on other names, several at once. */
-  async function useOthers(locksmith: Locksmith): Promise<void> {
+  /** Runs many lock cycles on other names, several concurrently. */
+  async function cycleOtherLocks(locksmith: Locksmith): Promise<void> {
     const work = async (name: string) => {
       for (let cycle = 0; cycle < 25; cycle++) await locksmith.using(`${name} ${cycle % 3}`, () => {})
     }
     await Promise.all(['b', 'c', 'd', 'e'].map(work))
   }
 
-  test('nobody is granted that name, and all other locks go on', async () => {
+  test('blocks grants of its name, but not other locks', async () => {
     const database = await postgres.database()
-    const [locksmith, another] = [makeLocksmith({ url: database.url() }), makeLocksmith({ url: database.url() })]
+    const [locksmith, another] = [createLocksmith({ url: database.url() }), createLocksmith({ url: database.url() })]
     const lock = await locksmith.acquire('hangs')
-    const end = await hang(database, 'hangs')
+    const commit = await beginGuardedTransaction(database, 'hangs')
     await settles(lock.release())
 
     let granted = 0
-    const waiting = [locksmith, another].map((one) =>
-      one.using('hangs', () => {
+    const waiting = [locksmith, another].map((instance) =>
+      instance.using('hangs', () => {
         granted += 1
       }),
     )
     await waitersOf(another, 'hangs', 2)
-    // Whoever had to wait for that commit would wait for ever here.
-    for (const one of [locksmith, another]) await useOthers(one)
+    // These calls would hang forever if they had to wait for that commit.
+    for (const instance of [locksmith, another]) await cycleOtherLocks(instance)
     expect(await errorOf(another.acquire('hangs', { waitMs: 300 }))).toMatchObject({ code: expect.stringMatching(/TIMEOUT|UNAVAILABLE/) })
     expect(granted).toBe(0)
 
-    await end()
+    await commit()
     await settles(Promise.all(waiting))
   })
 
-  test('its holder renews meanwhile, and keeps the lock', async () => {
+  test('does not stop the holder from renewing the lock', async () => {
     const database = await postgres.database()
-    const locksmith = makeLocksmith({ url: database.url(), ttlMs: TTL_MS })
+    const locksmith = createLocksmith({ url: database.url(), ttlMs: TTL_MS })
     const lock = await locksmith.acquire('hangs')
-    const end = await hang(database, 'hangs')
+    const commit = await beginGuardedTransaction(database, 'hangs')
     for (let renewal = 0; renewal < 5; renewal++) await lock.extend()
     const heldMs = async () => (await locksmith.query({ name: 'hangs' })).held[0]?.heldMs ?? 0
-    await until(async () => (await heldMs()) > 2 * TTL_MS, { what: 'it has renewed by itself', timeoutMs: 15_000 })
+    await until(async () => (await heldMs()) > 2 * TTL_MS, { what: 'the lock has been renewed automatically', timeoutMs: 15_000 })
     lock.assertHeld()
-    await end()
+    await commit()
   })
 })

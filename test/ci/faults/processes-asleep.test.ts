@@ -7,85 +7,87 @@ import { type ClockState, useMachineClocks } from '../../support/processes/machi
 import { useWorkers } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** P12 and S9: a machine sleeps, a virtual one is paused, or somebody sets the wall clock. The monotonic clock of its processes knows of none. */
+/**
+ * P12 and S9: a machine is suspended, a virtual machine is paused, or the wall clock is set. The monotonic clock reflects none of these.
+ */
 
 const redis = useRedis()
 const observer = useObserver(redis)
 const clocks = useMachineClocks()
 useWorkers()
 
-const locksmith = () => ({ locksmith: { url: redis.url } })
-const laptop = () => spawnLockWorker(locksmith(), { env: clocks.env })
+const workerOptions = () => ({ locksmith: { url: redis.url } })
+const spawnSuspendable = () => spawnLockWorker(workerOptions(), { env: clocks.env })
 const HOUR_MS = 3_600_000
 
-/** The machine of `worker` stands still until `meanwhile` is done; `as`: what its clocks make of that. */
-async function standStill<T>(worker: LockWorker, as: 'slept' | 'paused', meanwhile: () => Promise<T>): Promise<T> {
+/** Suspends the machine of `worker` until `action` completes. `mode` selects how its clocks record the gap. */
+async function suspend<T>(worker: LockWorker, mode: 'slept' | 'paused', action: () => Promise<T>): Promise<T> {
   await worker.process.pause()
-  // Its own monotonic clock goes by this one, and must not go back.
+  // The worker's monotonic clock is derived from this clock, and must not go backward.
   const fromMs = performance.now()
-  const result = await meanwhile()
-  clocks.set({ [as]: Math.floor(performance.now() - fromMs) })
+  const result = await action()
+  clocks.set({ [mode]: Math.floor(performance.now() - fromMs) })
   return result
 }
 
-test.each(['slept', 'paused'] as const)(
-  'whose machine %s past the lease does not believe in its lock any more, at the first look',
-  async (as) => {
-    const [one, two] = [await laptop(), await spawnLockWorker(locksmith())]
-    await one.acquire({ name: 'n', handle: 'mine', options: { ttlMs: 2_000 } })
-    await standStill(one, as, () => two.acquire({ name: 'n', handle: 'theirs' }))
-    const looked = one.look('mine')
-    one.process.resume()
-    expect(await looked).toMatchObject({ held: false, remainingMs: 0, error: { code: 'LOCK_LOST' } })
-    expect((await one.lost('mine')).error).toMatchObject({ code: 'LOCK_LOST' })
-    expect(await one.release('mine')).toMatchObject({ released: false, reason: 'lost' })
-    expect(await two.look('theirs')).toMatchObject({ state: 'held', held: true })
-  },
-)
-
-test.each(['slept', 'paused'] as const)('whose machine %s past the lease hears of its loss without a look', async (as) => {
-  const [one, two] = [await laptop(), await spawnLockWorker(locksmith())]
-  await one.acquire({ name: 'n', handle: 'mine', options: { ttlMs: 4_000 } })
-  await standStill(one, as, () => two.acquire({ name: 'n' }))
-  one.process.resume()
-  expect((await one.lost('mine', 2_500)).error).toMatchObject({ code: 'LOCK_LOST' })
+test.each(['slept', 'paused'] as const)('reports the lock as lost on the first check after the machine %s past the lease', async (mode) => {
+  const [subject, other] = [await spawnSuspendable(), await spawnLockWorker(workerOptions())]
+  await subject.acquire({ name: 'n', handle: 'mine', options: { ttlMs: 2_000 } })
+  await suspend(subject, mode, () => other.acquire({ name: 'n', handle: 'theirs' }))
+  const status = subject.look('mine')
+  subject.process.resume()
+  expect(await status).toMatchObject({ held: false, remainingMs: 0, error: { code: 'LOCK_LOST' } })
+  expect((await subject.lost('mine')).error).toMatchObject({ code: 'LOCK_LOST' })
+  expect(await subject.release('mine')).toMatchObject({ released: false, reason: 'lost' })
+  expect(await other.look('theirs')).toMatchObject({ state: 'held', held: true })
 })
 
-test.each(['slept', 'paused'] as const)('whose machine %s for less than the lease still has its lock', async (as) => {
-  const one = await laptop()
-  await one.acquire({ name: 'n', handle: 'mine', options: { ttlMs: 10_000 } })
-  await standStill(one, as, () => new Promise((resolve) => setTimeout(resolve, 1_000)))
-  one.process.resume()
-  expect(await one.look('mine')).toMatchObject({ held: true, aborted: false })
-  await observer.renewed('n', one.process.pid, 9_000)
-  expect(await one.release('mine')).toMatchObject({ released: true })
+test.each(['slept', 'paused'] as const)('aborts the signal without a check after the machine %s past the lease', async (mode) => {
+  const [subject, other] = [await spawnSuspendable(), await spawnLockWorker(workerOptions())]
+  await subject.acquire({ name: 'n', handle: 'mine', options: { ttlMs: 4_000 } })
+  await suspend(subject, mode, () => other.acquire({ name: 'n' }))
+  subject.process.resume()
+  expect((await subject.lost('mine', 2_500)).error).toMatchObject({ code: 'LOCK_LOST' })
 })
 
-test('whose machine slept past the end of a wait waits no longer', async () => {
-  const [one, two] = [await laptop(), await spawnLockWorker(locksmith())]
-  await two.acquire({ name: 'n' })
-  const [waiting] = await queueUp(observer, 'n', [{ worker: one, options: { waitMs: 5_000 } }])
-  const outcome = Promise.race([errorOf(waiting as Promise<unknown>), new Promise((resolve) => setTimeout(resolve, 9_000, 'it waits on'))])
-  await standStill(one, 'slept', () => new Promise((resolve) => setTimeout(resolve, 5_500)))
-  one.process.resume()
+test.each(['slept', 'paused'] as const)('keeps the lock after the machine %s for less than the lease', async (mode) => {
+  const subject = await spawnSuspendable()
+  await subject.acquire({ name: 'n', handle: 'mine', options: { ttlMs: 10_000 } })
+  await suspend(subject, mode, () => new Promise((resolve) => setTimeout(resolve, 1_000)))
+  subject.process.resume()
+  expect(await subject.look('mine')).toMatchObject({ held: true, aborted: false })
+  await observer.renewed('n', subject.process.pid, 9_000)
+  expect(await subject.release('mine')).toMatchObject({ released: true })
+})
+
+test('times out a wait after the machine slept past waitMs', async () => {
+  const [subject, other] = [await spawnSuspendable(), await spawnLockWorker(workerOptions())]
+  await other.acquire({ name: 'n' })
+  const [waiting] = await queueUp(observer, 'n', [{ worker: subject, options: { waitMs: 5_000 } }])
+  const outcome = Promise.race([
+    errorOf(waiting as Promise<unknown>),
+    new Promise((resolve) => setTimeout(resolve, 9_000, 'still waiting')),
+  ])
+  await suspend(subject, 'slept', () => new Promise((resolve) => setTimeout(resolve, 5_500)))
+  subject.process.resume()
   expect(await outcome).toMatchObject({ code: 'LOCK_TIMEOUT' })
 })
 
 const STEPS: Record<string, ClockState> = { 'an hour ahead': { wall: HOUR_MS }, 'an hour back': { wall: -HOUR_MS } }
-test.each(Object.entries(STEPS))('who holds or waits while the wall clock is set %s loses nothing', async (_, state) => {
-  const [one, two] = [await laptop(), await spawnLockWorker(locksmith())]
+test.each(Object.entries(STEPS))('keeps holders and waiters when the wall clock is set %s', async (_, state) => {
+  const [subject, other] = [await spawnSuspendable(), await spawnLockWorker(workerOptions())]
   const options = { ttlMs: 30_000 }
-  await one.acquire({ name: 'renewed', handle: 'renewed', options })
-  await one.acquire({ name: 'fixed', handle: 'fixed', options: { ...options, autoExtend: false } })
-  await two.acquire({ name: 'n', handle: 'theirs' })
-  const [waiting] = await queueUp(observer, 'n', [{ worker: one, handle: 'waited', options: { waitMs: 60_000 } }])
+  await subject.acquire({ name: 'renewed', handle: 'renewed', options })
+  await subject.acquire({ name: 'fixed', handle: 'fixed', options: { ...options, autoExtend: false } })
+  await other.acquire({ name: 'n', handle: 'theirs' })
+  const [waiting] = await queueUp(observer, 'n', [{ worker: subject, handle: 'waited', options: { waitMs: 60_000 } }])
   clocks.set(state)
   for (const handle of ['renewed', 'fixed']) {
-    await one.look(handle)
-    // The server is asked at once, and says that the lock stands.
-    await expect.poll(() => one.look(handle), { timeout: 2_000 }).toMatchObject({ state: 'held', held: true, aborted: false })
+    await subject.look(handle)
+    // The holder checks with the server immediately, which confirms the lock.
+    await expect.poll(() => subject.look(handle), { timeout: 2_000 }).toMatchObject({ state: 'held', held: true, aborted: false })
   }
-  await two.release('theirs')
+  await other.release('theirs')
   await waiting
-  for (const handle of ['renewed', 'fixed', 'waited']) expect(await one.release(handle)).toMatchObject({ released: true })
+  for (const handle of ['renewed', 'fixed', 'waited']) expect(await subject.release(handle)).toMatchObject({ released: true })
 })

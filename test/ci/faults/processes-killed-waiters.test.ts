@@ -7,22 +7,22 @@ import { useWorkers } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
-/** P2: a waiter is killed in the queue. Its connections are closed, so that the server knows at once that nobody hears its grant. */
+/** P2: a queued waiter is killed. Its connections close, so the server knows immediately that its grant has no subscriber. */
 
 const redis = useRedis()
 const observer = useObserver(redis)
 useWorkers()
 
-/** Kills processes, and resolves when the server knows it. */
+/** Kills the processes and resolves once the server has closed their connections. */
 async function killAll(workers: readonly LockWorker[]): Promise<void> {
   const before = await connected(redis)
   await Promise.all(workers.map((worker) => worker.process.kill()))
   await until(async () => (await connected(redis)) === before - workers.length, { what: 'their connections are closed' })
 }
 
-test('killed waiters are passed over in the same release, and the others keep their order', async () => {
-  const crew = await spawnCrew(redis, 7)
-  const [holder, ...waiters] = crew as [LockWorker, ...LockWorker[]]
+test('skips killed waiters within one release, and keeps the order of the others', async () => {
+  const workers = await spawnCrew(redis, 7)
+  const [holder, ...waiters] = workers as [LockWorker, ...LockWorker[]]
   await holder.acquire({ name: 'n', handle: 'h' })
   const locks = await queueUp(
     observer,
@@ -47,20 +47,20 @@ test('killed waiters are passed over in the same release, and the others keep th
   await redis.expectOnlyTokens()
 })
 
-test('a killed waiter holds nobody up when the holder was killed as well', async () => {
-  const [holder, dead, heir] = (await spawnCrew(redis, 3)) as [LockWorker, LockWorker, LockWorker]
-  // It must last until both wait and are killed.
+test('is not delayed by a killed waiter when the holder is also killed', async () => {
+  const [holder, dead, nextWaiter] = (await spawnCrew(redis, 3)) as [LockWorker, LockWorker, LockWorker]
+  // The lease must last until both waiters have queued and the processes are killed.
   const options = { ttlMs: 3_000 }
   const { fencingToken } = await holder.acquire({ name: 'n', options })
   const [, lock] = await queueUp(observer, 'n', [
     { worker: dead, options },
-    { worker: heir, options },
+    { worker: nextWaiter, options },
   ])
   await killAll([dead, holder])
   await expectHeir(observer, { name: 'n', pid: holder.process.pid, token: fencingToken }, lock!)
 })
 
-test('of a killed process with several claims, each is passed over in its turn', async () => {
+test('skips each claim of a killed process when it reaches the head of the queue', async () => {
   const [holder, dead, alive] = (await spawnCrew(redis, 3, IN_ORDER)) as [LockWorker, LockWorker, LockWorker]
   await holder.acquire({ name: 'n', handle: 'h' })
   const recipe = { kind: 'semaphore', limit: 2 } as const
@@ -81,24 +81,24 @@ test('of a killed process with several claims, each is passed over in its turn',
 test.each([
   { claim: 'a writer', recipe: { kind: 'write' }, others: { kind: 'read' } },
   { claim: 'a claim on many permits', recipe: { kind: 'semaphore', limit: 4, permits: 4 }, others: { kind: 'semaphore', limit: 4 } },
-] as const)('$claim that was killed keeps nobody out who fits beside the present holders', async ({ recipe, others }) => {
-  const [inside, dead, behind, late] = (await spawnCrew(redis, 4)) as [LockWorker, LockWorker, LockWorker, LockWorker]
-  await inside.acquire({ name: 'n', recipe: others })
+] as const)('$claim that was killed does not block claims that are compatible with the current holders', async ({ recipe, others }) => {
+  const [holder, dead, behind, late] = (await spawnCrew(redis, 4)) as [LockWorker, LockWorker, LockWorker, LockWorker]
+  await holder.acquire({ name: 'n', recipe: others })
   const [, next] = await queueUp(observer, 'n', [
     { worker: dead, recipe },
     { worker: behind, recipe: others },
   ])
   expect(await late.tryAcquire({ name: 'n', recipe: others })).toBeNull()
   await killAll([dead])
-  // The next request, whoever makes it, moves the queue on.
+  // The next request from any process advances the queue.
   const lock = await late.tryAcquire({ name: 'n', recipe: others })
   expect(lock?.fencingToken).toBeGreaterThan((await next!).fencingToken)
 })
 
-test('one without the right to listen costs its lease, or the claim window if that is shorter', async () => {
-  // Without the right to a channel a process asks regularly instead.
+test('a killed waiter without channel permissions delays the queue by its lease, or by the claim window if that is shorter', async () => {
+  // A process without channel permissions polls instead of subscribing.
   await redis.command('ACL', 'SETUSER', 'deaf', 'on', 'nopass', '~*', '+@all')
-  const [[holder, heir], [dead]] = await Promise.all([
+  const [[holder, nextWaiter], [dead]] = await Promise.all([
     spawnCrew(redis, 2) as Promise<[LockWorker, LockWorker]>,
     spawnCrew(redis, 1, { redis: { username: 'deaf', password: 'any' } }) as Promise<[LockWorker]>,
   ])
@@ -106,7 +106,7 @@ test('one without the right to listen costs its lease, or the claim window if th
   const options = { ttlMs: 2_000 }
   const [, lock] = await queueUp(observer, 'n', [
     { worker: dead, options },
-    { worker: heir, options },
+    { worker: nextWaiter, options },
   ])
   await dead.process.kill()
   await holder.release('h')

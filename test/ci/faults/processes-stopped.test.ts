@@ -5,7 +5,7 @@ import type { LockWorker } from '../../support/processes/lock-worker.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
 
-/** P4: a holder stands still (SIGSTOP) until after its lease, then goes on. */
+/** P4: a holder is paused (SIGSTOP) until its lease has expired, and then resumes. */
 
 const redis = useRedis()
 const observer = useObserver(redis)
@@ -14,8 +14,8 @@ useWorkers()
 const TTL_MS = 2_000
 const RESOURCE = 'resource'
 
-/** A lock in `worker`, got at once or pushed by the release of `other`. */
-async function take(how: string, worker: LockWorker, other: LockWorker): Promise<number> {
+/** Acquires the lock in `worker`, either directly or as a grant pushed when `other` releases. */
+async function acquireIn(how: string, worker: LockWorker, other: LockWorker): Promise<number> {
   const request = { handle: 'mine', options: { ttlMs: TTL_MS } }
   if (how === 'direct') return (await worker.acquire({ name: 'n', ...request })).fencingToken
   await other.acquire({ name: 'n', handle: 'first' })
@@ -24,72 +24,72 @@ async function take(how: string, worker: LockWorker, other: LockWorker): Promise
   return (await lock!).fencingToken
 }
 
-test.each(['direct', 'pushed'])('who held a lock that was %s knows that it is lost before it can act', async (how) => {
-  const [one, two] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
-  const token = await take(how, one, two)
-  await one.startProbe('mine')
-  expect(await one.fencedWrite('mine', redis.port, RESOURCE, 'before')).toBe(true)
+test.each(['direct', 'pushed'])('a paused holder detects the loss of a %s grant before it can act', async (how) => {
+  const [holder, contender] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
+  const token = await acquireIn(how, holder, contender)
+  await holder.startProbe('mine')
+  expect(await holder.fencedWrite('mine', redis.port, RESOURCE, 'before')).toBe(true)
 
-  await one.process.pause()
-  const other = await two.acquire({ name: 'n', handle: 'theirs' })
+  await holder.process.pause()
+  const other = await contender.acquire({ name: 'n', handle: 'theirs' })
   expect(other.fencingToken).toBeGreaterThan(token)
-  expect(await two.fencedWrite('theirs', redis.port, RESOURCE, 'theirs')).toBe(true)
-  // These are the first things that it finds when it goes on.
-  const looked = one.look('mine')
-  const written = one.fencedWrite('mine', redis.port, RESOURCE, 'after')
-  const released = one.release('mine')
-  one.process.resume()
+  expect(await contender.fencedWrite('theirs', redis.port, RESOURCE, 'theirs')).toBe(true)
+  // These are the first requests that the holder handles when it resumes.
+  const status = holder.look('mine')
+  const written = holder.fencedWrite('mine', redis.port, RESOURCE, 'after')
+  const released = holder.release('mine')
+  holder.process.resume()
 
-  expect(await looked).toMatchObject({ state: 'lost', held: false, aborted: true, remainingMs: 0, error: { code: 'LOCK_LOST' } })
+  expect(await status).toMatchObject({ state: 'lost', held: false, aborted: true, remainingMs: 0, error: { code: 'LOCK_LOST' } })
   expect(await written).toBe(false)
   expect(await released).toMatchObject({ released: false, reason: 'lost' })
-  expect((await one.lost('mine')).error).toMatchObject({ code: 'LOCK_LOST' })
-  // Once the other was inside, no look at any moment found the lock held.
-  const samples = await one.stopProbe('mine')
+  expect((await holder.lost('mine')).error).toMatchObject({ code: 'LOCK_LOST' })
+  // No sample taken after the other process acquired the lock shows the lock as held.
+  const samples = await holder.stopProbe('mine')
   expect(samples.some(({ held }) => held)).toBe(true)
   expect(samples.filter(({ held, aborted, atNs }) => (held || !aborted) && atNs >= other.atNs)).toEqual([])
 
-  // And nothing of all this has touched the other.
-  expect(await two.look('theirs')).toMatchObject({ state: 'held', held: true })
+  // The new holder is unaffected.
+  expect(await contender.look('theirs')).toMatchObject({ state: 'held', held: true })
   expect(await redis.command('HGET', RESOURCE, 'value')).toBe('theirs')
-  expect(await two.release('theirs')).toMatchObject({ released: true })
+  expect(await contender.release('theirs')).toMatchObject({ released: true })
   await redis.expectOnlyTokens('__halocksmith:')
 })
 
-test('its signal fires by itself, without a look at the lock', async () => {
-  const [one, two] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
-  await take('direct', one, two)
-  await one.process.pause()
-  const other = await two.acquire({ name: 'n' })
-  one.process.resume()
-  const { error, atNs } = await one.lost('mine')
+test('aborts the signal without an explicit check of the lock', async () => {
+  const [holder, contender] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
+  await acquireIn('direct', holder, contender)
+  await holder.process.pause()
+  const other = await contender.acquire({ name: 'n' })
+  holder.process.resume()
+  const { error, atNs } = await holder.lost('mine')
   expect(error).toMatchObject({ name: 'LockLostError', code: 'LOCK_LOST' })
   expect(atNs).toBeGreaterThan(other.atNs)
 })
 
-test('with nobody else there, it is lost all the same, and can be acquired anew', async () => {
-  const [one, two] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
-  const token = await take('direct', one, two)
-  await one.process.pause()
+test('loses the lock even without contention, and can acquire it again', async () => {
+  const [holder, contender] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
+  const token = await acquireIn('direct', holder, contender)
+  await holder.process.pause()
   await observer.free('n')
-  const looked = one.look('mine')
-  one.process.resume()
-  expect(await looked).toMatchObject({ state: 'lost', held: false, aborted: true })
-  expect(await one.release('mine')).toMatchObject({ released: false, reason: 'lost' })
-  const again = await one.acquire({ name: 'n' })
-  expect(again.fencingToken).toBeGreaterThan(token)
+  const status = holder.look('mine')
+  holder.process.resume()
+  expect(await status).toMatchObject({ state: 'lost', held: false, aborted: true })
+  expect(await holder.release('mine')).toMatchObject({ released: false, reason: 'lost' })
+  const reacquired = await holder.acquire({ name: 'n' })
+  expect(reacquired.fencingToken).toBeGreaterThan(token)
 })
 
-test('a stop that is shorter than the lease does no harm', async () => {
-  const [one, two] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
-  const lock = await one.acquire({ name: 'n', handle: 'mine', options: { ttlMs: 4_000 } })
-  const [next] = await queueUp(observer, 'n', [{ worker: two }])
-  await one.process.pause()
-  // It missed its first renewal at least.
-  await observer.expiringWithin('n', one.process.pid, 2_500)
-  one.process.resume()
-  await observer.renewed('n', one.process.pid, 3_000)
-  expect(await one.look('mine')).toMatchObject({ state: 'held', held: true, aborted: false })
-  expect(await one.release('mine')).toMatchObject({ released: true })
+test('keeps the lock after a pause that is shorter than the lease', async () => {
+  const [holder, contender] = (await spawnCrew(redis, 2)) as [LockWorker, LockWorker]
+  const lock = await holder.acquire({ name: 'n', handle: 'mine', options: { ttlMs: 4_000 } })
+  const [next] = await queueUp(observer, 'n', [{ worker: contender }])
+  await holder.process.pause()
+  // The holder has missed at least its first renewal.
+  await observer.expiringWithin('n', holder.process.pid, 2_500)
+  holder.process.resume()
+  await observer.renewed('n', holder.process.pid, 3_000)
+  expect(await holder.look('mine')).toMatchObject({ state: 'held', held: true, aborted: false })
+  expect(await holder.release('mine')).toMatchObject({ released: true })
   expect((await next!).fencingToken).toBeGreaterThan(lock.fencingToken)
 })

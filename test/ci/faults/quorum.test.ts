@@ -9,91 +9,91 @@ import { startIndependents } from '../../support/servers/independents.js'
 import { settles } from '../../support/util/settles.js'
 import { eventually, until } from '../../support/util/until.js'
 
-/** Q1 to Q7: several independent servers, some of which are dead, hung, slow or empty. */
+/** Q1 to Q7: a quorum of independent servers, some of which are dead, hung, slow or empty. */
 
 const at = (servers: readonly RedisServer[], index: number): RedisServer => servers[index] as RedisServer
 
-/** Each in turn takes the lock, with a larger token; nobody meets another. */
+/** Each locksmith acquires the lock `rounds` times. Asserts mutual exclusion and increasing tokens. */
 async function takeTurns(locksmiths: readonly Locksmith[], name: string, rounds: number): Promise<void> {
-  let inside = 0
-  let last = 0
-  const turn = async (lock: HeldLock) => {
-    inside += 1
-    expect([inside, lock.state]).toEqual([1, 'held'])
-    expect(lock.fencingToken).toBeGreaterThan(last)
-    last = lock.fencingToken
+  let activeHolders = 0
+  let lastToken = 0
+  const criticalSection = async (lock: HeldLock) => {
+    activeHolders += 1
+    expect([activeHolders, lock.state]).toEqual([1, 'held'])
+    expect(lock.fencingToken).toBeGreaterThan(lastToken)
+    lastToken = lock.fencingToken
     await new Promise((resolve) => setImmediate(resolve))
-    inside -= 1
+    activeHolders -= 1
   }
   await Promise.all(
     locksmiths.map(async (locksmith) => {
-      for (let round = 0; round < rounds; round++) await locksmith.using(name, { waitMs: 15_000 }, turn)
+      for (let round = 0; round < rounds; round++) await locksmith.using(name, { waitMs: 15_000 }, criticalSection)
     }),
   )
 }
 
-test('with two of five servers gone, locking goes on; with three, it stops until one is back', async ({ skip }) => {
+test('keeps locking with two of five servers down, and stops with three down until one returns', async ({ skip }) => {
   const { servers, make } = await startIndependents(5, skip)
-  const [one, other] = [make(), make()]
-  await takeTurns([one, other], 'before', 3)
+  const [locksmithA, locksmithB] = [make(), make()]
+  await takeTurns([locksmithA, locksmithB], 'before', 3)
   await at(servers, 0).kill()
   await at(servers, 1).pause()
-  await takeTurns([one, other], 'less', 5)
+  await takeTurns([locksmithA, locksmithB], 'less', 5)
 
-  const held = await one.acquire('held', { ttlMs: 3_000 })
+  const held = await locksmithA.acquire('held', { ttlMs: 3_000 })
   await at(servers, 2).kill()
-  // Which servers are silent is known after a second at most.
-  const error = await settles(errorOf(other.acquire('none', { waitMs: 2_000 })))
+  // Unresponsive servers are detected within a second.
+  const error = await settles(errorOf(locksmithB.acquire('none', { waitMs: 2_000 })))
   expect(error.code).toBe('LOCK_UNAVAILABLE')
-  // Every server that does not answer, with its own reason.
+  // The message lists every failed server with its own reason.
   for (const index of [0, 2]) expect(error.message).toContain(`${at(servers, index).host}:${at(servers, index).port}: `)
-  // No renewal has got through since.
+  // No renewal has succeeded since the third server failed.
   const lost = abortedBefore(held.signal, endOf(performance.now() + held.remainingMs, 3_000))
-  await expect(other.tryAcquire('held')).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+  await expect(locksmithB.tryAcquire('held')).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   expect(await lost).toMatchObject({ code: 'LOCK_LOST' })
 
   at(servers, 1).resume()
-  // Three answer again, and none of them has forgotten anything.
-  await takeTurns([one, other], 'after', 3)
+  // Three servers reply again, and none of them has lost data.
+  await takeTurns([locksmithA, locksmithB], 'after', 3)
 })
 
-test('a majority of an even number is more than a half', async ({ skip }) => {
+test('requires more than half of an even number of servers', async ({ skip }) => {
   const { servers, make } = await startIndependents(4, skip)
-  const [one, other] = [make(), make()]
-  await takeTurns([one, other], 'four of four', 1)
+  const [locksmithA, locksmithB] = [make(), make()]
+  await takeTurns([locksmithA, locksmithB], 'four of four', 1)
   await at(servers, 3).kill()
-  await takeTurns([one, other], 'three of four', 3)
+  await takeTurns([locksmithA, locksmithB], 'three of four', 3)
   await at(servers, 2).kill()
-  await expect(one.acquire('two of four', { waitMs: 500 })).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+  await expect(locksmithA.acquire('two of four', { waitMs: 500 })).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
 })
 
-test('messages that are lost cost a check, and no grant', async ({ skip }) => {
+test('recovers a grant by polling when notifications are lost', async ({ skip }) => {
   const group = await startIndependents(3, skip)
   const { proxies, nodes } = await group.proxied()
-  const [one, other] = [group.make(), group.make({ nodes })]
-  const held = await one.acquire('deaf')
-  const waiting = other.acquire('deaf', { waitMs: 15_000 })
-  await waitersOf(one, 'deaf')
+  const [locksmithA, locksmithB] = [group.make(), group.make({ nodes })]
+  const held = await locksmithA.acquire('deaf')
+  const waiting = locksmithB.acquire('deaf', { waitMs: 15_000 })
+  await waitersOf(locksmithA, 'deaf')
   for (const proxy of proxies) proxy.dropPushes()
   await held.release()
   expect((await waiting).fencingToken).toBeGreaterThan(held.fencingToken)
 })
 
-test.for([2, 3])('a vote that is split between %d settles: nobody keeps what is no majority', async (count, { skip }) => {
+test.for([2, 3])('resolves a vote that is split %d ways by releasing minority grants', async (count, { skip }) => {
   const group = await startIndependents(count, skip)
   const locksmiths: Locksmith[] = []
   for (const near of group.servers.keys()) {
     const { proxies, nodes } = await group.proxied()
     const locksmith = group.make({ nodes })
     await takeTurns([locksmith], 'warm', 1)
-    // Each has the first word with a server of its own.
+    // Each locksmith reaches a different server first.
     for (const [index, proxy] of proxies.entries()) if (index !== near) proxy.delay({ toServerMs: 30 })
     locksmiths.push(locksmith)
   }
   for (let round = 0; round < 5; round++) await settles(takeTurns(locksmiths, 'split', 1))
 })
 
-test('one of three is slow, then comes and goes, then is silent: nobody waits for it', async ({ skip }) => {
+test('does not wait for one of three servers that is slow, flapping or unresponsive', async ({ skip }) => {
   const group = await startIndependents(3, skip)
   const { proxies, nodes } = await group.proxied()
   const locksmith = group.make({ nodes })
@@ -114,15 +114,16 @@ test('one of three is slow, then comes and goes, then is silent: nobody waits fo
   await settles(lockTimes(20))
 })
 
-test('their clocks are seconds apart: locks stand for as long as was asked for, and tokens grow', async ({ skip }) => {
+test('keeps lease durations and increasing tokens when server clocks are seconds apart', async ({ skip }) => {
   const { servers, make } = await startIndependents(3, skip)
-  const [one, other] = [make(), make()]
+  const [locksmithA, locksmithB] = [make(), make()]
   const ttlMs = 20_000
-  const held = await one.acquire('apart', { ttlMs })
-  const waiting = other.acquire('apart', { ttlMs, waitMs: 15_000 })
-  await waitersOf(one, 'apart')
-  const apart = () => Promise.all([-5_000, 0, 5_000].map((byMs, i) => stepClockBack(at(servers, i), '__halocksmith:{apart}', byMs, true)))
-  await apart()
+  const held = await locksmithA.acquire('apart', { ttlMs })
+  const waiting = locksmithB.acquire('apart', { ttlMs, waitMs: 15_000 })
+  await waitersOf(locksmithA, 'apart')
+  const skewClocks = () =>
+    Promise.all([-5_000, 0, 5_000].map((byMs, i) => stepClockBack(at(servers, i), '__halocksmith:{apart}', byMs, true)))
+  await skewClocks()
   await held.extend()
   expect(held.state).toBe('held')
   expect(held.remainingMs).toBeGreaterThan(ttlMs - 5_000)
@@ -130,14 +131,14 @@ test('their clocks are seconds apart: locks stand for as long as was asked for, 
   expect(await make().tryAcquire('apart')).toBeNull()
   await held.release()
   const next = await waiting
-  await apart()
+  await skewClocks()
   await next.extend()
   expect(await next.release()).toEqual({ released: true })
-  const last = await one.acquire('apart')
+  const last = await locksmithA.acquire('apart')
   expect([next.fencingToken > held.fencingToken, last.fencingToken > next.fencingToken]).toEqual([true, true])
 })
 
-test('of three servers two come free: it is acquired without polling', async ({ skip }) => {
+test('acquires the lock without polling when it is released on two of three servers', async ({ skip }) => {
   const { nodes, make } = await startIndependents(3, skip)
   const waiter = make()
   await (await waiter.acquire('warm')).release()
@@ -149,28 +150,30 @@ test('of three servers two come free: it is acquired without polling', async ({ 
   expect((await settles(waiting)).state).toBe('held')
 })
 
-test('the same when the leases on two of them end', async ({ skip }) => {
+test('acquires the lock without polling when its lease expires on two of three servers', async ({ skip }) => {
   const { nodes, make } = await startIndependents(3, skip)
   const waiter = make()
   await (await waiter.acquire('warm')).release()
   await stopPolling()
-  const endless = [60_000, 1_500, 1_500]
-  await Promise.all(nodes.map((node, i) => make({ nodes: [node] }).acquire('ghost', { ttlMs: endless[i] as number, autoExtend: false })))
+  const ttlsMs = [60_000, 1_500, 1_500]
+  await Promise.all(nodes.map((node, i) => make({ nodes: [node] }).acquire('ghost', { ttlMs: ttlsMs[i] as number, autoExtend: false })))
   expect((await settles(waiter.acquire('ghost'))).state).toBe('held')
 })
 
-test('a server that comes back empty does not vote until its longest possible lease is over', async ({ skip }) => {
+test('quarantines a server that restarts empty until its longest possible lease has expired', async ({ skip }) => {
   const { servers, make } = await startIndependents(3, skip)
-  const [one, other] = [make(), make()]
-  await takeTurns([one, other], 'warm', 1)
+  const [locksmithA, locksmithB] = [make(), make()]
+  await takeTurns([locksmithA, locksmithB], 'warm', 1)
   await at(servers, 2).pause()
-  const held = await one.acquire('held', { ttlMs: 40_000, autoExtend: false })
-  // The only ones that could grant it to another are one that never heard of it, and one that forgot.
+  const held = await locksmithA.acquire('held', { ttlMs: 40_000, autoExtend: false })
+  // The only majority for a second grant would be a server that never saw the lock and a server that lost it.
   await at(servers, 1).restart()
   at(servers, 2).resume()
   const later = make()
-  for (const locksmith of [other, later]) {
-    expect(await locksmith.tryAcquire('held').catch((error) => error.code)).toSatisfy((it) => it === null || it === 'LOCK_UNAVAILABLE')
+  for (const locksmith of [locksmithB, later]) {
+    expect(await locksmith.tryAcquire('held').catch((error) => error.code)).toSatisfy(
+      (result) => result === null || result === 'LOCK_UNAVAILABLE',
+    )
     await expect(locksmith.acquire('held', { waitMs: 1_500 })).rejects.toMatchObject({
       code: expect.stringMatching(/LOCK_(TIMEOUT|UNAVAILABLE)/),
     })
@@ -180,24 +183,24 @@ test('a server that comes back empty does not vote until its longest possible le
   expect(Number(until) - Number(seconds) * 1_000).toBeGreaterThan(30_000)
   expect(Number(longest)).toBe(40_000)
   await held.release()
-  // The two others are a majority.
-  await takeTurns([one, other, later], 'held', 2)
+  // The other two servers form a majority.
+  await takeTurns([locksmithA, locksmithB, later], 'held', 2)
 })
 
-test('a server whose data are deleted does not vote either', async ({ skip }) => {
+test('quarantines a server whose data was deleted', async ({ skip }) => {
   const { servers, make } = await startIndependents(3, skip)
-  const [one, other] = [make(), make()]
-  await takeTurns([one, other], 'warm', 1)
+  const [locksmithA, locksmithB] = [make(), make()]
+  await takeTurns([locksmithA, locksmithB], 'warm', 1)
   await at(servers, 2).pause()
-  await one.acquire('held', { autoExtend: false })
+  await locksmithA.acquire('held', { autoExtend: false })
   await at(servers, 1).command('FLUSHALL')
   at(servers, 2).resume()
-  await expect(other.acquire('held', { waitMs: 1_500 })).rejects.toMatchObject({
+  await expect(locksmithB.acquire('held', { waitMs: 1_500 })).rejects.toMatchObject({
     code: expect.stringMatching(/LOCK_(TIMEOUT|UNAVAILABLE)/),
   })
 })
 
-test('a lock that is held for long outlasts the restart of one server after another', async ({ skip }) => {
+test('keeps a long-held lock across a rolling restart', async ({ skip }) => {
   const { servers, nodes, make } = await startIndependents(3, skip)
   const locksmith = make()
   const held = await locksmith.acquire('long')
@@ -205,16 +208,16 @@ test('a lock that is held for long outlasts the restart of one server after anot
   for (const [index, server] of servers.entries()) {
     await server.kill()
     await server.start()
-    // It is empty, which the holder sees at once; for this test it is as good as new.
+    // The holder sees immediately that the server is empty. Write a voter record to skip the quarantine.
     const run = /^run_id:(\w+)/m.exec(await server.command('INFO', 'server'))?.[1] as string
-    const asNew = `redis.call('DEL', KEYS[1]) return redis.call('HSET', KEYS[1], 'until', '0', 'longest', '30000', 'run', ARGV[1])`
-    await server.command('EVAL', asNew, '1', '__halocksmith:voter', run)
-    // By renewals, which are not waited for: a lease that is short enough for that ends when the machine stands still.
-    const isThere = async () => {
+    const resetVoterRecord = `redis.call('DEL', KEYS[1]) return redis.call('HSET', KEYS[1], 'until', '0', 'longest', '30000', 'run', ARGV[1])`
+    await server.command('EVAL', resetVoterRecord, '1', '__halocksmith:voter', run)
+    // Renew explicitly: a lease short enough to wait for automatic renewals would expire if the machine stalled.
+    const expectLockOnServer = async () => {
       await held.extend()
       expect(await server.command('HEXISTS', '__halocksmith:{long}', 'used')).toBe(1)
     }
-    await eventually(isThere, { what: `the lock is on ${nodes[index]}` })
+    await eventually(expectLockOnServer, { what: `the lock is on ${nodes[index]}` })
   }
   expect([held.state, held.fencingToken]).toEqual(['held', fencingToken])
   expect(await make().tryAcquire('long')).toBeNull()
@@ -222,7 +225,7 @@ test('a lock that is held for long outlasts the restart of one server after anot
   await takeTurns([locksmith], 'long', 1)
 })
 
-test('what a hung server grants to a claim that was given up goes back', async ({ skip }) => {
+test('releases what a hung server grants to an aborted claim', async ({ skip }) => {
   const { servers, make } = await startIndependents(3, skip)
   const locksmith = make()
   await takeTurns([locksmith], 'late', 1)
@@ -231,21 +234,21 @@ test('what a hung server grants to a claim that was given up goes back', async (
   for (let i = 0; i < 3; i++) await (await locksmith.acquire('late')).release()
   const abort = new AbortController()
   const held = await locksmith.acquire('late')
-  const given = locksmith.acquire('late', { signal: abort.signal })
+  const aborted = locksmith.acquire('late', { signal: abort.signal })
   abort.abort(new Error('enough'))
-  await expect(given).rejects.toThrow('enough')
+  await expect(aborted).rejects.toThrow('enough')
   await held.release()
   hung.resume()
   await until(
     async () =>
       !((await hung.command('HGETALL', '__halocksmith:{late}')) as string[]).some((field) => field === 'used' || field === 'ticket'),
     {
-      what: 'nothing is held or waited for on the server that hung',
+      what: 'the hung server has no holders or waiters',
     },
   )
 })
 
-test('a grant that takes longer than its lease is not handed out', async ({ skip }) => {
+test('does not return a grant that took longer than its lease', async ({ skip }) => {
   const group = await startIndependents(3, skip)
   const { proxies, nodes } = await group.proxied()
   const slow = group.make({ nodes })
@@ -256,20 +259,20 @@ test('a grant that takes longer than its lease is not handed out', async ({ skip
   await (await group.make().acquire('slow', { waitMs: 2_000 })).release()
 })
 
-test('readers share, a writer is alone', async ({ skip }) => {
+test('allows concurrent readers and an exclusive writer', async ({ skip }) => {
   const { make } = await startIndependents(3, skip)
-  const [one, other] = [make().readWriteLock('book'), make().readWriteLock('book')]
-  const readers = await Promise.all([one.read.acquire(), other.read.acquire()])
-  expect(await other.write.tryAcquire()).toBeNull()
-  const writer = other.write.acquire()
+  const [locksmithA, locksmithB] = [make().readWriteLock('book'), make().readWriteLock('book')]
+  const readers = await Promise.all([locksmithA.read.acquire(), locksmithB.read.acquire()])
+  expect(await locksmithB.write.tryAcquire()).toBeNull()
+  const writer = locksmithB.write.acquire()
   for (const reader of readers) await reader.release()
-  const written = await writer
-  expect(await one.read.tryAcquire()).toBeNull()
-  await written.release()
-  await (await one.read.acquire()).release()
+  const writeLock = await writer
+  expect(await locksmithA.read.tryAcquire()).toBeNull()
+  await writeLock.release()
+  await (await locksmithA.read.acquire()).release()
 })
 
-test('a semaphore of several permits is refused, and why, and so is a confirmation by replicas', async ({ skip }) => {
+test('rejects minReplicas and semaphores with several permits, and gives the reason', async ({ skip }) => {
   const { make } = await startIndependents(3, skip)
   const locksmith = make()
   const error = await errorOf(locksmith.semaphore('many', 2).acquire())
@@ -279,7 +282,7 @@ test('a semaphore of several permits is refused, and why, and so is a confirmati
   await expect(locksmith.acquire('copied', { minReplicas: 1 })).rejects.toMatchObject({ code: 'LOCK_OPTION', option: 'minReplicas' })
 })
 
-test('nobody else gets in between: a claim of another process waits its turn', async ({ skip }) => {
+test('grants the lock to the claims of several locksmiths in FIFO order', async ({ skip }) => {
   const { make } = await startIndependents(3, skip)
   const locksmiths = [make({ handOverLimit: 0 }), make({ handOverLimit: 0 }), make({ handOverLimit: 0 })]
   const held = await (locksmiths[0] as Locksmith).acquire('order')
