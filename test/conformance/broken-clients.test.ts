@@ -5,47 +5,47 @@ import { byName, type ConnectedClient, LIBRARIES } from '../support/clients/libr
 import { type Selecting, waysToSelect } from '../support/clients/selecting.js'
 import { useRedis } from '../support/servers/redis.js'
 
-/** The published suite finds adapters that break the contract, and leaves those alone that were written before a rule. */
+/** The published suite detects adapters that violate the contract, and skips a rule for adapters that predate it. */
 
 const redis = useRedis()
 const library = byName(LIBRARIES, 'ioredis 6')
-const RULE = 'what locks need stays in one database, whatever its owner selects'
+const CASE_NAME = 'what locks need stays in one database, whatever its owner selects'
 
-/** What is replaced in an adapter; `second` is another one to the same client. */
-type Change = (client: RedisClient, second: RedisClient) => Partial<RedisClient>
+/** Returns the adapter members to override. `second` is another adapter for the same client. */
+type Override = (client: RedisClient, second: RedisClient) => Partial<RedisClient>
 
-function suiteOn(change: Change, rest: Partial<ClientHarness> = {}) {
-  const make = async (): Promise<ClientUnderTest> => {
-    const made = await library.connect(redis.port)
-    const changes = change(made.client, made.another())
-    const client = new Proxy(made.client, {
+function findCase(override: Override, rest: Partial<ClientHarness> = {}) {
+  const createClient = async (): Promise<ClientUnderTest> => {
+    const connected = await library.connect(redis.port)
+    const overrides = override(connected.client, connected.another())
+    const client = new Proxy(connected.client, {
       get(target, name) {
-        if (name in changes) return changes[name as keyof RedisClient]
+        if (name in overrides) return overrides[name as keyof RedisClient]
         const value = Reflect.get(target, name, target)
         return typeof value === 'function' ? value.bind(target) : value
       },
     })
-    return { ...made, client }
+    return { ...connected, client }
   }
-  const select = (made: ClientUnderTest, database: number) =>
-    (waysToSelect(library.name)['its method'] as Selecting)((made as ConnectedClient).raw, database)
-  const harness = { make, command: (...args: string[]) => redis.command(...args), resends: true, select, ...rest }
-  return clientConformance(harness, 'publish').find(({ name }) => name === RULE)
+  const select = (connected: ClientUnderTest, database: number) =>
+    (waysToSelect(library.name)['its method'] as Selecting)((connected as ConnectedClient).raw, database)
+  const harness = { make: createClient, command: (...args: string[]) => redis.command(...args), resends: true, select, ...rest }
+  return clientConformance(harness, 'publish').find(({ name }) => name === CASE_NAME)
 }
 
-test.each<[string, Change, RegExp]>([
-  ['goes along with its owner', () => ({ keepDatabase: () => {} }), /went along with its owner/],
-  ['knows nothing of it', () => ({ keepDatabase: undefined }), /has no keepDatabase/],
+test.each<[string, Override, RegExp]>([
+  ['follows the database that the application selects', () => ({ keepDatabase: () => {} }), /went along with its owner/],
+  ['cannot pin the database', () => ({ keepDatabase: undefined }), /has no keepDatabase/],
   [
-    'keeps scripts there, and looks for keys where its owner is',
+    'runs scripts in the pinned database, but scans the selected one',
     (client, second) => ({ command: (args, key) => (args[0] === 'SCAN' ? second : client).command(args, key) }),
     /deep-equal/,
   ],
-])('one that %s', async (_, change, message) => {
-  await expect(suiteOn(change)?.run()).rejects.toThrow(message)
+])('fails an adapter that %s', async (_, override, message) => {
+  await expect(findCase(override)?.run()).rejects.toThrow(message)
 })
 
-test('one that keeps the rule passes; where no database can be selected, the case says so', async () => {
-  await suiteOn(() => ({}))?.run()
-  expect(suiteOn(() => ({}), { select: undefined })?.skip).toBe('its owner selects no database')
+test('passes a conforming adapter, and skips the case if the harness cannot select a database', async () => {
+  await findCase(() => ({}))?.run()
+  expect(findCase(() => ({}), { select: undefined })?.skip).toBe('its owner selects no database')
 })

@@ -1,16 +1,16 @@
-/** Faults of what a process needs that hands locks on: who else waits, tokens to spare, who holds it by now. */
+/** Faults in the store features that local handoff depends on: contention reports, reserved tokens and holder updates. */
 
 import type { ClaimReply, ClaimRequest, ReleaseOptions, ReleaseReply, RenewReply, SessionListener, Successor } from '../../src/memory.js'
 import { type BrokenStore, bound, FaithfulStore } from './faithful-store.js'
 
-class CountsOnlyTheOthers extends FaithfulStore {
+class WaiterCountExcludesSelf extends FaithfulStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await super.acquire(request)
     return reply.status === 'waiting' ? { ...reply, waiters: (reply.waiters ?? 0) - 1 } : reply
   }
 }
 
-class CountsWhoeverCame extends FaithfulStore {
+class WaiterCountNeverDecreases extends FaithfulStore {
   private count = 0
 
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
@@ -21,39 +21,39 @@ class CountsWhoeverCame extends FaithfulStore {
   }
 }
 
-class ReplySaysThatNobodyWaits extends FaithfulStore {
+class ReplyReportsNoWaiters extends FaithfulStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await super.acquire(request)
     return reply.status === 'granted' ? { ...reply, othersWait: false } : reply
   }
 }
 
-class ReplySaysThatOthersWait extends FaithfulStore {
+class ReplyAlwaysReportsWaiters extends FaithfulStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await super.acquire(request)
     return reply.status === 'granted' ? { ...reply, othersWait: true } : reply
   }
 }
 
-class PushSaysThatNobodyWaits extends FaithfulStore {
+class PushReportsNoWaiters extends FaithfulStore {
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     return super.listen(session, { ...bound(listener), granted: (id, grant) => listener.granted(id, { ...grant, othersWait: false }) })
   }
 }
 
-class PushSaysThatOthersWait extends FaithfulStore {
+class PushAlwaysReportsWaiters extends FaithfulStore {
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     return super.listen(session, { ...bound(listener), granted: (id, grant) => listener.granted(id, { ...grant, othersWait: true }) })
   }
 }
 
-class LoneWaiterHearsNothing extends FaithfulStore {
+class SoleWaiterIsNotNotified extends FaithfulStore {
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     return super.listen(session, { ...bound(listener), othersWait: () => undefined })
   }
 }
 
-class OwnClaimsAreOthers extends FaithfulStore {
+class SameSessionCountsAsContention extends FaithfulStore {
   private readonly listeners = new Map<string, SessionListener>()
 
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
@@ -63,16 +63,16 @@ class OwnClaimsAreOthers extends FaithfulStore {
 
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const { pending } = await this.inner.query({ name: request.name })
-    const [lone, ...more] = pending.map(({ id }) => id)
+    const [firstWaiterId, ...otherIds] = pending.map(({ id }) => id)
     const reply = await super.acquire(request)
-    if (lone !== undefined && lone !== request.id && more.length === 0 && reply.status === 'waiting') {
-      this.listeners.get(lone.slice(0, lone.indexOf('.')))?.othersWait(lone)
+    if (firstWaiterId !== undefined && firstWaiterId !== request.id && otherIds.length === 0 && reply.status === 'waiting') {
+      this.listeners.get(firstWaiterId.slice(0, firstWaiterId.indexOf('.')))?.othersWait(firstWaiterId)
     }
     return reply
   }
 }
 
-class EveryWaiterIsTold extends FaithfulStore {
+class EveryWaiterIsNotified extends FaithfulStore {
   private readonly listeners = new Map<string, SessionListener>()
 
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
@@ -91,85 +91,85 @@ class EveryWaiterIsTold extends FaithfulStore {
   }
 }
 
-class ReportedTokenIsForgotten extends FaithfulStore {
+class ReportedTokenIgnored extends FaithfulStore {
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     return super.release(name, id, { ...options, fencingToken: 0 })
   }
 }
 
-class ReportedTokenIsForgottenWhenKept extends FaithfulStore {
+class ReportedTokenIgnoredWithKeepMs extends FaithfulStore {
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     return super.release(name, id, options?.keepMs ? { ...options, fencingToken: 0 } : options)
   }
 }
 
-class AnybodyMayReportTokens extends FaithfulStore {
-  private reported = 0
+class NonHolderMayReportToken extends FaithfulStore {
+  private reportedToken = 0
 
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
-    this.reported = Math.max(this.reported, options?.fencingToken ?? 0)
+    this.reportedToken = Math.max(this.reportedToken, options?.fencingToken ?? 0)
     return super.release(name, id, options)
   }
 
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await super.acquire(request)
-    return reply.status === 'granted' && this.reported > 0 ? { ...reply, fencingToken: ++this.reported } : reply
+    return reply.status === 'granted' && this.reportedToken > 0 ? { ...reply, fencingToken: ++this.reportedToken } : reply
   }
 }
 
-class RenewalForgetsTheHolder extends FaithfulStore {
+class RenewalIgnoresHolderUpdate extends FaithfulStore {
   override renew(name: string, id: string, ttlMs: number): Promise<RenewReply> {
     return super.renew(name, id, ttlMs)
   }
 }
 
-class RenewalForgetsTheInfo extends FaithfulStore {
+class RenewalTrimsHolderInfo extends FaithfulStore {
   override renew(name: string, id: string, ttlMs: number, holder?: Successor): Promise<RenewReply> {
     return super.renew(name, id, ttlMs, holder && { ...holder, info: holder.info.trim() })
   }
 }
 
-class RenewalWithAHolderDoesNotRenew extends FaithfulStore {
+class HolderUpdateDoesNotRenew extends FaithfulStore {
   override renew(name: string, id: string, ttlMs: number, holder?: Successor): Promise<RenewReply> {
     return super.renew(name, id, holder === undefined ? ttlMs : 1, holder)
   }
 }
 
-class RenewalWithAHolderBringsItBack extends FaithfulStore {
+class HolderUpdateRecreatesLostLock extends FaithfulStore {
   override async renew(name: string, id: string, ttlMs: number, holder?: Successor): Promise<RenewReply> {
     const reply = await super.renew(name, id, ttlMs, holder)
     if (reply.status === 'held' || holder === undefined) return reply
     const claim = { name, id, mode: 'exclusive', permits: 1, limit: 0, info: holder.info } as const
-    const again = await this.inner.acquire({ ...claim, ttlMs, priority: 0, ticket: 0, queue: false })
-    return again.status === 'granted' ? { status: 'held', validUntilMs: again.validUntilMs } : reply
+    const reacquired = await this.inner.acquire({ ...claim, ttlMs, priority: 0, ticket: 0, queue: false })
+    return reacquired.status === 'granted' ? { status: 'held', validUntilMs: reacquired.validUntilMs } : reply
   }
 }
 
-/** Larger at every grant, which is all that it takes where nobody counts on from them. */
-class TokensAreCounted extends FaithfulStore {
-  private last = 0
+/** Increments the token by 1 per grant. That suffices only if no holder derives further tokens from its own. */
+class TokensAreConsecutive extends FaithfulStore {
+  private lastToken = 0
 
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await super.acquire(request)
-    return reply.status === 'granted' ? { ...reply, fencingToken: ++this.last } : reply
+    return reply.status === 'granted' ? { ...reply, fencingToken: ++this.lastToken } : reply
   }
 
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     return super.listen(session, {
       ...bound(listener),
-      granted: (id, grant) => listener.granted(id, { ...grant, fencingToken: ++this.last }),
+      granted: (id, grant) => listener.granted(id, { ...grant, fencingToken: ++this.lastToken }),
     })
   }
 }
 
-class CanAlwaysHandOn extends FaithfulStore {
+class AlwaysAllowsHandoff extends FaithfulStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await super.acquire(request)
     return reply.status === 'granted' ? { ...reply, canHandOn: true } : reply
   }
 }
 
-class WaiterStaysAsItCame extends FaithfulStore {
+class WaiterInfoIsNeverUpdated extends FaithfulStore {
   private readonly infos = new Map<string, string>()
 
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
@@ -180,24 +180,24 @@ class WaiterStaysAsItCame extends FaithfulStore {
 }
 
 export const BROKEN_HAND_OVERS: readonly BrokenStore[] = [
-  [CountsOnlyTheOthers, 'handing on: a waiter is told how many wait'],
-  [CountsWhoeverCame, 'handing on: a waiter is told how many wait'],
-  [ReplySaysThatNobodyWaits, 'handing on: a grant that is a reply says'],
-  [ReplySaysThatOthersWait, 'handing on: a grant that is a reply says'],
-  [PushSaysThatNobodyWaits, 'handing on: a grant that is pushed says'],
-  [PushSaysThatOthersWait, 'handing on: a grant that is pushed says'],
-  [LoneWaiterHearsNothing, 'handing on: a lone waiter hears'],
-  [OwnClaimsAreOthers, 'handing on: a lone waiter hears'],
-  [EveryWaiterIsTold, 'handing on: a lone waiter hears'],
-  [ReportedTokenIsForgotten, 'handing on: a release that reports a token makes'],
-  [ReportedTokenIsForgottenWhenKept, 'handing on: a release that reports a token makes'],
-  [AnybodyMayReportTokens, 'handing on: a release that reports a smaller token'],
-  [RenewalForgetsTheHolder, 'handing on: a renewal that names the holder'],
-  [RenewalForgetsTheInfo, 'handing on: a renewal that names the holder'],
-  [RenewalWithAHolderDoesNotRenew, 'handing on: a renewal that names the holder'],
-  [RenewalWithAHolderBringsItBack, 'handing on: a renewal of what is lost shows'],
-  [TokensAreCounted, 'handing on: whoever comes after an exclusive holder'],
-  [TokensAreCounted, 'handing on: behind the token of a counted grant'],
-  [CanAlwaysHandOn, 'handing on: larger tokens are not the holder’s own'],
-  [WaiterStaysAsItCame, 'handing on: a waiter that asks again is shown'],
+  [WaiterCountExcludesSelf, 'handing on: a waiter is told how many wait'],
+  [WaiterCountNeverDecreases, 'handing on: a waiter is told how many wait'],
+  [ReplyReportsNoWaiters, 'handing on: a grant that is a reply says'],
+  [ReplyAlwaysReportsWaiters, 'handing on: a grant that is a reply says'],
+  [PushReportsNoWaiters, 'handing on: a grant that is pushed says'],
+  [PushAlwaysReportsWaiters, 'handing on: a grant that is pushed says'],
+  [SoleWaiterIsNotNotified, 'handing on: a lone waiter hears'],
+  [SameSessionCountsAsContention, 'handing on: a lone waiter hears'],
+  [EveryWaiterIsNotified, 'handing on: a lone waiter hears'],
+  [ReportedTokenIgnored, 'handing on: a release that reports a token makes'],
+  [ReportedTokenIgnoredWithKeepMs, 'handing on: a release that reports a token makes'],
+  [NonHolderMayReportToken, 'handing on: a release that reports a smaller token'],
+  [RenewalIgnoresHolderUpdate, 'handing on: a renewal that names the holder'],
+  [RenewalTrimsHolderInfo, 'handing on: a renewal that names the holder'],
+  [HolderUpdateDoesNotRenew, 'handing on: a renewal that names the holder'],
+  [HolderUpdateRecreatesLostLock, 'handing on: a renewal of what is lost shows'],
+  [TokensAreConsecutive, 'handing on: whoever comes after an exclusive holder'],
+  [TokensAreConsecutive, 'handing on: behind the token of a counted grant'],
+  [AlwaysAllowsHandoff, 'handing on: larger tokens are not the holder’s own'],
+  [WaiterInfoIsNeverUpdated, 'handing on: a waiter that asks again is shown'],
 ]

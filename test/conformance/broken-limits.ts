@@ -1,9 +1,12 @@
-/** Faults of semaphores whose claims name different limits: a conflict, a limit that is not the claim's own, or one that is forgotten in the queue. */
+/**
+ * Faults with semaphore claims that specify different limits: reporting a conflict, applying another claim's limit, or mishandling the
+ * queue.
+ */
 
 import type { ClaimReply, ClaimRequest, ReleaseOptions, ReleaseReply } from '../../src/memory.js'
 import { type BrokenStore, FaithfulStore } from './faithful-store.js'
 
-/** As a store may answer that does not say that it can do more. */
+/** Valid behavior for a store that does not declare `canChangeLimit`. */
 export class FirstLimitIsTheOnlyOne extends FaithfulStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const { held } = await this.inner.query({ name: request.name })
@@ -12,7 +15,7 @@ export class FirstLimitIsTheOnlyOne extends FaithfulStore {
   }
 }
 
-class LargestLimitCountsForAll extends FaithfulStore {
+class LargestLimitAppliesToAll extends FaithfulStore {
   private largest = 0
 
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
@@ -21,14 +24,14 @@ class LargestLimitCountsForAll extends FaithfulStore {
   }
 }
 
-/** Whoever has another limit is let in one by one, as the first that waits. */
+/** Orders the queue by limit, so a claim with a larger limit overtakes earlier waiters. */
 class SmallerLimitIsOvertaken extends FaithfulStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
     return super.acquire({ ...request, priority: request.priority + request.limit })
   }
 }
 
-class WhoGivesUpStaysInTheWay extends FaithfulStore {
+class CanceledWaiterBlocksQueue extends FaithfulStore {
   override async release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const { pending } = await this.inner.query({ name })
     const isFirst = pending.length > 1 && pending[0]?.id === id
@@ -38,7 +41,7 @@ class WhoGivesUpStaysInTheWay extends FaithfulStore {
 
 export const BROKEN_LIMITS: readonly BrokenStore[] = [
   [FirstLimitIsTheOnlyOne, 'limits: a larger one lets more in'],
-  [LargestLimitCountsForAll, 'limits: a claim of the smaller one waits'],
+  [LargestLimitAppliesToAll, 'limits: a claim of the smaller one waits'],
   [SmallerLimitIsOvertaken, 'limits: they wait in one queue'],
-  [WhoGivesUpStaysInTheWay, 'limits: whoever gives up'],
+  [CanceledWaiterBlocksQueue, 'limits: whoever gives up'],
 ]

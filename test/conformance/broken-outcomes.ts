@@ -1,51 +1,51 @@
-/** Faults of telling what a section came to: to nobody, to too many, for too long, or together with the lock. */
+/** Faults in delivering cached results: to no waiter, to the wrong claims, for too long, or together with the lock. */
 
 import type { ClaimReply, ClaimRequest, ReleaseOptions, ReleaseReply, SessionListener } from '../../src/memory.js'
 import { type BrokenStore, bound, FaithfulStore } from './faithful-store.js'
 
-class OutcomeIsLost extends FaithfulStore {
+class ResultIsDropped extends FaithfulStore {
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     return super.release(name, id, { ...options, outcome: undefined })
   }
 }
 
-class OutcomeIsNotKept extends FaithfulStore {
+class ResultIsNotCached extends FaithfulStore {
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     return super.release(name, id, options?.outcome && { ...options, outcome: { ...options.outcome, keepMs: 0 } })
   }
 }
 
-class OutcomeIsAlwaysKept extends FaithfulStore {
+class ResultIsAlwaysCached extends FaithfulStore {
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     return super.release(name, id, options?.outcome && { ...options, outcome: { ...options.outcome, keepMs: 60_000 } })
   }
 }
 
-class OutcomeIsKeptTooShort extends FaithfulStore {
+class ResultExpiresEarly extends FaithfulStore {
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const outcome = options?.outcome && { ...options.outcome, keepMs: options.outcome.keepMs / 2 }
     return super.release(name, id, outcome && { ...options, outcome })
   }
 }
 
-class OnlyTheNextIsTold extends FaithfulStore {
+class OnlyNextWaiterIsNotified extends FaithfulStore {
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     return super.listen(session, { ...bound(listener), changed: () => undefined })
   }
 }
 
-/** Tells the outcome by itself, and leaves the claim where it is: in the queue, or with the lock. */
-class ToldClaimsStay extends FaithfulStore {
+/** Returns the cached result itself, and leaves the claim queued or holding the lock. */
+class ServedClaimsRemain extends FaithfulStore {
   private text: string | undefined
 
-  protected keeps(_place: 'held' | 'pending'): boolean {
+  protected keeps(_location: 'held' | 'pending'): boolean {
     return true
   }
 
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
-    const found = await this.inner.query({ name: request.name })
-    const place = (['held', 'pending'] as const).find((one) => found[one].some(({ id }) => id === request.id))
-    const stays = request.orOutcome === true && place !== undefined && this.keeps(place)
+    const snapshot = await this.inner.query({ name: request.name })
+    const location = (['held', 'pending'] as const).find((list) => snapshot[list].some(({ id }) => id === request.id))
+    const stays = request.orOutcome === true && location !== undefined && this.keeps(location)
     return stays && this.text !== undefined ? { status: 'known', outcome: this.text } : super.acquire(request)
   }
 
@@ -55,83 +55,83 @@ class ToldClaimsStay extends FaithfulStore {
   }
 }
 
-class ToldClaimsKeepTheLock extends ToldClaimsStay {
-  protected override keeps(place: 'held' | 'pending'): boolean {
-    return place === 'held'
+class ServedClaimsKeepTheLock extends ServedClaimsRemain {
+  protected override keeps(location: 'held' | 'pending'): boolean {
+    return location === 'held'
   }
 }
 
-class ToldClaimsStayInTheQueue extends ToldClaimsStay {
-  protected override keeps(place: 'held' | 'pending'): boolean {
-    return place === 'pending'
+class ServedClaimsStayQueued extends ServedClaimsRemain {
+  protected override keeps(location: 'held' | 'pending'): boolean {
+    return location === 'pending'
   }
 }
 
-class EverybodyIsTold extends FaithfulStore {
+class EveryClaimGetsTheResult extends FaithfulStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
     return super.acquire({ ...request, orOutcome: true })
   }
 }
 
-class WhoLostTheLockIsBelieved extends FaithfulStore {
-  private late: string | undefined
+class StaleHolderMayStoreResult extends FaithfulStore {
+  private staleResult: string | undefined
 
   override async release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const reply = await super.release(name, id, options)
-    if (reply.status === 'absent') this.late = options?.outcome?.text
+    if (reply.status === 'absent') this.staleResult = options?.outcome?.text
     return reply
   }
 
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
-    return request.orOutcome && this.late !== undefined ? { status: 'known', outcome: this.late } : super.acquire(request)
+    return request.orOutcome && this.staleResult !== undefined ? { status: 'known', outcome: this.staleResult } : super.acquire(request)
   }
 }
 
-class WhoLeftTheQueueIsNotTold extends FaithfulStore {
+class DequeuedWaiterMissesResult extends FaithfulStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
     return super.acquire({ ...request, ticket: 0 })
   }
 }
 
-class ToldOnce extends FaithfulStore {
-  private readonly told = new Set<string>()
+class RetryMissesResult extends FaithfulStore {
+  private readonly servedIds = new Set<string>()
 
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
-    const reply = await super.acquire({ ...request, orOutcome: request.orOutcome && !this.told.has(request.id) })
-    if (reply.status === 'known') this.told.add(request.id)
+    const reply = await super.acquire({ ...request, orOutcome: request.orOutcome && !this.servedIds.has(request.id) })
+    if (reply.status === 'known') this.servedIds.add(request.id)
     return reply
   }
 }
 
-class FirstOutcomeStays extends FaithfulStore {
-  private first: string | undefined
+class ResultIsNeverReplaced extends FaithfulStore {
+  private firstResult: string | undefined
 
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     if (options?.outcome === undefined) return super.release(name, id, options)
-    this.first ??= options.outcome.text
-    return super.release(name, id, { ...options, outcome: { ...options.outcome, text: this.first } })
+    this.firstResult ??= options.outcome.text
+    return super.release(name, id, { ...options, outcome: { ...options.outcome, text: this.firstResult } })
   }
 }
 
-class KeptNamesHaveNoOutcome extends FaithfulStore {
+class ResultIsDroppedWithKeepMs extends FaithfulStore {
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     return super.release(name, id, options?.keepMs ? { ...options, outcome: undefined } : options)
   }
 }
 
-class ForgetsNothing extends FaithfulStore {
+class ForgetIsNoOp extends FaithfulStore {
   override async forget(): Promise<boolean> {
     return true
   }
 }
 
-class ForgetsForThoseWhoWaited extends FaithfulStore {
+class ForgetAffectsEarlierWaiters extends FaithfulStore {
   private forgotten = false
 
   override async forget(name: string): Promise<boolean> {
-    const wasKept = await super.forget(name)
-    this.forgotten ||= wasKept
-    return wasKept
+    const wasCached = await super.forget(name)
+    this.forgotten ||= wasCached
+    return wasCached
   }
 
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
@@ -139,27 +139,27 @@ class ForgetsForThoseWhoWaited extends FaithfulStore {
   }
 }
 
-class ForgetsWhateverThereIs extends FaithfulStore {
+class ForgetIgnoresExpectedResult extends FaithfulStore {
   override forget(name: string, _text?: string): Promise<boolean> {
     return super.forget(name)
   }
 }
 
 export const BROKEN_OUTCOMES: readonly BrokenStore[] = [
-  [OutcomeIsLost, 'outcomes: whoever waits when a section ends'],
-  [OutcomeIsNotKept, 'outcomes: an outcome that is kept'],
-  [OutcomeIsKeptTooShort, 'outcomes: an outcome that is kept'],
-  [OutcomeIsAlwaysKept, 'outcomes: an outcome that is not kept'],
-  [OnlyTheNextIsTold, 'outcomes: who wants the lock gets it'],
-  [ToldClaimsKeepTheLock, 'outcomes: a waiter that was granted the lock meanwhile'],
-  [ToldClaimsStayInTheQueue, 'outcomes: who wants the lock gets it'],
-  [EverybodyIsTold, 'outcomes: who wants the lock gets it'],
-  [WhoLostTheLockIsBelieved, 'outcomes: an outcome is told to nobody if the lock was lost'],
-  [WhoLeftTheQueueIsNotTold, 'outcomes: who was too slow for its turn'],
-  [ToldOnce, 'outcomes: a request that is sent again'],
-  [KeptNamesHaveNoOutcome, 'outcomes: a name that stays taken'],
-  [FirstOutcomeStays, 'outcomes: the last outcome'],
-  [ForgetsNothing, 'outcomes: what is forgotten'],
-  [ForgetsForThoseWhoWaited, 'outcomes: what is forgotten'],
-  [ForgetsWhateverThereIs, 'outcomes: only the outcome that is meant'],
+  [ResultIsDropped, 'outcomes: whoever waits when a section ends'],
+  [ResultIsNotCached, 'outcomes: an outcome that is kept'],
+  [ResultExpiresEarly, 'outcomes: an outcome that is kept'],
+  [ResultIsAlwaysCached, 'outcomes: an outcome that is not kept'],
+  [OnlyNextWaiterIsNotified, 'outcomes: who wants the lock gets it'],
+  [ServedClaimsKeepTheLock, 'outcomes: a waiter that was granted the lock meanwhile'],
+  [ServedClaimsStayQueued, 'outcomes: who wants the lock gets it'],
+  [EveryClaimGetsTheResult, 'outcomes: who wants the lock gets it'],
+  [StaleHolderMayStoreResult, 'outcomes: an outcome is told to nobody if the lock was lost'],
+  [DequeuedWaiterMissesResult, 'outcomes: who was too slow for its turn'],
+  [RetryMissesResult, 'outcomes: a request that is sent again'],
+  [ResultIsDroppedWithKeepMs, 'outcomes: a name that stays taken'],
+  [ResultIsNeverReplaced, 'outcomes: the last outcome'],
+  [ForgetIsNoOp, 'outcomes: what is forgotten'],
+  [ForgetAffectsEarlierWaiters, 'outcomes: what is forgotten'],
+  [ForgetIgnoresExpectedResult, 'outcomes: only the outcome that is meant'],
 ]

@@ -1,15 +1,15 @@
-/** Faults of what people see and do, and of names. */
+/** Faults in `query()`, `forceRelease()`, lock names and error types. */
 
 import type { ClaimReply, ClaimRequest, ReleaseOptions, ReleaseReply, RenewReply, SessionListener, StoreFilter } from '../../src/memory.js'
 import { type BrokenStore, bound, FaithfulStore } from './faithful-store.js'
 
-class ForceTellsNobody extends FaithfulStore {
+class ForceReleaseDoesNotNotify extends FaithfulStore {
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     return super.listen(session, { ...bound(listener), changed: () => undefined })
   }
 }
 
-class ForceTakesOne extends FaithfulStore {
+class ForceReleaseRemovesOneHolder extends FaithfulStore {
   override async forceRelease(name: string): Promise<number> {
     const { held } = await this.inner.query({ name })
     const first = held[0]
@@ -17,14 +17,14 @@ class ForceTakesOne extends FaithfulStore {
   }
 }
 
-class ForceTakesAllForOne extends FaithfulStore {
+class ForceReleaseIgnoresHolderId extends FaithfulStore {
   override forceRelease(name: string, _id?: string): Promise<number> {
     return super.forceRelease(name)
   }
 }
 
-/** And nobody is told. */
-class OneIsMerelyReleased extends FaithfulStore {
+/** Performs an ordinary release, so the holder is not notified. */
+class ForceReleaseOfHolderDoesNotNotify extends FaithfulStore {
   override async forceRelease(name: string, id?: string): Promise<number> {
     if (id === undefined) return super.forceRelease(name)
     return (await super.release(name, id)).status === 'released' ? 1 : 0
@@ -44,12 +44,15 @@ class PrefixIsAPattern extends FaithfulStore {
       .replace(/[\\{}()|^$+.]/g, '\\$&')
       .replaceAll('*', '.*')
       .replaceAll('?', '.')
-    const begins = new RegExp(`^${/\[[^\]]*$/.test(pattern) ? '' : pattern}`, 's')
-    return { held: held.filter((one) => begins.test(one.name)), pending: pending.filter((one) => begins.test(one.name)) }
+    const prefixPattern = new RegExp(`^${/\[[^\]]*$/.test(pattern) ? '' : pattern}`, 's')
+    return {
+      held: held.filter((entry) => prefixPattern.test(entry.name)),
+      pending: pending.filter((entry) => prefixPattern.test(entry.name)),
+    }
   }
 }
 
-abstract class NamesMeet extends FaithfulStore {
+abstract class NamesCollide extends FaithfulStore {
   abstract encode(name: string): string
 
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
@@ -69,19 +72,19 @@ abstract class NamesMeet extends FaithfulStore {
   }
 }
 
-class NamesAreTrimmed extends NamesMeet {
+class NamesAreTrimmed extends NamesCollide {
   encode = (name: string) => name.trim()
 }
 
-class BracesBecomePercents extends NamesMeet {
+class BracesBecomePercents extends NamesCollide {
   encode = (name: string) => name.replaceAll('{', '%7B').replaceAll('}', '%7D')
 }
 
-class NamesAreNormalised extends NamesMeet {
+class NamesAreNormalized extends NamesCollide {
   encode = (name: string) => name.normalize('NFC')
 }
 
-class FailsInItsOwnWords extends FaithfulStore {
+class ThrowsPlainErrors extends FaithfulStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     try {
       return await super.acquire(request)
@@ -92,14 +95,14 @@ class FailsInItsOwnWords extends FaithfulStore {
 }
 
 export const BROKEN_OVERVIEWS: readonly BrokenStore[] = [
-  [ForceTellsNobody, 'overview: a release by force takes the name from all'],
-  [ForceTakesOne, 'overview: a release by force takes the name from all'],
-  [ForceTakesAllForOne, 'overview: a release by force of one holder'],
-  [OneIsMerelyReleased, 'overview: a release by force of one holder'],
+  [ForceReleaseDoesNotNotify, 'overview: a release by force takes the name from all'],
+  [ForceReleaseRemovesOneHolder, 'overview: a release by force takes the name from all'],
+  [ForceReleaseIgnoresHolderId, 'overview: a release by force of one holder'],
+  [ForceReleaseOfHolderDoesNotNotify, 'overview: a release by force of one holder'],
   [QueryShowsHoldersOnly, 'overview: a query shows waiters'],
   [PrefixIsAPattern, 'overview: a query without a filter'],
   [NamesAreTrimmed, 'names: any text is a name'],
   [BracesBecomePercents, 'names: any text is a name'],
-  [NamesAreNormalised, 'names: any text is a name'],
-  [FailsInItsOwnWords, 'overview: a store that was closed'],
+  [NamesAreNormalized, 'names: any text is a name'],
+  [ThrowsPlainErrors, 'overview: a store that was closed'],
 ]

@@ -1,4 +1,4 @@
-/** Faults of waiting and granting: order, places, limits, wake-ups. */
+/** Faults in queueing and granting: order, queue positions, limits and wake-ups. */
 
 import type { ClaimReply, ClaimRequest, Grant, SessionListener } from '../../src/memory.js'
 import { type BrokenStore, bound, FaithfulStore } from './faithful-store.js'
@@ -9,40 +9,40 @@ class LostWakeUp extends FaithfulStore {
   }
 }
 
-class WakesEverybody extends FaithfulStore {
+class WakesAllSessions extends FaithfulStore {
   private readonly listeners = new Set<SessionListener>()
 
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     this.listeners.add(listener)
-    const granted = (id: string, grant: Grant) => this.listeners.forEach((one) => one.granted(id, grant))
+    const granted = (id: string, grant: Grant) => this.listeners.forEach((target) => target.granted(id, grant))
     return super.listen(session, { ...bound(listener), granted })
   }
 }
 
-class DeafWaitersAreGranted extends FaithfulStore {
+class UnsubscribedWaitersAreGranted extends FaithfulStore {
   override async listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
-    let deaf = false
-    const granted = (id: string, grant: Grant) => (deaf ? undefined : listener.granted(id, grant))
+    let isUnsubscribed = false
+    const granted = (id: string, grant: Grant) => (isUnsubscribed ? undefined : listener.granted(id, grant))
     await super.listen(session, { ...bound(listener), granted })
     return async () => {
-      deaf = true
+      isUnsubscribed = true
     }
   }
 }
 
-class PushedGrantIsAWholeLease extends FaithfulStore {
+class PushedGrantHasFullLease extends FaithfulStore {
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     const granted = async (id: string, grant: Grant) => {
       const { held } = await this.inner.query({})
-      const mine = held.find((one) => one.id === id)
-      if (mine) await this.inner.renew(mine.name, id, 60_000)
+      const holder = held.find((entry) => entry.id === id)
+      if (holder) await this.inner.renew(holder.name, id, 60_000)
       listener.granted(id, grant)
     }
     return super.listen(session, { ...bound(listener), granted })
   }
 }
 
-class PushedGrantIsToldTooLong extends FaithfulStore {
+class PushedGrantOverstatesValidity extends FaithfulStore {
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     const granted = (id: string, grant: Grant) => listener.granted(id, { ...grant, validUntilMs: grant.validUntilMs + 30 })
     return super.listen(session, { ...bound(listener), granted })
@@ -64,7 +64,7 @@ class PriorityIgnored extends FaithfulStore {
   }
 }
 
-class PriorityAsText extends FaithfulStore {
+class PriorityComparedAsString extends FaithfulStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
     const text = String(request.priority).padEnd(8, ' ')
     const priority = [...text].reduce((sum, letter) => sum * 128 + letter.charCodeAt(0), 0)
@@ -104,7 +104,7 @@ class BusyAttemptWaits extends FaithfulStore {
   }
 }
 
-class NextEndIsNever extends FaithfulStore {
+class NextExpiryIsTooLate extends FaithfulStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await super.acquire(request)
     return reply.status === 'waiting' ? { ...reply, nextEndMs: reply.nextEndMs + 3_600_000 } : reply
@@ -121,7 +121,7 @@ class LimitConflictIgnored extends FaithfulStore {
 class ConflictWithWritersToo extends FaithfulStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const { held } = await this.inner.query({ name: request.name })
-    const counted = held.find((one) => one.mode === 'counted' && one.limit > 1)
+    const counted = held.find((entry) => entry.mode === 'counted' && entry.limit > 1)
     if (counted && request.mode === 'exclusive') return { status: 'conflict', limit: counted.limit }
     return super.acquire(request)
   }
@@ -129,19 +129,19 @@ class ConflictWithWritersToo extends FaithfulStore {
 
 export const BROKEN_QUEUES: readonly BrokenStore[] = [
   [LostWakeUp, 'grants: a release grants to the next and tells it'],
-  [WakesEverybody, 'grants: only whoever was granted is told'],
-  [DeafWaitersAreGranted, 'grants: a waiter whose session is gone is passed over at once'],
-  [PushedGrantIsAWholeLease, 'grants: a pushed grant that nobody confirms'],
-  [PushedGrantIsToldTooLong, 'grants: a pushed grant stands for a claim window'],
+  [WakesAllSessions, 'grants: only whoever was granted is told'],
+  [UnsubscribedWaitersAreGranted, 'grants: a waiter whose session is gone is passed over at once'],
+  [PushedGrantHasFullLease, 'grants: a pushed grant that nobody confirms'],
+  [PushedGrantOverstatesValidity, 'grants: a pushed grant stands for a claim window'],
   [LastComeFirstServed, 'queue: equal claims'],
   [PriorityIgnored, 'queue: a higher priority goes first'],
-  [PriorityAsText, 'queue: priorities are numbers'],
+  [PriorityComparedAsString, 'queue: priorities are numbers'],
   [Barging, 'queue: a claim that does not fit yet blocks'],
   [ReadersFirst, 'queue: a writer that waits stops readers'],
   [WritersFirst, 'queue: a reader that waits stops writers'],
   [TicketIgnored, 'requests: a ticket brings a claim back'],
   [BusyAttemptWaits, 'claims: a single attempt at a taken name'],
-  [NextEndIsNever, 'claims: a taken name makes a claim wait'],
+  [NextExpiryIsTooLate, 'claims: a taken name makes a claim wait'],
   [LimitConflictIgnored, 'claims: a reader conflicts with a limit'],
   [ConflictWithWritersToo, 'claims: an exclusive claim conflicts with no limit'],
 ]

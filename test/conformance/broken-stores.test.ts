@@ -11,8 +11,8 @@ import { FaithfulStore, type StoreClass } from './faithful-store.js'
 
 const TIMES = { claimWindowMs: 400, checkEveryMs: 100, waiterLifeMs: 1_500 }
 
-/** @param isOlder as somebody wrote it who knew only what there was at first */
-function suiteOf(StoreUnderTest: StoreClass, isOlder = false) {
+/** @param isOlder Declares no optional capability, like a store written for the first version of the interface. */
+function createSuite(StoreUnderTest: StoreClass, isOlder = false) {
   let store: FaithfulStore
   const server = {
     setClock: (aheadMs: number) => store.setClock(aheadMs),
@@ -33,11 +33,11 @@ function suiteOf(StoreUnderTest: StoreClass, isOlder = false) {
   })
 }
 
-test('the suite has nothing against a store without a fault', async () => {
-  for (const one of suiteOf(FaithfulStore)) if (one.skip === undefined) await one.run()
+test('passes a store without faults', async () => {
+  for (const testCase of createSuite(FaithfulStore)) if (testCase.skip === undefined) await testCase.run()
 })
 
-test('nor against one that was written before there was more than locks of one limit', async () => {
+test('passes a store that implements no optional capability', async () => {
   class OlderStore extends FirstLimitIsTheOnlyOne {
     override readonly forget = undefined as never
     override readonly downgrade = undefined as never
@@ -50,40 +50,42 @@ test('nor against one that was written before there was more than locks of one l
       return super.release(name, id, { ...options, outcome: undefined })
     }
   }
-  const [skipped, others] = [[], []] as ConformanceCase[][]
-  for (const one of suiteOf(OlderStore, true)) (one.skip === undefined ? others : skipped)?.push(one)
-  for (const one of others ?? []) await one.run()
+  const [skipped, runnable] = [[], []] as ConformanceCase[][]
+  for (const testCase of createSuite(OlderStore, true)) (testCase.skip === undefined ? runnable : skipped)?.push(testCase)
+  for (const testCase of runnable ?? []) await testCase.run()
   expect(new Set(skipped?.map(({ name }) => name.split(':')[0]))).toEqual(
     new Set(['limits', 'outcomes', 'overview', 'steals', 'downgrades', 'lives', 'dates', 'full memory']),
   )
 })
 
-describe('where every answer takes a long time', () => {
-  const slow = (answerMs: number) =>
+describe('with a slow store', () => {
+  const createSlowStore = (latencyMs: number) =>
     class extends FaithfulStore {
       override async acquire(request: ClaimRequest): Promise<ClaimReply> {
-        await this.clock.advance(answerMs)
+        await this.clock.advance(latencyMs)
         return super.acquire(request)
       }
     }
 
-  test('cases use longer leases, until they have shown what they are about', async () => {
-    for (const one of suiteOf(slow(110)).filter(({ name }) => name.startsWith('leases:'))) await one.run()
+  test('retries a case with longer leases until it is conclusive', async () => {
+    for (const testCase of createSuite(createSlowStore(110)).filter(({ name }) => name.startsWith('leases:'))) await testCase.run()
   })
 
-  test('they fail when no lease is long enough', async () => {
-    const one = suiteOf(slow(10_000)).find(({ name }) => name === 'leases: a request that is sent again for less never shortens a lease')
-    await expect(one?.run()).rejects.toThrow('after the end of a lease')
+  test('fails a case if no lease is long enough', async () => {
+    const testCase = createSuite(createSlowStore(10_000)).find(
+      ({ name }) => name === 'leases: a request that is sent again for less never shortens a lease',
+    )
+    await expect(testCase?.run()).rejects.toThrow('after the end of a lease')
   })
 })
 
-test.each(BROKEN_STORES.map(([store, noticedBy]) => [store.name, noticedBy, store] as const))('%s: %s', async (_, noticedBy, store) => {
-  const [one, ...others] = suiteOf(store).filter(({ name }) => name.startsWith(noticedBy))
+test.each(BROKEN_STORES.map(([store, casePrefix]) => [store.name, casePrefix, store] as const))('%s: %s', async (_, casePrefix, store) => {
+  const [testCase, ...others] = createSuite(store).filter(({ name }) => name.startsWith(casePrefix))
   expect(others).toEqual([])
-  await expect(one?.run()).rejects.toThrow(AssertionError)
+  await expect(testCase?.run()).rejects.toThrow(AssertionError)
 })
 
-test('among them are the faults that locks are known for', () => {
+test('covers the well-known faults of lock implementations', () => {
   expect(BROKEN_STORES.map(([store]) => store.name)).toEqual(
     expect.arrayContaining([
       'StaleOwnerMayRelease',

@@ -1,4 +1,4 @@
-/** Stores with one fault each: proof that the suite would notice. All stand on the memory store, which has none of them. */
+/** Stores with one fault each, to prove that the suite detects the fault. All of them wrap the memory store, which conforms. */
 
 import { BROKEN_DOWNGRADES } from './broken-downgrades.js'
 import { BROKEN_HAND_OVERS } from './broken-hand-overs.js'

@@ -2,7 +2,7 @@ import { testClients } from '../support/clients/client-cases.js'
 import { isCommon, LIBRARIES } from '../support/clients/libraries.js'
 import { useRedis } from '../support/servers/redis.js'
 
-/** The port's contract against a real server, on the clients that most programs have. */
+/** Runs the client conformance suite against a real server, with the most common client libraries. */
 
 const redis = useRedis()
 

@@ -6,15 +6,15 @@ import { testCases } from '../support/store/store-cases.js'
 import { BROKEN_LIVES } from './broken-lives.js'
 import { FaithfulStore, type StoreClass } from './faithful-store.js'
 
-// The rules on texts, by a clock that is moved by hand; and faults that only a store can have that knows when a process has ended.
+// Runs the suite on `DocumentStore` with a fake clock, and checks that it detects the faults specific to stores that detect process exit.
 
-const suiteOf = (StoreUnderTest: StoreClass) =>
+const createSuite = (StoreUnderTest: StoreClass) =>
   documentSuite((open, clock, times) => new StoreUnderTest(new DocumentStore(open, clock, times), clock))
 
-testCases('texts in memory', suiteOf(FaithfulStore))
+testCases('DocumentStore with an in-memory backend', createSuite(FaithfulStore))
 
-test.each(BROKEN_LIVES.map(([store, noticedBy]) => [store.name, noticedBy, store] as const))('%s: %s', async (_, noticedBy, store) => {
-  const [one, ...others] = suiteOf(store).filter(({ name }) => name.startsWith(noticedBy))
+test.each(BROKEN_LIVES.map(([store, casePrefix]) => [store.name, casePrefix, store] as const))('%s: %s', async (_, casePrefix, store) => {
+  const [testCase, ...others] = createSuite(store).filter(({ name }) => name.startsWith(casePrefix))
   expect(others).toEqual([])
-  await expect(one?.run()).rejects.toThrow(AssertionError)
+  await expect(testCase?.run()).rejects.toThrow(AssertionError)
 })

@@ -1,4 +1,4 @@
-/** What the broken stores are made of: a store that passes everything on to one without a fault. */
+/** Base class of the broken stores. */
 
 import type {
   ClaimReply,
@@ -15,9 +15,9 @@ import type {
 } from '../../src/memory.js'
 import type { FakeClock } from '../../src/testing/fake-clock.js'
 
-/** Changes nothing; each fault overrides what its name says. */
+/** Delegates every call to a conforming store. Each broken store overrides the behavior that its name describes. */
 export class FaithfulStore implements LockStore {
-  /** By how much the date of its server is wrong, in ms, and whether that has no memory left. */
+  /** Simulated server state: the offset of its wall clock, and whether it is out of memory. */
   aheadMs = 0
   isFull = false
 
@@ -54,8 +54,8 @@ export class FaithfulStore implements LockStore {
     return this.inner.acquire(request)
   }
 
-  renew(name: string, id: string, ttlMs: number, holder?: Successor, minReplicas?: number, life?: Life): Promise<RenewReply> {
-    return this.inner.renew(name, id, ttlMs, holder, minReplicas, life)
+  renew(name: string, id: string, ttlMs: number, holder?: Successor, minReplicas?: number, binding?: Life): Promise<RenewReply> {
+    return this.inner.renew(name, id, ttlMs, holder, minReplicas, binding)
   }
 
   release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
@@ -85,10 +85,10 @@ export class FaithfulStore implements LockStore {
 
 export type StoreClass = new (inner: LockStore, clock: FakeClock) => FaithfulStore
 
-/** A store with a fault, and the beginning of the name of the case that is there to notice it. */
+/** A store with a fault, and the name prefix of the conformance case that must detect the fault. */
 export type BrokenStore = readonly [StoreClass, string]
 
-/** A listener's functions as plain properties, so that one of them can be replaced. */
+/** Copies a listener's methods into a plain object, so that a caller can spread it and override one of them. */
 export function bound(listener: SessionListener): SessionListener {
   return {
     granted: (id, grant) => listener.granted(id, grant),

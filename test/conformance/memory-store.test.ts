@@ -5,7 +5,7 @@ import { expectOptionalParts } from './optional-parts.js'
 
 const TIMES = { claimWindowMs: 400, checkEveryMs: 100, waiterLifeMs: 1_500 }
 
-// Nobody would learn much from tests on a store that is no good one until it is told to fail.
+// TestStore is only useful in tests if it conforms as long as no failure is injected.
 describe.each([MemoryStore, TestStore])('$name', (Store) => {
   const suite = storeConformance({
     ...TIMES,
@@ -24,5 +24,5 @@ describe.each([MemoryStore, TestStore])('$name', (Store) => {
 
   for (const { name, run } of suite.filter(({ skip }) => skip === undefined)) test(name, run)
 
-  test('it says what a store may leave out', () => expectOptionalParts(new Store()))
+  test('returns the optional reply fields', () => expectOptionalParts(new Store()))
 })

@@ -6,8 +6,8 @@ import type { TestRedis } from '../support/servers/redis.js'
 import { openPair, TIMES } from '../support/store/store-cases.js'
 import { fillMemory } from './redis-store-suite.js'
 
-/** The engine's contract on independent servers: two stores, as two processes have them, on one prefix for each case. */
-export function quorumSuite(servers: readonly TestRedis[], others?: Partial<StoreHarness>): ConformanceCase[] {
+/** The store conformance suite on independent servers. Each case gets its own prefix and two stores, which simulate two processes. */
+export function quorumSuite(servers: readonly TestRedis[], overrides?: Partial<StoreHarness>): ConformanceCase[] {
   return storeConformance({
     ...TIMES,
     seesWhoIsGone: true,
@@ -16,11 +16,11 @@ export function quorumSuite(servers: readonly TestRedis[], others?: Partial<Stor
     fillMemory: () => fillMemory(...servers),
     async open() {
       const opened = openPair((prefix) => openQuorumStore(servers, prefix))
-      // The servers are new to this prefix: that one of them is behind while it is looked at belongs into other tests.
+      // Initialize the new prefix on the servers first. Other tests cover a server that lags behind during a query.
       for (const store of [opened.store, opened.peer]) await store.query({ name: 'warm' })
       return opened
     },
-    ...others,
+    ...overrides,
   })
 }
 

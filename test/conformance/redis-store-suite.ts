@@ -6,8 +6,8 @@ import { MODE } from '../support/mode.mjs'
 import type { TestRedis } from '../support/servers/redis.js'
 import { ALL_PARTS, isTrace, openPair, TIMES } from '../support/store/store-cases.js'
 
-/** The engine's contract on a real server: two stores, as two processes have them, on one prefix for each case. */
-export function redisStoreSuite(redis: TestRedis, batchLimit?: number, others?: Partial<StoreHarness>): ConformanceCase[] {
+/** The store conformance suite on a real server. Each case gets its own prefix and two stores, which simulate two processes. */
+export function redisStoreSuite(redis: TestRedis, batchLimit?: number, overrides?: Partial<StoreHarness>): ConformanceCase[] {
   return storeConformance({
     ...TIMES,
     ...ALL_PARTS,
@@ -18,15 +18,15 @@ export function redisStoreSuite(redis: TestRedis, batchLimit?: number, others?: 
         (prefix) => openRedisStore(redis, prefix, batchLimit),
         (prefix) => redis.expectEmpty(prefix, isTrace),
       ),
-    ...others,
+    ...overrides,
   })
 }
 
-/** The server refuses to grow until the function is called that this resolves to. */
+/** Makes the servers reject writes that need memory. Resolves to a function that lifts the limit. */
 export async function fillMemory(...servers: TestRedis[]): Promise<() => Promise<void>> {
-  const set = (bytes: number) => Promise.all(servers.map((server) => server.command('CONFIG', 'SET', 'maxmemory', bytes)))
-  await set(1)
-  return async () => void (await set(0))
+  const setMaxMemory = (bytes: number) => Promise.all(servers.map((server) => server.command('CONFIG', 'SET', 'maxmemory', bytes)))
+  await setMaxMemory(1)
+  return async () => void (await setMaxMemory(0))
 }
 
 export function openRedisStore(redis: TestRedis, prefix: string, batchLimit = MODE.batchLimit as number | undefined): RedisStore {

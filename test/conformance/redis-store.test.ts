@@ -6,9 +6,9 @@ import { openRedisStore, redisStoreSuite } from './redis-store-suite.js'
 
 const redis = useRedis({ shared: true })
 
-testCases('many operations in a call', redisStoreSuite(redis))
+testCases('RedisStore with batching', redisStoreSuite(redis))
 
-test('it says what a store may leave out', async () => {
+test('returns the optional reply fields', async () => {
   const store = openRedisStore(redis, 'parts:')
   await expectOptionalParts(store)
   await store.close()

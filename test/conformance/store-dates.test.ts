@@ -5,24 +5,24 @@ import { until } from '../support/util/until.js'
 import { quorumSuite } from './quorum-store-suite.js'
 import { redisStoreSuite } from './redis-store-suite.js'
 
-/** The engine's contract on servers whose date is set: real ones, that see another clock than the machine's. */
+/** Runs the clock skew cases against real servers whose wall clock differs from the machine's. */
 
 const clocks = useMachineClocks()
 
-/** Valkey looks at the date ten times a second, and Redis 8 stands still for a second when it was set back by years. */
+/** Waits for the new time: Valkey reads the clock ten times a second, and Redis 8 stalls for a second after a rollback of years. */
 async function setClock(aheadMs: number): Promise<void> {
   clocks.set({ wall: aheadMs })
   const isSet = async (server: TestRedis) => Math.abs(Number((await server.command('TIME'))[0]) * 1_000 - Date.now() - aheadMs) < 60_000
-  await until(async () => (await Promise.all(others.map(isSet))).every(Boolean), { what: 'the date that was set' })
+  await until(async () => (await Promise.all(skewedServers.map(isSet))).every(Boolean), { what: 'the servers report the new time' })
 }
 
-const aboutDates = ({ name, skip }: { readonly name: string; readonly skip?: string | undefined }) =>
+const isClockSkewCase = ({ name, skip }: { readonly name: string; readonly skip?: string | undefined }) =>
   name.startsWith('dates:') && skip === undefined
 
-const others = Array.from({ length: 3 }, () => useRedis({ shared: true, env: clocks.env }))
-const right = Array.from({ length: 2 }, () => useRedis({ shared: true }))
-const redis = others[0] as (typeof others)[0]
+const skewedServers = Array.from({ length: 3 }, () => useRedis({ shared: true, env: clocks.env }))
+const accurateServers = Array.from({ length: 2 }, () => useRedis({ shared: true }))
+const redis = skewedServers[0] as (typeof skewedServers)[0]
 
-testCases('one server', redisStoreSuite(redis, undefined, { setClock }).filter(aboutDates))
-testCases('one of three servers', quorumSuite([redis, ...right], { setClock }).filter(aboutDates))
-testCases('each of three servers', quorumSuite(others, { setClock }).filter(aboutDates))
+testCases('one server', redisStoreSuite(redis, undefined, { setClock }).filter(isClockSkewCase))
+testCases('one of three servers', quorumSuite([redis, ...accurateServers], { setClock }).filter(isClockSkewCase))
+testCases('each of three servers', quorumSuite(skewedServers, { setClock }).filter(isClockSkewCase))

@@ -8,17 +8,17 @@ import { useAnsweredWaits } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
-/** Acquiring, waiting and looking, with two locksmiths as two programs have them. */
+/** Acquiring, waiting and querying, with two locksmiths that simulate two processes. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 useAnsweredWaits()
 
 /**
- * Two locksmiths that are connected, on a server that knows the script. Neither sends anything in the background: the first has subscribed
- * already, which `once` waits for, and the second has not held a lock.
+ * Creates two connected locksmiths and loads the script on the server. Neither sends background requests: the first has already subscribed,
+ * because `once` waits for the subscription, and the second has never held a lock.
  */
-async function two() {
+async function createPair() {
   const pair = [makeLocksmith({ name: 'first' }), makeLocksmith({ name: 'second' })] as const
   await pair[0].once('warm-up', () => {})
   await pair[1].query()
@@ -26,31 +26,31 @@ async function two() {
 }
 
 describe('a lock', () => {
-  test('is for one at a time, in the order of asking, with larger tokens each time', async () => {
+  test('is granted exclusively, in request order, with increasing fencing tokens', async () => {
     const [a, b] = [makeLocksmith(IN_ORDER), makeLocksmith(IN_ORDER)]
     const first = await a.acquire('k')
     const order: string[] = []
-    const enter = async (who: string, locksmith: typeof a) => {
+    const acquireAndRelease = async (label: string, locksmith: typeof a) => {
       const lock = await locksmith.acquire('k')
-      order.push(who)
+      order.push(label)
       const { fencingToken } = lock
       await lock.release()
       return fencingToken
     }
     const tokens: Promise<number>[] = []
     for (const [i, locksmith] of [b, a, b].entries()) {
-      tokens.push(enter(`${i}`, locksmith))
+      tokens.push(acquireAndRelease(`${i}`, locksmith))
       await waitersOf(a, 'k', i + 1)
     }
     expect(order).toEqual([])
     await first.release()
-    const all = [first.fencingToken, ...(await Promise.all(tokens))]
+    const allTokens = [first.fencingToken, ...(await Promise.all(tokens))]
     expect(order).toEqual(['0', '1', '2'])
-    expect(all).toEqual([...new Set(all)].sort((x, y) => x - y))
+    expect(allTokens).toEqual([...new Set(allTokens)].sort((x, y) => x - y))
     await redis.expectOnlyTokens()
   })
 
-  test('has what it says', async () => {
+  test('exposes its name, state, fencing token, remaining time and signal', async () => {
     const lock = await makeLocksmith().acquire('k', { ttlMs: 60_000 })
     expect(lock).toMatchObject({ name: 'k', names: ['k'], state: 'held' })
     expect(Number.isSafeInteger(lock.fencingToken)).toBe(true)
@@ -60,7 +60,7 @@ describe('a lock', () => {
     lock.assertHeld()
   })
 
-  test('is let go by asyncDispose, as `await using` calls it', async () => {
+  test('is released by Symbol.asyncDispose, as with `await using`', async () => {
     const locksmith = makeLocksmith()
     const lock = await locksmith.acquire('k')
     await lock[Symbol.asyncDispose]()
@@ -69,13 +69,13 @@ describe('a lock', () => {
   })
 })
 
-describe('one attempt', () => {
-  // Whoever gets an error is told who has the lock, and that is one more.
+describe('a single attempt', () => {
+  // A rejection names the current holder, which takes one more command.
   test.each([
     ['tryAcquire', 1],
     ['acquire', 2],
-  ] as const)('%s of a busy lock takes %i command(s), and leaves no waiter', async (method, commands) => {
-    const [a, b] = await two()
+  ] as const)('%s on a busy lock sends %i command(s) and leaves no waiter', async (method, commands) => {
+    const [a, b] = await createPair()
     await a.acquire('k')
     const { calls, result } = await redis.countCommands(() =>
       method === 'tryAcquire' ? b.tryAcquire('k') : errorOf(b.acquire('k', { waitMs: 0 })),
@@ -88,15 +88,15 @@ describe('one attempt', () => {
     expect([held.length, pending.length]).toEqual([1, 0])
   })
 
-  test('of a free lock is one command too', async () => {
-    const [a] = await two()
+  test('on a free lock sends one command', async () => {
+    const [a] = await createPair()
     const { calls, result } = await redis.countCommands(() => a.tryAcquire('k', { waitMs: 5_000 }))
     expect(calls.evalsha).toBe(1)
     expect(result?.state).toBe('held')
   })
 
-  test('does not overtake who waits', async () => {
-    const [a, b] = await two()
+  test('does not overtake a waiter', async () => {
+    const [a, b] = await createPair()
     const lock = await a.acquire('k')
     const waiting = b.acquire('k')
     await waitersOf(a, 'k')
@@ -108,8 +108,8 @@ describe('one attempt', () => {
 })
 
 describe('waiting', () => {
-  test('ends after waitMs with LOCK_TIMEOUT, and the queue is empty then', async () => {
-    const [a, b] = await two()
+  test('rejects with LOCK_TIMEOUT when waitMs elapses, and leaves the queue', async () => {
+    const [a, b] = await createPair()
     await a.acquire('k')
     const startMs = performance.now()
     const error = await errorOf(b.acquire('k', { waitMs: 500 }))
@@ -119,20 +119,20 @@ describe('waiting', () => {
     await waitersOf(a, 'k', 0)
   })
 
-  test('is by default without end, or as long as the locksmith, the recipe or the call says', async () => {
+  test('is unlimited by default, and takes waitMs from the locksmith, the mutex or the call', async () => {
     const store = new MemoryStore()
     await makeLocksmith({ store }).acquire('k')
     const waitedMs = async (acquiring: Promise<unknown>) => /for (\d+) ms/.exec((await errorOf(acquiring)).message)?.[1]
-    const impatient = makeLocksmith({ store, waitMs: 40 })
-    expect(await waitedMs(impatient.acquire('k'))).toBe('40')
-    expect(await waitedMs(impatient.mutex('k', { waitMs: 20 }).acquire())).toBe('20')
-    expect(await waitedMs(impatient.mutex('k', { waitMs: 20 }).acquire({ waitMs: 10 }))).toBe('10')
-    const patient = errorOf(makeLocksmith({ store }).acquire('k', { signal: AbortSignal.timeout(100) }))
-    expect(await patient).toMatchObject({ name: 'TimeoutError' })
+    const withTimeout = makeLocksmith({ store, waitMs: 40 })
+    expect(await waitedMs(withTimeout.acquire('k'))).toBe('40')
+    expect(await waitedMs(withTimeout.mutex('k', { waitMs: 20 }).acquire())).toBe('20')
+    expect(await waitedMs(withTimeout.mutex('k', { waitMs: 20 }).acquire({ waitMs: 10 }))).toBe('10')
+    const withoutTimeout = errorOf(makeLocksmith({ store }).acquire('k', { signal: AbortSignal.timeout(100) }))
+    expect(await withoutTimeout).toMatchObject({ name: 'TimeoutError' })
   })
 
-  test('is told on the diagnostics channels', async () => {
-    const [a, b] = await two()
+  test('publishes events on the diagnostics channels', async () => {
+    const [a, b] = await createPair()
     const lock = await a.acquire('k')
     const waiting = await eventsOf('halocksmith:waiting', async () => {
       const acquiring = b.acquire('k')
@@ -150,26 +150,26 @@ describe('waiting', () => {
     expect(waiting).toMatchObject([{ name: 'k' }])
   })
 
-  test('sends nothing while nothing happens', async () => {
-    const [a, b] = await two()
+  test('sends no requests while the lock does not change', async () => {
+    const [a, b] = await createPair()
     const lock = await a.acquire('k')
-    const askedMs = performance.now()
+    const requestedAtMs = performance.now()
     const waiting = b.acquire('k')
     await waitersOf(a, 'k')
-    // Another lock is taken and released meanwhile: four commands that are not the waiter's.
+    // Acquire and release another lock meanwhile. These four commands are not the waiter's.
     const { calls } = await redis.countCommands(async () => {
       for (let i = 0; i < 2; i++) await a.using('other', () => {})
     })
-    // The waiter asks again every two seconds, should it have taken so long.
-    expect(calls.evalsha).toBeLessThanOrEqual(4 + Math.floor((performance.now() - askedMs) / 1_500))
+    // The waiter polls every two seconds, which matters only if the test took that long.
+    expect(calls.evalsha).toBeLessThanOrEqual(4 + Math.floor((performance.now() - requestedAtMs) / 1_500))
     await lock.release()
     await waiting
   })
 })
 
 describe('query', () => {
-  test('tells who holds and who waits, with all that is known', async () => {
-    const [a, b] = await two()
+  test('returns holders and waiters with all their details', async () => {
+    const [a, b] = await createPair()
     const lock = await a.acquire('k', { ttlMs: 60_000, metadata: { job: 'import', html: '<b>' } })
     const waiting = b.acquire('k', { priority: -3, metadata: {} })
     await waitersOf(a, 'k')
@@ -198,8 +198,8 @@ describe('query', () => {
     await waiting
   })
 
-  test('shows one client id for all of a locksmith, and nothing with which one could speak for it', async () => {
-    const [a, b] = await two()
+  test('reports one client id per locksmith, and does not reveal the secret session id', async () => {
+    const [a, b] = await createPair()
     const locks = [await a.acquire('k1'), await a.semaphore('k2', 3).acquire({ permits: 2 })]
     const waiting = a.acquire('k1')
     await waitersOf(a, 'k1')
@@ -212,8 +212,8 @@ describe('query', () => {
     await waiting
   })
 
-  test('finds all, those of one name, or those that begin with a text', async () => {
-    const [a, b] = await two()
+  test('returns all locks, or filters by name or prefix', async () => {
+    const [a, b] = await createPair()
     for (const name of ['orders/1', 'orders/2', 'users/1']) await a.acquire(name)
     const names = async (filter?: object) => (await b.query(filter)).held.map(({ name }) => name).sort()
     expect(await names()).toEqual(['orders/1', 'orders/2', 'users/1'])
@@ -227,22 +227,22 @@ describe('query', () => {
 })
 
 describe('a prefix', () => {
-  test('keeps programs apart, and every key and channel begins with it', async () => {
+  test('isolates applications, and starts every key and channel name', async () => {
     const [mine, theirs] = [makeLocksmith({ prefix: 'mine:' }), makeLocksmith({ prefix: 'theirs:' })]
     const [lock] = [await mine.acquire('k'), await theirs.acquire('k')]
     const waiting = mine.acquire('k')
     await waitersOf(mine, 'k')
     expect((await redis.keys()).every((key) => /^(mine|theirs):/.test(key))).toBe(true)
     const channels = async () => (await redis.command('PUBSUB', 'CHANNELS')).map((channel: string) => channel.split(':')[0]).sort()
-    await until(async () => isDeepStrictEqual(await channels(), ['mine', 'theirs']), { what: 'both hear' })
+    await until(async () => isDeepStrictEqual(await channels(), ['mine', 'theirs']), { what: 'both locksmiths have subscribed' })
     await lock.release()
     await waiting
   })
 })
 
-describe('hand-over to another locksmith', () => {
-  test('takes the lock along: token, lease and all', async () => {
-    const [a, b] = await two()
+describe('restore() in another locksmith', () => {
+  test('transfers the lock with its fencing token and lease', async () => {
+    const [a, b] = await createPair()
     const lock = await a.acquire('k', { ttlMs: 5_000 })
     const restored = await b.restore(lock.serialize())
     expect(restored).toMatchObject({ name: 'k', state: 'held', fencingToken: lock.fencingToken })
@@ -253,8 +253,8 @@ describe('hand-over to another locksmith', () => {
     expect(lock.signal.aborted).toBe(true)
   })
 
-  test('of several at once', async () => {
-    const [a, b] = await two()
+  test('transfers a lock on several names', async () => {
+    const [a, b] = await createPair()
     const lock = await a.acquire(['x', 'y'])
     const restored = await b.restore(lock.serialize())
     expect(restored.names).toEqual(['x', 'y'])
@@ -262,12 +262,12 @@ describe('hand-over to another locksmith', () => {
     await expect(restored.release()).resolves.toEqual({ released: true })
   })
 
-  test('of a lock that was released is a loss, and creates nothing', async () => {
-    const [a, b] = await two()
+  test('rejects with LOCK_LOST for a released lock, and creates no key', async () => {
+    const [a, b] = await createPair()
     const lock = await a.acquire('k')
-    const text = lock.serialize()
+    const serialized = lock.serialize()
     await lock.release()
-    expect(await errorOf(b.restore(text))).toMatchObject({ code: 'LOCK_LOST', key: 'k' })
+    expect(await errorOf(b.restore(serialized))).toMatchObject({ code: 'LOCK_LOST', key: 'k' })
     await redis.expectOnlyTokens()
   })
 })

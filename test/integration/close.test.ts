@@ -11,7 +11,7 @@ const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 
 describe('close', () => {
-  test('rejects who waits with LOCK_CLOSED, and leaves no waiter behind', async () => {
+  test('rejects waiters with LOCK_CLOSED and removes them from the queue', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     await a.acquire('k')
     const waiting = [errorOf(b.acquire('k')), errorOf(b.acquire(['j', 'k'])), errorOf(b.using('k', () => {}))]
@@ -22,7 +22,7 @@ describe('close', () => {
     expect([held.map(({ name }) => name), pending]).toEqual([['k'], []])
   })
 
-  test('releases what is held, so that the next enters at once', async () => {
+  test('releases held locks, so that the next waiter acquires immediately', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const locks = [await a.acquire('k'), await a.semaphore('s', 2).acquire({ permits: 2 }), await a.acquire(['x', 'y'])]
     const next = b.acquire('k')
@@ -33,10 +33,10 @@ describe('close', () => {
     await redis.expectOnlyTokens()
   })
 
-  test('refuses whatever comes later, without a command', async () => {
+  test('rejects later calls without sending a command', async () => {
     const locksmith = makeLocksmith()
     const lock = await locksmith.acquire('k')
-    const text = lock.serialize()
+    const serialized = lock.serialize()
     const mutex = locksmith.mutex('k')
     await locksmith.close()
     const { total } = await redis.countCommands(async () => {
@@ -49,14 +49,14 @@ describe('close', () => {
         await errorOf(locksmith.semaphore('k', 2).tryAcquire()),
         await errorOf(locksmith.query()),
         await errorOf(locksmith.forceRelease('k')),
-        await errorOf(locksmith.restore(text)),
+        await errorOf(locksmith.restore(serialized)),
       ]
       for (const error of errors) expect(error).toMatchObject({ code: 'LOCK_CLOSED' })
     })
     expect(total).toBe(0)
   })
 
-  test('twice, at once and later, is one', async () => {
+  test('is idempotent, whether called concurrently or later', async () => {
     const locksmith = makeLocksmith()
     await locksmith.acquire('k')
     await Promise.all([locksmith.close(), locksmith.close()])
@@ -65,7 +65,7 @@ describe('close', () => {
     await redis.expectOnlyTokens()
   })
 
-  test('of a locksmith that was never used opens no connection', async () => {
+  test('opens no connection if the locksmith was never used', async () => {
     await makeLocksmith().close()
     await makeLocksmith({ nodes: ['127.0.0.1:1'] }).close()
     expect(await redis.clientList()).toEqual([])
@@ -76,45 +76,45 @@ describe('close', () => {
     await locksmith.acquire('k')
     expect(await redis.clientList()).not.toEqual([])
     await locksmith.close()
-    await until(async () => (await redis.clientList()).length === 0, { what: 'no connection is left' })
+    await until(async () => (await redis.clientList()).length === 0, { what: 'all connections are closed' })
   })
 
-  test('at the same time as a release lets both succeed', async () => {
+  test('succeeds concurrently with a release', async () => {
     const locksmith = makeLocksmith()
     const lock = await locksmith.acquire('k')
-    const [outcome] = await Promise.all([lock.release(), locksmith.close()])
-    expect(outcome).toEqual({ released: true })
+    const [result] = await Promise.all([lock.release(), locksmith.close()])
+    expect(result).toEqual({ released: true })
     await redis.expectOnlyTokens()
   })
 
-  test('at the very moment of a grant leaves nobody holding', async () => {
+  test('leaves no holder when it races with a grant', async () => {
     const other = makeLocksmith()
     await other.using('k', () => {})
     for (let round = 0; round < 40; round++) {
       const locksmith = makeLocksmith()
       await locksmith.using('warm-up', () => {})
       const acquiring = locksmith.acquire('k').catch((error) => error)
-      for (let turns = round % 10; turns > 0; turns--) await new Promise((resolve) => setImmediate(resolve))
+      for (let ticks = round % 10; ticks > 0; ticks--) await new Promise((resolve) => setImmediate(resolve))
       await locksmith.close()
-      const outcome = await acquiring
-      expect(outcome.code ?? outcome.state).toMatch(/^(LOCK_CLOSED|released)$/)
+      const result = await acquiring
+      expect(result.code ?? result.state).toMatch(/^(LOCK_CLOSED|released)$/)
       expect(await other.query({ name: 'k' })).toEqual({ held: [], pending: [] })
     }
   })
 
-  test('while it connects rejects who waits for that', async () => {
+  test('rejects pending calls while the locksmith is connecting', async () => {
     const locksmith = makeLocksmith()
     const acquiring = errorOf(locksmith.acquire('k'))
     await locksmith.close()
     expect(await acquiring).toMatchObject({ code: 'LOCK_CLOSED', key: 'k' })
-    await until(async () => (await redis.clientList()).length === 0, { what: 'no connection is left' })
+    await until(async () => (await redis.clientList()).length === 0, { what: 'all connections are closed' })
   })
 })
 
-describe("a caller's client", () => {
-  test('is used, and untouched and usable afterwards; the inbox is gone', async () => {
+describe('an external client', () => {
+  test('stays unchanged and usable after close(), and the subscription is removed', async () => {
     const client = await nodeRedis('redis-6', { socket: { host: redis.host, port: redis.port } })
-    // Its own events; a symbol of ours is none of them.
+    // Count only the client's own events, not the library's symbol.
     const listeners = () =>
       client.eventNames().flatMap((name: unknown) => (typeof name === 'string' ? [name, client.listenerCount(name)] : []))
     const before = listeners()
@@ -123,13 +123,13 @@ describe("a caller's client", () => {
     const lock = await locksmith.acquire('k')
     const next = waiter.acquire('k')
     await waitersOf(locksmith, 'k')
-    await until(async () => (await redis.command('PUBSUB', 'CHANNELS', '*')).length === 2, { what: 'both hear' })
+    await until(async () => (await redis.command('PUBSUB', 'CHANNELS', '*')).length === 2, { what: 'both locksmiths have subscribed' })
     await lock.release()
     await (await next).release()
     await locksmith.close()
     await waiter.close()
     await until(async () => (await redis.command('PUBSUB', 'CHANNELS', '*')).length === 0, { what: 'no subscription is left' })
-    await until(async () => (await redis.clientList()).length === 1, { what: 'only the client of the caller is connected' })
+    await until(async () => (await redis.clientList()).length === 1, { what: 'only the external client is connected' })
     expect(client.isReady).toBe(true)
     expect(listeners()).toEqual(before)
     expect(await client.ping()).toBe('PONG')
@@ -139,21 +139,21 @@ describe("a caller's client", () => {
   test.each([
     ['redis-3', (module: any) => module.createClient(redis.port, redis.host)],
     ['redis-07', (module: any) => module.createClient(redis.port, redis.host)],
-  ])('of %s: a release at the same time as close is not lost', async (name, make) => {
+  ])('%s: completes a release that runs concurrently with close()', async (name, createClient) => {
     const { createRequire } = await import('node:module')
-    const client = make(createRequire(import.meta.url)(name))
+    const client = createClient(createRequire(import.meta.url)(name))
     client.on('error', () => {})
     await new Promise((resolve) => client.once('ready', resolve))
     const locksmith = makeLocksmith({ client })
     const lock = await locksmith.acquire('k')
-    const [outcome] = await Promise.all([lock.release(), locksmith.close()])
-    expect(outcome).toEqual({ released: true })
+    const [result] = await Promise.all([lock.release(), locksmith.close()])
+    expect(result).toEqual({ released: true })
     await redis.expectOnlyTokens()
     client.end(false)
   })
 })
 
-test("a caller's store is not closed", async () => {
+test('does not close an external store', async () => {
   const store = new MemoryStore()
   const [a, b] = [createLocksmith({ store }), createLocksmith({ store })]
   await a.acquire('k')
@@ -165,12 +165,12 @@ test("a caller's store is not closed", async () => {
   await store.close()
 })
 
-test('with the server away it ends all the same, and rejects who waits', async () => {
-  const own = await startRedis()
-  const locksmith = createLocksmith({ url: own.url })
+test('closes and rejects waiters while the server is unreachable', async () => {
+  const server = await startRedis()
+  const locksmith = createLocksmith({ url: server.url })
   await locksmith.acquire('k')
   const waiting = errorOf(locksmith.acquire('k'))
-  await own.stop()
+  await server.stop()
   await locksmith.close()
   expect(await waiting).toMatchObject({ code: 'LOCK_CLOSED' })
 })

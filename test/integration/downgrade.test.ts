@@ -6,62 +6,62 @@ import { LEASE_MS, outlastLease } from '../support/real-clocks.js'
 import { startIndependents } from '../support/servers/independents.js'
 import { useRedis } from '../support/servers/redis.js'
 
-/** Writers that become readers. Each locksmith is another process to the others. */
+/** Downgrading a write lock to a read lock. Each locksmith simulates a separate process. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 const store = new TestStore()
 
-const SERVERS: [string, () => Locksmith][] = [
+const STORES: [string, () => Locksmith][] = [
   ['Redis', () => makeLocksmith()],
   ['memory', () => createLocksmith({ store })],
 ]
 
 let count = 0
-describe.each(SERVERS)('downgrade, with locks in %s', (_, make) => {
-  const fresh = () => `page${count++}`
+describe.each(STORES)('downgrade (%s)', (_, create) => {
+  const uniqueName = () => `page${count++}`
 
-  test('readers everywhere enter at once, and writers when all of them have gone', async () => {
-    const [one, other, name] = [make(), make(), fresh()]
-    const writer = await one.readWriteLock(name).write.acquire()
-    const reading = [one, other, make()].map((each) => each.readWriteLock(name).read.acquire())
-    await waitersOf(one, name, 3)
-    const writing = make().readWriteLock(name).write.acquire()
-    await waitersOf(one, name, 4)
+  test('admits waiting readers of all processes immediately, and writers after the last reader releases', async () => {
+    const [locksmith, other, name] = [create(), create(), uniqueName()]
+    const writer = await locksmith.readWriteLock(name).write.acquire()
+    const reading = [locksmith, other, create()].map((instance) => instance.readWriteLock(name).read.acquire())
+    await waitersOf(locksmith, name, 3)
+    const writing = create().readWriteLock(name).write.acquire()
+    await waitersOf(locksmith, name, 4)
     await writer.downgrade()
     const readers = await Promise.all(reading)
     expect(writer.state).toBe('held')
     for (const reader of readers) expect(reader.fencingToken).toBeGreaterThan(writer.fencingToken)
-    const { held, pending } = await one.query({ name })
+    const { held, pending } = await locksmith.query({ name })
     expect(held.map(({ mode, limit }) => [mode, limit])).toEqual(Array(4).fill(['shared', null]))
     expect(pending).toMatchObject([{ mode: 'exclusive' }])
     for (const lock of [writer, ...readers]) {
-      expect(await one.tryAcquire(name)).toBeNull()
+      expect(await locksmith.tryAcquire(name)).toBeNull()
       expect(await lock.release()).toEqual({ released: true })
     }
     const next = await writing
     expect(next.fencingToken).toBeGreaterThan(Math.max(...readers.map((reader) => reader.fencingToken)))
     await next.release()
-    await free(one, name)
+    await free(locksmith, name)
   })
 
-  test('a writer that waits does not get in between, whoever it belongs to', async () => {
-    const [one, other, name] = [make(), make(), fresh()]
-    const writer = await one.acquire(name)
-    const waiting = [one.acquire(name), other.acquire(name)]
-    await waitersOf(one, name, 2)
+  test('does not admit a waiting local or remote writer during the downgrade', async () => {
+    const [locksmith, other, name] = [create(), create(), uniqueName()]
+    const writer = await locksmith.acquire(name)
+    const waiting = [locksmith.acquire(name), other.acquire(name)]
+    await waitersOf(locksmith, name, 2)
     await writer.downgrade()
     await writer.downgrade()
-    expect(await one.query({ name })).toMatchObject({ held: [{ mode: 'shared' }], pending: [{}, {}] })
+    expect(await locksmith.query({ name })).toMatchObject({ held: [{ mode: 'shared' }], pending: [{}, {}] })
     await writer.release()
     for (const next of waiting) await (await next).release()
   })
 
-  test('after a hand-off inside the process, the readers who come then have a larger token', async () => {
-    const [one, other, name] = [make(), make(), fresh()]
-    const first = await one.acquire(name)
-    const second = one.acquire(name)
-    await waitersOf(one, name)
+  test('gives later readers a larger token after a local handoff', async () => {
+    const [locksmith, other, name] = [create(), create(), uniqueName()]
+    const first = await locksmith.acquire(name)
+    const second = locksmith.acquire(name)
+    await waitersOf(locksmith, name)
     await first.release()
     const writer = await second
     await writer.downgrade()
@@ -71,18 +71,18 @@ describe.each(SERVERS)('downgrade, with locks in %s', (_, make) => {
     for (const lock of [reader, writer]) expect(await lock.release()).toEqual({ released: true })
   })
 
-  test('it is renewed as before', async () => {
-    const [one, name] = [make(), fresh()]
-    const lock = await one.acquire(name, { ttlMs: LEASE_MS })
+  test('keeps renewing the lock', async () => {
+    const [locksmith, name] = [create(), uniqueName()]
+    const lock = await locksmith.acquire(name, { ttlMs: LEASE_MS })
     await lock.downgrade()
     await outlastLease(lock)
     expect(await lock.release()).toEqual({ released: true })
   })
 
-  test('a lock on several names is downgraded as a whole', async () => {
-    const [one, other] = [make(), make()]
-    const names = [fresh(), fresh()]
-    const lock = await one.acquire(names)
+  test('downgrades every name of a lock on several names', async () => {
+    const [locksmith, other] = [create(), create()]
+    const names = [uniqueName(), uniqueName()]
+    const lock = await locksmith.acquire(names)
     await lock.downgrade()
     for (const name of names) {
       expect(await other.tryAcquire(name)).toBeNull()
@@ -91,61 +91,61 @@ describe.each(SERVERS)('downgrade, with locks in %s', (_, make) => {
     expect(await lock.release()).toEqual({ released: true })
   })
 
-  test('a reader stays one; permits of a semaphore are refused', async () => {
-    const [one, name] = [make(), fresh()]
-    const reader = await one.readWriteLock(name).read.acquire()
+  test('is a no-op for a reader, and rejects for semaphore permits', async () => {
+    const [locksmith, name] = [create(), uniqueName()]
+    const reader = await locksmith.readWriteLock(name).read.acquire()
     await reader.downgrade()
     expect(await reader.release()).toEqual({ released: true })
-    const permit = await one.semaphore(name, 2).acquire()
+    const permit = await locksmith.semaphore(name, 2).acquire()
     expect(await errorOf(permit.downgrade())).toMatchObject({ code: 'LOCK_OPTION', option: 'downgrade' })
     expect(await permit.release()).toEqual({ released: true })
   })
 
-  test('while somebody waits for permits of the name it is a conflict, and the writer stays one', async () => {
-    const [one, other, name] = [make(), make(), fresh()]
-    const writer = await one.acquire(name)
+  test('rejects with LOCK_CONFLICT and stays exclusive while a semaphore claim waits for the name', async () => {
+    const [locksmith, other, name] = [create(), create(), uniqueName()]
+    const writer = await locksmith.acquire(name)
     const permit = other.semaphore(name, 2).acquire()
-    await waitersOf(one, name)
+    await waitersOf(locksmith, name)
     const error = await errorOf(writer.downgrade())
     expect(error).toMatchObject({ code: 'LOCK_CONFLICT', key: name, message: expect.stringContaining('with the limit 2') })
-    expect((await one.query({ name })).held).toMatchObject([{ mode: 'exclusive' }])
+    expect((await locksmith.query({ name })).held).toMatchObject([{ mode: 'exclusive' }])
     expect(writer.state).toBe('held')
     await writer.release()
     await (await permit).release()
   })
 
-  test('what is not held any more can not be downgraded', async () => {
-    const [one, other, name] = [make(), make(), fresh()]
-    const released = await one.acquire(name)
+  test('rejects with LOCK_LOST for a released or lost lock', async () => {
+    const [locksmith, other, name] = [create(), create(), uniqueName()]
+    const released = await locksmith.acquire(name)
     await released.release()
     expect(await errorOf(released.downgrade())).toMatchObject({ code: 'LOCK_LOST' })
-    const lost = await one.acquire(name)
+    const lost = await locksmith.acquire(name)
     await other.forceRelease(name)
     const next = await other.acquire(name)
     expect(await errorOf(lost.downgrade())).toMatchObject({ code: 'LOCK_LOST' })
     expect(lost.signal.aborted).toBe(true)
-    expect((await one.query({ name })).held).toMatchObject([{ mode: 'exclusive' }])
+    expect((await locksmith.query({ name })).held).toMatchObject([{ mode: 'exclusive' }])
     await next.release()
   })
 })
 
-test('a server that is away leaves a lock that may be either, and asking again makes it certain', async () => {
-  const own = new TestStore()
-  const [one, other] = [createLocksmith({ store: own }), createLocksmith({ store: own })]
-  const lock = await one.acquire('page')
-  await own.disconnect()
+test('rejects with LOCK_UNAVAILABLE while the store is unreachable, and succeeds on retry', async () => {
+  const flakyStore = new TestStore()
+  const [locksmith, other] = [createLocksmith({ store: flakyStore }), createLocksmith({ store: flakyStore })]
+  const lock = await locksmith.acquire('page')
+  await flakyStore.disconnect()
   expect(await errorOf(lock.downgrade())).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'page' })
   expect(lock.remainingMs).toBeGreaterThan(0)
-  await own.reconnect()
+  await flakyStore.reconnect()
   await lock.downgrade()
   await (await other.readWriteLock('page').read.acquire({ waitMs: 0 })).release()
-  await Promise.all([one.close(), other.close()])
+  await Promise.all([locksmith.close(), other.close()])
 })
 
-test('several independent servers refuse it, and the lock stays as it is', async ({ skip }) => {
+test('rejects on independent servers and leaves the lock unchanged', async ({ skip }) => {
   const { make } = await startIndependents(3, skip)
-  const one = make()
-  const lock = await one.acquire('page')
+  const locksmith = make()
+  const lock = await locksmith.acquire('page')
   expect(await errorOf(lock.downgrade())).toMatchObject({ code: 'LOCK_OPTION', option: 'downgrade' })
   expect(lock.state).toBe('held')
   expect(await lock.release()).toEqual({ released: true })

@@ -6,37 +6,37 @@ import { errorOf, eventsOf, useLocksmiths, waitersOf } from '../support/locksmit
 import { LEASE_MS, outlastLease, useAnsweredWaits } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 
-// Whoever follows claims by their events hears the end of each.
+// Every claim publishes a final event, so that subscribers can track claims to their end.
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 useAnsweredWaits()
 
-describe('a claim that ends without its lock says why:', () => {
-  const ungranted = async (work: () => Promise<unknown>) => {
+describe('halocksmith:ungranted reports the reason when', () => {
+  const captureUngranted = async (work: () => Promise<unknown>) => {
     const [message, ...more] = await eventsOf('halocksmith:ungranted', work)
     expect(more).toEqual([])
     expect(message).toMatchObject({ name: 'a', id: expect.stringMatching(/^[\w-]{16}\.\w+$/) })
     return message as LockEvents['halocksmith:ungranted']
   }
 
-  test('the lock was busy', async () => {
+  test('the lock is busy', async () => {
     await makeLocksmith().acquire('a')
     const locksmith = makeLocksmith()
-    const busy = await ungranted(() => locksmith.tryAcquire('a'))
+    const busy = await captureUngranted(() => locksmith.tryAcquire('a'))
     expect(busy).toMatchObject({ reason: 'busy', error: undefined })
-    const timeout = await ungranted(() => errorOf(locksmith.acquire('a', { waitMs: 500 })))
+    const timeout = await captureUngranted(() => errorOf(locksmith.acquire('a', { waitMs: 500 })))
     expect(timeout).toMatchObject({ reason: 'timeout', error: undefined })
     expect(timeout.waitedMs).toBeGreaterThanOrEqual(499)
   })
 
-  test('its signal aborted, also for a reason that is one of our errors', async () => {
+  test('the signal aborts, even with a lock error as its reason', async () => {
     await makeLocksmith().acquire('a')
     const store = new TestStore()
     const other = await makeLocksmith({ store }).acquire('other')
     const locksmith = makeLocksmith()
     const { signal } = other
-    const { reason, error } = await ungranted(async () => {
+    const { reason, error } = await captureUngranted(async () => {
       const waiting = errorOf(locksmith.acquire('a', { signal }))
       await waitersOf(locksmith, 'a')
       await store.loseLock('other')
@@ -45,14 +45,14 @@ describe('a claim that ends without its lock says why:', () => {
     expect([reason, error]).toEqual(['aborted', signal.reason])
   })
 
-  test('the server or the locksmith refused', async () => {
+  test('the store is unreachable or the locksmith is closed', async () => {
     const store = new TestStore()
     await store.disconnect()
-    const away = await ungranted(() => errorOf(makeLocksmith({ store }).acquire('a', { waitMs: 20 })))
-    expect(away).toMatchObject({ reason: 'failed', error: { code: 'LOCK_UNAVAILABLE' } })
+    const unreachable = await captureUngranted(() => errorOf(makeLocksmith({ store }).acquire('a', { waitMs: 20 })))
+    expect(unreachable).toMatchObject({ reason: 'failed', error: { code: 'LOCK_UNAVAILABLE' } })
     await makeLocksmith().acquire('a')
     const locksmith = makeLocksmith()
-    const closed = await ungranted(async () => {
+    const closed = await captureUngranted(async () => {
       const waiting = errorOf(locksmith.acquire('a'))
       await waitersOf(locksmith, 'a')
       await Promise.all([waiting, locksmith.close()])
@@ -60,26 +60,26 @@ describe('a claim that ends without its lock says why:', () => {
     expect(closed).toMatchObject({ reason: 'failed', error: { code: 'LOCK_CLOSED' } })
   })
 
-  test('`once` got the result of another run', async () => {
+  test('once() receives the result of another run', async () => {
     const [first, second] = [makeLocksmith(), makeLocksmith()]
     await first.once('a', { keepMs: 10_000 }, () => 'done')
-    const known = await ungranted(async () => expect(await second.once('a', { keepMs: 10_000 }, () => 'again')).toBe('done'))
-    expect(known).toMatchObject({ reason: 'result', error: undefined })
+    const cached = await captureUngranted(async () => expect(await second.once('a', { keepMs: 10_000 }, () => 'again')).toBe('done'))
+    expect(cached).toMatchObject({ reason: 'result', error: undefined })
   })
 })
 
-test('and it is told in the context of the acquire', async () => {
+test('publishes halocksmith:ungranted in the async context of the acquire call', async () => {
   const request = new AsyncLocalStorage<string>()
   await makeLocksmith().acquire('a')
   const locksmith = makeLocksmith()
-  const heard: unknown[] = []
-  const stop = onLockEvent('halocksmith:ungranted', () => heard.push(request.getStore()))
+  const contexts: unknown[] = []
+  const unsubscribe = onLockEvent('halocksmith:ungranted', () => contexts.push(request.getStore()))
   await Promise.all(['one', 'two'].map((name) => request.run(name, () => errorOf(locksmith.acquire('a', { waitMs: 50 })))))
-  stop()
-  expect(heard.sort()).toEqual(['one', 'two'])
+  unsubscribe()
+  expect(contexts.sort()).toEqual(['one', 'two'])
 })
 
-test('a lock that is renewed says how long that took; one of a fixed length is not renewed', async () => {
+test('publishes halocksmith:renewed with the duration, except for locks with autoExtend: false', async () => {
   const locksmith = makeLocksmith()
   const renewed = await eventsOf('halocksmith:renewed', async () => {
     const fixed = await locksmith.acquire('fixed', { ttlMs: LEASE_MS, autoExtend: false })

@@ -8,79 +8,79 @@ import { LEASE_MS, outlastLease, RENEWAL_DUE_MS, skipAhead, skipToRenewal } from
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
-/** A lock goes from one claim of a process to the next without the server. */
+/** Local handoff: a lock passes from one claim of a process to the next without a request to the server. */
 
 const redis = useRedis()
 const observer = useObserver(redis)
-const makeUsual = useLocksmiths(redis)
-const makeLocksmith = (options?: LocksmithOptions) => makeUsual({ ...HANDING_ON, ...options })
+const createBaseLocksmith = useLocksmiths(redis)
+const makeLocksmith = (options?: LocksmithOptions) => createBaseLocksmith({ ...HANDING_ON, ...options })
 
-/** Longer than any test: only the number of hand-overs counts. */
+/** Longer than any test, so that only the number of handoffs is limited. */
 const NO_TIME_LIMIT_MS = 60_000
 
 const nowNs = () => process.hrtime.bigint()
 
-describe('the claims of one process', () => {
+describe('claims of one process', () => {
   let locksmith: Locksmith
   beforeEach(async () => {
     locksmith = makeLocksmith()
-    // The connection is there, and the scripts are.
+    // Open the connection and load the scripts.
     await (await locksmith.acquire('warm')).release()
   })
 
-  /** Makes the claims behind `holders`, lets all go, and counts what the server was asked meanwhile. */
+  /** Queues `count` claims behind `holders`, releases the holders, and counts the requests until every claim has released. */
   async function run(holders: HeldLock[], claim: () => Promise<HeldLock>, count: number) {
     const entries: { place: number; fencingToken: number; inside: number }[] = []
-    let inside = 0
-    const stay = async (place: number) => {
+    let activeHolders = 0
+    const hold = async (position: number) => {
       const lock = await claim()
-      inside += 1
-      entries.push({ place, fencingToken: lock.fencingToken, inside })
-      // Some stay for a while.
-      if (place % 50 === 0) await delay(1)
-      else if (place % 5 === 0) await Promise.resolve()
-      inside -= 1
+      activeHolders += 1
+      entries.push({ place: position, fencingToken: lock.fencingToken, inside: activeHolders })
+      // Some claims hold the lock across an await.
+      if (position % 50 === 0) await delay(1)
+      else if (position % 5 === 0) await Promise.resolve()
+      activeHolders -= 1
       expect(await lock.release()).toEqual({ released: true })
     }
     const { calls } = await redis.countCommands(async () => {
-      const stays = Array.from({ length: count }, (_, place) => stay(place))
+      const holds = Array.from({ length: count }, (_, position) => hold(position))
       await waitersOf(locksmith, holders[0]!.name, count)
       for (const holder of holders) await holder.release()
-      await Promise.all(stays)
+      await Promise.all(holds)
     })
     return { entries, asked: calls.evalsha ?? 0 }
   }
 
-  test('have a mutex in the order of arrival, with growing tokens, and hardly ask the server', async () => {
+  test('acquire a mutex in arrival order, with increasing tokens and few requests', async () => {
     const first = await locksmith.acquire('n')
-    const { entries, asked } = await run([first], () => locksmith.acquire('n'), 500)
-    expect(entries.map(({ place }) => place)).toEqual(Array.from({ length: 500 }, (_, i) => i))
-    expect(new Set(entries.map(({ inside }) => inside))).toEqual(new Set([1]))
+    const { entries, asked: requestCount } = await run([first], () => locksmith.acquire('n'), 500)
+    expect(entries.map(({ place: position }) => position)).toEqual(Array.from({ length: 500 }, (_, i) => i))
+    expect(new Set(entries.map(({ inside: activeHolders }) => activeHolders))).toEqual(new Set([1]))
     const tokens = [first.fencingToken, ...entries.map(({ fencingToken }) => fencingToken)]
     expect(tokens.every((token, i) => i === 0 || token > (tokens[i - 1] as number))).toBe(true)
-    // Those that look at who waits among them.
-    expect(asked).toBeLessThan(30)
-    // Whoever comes after all of them is told a larger one still.
+    // The count includes this test's queries for waiters.
+    expect(requestCount).toBeLessThan(30)
+    // A later holder in another process gets a larger token than all of them.
     const last = await makeLocksmith().acquire('n')
     expect(last.fencingToken).toBeGreaterThan(tokens.at(-1) as number)
     await last.release()
     await redis.expectOnlyTokens()
   })
 
-  test('share the permits of a semaphore, never more than there are', async () => {
+  test('share the permits of a semaphore without exceeding its limit', async () => {
     const semaphore = locksmith.semaphore('n', 3)
     const holders = [await semaphore.acquire(), await semaphore.acquire(), await semaphore.acquire()]
-    const { entries, asked } = await run(holders, () => semaphore.acquire(), 200)
-    expect(Math.max(...entries.map(({ inside }) => inside))).toBeLessThanOrEqual(3)
+    const { entries, asked: requestCount } = await run(holders, () => semaphore.acquire(), 200)
+    expect(Math.max(...entries.map(({ inside: activeHolders }) => activeHolders))).toBeLessThanOrEqual(3)
     const tokens = [...holders, ...entries].map(({ fencingToken }) => fencingToken)
     expect(new Set(tokens).size).toBe(203)
     expect(entries).toHaveLength(200)
-    // Fifteen hand-overs, and then it is the server's turn.
-    expect(asked).toBeLessThan(120)
+    // After 15 handoffs, a permit goes back to the server.
+    expect(requestCount).toBeLessThan(120)
     await redis.expectOnlyTokens()
   })
 
-  test('that want it for different times, in different ways, have it all the same, each alone', async () => {
+  test('all acquire the lock, with mutual exclusion, when their leases and modes differ', async () => {
     const first = await locksmith.acquire('n')
     let count = 0
     const { read, write } = locksmith.readWriteLock('n')
@@ -91,13 +91,13 @@ describe('the claims of one process', () => {
       () => read.acquire({ priority: 1 }),
     ]
     const { entries } = await run([first], () => (kinds[count++ % 4] as () => Promise<HeldLock>)(), 80)
-    expect(entries.map(({ place }) => place).sort((a, b) => a - b)).toEqual(Array.from({ length: 80 }, (_, i) => i))
-    // Readers come first by priority, together; everybody else comes alone.
-    for (const { place, inside } of entries) if (place % 4 !== 3) expect(inside).toBe(1)
+    expect(entries.map(({ place: position }) => position).sort((a, b) => a - b)).toEqual(Array.from({ length: 80 }, (_, i) => i))
+    // Readers go first, concurrently, because of their priority. All other claims hold the lock alone.
+    for (const { place: position, inside: activeHolders } of entries) if (position % 4 !== 3) expect(activeHolders).toBe(1)
     await redis.expectOnlyTokens()
   })
 
-  test('that are given up in the middle of it all leave nothing', async () => {
+  test('leave no state behind when some are aborted or time out during handoffs', async () => {
     const first = await locksmith.acquire('n')
     const controller = new AbortController()
     const claim = (i: number) =>
@@ -111,22 +111,22 @@ describe('the claims of one process', () => {
         (error) => error.code ?? error.message,
       )
     const all = [claim(0)]
-    // From then on the lock is busy for those that are in a hurry, and the server not away.
+    // Once the server has replied, claims with a short waitMs fail with LOCK_TIMEOUT rather than LOCK_UNAVAILABLE.
     await waitersOf(locksmith, 'n', 1)
     for (let i = 1; i < 90; i++) all.push(claim(i))
-    // On a slow machine those that are in a hurry may have left.
-    await until(async () => (await locksmith.query({ name: 'n' })).pending.length > 60, { what: 'the others wait' })
+    // On a slow machine, the claims with a short waitMs may have timed out already.
+    await until(async () => (await locksmith.query({ name: 'n' })).pending.length > 60, { what: 'the other claims are queued' })
     await first.release()
-    const ends = await Promise.all(all)
-    expect(ends.slice(0, 3)).toEqual(['held', 'held', 'held'])
-    expect(ends.filter((_, i) => i % 3 === 2)).toEqual(new Array(30).fill('held'))
-    expect(ends.filter((_, i) => i > 2 && i % 3 === 0)).toEqual(new Array(29).fill('enough'))
-    expect(ends).toContain('LOCK_TIMEOUT')
+    const results = await Promise.all(all)
+    expect(results.slice(0, 3)).toEqual(['held', 'held', 'held'])
+    expect(results.filter((_, i) => i % 3 === 2)).toEqual(new Array(30).fill('held'))
+    expect(results.filter((_, i) => i > 2 && i % 3 === 0)).toEqual(new Array(29).fill('enough'))
+    expect(results).toContain('LOCK_TIMEOUT')
     await redis.expectOnlyTokens()
   })
 })
 
-test('permits that are handed on have larger tokens than all before them in this process', async () => {
+test('gives handed-off permits larger tokens than all earlier permits of the process', async () => {
   const locksmith = makeLocksmith()
   const pool = locksmith.semaphore('pool', 3)
   const held = [await pool.acquire(), await pool.acquire(), await pool.acquire()]
@@ -141,46 +141,46 @@ test('permits that are handed on have larger tokens than all before them in this
       tokens.push(lock.fencingToken)
     }
   })
-  // Hardly a word with the server: they were handed on.
+  // The permits were handed off, so there are almost no requests.
   expect(calls.evalsha ?? 0).toBeLessThan(6)
   expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b))
   for (const lock of held) await lock.release()
   await redis.expectOnlyTokens()
 })
 
-test('a writer of another process has its turn among readers that hand their permits on', async () => {
-  const [here, there] = [makeLocksmith({ handOverMs: NO_TIME_LIMIT_MS }), makeLocksmith()]
-  const { read } = here.readWriteLock('n')
+test('does not starve a remote writer while local readers hand off their permits', async () => {
+  const [local, remote] = [makeLocksmith({ handOverMs: NO_TIME_LIMIT_MS }), makeLocksmith()]
+  const { read } = local.readWriteLock('n')
   const first = await read.acquire()
-  const writing = there.readWriteLock('n').write.acquire()
-  await waitersOf(here, 'n', 1)
+  const writing = remote.readWriteLock('n').write.acquire()
+  await waitersOf(local, 'n', 1)
   let readers = 0
-  let writerIsIn = false
+  let writerHasLock = false
   let readersBefore = 0
   const all = Array.from({ length: 60 }, async () => {
     const lock = await read.acquire()
     readers += 1
-    if (!writerIsIn) readersBefore += 1
+    if (!writerHasLock) readersBefore += 1
     await delay(1)
     await lock.release()
   })
-  await waitersOf(here, 'n', 61)
+  await waitersOf(local, 'n', 61)
   await first.release()
   const writer = await writing
-  writerIsIn = true
+  writerHasLock = true
   expect(readersBefore).toBe(readers)
   expect(readersBefore).toBeLessThanOrEqual(15)
   expect(readersBefore).toBeGreaterThan(0)
-  expect((await there.query({ name: 'n' })).held).toMatchObject([{ mode: 'exclusive' }])
+  expect((await remote.query({ name: 'n' })).held).toMatchObject([{ mode: 'exclusive' }])
   expect(readers).toBe(readersBefore)
   await writer.release()
   await Promise.all(all)
   await redis.expectOnlyTokens()
 })
 
-describe('a lock that was handed on', () => {
-  /** The second of two claims of one process, which the first has handed the lock to. */
-  async function handedOn(options: AcquireOptions = {}) {
+describe('a lock that was handed off', () => {
+  /** Creates two claims in one locksmith, and hands the lock off from the first to the second. */
+  async function handOff(options: AcquireOptions = {}) {
     const locksmith = makeLocksmith()
     const first = await locksmith.acquire('n', options)
     const next = locksmith.acquire('n', options)
@@ -189,47 +189,47 @@ describe('a lock that was handed on', () => {
       await first.release()
       return next
     })
-    // At most the seat that nobody wants any more is given back.
+    // At most, the queue slot that is no longer needed is canceled.
     expect(calls.publish ?? 0).toBe(0)
     expect(second.fencingToken).toBeGreaterThan(first.fencingToken)
     return { locksmith, first, second }
   }
 
-  const aborted = (lock: HeldLock) => until(() => lock.signal.aborted, { what: 'its signal fires' })
+  const waitForAbort = (lock: HeldLock) => until(() => lock.signal.aborted, { what: "the lock's signal aborts" })
 
-  test('is lost to its present holder when it is taken away by force, at once', async () => {
-    const { first, second } = await handedOn()
+  test('is lost by its current holder immediately when it is force-released', async () => {
+    const { first, second } = await handOff()
     const { signal } = second
     expect(await makeLocksmith().forceRelease('n')).toBe(1)
-    await aborted(second)
+    await waitForAbort(second)
     expect(signal.reason).toMatchObject({ code: 'LOCK_LOST', key: 'n' })
     expect([first.signal.aborted, second.state]).toEqual([false, 'lost'])
     expect(await second.release()).toEqual({ released: false, reason: 'lost' })
     await redis.expectOnlyTokens()
   })
 
-  test('is lost to its present holder when the server forgets it, at the next renewal', async () => {
-    const { second } = await handedOn({ ttlMs: LEASE_MS })
+  test('is lost by its current holder at the next renewal after the server loses its data', async () => {
+    const { second } = await handOff({ ttlMs: LEASE_MS })
     await redis.flush()
     await skipAhead(RENEWAL_DUE_MS)
-    await aborted(second)
+    await waitForAbort(second)
     expect(second.state).toBe('lost')
     expect(second.signal.reason.message).toContain('the server no longer has it')
   })
 
-  test('is shown with its present holder, here at once, elsewhere once it is renewed', async () => {
-    const { locksmith, second } = await handedOn({ ttlMs: LEASE_MS, metadata: { job: 'second' } })
+  test('shows its current holder in query(): immediately in this process, and in others after a renewal', async () => {
+    const { locksmith, second } = await handOff({ ttlMs: LEASE_MS, metadata: { job: 'second' } })
     const { held } = await locksmith.query({ name: 'n' })
     expect(held).toMatchObject([{ fencingToken: second.fencingToken }])
     await skipToRenewal(second)
-    const shown = async () => (await observer.look('n')).held[0]
-    await until(async () => (await shown())?.fencingToken === second.fencingToken, { what: 'the server knows who holds it' })
-    expect(await shown()).toMatchObject({ metadata: { job: 'second' }, pid: process.pid })
+    const getHolder = async () => (await observer.look('n')).held[0]
+    await until(async () => (await getHolder())?.fencingToken === second.fencingToken, { what: 'the server has the new holder' })
+    expect(await getHolder()).toMatchObject({ metadata: { job: 'second' }, pid: process.pid })
     expect(second.state).toBe('held')
   })
 
-  test('is kept for far longer than its lease', async () => {
-    const { second } = await handedOn({ ttlMs: LEASE_MS })
+  test('is renewed beyond its lease', async () => {
+    const { second } = await handOff({ ttlMs: LEASE_MS })
     const first = await observer.leaseEnd('n', process.pid)
     await outlastLease(second)
     await until(
@@ -237,7 +237,7 @@ describe('a lock that was handed on', () => {
         await skipToRenewal(second)
         return (await observer.leaseEnd('n', process.pid)).notBeforeNs > first.notAfterNs
       },
-      { what: 'its lease on the server ends later' },
+      { what: 'the lease is extended on the server' },
     )
     expect([second.state, second.signal.aborted]).toEqual(['held', false])
     expect(await makeLocksmith().tryAcquire('n')).toBeNull()
@@ -245,7 +245,7 @@ describe('a lock that was handed on', () => {
     await redis.expectOnlyTokens()
   })
 
-  test('ends with maxHoldMs, counted from when its holder had it', async () => {
+  test('expires after maxHoldMs, counted from the handoff', async () => {
     const locksmith = makeLocksmith()
     const options = { ttlMs: 600_000, maxHoldMs: 600_000 }
     const first = await locksmith.acquire('n', options)
@@ -256,53 +256,53 @@ describe('a lock that was handed on', () => {
     const second = await next
     await second.extend()
 
-    // The time of the first holder would be over.
+    // The first holder's maxHoldMs would have elapsed by now.
     await skipAhead(510_000)
     expect(second.state).toBe('held')
     await skipAhead(90_000)
     expect(second.signal.aborted).toBe(true)
   })
 
-  test('can be serialized and restored elsewhere, and then goes to nobody here without the server', async () => {
-    const { locksmith, second } = await handedOn()
-    const elsewhere = await makeLocksmith().restore(second.serialize())
-    expect(elsewhere.fencingToken).toBe(second.fencingToken)
+  test('can be serialized and restored in another locksmith, and is then not handed off again', async () => {
+    const { locksmith, second } = await handOff()
+    const restored = await makeLocksmith().restore(second.serialize())
+    expect(restored.fencingToken).toBe(second.fencingToken)
     const next = locksmith.acquire('n')
     await waitersOf(locksmith, 'n', 1)
     await second.release()
     const third = await next
-    // The id went with its lock: whoever restored it holds nothing now.
-    await expect(elsewhere.extend()).rejects.toMatchObject({ code: 'LOCK_LOST' })
+    // The release invalidated the id, so the restored lock is lost.
+    await expect(restored.extend()).rejects.toMatchObject({ code: 'LOCK_LOST' })
     expect(third.fencingToken).toBeGreaterThan(second.fencingToken)
     expect(third.state).toBe('held')
   })
 })
 
-test('a lock that is to be held for minHoldMs is not handed on before', async () => {
+test('does not hand a lock off before minHoldMs has elapsed', async () => {
   const locksmith = makeLocksmith()
   await locksmith.using('warm-up', () => {})
-  const askedNs = nowNs()
+  const requestedAtNs = nowNs()
   const first = await locksmith.acquire('n', { minHoldMs: 300 })
   const next = locksmith.acquire('n').then((lock) => ({ lock, atNs: nowNs() }))
   await waitersOf(locksmith, 'n', 1)
   await first.release()
   const { lock, atNs } = await next
-  expect(atNs).toBeGreaterThan(askedNs + ms(290))
+  expect(atNs).toBeGreaterThan(requestedAtNs + ms(290))
   await lock.release()
   await redis.expectOnlyTokens()
 })
 
-test('a locksmith that is closed in the middle of it leaves nothing', async () => {
+test('leaves no state behind when the locksmith is closed during handoffs', async () => {
   const locksmith = makeLocksmith()
-  const stays = Array.from({ length: 200 }, async () => {
+  const holds = Array.from({ length: 200 }, async () => {
     const lock = await locksmith.acquire('n')
     await delay(1)
     await lock.release()
   })
-  const ends = Promise.allSettled(stays)
-  await stays[20]
+  const results = Promise.allSettled(holds)
+  await holds[20]
   await locksmith.close()
-  const statuses = (await ends).map(({ status }) => status)
+  const statuses = (await results).map(({ status }) => status)
   expect(statuses.slice(0, 20)).not.toContain('rejected')
   expect(statuses.slice(-100)).not.toContain('fulfilled')
   expect(await makeLocksmith().tryAcquire('n')).not.toBeNull()

@@ -6,13 +6,13 @@ import { LEASE_MS, outlastLease, RENEWAL_DUE_MS, skipAhead } from '../support/re
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
-/** How long a lock is held: renewals, their ends, release, loss and force. */
+/** The lifetime of a held lock: renewal, expiry, release, loss and forced release. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 
-/** Resolves when the signal has fired. */
-async function firing(signal: AbortSignal): Promise<void> {
+/** Resolves when the signal has aborted. */
+async function waitForAbort(signal: AbortSignal): Promise<void> {
   if (!signal.aborted) await once(signal, 'abort')
 }
 
@@ -26,24 +26,24 @@ describe('renewal', () => {
     expect((await b.acquire('k')).fencingToken).toBeGreaterThan(lock.fencingToken)
   })
 
-  test('that is switched off ends the lock with its lease, and its holder knows it by then', async () => {
+  test('is disabled by autoExtend: false, and the holder sees the loss before the next holder acquires', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     await b.using('warm-up', () => {})
     const lock = await a.acquire('k', { ttlMs: 200, autoExtend: false })
-    const fired = firing(lock.signal)
+    const aborted = waitForAbort(lock.signal)
     const next = await b.acquire('k')
 
     expect(next.fencingToken).toBeGreaterThan(lock.fencingToken)
     expect(lock.state).toBe('lost')
-    await fired
+    await aborted
     expect(lock.signal.reason).toBeInstanceOf(LockLostError)
   })
 
-  test('ends so that the lock is over after maxHoldMs', async () => {
+  test('stops so that the lock expires after maxHoldMs', async () => {
     const lock = await makeLocksmith().acquire('k', { ttlMs: 600_000, maxHoldMs: 800_000 })
     await skipAhead(400_000)
-    await until(() => lock.remainingMs > 200_000, { what: 'it is renewed' })
-    // The renewal was cut short, and no other follows.
+    await until(() => lock.remainingMs > 200_000, { what: 'the lock is renewed' })
+    // The renewal was capped by maxHoldMs, and it is the last one.
     expect(lock.remainingMs).toBeLessThanOrEqual(400_000)
     await skipAhead(300_000)
     expect(lock.state).toBe('held')
@@ -51,25 +51,25 @@ describe('renewal', () => {
     expect(lock.signal.reason).toBeInstanceOf(LockLostError)
   })
 
-  test('asks for no longer a lease than maxHoldMs', async () => {
+  test('caps the initial lease at maxHoldMs', async () => {
     const lock = await makeLocksmith().acquire('k', { maxHoldMs: 400 })
     expect(lock.remainingMs).toBeLessThanOrEqual(400)
   })
 })
 
 describe('minHoldMs', () => {
-  test('lets others in no sooner, though the release resolves at once', async () => {
+  test('blocks other claims until it elapses, although release() resolves immediately', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
-    await Promise.all([a, b].map((one) => one.using('warm-up', () => {})))
-    const askedAtMs = performance.now()
+    await Promise.all([a, b].map((locksmith) => locksmith.using('warm-up', () => {})))
+    const requestedAtMs = performance.now()
     const lock = await a.acquire('k', { minHoldMs: 400 })
     await expect(lock.release()).resolves.toEqual({ released: true })
-    // After a standstill that time may be over, and the attempt succeed.
+    // After a machine stall, minHoldMs may have elapsed, and then the attempt succeeds.
     if ((await b.tryAcquire('k')) === null) await b.acquire('k')
-    expect(performance.now() - askedAtMs).toBeGreaterThan(395)
+    expect(performance.now() - requestedAtMs).toBeGreaterThan(395)
   })
 
-  test('costs nothing once it is over', async () => {
+  test('does not delay the release once it has elapsed', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const lock = await a.acquire('k', { minHoldMs: 30 })
     const grantedAtMs = performance.now()
@@ -78,7 +78,7 @@ describe('minHoldMs', () => {
     expect(await b.tryAcquire('k')).not.toBeNull()
   })
 
-  test('holds beyond the lease if need be', async () => {
+  test('can exceed the lease', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const lock = await a.acquire('k', { ttlMs: 30_000, minHoldMs: 600_000 })
     await lock.release()
@@ -88,7 +88,7 @@ describe('minHoldMs', () => {
 })
 
 describe('extend', () => {
-  test('makes the lease longer here and there', async () => {
+  test('extends the lease locally and on the server', async () => {
     const locksmith = makeLocksmith()
     const lock = await locksmith.acquire('k', { ttlMs: 5_000, autoExtend: false })
     await lock.extend(60_000)
@@ -99,7 +99,7 @@ describe('extend', () => {
     expect(lock.remainingMs).toBeGreaterThan(50_000)
   })
 
-  test.each(['released', 'forced', 'flushed'])('after it was %s rejects with LOCK_LOST, and re-creates nothing', async (how) => {
+  test.each(['released', 'forced', 'flushed'])('rejects with LOCK_LOST and does not recreate a lock that was %s', async (how) => {
     const locksmith = makeLocksmith()
     const lock = await locksmith.acquire('k')
     if (how === 'released') await lock.release()
@@ -113,14 +113,14 @@ describe('extend', () => {
 })
 
 describe('release', () => {
-  test('twice, at once or one after the other', async () => {
+  test('can be called twice, concurrently or sequentially', async () => {
     const lock = await makeLocksmith().acquire('k')
     expect(await Promise.all([lock.release(), lock.release()])).toEqual([{ released: true }, { released: true }])
     await expect(lock.release()).resolves.toEqual({ released: false, reason: 'already released' })
     expect([lock.state, lock.remainingMs]).toEqual(['released', 0])
   })
 
-  test('twice does not free the next holder', async () => {
+  test('does not release the next holder when called twice', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const lock = await a.acquire('k')
     await lock.release()
@@ -131,7 +131,7 @@ describe('release', () => {
     next.assertHeld()
   })
 
-  test('after a loss says so, and does not free the next holder', async () => {
+  test('reports a lost lock, and does not release the next holder', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const lock = await a.acquire('k', { ttlMs: 100, autoExtend: false })
     const next = await b.acquire('k')
@@ -141,7 +141,7 @@ describe('release', () => {
     await expect(next.release()).resolves.toEqual({ released: true })
   })
 
-  test('of a lock whose key is gone says so', async () => {
+  test('reports the lock as lost if its key was deleted', async () => {
     const lock = await makeLocksmith().acquire('k')
     await redis.flush()
     await expect(lock.release()).resolves.toEqual({ released: false, reason: 'lost' })
@@ -149,7 +149,7 @@ describe('release', () => {
     expect(await redis.keys()).toEqual([])
   })
 
-  test('after close says that it was released', async () => {
+  test('reports "already released" after close()', async () => {
     const locksmith = makeLocksmith()
     const lock = await locksmith.acquire('k')
     await locksmith.close()
@@ -159,47 +159,47 @@ describe('release', () => {
 })
 
 describe('forceRelease', () => {
-  test("fires the victims' signals without a renewal, and lets the next in", async () => {
+  test("aborts the holder's signal without waiting for a renewal, and grants the next waiter", async () => {
     const [a, b, operator] = [makeLocksmith(), makeLocksmith(), makeLocksmith()]
     await operator.using('warm-up', () => {})
-    // No renewal is due during the test, so only a message can tell it.
+    // No renewal is due during the test, so only a notification can report the loss.
     const victim = await a.acquire('k', { ttlMs: 3_600_000 })
-    const fired = firing(victim.signal)
+    const aborted = waitForAbort(victim.signal)
     const waiting = b.acquire('k')
     await waitersOf(operator, 'k')
     await expect(operator.forceRelease('k')).resolves.toBe(1)
     const next = await waiting
-    await fired
+    await aborted
     expect(victim.signal.reason).toMatchObject({ code: 'LOCK_LOST', key: 'k' })
     expect(next.fencingToken).toBeGreaterThan(victim.fencingToken)
     await expect(victim.release()).resolves.toEqual({ released: false, reason: 'lost' })
     next.assertHeld()
   })
 
-  test('removes every holder, and says how many', async () => {
+  test('removes every holder and returns their number', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const semaphore = a.semaphore('k', 5)
     const victims = [await semaphore.acquire({ permits: 2 }), await semaphore.acquire(), await b.semaphore('k', 5).acquire()]
-    const fired = victims.map(({ signal }) => firing(signal))
+    const aborted = victims.map(({ signal }) => waitForAbort(signal))
     await expect(b.forceRelease('k')).resolves.toBe(3)
-    await Promise.all(fired)
+    await Promise.all(aborted)
     expect(victims.map(({ state }) => state)).toEqual(['lost', 'lost', 'lost'])
     await free(b, 'k')
     await redis.expectOnlyTokens()
   })
 
-  test('of a free lock is nothing', async () => {
+  test('returns 0 for a free lock', async () => {
     const locksmith = makeLocksmith()
     await expect(locksmith.forceRelease('nobody')).resolves.toBe(0)
     expect(await redis.keys()).toEqual([])
   })
 })
 
-test('a lock that was flushed away is found lost at the next renewal', async () => {
+test('detects at the next renewal that a flush removed the lock', async () => {
   const lock = await makeLocksmith().acquire('k', { ttlMs: LEASE_MS })
-  const fired = firing(lock.signal)
+  const aborted = waitForAbort(lock.signal)
   await redis.flush()
   await skipAhead(RENEWAL_DUE_MS)
-  await fired
+  await aborted
   expect(lock.signal.reason.message).toContain('the server no longer has it')
 })

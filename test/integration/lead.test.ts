@@ -9,47 +9,47 @@ import { LEASE_MS, skipAhead } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
-/** One leader at a time: how it ends, and who follows. Each locksmith is another process to the others. */
+/** Leader election: how a term ends, and which candidate leads next. Each locksmith simulates a separate process. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 useWorkers()
 const store = new TestStore()
 
-const SERVERS: [string, () => Locksmith][] = [
+const STORES: [string, () => Locksmith][] = [
   ['Redis', () => makeLocksmith()],
   ['memory', () => createLocksmith({ store })],
 ]
 
-/** A leader that goes on until it is told to end, by the test or, if it `obeys`, by its signal. */
-function leader({ obeys = false } = {}) {
+/** Creates a leader callback that runs until the test calls `end()` or, with `stopsOnAbort`, until its signal aborts. */
+function createLeader({ stopsOnAbort = false } = {}) {
   const terms: HeldLock[] = []
   let end: (failure?: Error) => void = () => {}
   const fn = async (lock: HeldLock): Promise<void> => {
     terms.push(lock)
     const failure = await new Promise<Error | undefined>((resolve) => {
       end = resolve
-      if (obeys) lock.signal.addEventListener('abort', () => resolve(lock.signal.reason))
+      if (stopsOnAbort) lock.signal.addEventListener('abort', () => resolve(lock.signal.reason))
     })
     if (failure !== undefined) throw failure
   }
-  const leads = (count = 1) => until(() => terms.length === count && terms[count - 1], { what: `it leads for the ${count}. time` })
-  return { fn, terms, leads, end: (failure?: Error) => end(failure) }
+  const waitForTerm = (count = 1) => until(() => terms.length === count && terms[count - 1], { what: `term ${count} begins` })
+  return { fn, terms, leads: waitForTerm, end: (failure?: Error) => end(failure) }
 }
 
 let count = 0
-describe.each(SERVERS)('lead, with locks in %s', (_, make) => {
-  const fresh = () => `leader${count++}`
+describe.each(STORES)('lead (%s)', (_, create) => {
+  const uniqueName = () => `leader${count++}`
 
-  test('one leads; when it returns, or throws, the next does, and it is over for the first', async () => {
-    const name = fresh()
-    const [a, b, c] = [leader(), leader(), leader()]
-    const first = make().lead(name, a.fn)
+  test('runs one leader at a time, and moves on to the next when the callback returns or throws', async () => {
+    const name = uniqueName()
+    const [a, b, c] = [createLeader(), createLeader(), createLeader()]
+    const first = create().lead(name, a.fn)
     await a.leads()
-    const second = errorOf(make().lead(name, b.fn))
-    const observer = make()
+    const second = errorOf(create().lead(name, b.fn))
+    const observer = create()
     await waitersOf(observer, name, 1)
-    const third = make().lead(name, c.fn)
+    const third = create().lead(name, c.fn)
     await waitersOf(observer, name, 2)
     expect([b.terms, c.terms]).toEqual([[], []])
     a.end()
@@ -69,18 +69,18 @@ describe.each(SERVERS)('lead, with locks in %s', (_, make) => {
   test.each([
     ['returns', undefined],
     ['throws', new Error('interrupted')],
-  ])('it loses the lock and %s: it stands again, behind those who wait', async (_what, failure) => {
-    const name = fresh()
-    const [a, b] = [leader(), leader()]
-    const first = make().lead(name, a.fn)
+  ])('rejoins the end of the queue when the callback %s after losing the lock', async (_what, failure) => {
+    const name = uniqueName()
+    const [a, b] = [createLeader(), createLeader()]
+    const first = create().lead(name, a.fn)
     const lost = await a.leads()
-    const second = make().lead(name, b.fn)
-    const observer = make()
+    const second = create().lead(name, b.fn)
+    const observer = create()
     await waitersOf(observer, name, 1)
     await observer.forceRelease(name)
     await b.leads()
     await until(() => lost.signal.aborted)
-    // Nobody waits for it before it has ended.
+    // The former leader does not rejoin the queue until its callback has finished.
     expect((await observer.query({ name })).pending).toEqual([])
     a.end(failure)
     await waitersOf(observer, name, 1)
@@ -91,16 +91,16 @@ describe.each(SERVERS)('lead, with locks in %s', (_, make) => {
     await first
   })
 
-  test('its signal has aborted before, or does while it waits: it never leads', async () => {
-    const name = fresh()
-    const [a, b] = [leader(), leader()]
+  test('never leads if the signal aborts before the call or while waiting', async () => {
+    const name = uniqueName()
+    const [a, b] = [createLeader(), createLeader()]
     const reason = new Error('enough')
-    expect(await errorOf(make().lead(name, { signal: AbortSignal.abort(reason) }, b.fn))).toBe(reason)
-    const first = make().lead(name, a.fn)
+    expect(await errorOf(create().lead(name, { signal: AbortSignal.abort(reason) }, b.fn))).toBe(reason)
+    const first = create().lead(name, a.fn)
     await a.leads()
     const controller = new AbortController()
-    const waiting = errorOf(make().lead(name, { signal: controller.signal }, b.fn))
-    const observer = make()
+    const waiting = errorOf(create().lead(name, { signal: controller.signal }, b.fn))
+    const observer = create()
     await waitersOf(observer, name, 1)
     controller.abort(reason)
     expect(await waiting).toBe(reason)
@@ -110,14 +110,14 @@ describe.each(SERVERS)('lead, with locks in %s', (_, make) => {
     expect(b.terms).toEqual([])
   })
 
-  test('its signal aborts while it leads: it is told, keeps the lock to its end, and then leaves', async () => {
-    const name = fresh()
-    const [a, b] = [leader(), leader()]
+  test("aborts the lock's signal when the caller's signal aborts, and holds the lock until the callback returns", async () => {
+    const name = uniqueName()
+    const [a, b] = [createLeader(), createLeader()]
     const controller = new AbortController()
-    const first = make().lead(name, { signal: controller.signal }, a.fn)
+    const first = create().lead(name, { signal: controller.signal }, a.fn)
     const lock = await a.leads()
-    const second = make().lead(name, b.fn)
-    const observer = make()
+    const second = create().lead(name, b.fn)
+    const observer = create()
     await waitersOf(observer, name, 1)
     const reason = new Error('a new version comes')
     controller.abort(reason)
@@ -132,14 +132,14 @@ describe.each(SERVERS)('lead, with locks in %s', (_, make) => {
     expect(a.terms).toHaveLength(1)
   })
 
-  test('its signal aborts, and then the lock is lost: it does not stand again', async () => {
-    const name = fresh()
-    const a = leader()
+  test('does not rejoin the queue if the lock is lost after the signal has aborted', async () => {
+    const name = uniqueName()
+    const a = createLeader()
     const controller = new AbortController()
-    const first = make().lead(name, { signal: controller.signal }, a.fn)
+    const first = create().lead(name, { signal: controller.signal }, a.fn)
     const lock = await a.leads()
     controller.abort()
-    const observer = make()
+    const observer = create()
     await observer.forceRelease(name)
     await until(() => lock.state === 'lost')
     a.end()
@@ -147,20 +147,20 @@ describe.each(SERVERS)('lead, with locks in %s', (_, make) => {
     expect(a.terms).toHaveLength(1)
   })
 
-  test('its locksmith is closed: for who waits and who leads it is over, and the next one leads', async () => {
-    const name = fresh()
-    const [a, b, c] = [leader({ obeys: true }), leader(), leader()]
-    const [one, another, last] = [make(), make(), make()]
-    const first = one.lead(name, a.fn)
+  test('resolves for both waiters and the leader on close(), and the next candidate leads', async () => {
+    const name = uniqueName()
+    const [a, b, c] = [createLeader({ stopsOnAbort: true }), createLeader(), createLeader()]
+    const [locksmith, other, lastLocksmith] = [create(), create(), create()]
+    const first = locksmith.lead(name, a.fn)
     await a.leads()
-    const waiting = another.lead(name, b.fn)
-    await waitersOf(last, name, 1)
-    const third = last.lead(name, c.fn)
-    await waitersOf(last, name, 2)
-    await another.close()
+    const waiting = other.lead(name, b.fn)
+    await waitersOf(lastLocksmith, name, 1)
+    const third = lastLocksmith.lead(name, c.fn)
+    await waitersOf(lastLocksmith, name, 2)
+    await other.close()
     expect(await waiting).toBeUndefined()
-    await one.close()
-    // It threw what it was told.
+    await locksmith.close()
+    // The callback threw its signal's abort reason.
     expect(await first).toBeUndefined()
     await c.leads()
     c.end()
@@ -168,106 +168,106 @@ describe.each(SERVERS)('lead, with locks in %s', (_, make) => {
     expect([a.terms.length, b.terms.length]).toEqual([1, 0])
   })
 
-  test('an error that says no more than that the locksmith was closed is none', async () => {
-    const locksmith = make()
+  test('ignores callback errors that are caused only by close()', async () => {
+    const locksmith = create()
     const failure = new Error('the disk is full')
     const aborted = ({ signal }: HeldLock) => until(() => signal.aborted)
-    const works: ((lock: HeldLock) => Promise<unknown>)[] = [
+    const callbacks: ((lock: HeldLock) => Promise<unknown>)[] = [
       ({ signal }) => delay(60_000, undefined, { signal }),
       (lock) => aborted(lock).then(() => lock.signal.throwIfAborted()),
       ({ name }) => locksmith.acquire(name),
       (lock) => aborted(lock).then(() => Promise.reject(failure)),
     ]
-    let begun = 0
-    const run = (work: (lock: HeldLock) => Promise<unknown>) =>
-      locksmith.lead(fresh(), async (lock) => {
-        begun += 1
-        await work(lock)
+    let startedCount = 0
+    const run = (callback: (lock: HeldLock) => Promise<unknown>) =>
+      locksmith.lead(uniqueName(), async (lock) => {
+        startedCount += 1
+        await callback(lock)
       })
-    const endings = works.map((work) => run(work).catch((error) => error))
-    await until(() => begun === works.length)
+    const results = callbacks.map((callback) => run(callback).catch((error) => error))
+    await until(() => startedCount === callbacks.length)
     await locksmith.close()
-    expect(await Promise.all(endings)).toEqual([undefined, undefined, undefined, failure])
+    expect(await Promise.all(results)).toEqual([undefined, undefined, undefined, failure])
   })
 
-  test('the same errors are failures of a leader whose locksmith was not closed', async () => {
-    const [locksmith, closed] = [make(), make()]
+  test('rejects with LOCK_CLOSED and AbortError from the callback if its own locksmith is open', async () => {
+    const [locksmith, closed] = [create(), create()]
     await closed.close()
-    expect(await errorOf(locksmith.lead(fresh(), async () => void (await closed.acquire('k'))))).toMatchObject({ code: 'LOCK_CLOSED' })
+    expect(await errorOf(locksmith.lead(uniqueName(), async () => void (await closed.acquire('k'))))).toMatchObject({ code: 'LOCK_CLOSED' })
     const aborted = { signal: AbortSignal.abort() }
-    expect(await errorOf(locksmith.lead(fresh(), () => delay(1, undefined, aborted)))).toMatchObject({ name: 'AbortError' })
+    expect(await errorOf(locksmith.lead(uniqueName(), () => delay(1, undefined, aborted)))).toMatchObject({ name: 'AbortError' })
   })
 
-  test('a program that is closed before it stands for leader ends, and so does a loop around lead', async () => {
-    const [locksmith, a] = [make(), leader()]
+  test('resolves the first call after close() and rejects the next, so that a loop around lead() ends', async () => {
+    const [locksmith, a] = [create(), createLeader()]
     await locksmith.close()
-    expect(await locksmith.lead(fresh(), a.fn)).toBeUndefined()
-    expect(await errorOf(locksmith.lead(fresh(), a.fn))).toMatchObject({ code: 'LOCK_CLOSED' })
+    expect(await locksmith.lead(uniqueName(), a.fn)).toBeUndefined()
+    expect(await errorOf(locksmith.lead(uniqueName(), a.fn))).toMatchObject({ code: 'LOCK_CLOSED' })
     expect(a.terms).toEqual([])
   })
 
-  test('what it throws after close() is its caller’s, unless it only says that it was told to end', async () => {
-    const [one, other] = [make(), make()]
-    const [a, b] = [leader(), leader({ obeys: true })]
-    const [failing, obeying] = [one.lead(fresh(), a.fn).catch((error) => error), other.lead(fresh(), b.fn)]
+  test('rejects with a value that the callback throws after close(), unless it is the abort reason', async () => {
+    const [locksmith, other] = [create(), create()]
+    const [a, b] = [createLeader(), createLeader({ stopsOnAbort: true })]
+    const [failing, stopping] = [locksmith.lead(uniqueName(), a.fn).catch((error) => error), other.lead(uniqueName(), b.fn)]
     await Promise.all([a.leads(), b.leads()])
-    const closed = Promise.all([one.close(), other.close()])
+    const closed = Promise.all([locksmith.close(), other.close()])
     a.end('a text' as unknown as Error)
     expect(await failing).toBe('a text')
-    expect(await obeying).toBeUndefined()
+    expect(await stopping).toBeUndefined()
     await closed
   })
 
-  test('close({ drainMs }) lets a section of once end, and only then tells a leader', async () => {
-    const [name, job] = [fresh(), fresh()]
-    const [a, b] = [leader({ obeys: true }), leader()]
-    const [one, another] = [make(), make()]
-    const first = one.lead(name, a.fn)
+  test('close({ drainMs }) lets a once() callback finish before it aborts a leader', async () => {
+    const [name, job] = [uniqueName(), uniqueName()]
+    const [a, b] = [createLeader({ stopsOnAbort: true }), createLeader()]
+    const [locksmith, other] = [create(), create()]
+    const first = locksmith.lead(name, a.fn)
     const lock = await a.leads()
     let end = (_: string) => {}
-    const seen: HeldLock[] = []
+    const locks: HeldLock[] = []
     const run = (held: HeldLock) => {
-      seen.push(held)
+      locks.push(held)
       return new Promise<string>((resolve) => {
         end = resolve
       })
     }
-    const running = one.once(job, run)
-    await until(() => seen.length === 1)
-    const here = errorOf(one.once(job, run))
-    const elsewhere = another.once(job, run)
-    const second = another.lead(name, b.fn)
-    await waitersOf(another, job, 2)
-    await waitersOf(another, name, 1)
-    const closed = one.close({ drainMs: 8_000 })
-    expect(await here).toMatchObject({ code: 'LOCK_CLOSED' })
+    const running = locksmith.once(job, run)
+    await until(() => locks.length === 1)
+    const localCall = errorOf(locksmith.once(job, run))
+    const remoteCall = other.once(job, run)
+    const second = other.lead(name, b.fn)
+    await waitersOf(other, job, 2)
+    await waitersOf(other, name, 1)
+    const closed = locksmith.close({ drainMs: 8_000 })
+    expect(await localCall).toMatchObject({ code: 'LOCK_CLOSED' })
     end('done')
-    expect(await Promise.all([running, elsewhere])).toEqual(['done', 'done'])
-    expect([seen[0]!.signal.aborted, lock.signal.aborted]).toEqual([false, false])
+    expect(await Promise.all([running, remoteCall])).toEqual(['done', 'done'])
+    expect([locks[0]!.signal.aborted, lock.signal.aborted]).toEqual([false, false])
     await skipAhead(8_000)
     await closed
     expect(await first).toBeUndefined()
     await b.leads()
     b.end()
     await second
-    expect(seen).toHaveLength(1)
+    expect(locks).toHaveLength(1)
   })
 })
 
-test('a process that leads stops or is closed: another one leads before its lease ends, and never two', async () => {
+test('elects a new leader before the lease expires when the leader stops or closes, and never has two', async () => {
   const leaders = new Leaders(redis, { ttlMs: 600_000 })
   await Promise.all([leaders.start(), leaders.start(), leaders.start()])
   for (const ending of ['stop', 'close'] as const) await leaders.succeed(ending)
   expect(await leaders.close()).toEqual([])
 })
 
-test('the server dies and comes back empty: who led is told, and one of all leads again', async () => {
+test('aborts the leader and elects exactly one when the server crashes and restarts empty', async () => {
   const options = { ttlMs: LEASE_MS }
-  const all = [leader({ obeys: true }), leader({ obeys: true }), leader({ obeys: true })]
+  const candidates = [createLeader({ stopsOnAbort: true }), createLeader({ stopsOnAbort: true }), createLeader({ stopsOnAbort: true })]
   const controller = new AbortController()
   const { signal } = controller
-  const calls = all.map(({ fn }) => makeLocksmith().lead('k', { ...options, signal }, fn))
-  const terms = () => all.flatMap((one) => one.terms)
+  const calls = candidates.map(({ fn }) => makeLocksmith().lead('k', { ...options, signal }, fn))
+  const terms = () => candidates.flatMap((candidate) => candidate.terms)
   await until(() => terms().length === 1)
   await waitersOf(makeLocksmith(), 'k', 2)
   await redis.server.kill()

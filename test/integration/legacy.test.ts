@@ -7,15 +7,15 @@ import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 import { useLegacy } from '../support/v2/legacy.js'
 
-/** The contract of halocksmith 2: callbacks, seconds, and the words of its errors. */
+/** The halocksmith 2 API: callbacks, durations in seconds, and exact error messages. */
 
 const redis = useRedis()
 const spawnWorker = useWorkers()
 const makeLocksmith = useLocksmiths(redis)
 const waitsMs = useAnsweredWaits()
-const makeLock = useLegacy(redis)
+const createLock = useLegacy(redis)
 
-/** What a callback was called with, and a promise of it. */
+/** Calls `lock` with a callback, and resolves to the callback's arguments. */
 function call(lock: LockFunction, key?: string): Promise<{ error: any; release: Release; args: unknown[] }> {
   return new Promise((resolve) => {
     const callback = (...args: unknown[]) => resolve({ error: args[0], release: args[1] as Release, args })
@@ -24,19 +24,19 @@ function call(lock: LockFunction, key?: string): Promise<{ error: any; release: 
   })
 }
 
-/** What the callback of a release was called with. */
+/** Calls `release` with a callback, and resolves to the callback's arguments. */
 const releaseWith = (release: Release): Promise<unknown[]> =>
   new Promise((resolve) => {
     void release((...args: unknown[]) => resolve(args)).catch(() => {})
   })
 
-/** A short lease may be over before anybody listens. */
-const lost = async ({ signal }: Release) =>
+/** Waits for the signal to abort. A short lease may expire before the listener is added. */
+const waitForLoss = async ({ signal }: Release) =>
   signal.aborted || new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }))
 
 describe('a lock', () => {
-  test('is given to a callback, with a function that lets it go', async () => {
-    const lock = makeLock()
+  test('is passed to the callback as a release function', async () => {
+    const lock = createLock()
     const { args, release } = await call(lock, 'k')
     expect(args).toEqual([null, expect.any(Function)])
     expect(release.length).toBe(1)
@@ -47,28 +47,28 @@ describe('a lock', () => {
     await redis.expectOnlyTokens()
   })
 
-  test('is asked for without a value to return', () => {
-    expect(makeLock()('k', () => {})).toBeUndefined()
+  test('is requested by a call that returns undefined', () => {
+    expect(createLock()('k', () => {})).toBeUndefined()
   })
 
-  test('excludes others, and comes to them in their order', async () => {
-    const [a, b] = [makeLock(), makeLock()]
+  test('excludes other callers, and is granted to each of them after the release', async () => {
+    const [a, b] = [createLock(), createLock()]
     const { release } = await call(a, 'k')
     const order: string[] = []
-    const entering = [b, a, makeLock()].map(async (lock, i) => {
-      const entered = await call(lock, 'k')
+    const acquisitions = [b, a, createLock()].map(async (lock, i) => {
+      const acquired = await call(lock, 'k')
       order.push(`${i}`)
-      await entered.release()
+      await acquired.release()
     })
     await waitersOf(makeLocksmith(), 'k', 3)
     expect(order).toEqual([])
     await release()
-    await Promise.all(entering)
+    await Promise.all(acquisitions)
     expect(order).toHaveLength(3)
   })
 
-  test('may be of no name: the key left out', async () => {
-    const [a, b] = [makeLock(), makeLock({ retries: 0 })]
+  test('uses the empty key if the key is omitted', async () => {
+    const [a, b] = [createLock(), createLock({ retries: 0 })]
     const { release } = await call(a)
     expect((await call(b, '')).error.message).toBe('maximum retries hit while aquiring lock for: ')
     expect((await call(b)).error.message).toBe('maximum retries hit while aquiring lock for: ')
@@ -76,8 +76,8 @@ describe('a lock', () => {
     expect((await call(b)).error).toBeNull()
   })
 
-  test('is a lock of the modern API as well', async () => {
-    const lock = makeLock()
+  test('is shared with the locksmith API', async () => {
+    const lock = createLock()
     const { release } = await call(lock, 'k')
     const { held } = await lock.locksmith.query({ name: 'k' })
     expect(held[0]?.fencingToken).toBe(release.fencingToken)
@@ -86,8 +86,8 @@ describe('a lock', () => {
 })
 
 describe('the promise', () => {
-  test('resolves to the release', async () => {
-    const lock = makeLock()
+  test('resolves to the release function', async () => {
+    const lock = createLock()
     const release = await lock('k')
     expect(release.length).toBe(1)
     await expect(release()).resolves.toBeUndefined()
@@ -95,8 +95,8 @@ describe('the promise', () => {
     await redis.expectOnlyTokens()
   })
 
-  test('rejects with the words of halocksmith 2, and a code beside', async () => {
-    const lock = makeLock({ retries: 0 })
+  test('rejects with the halocksmith 2 message and an error code', async () => {
+    const lock = createLock({ retries: 0 })
     await lock('k')
     expect(await errorOf(lock('k'))).toMatchObject({
       message: 'maximum retries hit while aquiring lock for: k',
@@ -105,54 +105,54 @@ describe('the promise', () => {
     })
   })
 
-  test('of a release can be disposed of, as `await using` does it', async () => {
-    const lock = makeLock()
+  test('resolves to a function that supports `await using`', async () => {
+    const lock = createLock()
     const release = await lock('k')
     await release[Symbol.asyncDispose]()
     expect(await makeLocksmith().tryAcquire('k')).not.toBeNull()
   })
 })
 
-describe('seconds', () => {
+describe('timeout in seconds', () => {
   test.each([
     [undefined, 120],
     [20, 20],
     [7.5, 7.5],
     [100_000, 100_000],
   ])('timeout %d is a lease of %d s, which is not renewed', async (timeout, seconds) => {
-    const lock = makeLock(timeout === undefined ? {} : { timeout })
+    const lock = createLock(timeout === undefined ? {} : { timeout })
     await lock('k')
     const { held } = await lock.locksmith.query({ name: 'k' })
     expect(held[0]?.expiresInMs).toBeLessThanOrEqual(seconds * 1_000)
     expect(held[0]?.expiresInMs).toBeGreaterThan(seconds * 1_000 - 5_000)
   })
 
-  test('a lock that is not let go ends with its lease', async () => {
-    const lock = makeLock({ timeout: 0.3 })
+  test('an unreleased lock expires with its lease', async () => {
+    const lock = createLock({ timeout: 0.3 })
     const release = await lock('k')
-    const fired = lost(release)
+    const aborted = waitForLoss(release)
     const next = await makeLocksmith().acquire('k')
-    await fired
+    await aborted
     expect(release.signal.reason).toMatchObject({ code: 'LOCK_LOST' })
     expect(next.fencingToken).toBeGreaterThan(release.fencingToken)
   })
 
-  test('one that was waited for lasts as long as one that was not', async () => {
-    const lock = makeLock({ timeout: 100 })
+  test('a lock that was waited for gets the full lease', async () => {
+    const lock = createLock({ timeout: 100 })
     const first = await lock('k')
     const waiting = lock('k')
     await waitersOf(lock.locksmith, 'k')
     await first()
     await waiting
-    // The grant stands for a claim window only, until it is confirmed.
+    // The grant lasts only for the claim window until it is confirmed.
     await until(async () => ((await lock.locksmith.query({ name: 'k' })).held[0]?.expiresInMs ?? 0) > 90_000)
   })
 })
 
 describe('waiting', () => {
-  test('with 0 retries is exactly one attempt', async () => {
-    const [a, b] = [makeLock(), makeLock({ retries: 0 })]
-    // A holder subscribes in the background unless it has done so, as for `once`.
+  test('with 0 retries makes exactly one attempt', async () => {
+    const [a, b] = [createLock(), createLock({ retries: 0 })]
+    // A holder subscribes in the background unless it is already subscribed, as it is after `once`.
     await a.locksmith.once('warm-up', () => {})
     await b.locksmith.query()
     await a('k')
@@ -168,20 +168,20 @@ describe('waiting', () => {
     [{ retries: 1, retryTimeout: 500 }, 500],
     [{ retries: Number.POSITIVE_INFINITY, retryTimeout: 0 }, 0],
     [{ retries: 5, retryTimeout: 0 }, 0],
-  ])('%j lasts %d ms', async (options, ms) => {
-    const [a, b] = [makeLock(), makeLock(options)]
+  ])('%j lasts %d ms', async (options, durationMs) => {
+    const [a, b] = [createLock(), createLock(options)]
     await b('warm-up')
     await a('k')
     waitsMs.clear()
     const startMs = performance.now()
     const { error } = await call(b, 'k')
-    expect(performance.now() - startMs).toBeGreaterThanOrEqual(ms - 1)
-    expect([...waitsMs]).toEqual(ms === 0 ? [] : [ms])
+    expect(performance.now() - startMs).toBeGreaterThanOrEqual(durationMs - 1)
+    expect([...waitsMs]).toEqual(durationMs === 0 ? [] : [durationMs])
     expect(error).toMatchObject({ message: 'maximum retries hit while aquiring lock for: k', code: 'LOCK_TIMEOUT' })
   })
 
   test('does not poll', async () => {
-    const [a, b] = [makeLock(), makeLock({ retries: 60_000, retryTimeout: 1 })]
+    const [a, b] = [createLock(), createLock({ retries: 60_000, retryTimeout: 1 })]
     await b('warm-up')
     const release = await a('k')
     const { calls } = await redis.countCommands(async () => {
@@ -190,14 +190,14 @@ describe('waiting', () => {
       await release()
       expect((await waiting).error).toBeNull()
     })
-    // Asked, looked at by this test, released, confirmed.
+    // The acquire request, this test's queries, the release and the confirmation.
     expect(calls.evalsha).toBeLessThan(30)
   })
 })
 
 describe('release', () => {
-  test('after the lease calls back with the words of halocksmith 2, and frees nobody else', async () => {
-    const [a, b] = [makeLock({ timeout: 0.2 }), makeLock()]
+  test('reports the halocksmith 2 error after the lease expired, and does not release the next holder', async () => {
+    const [a, b] = [createLock({ timeout: 0.2 }), createLock()]
     const { release } = await call(a, 'k')
     const next = await b('k')
     const [error, ...rest] = (await releaseWith(release)) as [any]
@@ -208,26 +208,26 @@ describe('release', () => {
     expect(await releaseWith(next)).toEqual([null])
   })
 
-  test('rejects with the same, but never unhandled', async () => {
-    const lock = makeLock({ timeout: 0.1 })
+  test('rejects with that error, but never causes an unhandled rejection', async () => {
+    const lock = createLock({ timeout: 0.1 })
     const release = await lock('k')
-    await lost(release)
+    await waitForLoss(release)
     void release()
     expect(await errorOf(release())).toMatchObject({ message: 'you released your lock after expiration on key: k' })
   })
 
-  test('again does nothing, and answers the same', async () => {
-    const [a, b] = [makeLock(), makeLock()]
+  test('is idempotent', async () => {
+    const [a, b] = [createLock(), createLock()]
     const { release } = await call(a, 'k')
-    const answers = await Promise.all([releaseWith(release), releaseWith(release)])
+    const results = await Promise.all([releaseWith(release), releaseWith(release)])
     const next = await b('k')
-    expect([...answers, await releaseWith(release)]).toEqual([[null], [null], [null]])
+    expect([...results, await releaseWith(release)]).toEqual([[null], [null], [null]])
     expect(await makeLocksmith().tryAcquire('k')).toBeNull()
     await next()
   })
 
   test('needs no callback', async () => {
-    const lock = makeLock()
+    const lock = createLock()
     const { release } = await call(lock, 'k')
     void release()
     expect((await call(lock, 'k')).error).toBeNull()
@@ -236,9 +236,9 @@ describe('release', () => {
 
 describe('a callback', () => {
   test('is called exactly once for each lock, and for each release', async () => {
-    const lock = makeLock()
+    const lock = createLock()
     const counts = new Map<string, number>()
-    const count = (what: string) => counts.set(what, (counts.get(what) ?? 0) + 1)
+    const count = (event: string) => counts.set(event, (counts.get(event) ?? 0) + 1)
     await Promise.all(
       Array.from(
         { length: 30 },
@@ -259,21 +259,21 @@ describe('a callback', () => {
     expect(new Set(counts.values())).toEqual(new Set([1]))
   })
 
-  test('is told of a wrong key, and a wrong callback is told at once', async () => {
-    const lock = makeLock() as any
+  test('receives an error for an invalid key, and an invalid callback throws synchronously', async () => {
+    const lock = createLock() as any
     for (const key of ['\ud800', `${'x'.repeat(600)}\ud800`]) expect((await call(lock, key)).error).toMatchObject({ code: 'LOCK_OPTION' })
     for (const callback of [5, 'x', {}, null]) expect(() => lock('k', callback)).toThrow('callback must be a function')
   })
 
-  test('may name its key by what is no text, which is joined to the prefix as in halocksmith 2', async () => {
-    const lock = makeLock() as any
+  test('can be used with a non-string key, which is appended to the prefix as in halocksmith 2', async () => {
+    const lock = createLock() as any
     const { release } = await call(lock, 5 as any)
     expect(await lock.locksmith.tryAcquire('5')).toBeNull()
     await release()
   })
 
-  test('is told that the lock function was closed', async () => {
-    const lock = makeLock()
+  test('receives LOCK_CLOSED after the lock function is closed', async () => {
+    const lock = createLock()
     const { release } = await call(lock, 'k')
     await lock.close()
     expect((await call(lock, 'k')).error).toMatchObject({ code: 'LOCK_CLOSED' })
@@ -287,15 +287,15 @@ describe('a callback', () => {
     ['throws at a late release', ['uncaughtException mine']],
     ['releases late without a callback', []],
     ['releases late with something that is no callback', []],
-  ])('that %s: the process sees %j', async (scenario, seen) => {
+  ])('that %s: the process sees %j', async (scenario, expected) => {
     const worker = spawnWorker('callbacks.cjs', {}, { env: { REDIS_ADDRESS: `${redis.host}:${redis.port}`, SCENARIO: scenario } })
-    expect((await worker.next('done')).seen).toEqual(seen)
+    expect((await worker.next('done')).seen).toEqual(expected)
     expect(await worker.exited).toEqual({ code: 0, signal: null })
   })
 })
 
 describe('HALocksmith', () => {
-  test('is the same as a class', async () => {
+  test('provides the same API as a class', async () => {
     const smith = new HALocksmith({ nodes: [redis.port], retries: 0 })
     const { release } = await call(smith.lock, 'k')
     expect((await call(smith.lock, 'k')).error.message).toBe('maximum retries hit while aquiring lock for: k')
@@ -306,6 +306,6 @@ describe('HALocksmith', () => {
   })
 })
 
-test('the factory is what the package exports by default', () => {
+test('exports the factory as the default export', () => {
   expect(halocksmith.length).toBe(1)
 })

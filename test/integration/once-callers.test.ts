@@ -9,15 +9,15 @@ import { useReplicaSet } from '../support/servers/replicas.js'
 import { activeResources, expectNoMoreResources } from '../support/util/leaks.js'
 import { until } from '../support/util/until.js'
 
-/** Callers of `once` that are not alike: some give up, some want the lock itself, some have options or a context of their own. */
+/** `once` with mixed callers: some abort or time out, some acquire the lock itself, and some have their own options or async context. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 
 afterEach(() => void vi.useRealTimers())
 
-/** A section that runs until it is told to end, and resolves to its caller's name. */
-function sections() {
+/** Creates callbacks that run until the test calls `end()`, and resolve to their caller's name. */
+function createCallbacks() {
   const ends: (() => void)[] = []
   const runs: string[] = []
   const by = (caller: string) => async () => {
@@ -25,12 +25,12 @@ function sections() {
     await new Promise<void>((resolve) => ends.push(resolve))
     return caller
   }
-  const ran = (count: number) => until(() => runs.length === count, { what: `it ran ${count} times` })
-  return { by, runs, ran, end: (which = 0) => ends.splice(which, 1)[0]?.() }
+  const ran = (count: number) => until(() => runs.length === count, { what: `${count} runs have started` })
+  return { by, runs, ran, end: (index = 0) => ends.splice(index, 1)[0]?.() }
 }
 
 let count = 0
-const fresh = () => `job${count++}`
+const uniqueName = () => `job${count++}`
 
 const store = new TestStore()
 const STORES: [string, (options?: LocksmithOptions) => Locksmith][] = [
@@ -38,65 +38,61 @@ const STORES: [string, (options?: LocksmithOptions) => Locksmith][] = [
   ['memory', (options) => createLocksmith({ ...options, store })],
 ]
 
-describe.each(STORES)('with locks in %s', (_, make) => {
+describe.each(STORES)('once callers (%s)', (_, create) => {
   test.each([
     ['aborts', () => ({ signal: AbortSignal.timeout(50) })],
-    ['waits no longer', () => ({ waitMs: 50 })],
-  ])('the first of a process %s: those behind it have the result all the same', async (_what, options) => {
-    const [one, another] = [make(), make()]
-    const name = fresh()
-    const { by, ran, runs, end } = sections()
-    const first = one.once(name, by('one'))
+    ['times out', () => ({ waitMs: 50 })],
+  ])('delivers the result to the remaining local callers when the first one %s', async (_what, options) => {
+    const [locksmith, other] = [create(), create()]
+    const name = uniqueName()
+    const { by, ran, runs, end } = createCallbacks()
+    const first = locksmith.once(name, by('one'))
     await ran(1)
-    const impatient = errorOf(another.once(name, options(), by('impatient')))
-    const patient = [
-      another.once(name, by('x')),
-      another.once(name, { ttlMs: 5_000 }, by('y')),
-      another.once(name, { priority: 1 }, by('z')),
-    ]
-    await impatient
-    await waitersOf(another, name, 3)
+    const abandoned = errorOf(other.once(name, options(), by('impatient')))
+    const remaining = [other.once(name, by('x')), other.once(name, { ttlMs: 5_000 }, by('y')), other.once(name, { priority: 1 }, by('z'))]
+    await abandoned
+    await waitersOf(other, name, 3)
     end()
-    expect(await Promise.all([first, ...patient])).toEqual(['one', 'one', 'one', 'one'])
+    expect(await Promise.all([first, ...remaining])).toEqual(['one', 'one', 'one', 'one'])
     expect(runs).toEqual(['one'])
   })
 
-  test('the same behind a claim of its process that wants the lock', async () => {
-    const [one, another] = [make(), make()]
-    const name = fresh()
-    const { by, ran, runs, end } = sections()
-    const first = one.once(name, by('one'))
+  test('delivers the result when a caller aborts behind a local acquire() call', async () => {
+    const [locksmith, other] = [create(), create()]
+    const name = uniqueName()
+    const { by, ran, runs, end } = createCallbacks()
+    const first = locksmith.once(name, by('one'))
     await ran(1)
-    const lock = another.acquire(name)
+    const lock = other.acquire(name)
     const controller = new AbortController()
-    const impatient = errorOf(another.once(name, { signal: controller.signal }, by('impatient')))
-    const patient = another.once(name, by('patient'))
-    await waitersOf(one, name, 2)
+    const abandoned = errorOf(other.once(name, { signal: controller.signal }, by('impatient')))
+    const remaining = other.once(name, by('patient'))
+    await waitersOf(locksmith, name, 2)
     controller.abort()
-    await impatient
-    // Two of that process are known to the server again.
-    await waitersOf(one, name, 2)
+    await abandoned
+    // The server again has two waiters from that process.
+    await waitersOf(locksmith, name, 2)
     end()
-    expect(await Promise.all([first, patient])).toEqual(['one', 'one'])
+    expect(await Promise.all([first, remaining])).toEqual(['one', 'one'])
     expect(runs).toEqual(['one'])
     await (await lock).release()
   })
 
-  test('a lock is lost while others of its process wait behind one who wants the lock', async () => {
-    const [one, another] = [make(), make()]
-    const name = fresh()
-    const { by, ran, runs, end } = sections()
-    const first = one.once(name, by('lost'))
+  test("delivers the next run's result to callers queued behind a local acquire() call when the lock is lost", async () => {
+    const [locksmith, other] = [create(), create()]
+    const name = uniqueName()
+    const { by, ran, runs, end } = createCallbacks()
+    const first = locksmith.once(name, by('lost'))
     await ran(1)
-    const next = another.once(name, by('next'))
-    await waitersOf(another, name, 1)
-    const lock = one.acquire(name)
-    const last = one.once(name, by('last'))
-    await waitersOf(another, name, 3)
-    await another.forceRelease(name)
+    const next = other.once(name, by('next'))
+    await waitersOf(other, name, 1)
+    const lock = locksmith.acquire(name)
+    const last = locksmith.once(name, by('last'))
+    await waitersOf(other, name, 3)
+    await other.forceRelease(name)
     await ran(2)
-    // The server has both of them.
-    await waitersOf(another, name, 2)
+    // Both waiters are queued on the server.
+    await waitersOf(other, name, 2)
     end()
     end()
     expect(await Promise.all([first, next, last])).toEqual(['lost', 'next', 'next'])
@@ -104,25 +100,25 @@ describe.each(STORES)('with locks in %s', (_, make) => {
     await (await lock).release()
   })
 
-  test('a lock that is released before its section ends: the next runs it at once, for all others', async () => {
-    const [one, another] = [make(), make()]
-    const name = fresh()
-    const { by, ran, runs, end } = sections()
+  test("starts the next caller's run immediately if the lock is released early, and shares that run's result", async () => {
+    const [locksmith, other] = [create(), create()]
+    const name = uniqueName()
+    const { by, ran, runs, end } = createCallbacks()
     let release = () => {}
-    const first = one.once(name, async (lock) => {
+    const first = locksmith.once(name, async (lock) => {
       await new Promise<void>((resolve) => {
         release = resolve
       })
       await lock.release()
       return by('released')()
     })
-    await until(async () => (await one.query({ name })).held.length === 1)
-    const others = [...'abc'].map((caller) => one.once(name, by(caller)))
-    others.push(another.once(name, by('another')))
-    await waitersOf(one, name, 4)
+    await until(async () => (await locksmith.query({ name })).held.length === 1)
+    const others = [...'abc'].map((caller) => locksmith.once(name, by(caller)))
+    others.push(other.once(name, by('another')))
+    await waitersOf(locksmith, name, 4)
     release()
     await ran(2)
-    // The second has begun, and ends first.
+    // The second run has started, and finishes first.
     const [next = ''] = runs.filter((caller) => caller !== 'released')
     end(runs.indexOf(next))
     expect(await Promise.all(others)).toEqual([next, next, next, next])
@@ -131,25 +127,25 @@ describe.each(STORES)('with locks in %s', (_, make) => {
     expect(runs).toHaveLength(2)
   })
 
-  test('each process has one place in the queue, also where claims are never handed on', async () => {
-    const [one, another] = [make({ handOverLimit: 0 }), make({ handOverLimit: 0 })]
-    const name = fresh()
-    const { by, ran, runs, end } = sections()
-    const first = one.once(name, by('one'))
+  test('uses one queue slot per process, even if handoff is disabled', async () => {
+    const [locksmith, other] = [create({ handOverLimit: 0 }), create({ handOverLimit: 0 })]
+    const name = uniqueName()
+    const { by, ran, runs, end } = createCallbacks()
+    const first = locksmith.once(name, by('one'))
     await ran(1)
-    const others = [one, another].flatMap((locksmith) => Array.from({ length: 20 }, () => locksmith.once(name, by('other'))))
-    await waitersOf(make(), name, 2)
+    const others = [locksmith, other].flatMap((locksmith) => Array.from({ length: 20 }, () => locksmith.once(name, by('other'))))
+    await waitersOf(create(), name, 2)
     end()
     expect(new Set(await Promise.all([first, ...others]))).toEqual(new Set(['one']))
     expect(runs).toEqual(['one'])
   })
 
-  test('each caller goes on in its own context, and so does its section', async () => {
+  test("preserves each caller's async context, in the callback and after the call", async () => {
     const request = new AsyncLocalStorage<string>()
-    const [one, another] = [make(), make()]
-    const name = fresh()
+    const [locksmith, other] = [create(), create()]
+    const name = uniqueName()
     const seen: unknown[] = []
-    const { by, ran, end } = sections()
+    const { by, ran, end } = createCallbacks()
     const call = (locksmith: Locksmith, caller: string) =>
       request.run(caller, async () => {
         const run = by(caller)
@@ -160,11 +156,11 @@ describe.each(STORES)('with locks in %s', (_, make) => {
         await result.catch(() => {})
         seen.push(`${caller} goes on as ${request.getStore()}`)
       })
-    const first = call(one, 'a')
+    const first = call(locksmith, 'a')
     await ran(1)
-    const others = [call(one, 'b'), call(another, 'c'), call(another, 'd')]
-    await waitersOf(one, name, 2)
-    await one.forceRelease(name)
+    const others = [call(locksmith, 'b'), call(other, 'c'), call(other, 'd')]
+    await waitersOf(locksmith, name, 2)
+    await locksmith.forceRelease(name)
     await ran(2)
     end()
     end()
@@ -173,34 +169,34 @@ describe.each(STORES)('with locks in %s', (_, make) => {
     expect(seen).toHaveLength(6)
   })
 
-  test('metadata shows who runs it and who waits', async () => {
-    const [one, another] = [make(), make()]
-    const name = fresh()
-    const { by, ran, end } = sections()
-    const first = one.once(name, { metadata: { why: 'it is night' } }, by('one'))
+  test('reports the metadata of the running caller and of waiters', async () => {
+    const [locksmith, other] = [create(), create()]
+    const name = uniqueName()
+    const { by, ran, end } = createCallbacks()
+    const first = locksmith.once(name, { metadata: { why: 'it is night' } }, by('one'))
     await ran(1)
-    const second = another.once(name, { metadata: { why: 'me too' } }, by('another'))
-    await waitersOf(one, name, 1)
-    const { held, pending } = await one.query({ name })
+    const second = other.once(name, { metadata: { why: 'me too' } }, by('another'))
+    await waitersOf(locksmith, name, 1)
+    const { held, pending } = await locksmith.query({ name })
     expect([...held, ...pending].map(({ metadata }) => metadata)).toEqual([{ why: 'it is night' }, { why: 'me too' }])
     end()
     expect(await Promise.all([first, second])).toEqual(['one', 'one'])
   })
 
-  test('a section may take longer than its lease, and a test may stop the time', async () => {
-    const [one, another] = [make(), make()]
-    const name = fresh()
-    const { by, ran, runs, end } = sections()
+  test('supports a callback that outlasts its lease, and callers that use fake timers', async () => {
+    const [locksmith, other] = [create(), create()]
+    const name = uniqueName()
+    const { by, ran, runs, end } = createCallbacks()
     const locks: HeldLock[] = []
-    const first = one.once(name, { ttlMs: LEASE_MS }, (lock) => {
+    const first = locksmith.once(name, { ttlMs: LEASE_MS }, (lock) => {
       locks.push(lock)
       return by('one')()
     })
     await ran(1)
     vi.useFakeTimers()
-    const others = [one, another].map((locksmith) => locksmith.once(name, { ttlMs: LEASE_MS }, by('other')))
+    const others = [locksmith, other].map((locksmith) => locksmith.once(name, { ttlMs: LEASE_MS }, by('other')))
     vi.useRealTimers()
-    await waitersOf(one, name, 2)
+    await waitersOf(locksmith, name, 2)
     await outlastLease(locks[0]!)
     end()
     expect(await Promise.all([first, ...others])).toEqual(['one', 'one', 'one'])
@@ -208,15 +204,15 @@ describe.each(STORES)('with locks in %s', (_, make) => {
   })
 })
 
-test('a cron job whose processes differ by 3 s runs once a minute, on a fake clock', async () => {
+test('runs a cron job once a minute across processes that start up to 3 s apart, on a fake clock', async () => {
   const clock = new FakeClock()
-  const own = new TestStore({ clock })
-  const locksmiths = Array.from({ length: 5 }, () => createLocksmith({ store: own }))
+  const clockedStore = new TestStore({ clock })
+  const locksmiths = Array.from({ length: 5 }, () => createLocksmith({ store: clockedStore }))
   const ran: number[] = []
   for (let minute = 0; minute < 3; minute++) {
     for (const [i, locksmith] of locksmiths.entries()) {
-      const { ran: itRan } = await locksmith.tryOnce('nightly', { keepMs: 10_000 }, () => clock.advance(100))
-      if (itRan) ran.push(minute * 5 + i)
+      const { ran: didRun } = await locksmith.tryOnce('nightly', { keepMs: 10_000 }, () => clock.advance(100))
+      if (didRun) ran.push(minute * 5 + i)
       await clock.advance(750)
     }
     await clock.advance(56_000)
@@ -224,13 +220,13 @@ test('a cron job whose processes differ by 3 s runs once a minute, on a fake clo
   expect(ran).toEqual([0, 5, 10])
 })
 
-test.each(['once', 'tryOnce'])('%s: a job runs once in each period, whatever it takes, and also if it is started early', async (method) => {
+test.each(['once', 'tryOnce'])('%s: runs a job once per period, regardless of its duration or an early start', async (method) => {
   const clock = new FakeClock()
-  const own = new TestStore({ clock })
-  const locksmiths = Array.from({ length: 3 }, () => createLocksmith({ store: own }))
+  const clockedStore = new TestStore({ clock })
+  const locksmiths = Array.from({ length: 3 }, () => createLocksmith({ store: clockedStore }))
   const runs: number[] = []
   const startMs = clock.now()
-  // The next period's first instance is early by so much, and the job takes so long.
+  // Each row: how early the period's first instance starts, and how long the job takes.
   for (const [period, [earlyMs, workMs]] of [
     [0, 50_000],
     [5_000, 10],
@@ -252,7 +248,7 @@ test.each(['once', 'tryOnce'])('%s: a job runs once in each period, whatever it 
   expect(runs).toEqual([0, 1, 2, 3, 4])
 })
 
-test('everyMs has a bound, and excludes keepMs', async () => {
+test('rejects an invalid everyMs, and everyMs combined with keepMs', async () => {
   const locksmith = createLocksmith({ store: new TestStore() })
   for (const [options, option] of [
     [{ everyMs: 0 }, 'everyMs'],
@@ -263,47 +259,47 @@ test('everyMs has a bound, and excludes keepMs', async () => {
   }
 })
 
-test('nothing is left behind: no timer, no listener, no key that stays', async () => {
+test('leaves no timer, listener or permanent key behind', async () => {
   await makeLocksmith().using('warm-up', () => {})
   const before = activeResources()
-  const [one, another] = [makeLocksmith(), makeLocksmith()]
+  const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
   const controller = new AbortController()
   const { signal } = controller
   const add = vi.spyOn(signal, 'addEventListener')
   const remove = vi.spyOn(signal, 'removeEventListener')
-  await one.once('alone', { signal }, () => 1)
-  expect((await redis.leftovers()).filter((left) => !isLastToken(left))).toEqual([])
-  const { by, ran, end } = sections()
-  const first = one.once('k', { signal }, by('one'))
+  await locksmith.once('alone', { signal }, () => 1)
+  expect((await redis.leftovers()).filter((leftover) => !isLastToken(leftover))).toEqual([])
+  const { by, ran, end } = createCallbacks()
+  const first = locksmith.once('k', { signal }, by('one'))
   await ran(1)
-  const others = [one, another].flatMap((locksmith) =>
+  const others = [locksmith, other].flatMap((locksmith) =>
     Array.from({ length: 50 }, () => locksmith.once('k', { signal, waitMs: 60_000 }, by('x'))),
   )
   await waitersOf(makeLocksmith(), 'k', 2)
   end()
   await Promise.all([first, ...others])
   expect(remove.mock.calls.length).toBe(add.mock.calls.length)
-  // Who waited and is late still hears of it, for as long as a waiter may be silent.
-  for (const left of await redis.leftovers())
-    expect(isLastToken(left) || (left.key.endsWith(':outcome') && left.ttlMs > 0 && left.ttlMs <= 10_000)).toBe(true)
-  await Promise.all([one.close(), another.close()])
+  // The result stays for the waiter TTL, so that a late waiter still receives it.
+  for (const leftover of await redis.leftovers())
+    expect(isLastToken(leftover) || (leftover.key.endsWith(':outcome') && leftover.ttlMs > 0 && leftover.ttlMs <= 10_000)).toBe(true)
+  await Promise.all([locksmith.close(), other.close()])
   await expectNoMoreResources(before)
 })
 
 describe('with minReplicas', () => {
   const servers = useReplicaSet({ replicas: 1 })
 
-  test('it runs when a replica has the lock, and all have its result', async () => {
+  test('runs once a replica has the lock, and delivers the result to all callers', async () => {
     const { port } = await servers.set.whenPrimary()
-    const [one, another] = [0, 1].map(() => createLocksmith({ nodes: [port], minReplicas: 1 })) as [Locksmith, Locksmith]
-    const { by, ran, runs, end } = sections()
-    const first = one.once('k', by('one'))
+    const [locksmith, other] = [0, 1].map(() => createLocksmith({ nodes: [port], minReplicas: 1 })) as [Locksmith, Locksmith]
+    const { by, ran, runs, end } = createCallbacks()
+    const first = locksmith.once('k', by('one'))
     await ran(1)
-    const others = [one, another, another].map((locksmith) => locksmith.once('k', by('other')))
-    await waitersOf(one, 'k', 2)
+    const others = [locksmith, other, other].map((locksmith) => locksmith.once('k', by('other')))
+    await waitersOf(locksmith, 'k', 2)
     end()
     expect(await Promise.all([first, ...others])).toEqual(['one', 'one', 'one', 'one'])
     expect(runs).toEqual(['one'])
-    await Promise.all([one.close(), another.close()])
+    await Promise.all([locksmith.close(), other.close()])
   })
 })

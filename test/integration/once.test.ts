@@ -8,23 +8,23 @@ import { useAnsweredWaits } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
-/** Work that many ask for and one does. Each locksmith is another process to the others. */
+/** `once` deduplicates concurrent calls. Each locksmith simulates a separate process. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 useAnsweredWaits()
 const store = new TestStore()
 
-const SERVERS: [string, () => Locksmith][] = [
+const STORES: [string, () => Locksmith][] = [
   ['Redis', () => makeLocksmith()],
   ['memory', () => createLocksmith({ store })],
 ]
 
-test('a store that can not tell results apart is never asked to forget one', async () => {
+test('rejects forget(name, seen) without calling a store that cannot compare results', async () => {
   const forgotten: string[] = []
-  const older = new TestStore()
-  older.forget = async (name) => forgotten.push(name) > 0
-  const locksmith = createLocksmith({ store: older })
+  const legacyStore = new TestStore()
+  legacyStore.forget = async (name) => forgotten.push(name) > 0
+  const locksmith = createLocksmith({ store: legacyStore })
   const token = await locksmith.once('token', { keepMs: 60_000 }, () => 'secret')
   const error = await errorOf(locksmith.forget('token', token))
   expect(error).toMatchObject({ code: 'LOCK_OPTION', option: 'seen' })
@@ -33,8 +33,8 @@ test('a store that can not tell results apart is never asked to forget one', asy
   expect(await locksmith.forget('token')).toBe(true)
 })
 
-/** A function that runs until it is told to end. */
-function work<T>(result: () => T) {
+/** Creates a callback that runs until the test calls `end()`. */
+function createTask<T>(result: () => T) {
   let end = () => {}
   const promise = new Promise<void>((resolve) => {
     end = resolve
@@ -53,98 +53,98 @@ class Client {
 }
 
 let count = 0
-describe.each(SERVERS)('once, with locks in %s', (_, make) => {
-  const fresh = () => `job${count++}`
-  const waiters = (one: Locksmith, name: string, many: number) =>
-    until(async () => (await one.query({ name })).pending.length === many, { what: `${many} wait` })
+describe.each(STORES)('once (%s)', (_, create) => {
+  const uniqueName = () => `job${count++}`
+  const waitForWaiters = (locksmith: Locksmith, name: string, expected: number) =>
+    until(async () => (await locksmith.query({ name })).pending.length === expected, { what: `${expected} waiters are queued` })
 
-  test('whoever asks while it runs gets its result, in whatever process', async () => {
-    const name = fresh()
-    const all = [make(), make(), make()]
-    const { fn, end, runs } = work(() => ({ n: 1, list: ['a b', 'c\n'] }))
-    const first = all[0]!.once(name, fn)
+  test('delivers the result to concurrent callers in every process', async () => {
+    const name = uniqueName()
+    const locksmiths = [create(), create(), create()]
+    const { fn, end, runs } = createTask(() => ({ n: 1, list: ['a b', 'c\n'] }))
+    const first = locksmiths[0]!.once(name, fn)
     await until(() => runs() === 1)
-    const calls = all.flatMap((one) => Array.from({ length: 50 }, () => one.once(name, fn)))
-    // Of another process the server knows one waiter.
-    await waiters(all[0]!, name, 52)
+    const calls = locksmiths.flatMap((locksmith) => Array.from({ length: 50 }, () => locksmith.once(name, fn)))
+    // Each of the other processes appears as a single waiter.
+    await waitForWaiters(locksmiths[0]!, name, 52)
     end()
     const results = await Promise.all([first, ...calls])
     expect(runs()).toBe(1)
     for (const result of results) expect(result).toEqual({ n: 1, list: ['a b', 'c\n'] })
-    // Each has its own: what one does to it is not seen by others.
+    // Each caller gets its own copy, so mutations are not shared.
     expect(new Set(results).size).toBe(results.length)
-    // It is not kept: the next call runs.
-    expect(await all[1]!.once(name, () => 'again')).toBe('again')
-    expect(await all[0]!.query({ name })).toEqual({ held: [], pending: [] })
+    // The result is not cached, so the next call runs.
+    expect(await locksmiths[1]!.once(name, () => 'again')).toBe('again')
+    expect(await locksmiths[0]!.query({ name })).toEqual({ held: [], pending: [] })
   })
 
-  test('for keepMs, whoever asks gets the result; forget ends that', async () => {
-    const name = fresh()
-    const [one, another] = [make(), make()]
-    expect(await one.forget(name)).toBe(false)
-    expect(await one.once(name, { keepMs: 60_000 }, () => undefined)).toBeUndefined()
-    expect(await another.once(name, () => 'never')).toBeUndefined()
-    expect(await another.tryOnce(name, () => 'never')).toEqual({ ran: false })
-    expect(await another.forget(name)).toBe(true)
-    expect(await one.forget(name)).toBe(false)
-    expect(await another.tryOnce(name, { keepMs: 60_000 }, () => 2)).toEqual({ ran: true, value: 2 })
-    expect(await one.once(name, () => 'never')).toBe(2)
+  test('caches the result for keepMs, until forget() is called', async () => {
+    const name = uniqueName()
+    const [locksmith, other] = [create(), create()]
+    expect(await locksmith.forget(name)).toBe(false)
+    expect(await locksmith.once(name, { keepMs: 60_000 }, () => undefined)).toBeUndefined()
+    expect(await other.once(name, () => 'never')).toBeUndefined()
+    expect(await other.tryOnce(name, () => 'never')).toEqual({ ran: false })
+    expect(await other.forget(name)).toBe(true)
+    expect(await locksmith.forget(name)).toBe(false)
+    expect(await other.tryOnce(name, { keepMs: 60_000 }, () => 2)).toEqual({ ran: true, value: 2 })
+    expect(await locksmith.once(name, () => 'never')).toBe(2)
   })
 
   test.each([
-    ['a text', (round: number) => `token ${round}`],
+    ['a string', (round: number) => `token ${round}`],
     ['an object', (round: number) => ({ at: new Date(round), headers: {} })],
-  ])('many find the same result, %s, refused, and forget it: it is made anew once', async (_what, result) => {
-    const name = fresh()
-    const all = [make(), make(), make()]
+  ])('recomputes only once when many callers forget the same stale result (%s)', async (_what, result) => {
+    const name = uniqueName()
+    const locksmiths = [create(), create(), create()]
     let runs = 0
     const fn = () => result(runs++)
-    const seen = await Promise.all(all.map((one) => one.once(name, { keepMs: 60_000 }, fn)))
-    for (const one of seen) if (typeof one === 'object') Object.assign(one.headers, { changed: 'by its caller' })
-    const again = async (i: number) => {
-      const one = all[i % all.length]!
-      await one.forget(name, seen[i % all.length])
-      return one.once(name, { keepMs: 60_000 }, fn)
+    const seen = await Promise.all(locksmiths.map((locksmith) => locksmith.once(name, { keepMs: 60_000 }, fn)))
+    for (const value of seen) if (typeof value === 'object') Object.assign(value.headers, { changed: 'by its caller' })
+    const refresh = async (i: number) => {
+      const locksmith = locksmiths[i % locksmiths.length]!
+      await locksmith.forget(name, seen[i % locksmiths.length])
+      return locksmith.once(name, { keepMs: 60_000 }, fn)
     }
-    for (let i = 0; i < 10; i++) expect(await again(i)).toEqual(result(1))
-    expect(await Promise.all(Array.from({ length: 10 }, (_, i) => again(i)))).toEqual(Array(10).fill(result(1)))
+    for (let i = 0; i < 10; i++) expect(await refresh(i)).toEqual(result(1))
+    expect(await Promise.all(Array.from({ length: 10 }, (_, i) => refresh(i)))).toEqual(Array(10).fill(result(1)))
     expect(runs).toBe(2)
-    // Also what only equals it.
-    expect(await all[0]!.forget(name, result(0))).toBe(false)
-    expect(await all[0]!.forget(name, result(1))).toBe(true)
+    // An equal value also matches.
+    expect(await locksmiths[0]!.forget(name, result(0))).toBe(false)
+    expect(await locksmiths[0]!.forget(name, result(1))).toBe(true)
   })
 
-  test('it fails: its caller gets the error, others its message, and later callers run it anew', async () => {
-    const name = fresh()
-    const [one, another] = [make(), make()]
+  test('rejects the running caller with the error and waiters with its message, and does not cache the failure', async () => {
+    const name = uniqueName()
+    const [locksmith, other] = [create(), create()]
     const failure = new Error('the disk is full')
-    const { fn, end, runs } = work(() => {
+    const { fn, end, runs } = createTask(() => {
       throw failure
     })
-    const first = errorOf(one.once(name, { keepMs: 60_000 }, fn))
+    const first = errorOf(locksmith.once(name, { keepMs: 60_000 }, fn))
     await until(() => runs() === 1)
-    const others = [one, another].map((each) => errorOf(each.once(name, fn)))
-    await waiters(one, name, 2)
-    expect(await another.tryOnce(name, fn)).toEqual({ ran: false })
+    const others = [locksmith, other].map((instance) => errorOf(instance.once(name, fn)))
+    await waitForWaiters(locksmith, name, 2)
+    expect(await other.tryOnce(name, fn)).toEqual({ ran: false })
     end()
     expect(await first).toBe(failure)
     for (const error of await Promise.all(others)) {
       expect(error).toMatchObject({ code: 'LOCK_ONCE_FAILED', key: name, message: expect.stringContaining('the disk is full') })
     }
     expect(runs()).toBe(1)
-    expect(await another.once(name, () => 'works')).toBe('works')
+    expect(await other.once(name, () => 'works')).toBe('works')
   })
 
-  test('the lock is lost while it runs: the next caller runs it, and the late result is ignored', async () => {
-    const name = fresh()
-    const [one, another] = [make(), make()]
-    const late = work(() => 'late')
-    const first = one.once(name, { keepMs: 60_000 }, late.fn)
+  test("runs the next caller's callback if the lock is lost, and does not share the late result", async () => {
+    const name = uniqueName()
+    const [locksmith, other] = [create(), create()]
+    const late = createTask(() => 'late')
+    const first = locksmith.once(name, { keepMs: 60_000 }, late.fn)
     await until(() => late.runs() === 1)
-    const second = work(() => 'second')
-    const others = [another.once(name, second.fn), one.once(name, second.fn)]
-    await waiters(one, name, 2)
-    await another.forceRelease(name)
+    const second = createTask(() => 'second')
+    const others = [other.once(name, second.fn), locksmith.once(name, second.fn)]
+    await waitForWaiters(locksmith, name, 2)
+    await other.forceRelease(name)
     await until(() => second.runs() === 1)
     late.end()
     expect(await first).toBe('late')
@@ -155,24 +155,24 @@ describe.each(SERVERS)('once, with locks in %s', (_, make) => {
 
   test.each([
     ['a function', () => () => 1, 'function'],
-    ['a client that refers to itself', () => new Client(), 'Client'],
-  ])('a result that can not be sent, %s, is still its own caller’s', async (_what, result, reason) => {
-    const name = fresh()
-    const [one, another] = [make(), make()]
+    ['a client with a circular reference', () => new Client(), 'Client'],
+  ])('returns a result that is not serializable (%s) only to its own caller', async (_what, result, reason) => {
+    const name = uniqueName()
+    const [locksmith, other] = [create(), create()]
     const value = result()
     const warnings = await eventsOf('halocksmith:warning', async () => {
-      expect(await one.once(name, { keepMs: 60_000 }, () => value)).toBe(value)
+      expect(await locksmith.once(name, { keepMs: 60_000 }, () => value)).toBe(value)
     })
-    expect(await errorOf(another.once(name, () => 0))).toMatchObject({ code: 'LOCK_ONCE_FAILED', message: expect.stringContaining(reason) })
+    expect(await errorOf(other.once(name, () => 0))).toMatchObject({ code: 'LOCK_ONCE_FAILED', message: expect.stringContaining(reason) })
     expect(warnings).toMatchObject([{ name, code: 'ONCE_RESULT', message: expect.stringContaining(reason) }])
   })
 
   test.each([
     ['as JSON', () => ({ text: 'x'.repeat(1_048_576) })],
-    ['with what JSON loses', () => ({ parts: new Map([['one', randomBytes(2_200_000)]]) })],
-  ])('a result that is too long %s is made by whoever needs it, one at a time', async (_how, result) => {
-    const name = fresh()
-    const all = [make(), make()]
+    ['with non-JSON types', () => ({ parts: new Map([['one', randomBytes(2_200_000)]]) })],
+  ])("runs each caller's callback in turn if the result is too large (%s)", async (_how, result) => {
+    const name = uniqueName()
+    const locksmiths = [create(), create()]
     let [running, runs] = [0, 0]
     const fn = async () => {
       runs++
@@ -182,52 +182,52 @@ describe.each(SERVERS)('once, with locks in %s', (_, make) => {
       running--
       return value
     }
-    await all[0]!.once(name, { keepMs: 60_000 }, fn)
-    for (const value of await Promise.all(all.flatMap((one) => [one.once(name, fn), one.once(name, fn)]))) {
+    await locksmiths[0]!.once(name, { keepMs: 60_000 }, fn)
+    for (const value of await Promise.all(locksmiths.flatMap((locksmith) => [locksmith.once(name, fn), locksmith.once(name, fn)]))) {
       expect(Object.keys(value)).toEqual(Object.keys(result()))
     }
     expect(runs).toBe(5)
-    // It was done all the same.
-    expect(await all[1]!.tryOnce(name, fn)).toEqual({ ran: false })
-    const lock = await all[0]!.acquire(name)
-    expect(await errorOf(all[1]!.once(name, { waitMs: 500 }, fn))).toMatchObject({ code: 'LOCK_TIMEOUT' })
+    // The run still counts as completed.
+    expect(await locksmiths[1]!.tryOnce(name, fn)).toEqual({ ran: false })
+    const lock = await locksmiths[0]!.acquire(name)
+    expect(await errorOf(locksmiths[1]!.once(name, { waitMs: 500 }, fn))).toMatchObject({ code: 'LOCK_TIMEOUT' })
     await lock.release()
   })
 
-  test('a result of a MiB, and no byte more, is sent', async () => {
-    const name = fresh()
-    const [one, another] = [make(), make()]
-    // With the quotes of JSON.
-    const longest = 'x'.repeat(1_048_574)
-    await one.once(name, { keepMs: 60_000 }, () => longest)
-    expect((await another.once(name, () => '')) === longest).toBe(true)
+  test('shares a result of exactly 1 MiB', async () => {
+    const name = uniqueName()
+    const [locksmith, other] = [create(), create()]
+    // JSON adds two quotes.
+    const largest = 'x'.repeat(1_048_574)
+    await locksmith.once(name, { keepMs: 60_000 }, () => largest)
+    expect((await other.once(name, () => '')) === largest).toBe(true)
   })
 
-  test('waits no longer than it may, and until its signal', async () => {
-    const name = fresh()
-    const one = make()
-    const { fn, end, runs } = work(() => 1)
-    const first = one.once(name, fn)
+  test('honors waitMs and signal', async () => {
+    const name = uniqueName()
+    const locksmith = create()
+    const { fn, end, runs } = createTask(() => 1)
+    const first = locksmith.once(name, fn)
     await until(() => runs() === 1)
-    expect(await errorOf(one.once(name, { waitMs: 20 }, fn))).toMatchObject({ code: 'LOCK_TIMEOUT' })
-    expect(await errorOf(one.once(name, { waitMs: 0 }, fn))).toMatchObject({ code: 'LOCK_TIMEOUT' })
-    expect(await errorOf(make().once(name, { waitMs: 20 }, fn))).toMatchObject({ code: 'LOCK_TIMEOUT' })
+    expect(await errorOf(locksmith.once(name, { waitMs: 20 }, fn))).toMatchObject({ code: 'LOCK_TIMEOUT' })
+    expect(await errorOf(locksmith.once(name, { waitMs: 0 }, fn))).toMatchObject({ code: 'LOCK_TIMEOUT' })
+    expect(await errorOf(create().once(name, { waitMs: 20 }, fn))).toMatchObject({ code: 'LOCK_TIMEOUT' })
     const reason = new Error('enough')
     const controller = new AbortController()
-    const waiting = errorOf(one.once(name, { signal: controller.signal }, fn))
+    const waiting = errorOf(locksmith.once(name, { signal: controller.signal }, fn))
     controller.abort(reason)
     expect(await waiting).toBe(reason)
     end()
     expect(await first).toBe(1)
   })
 
-  test('excludes others who lock the name', async () => {
-    const name = fresh()
-    const [one, another] = [make(), make()]
-    const lock = await one.acquire(name)
-    const calls = [another.once(name, () => 1), one.once(name, () => 2)]
-    await waiters(one, name, 2)
-    expect(await one.tryOnce(name, () => 3)).toEqual({ ran: false })
+  test('is mutually exclusive with acquire() on the same name', async () => {
+    const name = uniqueName()
+    const [locksmith, other] = [create(), create()]
+    const lock = await locksmith.acquire(name)
+    const calls = [other.once(name, () => 1), locksmith.once(name, () => 2)]
+    await waitForWaiters(locksmith, name, 2)
+    expect(await locksmith.tryOnce(name, () => 3)).toEqual({ ran: false })
     await lock.release()
     const [first, second] = await Promise.all(calls)
     expect(first).toBe(second)

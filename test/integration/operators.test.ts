@@ -6,30 +6,30 @@ import { inMode } from '../support/mode.mjs'
 import { useRedis } from '../support/servers/redis.js'
 import { eventually, until } from '../support/util/until.js'
 
-/** What people on call see and do, from a program of their own. */
+/** Operator tasks from a separate process: inspecting and force-releasing locks. */
 
 const redis = useRedis()
-const make = useLocksmiths(redis)
+const createTestLocksmith = useLocksmiths(redis)
 
-describe('a release by force of one holder', () => {
-  test('leaves the others alone, and lets the next in', async () => {
-    const [workers, operator] = [make(), make()]
+describe('forceRelease() of one holder', () => {
+  test('keeps the other holders and grants the next waiter', async () => {
+    const [workers, operator] = [createTestLocksmith(), createTestLocksmith()]
     const slots = workers.semaphore('encode', 3)
     const held = [await slots.acquire(), await slots.acquire(), await slots.acquire()]
-    const next = make().semaphore('encode', 3).acquire()
+    const next = createTestLocksmith().semaphore('encode', 3).acquire()
     await waitersOf(operator, 'encode')
-    const { held: shown } = await operator.query({ name: 'encode' })
-    // As a program has it that was sent the list.
-    const hanging = JSON.parse(JSON.stringify(shown.find(({ fencingToken }) => fencingToken === held[1]?.fencingToken)))
-    expect(await operator.forceRelease('encode', hanging)).toBe(1)
-    expect(await operator.forceRelease('encode', hanging)).toBe(0)
+    const { held: holders } = await operator.query({ name: 'encode' })
+    // Round-trip through JSON, as for a program that received the list from elsewhere.
+    const stuckHolder = JSON.parse(JSON.stringify(holders.find(({ fencingToken }) => fencingToken === held[1]?.fencingToken)))
+    expect(await operator.forceRelease('encode', stuckHolder)).toBe(1)
+    expect(await operator.forceRelease('encode', stuckHolder)).toBe(0)
     await eventually(() => expect(held.map(({ signal }) => signal.aborted)).toEqual([false, true, false]))
     await next
     for (const lock of [held[0], held[2]]) expect(await lock?.release()).toEqual({ released: true })
   })
 
-  test('finds one that the lock was handed off to inside its process', async () => {
-    const worker = make()
+  test('finds a holder that received the lock by local handoff', async () => {
+    const worker = createTestLocksmith()
     const first = await worker.acquire('job')
     const second = worker.acquire('job')
     await first.release()
@@ -40,8 +40,8 @@ describe('a release by force of one holder', () => {
     await until(() => lock.signal.aborted)
   })
 
-  test('is refused if that is no holder of the name, before anybody loses a lock', async () => {
-    const locksmith = make()
+  test('rejects an argument that is not a holder of the lock, and releases nothing', async () => {
+    const locksmith = createTestLocksmith()
     await locksmith.acquire('job')
     const { held } = await locksmith.query({ name: 'job' })
     const other = locksmith.acquire('job')
@@ -54,11 +54,11 @@ describe('a release by force of one holder', () => {
     await other
   })
 
-  test('is refused on a store that would take the name from all', async () => {
-    class Older extends MemoryStore {
+  test('rejects if the store can only release all holders', async () => {
+    class LegacyStore extends MemoryStore {
       override forceRelease = (name: string) => super.forceRelease(name)
     }
-    const locksmith = createLocksmith({ store: new Older() })
+    const locksmith = createLocksmith({ store: new LegacyStore() })
     const lock = await locksmith.acquire('job')
     const { held } = await locksmith.query({ name: 'job' })
     await expect(locksmith.forceRelease('job', held[0])).rejects.toThrow(/needs a store whose forceRelease\(\)/)
@@ -67,23 +67,23 @@ describe('a release by force of one holder', () => {
   })
 })
 
-describe('claims that wait', () => {
-  const countOf = (pending: readonly LockInfo[]) => pending.reduce((sum, { claims = 1 }) => sum + claims, 0)
+describe('waiting claims', () => {
+  const countClaims = (pending: readonly LockInfo[]) => pending.reduce((sum, { claims = 1 }) => sum + claims, 0)
 
-  test('are counted by others too, though they stand at one place', async () => {
-    const [holder, server, operator] = [make(), make(), make()]
+  test('are counted by other processes even if they share one queue slot', async () => {
+    const [holder, server, operator] = [createTestLocksmith(), createTestLocksmith(), createTestLocksmith()]
     const lock = await holder.acquire('checkout')
     const waiting = Array.from({ length: 300 }, () => server.using('checkout', () => undefined))
-    await eventually(async () => expect(countOf((await operator.query({ name: 'checkout' })).pending)).toBe(300), {
-      what: 'all are counted',
+    await eventually(async () => expect(countClaims((await operator.query({ name: 'checkout' })).pending)).toBe(300), {
+      what: 'all claims are counted',
     })
-    const own = await server.query({ name: 'checkout' })
-    expect([own.pending.length, countOf(own.pending)]).toEqual([300, 300])
+    const localView = await server.query({ name: 'checkout' })
+    expect([localView.pending.length, countClaims(localView.pending)]).toEqual([300, 300])
     await lock.release()
     await Promise.all(waiting)
   })
 
-  test('are one where there is one, and that is not told', async () => {
+  test('have no `claims` property if the queue slot has only one', async () => {
     const locksmith = createLocksmith(inMode({ store: new MemoryStore() }))
     await locksmith.acquire('a')
     const next = locksmith.acquire('a')

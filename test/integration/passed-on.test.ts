@@ -5,67 +5,68 @@ import { LEASE_MS, outlastLease, RENEWAL_DUE_MS, skipAhead } from '../support/re
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
-/** A lock that was passed on with `serialize()` belongs to whoever has the text. */
+/** `serialize()` detaches a lock: it then belongs to the process that restores the string. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 
-const WAYS: [string, (one: Locksmith) => Promise<string>][] = [
+const SCOPE_EXITS: [string, (locksmith: Locksmith) => Promise<string>][] = [
   [
     'close()',
-    async (one) => {
-      const text = (await one.acquire('job')).serialize()
-      await one.close()
-      return text
+    async (locksmith) => {
+      const serialized = (await locksmith.acquire('job')).serialize()
+      await locksmith.close()
+      return serialized
     },
   ],
   [
-    'close() that lets running work finish',
-    async (one) => {
-      const text = (await one.acquire('job')).serialize()
-      // Nothing is at work here under a lock that was passed on, so this does not wait.
-      await one.close({ drainMs: 3_600_000 })
-      return text
+    'close() with drainMs',
+    async (locksmith) => {
+      const serialized = (await locksmith.acquire('job')).serialize()
+      // A detached lock does not count as running work, so this does not wait.
+      await locksmith.close({ drainMs: 3_600_000 })
+      return serialized
     },
   ],
-  ['the end of using()', (one) => one.using('job', (lock) => lock.serialize())],
-  ['the end of a function that throws', (one) => throwing((fail) => one.using('job', fail))],
-  ['the end of tryUsing()', async (one) => (await one.tryUsing('job', (lock) => lock.serialize())).value as string],
-  ['the end of using() with several names', (one) => one.using(['job', 'another'], (lock) => lock.serialize())],
-  ['the end of using() with a permit', (one) => one.semaphore('job', 1).using((lock) => lock.serialize())],
-  ['the end of using() with a writer', (one) => one.readWriteLock('job').write.using((lock) => lock.serialize())],
+  ['the end of using()', (locksmith) => locksmith.using('job', (lock) => lock.serialize())],
+  ['the end of a callback that throws', (locksmith) => serializeAndThrow((fail) => locksmith.using('job', fail))],
+  ['the end of tryUsing()', async (locksmith) => (await locksmith.tryUsing('job', (lock) => lock.serialize())).value as string],
+  ['the end of using() with several names', (locksmith) => locksmith.using(['job', 'another'], (lock) => lock.serialize())],
+  ['the end of using() with a permit', (locksmith) => locksmith.semaphore('job', 1).using((lock) => lock.serialize())],
+  ['the end of using() with a writer', (locksmith) => locksmith.readWriteLock('job').write.using((lock) => lock.serialize())],
   [
-    'the end of using() around a nested one',
-    (one) => one.using('job', { reentrant: true }, () => one.using('job', { reentrant: true }, (lock) => lock.serialize())),
+    'the end of nested using() calls',
+    (locksmith) =>
+      locksmith.using('job', { reentrant: true }, () => locksmith.using('job', { reentrant: true }, (lock) => lock.serialize())),
   ],
   [
     '`await using`',
-    async (one) => {
-      const lock = await one.acquire('job')
-      const text = lock.serialize()
+    async (locksmith) => {
+      const lock = await locksmith.acquire('job')
+      const serialized = lock.serialize()
       await lock[Symbol.asyncDispose]()
-      return text
+      return serialized
     },
   ],
 ]
 
-async function throwing(run: (fail: (lock: HeldLock) => never) => Promise<unknown>): Promise<string> {
-  let text = ''
+async function serializeAndThrow(run: (fail: (lock: HeldLock) => never) => Promise<unknown>): Promise<string> {
+  let serialized = ''
   const error = new Error('what came after it failed')
   const fail = (lock: HeldLock) => {
-    text = lock.serialize()
+    serialized = lock.serialize()
     throw error
   }
   expect(await run(fail).catch((reason) => reason)).toBe(error)
   expect(error).not.toHaveProperty('releaseError')
-  return text
+  return serialized
 }
 
-test.each(WAYS)('%s leaves it to who restores it', async (_, passOn) => {
-  const [one, worker, other] = [makeLocksmith(), makeLocksmith(), makeLocksmith()]
-  const text = await passOn(one)
+test.each(SCOPE_EXITS)('%s keeps a serialized lock held for restore()', async (_, serializeAndExit) => {
+  const [locksmith, worker, other] = [makeLocksmith(), makeLocksmith(), makeLocksmith()]
+  const serialized = await serializeAndExit(locksmith)
   expect(await other.tryAcquire('job')).toBeNull()
-  const lock = await worker.restore(text)
+  const lock = await worker.restore(serialized)
   expect(lock.state).toBe('held')
   expect(await other.tryAcquire('job')).toBeNull()
   expect(await lock.release()).toEqual({ released: true })
@@ -73,40 +74,40 @@ test.each(WAYS)('%s leaves it to who restores it', async (_, passOn) => {
 })
 
 test.each([
-  ['once', (one: Locksmith, fn: (lock: HeldLock) => void) => one.once('job', fn)],
-  ['tryOnce', (one: Locksmith, fn: (lock: HeldLock) => void) => one.tryOnce('job', fn)],
-  ['lead', (one: Locksmith, fn: (lock: HeldLock) => void) => one.lead('job', fn)],
-])('%s releases it all the same: its end means that the work is done', async (_, run) => {
-  const [one, other] = [makeLocksmith(), makeLocksmith()]
-  await run(one, (lock) => void lock.serialize())
+  ['once', (locksmith: Locksmith, fn: (lock: HeldLock) => void) => locksmith.once('job', fn)],
+  ['tryOnce', (locksmith: Locksmith, fn: (lock: HeldLock) => void) => locksmith.tryOnce('job', fn)],
+  ['lead', (locksmith: Locksmith, fn: (lock: HeldLock) => void) => locksmith.lead('job', fn)],
+])('%s releases a serialized lock, because the end of its callback means that the work is done', async (_, run) => {
+  const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
+  await run(locksmith, (lock) => void lock.serialize())
   expect(await other.tryAcquire('job')).not.toBeNull()
 })
 
-describe('from serialize() on', () => {
-  test('a whole lease is left to restore it, also where the lock had to be waited for', async () => {
-    const [one, other] = [makeLocksmith(), makeLocksmith()]
+describe('after serialize()', () => {
+  test('a full lease remains for restore(), even if the lock was waited for', async () => {
+    const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
     const first = await other.acquire('job')
-    const waiting = one.acquire('job', { ttlMs: 60_000 })
+    const waiting = locksmith.acquire('job', { ttlMs: 60_000 })
     await until(async () => (await other.query({ name: 'job' })).pending.length === 1)
     await first.release()
     ;(await waiting).serialize()
-    // A lock that was waited for stands for five seconds until it is renewed.
+    // A lock that was waited for has a five-second lease until it is renewed.
     await until(async () => ((await other.query({ name: 'job' })).held[0]?.expiresInMs ?? 0) > 50_000)
   })
 
-  test('its first process renews it no more, and is told when it can not count on it any longer', async () => {
-    const one = makeLocksmith()
-    const serverEnd = () => one.query({ name: 'job' }).then(() => redis.command('HGET', '__halocksmith:{job}', 'ends'))
+  test('the original process stops renewing, and the signal aborts at its local deadline', async () => {
+    const locksmith = makeLocksmith()
+    const getServerExpiry = () => locksmith.query({ name: 'job' }).then(() => redis.command('HGET', '__halocksmith:{job}', 'ends'))
     const dropped = await eventsOf('halocksmith:dropped', async () => {
       const lost = await eventsOf('halocksmith:lost', async () => {
-        const lock = await one.acquire('job', { ttlMs: LEASE_MS })
+        const lock = await locksmith.acquire('job', { ttlMs: LEASE_MS })
         const aborted = new Promise((resolve) => lock.signal.addEventListener('abort', resolve))
         lock.serialize()
-        const end = await serverEnd()
-        expect(end).not.toBeNull()
-        for (let passedMs = 0; passedMs <= LEASE_MS; passedMs += RENEWAL_DUE_MS) {
+        const expiry = await getServerExpiry()
+        expect(expiry).not.toBeNull()
+        for (let elapsedMs = 0; elapsedMs <= LEASE_MS; elapsedMs += RENEWAL_DUE_MS) {
           await skipAhead(RENEWAL_DUE_MS)
-          expect(await serverEnd()).toBe(end)
+          expect(await getServerExpiry()).toBe(expiry)
         }
         await aborted
         expect(lock.signal.reason).toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('passed on by serialize()') })
@@ -117,9 +118,9 @@ describe('from serialize() on', () => {
     expect(dropped).toMatchObject([{ name: 'job' }])
   })
 
-  test('release() still frees it, also when its own lease would have ended long ago', async () => {
-    const [one, worker, other] = [makeLocksmith(), makeLocksmith(), makeLocksmith()]
-    const lock = await one.acquire('job', { ttlMs: LEASE_MS })
+  test('release() still releases the lock, even after the original lease would have expired', async () => {
+    const [locksmith, worker, other] = [makeLocksmith(), makeLocksmith(), makeLocksmith()]
+    const lock = await locksmith.acquire('job', { ttlMs: LEASE_MS })
     const restored = await worker.restore(lock.serialize())
     await outlastLease(restored)
     expect(lock.state).toBe('lost')
@@ -129,15 +130,15 @@ describe('from serialize() on', () => {
     expect(await other.tryAcquire('job')).not.toBeNull()
   })
 
-  test('the same locksmith can restore it, and then releases it with all others', async () => {
-    const [one, other] = [makeLocksmith(), makeLocksmith()]
-    const lock = await one.acquire('job', { ttlMs: LEASE_MS })
-    const restored = await one.restore(lock.serialize())
+  test('the same locksmith can restore the lock, and then releases it on close()', async () => {
+    const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
+    const lock = await locksmith.acquire('job', { ttlMs: LEASE_MS })
+    const restored = await locksmith.restore(lock.serialize())
     await outlastLease(restored)
     expect(lock.state).toBe('lost')
     expect(restored.state).toBe('held')
     expect(await other.tryAcquire('job')).toBeNull()
-    await one.close()
+    await locksmith.close()
     expect(await other.tryAcquire('job')).not.toBeNull()
   })
 })

@@ -23,7 +23,7 @@ async function connect(): Promise<pg.Client> {
 
 type Section = (work: (lock: HeldLock) => Promise<void>) => Promise<unknown>
 
-/** Increments a counter in concurrent transactions, each of which commits after its section has ended. Resolves to the counter. */
+/** Increments a counter in concurrent transactions, each of which commits after its callback has returned. Resolves to the counter. */
 async function increment(section: Section, check = guard): Promise<number> {
   const [main, ...clients] = (await Promise.all(Array.from({ length: WRITERS + 1 }, connect))) as [pg.Client, ...pg.Client[]]
   await main.query('DROP TABLE IF EXISTS counter; CREATE TABLE counter AS SELECT 0 AS n')
@@ -35,7 +35,7 @@ async function increment(section: Section, check = guard): Promise<number> {
         await client.query('UPDATE counter SET n = $1', [(await read(client)) + 1])
         await check(lock, client)
       })
-      // A slow commit, during which a waiter that was let in would read the old value.
+      // A slow commit. A waiter admitted during it would read the old value.
       await client.query('SELECT pg_sleep(0.03); COMMIT')
     }),
   )
@@ -61,25 +61,25 @@ describe('no update is lost', () => {
         await restored.release()
       },
     ],
-  ])('with %s', async (_, sectionOf) => {
-    expect(await increment(sectionOf(makeLocksmith({ url: postgres.url })))).toBe(WRITERS)
+  ])('with %s', async (_, createSection) => {
+    expect(await increment(createSection(makeLocksmith({ url: postgres.url })))).toBe(WRITERS)
   })
 
-  test('with concurrent calls inside one reentrant section', async () => {
+  test('with concurrent calls inside one reentrant callback', async () => {
     const locksmith = makeLocksmith({ url: postgres.url })
     const section: Section = (work) => locksmith.using('k', { reentrant: true }, work)
     expect(await locksmith.using('k', { reentrant: true }, () => increment(section))).toBe(WRITERS)
   })
 
-  describe.each(ON_ALL_STORES)('with $commit installed too', (release) => {
+  describe.each(ON_ALL_STORES)('with $commit also installed', (release) => {
     const load = (file: string) => createRequire(import.meta.url)(join(dirname(moduleOf(release)), file))
 
-    test('whose guard() gets a current lock', async () => {
+    test('when its guard() receives a lock of the current version', async () => {
       const locksmith = makeLocksmith({ url: postgres.url })
       expect(await increment((work) => locksmith.using('k', work), load('fence/index.js').guard)).toBe(WRITERS)
     })
 
-    test('whose lock goes to the current guard()', async () => {
+    test('when its lock is passed to the current guard()', async () => {
       const locksmith: Locksmith = createRequire(import.meta.url)(moduleOf(release)).createLocksmith({ url: postgres.url })
       onTestFinished(() => locksmith.close())
       expect(await increment((work) => locksmith.using('k', work))).toBe(WRITERS)
@@ -119,7 +119,7 @@ test('nested calls that wait for a commit honor waitMs, and later ones do not wa
   })
 })
 
-test('a reader enters after a downgrade only when the writer has committed', async () => {
+test('admits a reader after a downgrade only once the writer has committed', async () => {
   const [locksmith, client, other] = [makeLocksmith({ url: postgres.url }), await connect(), await connect()]
   await client.query('CREATE TABLE page AS SELECT 0 AS n')
   const { read, write } = locksmith.readWriteLock('page')
@@ -132,7 +132,7 @@ test('a reader enters after a downgrade only when the writer has committed', asy
   expect((await reading).rows).toEqual([{ n: 1 }])
 })
 
-test('a lock that was released by force is not handed to a local waiter', async () => {
+test('does not hand a force-released lock off to a local waiter', async () => {
   const [locksmith, other] = [makeLocksmith({ url: postgres.url }), makeLocksmith({ url: postgres.url })]
   const lock = await locksmith.acquire('forced')
   const next = locksmith.acquire('forced')

@@ -8,7 +8,7 @@ const postgres = usePostgres()
 const makeLocksmith = useLocksInPostgres()
 testBetweenProcesses(postgres, () => makeLocksmith({ url: postgres.url }), false)
 
-test.each([LISTED, 2 * LISTED + 1])('a query lists each of %i locks once, and none with another prefix', async (count) => {
+test.each([LISTED, 2 * LISTED + 1])('query() lists each of %i locks once, and none with another prefix', async (count) => {
   const locksmith = makeLocksmith({ url: postgres.url })
   const names = Array.from({ length: count }, (_, i) => `many:"ä${i}`)
   await Promise.all([...names, 'man', 'many;'].map((name) => locksmith.acquire(name)))

@@ -6,22 +6,22 @@ import { useAnsweredWaits } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
-/** Claims inside a section that holds the same lock. Each locksmith is another process to the others. */
+/** Claims made inside a callback that already holds the same lock. Each locksmith simulates a separate process. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 useAnsweredWaits()
 const store = new TestStore()
 
-const SERVERS: [string, () => Locksmith][] = [
+const STORES: [string, () => Locksmith][] = [
   ['Redis', () => makeLocksmith()],
   ['memory', () => createLocksmith({ store })],
 ]
-const AGAIN = { reentrant: true } as const
-const BRIEFLY = { ...AGAIN, waitMs: 300 } as const
+const REENTRANT = { reentrant: true } as const
+const REENTRANT_SHORT_WAIT = { ...REENTRANT, waitMs: 300 } as const
 
-/** A promise that a test settles. */
-function gate(): { opened: Promise<void>; open(): void } {
+/** Creates a promise that the test resolves by calling `open()`. */
+function createGate(): { opened: Promise<void>; open(): void } {
   let open = () => {}
   const opened = new Promise<void>((resolve) => {
     open = resolve
@@ -29,21 +29,21 @@ function gate(): { opened: Promise<void>; open(): void } {
   return { opened, open: () => open() }
 }
 
-const aborted = (signal: AbortSignal) =>
+const waitForAbort = (signal: AbortSignal) =>
   new Promise<void>((resolve) => (signal.aborted ? resolve() : signal.addEventListener('abort', () => resolve(), { once: true })))
 
 let count = 0
-describe.each(SERVERS)('reentrant, with locks in %s', (_, make) => {
-  const fresh = () => `name${count++}`
+describe.each(STORES)('reentrant (%s)', (_, create) => {
+  const uniqueName = () => `name${count++}`
 
-  test('sections within one another share a hold, which ends with the outermost', async () => {
-    const [one, other, name] = [make(), make(), fresh()]
+  test('shares one hold between nested callbacks, and releases it when the outermost returns', async () => {
+    const [locksmith, other, name] = [create(), create(), uniqueName()]
     const tokens: number[] = []
-    const result = await one.using(name, AGAIN, async (outer) => {
-      await one.using(name, AGAIN, async (inner) => {
+    const result = await locksmith.using(name, REENTRANT, async (outer) => {
+      await locksmith.using(name, REENTRANT, async (inner) => {
         tokens.push(outer.fencingToken, inner.fencingToken)
-        tokens.push(await one.mutex(name, AGAIN).using((innermost) => innermost.fencingToken))
-        expect((await one.query({ name })).held).toHaveLength(1)
+        tokens.push(await locksmith.mutex(name, REENTRANT).using((innermost) => innermost.fencingToken))
+        expect((await locksmith.query({ name })).held).toHaveLength(1)
       })
       expect(outer.state).toBe('held')
       expect(await other.tryAcquire(name)).toBeNull()
@@ -51,14 +51,14 @@ describe.each(SERVERS)('reentrant, with locks in %s', (_, make) => {
     })
     expect(result).toBe('result')
     expect(new Set(tokens).size).toBe(1)
-    await free(one, name)
+    await free(locksmith, name)
   })
 
-  test('acquire, tryAcquire and tryUsing share it too; what they give is released once, by itself', async () => {
-    const [one, name] = [make(), fresh()]
-    await one.using(name, AGAIN, async (outer) => {
-      const locks = [await one.acquire(name, AGAIN), (await one.tryAcquire(name, AGAIN)) as HeldLock]
-      expect(await one.tryUsing(name, AGAIN, (lock) => lock.fencingToken)).toEqual({ ran: true, value: outer.fencingToken })
+  test('shares the hold with acquire, tryAcquire and tryUsing, whose handles are released independently', async () => {
+    const [locksmith, name] = [create(), uniqueName()]
+    await locksmith.using(name, REENTRANT, async (outer) => {
+      const locks = [await locksmith.acquire(name, REENTRANT), (await locksmith.tryAcquire(name, REENTRANT)) as HeldLock]
+      expect(await locksmith.tryUsing(name, REENTRANT, (lock) => lock.fencingToken)).toEqual({ ran: true, value: outer.fencingToken })
       for (const lock of locks) {
         expect(lock).toMatchObject({ name, names: [name], state: 'held', fencingToken: outer.fencingToken })
         expect(lock.remainingMs).toBeGreaterThan(0)
@@ -71,80 +71,80 @@ describe.each(SERVERS)('reentrant, with locks in %s', (_, make) => {
       }
       outer.assertHeld()
     })
-    await free(one, name)
+    await free(locksmith, name)
   })
 
-  test('of several names those that are held are shared, and the rest is claimed, under one token', async () => {
-    const [one, other] = [make(), make()]
-    const [a, b, c] = [fresh(), fresh(), fresh()]
-    let last = 0
-    await one.using(b, AGAIN, async (outer) => {
-      await one.using([a, b, c], AGAIN, async (inner) => {
+  test('shares the names already held and acquires the others, under one fencing token', async () => {
+    const [locksmith, other] = [create(), create()]
+    const [a, b, c] = [uniqueName(), uniqueName(), uniqueName()]
+    let innerToken = 0
+    await locksmith.using(b, REENTRANT, async (outer) => {
+      await locksmith.using([a, b, c], REENTRANT, async (inner) => {
         expect([...inner.names].sort()).toEqual([a, b, c].sort())
-        last = inner.fencingToken
-        // What the outer section writes after this one is not refused for this one's token.
-        expect(outer.fencingToken).toBe(last)
-        // Each of the names is known to those further inside.
+        innerToken = inner.fencingToken
+        // Later writes of the outer callback must not be fenced off by the inner token.
+        expect(outer.fencingToken).toBe(innerToken)
+        // Calls nested more deeply can share each of the names.
         for (const names of [a, b, c, [c, a]]) {
-          expect(await one.tryUsing(names, AGAIN, (lock) => lock.fencingToken)).toEqual({ ran: true, value: last })
+          expect(await locksmith.tryUsing(names, REENTRANT, (lock) => lock.fencingToken)).toEqual({ ran: true, value: innerToken })
         }
         for (const name of [a, b, c]) expect(await other.tryAcquire(name)).toBeNull()
       })
-      await free(one, a)
-      await free(one, c)
+      await free(locksmith, a)
+      await free(locksmith, c)
       expect(await other.tryAcquire(b)).toBeNull()
     })
     for (const name of [a, b, c]) {
       const next = await other.acquire(name)
-      expect(next.fencingToken).toBeGreaterThan(last)
+      expect(next.fencingToken).toBeGreaterThan(innerToken)
       await next.release()
     }
   })
 
-  test('a name that another has is waited for, and nothing that is shared is given back', async () => {
-    const [one, other] = [make(), make()]
-    const [a, b] = [fresh(), fresh()]
-    const taken = await other.acquire(b)
-    await one.using(a, AGAIN, async (outer) => {
-      expect(await one.tryAcquire([a, b], AGAIN)).toBeNull()
-      expect(await errorOf(one.acquire([a, b], BRIEFLY))).toMatchObject({ code: 'LOCK_TIMEOUT' })
+  test('waits for a name that another process holds, without releasing the shared names', async () => {
+    const [locksmith, other] = [create(), create()]
+    const [a, b] = [uniqueName(), uniqueName()]
+    const blocker = await other.acquire(b)
+    await locksmith.using(a, REENTRANT, async (outer) => {
+      expect(await locksmith.tryAcquire([a, b], REENTRANT)).toBeNull()
+      expect(await errorOf(locksmith.acquire([a, b], REENTRANT_SHORT_WAIT))).toMatchObject({ code: 'LOCK_TIMEOUT' })
       expect(outer.state).toBe('held')
-      const waiting = one.using([a, b], AGAIN, ({ names }) => names.length)
-      await waitersOf(one, b)
-      await taken.release()
+      const waiting = locksmith.using([a, b], REENTRANT, ({ names }) => names.length)
+      await waitersOf(locksmith, b)
+      await blocker.release()
       expect(await waiting).toBe(2)
       expect(outer.state).toBe('held')
     })
   })
 
-  test('a hold that ends while other names are waited for is told, and these are given back', async () => {
-    const [one, other] = [make(), make()]
-    const [a, b] = [fresh(), fresh()]
-    const taken = await other.acquire(b)
+  test('rejects and releases the additional names if the outer hold ends while they are awaited', async () => {
+    const [locksmith, other] = [create(), create()]
+    const [a, b] = [uniqueName(), uniqueName()]
+    const blocker = await other.acquire(b)
     let waiting: Promise<unknown> | undefined
-    await one.using(a, AGAIN, async () => {
-      waiting = errorOf(one.acquire([a, b], AGAIN))
-      await waitersOf(one, b)
+    await locksmith.using(a, REENTRANT, async () => {
+      waiting = errorOf(locksmith.acquire([a, b], REENTRANT))
+      await waitersOf(locksmith, b)
     })
-    await taken.release()
+    await blocker.release()
     expect(await waiting).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: a })
-    await free(one, b)
+    await free(locksmith, b)
   })
 
-  test('readers may nest in readers and writers; a writer in a reader is refused', async () => {
-    const [one, name] = [make(), fresh()]
-    const { read, write } = one.readWriteLock(name, AGAIN)
+  test('allows readers inside readers and writers, and rejects a writer inside a reader', async () => {
+    const [locksmith, name] = [create(), uniqueName()]
+    const { read, write } = locksmith.readWriteLock(name, REENTRANT)
     await write.using((writer) =>
       read.using(async (reader) => {
         expect(reader.fencingToken).toBe(writer.fencingToken)
         expect(await write.using(() => 'written')).toBe('written')
-        expect((await one.query({ name })).held).toMatchObject([{ mode: 'exclusive' }])
+        expect((await locksmith.query({ name })).held).toMatchObject([{ mode: 'exclusive' }])
       }),
     )
     await read.using(async (reader) => {
-      expect(await read.using((again) => again.fencingToken)).toBe(reader.fencingToken)
+      expect(await read.using((nested) => nested.fencingToken)).toBe(reader.fencingToken)
       expect(await errorOf(write.using(() => 'never'))).toMatchObject({ code: 'LOCK_OPTION', option: 'reentrant' })
-      expect(await errorOf(one.tryAcquire(name, AGAIN))).toMatchObject({ code: 'LOCK_OPTION' })
+      expect(await errorOf(locksmith.tryAcquire(name, REENTRANT))).toMatchObject({ code: 'LOCK_OPTION' })
     })
     await write.using(async (writer) => {
       await writer.downgrade()
@@ -153,41 +153,41 @@ describe.each(SERVERS)('reentrant, with locks in %s', (_, make) => {
       const lock = await read.acquire()
       expect(await errorOf(lock.downgrade())).toMatchObject({ code: 'LOCK_OPTION' })
     })
-    await free(one, name)
+    await free(locksmith, name)
   })
 
-  test('permits that a section has are shared; for more than that others are claimed', async () => {
-    const [one, name] = [make(), fresh()]
-    const semaphore = one.semaphore(name, 3, AGAIN)
-    const used = async () => (await one.query({ name })).held.reduce((sum, { permits }) => sum + permits, 0)
+  test('shares the permits that the callback holds, and acquires separately if more are requested', async () => {
+    const [locksmith, name] = [create(), uniqueName()]
+    const semaphore = locksmith.semaphore(name, 3, REENTRANT)
+    const countUsedPermits = async () => (await locksmith.query({ name })).held.reduce((sum, { permits }) => sum + permits, 0)
     await semaphore.using({ permits: 2 }, async () => {
-      expect(await semaphore.using(used)).toBe(2)
-      expect(await semaphore.using({ permits: 2 }, used)).toBe(2)
-      expect(await errorOf(semaphore.using({ permits: 3, waitMs: 300 }, used))).toMatchObject({ code: 'LOCK_TIMEOUT' })
-      expect(await one.semaphore(name, 4, AGAIN).using(used), 'another limit is another claim').toBe(3)
+      expect(await semaphore.using(countUsedPermits)).toBe(2)
+      expect(await semaphore.using({ permits: 2 }, countUsedPermits)).toBe(2)
+      expect(await errorOf(semaphore.using({ permits: 3, waitMs: 300 }, countUsedPermits))).toMatchObject({ code: 'LOCK_TIMEOUT' })
+      expect(await locksmith.semaphore(name, 4, REENTRANT).using(countUsedPermits), 'a different limit makes a separate claim').toBe(3)
     })
-    await semaphore.using(async () => expect(await semaphore.using({ permits: 2 }, used)).toBe(3))
-    await free(one, name)
+    await semaphore.using(async () => expect(await semaphore.using({ permits: 2 }, countUsedPermits)).toBe(3))
+    await free(locksmith, name)
   })
 
-  test('an inner section that nobody awaited is told when the outermost ends, and claims anew', async () => {
-    const [one, other, name] = [make(), make(), fresh()]
-    const freed = gate()
+  test('aborts an unawaited inner callback when the outermost returns, and no longer shares the hold with it', async () => {
+    const [locksmith, other, name] = [create(), create(), uniqueName()]
+    const freed = createGate()
     let dangling: Promise<unknown> | undefined
     let inner: HeldLock | undefined
-    await one.using(name, AGAIN, async () => {
-      const started = gate()
-      dangling = one.using(name, AGAIN, async (lock) => {
+    await locksmith.using(name, REENTRANT, async () => {
+      const started = createGate()
+      dangling = locksmith.using(name, REENTRANT, async (lock) => {
         inner = lock
-        // One further in is not held by this section, but by the outermost.
-        const innermost = await one.acquire(name, AGAIN)
+        // This handle belongs to the outermost callback's hold, not to this callback.
+        const innermost = await locksmith.acquire(name, REENTRANT)
         started.open()
-        await aborted(lock.signal)
+        await waitForAbort(lock.signal)
         expect(lock.signal.reason).toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('has ended') })
         await freed.opened
         expect([lock.state, innermost.state]).toEqual(['released', 'released'])
         expect(await innermost.release()).toEqual({ released: false, reason: 'already released' })
-        return one.tryUsing(name, AGAIN, () => 'anew')
+        return locksmith.tryUsing(name, REENTRANT, () => 'anew')
       })
       await started.opened
     })
@@ -198,84 +198,88 @@ describe.each(SERVERS)('reentrant, with locks in %s', (_, make) => {
     await next.release()
   })
 
-  test('where all inner sections have ended, the outer one’s signal does not fire', async () => {
-    const [one, name] = [make(), fresh()]
-    const signal = await one.using(name, AGAIN, async (lock) => {
-      await one.using(name, AGAIN, () => undefined)
+  test('does not abort the outer signal if all inner callbacks have finished', async () => {
+    const [locksmith, name] = [create(), uniqueName()]
+    const signal = await locksmith.using(name, REENTRANT, async (lock) => {
+      await locksmith.using(name, REENTRANT, () => undefined)
       return lock.signal
     })
     expect(signal.aborted).toBe(false)
   })
 
-  test('a lost lock is claimed anew inside its section, whose other names are still shared', async () => {
-    const [one, other] = [make(), make()]
-    const [a, b] = [fresh(), fresh()]
-    await one.using([a, b], AGAIN, async (outer) => {
-      const inner = await one.acquire(a, AGAIN)
+  test('reacquires a lost name inside its callback, and still shares the other names', async () => {
+    const [locksmith, other] = [create(), create()]
+    const [a, b] = [uniqueName(), uniqueName()]
+    await locksmith.using([a, b], REENTRANT, async (outer) => {
+      const inner = await locksmith.acquire(a, REENTRANT)
       await other.forceRelease(a)
-      await aborted(outer.signal)
+      await waitForAbort(outer.signal)
       expect(inner.state).toBe('lost')
       expect(await inner.release()).toEqual({ released: false, reason: 'lost' })
       const next = await other.acquire(a)
-      expect(await one.tryAcquire(a, AGAIN)).toBeNull()
+      expect(await locksmith.tryAcquire(a, REENTRANT)).toBeNull()
       await next.release()
-      const anew = await one.acquire(a, AGAIN)
-      expect(anew.fencingToken).toBeGreaterThan(next.fencingToken)
-      await anew.release()
-      expect(await one.tryUsing(b, AGAIN, (lock) => lock.state)).toEqual({ ran: true, value: 'held' })
+      const reacquired = await locksmith.acquire(a, REENTRANT)
+      expect(reacquired.fencingToken).toBeGreaterThan(next.fencingToken)
+      await reacquired.release()
+      expect(await locksmith.tryUsing(b, REENTRANT, (lock) => lock.state)).toEqual({ ran: true, value: 'held' })
     })
-    await free(one, b)
+    await free(locksmith, b)
   })
 
-  test('sections of once and lead share their hold too', async () => {
-    const [one, name] = [make(), fresh()]
-    const inside = async (outer: HeldLock) => {
-      expect(await one.tryAcquire(name)).toBeNull()
-      return one.using(name, BRIEFLY, (inner) => [outer.fencingToken, inner.fencingToken])
+  test('shares the hold of once() and lead() callbacks', async () => {
+    const [locksmith, name] = [create(), uniqueName()]
+    const runNested = async (outer: HeldLock) => {
+      expect(await locksmith.tryAcquire(name)).toBeNull()
+      return locksmith.using(name, REENTRANT_SHORT_WAIT, (inner) => [outer.fencingToken, inner.fencingToken])
     }
-    const pairs = [await one.once(name, AGAIN, inside)]
-    const tried = await one.tryOnce(name, AGAIN, inside)
+    const pairs = [await locksmith.once(name, REENTRANT, runNested)]
+    const tried = await locksmith.tryOnce(name, REENTRANT, runNested)
     if (tried.ran) pairs.push(tried.value)
-    await one.lead(name, AGAIN, async (lock) => void pairs.push(await inside(lock)))
+    await locksmith.lead(name, REENTRANT, async (lock) => void pairs.push(await runNested(lock)))
     expect(pairs).toHaveLength(3)
     for (const [outer, inner] of pairs) expect(inner).toBe(outer)
-    await free(one, name)
+    await free(locksmith, name)
   })
 
-  test('once and lead are refused inside a section that holds their name, instead of waiting', async () => {
-    const [one, name] = [make(), fresh()]
-    const refused = { code: 'LOCK_OPTION', message: expect.stringContaining(`share "${name}", which a section around it holds`) }
-    await one.using(name, AGAIN, async () => {
-      const claims = [one.once(name, AGAIN, () => {}), one.tryOnce(name, AGAIN, () => {}), one.lead(name, AGAIN, () => {})]
-      for (const error of await Promise.all(claims.map(errorOf))) expect(error).toMatchObject(refused)
-      expect(await one.once(fresh(), AGAIN, () => 'another')).toBe('another')
+  test('rejects once() and lead() inside a callback that holds their name, instead of waiting', async () => {
+    const [locksmith, name] = [create(), uniqueName()]
+    const expectedError = { code: 'LOCK_OPTION', message: expect.stringContaining(`share "${name}", which a section around it holds`) }
+    await locksmith.using(name, REENTRANT, async () => {
+      const claims = [
+        locksmith.once(name, REENTRANT, () => {}),
+        locksmith.tryOnce(name, REENTRANT, () => {}),
+        locksmith.lead(name, REENTRANT, () => {}),
+      ]
+      for (const error of await Promise.all(claims.map(errorOf))) expect(error).toMatchObject(expectedError)
+      expect(await locksmith.once(uniqueName(), REENTRANT, () => 'another')).toBe('another')
     })
-    await free(one, name)
+    await free(locksmith, name)
   })
 
-  test('locksmiths exclude each other, also within one another', async () => {
-    const [one, other, name] = [make(), make(), fresh()]
-    await one.using(name, AGAIN, async (outer) => {
-      expect(await other.tryAcquire(name, AGAIN)).toBeNull()
-      // Nor does a section of the other in between hide what this one holds.
-      await other.using(fresh(), AGAIN, async () => {
-        expect(await one.using(name, AGAIN, (lock) => lock.fencingToken)).toBe(outer.fencingToken)
+  test('does not share holds between locksmiths, even when their calls are nested', async () => {
+    const [locksmith, other, name] = [create(), create(), uniqueName()]
+    await locksmith.using(name, REENTRANT, async (outer) => {
+      expect(await other.tryAcquire(name, REENTRANT)).toBeNull()
+      // A callback of the other locksmith in between does not hide this locksmith's hold.
+      await other.using(uniqueName(), REENTRANT, async () => {
+        expect(await locksmith.using(name, REENTRANT, (lock) => lock.fencingToken)).toBe(outer.fencingToken)
       })
     })
   })
 
-  test('both the section and the claim must say it; outside of sections it changes nothing', async () => {
-    const [one, name] = [make(), fresh()]
-    await one.using(name, AGAIN, async () => expect(await one.tryAcquire(name)).toBeNull())
-    await one.using(name, async () => expect(await one.tryAcquire(name, AGAIN)).toBeNull())
-    const lock = await one.acquire(name, AGAIN)
-    expect(await one.tryAcquire(name, AGAIN)).toBeNull()
+  test('requires the option on both the outer and the inner call, and has no effect outside a callback', async () => {
+    const [locksmith, name] = [create(), uniqueName()]
+    await locksmith.using(name, REENTRANT, async () => expect(await locksmith.tryAcquire(name)).toBeNull())
+    await locksmith.using(name, async () => expect(await locksmith.tryAcquire(name, REENTRANT)).toBeNull())
+    const lock = await locksmith.acquire(name, REENTRANT)
+    expect(await locksmith.tryAcquire(name, REENTRANT)).toBeNull()
     await lock.release()
-    const other = gate()
-    const holding = one.using(name, AGAIN, () => other.opened)
-    await until(async () => (await one.query({ name })).held.length === 1)
-    expect(await one.tryAcquire(name, AGAIN)).toBeNull()
-    other.open()
+    const finish = createGate()
+    const holding = locksmith.using(name, REENTRANT, () => finish.opened)
+    await until(async () => (await locksmith.query({ name })).held.length === 1)
+    expect(await locksmith.tryAcquire(name, REENTRANT)).toBeNull()
+    finish.open()
     await holding
   })
 })

@@ -13,83 +13,83 @@ import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
 /**
- * Processes of a released version and of this one run side by side during a rolling deploy: what one writes and says, the other has to understand.
- * Additions are allowed where the released one passes over them: keys, fields without a dot in a name's state, elements behind those that it knows in what a
- * claim says of its process, members of a serialized lock.
+ * During a rolling deploy, processes of a released version and of the current version run concurrently, so each must understand the other's
+ * data and messages. Additions are allowed where the released version ignores them: new keys, fields without a dot in a lock's state,
+ * trailing elements in a claim's process info, and properties of a serialized lock.
  */
 
 const redis = useRedis()
-const make = useLocksmiths(redis)
-const server = async () => ({ redis: await redis.connect(), ears: await redis.connect(), port: redis.port })
+const createTestLocksmith = useLocksmiths(redis)
+const connectServer = async () => ({ redis: await redis.connect(), ears: await redis.connect(), port: redis.port })
 
-/** What this version does is the same beside each released one, and is seen once. */
-function seenOnce<Seen>(look: () => Promise<Seen>): () => Promise<Seen> {
-  let seen: Promise<Seen> | undefined
+/** Memoizes a capture of the current version's behavior, which is the same for every released version that it is compared with. */
+function memoize<T>(capture: () => Promise<T>): () => Promise<T> {
+  let cached: Promise<T> | undefined
   return () => {
-    seen ??= look()
-    return seen
+    cached ??= capture()
+    return cached
   }
 }
-const locksOfNow = seenOnce(async () => {
-  // A serialized lock says how much of its `minHoldMs` is left, so no time may pass.
+const getCurrentLocks = memoize(async () => {
+  // A serialized lock includes the remaining `minHoldMs`, so freeze the clock.
   const now = vi.spyOn(systemClock, 'now').mockReturnValue(systemClock.now())
-  return locksOf(halocksmith, await server()).finally(() => now.mockRestore())
+  return locksOf(halocksmith, await connectServer()).finally(() => now.mockRestore())
 })
-const locksOfNowAsOfV2 = seenOnce(async () => locksAsOfV2(halocksmith, await server()))
+const getCurrentV2Locks = memoize(async () => locksAsOfV2(halocksmith, await connectServer()))
 
-describe.each(RELEASES)('beside $commit, the scripts', ({ operations }) => {
-  const effects = (steps: readonly Step[]) => steps.map(({ reply, messages, keys }) => ({ reply, messages, keys: roughly(keys) }))
+describe.each(RELEASES)('compared with $commit, the scripts', ({ operations }) => {
+  const effects = (steps: readonly Step[]) => steps.map(({ reply, messages, keys }) => ({ reply, messages, keys: roundTtls(keys) }))
   const scenarios = Object.entries(operations).map(([name, steps]) => [name, SCENARIOS[name] as Scenario, steps] as const)
 
-  /** Redis has sharded channels from version 7 on. */
-  async function needs({ sharded }: Scenario, skip: (reason: string) => never): Promise<void> {
+  /** Sharded channels require Redis 7. */
+  async function skipIfUnsupported({ sharded }: Scenario, skip: (reason: string) => never): Promise<void> {
     const [spublish] = await redis.command('COMMAND', 'INFO', 'SPUBLISH')
     if (sharded && spublish === null) skip('not applicable: the server has no sharded channels')
   }
 
-  test.for(scenarios)('write, answer and publish the same: %s', async ([, scenario, recorded], { skip }) => {
-    await needs(scenario, skip)
-    expect(effects(await carryOutAll(await server(), scriptFor, scenario))).toMatchObject(effects(recorded))
+  test.for(scenarios)('produce the same keys, replies and messages: %s', async ([, scenario, recorded], { skip }) => {
+    await skipIfUnsupported(scenario, skip)
+    expect(effects(await carryOutAll(await connectServer(), scriptFor, scenario))).toMatchObject(effects(recorded))
   })
 
-  test.for(scenarios)('go on from each state that it has written: %s', async ([, scenario, recorded], { skip }) => {
-    await needs(scenario, skip)
-    expect(effects(await carryOutAll(await server(), scriptFor, scenario, recorded))).toMatchObject(effects(recorded))
+  test.for(scenarios)('continue from every state that the released version wrote: %s', async ([, scenario, recorded], { skip }) => {
+    await skipIfUnsupported(scenario, skip)
+    expect(effects(await carryOutAll(await connectServer(), scriptFor, scenario, recorded))).toMatchObject(effects(recorded))
   })
 })
 
-describe.each(RELEASES)('beside $commit, a program', ({ programs, v2, voters }) => {
-  test('writes its locks, and gives them on, in the same form', async () => {
-    const { keys, serialized, channels } = await locksOfNow()
-    expect(formOf({ keys, channels })).toMatchObject(formOf({ keys: programs.keys, channels: programs.channels }) as object)
-    const parsed = (texts: readonly string[]) => texts.map((text) => formOf(JSON.parse(text)))
+describe.each(RELEASES)('compared with $commit, a locksmith', ({ programs, v2, voters }) => {
+  test('stores and serializes locks in the same format', async () => {
+    const { keys, serialized, channels } = await getCurrentLocks()
+    expect(normalize({ keys, channels })).toMatchObject(normalize({ keys: programs.keys, channels: programs.channels }) as object)
+    const parsed = (texts: readonly string[]) => texts.map((text) => normalize(JSON.parse(text)))
     expect(parsed(serialized)).toMatchObject(parsed(programs.serialized))
   })
 
-  test('writes the same keys by the v2 API, and for version 2', async () => {
-    expect(formOf(await locksOfNowAsOfV2())).toMatchObject(formOf(v2) as object)
+  test('writes the same keys through the v2 API and for halocksmith 2', async () => {
+    expect(normalize(await getCurrentV2Locks())).toMatchObject(normalize(v2) as object)
   })
 
-  test('leaves the same mark on each of several independent servers', async ({ skip }) => {
+  test('writes the same voter record on each independent server', async ({ skip }) => {
     const { servers } = await startIndependents(3, skip)
     const connected = await Promise.all(servers.map(async ({ port }) => ({ port, redis: await BareRedis.connect({ port }) })))
-    const marks = await votersOf(halocksmith, connected)
+    const voterRecords = await votersOf(halocksmith, connected)
     for (const { redis } of connected) redis.close()
-    expect(formOf(marks)).toMatchObject(formOf(withoutSaves(voters)) as object)
+    expect(normalize(voterRecords)).toMatchObject(normalize(withoutSaves(voters)) as object)
   })
 
-  test('sees, takes over and releases the locks that it made, and wakes its waiters', async () => {
-    const { keys, query, serialized, channels } = await asOfNow(programs)
+  test('queries, restores and releases the locks of the released version, and notifies its waiters', async () => {
+    const { keys, query, serialized, channels } = await shiftToNow(programs)
     await load(await redis.connect(), keys)
-    const ears = await redis.connect()
-    const heard: string[] = []
-    for (const channel of channels) await ears.subscribe(channel, (message) => heard.push(message))
-    const locksmith = make()
+    const subscriber = await redis.connect()
+    const messages: string[] = []
+    for (const channel of channels) await subscriber.subscribe(channel, (message) => messages.push(message))
+    const locksmith = createTestLocksmith()
     const { held, pending } = await locksmith.query()
-    const lasting = ({ heldMs: _, expiresInMs: __, waitingMs: ___, ...info }: halocksmith.LockInfo) => info
-    const byName = (infos: readonly halocksmith.LockInfo[]) => infos.map(lasting).sort((a, b) => (a.name < b.name ? -1 : 1))
+    const omitDurations = ({ heldMs: _, expiresInMs: __, waitingMs: ___, ...info }: halocksmith.LockInfo) => info
+    const byName = (infos: readonly halocksmith.LockInfo[]) => infos.map(omitDurations).sort((a, b) => (a.name < b.name ? -1 : 1))
     expect(byName(held)).toMatchObject(byName(query.held))
-    expect(pending.map(lasting)).toMatchObject(query.pending.map(lasting))
+    expect(pending.map(omitDurations)).toMatchObject(query.pending.map(omitDurations))
 
     for (const [i, text] of serialized.entries()) {
       const lock = await locksmith.restore(text)
@@ -97,56 +97,56 @@ describe.each(RELEASES)('beside $commit, a program', ({ programs, v2, voters }) 
       await lock.extend()
       expect(await lock.release()).toEqual({ released: true })
     }
-    // The first stays taken for a second after its grant.
+    // The first lock stays held for a second after its grant.
     await locksmith.forceRelease(query.pending[0].name)
     const waiters = Object.entries(keys).find(([key]) => key.endsWith(':waiters'))?.[1].value as object
     const [session = '', number] = (Object.keys(waiters)[0] as string).split('.')
-    const grant = await until(() => heard.find((message) => message.startsWith('g')), { what: 'the waiter hears of its grant' })
-    const [words = '', seal] = grant.split(/ (?=\w{40}$)/)
-    expect(words).toMatch(new RegExp(`^g ${number} \\d{16} \\d{13} 5000 0$`))
-    expect(seal).toBe(sha1(words + session))
+    const grant = await until(() => messages.find((message) => message.startsWith('g')), { what: 'the waiter is notified of its grant' })
+    const [payload = '', signature] = grant.split(/ (?=\w{40}$)/)
+    expect(payload).toMatch(new RegExp(`^g ${number} \\d{16} \\d{13} 5000 0$`))
+    expect(signature).toBe(sha1(payload + session))
   })
 })
 
-/** Some grants leave a name the time that the one before gave it: it is an hour, and a few seconds more or less. */
-function roughly(keys: Step['keys']): Step['keys'] {
-  const rounded = Object.entries(keys).map(([key, one]) => [key, { ...one, expiresInS: Math.round(one.expiresInS / 100) * 100 }])
+/** Rounds key TTLs. Some grants keep the TTL that the previous grant set, which is an hour give or take a few seconds. */
+function roundTtls(keys: Step['keys']): Step['keys'] {
+  const rounded = Object.entries(keys).map(([key, entry]) => [key, { ...entry, expiresInS: Math.round(entry.expiresInS / 100) * 100 }])
   return Object.fromEntries(rounded)
 }
 
 /**
- * Without what differs from run to run: ids, times, the machine. JSON in a text is read, and what a claim says of its process becomes an object, so that
- * more elements may stand behind.
+ * Masks the values that differ between runs: ids, times and the host. Parses JSON inside strings, and converts a claim's process info to an
+ * object, so that additional trailing elements still match.
  */
-function formOf(value: unknown): unknown {
-  if (typeof value === 'number' && value > 1e9) return formOfText(`${value}`)
+function normalize(value: unknown): unknown {
+  if (typeof value === 'number' && value > 1e9) return normalizeString(`${value}`)
   if (typeof value === 'number' && value > 500) return Math.round(value / 10_000) * 10_000
-  if (typeof value === 'string') return formOfText(value)
+  if (typeof value === 'string') return normalizeString(value)
   if (typeof value !== 'object') return value
-  if (Array.isArray(value)) return value.map(formOf)
-  return Object.fromEntries(Object.entries(value as object).map(([key, one]) => [formOfText(key), formOf(one)]))
+  if (Array.isArray(value)) return value.map(normalize)
+  return Object.fromEntries(Object.entries(value as object).map(([key, entry]) => [normalizeString(key), normalize(entry)]))
 }
 
-function formOfText(text: string): unknown {
+function normalizeString(text: string): unknown {
   const plain = text
     .replace(/\b[0-9a-f]{40}\b/g, 'a digest')
     .replace(/[\w-]{22}(?=\.\d)/, 'a session')
     .replace(/\b\d{10,16}\b/g, (time) => `${time.length} digits`)
-  const [, words, json = ''] = /^([^[{]*)(\[.*\])$/.exec(plain) ?? []
-  if (words === undefined) return plain
+  const [, head, json = ''] = /^([^[{]*)(\[.*\])$/.exec(plain) ?? []
+  if (head === undefined) return plain
   const [host, pid, ...others] = JSON.parse(json)
-  return [words, typeof host, typeof pid, { ...(formOf(others) as unknown[]) }]
+  return [head, typeof host, typeof pid, { ...(normalize(others) as unknown[]) }]
 }
 
-/** When a server saved its data is noted at some later call. */
+/** Omits the `saved` field, which only a later call records. */
 function withoutSaves(voters: Released['voters']): Released['voters'] {
   return JSON.parse(JSON.stringify(voters, (key, value) => (key === 'saved' ? undefined : value)))
 }
 
-/** What was recorded, as if it had been a moment ago: all times in it are moved on, and tokens, which are times. */
-async function asOfNow(recorded: Programs): Promise<Programs> {
+/** Shifts all timestamps in a recording to the present. That includes fencing tokens, which are timestamps. */
+async function shiftToNow(recorded: Programs): Promise<Programs> {
   const [seconds] = (await redis.command('TIME')) as string[]
-  const byMs = Number(seconds) * 1_000 - recorded.atMs
-  const move = (time: string) => `${Number(time) + (time.length === 16 ? byMs * 1_000 : byMs)}`
-  return JSON.parse(JSON.stringify(recorded).replace(/\b1\d{15}\b|\b1\d{12}\b/g, move))
+  const offsetMs = Number(seconds) * 1_000 - recorded.atMs
+  const shift = (time: string) => `${Number(time) + (time.length === 16 ? offsetMs * 1_000 : offsetMs)}`
+  return JSON.parse(JSON.stringify(recorded).replace(/\b1\d{15}\b|\b1\d{12}\b/g, shift))
 }

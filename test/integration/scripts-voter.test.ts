@@ -5,7 +5,7 @@ import { useRedis } from '../support/servers/redis.js'
 import { acquire, STATE, scriptsOn } from '../support/store/scripts.js'
 import { until } from '../support/util/until.js'
 
-/** What one of several independent servers knows of itself, and whether it votes: the scripts alone, on a real server. */
+/** The voter record of a quorum node, and when the node may vote. Runs the scripts directly on a real server. */
 
 const redis = useRedis()
 const KEY = 'voter'
@@ -13,62 +13,62 @@ const DAY_MS = 24 * 3_600_000
 const call = scriptsOn(redis, { voterKey: KEY })
 const server = { command: (args: readonly string[]) => redis.command(...args) }
 
-/** The time that whoever asks proposes, in microseconds: tokens and tickets are made from it. */
-const PROPOSED = 1_700_000_000_000_000
+/** The time that the client proposes, in microseconds. Tokens and tickets are derived from it. */
+const PROPOSED_US = 1_700_000_000_000_000
 const proposing = (us: number, operation: string) => `${us} ${operation}`
-/** Concludes from what the server knows now when it may vote. */
-async function mayVoteIn(sitOutMs: number, peers = ['note']): Promise<void> {
-  await writeMemory(server, KEY, { longestMs: 60_000, verdict: { of: await readMemory(server, KEY), sitOutMs, peers } })
+/** Writes a verdict, based on the current voter record, that sets when the server may vote. */
+async function mayVoteIn(quarantineMs: number, peers = ['note']): Promise<void> {
+  await writeMemory(server, KEY, { longestMs: 60_000, verdict: { of: await readMemory(server, KEY), sitOutMs: quarantineMs, peers } })
 }
-/** Changes nothing; what it resolves with does not matter, but that it does. */
-const vote = (): Promise<unknown> => call(proposing(PROPOSED, 'Q '))
+/** Runs a read-only operation, which resolves only if the server may vote. */
+const vote = (): Promise<unknown> => call(proposing(PROPOSED_US, 'Q '))
 const field = (name: string): Promise<string | null> => redis.command('HGET', KEY, name)
 const seconds = async (): Promise<number> => Number((await redis.command('TIME'))[0])
-/** For how long from now it must not vote. */
-const sitsOutMs = async (): Promise<number> => Number(await field('until')) - (await seconds()) * 1_000
+/** Returns the remaining quarantine time. */
+const getQuarantineMs = async (): Promise<number> => Number(await field('until')) - (await seconds()) * 1_000
 
 describe('a server', () => {
-  test('that remembers nothing does not vote', async () => {
+  test('without a voter record does not vote', async () => {
     await expect(vote()).rejects.toThrow('NOVOTE no memory')
   })
 
-  test('that may have forgotten a grant sits out until that is over, and says for how long', async () => {
+  test('that may have lost a grant is quarantined until the grant expires, and reports the remaining time', async () => {
     await mayVoteIn(60_000)
-    const refusal: Error = await vote().then(String, (error) => error)
-    expect(Number(/^NOVOTE for (\d+) ms/.exec(refusal.message)?.[1])).toBeGreaterThan(50_000)
+    const rejection: Error = await vote().then(String, (error) => error)
+    expect(Number(/^NOVOTE for (\d+) ms/.exec(rejection.message)?.[1])).toBeGreaterThan(50_000)
   })
 
-  test('that may have forgotten a grant sits out its longest lease, also if the clock is set back', async () => {
+  test('that may have lost a grant is quarantined for at most its longest lease if the clock is set back', async () => {
     await mayVoteIn(10_000)
     await redis.command('HSET', KEY, 'until', Date.now() + 3_600_000)
     await expect(vote()).rejects.toThrow(/^NOVOTE for 6\d{4} ms/)
-    expect(await sitsOutMs()).toBeLessThanOrEqual(62_000)
+    expect(await getQuarantineMs()).toBeLessThanOrEqual(62_000)
   })
 
-  test('that has sat out its time does not do so again when the clock is set back', async () => {
+  test('that has completed its quarantine is not quarantined again if the clock is set back', async () => {
     await mayVoteIn(0)
     await vote()
     expect(Number(await field('until'))).toBe(0)
-    // As of those that released versions have written.
+    // The field keeps the width that released versions write.
     expect(await field('until')).toMatch(/^\d{13}$/)
     await vote()
   })
 
-  test('that has nothing to sit out votes', async () => {
+  test('that needs no quarantine votes', async () => {
     await mayVoteIn(0)
     await vote()
   })
 
-  test.each([1, 2])('tells its own time in a call of %i, whatever is proposed', async (count) => {
+  test.each([1, 2])('reports its own time, not the proposed time, in a batch of %i', async (count) => {
     await mayVoteIn(0)
     const settings = { inboxPrefix: 'p:inbox:', claimWindowMs: 5_000, waiterLifeMs: 10_000, oldPrefix: undefined, voterKey: KEY }
     const { source } = scriptFor({ ...settings, protocol: 'queue' })
-    const asked = Array.from({ length: count }, (_, i) => proposing(PROPOSED, acquire(`h.${i}`)))
-    const told: string = await redis.command('EVAL', source, count, ...asked.map((_, i) => `p:{${i}}`), ...asked)
-    expect(Math.abs(Number(told.split('\n')[0]) / 1e6 - (await seconds()))).toBeLessThan(60)
+    const operations = Array.from({ length: count }, (_, i) => proposing(PROPOSED_US, acquire(`h.${i}`)))
+    const reply: string = await redis.command('EVAL', source, count, ...operations.map((_, i) => `p:{${i}}`), ...operations)
+    expect(Math.abs(Number(reply.split('\n')[0]) / 1e6 - (await seconds()))).toBeLessThan(60)
   })
 
-  test('that was restarted does not vote, whatever it has of a former run', async () => {
+  test('that was restarted does not vote, even with a voter record from an earlier run', async () => {
     await mayVoteIn(0)
     await redis.command('HSET', KEY, 'run', 'another')
     await expect(vote()).rejects.toThrow('NOVOTE restarted')
@@ -81,7 +81,7 @@ describe('the last save', () => {
     await mayVoteIn(0)
   })
 
-  /** Goes on until the call was made in the second of the save, or in a later one. */
+  /** Retries until the call runs in the same second as the save or, if `sameSecond` is false, in a later second. */
   async function voteAfterSave(sameSecond: boolean): Promise<string> {
     for (;;) {
       await redis.command('HDEL', KEY, 'saved')
@@ -93,82 +93,82 @@ describe('the last save', () => {
     }
   }
 
-  test('is noted in a later second, and spares the question for the run', async () => {
+  test('is recorded in a later second, which avoids the INFO call for the run id', async () => {
     expect(await voteAfterSave(false)).toBe(await field('saved'))
     const { calls } = await redis.countCommands(vote)
     expect(calls).not.toHaveProperty('info')
   })
 
-  test('is not noted in its own second, in which the server may have been restarted', async () => {
+  test('is not recorded within the same second, in which the server could have restarted', async () => {
     await voteAfterSave(true)
     expect(await field('saved')).toBeNull()
   })
 
-  test('that is another than was noted is no proof', async () => {
+  test('does not rule out a restart if it differs from the recorded one', async () => {
     await redis.command('HSET', KEY, 'run', 'another', 'saved', '1')
     await expect(vote()).rejects.toThrow('NOVOTE restarted')
   })
 })
 
-describe('what is written', () => {
-  test('does not change when it may vote, if that is known', async () => {
+describe('writing the voter record', () => {
+  test('does not change a quarantine that is already set', async () => {
     await mayVoteIn(60_000)
     await mayVoteIn(90_000)
-    expect(await sitsOutMs()).toBeLessThanOrEqual(61_000)
-    expect(await sitsOutMs()).toBeGreaterThan(50_000)
+    expect(await getQuarantineMs()).toBeLessThanOrEqual(61_000)
+    expect(await getQuarantineMs()).toBeGreaterThan(50_000)
   })
 
-  test('does so after a restart: never to an earlier time', async () => {
+  test('can extend but never shorten the quarantine after a restart', async () => {
     await mayVoteIn(60_000)
     await redis.command('HSET', KEY, 'run', 'another', 'saved', '1')
     await mayVoteIn(0)
-    expect(await sitsOutMs()).toBeGreaterThan(50_000)
+    expect(await getQuarantineMs()).toBeGreaterThan(50_000)
     expect([await field('run'), await field('saved')]).toEqual([expect.stringMatching(/^\w{40}$/), null])
     await redis.command('HSET', KEY, 'run', 'another')
     await mayVoteIn(90_000)
-    expect(await sitsOutMs()).toBeGreaterThan(80_000)
+    expect(await getQuarantineMs()).toBeGreaterThan(80_000)
   })
 
-  test('counts for nothing when the server has lost its memory since', async () => {
-    const of = await readMemory(server, KEY)
-    expect(of).toMatchObject({ state: 'blank', longestMs: 0 })
-    expect((await readMemory(server, KEY)).name).toBe(of.name)
+  test('has no effect if the server has lost its data since the record was read', async () => {
+    const record = await readMemory(server, KEY)
+    expect(record).toMatchObject({ state: 'blank', longestMs: 0 })
+    expect((await readMemory(server, KEY)).name).toBe(record.name)
     await redis.command('DEL', KEY)
-    const since = await writeMemory(server, KEY, { longestMs: 1, verdict: { of, sitOutMs: 0, peers: ['note'] } })
-    expect(since.name).not.toBe(of.name)
+    const newRecord = await writeMemory(server, KEY, { longestMs: 1, verdict: { of: record, sitOutMs: 0, peers: ['note'] } })
+    expect(newRecord.name).not.toBe(record.name)
     await expect(vote()).rejects.toThrow('NOVOTE no memory')
-    // A snapshot of a former run: what came after it is not known.
-    await redis.command('HSET', KEY, 'blank', `another${since.name.slice(since.name.indexOf('-'))}`)
+    // Simulate a snapshot from an earlier run: later writes are unknown.
+    await redis.command('HSET', KEY, 'blank', `another${newRecord.name.slice(newRecord.name.indexOf('-'))}`)
     expect(await readMemory(server, KEY)).toMatchObject({ state: 'blank', idleMs: 0 })
   })
 
-  test('that is not the last word keeps it from voting until there is one, and is known as such', async () => {
+  test('with a provisional verdict blocks voting until the final verdict, and reads back as provisional', async () => {
     await mayVoteIn(60_000, [])
-    const of = await readMemory(server, KEY)
-    expect(of.state).toBe('lost')
+    const record = await readMemory(server, KEY)
+    expect(record.state).toBe('lost')
     await expect(vote()).rejects.toThrow('NOVOTE no memory')
     await mayVoteIn(-1, [])
-    expect(await readMemory(server, KEY)).toMatchObject({ state: 'blank', name: of.name })
+    expect(await readMemory(server, KEY)).toMatchObject({ state: 'blank', name: record.name })
     await expect(vote()).rejects.toThrow('NOVOTE no memory')
     await mayVoteIn(0)
     await vote()
   })
 
-  test('names those that were new together', async () => {
-    const of = await readMemory(server, KEY)
-    await writeMemory(server, KEY, { longestMs: 1, verdict: { of, sitOutMs: 0, peers: [of.name, 'b-1', 'c-1'] } })
-    expect(await readMemory(server, KEY)).toMatchObject({ state: 'present', peers: [of.name, 'b-1', 'c-1'] })
+  test('stores the peers that were initialized together', async () => {
+    const record = await readMemory(server, KEY)
+    await writeMemory(server, KEY, { longestMs: 1, verdict: { of: record, sitOutMs: 0, peers: [record.name, 'b-1', 'c-1'] } })
+    expect(await readMemory(server, KEY)).toMatchObject({ state: 'present', peers: [record.name, 'b-1', 'c-1'] })
   })
 
-  test('is the longest lease of all, and for a month', async () => {
-    for (const [longestMs, known] of [
+  test('keeps the longest lease, and expires after a month', async () => {
+    for (const [longestMs, expectedMs] of [
       [1, 1],
       [5_000, 5_000],
       [1_000, 5_000],
       [9_000, 9_000],
     ] as const) {
       await writeMemory(server, KEY, { longestMs })
-      expect(await field('longest')).toBe(String(known))
+      expect(await field('longest')).toBe(String(expectedMs))
     }
     expect(await field('until')).toBeNull()
     const ttlMs: number = await redis.command('PTTL', KEY)
@@ -176,55 +176,55 @@ describe('what is written', () => {
   })
 })
 
-/** Tokens are 16 apart: behind each its holder has 15 to hand the lock on with. */
-describe('a renewal with a token that was used inside a process', () => {
+/** Tokens are 16 apart: each holder has the following 15 for local handoffs. */
+describe('a renewal with a token from a local handoff', () => {
   const reader = { mode: 'c', limit: 0 } as const
-  const tokenOf = async (reply: Promise<unknown[]>): Promise<number> => Number(String((await reply)[0]).split(' ')[1])
+  const parseToken = async (reply: Promise<unknown[]>): Promise<number> => Number(String((await reply)[0]).split(' ')[1])
 
   test.each([
-    ['one of its own', 15, '1'],
-    ['one that another holder may have', 16, '2'],
-    ['one larger than all', 47, '1'],
-  ])('takes %s, or says that the old one stays', async (_, ahead, reply) => {
+    ['a token in its own range', 15, '1'],
+    ["a token in another holder's range", 16, '2'],
+    ['a token above all ranges', 47, '1'],
+  ])('accepts the token or keeps the old one: %s', async (_, offset, reply) => {
     await mayVoteIn(0)
-    const token = await tokenOf(call(proposing(PROPOSED, acquire('h.1', reader))))
-    await call(proposing(PROPOSED, acquire('h.2', reader)))
-    expect(await call(proposing(PROPOSED, `R h.1 60000 ${token + ahead} info`))).toEqual([reply])
+    const token = await parseToken(call(proposing(PROPOSED_US, acquire('h.1', reader))))
+    await call(proposing(PROPOSED_US, acquire('h.2', reader)))
+    expect(await call(proposing(PROPOSED_US, `R h.1 60000 ${token + offset} info`))).toEqual([reply])
   })
 
-  test('leaves its holder those behind it: the next is larger', async () => {
+  test('reserves the following tokens for the holder, so that the next grant is above them', async () => {
     await mayVoteIn(0)
-    const token = await tokenOf(call(proposing(PROPOSED, acquire('h.1', reader))))
-    await call(proposing(PROPOSED, `R h.1 60000 ${token + 100} info`))
-    expect(await tokenOf(call(proposing(PROPOSED, acquire('h.2', reader))))).toBe(token + 100 + 15 + 16)
+    const token = await parseToken(call(proposing(PROPOSED_US, acquire('h.1', reader))))
+    await call(proposing(PROPOSED_US, `R h.1 60000 ${token + 100} info`))
+    expect(await parseToken(call(proposing(PROPOSED_US, acquire('h.2', reader))))).toBe(token + 100 + 15 + 16)
   })
 })
 
-/** Too few servers granted it: each takes its grant back. */
-describe('a claim that gives back what a minority granted', () => {
-  /** `h.1` holds; `w.1` waits, before it by its ticket. */
-  async function split(): Promise<number> {
+/** Too few servers granted the claim, so each of them revokes its grant. */
+describe('a claim that yields a minority grant', () => {
+  /** Sets up a split vote: `h.1` holds the lock, and `w.1` waits with an earlier ticket. */
+  async function createSplitVote(): Promise<number> {
     await mayVoteIn(0)
-    const [granted] = await call(proposing(PROPOSED + 9, acquire('h.1')), proposing(PROPOSED, acquire('w.1')))
+    const [granted] = await call(proposing(PROPOSED_US + 9, acquire('h.1')), proposing(PROPOSED_US, acquire('w.1')))
     return Number(String(granted).split(' ')[1])
   }
 
-  test('goes into the queue, behind whoever came before', async () => {
-    const token = await split()
-    const [reply] = await call(proposing(PROPOSED + 9, acquire('h.1', { queue: `2:${token}` })))
-    expect(reply).toMatch(new RegExp(`^0 ${PROPOSED + 9} `))
+  test('is queued behind earlier waiters', async () => {
+    const token = await createSplitVote()
+    const [reply] = await call(proposing(PROPOSED_US + 9, acquire('h.1', { queue: `2:${token}` })))
+    expect(reply).toMatch(new RegExp(`^0 ${PROPOSED_US + 9} `))
     expect([await redis.command('HEXISTS', STATE, 'w.1'), await redis.command('HEXISTS', STATE, 'h.1')]).toEqual([1, 0])
   })
 
-  test('or asks for nothing more', async () => {
-    const token = await split()
-    expect(await call(proposing(PROPOSED + 9, acquire('h.1', { queue: `3:${token}` })))).toEqual(['2'])
+  test('is not queued if it does not wait', async () => {
+    const token = await createSplitVote()
+    expect(await call(proposing(PROPOSED_US + 9, acquire('h.1', { queue: `3:${token}` })))).toEqual(['2'])
     expect([await redis.command('HEXISTS', STATE, 'w.1'), await redis.command('EXISTS', `${STATE}:queue`)]).toEqual([1, 0])
   })
 
-  test('keeps a later grant, which that request knew nothing of', async () => {
-    const token = await split()
-    expect(await call(proposing(PROPOSED + 9, acquire('h.1', { queue: `2:${token - 1}` })))).toEqual([
+  test('keeps a newer grant than the one that the request yields', async () => {
+    const token = await createSplitVote()
+    expect(await call(proposing(PROPOSED_US + 9, acquire('h.1', { queue: `2:${token - 1}` })))).toEqual([
       expect.stringMatching(`^1 ${token} `),
     ])
   })

@@ -7,113 +7,113 @@ import { until } from '../support/util/until.js'
 import { useLegacy } from '../support/v2/legacy.js'
 import { LockOfV2 } from '../support/v2/lock-of-v2.js'
 
-/** `protocol: 'setnx'`: processes of this version and of halocksmith 2 on the same locks, on a real server. */
+/** `protocol: 'setnx'`: processes of the current version and of halocksmith 2 share locks on a real server. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 useAnsweredWaits()
-const makeLegacy = useLegacy(redis)
+const createLegacyLock = useLegacy(redis)
 const KEY = '__halocksmith:a'
-const olds: LockOfV2[] = []
+const v2Locks: LockOfV2[] = []
 
 afterEach(() => {
-  for (const old of olds.splice(0)) old.close()
+  for (const lock of v2Locks.splice(0)) lock.close()
 })
 
-const beside = (options: object = {}): Locksmith => makeLocksmith({ protocol: 'setnx', pollMs: 10, ...options })
+const createSetnxLocksmith = (options: object = {}): Locksmith => makeLocksmith({ protocol: 'setnx', pollMs: 10, ...options })
 
-async function old(options: { timeout?: number } = {}, key = KEY): Promise<LockOfV2> {
+async function connectV2Lock(options: { timeout?: number } = {}, key = KEY): Promise<LockOfV2> {
   const lock = await LockOfV2.connect(redis.port, key, options)
-  olds.push(lock)
+  v2Locks.push(lock)
   return lock
 }
 
-const value = (): Promise<string | null> => redis.command('GET', KEY)
+const getV2Value = (): Promise<string | null> => redis.command('GET', KEY)
 const serverMs = async (): Promise<number> => {
   const [seconds, us]: [string, string] = await redis.command('TIME')
   return Number(seconds) * 1_000 + Number(us) / 1_000
 }
 
-test("without the right to read halocksmith 2's lock, an acquire fails with the server's error", async () => {
+test("rejects with the server's error if the ACL forbids reading the halocksmith 2 key", async () => {
   await redis.command('ACL', 'SETUSER', 'blind', 'on', '>secret', '~*', '&*', '+@all', '-getrange')
-  const ours = beside({ redis: { username: 'blind', password: 'secret' } })
-  expect(await errorOf(ours.acquire('a', { waitMs: 5_000 }))).toMatchObject({
+  const locksmith = createSetnxLocksmith({ redis: { username: 'blind', password: 'secret' } })
+  expect(await errorOf(locksmith.acquire('a', { waitMs: 5_000 }))).toMatchObject({
     code: 'LOCK_UNAVAILABLE',
-    // And not as a reply that nobody understands, with these words in it.
+    // The error must not be reported as an unrecognized reply that merely quotes this message.
     message: expect.stringMatching(/^(?!.*one of ours).*(?:can't run this command|no permissions to run)/),
   })
 })
 
-describe('beside a process of halocksmith 2', () => {
-  test('what that holds is busy, and had when it is released', async () => {
-    const [theirs, ours] = [await old(), beside()]
-    await theirs.acquire()
-    expect(await ours.tryAcquire('a')).toBeNull()
-    expect(await errorOf(ours.acquire('a', { waitMs: 50 }))).toMatchObject({ code: 'LOCK_TIMEOUT' })
-    const waiting = ours.acquire('a')
-    await theirs.release()
+describe('with a halocksmith 2 process', () => {
+  test('waits for a lock that halocksmith 2 holds, and acquires it after the release', async () => {
+    const [v2Lock, locksmith] = [await connectV2Lock(), createSetnxLocksmith()]
+    await v2Lock.acquire()
+    expect(await locksmith.tryAcquire('a')).toBeNull()
+    expect(await errorOf(locksmith.acquire('a', { waitMs: 50 }))).toMatchObject({ code: 'LOCK_TIMEOUT' })
+    const waiting = locksmith.acquire('a')
+    await v2Lock.release()
     const lock = await waiting
     expect(lock.state).toBe('held')
     await lock.release()
     await redis.expectOnlyTokens()
   })
 
-  test('what we hold is busy to it, and had when it is released', async () => {
-    const [theirs, ours] = [await old(), beside()]
-    const lock = await ours.acquire('a')
-    expect(await theirs.attempt()).toBe(false)
-    const waiting = theirs.acquire()
+  test('makes halocksmith 2 wait until the lock is released', async () => {
+    const [v2Lock, locksmith] = [await connectV2Lock(), createSetnxLocksmith()]
+    const lock = await locksmith.acquire('a')
+    expect(await v2Lock.attempt()).toBe(false)
+    const waiting = v2Lock.acquire()
     await lock.release()
     await waiting
-    expect(await ours.tryAcquire('a')).toBeNull()
-    expect(await theirs.release()).toBe(true)
+    expect(await locksmith.tryAcquire('a')).toBeNull()
+    expect(await v2Lock.release()).toBe(true)
     await redis.expectOnlyTokens()
   })
 
-  test('the text says when the lease ends, a second or two later, and is gone by itself', async () => {
+  test('writes a v2 key that holds the lease expiry plus one to two seconds, and expires at that time', async () => {
     const ttlMs = 60_000
-    const askedMs = await serverMs()
-    const lock = await beside().acquire('a', { ttlMs })
+    const requestedAtMs = await serverMs()
+    const lock = await createSetnxLocksmith().acquire('a', { ttlMs })
     const grantedMs = await serverMs()
-    const text = await value()
-    expect(text).toMatch(new RegExp(`^\\d{10}\\.${lock.fencingToken}$`))
-    expect(Number(text) * 1_000).toBeGreaterThan(askedMs + ttlMs + 900)
-    expect(Number(text) * 1_000).toBeLessThan(grantedMs + ttlMs + 2_200)
+    const v2Value = await getV2Value()
+    expect(v2Value).toMatch(new RegExp(`^\\d{10}\\.${lock.fencingToken}$`))
+    expect(Number(v2Value) * 1_000).toBeGreaterThan(requestedAtMs + ttlMs + 900)
+    expect(Number(v2Value) * 1_000).toBeLessThan(grantedMs + ttlMs + 2_200)
     const beforeMs = await serverMs()
-    const leftMs: number = await redis.command('PTTL', KEY)
-    const lookedAtMs = Math.floor(Number(text)) * 1_000 - leftMs
-    expect(lookedAtMs).toBeGreaterThanOrEqual(beforeMs - 100)
-    expect(lookedAtMs).toBeLessThanOrEqual((await serverMs()) + 100)
+    const remainingMs: number = await redis.command('PTTL', KEY)
+    const checkedAtMs = Math.floor(Number(v2Value)) * 1_000 - remainingMs
+    expect(checkedAtMs).toBeGreaterThanOrEqual(beforeMs - 100)
+    expect(checkedAtMs).toBeLessThanOrEqual((await serverMs()) + 100)
     await lock.release()
   })
 
-  test('a renewal says so too', async () => {
-    const lock = await beside().acquire('a', { ttlMs: 5_000 })
-    const before = Number(await value())
+  test('updates the v2 key on renewal', async () => {
+    const lock = await createSetnxLocksmith().acquire('a', { ttlMs: 5_000 })
+    const before = Number(await getV2Value())
     await lock.extend(60_000)
-    expect(Number(await value())).toBeGreaterThan(before + 50)
+    expect(Number(await getV2Value())).toBeGreaterThan(before + 50)
     await lock.release()
   })
 
-  test('four of each kind, at the same time: never two inside', async () => {
+  test('preserves mutual exclusion among four contenders of each version', async () => {
     const [CYCLES, tokens] = [12, [] as number[]]
-    let [inside, most, entries] = [0, 0, 0]
+    let [holders, maxHolders, entries] = [0, 0, 0]
     const critical = async () => {
-      most = Math.max(most, ++inside)
+      maxHolders = Math.max(maxHolders, ++holders)
       entries += 1
       await redis.command('PING')
-      inside -= 1
+      holders -= 1
     }
-    const theirs = Array.from({ length: 4 }, async () => {
-      const lock = await old()
+    const v2Runs = Array.from({ length: 4 }, async () => {
+      const lock = await connectV2Lock()
       for (let i = 0; i < CYCLES; i++) {
         await lock.acquire()
         await critical()
         await lock.release()
       }
     })
-    const ours = Array.from({ length: 4 }, async () => {
-      const locksmith = beside()
+    const currentRuns = Array.from({ length: 4 }, async () => {
+      const locksmith = createSetnxLocksmith()
       for (let i = 0; i < CYCLES; i++) {
         const lock = await locksmith.acquire('a')
         tokens.push(lock.fencingToken)
@@ -121,122 +121,122 @@ describe('beside a process of halocksmith 2', () => {
         await lock.release()
       }
     })
-    await Promise.all([...theirs, ...ours])
-    expect({ most, entries }).toEqual({ most: 1, entries: 8 * CYCLES })
+    await Promise.all([...v2Runs, ...currentRuns])
+    expect({ most: maxHolders, entries }).toEqual({ most: 1, entries: 8 * CYCLES })
     expect(tokens).toEqual(tokens.toSorted((a, b) => a - b))
     expect(new Set(tokens).size).toBe(tokens.length)
   })
 })
 
 describe('after a crash', () => {
-  test('of a process of halocksmith 2: its lock is taken over a second after its end, no sooner', async () => {
-    const theirs = await old({ timeout: 1 })
-    await theirs.acquire()
-    const endsMs = Number(await value()) * 1_000
-    const lock = await beside().acquire('a')
+  test('of halocksmith 2, takes its lock over no earlier than a second after the expiry', async () => {
+    const v2Lock = await connectV2Lock({ timeout: 1 })
+    await v2Lock.acquire()
+    const endsMs = Number(await getV2Value()) * 1_000
+    const lock = await createSetnxLocksmith().acquire('a')
     expect(lock.fencingToken / 1_000).toBeGreaterThanOrEqual(endsMs + 1_000)
-    // Its release, which comes too late, harms nobody.
-    expect(await theirs.release()).toBe(false)
-    expect(await (await old()).attempt()).toBe(false)
+    // The late release does not affect the new holder.
+    expect(await v2Lock.release()).toBe(false)
+    expect(await (await connectV2Lock()).attempt()).toBe(false)
     await lock.release()
   })
 
-  test('of ours: a process of halocksmith 2 takes over after the lease, and what we had is lost', async () => {
-    const lock = await beside().acquire('a', { ttlMs: 200, autoExtend: false })
-    const theirs = await old()
-    await theirs.acquire()
+  test('of the current version, halocksmith 2 takes over after the lease, and the original lock is lost', async () => {
+    const lock = await createSetnxLocksmith().acquire('a', { ttlMs: 200, autoExtend: false })
+    const v2Lock = await connectV2Lock()
+    await v2Lock.acquire()
     expect(await serverMs()).toBeGreaterThan(lock.fencingToken / 1_000 + 200)
     expect(lock.state).toBe('lost')
     expect(await lock.release()).toEqual({ released: false, reason: 'lost' })
-    expect(await beside().tryAcquire('a')).toBeNull()
-    expect(await theirs.release()).toBe(true)
+    expect(await createSetnxLocksmith().tryAcquire('a')).toBeNull()
+    expect(await v2Lock.release()).toBe(true)
   })
 
-  test('of ours: another of ours takes over as soon as the lease has ended', async () => {
-    const lock = await beside().acquire('a', { ttlMs: 200, autoExtend: false })
-    // The text stands longer than the lease: here for an hour, so that waiting for it would never end.
+  test('of the current version, another locksmith takes over as soon as the lease expires', async () => {
+    const lock = await createSetnxLocksmith().acquire('a', { ttlMs: 200, autoExtend: false })
+    // The v2 key outlives the lease. Make it last an hour, so that waiting for it would time out.
     await redis.command('SET', KEY, `${Math.floor(Date.now() / 1_000) + 3_600}.${lock.fencingToken}`)
-    const next = await beside({ pollMs: 60_000 }).acquire('a', { waitMs: 30_000 })
+    const next = await createSetnxLocksmith({ pollMs: 60_000 }).acquire('a', { waitMs: 30_000 })
     expect((next.fencingToken - lock.fencingToken) / 1_000).toBeGreaterThanOrEqual(200)
     await next.release()
-    expect(await value()).toBeNull()
+    expect(await getV2Value()).toBeNull()
   })
 })
 
-describe('what a process of halocksmith 2 does to our text', () => {
-  test('one that lost a race writes over it: the lock stays ours, and its release frees it', async () => {
-    const [ours, other] = [beside(), beside()]
-    const lock = await ours.acquire('a')
+describe('when halocksmith 2 changes the v2 key', () => {
+  test('by overwriting it after a lost race, the lock stays held and release() deletes the key', async () => {
+    const [locksmith, other] = [createSetnxLocksmith(), createSetnxLocksmith()]
+    const lock = await locksmith.acquire('a')
     await redis.command('GETSET', KEY, Math.floor(Date.now() / 1_000) + 500)
     expect(await other.tryAcquire('a')).toBeNull()
-    expect(await (await old()).attempt()).toBe(false)
+    expect(await (await connectV2Lock()).attempt()).toBe(false)
     expect(lock.state).toBe('held')
     expect((await lock.release()).released).toBe(true)
-    expect(await value()).toBeNull()
-    expect(await (await old()).attempt()).toBe(true)
+    expect(await getV2Value()).toBeNull()
+    expect(await (await connectV2Lock()).attempt()).toBe(true)
   })
 
-  test('one that releases twice deletes it: ours still stay out, and the next renewal restores it', async () => {
-    const [ours, other, theirs] = [beside(), beside(), await old()]
-    // Subscribing in the background would renew the lock, and restore the text too early.
-    await ours.using('warm-up', () => {})
+  test('by releasing twice, other locksmiths stay excluded and the next renewal restores the key', async () => {
+    const [locksmith, other, v2Lock] = [createSetnxLocksmith(), createSetnxLocksmith(), await connectV2Lock()]
+    // A background subscription would renew the lock and restore the key too early.
+    await locksmith.using('warm-up', () => {})
     await skipAhead(1_000)
-    await theirs.acquire()
-    await theirs.release()
-    const lock = await ours.acquire('a')
-    await theirs.release()
-    expect(await value()).toBeNull()
+    await v2Lock.acquire()
+    await v2Lock.release()
+    const lock = await locksmith.acquire('a')
+    await v2Lock.release()
+    expect(await getV2Value()).toBeNull()
     expect(await other.tryAcquire('a')).toBeNull()
     await lock.extend()
-    expect(await theirs.attempt()).toBe(false)
+    expect(await v2Lock.attempt()).toBe(false)
     await lock.release()
   })
 
-  test('one that took what we lost keeps it: our renewal reports the loss, and changes nothing', async () => {
-    const theirs = await old()
-    const lock = await beside().acquire('a')
+  test('by acquiring a lost lock, the renewal reports the loss and leaves the key unchanged', async () => {
+    const v2Lock = await connectV2Lock()
+    const lock = await createSetnxLocksmith().acquire('a')
     await redis.command('DEL', '__halocksmith:{a}', KEY)
-    await theirs.acquire()
-    const text = await value()
+    await v2Lock.acquire()
+    const v2Value = await getV2Value()
     expect(await errorOf(lock.extend())).toMatchObject({ code: 'LOCK_LOST' })
-    expect(await value()).toBe(text)
+    expect(await getV2Value()).toBe(v2Value)
   })
 
-  test.each(['', '.', '.0', '.25', ' '])('a time that ends in %j is respected', async (end) => {
-    await redis.command('SET', KEY, `${Math.floor(Date.now() / 1_000) + 100}${end}`)
-    expect(await beside().tryAcquire('a')).toBeNull()
+  test.each(['', '.', '.0', '.25', ' '])('honors a timestamp with the suffix %j', async (suffix) => {
+    await redis.command('SET', KEY, `${Math.floor(Date.now() / 1_000) + 100}${suffix}`)
+    expect(await createSetnxLocksmith().tryAcquire('a')).toBeNull()
   })
 
   test.each([
     [['SET', KEY, 'someone'], 'holds a string that is not a halocksmith 2 lock'],
     [['SET', KEY, 'NaN'], 'holds a string that is not a halocksmith 2 lock'],
     [['HSET', KEY, 'a', 'b'], 'holds data of another type'],
-  ])('other data are a conflict, and left alone: %j', async (command, text) => {
+  ])('reports foreign data as a conflict and leaves it unchanged: %j', async (command, detail) => {
     await redis.command(...command)
     const before = await redis.command('DUMP', KEY)
-    const error = await errorOf(beside().acquire('a'))
-    expect(error).toMatchObject({ code: 'LOCK_CONFLICT', key: 'a', message: expect.stringContaining(`${KEY} ${text}`) })
+    const error = await errorOf(createSetnxLocksmith().acquire('a'))
+    expect(error).toMatchObject({ code: 'LOCK_CONFLICT', key: 'a', message: expect.stringContaining(`${KEY} ${detail}`) })
     expect(await redis.command('DUMP', KEY)).toEqual(before)
   })
 })
 
-test.each(['', 'a', '%', '%25', '{a}', '{}', 'a b\n', '%7B', '\u{1F512}'])('the name %j has the key of halocksmith 2', async (name) => {
-  const theirs = await old({}, `__halocksmith:${name}`)
-  const ours = beside()
-  const lock = await ours.acquire(name)
-  expect(await theirs.attempt()).toBe(false)
+test.each(['', 'a', '%', '%25', '{a}', '{}', 'a b\n', '%7B', '\u{1F512}'])('uses the halocksmith 2 key for the name %j', async (name) => {
+  const v2Lock = await connectV2Lock({}, `__halocksmith:${name}`)
+  const locksmith = createSetnxLocksmith()
+  const lock = await locksmith.acquire(name)
+  expect(await v2Lock.attempt()).toBe(false)
   await lock.release()
-  await theirs.acquire()
-  expect(await ours.tryAcquire(name)).toBeNull()
+  await v2Lock.acquire()
+  expect(await locksmith.tryAcquire(name)).toBeNull()
 })
 
-describe('beside processes of this version that use the default protocol', () => {
-  test('each waits for the other, and the queue goes first', async () => {
-    const [ours, queue] = [beside(), makeLocksmith()]
-    const lock = await ours.acquire('a')
+describe('with processes that use the default protocol', () => {
+  test('excludes them in both directions, and queued waiters go first', async () => {
+    const [locksmith, queue] = [createSetnxLocksmith(), makeLocksmith()]
+    const lock = await locksmith.acquire('a')
     const waiting = queue.acquire('a')
     await waitersOf(queue, 'a')
-    const behind = beside().acquire('a')
+    const behind = createSetnxLocksmith().acquire('a')
     await lock.release()
     const second = await waiting
     expect(second.fencingToken).toBeGreaterThan(lock.fencingToken)
@@ -247,9 +247,9 @@ describe('beside processes of this version that use the default protocol', () =>
     await redis.expectOnlyTokens()
   })
 
-  test('the text of one of ours that crashed is no conflict', async () => {
-    await beside().acquire('a', { ttlMs: 60_000, autoExtend: false })
-    // Long ago by now.
+  test('does not report the v2 key of a crashed locksmith as a conflict', async () => {
+    await createSetnxLocksmith().acquire('a', { ttlMs: 60_000, autoExtend: false })
+    // Make the lease look long expired.
     await redis.command(
       'HDEL',
       '__halocksmith:{a}',
@@ -263,25 +263,25 @@ describe('beside processes of this version that use the default protocol', () =>
   })
 })
 
-describe('what it refuses', () => {
-  test('semaphores, readers, priorities', async () => {
-    const ours = beside()
+describe('unsupported features', () => {
+  test('rejects semaphores, readers and priorities', async () => {
+    const locksmith = createSetnxLocksmith()
     for (const claim of [
-      () => ours.semaphore('a', 3).acquire(),
-      () => ours.readWriteLock('a').read.acquire(),
-      () => ours.acquire('a', { priority: 1 }),
+      () => locksmith.semaphore('a', 3).acquire(),
+      () => locksmith.readWriteLock('a').read.acquire(),
+      () => locksmith.acquire('a', { priority: 1 }),
     ]) {
       const error = await errorOf(claim())
       expect(error).toMatchObject({ code: 'LOCK_OPTION', option: 'protocol' })
     }
-    await (await ours.readWriteLock('a').write.acquire()).release()
+    await (await locksmith.readWriteLock('a').write.acquire()).release()
   })
 })
 
-describe('all else works as ever', () => {
-  test('loss, a kept name, a withdrawn wait, force, query', async () => {
-    const [ours, other] = [beside(), beside()]
-    const lock = await ours.acquire('a', { metadata: { who: 'me' }, ttlMs: LEASE_MS })
+describe('supported features', () => {
+  test('supports query, abort, forceRelease, loss detection and minHoldMs', async () => {
+    const [locksmith, other] = [createSetnxLocksmith(), createSetnxLocksmith()]
+    const lock = await locksmith.acquire('a', { metadata: { who: 'me' }, ttlMs: LEASE_MS })
     expect(await other.query({ name: 'a' })).toMatchObject({
       held: [{ fencingToken: lock.fencingToken, metadata: { who: 'me' } }],
       pending: [],
@@ -291,65 +291,65 @@ describe('all else works as ever', () => {
     abort.abort(new Error('enough'))
     expect((await waiting).message).toBe('enough')
     expect(await other.forceRelease('a')).toBe(1)
-    expect(await value()).toBeNull()
+    expect(await getV2Value()).toBeNull()
     await skipAhead(RENEWAL_DUE_MS)
     await until(() => lock.state === 'lost', { what: 'the loss is noticed' })
     const kept = await other.acquire('a', { minHoldMs: 600_000 })
     await kept.release()
-    expect(await ours.tryAcquire('a')).toBeNull()
-    expect(await (await old()).attempt()).toBe(false)
+    expect(await locksmith.tryAcquire('a')).toBeNull()
+    expect(await (await connectV2Lock()).attempt()).toBe(false)
 
     await (await other.acquire('b', { minHoldMs: 100 })).release()
-    await (await ours.acquire('b')).release()
+    await (await locksmith.acquire('b')).release()
   })
 
-  test('force takes the lock of a process of halocksmith 2 too', async () => {
-    const theirs = await old()
-    await theirs.acquire()
-    expect(await beside().forceRelease('a')).toBe(1)
-    expect(await value()).toBeNull()
-    expect(await beside().forceRelease('a')).toBe(0)
+  test('force-releases a lock that halocksmith 2 holds', async () => {
+    const v2Lock = await connectV2Lock()
+    await v2Lock.acquire()
+    expect(await createSetnxLocksmith().forceRelease('a')).toBe(1)
+    expect(await getV2Value()).toBeNull()
+    expect(await createSetnxLocksmith().forceRelease('a')).toBe(0)
   })
 
-  test('claims of one process take turns, and leave nothing', async () => {
-    const ours = beside()
-    let inside = 0
+  test('serializes the claims of one process and leaves no keys behind', async () => {
+    const locksmith = createSetnxLocksmith()
+    let holders = 0
     await Promise.all(
       Array.from({ length: 40 }, () =>
-        ours.using('a', async () => {
-          expect(++inside).toBe(1)
+        locksmith.using('a', async () => {
+          expect(++holders).toBe(1)
           await redis.command('PING')
-          inside -= 1
+          holders -= 1
         }),
       ),
     )
     await redis.expectEmpty('__halocksmith:', isLastToken)
   })
 
-  test('the callback of halocksmith 2', async () => {
-    const lock = makeLegacy({ protocol: 'setnx', retryTimeout: 10, retries: 20, timeout: 60 })
-    const theirs = await old()
-    await theirs.acquire()
+  test('supports the halocksmith 2 lock function', async () => {
+    const lock = createLegacyLock({ protocol: 'setnx', retryTimeout: 10, retries: 20, timeout: 60 })
+    const v2Lock = await connectV2Lock()
+    await v2Lock.acquire()
     expect(await errorOf(lock('a'))).toMatchObject({ message: 'maximum retries hit while aquiring lock for: a' })
-    await theirs.release()
+    await v2Lock.release()
     const release = await lock('a')
-    expect(await theirs.attempt()).toBe(false)
+    expect(await v2Lock.attempt()).toBe(false)
     await release()
-    expect(await theirs.attempt()).toBe(true)
+    expect(await v2Lock.attempt()).toBe(true)
   })
 })
 
-test('what halocksmith 2 does not know is refused, and harms no lock', async () => {
-  const ours = beside()
-  const lock = await ours.acquire('a')
-  for (const wish of [
+test('rejects downgrade, once, steal and shared mode without affecting held locks', async () => {
+  const locksmith = createSetnxLocksmith()
+  const lock = await locksmith.acquire('a')
+  for (const call of [
     () => lock.downgrade(),
-    () => ours.once('b', () => 1),
-    () => ours.locks.request('a', { steal: true }, () => 1),
-    () => ours.locks.request('b', { mode: 'shared' }, () => 1),
+    () => locksmith.once('b', () => 1),
+    () => locksmith.locks.request('a', { steal: true }, () => 1),
+    () => locksmith.locks.request('b', { mode: 'shared' }, () => 1),
   ]) {
-    expect(await errorOf(wish())).toMatchObject({ code: 'LOCK_OPTION', option: 'protocol' })
+    expect(await errorOf(call())).toMatchObject({ code: 'LOCK_OPTION', option: 'protocol' })
   }
-  expect(await ours.forget('b')).toBe(false)
+  expect(await locksmith.forget('b')).toBe(false)
   expect(await lock.release()).toEqual({ released: true })
 })

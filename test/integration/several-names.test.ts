@@ -3,14 +3,14 @@ import { errorOf, useLocksmiths, waitersOf } from '../support/locksmiths.js'
 import { LEASE_MS, outlastLease, useAnsweredWaits } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 
-/** One acquire of several names: all of them or none, and no two can block each other for ever. */
+/** Acquiring several names in one call is all-or-nothing, and two such calls cannot deadlock. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 useAnsweredWaits()
 
 describe('several names', () => {
-  test('are held as one lock, each once', async () => {
+  test('are deduplicated and held as one lock', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const lock = await a.acquire(['y', 'x', 'y'])
     expect(lock).toMatchObject({ names: ['x', 'y'], name: 'x, y', state: 'held' })
@@ -22,7 +22,7 @@ describe('several names', () => {
     for (const name of ['x', 'y']) expect(await b.tryAcquire(name)).not.toBeNull()
   })
 
-  test('one name in a list is a lock like any other', async () => {
+  test('behave like an ordinary lock if the list has one name', async () => {
     const lock = await makeLocksmith().acquire(['x'])
     expect(lock).toMatchObject({ name: 'x', names: ['x'] })
   })
@@ -32,13 +32,13 @@ describe('several names', () => {
     await a.using(['x', 'y'], async (lock) => {
       expect(lock.names).toEqual(['x', 'y'])
       expect(await b.tryAcquire(['w', 'y'])).toBeNull()
-      // What it could have had was given back.
+      // The failed attempt released the name that it had acquired.
       expect(await b.tryAcquire('w')).not.toBeNull()
     })
     expect(await b.tryAcquire(['x', 'y'])).not.toBeNull()
   })
 
-  test('the loss of one is a loss of all, and the release says so but lets the others go', async () => {
+  test('are lost as a whole if one is lost, and release() reports the loss and releases the others', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const lock = await a.acquire(['x', 'y'])
     const lost = new Promise((resolve) => lock.signal.addEventListener('abort', resolve, { once: true }))
@@ -52,7 +52,7 @@ describe('several names', () => {
     expect(await b.tryAcquire('x')).not.toBeNull()
   })
 
-  test('are kept and extended together', async () => {
+  test('are renewed and extended together', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const lock = await a.acquire(['x', 'y'], { ttlMs: LEASE_MS })
     await outlastLease(lock)
@@ -62,8 +62,8 @@ describe('several names', () => {
   })
 })
 
-describe('when not all can be had', () => {
-  test.each(['x', 'y'])('because %s is busy for waitMs, none is held', async (busy) => {
+describe('holds none of the names', () => {
+  test.each(['x', 'y'])('if %s stays busy for waitMs', async (busy) => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const blocking = await a.acquire(busy)
     const startMs = performance.now()
@@ -74,7 +74,7 @@ describe('when not all can be had', () => {
     await waitersOf(a, busy, 0)
   })
 
-  test('because the signal aborts, none is held', async () => {
+  test('if the signal aborts', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     await a.acquire('y')
     const controller = new AbortController()
@@ -86,7 +86,7 @@ describe('when not all can be had', () => {
     await waitersOf(a, 'y', 0)
   })
 
-  test('because of a conflict, none is held', async () => {
+  test('if one name has a conflict', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     await redis.command('SET', '__halocksmith:{y}', 'theirs')
     expect(await errorOf(b.acquire(['x', 'y']))).toMatchObject({ code: 'LOCK_CONFLICT', key: 'y' })
@@ -94,7 +94,7 @@ describe('when not all can be had', () => {
   })
 })
 
-test('opposite orders of overlapping names never block each other', async () => {
+test('does not deadlock when overlapping names are requested in opposite orders', async () => {
   const locksmiths = [makeLocksmith(), makeLocksmith(), makeLocksmith()]
   const orders = [
     ['a', 'b', 'c'],
@@ -102,19 +102,19 @@ test('opposite orders of overlapping names never block each other', async () => 
     ['b', 'c'],
     ['c', 'a'],
   ]
-  const inside: string[] = []
+  const heldNames: string[] = []
   let overlaps = 0
   await Promise.all(
     Array.from({ length: 60 }, async (_, i) => {
       const names = orders[i % orders.length] as string[]
       await locksmiths[i % locksmiths.length]!.using(names, async () => {
-        if (names.some((name) => inside.includes(name))) overlaps += 1
-        inside.push(...names)
+        if (names.some((name) => heldNames.includes(name))) overlaps += 1
+        heldNames.push(...names)
         await new Promise((resolve) => setImmediate(resolve))
-        for (const name of names) inside.splice(inside.indexOf(name), 1)
+        for (const name of names) heldNames.splice(heldNames.indexOf(name), 1)
       })
     }),
   )
-  expect([overlaps, inside]).toEqual([0, []])
+  expect([overlaps, heldNames]).toEqual([0, []])
   await redis.expectOnlyTokens()
 })

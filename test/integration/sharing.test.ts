@@ -4,35 +4,35 @@ import { errorOf, useLocksmiths, waitersOf } from '../support/locksmiths.js'
 import { IN_ORDER } from '../support/mode.mjs'
 import { useRedis } from '../support/servers/redis.js'
 
-/** Semaphores, read-write locks and priorities: who may be in at the same time, and who comes next. */
+/** Semaphores, read-write locks and priorities: which claims can hold a lock concurrently, and in which order they are granted. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 
-/** Writes down who enters. */
-class Log {
+/** Records the order of acquisitions. */
+class AcquisitionLog {
   readonly entries: string[] = []
-  async enter(who: string, acquiring: Promise<HeldLock>): Promise<HeldLock> {
+  async enter(label: string, acquiring: Promise<HeldLock>): Promise<HeldLock> {
     const lock = await acquiring
-    this.entries.push(who)
+    this.entries.push(label)
     return lock
   }
 }
 
 describe('a semaphore', () => {
-  test('lets in as many as it has permits', async () => {
+  test('admits holders up to its limit', async () => {
     const [a, b] = [makeLocksmith().semaphore('s', 3), makeLocksmith().semaphore('s', 3)]
     expect(a).toMatchObject({ name: 's', limit: 3 })
-    const one = await a.acquire()
-    const two = await b.acquire({ permits: 2 })
+    const onePermit = await a.acquire()
+    const twoPermits = await b.acquire({ permits: 2 })
     expect(await a.tryAcquire()).toBeNull()
-    await one.release()
+    await onePermit.release()
     expect(await b.tryAcquire({ permits: 2 })).toBeNull()
-    const again = await a.tryAcquire()
-    expect(again?.fencingToken).toBeGreaterThan(two.fencingToken)
+    const next = await a.tryAcquire()
+    expect(next?.fencingToken).toBeGreaterThan(twoPermits.fencingToken)
   })
 
-  test('gives all its permits to one, and to several of the same locksmith', async () => {
+  test('grants all permits to one claim, or to several claims of one locksmith', async () => {
     const semaphore = makeLocksmith().semaphore('s', 3)
     const all = await semaphore.acquire({ permits: 3 })
     expect(await semaphore.tryAcquire()).toBeNull()
@@ -41,10 +41,10 @@ describe('a semaphore', () => {
     expect(new Set(locks.map(({ fencingToken }) => fencingToken)).size).toBe(3)
   })
 
-  test('lets nobody overtake who wants more', async () => {
+  test('does not let a smaller claim overtake a larger one', async () => {
     const locksmith = makeLocksmith()
     const semaphore = locksmith.semaphore('s', 3)
-    const log = new Log()
+    const log = new AcquisitionLog()
     const first = await semaphore.acquire({ permits: 2 })
     const large = log.enter('large', semaphore.acquire({ permits: 3 }))
     await waitersOf(locksmith, 's', 1)
@@ -56,7 +56,7 @@ describe('a semaphore', () => {
     expect(log.entries).toEqual(['large', 'small'])
   })
 
-  test('runs a function while it has the permits', async () => {
+  test('holds the permits while a callback runs', async () => {
     const semaphore = makeLocksmith().semaphore('s', 2)
     await semaphore.using({ permits: 2 }, async (lock) => {
       expect(lock.state).toBe('held')
@@ -66,7 +66,7 @@ describe('a semaphore', () => {
     await redis.expectOnlyTokens()
   })
 
-  test('is shown with its permits and limit', async () => {
+  test('reports its permits and limit in query()', async () => {
     const locksmith = makeLocksmith()
     await locksmith.semaphore('s', 5).acquire({ permits: 2 })
     const waiting = errorOf(locksmith.semaphore('s', 5).acquire({ permits: 4 }))
@@ -77,7 +77,7 @@ describe('a semaphore', () => {
     expect(await waiting).toMatchObject({ code: 'LOCK_CLOSED' })
   })
 
-  test('may have another limit elsewhere, as while a new one is deployed: each goes by its own', async () => {
+  test("applies each claim's own limit if limits differ, as during a rolling deploy", async () => {
     const [older, newer] = [makeLocksmith().semaphore('s', 3), makeLocksmith().semaphore('s', 5)]
     const held = await older.acquire({ permits: 3 })
     const more = await newer.acquire({ permits: 2 })
@@ -85,13 +85,13 @@ describe('a semaphore', () => {
     const waiting = older.acquire()
     await waitersOf(makeLocksmith(), 's')
     await more.release()
-    expect(await newer.tryAcquire(), 'nobody overtakes').toBeNull()
+    expect(await newer.tryAcquire(), 'does not overtake the waiter').toBeNull()
     await held.release()
     await (await waiting).release()
     await redis.expectOnlyTokens()
   })
 
-  test('conflicts with readers of the same name, and nobody is harmed', async () => {
+  test('conflicts with readers of the same name, without affecting holders or waiters', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const held = await a.semaphore('s', 3).acquire({ permits: 3 })
     const waiting = a.semaphore('s', 3).acquire()
@@ -104,12 +104,12 @@ describe('a semaphore', () => {
     held.assertHeld()
     await held.release()
     await (await waiting).release()
-    // In use no more, the name may be that of a read-write lock.
+    // Once the name is unused, it can serve as a read-write lock.
     await (await read.acquire()).release()
     await redis.expectOnlyTokens()
   })
 
-  test('and a mutex on the same name exclude each other, without a conflict', async () => {
+  test('and a mutex with the same name exclude each other without a conflict', async () => {
     const locksmith = makeLocksmith()
     const lock = await locksmith.acquire('s')
     expect(await locksmith.semaphore('s', 3).tryAcquire()).toBeNull()
@@ -121,7 +121,7 @@ describe('a semaphore', () => {
 })
 
 describe('a read-write lock', () => {
-  test('lets in many readers or one writer', async () => {
+  test('admits many readers or one writer', async () => {
     const [a, b] = [makeLocksmith().readWriteLock('rw'), makeLocksmith().readWriteLock('rw')]
     const readers = await Promise.all([a.read.acquire(), b.read.acquire(), a.read.acquire()])
     expect(await a.write.tryAcquire()).toBeNull()
@@ -133,7 +133,7 @@ describe('a read-write lock', () => {
     expect(await a.read.tryAcquire()).not.toBeNull()
   })
 
-  test('lets in together all readers that came before a writer, also those of one process', async () => {
+  test('admits all readers queued ahead of a writer concurrently, even from one process', async () => {
     const [a, b, c] = [makeLocksmith(), makeLocksmith(), makeLocksmith()]
     const first = await c.readWriteLock('rw').write.acquire()
     await a.query()
@@ -144,17 +144,17 @@ describe('a read-write lock', () => {
     const late = a.readWriteLock('rw').read.acquire()
     await waitersOf(a, 'rw', 7)
     await first.release()
-    // None of them leaves before all are in.
+    // No reader releases until all of them hold the lock.
     const locks = await readers
     expect((await waitersOf(a, 'rw', 2)).map(({ mode }) => mode)).toEqual(['exclusive', 'shared'])
     await Promise.all(locks.map((lock) => lock.release()))
-    await Promise.all([writer, late].map(async (entering) => (await entering).release()))
+    await Promise.all([writer, late].map(async (acquiring) => (await acquiring).release()))
   })
 
   test('is strictly first come, first served between readers and writers', async () => {
     const locksmith = makeLocksmith(IN_ORDER)
     const other = makeLocksmith(IN_ORDER)
-    const log = new Log()
+    const log = new AcquisitionLog()
     const first = await locksmith.readWriteLock('rw').read.acquire()
     const steps = [
       ['writer 1', other.readWriteLock('rw').write],
@@ -163,27 +163,27 @@ describe('a read-write lock', () => {
       ['writer 2', locksmith.readWriteLock('rw').write],
       ['reader 3', locksmith.readWriteLock('rw').read],
     ] as const
-    const entering: Promise<HeldLock>[] = []
-    for (const [i, [who, recipe]] of steps.entries()) {
-      entering.push(log.enter(who, recipe.acquire()))
+    const acquisitions: Promise<HeldLock>[] = []
+    for (const [i, [label, definition]] of steps.entries()) {
+      acquisitions.push(log.enter(label, definition.acquire()))
       await waitersOf(locksmith, 'rw', i + 1)
     }
-    // A waiting writer stops a reader that could go in at once.
+    // A waiting writer blocks a reader that could otherwise acquire immediately.
     expect(await locksmith.readWriteLock('rw').read.tryAcquire()).toBeNull()
     await first.release()
-    const writer = await entering[0]!
+    const writer = await acquisitions[0]!
     expect(log.entries).toEqual(['writer 1'])
     await writer.release()
-    const readers = [await entering[1]!, await entering[2]!]
+    const readers = [await acquisitions[1]!, await acquisitions[2]!]
     expect(log.entries.toSorted()).toEqual(['reader 1', 'reader 2', 'writer 1'])
     for (const reader of readers) await reader.release()
-    await (await entering[3]!).release()
-    await (await entering[4]!).release()
+    await (await acquisitions[3]!).release()
+    await (await acquisitions[4]!).release()
     expect(log.entries.slice(3)).toEqual(['writer 2', 'reader 3'])
     await redis.expectOnlyTokens()
   })
 
-  test('shows readers without a limit', async () => {
+  test('reports readers with a null limit in query()', async () => {
     const locksmith = makeLocksmith()
     await locksmith.readWriteLock('rw').read.acquire()
     expect((await locksmith.query({ name: 'rw' })).held).toMatchObject([{ mode: 'shared', permits: 1, limit: null }])
@@ -199,9 +199,9 @@ describe('a read-write lock', () => {
   })
 })
 
-test('higher priorities go first, equal ones by arrival', async () => {
+test('grants higher priorities first, and equal priorities in arrival order', async () => {
   const [a, b] = [makeLocksmith(IN_ORDER), makeLocksmith(IN_ORDER)]
-  const log = new Log()
+  const log = new AcquisitionLog()
   const first = await a.acquire('k')
   const claims = [
     ['0 first', b, 0],
@@ -212,8 +212,8 @@ test('higher priorities go first, equal ones by arrival', async () => {
     ['1000000', a, 1_000_000],
   ] as const
   const done: Promise<unknown>[] = []
-  for (const [i, [who, locksmith, priority]] of claims.entries()) {
-    done.push(log.enter(who, locksmith.acquire('k', { priority })).then((lock) => lock.release()))
+  for (const [i, [label, locksmith, priority]] of claims.entries()) {
+    done.push(log.enter(label, locksmith.acquire('k', { priority })).then((lock) => lock.release()))
     await waitersOf(a, 'k', i + 1)
   }
   const { pending } = await a.query({ name: 'k' })

@@ -8,12 +8,12 @@ import { errorOf, useLocksmiths, waitersOf } from '../support/locksmiths.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
-/** An acquire that is aborted: before it began, while it waits, just as it is granted, afterwards. */
+/** Aborting an acquire: before the call, while it waits, concurrently with the grant, and after the grant. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 
-describe('before', () => {
+describe('aborted before the call', () => {
   test.each([undefined, 'text', new Error('mine')])('rejects with the reason %s, and sends no command', async (reason) => {
     const locksmith = makeLocksmith()
     const signal = AbortSignal.abort(reason)
@@ -32,31 +32,31 @@ describe('before', () => {
   })
 })
 
-describe('while waiting', () => {
+describe('aborted while waiting', () => {
   test('rejects with the reason, and leaves the queue', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     const lock = await a.acquire('k')
     const controller = new AbortController()
     const aborted = b.acquire('k', { signal: controller.signal })
     await waitersOf(b, 'k', 1)
-    const patient = b.acquire('k')
+    const remaining = b.acquire('k')
     await waitersOf(b, 'k', 2)
     const reason = new Error('mine')
     controller.abort(reason)
     expect(await errorOf(aborted)).toBe(reason)
     await waitersOf(a, 'k', 1)
     await lock.release()
-    await (await patient).release()
+    await (await remaining).release()
     await redis.expectOnlyTokens()
   })
 
-  test('by a timeout is the error of the timeout', async () => {
+  test('rejects with TimeoutError for AbortSignal.timeout()', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     await a.acquire('k')
     expect(await errorOf(b.acquire('k', { signal: AbortSignal.timeout(50) }))).toMatchObject({ name: 'TimeoutError' })
   })
 
-  test('one signal ends all that share it, and has no listener of ours afterwards', async () => {
+  test('rejects all claims that share the signal, and removes its listener', async () => {
     const [a, b] = [makeLocksmith(), makeLocksmith()]
     await a.acquire('k')
     const controller = new AbortController()
@@ -72,14 +72,14 @@ describe('while waiting', () => {
     await waitersOf(b, 'k', 20)
     controller.abort('reason')
     expect(new Set(await Promise.all(all))).toEqual(new Set(['reason']))
-    // Node warns of an eleventh listener: there is one, however many wait.
+    // Node.js warns about more than ten listeners, so all waiters share one.
     expect(new Set(added).size).toBe(1)
     expect(getEventListeners(signal, 'abort')).toEqual([])
     await waitersOf(a, 'k', 0)
   })
 })
 
-describe('afterwards', () => {
+describe('aborted after the grant', () => {
   test('has no effect on the lock', async () => {
     const locksmith = makeLocksmith()
     const controller = new AbortController()
@@ -91,8 +91,8 @@ describe('afterwards', () => {
   })
 })
 
-/** Repeatable random numbers, from 0 to 1. */
-function randomFrom(seed: number): () => number {
+/** Returns a seeded generator of pseudorandom numbers between 0 and 1. */
+function createRandom(seed: number): () => number {
   let state = seed
   return () => {
     state = (state * 1_664_525 + 1_013_904_223) % 4_294_967_296
@@ -100,8 +100,8 @@ function randomFrom(seed: number): () => number {
   }
 }
 
-/** A locksmith whose waiters never ask again by themselves, and whose grants never end: only a message moves its queue on. */
-function withoutChecks(): Locksmith {
+/** Creates a locksmith whose waiters never poll and whose grants never expire, so that only a notification advances the queue. */
+function createWithoutPolling(): Locksmith {
   const hourMs = 3_600_000
   const client = createOwnedClient({ options: { socket: { host: redis.host, port: redis.port } }, describe: redis.url })
   const store = new RedisStore({ client, prefix: 'p:', checkEveryMs: hourMs, claimWindowMs: 3 * hourMs, waiterLifeMs: 3 * hourMs })
@@ -109,36 +109,36 @@ function withoutChecks(): Locksmith {
   return makeLocksmith({ store, ttlMs: 3 * hourMs })
 }
 
-describe('just as it is granted', () => {
-  test.each(['waiting', 'free'])('nobody is left holding, and the queue moves on: the lock is %s', async (how) => {
-    const [a, b, c] = [withoutChecks(), withoutChecks(), withoutChecks()]
+describe('aborted concurrently with the grant', () => {
+  test.each(['waiting', 'free'])('leaves no holder and does not block the queue (%s)', async (scenario) => {
+    const [a, b, c] = [createWithoutPolling(), createWithoutPolling(), createWithoutPolling()]
     for (const locksmith of [a, b, c]) await locksmith.using('k', () => {})
-    const random = randomFrom(how === 'free' ? 7 : 42)
-    const outcomes = { granted: 0, aborted: 0 }
+    const random = createRandom(scenario === 'free' ? 7 : 42)
+    const counts = { granted: 0, aborted: 0 }
     for (let round = 0; round < 120; round++) {
-      const held = how === 'waiting' ? await a.acquire('k') : undefined
+      const held = scenario === 'waiting' ? await a.acquire('k') : undefined
       const controller = new AbortController()
       const acquiring = b.acquire('k', { signal: controller.signal })
       if (held) await waitersOf(a, 'k')
       const releasing = held?.release()
-      // In some rounds before anything can have come back, in some after all has.
+      // Some rounds abort before any reply can have arrived, and some after all replies.
       const untilMs = random() < 0.3 ? 0 : performance.now() + random() * 1.5
       if (untilMs > 0) await until(() => performance.now() >= untilMs, { everyMs: 0 }).catch(() => {})
-      for (let turns = Math.floor(random() * 4); turns > 0; turns--) await nextTurn()
+      for (let ticks = Math.floor(random() * 4); ticks > 0; ticks--) await nextTurn()
       controller.abort('reason')
-      const outcome = await acquiring.catch((error) => error)
+      const result = await acquiring.catch((error) => error)
       await releasing
-      if (outcome === 'reason') {
-        outcomes.aborted += 1
+      if (result === 'reason') {
+        counts.aborted += 1
       } else {
-        outcomes.granted += 1
-        expect(outcome.state).toBe('held')
-        await expect(outcome.release()).resolves.toEqual({ released: true })
+        counts.granted += 1
+        expect(result.state).toBe('held')
+        await expect(result.release()).resolves.toEqual({ released: true })
       }
       await (await c.acquire('k')).release()
     }
-    expect(outcomes.granted).toBeGreaterThan(0)
-    expect(outcomes.aborted).toBeGreaterThan(0)
+    expect(counts.granted).toBeGreaterThan(0)
+    expect(counts.aborted).toBeGreaterThan(0)
     expect(await a.query()).toEqual({ held: [], pending: [] })
   })
 })

@@ -7,13 +7,13 @@ import { LEASE_MS, RENEWAL_DUE_MS, skipAhead } from '../support/real-clocks.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
-// What a program sees when a test tells its store to fail is what it sees of a server: the same story is played on both.
+// Failures injected into a TestStore must look like real server failures to the application. The same scenario runs on both.
 
 const redis = useRedis()
-const locksmiths = useLocksmiths(redis)
+const createRedisLocksmith = useLocksmiths(redis)
 
-/** Who tells it, and what happens: on a TestStore by its controls, on a server by what they stand for. */
-interface Stage {
+/** A locksmith and the failures to inject: through the controls of a TestStore, or by causing them on a real server. */
+interface Fixture {
   readonly locksmith: Locksmith
   lose(name: string, lock: HeldLock): Promise<unknown>
   goDown(lock: HeldLock): Promise<unknown>
@@ -21,53 +21,56 @@ interface Stage {
 
 const CHANNELS = ['waiting', 'granted', 'released', 'unknown', 'held', 'lost', 'warning'].map((event) => `halocksmith:${event}`)
 
-/** Everything that a program could tell two stages by, but for ids, tokens and times. */
-async function play({ locksmith, lose, goDown }: Stage): Promise<unknown[]> {
-  const seen: unknown[] = []
-  const listener = (message: any, channel: string | symbol) => void seen.push([channel, message.name, message.error?.code])
+/** Runs the scenario and returns everything that an application could observe, except ids, tokens and times. */
+async function runScenario({ locksmith, lose, goDown }: Fixture): Promise<unknown[]> {
+  const observations: unknown[] = []
+  const listener = (message: any, channel: string | symbol) => void observations.push([channel, message.name, message.error?.code])
   for (const channel of CHANNELS) subscribe(channel, listener)
-  const note = ({ name, state, signal }: HeldLock) => seen.push([name, state, signal.reason?.code, signal.reason?.message])
+  const record = ({ name, state, signal }: HeldLock) => observations.push([name, state, signal.reason?.code, signal.reason?.message])
   try {
-    const taken = await locksmith.acquire('taken', { ttlMs: LEASE_MS })
-    taken.signal.addEventListener('abort', () => note(taken))
-    await lose('taken', taken)
-    seen.push(await taken.release(), await errorOf(taken.extend()).then(({ message }) => message))
+    const forced = await locksmith.acquire('taken', { ttlMs: LEASE_MS })
+    forced.signal.addEventListener('abort', () => record(forced))
+    await lose('taken', forced)
+    observations.push(await forced.release(), await errorOf(forced.extend()).then(({ message }) => message))
 
-    const cut = await locksmith.acquire('cut', { ttlMs: LEASE_MS })
-    cut.signal.addEventListener('abort', () => note(cut))
-    await goDown(cut)
-    note(cut)
-    seen.push(await errorOf(locksmith.tryAcquire('other')).then(({ name, code, key }) => ({ name, code, key })), await cut.release())
-    return seen
+    const disconnected = await locksmith.acquire('cut', { ttlMs: LEASE_MS })
+    disconnected.signal.addEventListener('abort', () => record(disconnected))
+    await goDown(disconnected)
+    record(disconnected)
+    observations.push(
+      await errorOf(locksmith.tryAcquire('other')).then(({ name, code, key }) => ({ name, code, key })),
+      await disconnected.release(),
+    )
+    return observations
   } finally {
     for (const channel of CHANNELS) unsubscribe(channel, listener)
   }
 }
 
-test('a TestStore that is told to fail looks like a server that fails', async () => {
+test('a TestStore with injected failures behaves like a failing server', async () => {
   const clock = new FakeClock()
   const store = new TestStore({ clock })
-  const told = await play({
+  const simulated = await runScenario({
     locksmith: createLocksmith({ store }),
     lose: (name) => store.loseLock(name),
     goDown: () => store.disconnect().then(() => clock.advance(LEASE_MS)),
   })
 
-  const operator = locksmiths()
-  const lost = (lock: HeldLock) => until(() => lock.signal.aborted, { what: 'the loss is known' })
-  const real = await play({
-    locksmith: locksmiths(),
-    lose: (name, lock) => operator.forceRelease(name).then(() => lost(lock)),
+  const operator = createRedisLocksmith()
+  const waitForLoss = (lock: HeldLock) => until(() => lock.signal.aborted, { what: 'the loss is detected' })
+  const real = await runScenario({
+    locksmith: createRedisLocksmith(),
+    lose: (name, lock) => operator.forceRelease(name).then(() => waitForLoss(lock)),
     async goDown(lock) {
       await redis.server.kill()
       await skipAhead(RENEWAL_DUE_MS)
       await until(() => lock.state === 'unknown', { what: 'a renewal has failed' })
       await skipAhead(lock.remainingMs)
-      await lost(lock)
+      await waitForLoss(lock)
     },
   })
   await redis.server.start()
 
-  expect(told).toEqual(real)
-  expect(told).toContainEqual(['taken', 'lost', 'LOCK_LOST', 'the lock "taken" was lost: the server no longer has it'])
+  expect(simulated).toEqual(real)
+  expect(simulated).toContainEqual(['taken', 'lost', 'LOCK_LOST', 'the lock "taken" was lost: the server no longer has it'])
 })

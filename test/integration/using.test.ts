@@ -3,27 +3,27 @@ import type { HeldLock, Locksmith } from '../../src/index.js'
 import { errorOf, eventsOf, free, useLocksmiths } from '../support/locksmiths.js'
 import { useRedis } from '../support/servers/redis.js'
 
-/** What comes out of `using` is what the function made of it, whatever becomes of the lock meanwhile. */
+/** `using` settles with the callback's result or error, regardless of what happens to the lock meanwhile. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 
 const NAME = 'k'
-/** What may happen to the lock inside, and the code of the problem that its release has then. */
-const MISHAPS: Record<string, { happen: (lock: HeldLock, other: Locksmith) => unknown; code?: string; ttlMs?: number }> = {
+/** Events that can affect the lock during the callback, with the error code that the release then reports. */
+const INCIDENTS: Record<string, { happen: (lock: HeldLock, other: Locksmith) => unknown; code?: string; ttlMs?: number }> = {
   nothing: { happen: () => {} },
   'released inside': { happen: (lock) => lock.release() },
-  'freed by force': { happen: (_lock, other) => other.forceRelease(NAME), code: 'LOCK_LOST' },
+  'force-released': { happen: (_lock, other) => other.forceRelease(NAME), code: 'LOCK_LOST' },
   'key deleted': { happen: () => redis.flush(), code: 'LOCK_LOST' },
-  'lease over': {
-    // It may be over before anybody listens.
+  'lease expired': {
+    // The lease may expire before the listener is added.
     happen: ({ signal }) => signal.aborted || new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true })),
     code: 'LOCK_LOST',
     ttlMs: 150,
   },
-  'server gone': { happen: () => redis.server.kill(), code: 'LOCK_LOST', ttlMs: 300 },
-  // Without the rights that a release needs.
-  'release refused': { happen: () => redis.command('ACL', 'SETUSER', 'default', '-evalsha', '-eval'), code: 'LOCK_UNAVAILABLE' },
+  'server killed': { happen: () => redis.server.kill(), code: 'LOCK_LOST', ttlMs: 300 },
+  // Revoke the ACL permissions that a release needs.
+  'release rejected': { happen: () => redis.command('ACL', 'SETUSER', 'default', '-evalsha', '-eval'), code: 'LOCK_UNAVAILABLE' },
 }
 
 afterEach(async () => {
@@ -33,23 +33,23 @@ afterEach(async () => {
 
 const THROWN: [string, () => unknown][] = [
   ['an Error', () => new Error('mine')],
-  ['an error of ours', () => Object.assign(new Error('mine'), { code: 'LOCK_LOST', releaseError: 'theirs' })],
+  ['an Error that resembles a lock error', () => Object.assign(new Error('mine'), { code: 'LOCK_LOST', releaseError: 'theirs' })],
   ['a string', () => 'text'],
   ['a frozen object', () => Object.freeze({ frozen: true })],
   ['undefined', () => undefined],
   ['null', () => null],
 ]
 
-describe.each(Object.keys(MISHAPS))('%s', (mishap) => {
-  const { happen, code, ttlMs = 30_000 } = MISHAPS[mishap]!
+describe.each(Object.keys(INCIDENTS))('%s', (incident) => {
+  const { happen, code, ttlMs = 30_000 } = INCIDENTS[incident]!
   const options = { ttlMs, autoExtend: false }
 
-  test.each(THROWN)('%s that is thrown comes out', async (_, make) => {
+  test.each(THROWN)('rethrows %s', async (_, createThrown) => {
     const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
     await other.using('warm-up', () => {})
-    const thrown = make()
+    const thrown = createThrown()
     const before = thrown instanceof Error ? Object.keys(thrown) : []
-    const outcome = await locksmith
+    const settled = await locksmith
       .using(NAME, options, async (lock) => {
         await happen(lock, other)
         throw thrown
@@ -58,42 +58,42 @@ describe.each(Object.keys(MISHAPS))('%s', (mishap) => {
         (value) => ({ value }),
         (error) => ({ error }),
       )
-    expect(outcome).toHaveProperty('error')
-    expect((outcome as { error: unknown }).error).toBe(thrown)
+    expect(settled).toHaveProperty('error')
+    expect((settled as { error: unknown }).error).toBe(thrown)
     if (!(thrown instanceof Error)) return
     expect(thrown.message).toBe('mine')
-    // What is put beside it is not seen by whoever lists the error's properties.
+    // The added `releaseError` property is not enumerable.
     expect(Object.keys(thrown)).toEqual(before)
     const { releaseError } = thrown as { releaseError?: unknown }
-    if (code === undefined) expect(releaseError).toBe((make() as { releaseError?: unknown }).releaseError)
+    if (code === undefined) expect(releaseError).toBe((createThrown() as { releaseError?: unknown }).releaseError)
     else expect(releaseError).toMatchObject({ code, key: NAME })
   })
 
-  test('the result comes out, and a problem at the release is published', async () => {
+  test('resolves to the result, and publishes a release failure as a warning', async () => {
     const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
     await other.using('warm-up', () => {})
     const result = { some: 'result' }
     const warnings = await eventsOf('halocksmith:warning', async () => {
-      const outcome = await locksmith.using(NAME, options, async (lock) => {
+      const settled = await locksmith.using(NAME, options, async (lock) => {
         await happen(lock, other)
         return result
       })
-      expect(outcome).toBe(result)
+      expect(settled).toBe(result)
     })
     expect(warnings.map((warning) => [warning.name, warning.code])).toEqual(code === undefined ? [] : [[NAME, code]])
   })
 })
 
 describe('using', () => {
-  test('refuses options behind the function, which would be passed over', async () => {
+  test('rejects options after the callback instead of ignoring them', async () => {
     const locksmith = makeLocksmith()
-    const wrong = (using: (...args: any[]) => Promise<unknown>) => errorOf(using(() => 'ran', { waitMs: 5 }))
-    const refusal = { code: 'LOCK_OPTION', option: 'options', message: expect.stringContaining('must stand before the function') }
-    expect(await wrong((...args) => locksmith.using(NAME, ...(args as [any, any])))).toMatchObject(refusal)
-    expect(await wrong(locksmith.mutex(NAME).using as any)).toMatchObject(refusal)
+    const callWithOptionsLast = (using: (...args: any[]) => Promise<unknown>) => errorOf(using(() => 'ran', { waitMs: 5 }))
+    const expectedError = { code: 'LOCK_OPTION', option: 'options', message: expect.stringContaining('must stand before the function') }
+    expect(await callWithOptionsLast((...args) => locksmith.using(NAME, ...(args as [any, any])))).toMatchObject(expectedError)
+    expect(await callWithOptionsLast(locksmith.mutex(NAME).using as any)).toMatchObject(expectedError)
   })
 
-  test('holds the lock while the function runs, however it ends', async () => {
+  test('holds the lock while the callback runs, whether it returns or throws', async () => {
     const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
     const attempt = async () => {
       expect(await other.tryAcquire(NAME)).toBeNull()
@@ -101,25 +101,25 @@ describe('using', () => {
     await locksmith.using(NAME, attempt)
     await locksmith.using(NAME, { ttlMs: 5_000 }, attempt)
     await locksmith.mutex(NAME).using(attempt)
-    const fails = async () => {
+    const failAsync = async () => {
       await attempt()
       throw new Error('mine')
     }
-    const fail = () => {
+    const failSync = () => {
       throw new Error('mine')
     }
-    for (const failing of [fails, fail]) expect(await errorOf(locksmith.using(NAME, failing))).toMatchObject({ message: 'mine' })
+    for (const failing of [failAsync, failSync]) expect(await errorOf(locksmith.using(NAME, failing))).toMatchObject({ message: 'mine' })
     await free(other, NAME)
     await redis.expectOnlyTokens()
   })
 
-  test('takes a function that returns no promise', async () => {
+  test('accepts a synchronous callback', async () => {
     const locksmith = makeLocksmith()
     expect(await locksmith.using(NAME, () => 5)).toBe(5)
     expect(await locksmith.using(NAME, () => undefined)).toBeUndefined()
   })
 
-  test('of a lock that can not be had does not call the function', async () => {
+  test('does not call the callback if the lock is not acquired', async () => {
     const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
     await other.acquire(NAME)
     let calls = 0
@@ -131,7 +131,7 @@ describe('using', () => {
     expect(calls).toBe(0)
   })
 
-  test('nested in itself for another name releases each', async () => {
+  test('releases both locks when a nested callback for another name throws', async () => {
     const locksmith = makeLocksmith()
     const thrown = new Error('mine')
     const nested = locksmith.using('outer', () =>

@@ -11,64 +11,64 @@ import { useWorkers } from '../support/processes/processes.js'
 import { Random, seedFrom } from '../support/util/random.mjs'
 import { until } from '../support/util/until.js'
 
-/** Processes that lock in one folder are killed at any moment, again and again. `HALOCKSMITH_KILL_MS=300000` does it for five minutes. */
+/** Repeatedly kills processes that share a lock directory, at random moments. `HALOCKSMITH_KILL_MS=300000` runs for five minutes. */
 
 const makeLocksmith = useFolders()
 useWorkers()
 
-const FOR_MS = Number(process.env.HALOCKSMITH_KILL_MS ?? 20_000)
+const DURATION_MS = Number(process.env.HALOCKSMITH_KILL_MS ?? 20_000)
 const CONTENDERS = 5
-/** Started in advance, so that so many contend at any time. */
-const SPARES = 3
-/** At least so many are killed while they have the lock. A slow machine gets twice the time for them. */
-const LEAST_HELD = 11
+/** Workers spawned in advance, so that the number of contenders stays constant. */
+const STANDBY_WORKERS = 3
+/** Minimum number of workers killed while they hold the lock. A slow machine gets up to twice the duration to reach it. */
+const MIN_KILLED_HOLDERS = 11
 
-class Massacre {
+class KillFixture {
   killed = 0
-  /** How many of them had the lock. */
+  /** Number of workers that held the lock when they were killed. */
   killedHolders = 0
-  /** By holder, as the history has them. */
+  /** Time of each kill, keyed by the holder id used in the history. */
   readonly killedNs = new Map<string, bigint>()
-  readonly #folder = tempFolder()
-  readonly #witnessFile = tempFile('history')
-  readonly #tail = new Tail(this.#witnessFile)
-  readonly #crew: LockWorker[] = []
-  readonly #spares: Promise<LockWorker>[] = []
+  readonly #dir = tempFolder()
+  readonly #historyFile = tempFile('history')
+  readonly #tail = new Tail(this.#historyFile)
+  readonly #workers: LockWorker[] = []
+  readonly #standbyWorkers: Promise<LockWorker>[] = []
 
   constructor(private readonly random: Random) {
     onTestFinished(() => this.#tail.close())
   }
 
   async start(): Promise<void> {
-    while (this.#spares.length < SPARES) this.#spares.push(this.#spawn())
-    while (this.#crew.length < CONTENDERS) await this.#replace()
-    await until(() => this.#tail.read().length > 0, { what: 'somebody entered', timeoutMs: 20_000 })
+    while (this.#standbyWorkers.length < STANDBY_WORKERS) this.#standbyWorkers.push(this.#spawn())
+    while (this.#workers.length < CONTENDERS) await this.#replace()
+    await until(() => this.#tail.read().length > 0, { what: 'a worker acquires the lock', timeoutMs: 20_000 })
   }
 
-  /** Kills one, half of the time whoever is inside, and waits until another enters. */
+  /** Kills the holder half of the time, otherwise a random worker, and waits until another worker acquires the lock. */
   async kill(): Promise<void> {
     this.#tail.read()
     const last = this.#tail.records.at(-1)
-    const inside = this.#crew.findIndex(({ process }) => last?.kind === 'in' && last.holder === holderOf(process.pid))
-    const index = inside >= 0 && this.random.next() < 0.5 ? inside : this.random.within([0, CONTENDERS - 1])
-    const [victim] = this.#crew.splice(index, 1) as [LockWorker]
-    const holder = holderOf(victim.process.pid)
+    const holderIndex = this.#workers.findIndex(({ process }) => last?.kind === 'in' && last.holder === toHolderId(process.pid))
+    const index = holderIndex >= 0 && this.random.next() < 0.5 ? holderIndex : this.random.within([0, CONTENDERS - 1])
+    const [victim] = this.#workers.splice(index, 1) as [LockWorker]
+    const holder = toHolderId(victim.process.pid)
     const killedNs = process.hrtime.bigint()
     this.killedNs.set(holder, killedNs)
     victim.process.signal('SIGKILL')
     const isNext = (record: HistoryRecord) => record.kind === 'in' && record.atNs > killedNs && record.holder !== holder
-    // Leases last ten minutes, so another enters only if the death is noticed.
-    await until(() => this.#tail.read().find(isNext), { what: 'another enters', everyMs: 2, timeoutMs: 20_000 })
+    // Leases last ten minutes, so another worker acquires the lock only if the exit is detected.
+    await until(() => this.#tail.read().find(isNext), { what: 'another worker acquires the lock', everyMs: 2, timeoutMs: 20_000 })
     this.killed += 1
     if (this.#tail.records.findLast((record) => record.holder === holder)?.kind === 'in') this.killedHolders += 1
     await this.#replace()
   }
 
-  /** Kills all. Returns what they wrote down. */
+  /** Kills all workers and returns the history that they recorded. */
   async end(): Promise<readonly HistoryRecord[]> {
-    const left = [...this.#crew, ...(await Promise.all(this.#spares))]
-    for (const { process: worker } of left) {
-      this.killedNs.set(holderOf(worker.pid), process.hrtime.bigint())
+    const remaining = [...this.#workers, ...(await Promise.all(this.#standbyWorkers))]
+    for (const { process: worker } of remaining) {
+      this.killedNs.set(toHolderId(worker.pid), process.hrtime.bigint())
       await worker.kill()
     }
     this.#tail.read()
@@ -76,46 +76,46 @@ class Massacre {
   }
 
   async #replace(): Promise<void> {
-    this.#spares.push(this.#spawn())
-    const worker = (await this.#spares.shift()) as LockWorker
+    this.#standbyWorkers.push(this.#spawn())
+    const worker = (await this.#standbyWorkers.shift()) as LockWorker
     const options = { ttlMs: 600_000 }
-    // No polling, so a waiter that misses a death is never rescued.
+    // Disable polling, which would hide a missed exit notification.
     await worker.suspendLongTimers(true)
-    void cycle([worker], () => ({ names: ['k'], options, forMs: 2 * FOR_MS + 60_000, workMs: 4, witnessFile: this.#witnessFile }))
-    this.#crew.push(worker)
+    void cycle([worker], () => ({ names: ['k'], options, forMs: 2 * DURATION_MS + 60_000, workMs: 4, witnessFile: this.#historyFile }))
+    this.#workers.push(worker)
   }
 
   async #spawn(): Promise<LockWorker> {
-    const [worker] = await spawnCrew(this.#folder, 1)
+    const [worker] = await spawnCrew(this.#dir, 1)
     return worker as LockWorker
   }
 }
 
-const holderOf = (pid: number) => `${pid}.0`
+const toHolderId = (pid: number) => `${pid}.0`
 
-test('no two are ever inside, and the next one enters', { timeout: 2 * FOR_MS + 120_000 }, async () => {
+test('preserves mutual exclusion and progress while processes are killed', { timeout: 2 * DURATION_MS + 120_000 }, async () => {
   const seed = seedFrom(process.env.HALOCKSMITH_FUZZ_SEED)
   const random = new Random(seed)
-  const massacre = new Massacre(random)
-  await massacre.start()
-  const isEnough = () => massacre.killedHolders >= LEAST_HELD
-  for (const startMs = performance.now(); performance.now() < startMs + (isEnough() ? FOR_MS : 2 * FOR_MS); ) {
-    await Promise.all([massacre.kill(), delay(random.within([50, 300]))])
+  const fixture = new KillFixture(random)
+  await fixture.start()
+  const isEnough = () => fixture.killedHolders >= MIN_KILLED_HOLDERS
+  for (const startMs = performance.now(); performance.now() < startMs + (isEnough() ? DURATION_MS : 2 * DURATION_MS); ) {
+    await Promise.all([fixture.kill(), delay(random.within([50, 300]))])
   }
-  const report = checkIntervals(await massacre.end(), 1, massacre.killedNs)
-  expect(report.violations, `seed ${seed}, ${massacre.killed} killed`).toEqual([])
-  expect(massacre.killedHolders).toBeGreaterThanOrEqual(LEAST_HELD)
+  const report = checkIntervals(await fixture.end(), 1, fixture.killedNs)
+  expect(report.violations, `seed ${seed}, ${fixture.killed} killed`).toEqual([])
+  expect(fixture.killedHolders).toBeGreaterThanOrEqual(MIN_KILLED_HOLDERS)
 })
 
-test('what killed processes leave in the folder is removed by those who come later', async () => {
-  const folder = tempFolder()
-  const crew = await spawnCrew(folder, 10)
-  await Promise.all(crew.map((worker, i) => worker.acquire({ name: `${i}` })))
-  await Promise.all(crew.map((worker) => worker.process.kill()))
-  const before = readdirSync(folder)
-  const locksmith = makeLocksmith(folder)
+test('removes the files that killed processes left in the directory', async () => {
+  const dir = tempFolder()
+  const workers = await spawnCrew(dir, 10)
+  await Promise.all(workers.map((worker, i) => worker.acquire({ name: `${i}` })))
+  await Promise.all(workers.map((worker) => worker.process.kill()))
+  const before = readdirSync(dir)
+  const locksmith = makeLocksmith(dir)
   await locksmith.acquire('k')
-  // Of one process there are no more files than of ten.
-  await until(() => readdirSync(folder).length < before.length / 2, { what: `less is there than ${before}` })
+  // Only the files of this process remain, in place of those of ten.
+  await until(() => readdirSync(dir).length < before.length / 2, { what: `fewer files remain than ${before}` })
   expect((await locksmith.query()).held.map(({ name }) => name)).toEqual(['k'])
 })

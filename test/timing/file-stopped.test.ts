@@ -6,31 +6,31 @@ import { tempFolder } from '../support/file/sqlite.js'
 import { errorOf } from '../support/locksmiths.js'
 import { useWorkers } from '../support/processes/processes.js'
 
-/** Another process was stopped in the middle of a transaction. Waiting for it does not block the event loop. */
+/** Waiting for a process that was suspended in the middle of a transaction must not block the event loop. */
 
 const makeLocksmith = useFolders()
 useWorkers()
 
 test.each([
-  ['a process that has locked there before', false],
-  ['the first call of a program', true],
-])('the event loop goes on: %s', async (_, isFirst) => {
-  const folder = tempFolder()
-  const locksmith = makeLocksmith(folder)
+  ['a locksmith that has already opened the database', false],
+  ['the first call of a locksmith', true],
+])('does not block the event loop: %s', async (_, isFirst) => {
+  const dir = tempFolder()
+  const locksmith = makeLocksmith(dir)
   await locksmith.acquire('held')
-  const stopped = new OtherDatabase(join(folder, 'locks.db'))
-  await stopped.run('BEGIN IMMEDIATE')
-  let longestMs = 0
+  const blockingWriter = new OtherDatabase(join(dir, 'locks.db'))
+  await blockingWriter.run('BEGIN IMMEDIATE')
+  let maxDelayMs = 0
   let lastMs = performance.now()
-  const look = () => {
-    longestMs = Math.max(longestMs, performance.now() - lastMs)
+  const measureDelay = () => {
+    maxDelayMs = Math.max(maxDelayMs, performance.now() - lastMs)
     lastMs = performance.now()
   }
-  const timer = setInterval(look, 5)
-  await errorOf((isFirst ? makeLocksmith(folder) : locksmith).acquire('k', { waitMs: 1_000 }))
-  look()
+  const timer = setInterval(measureDelay, 5)
+  await errorOf((isFirst ? makeLocksmith(dir) : locksmith).acquire('k', { waitMs: 1_000 }))
+  measureDelay()
   clearInterval(timer)
-  await stopped.run('COMMIT')
-  // A machine that stands still for a moment is no fault; a program that serves nobody for seconds is one.
-  expect(longestMs).toBeLessThan(1_000)
+  await blockingWriter.run('COMMIT')
+  // Tolerate a brief machine stall, but not an event loop that is blocked for seconds.
+  expect(maxDelayMs).toBeLessThan(1_000)
 })

@@ -5,25 +5,25 @@ import { useRedis } from '../support/servers/redis.js'
 import { Random, seedFrom } from '../support/util/random.mjs'
 
 /**
- * Five processes want to lead, and they are paused and end in all ways at random, and others take their place.
- * `HALOCKSMITH_LEAD_MS=60000` does it for a minute.
+ * Five processes compete for leadership. They are paused, terminated in every supported way and replaced at random.
+ * `HALOCKSMITH_LEAD_MS=60000` runs for a minute.
  */
 
 const redis = useRedis()
 useWorkers()
 
 const PROCESSES = 5
-const FOR_MS = Number(process.env.HALOCKSMITH_LEAD_MS ?? 10_000)
+const DURATION_MS = Number(process.env.HALOCKSMITH_LEAD_MS ?? 10_000)
 const TTL_MS = 3_000
-/** Promised are 50 ms after a clean stop and 250 ms after a lease's end, on a machine that has nothing else to do. */
-const LATE_MS = { stop: 1_000, close: 1_000, kill: TTL_MS + 1_000 }
-/** A leader renews its lease three times in its length. */
+/** On an idle machine, the guaranteed limits are 50 ms after a graceful stop and 250 ms after the lease expires. */
+const MAX_SUCCESSION_MS = { stop: 1_000, close: 1_000, kill: TTL_MS + 1_000 }
+/** A leader renews three times per lease duration. */
 const RENEWALS_PER_SECOND = 3_000 / TTL_MS
-/** Those of a process that comes, leads and goes. */
-const COMMANDS_EACH = 10
+/** Commands that one process needs to start, lead and exit. */
+const COMMANDS_PER_PROCESS = 10
 
 test(
-  'there is never more than one leader, soon another one, and nobody asks in vain',
+  'never has two leaders, elects a successor promptly, and sends no unnecessary requests',
   async () => {
     const seed = seedFrom(process.env.HALOCKSMITH_FUZZ_SEED)
     const random = new Random(seed)
@@ -33,7 +33,7 @@ test(
     const startMs = performance.now()
     const { calls } = await redis.countCommands(async () => {
       await Promise.all(Array.from({ length: PROCESSES }, () => leaders.start()))
-      while (performance.now() - startMs < FOR_MS) {
+      while (performance.now() - startMs < DURATION_MS) {
         if (random.next() < 0.1) await leaders.pause()
         const ending = random.pick(ENDINGS)
         if (random.next() < 0.7) successions.push(await leaders.succeed(ending))
@@ -44,9 +44,9 @@ test(
     })
     const seconds = (performance.now() - startMs) / 1_000
     expect(await leaders.close(), `seed ${seed}`).toEqual([])
-    const late = successions.filter(({ ending, tookMs, standstillMs }) => tookMs > LATE_MS[ending] + standstillMs)
+    const late = successions.filter(({ ending, tookMs, standstillMs }) => tookMs > MAX_SUCCESSION_MS[ending] + standstillMs)
     expect(late, `seed ${seed}`).toEqual([])
-    expect(calls.evalsha, `seed ${seed}`).toBeLessThan((PROCESSES + RENEWALS_PER_SECOND) * seconds + COMMANDS_EACH * replaced)
+    expect(calls.evalsha, `seed ${seed}`).toBeLessThan((PROCESSES + RENEWALS_PER_SECOND) * seconds + COMMANDS_PER_PROCESS * replaced)
   },
-  FOR_MS + 60_000,
+  DURATION_MS + 60_000,
 )

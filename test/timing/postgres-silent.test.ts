@@ -5,26 +5,26 @@ import { useLocksInPostgres } from '../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../support/servers/postgres-proxy.js'
 import { expectWithin } from './expect-within.js'
 
-/** The time limits for requests to PostgreSQL, in real time. */
+/** Timeouts of PostgreSQL requests, measured in real time. */
 
 const postgres = usePostgres()
 const makeLocksmith = useLocksInPostgres()
 
-/** What is asked of a server that says nothing is given up so soon, and what a slow machine adds. */
-const REQUEST_MS = 2_000
-const CONNECT_MS = 5_000
-const LATE_MS = 250
+/** Timeouts that apply to an unresponsive server, and the tolerance for a slow machine. */
+const REQUEST_TIMEOUT_MS = 2_000
+const CONNECT_TIMEOUT_MS = 5_000
+const TOLERANCE_MS = 250
 
-test('a connection that is silent: every call ends in time, and a lock is lost with its lease', async () => {
+test('times out every call on an unresponsive connection, and loses the lock when its lease expires', async () => {
   const database = await postgres.database()
   const proxy = await PostgresProxy.start(postgres.port)
   const locksmith = makeLocksmith({ url: database.url({ port: proxy.port }), ttlMs: 3_000 })
   const lock = await locksmith.acquire('k')
   proxy.silence()
-  const claims = [locksmith.acquire('a', { waitMs: 1_000 }), locksmith.tryAcquire('b'), locksmith.query(), locksmith.forceRelease('c')]
-  const errors = await expectWithin(REQUEST_MS + CONNECT_MS, () => Promise.all(claims.map(errorOf)))
+  const calls = [locksmith.acquire('a', { waitMs: 1_000 }), locksmith.tryAcquire('b'), locksmith.query(), locksmith.forceRelease('c')]
+  const errors = await expectWithin(REQUEST_TIMEOUT_MS + CONNECT_TIMEOUT_MS, () => Promise.all(calls.map(errorOf)))
   for (const error of errors) expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-  expect(await expectWithin(3_000 + REQUEST_MS + LATE_MS, () => lock.release())).toMatchObject({ released: false })
+  expect(await expectWithin(3_000 + REQUEST_TIMEOUT_MS + TOLERANCE_MS, () => lock.release())).toMatchObject({ released: false })
   proxy.heal()
-  await expectWithin(CONNECT_MS, () => locksmith.acquire('k'))
+  await expectWithin(CONNECT_TIMEOUT_MS, () => locksmith.acquire('k'))
 })

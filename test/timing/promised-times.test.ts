@@ -8,45 +8,45 @@ import { useWorkers } from '../support/processes/processes.js'
 import { useRedis } from '../support/servers/redis.js'
 import { expectWithin } from './expect-within.js'
 
-/** What depends on the clocks of a process and of a Redis server running side by side. */
+/** Timing guarantees that depend on both the process's clock and the Redis server's clock. */
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
 useWorkers()
 
 test.each([
-  ['its lease, if it is not renewed', { ttlMs: 300, autoExtend: false }, 300],
-  ['maxHoldMs, after renewals', { ttlMs: 1_500, maxHoldMs: 2_500 }, 2_500],
-])('a lock ends with %s, and its signal fires before the next holder enters', async (_, options, heldMs) => {
+  ['ttlMs without renewal', { ttlMs: 300, autoExtend: false }, 300],
+  ['maxHoldMs despite renewals', { ttlMs: 1_500, maxHoldMs: 2_500 }, 2_500],
+])('expires a lock after %s, and aborts its signal before the next holder acquires it', async (_, options, heldMs) => {
   const [a, b] = [makeLocksmith(), makeLocksmith()]
-  await Promise.all([a, b].map((one) => one.using('warm-up', () => {})))
-  const askedMs = performance.now()
+  await Promise.all([a, b].map((locksmith) => locksmith.using('warm-up', () => {})))
+  const requestedAtMs = performance.now()
   const lock = await a.acquire('k', options)
-  const firedMs = once(lock.signal, 'abort').then(() => performance.now())
+  const abortedAtMs = once(lock.signal, 'abort').then(() => performance.now())
 
   const next = await expectWithin(heldMs + 250, () => b.acquire('k'))
-  const enteredMs = performance.now()
-  expect(enteredMs - askedMs).toBeGreaterThan(0.9 * heldMs)
-  expect(await firedMs).toBeLessThan(enteredMs)
+  const acquiredAtMs = performance.now()
+  expect(acquiredAtMs - requestedAtMs).toBeGreaterThan(0.9 * heldMs)
+  expect(await abortedAtMs).toBeLessThan(acquiredAtMs)
   expect(next.fencingToken).toBeGreaterThan(lock.fencingToken)
 })
 
-test('a lock that was handed off ends on the server with the maxHoldMs of its new holder', async () => {
+test("expires a handed-off lock on the server after the new holder's maxHoldMs", async () => {
   const locksmith = makeLocksmith()
   const options = { maxHoldMs: 1_500 }
   const first = await locksmith.acquire('k', options)
   const next = locksmith.acquire('k', options)
   await first.release()
   const second = await next
-  const hadMs = performance.now()
+  const handedOffAtMs = performance.now()
 
   const other = await expectWithin(1_500 + 250, () => makeLocksmith().acquire('k'))
   expect(second.signal.aborted).toBe(true)
-  expect(performance.now() - hadMs).toBeGreaterThan(250)
+  expect(performance.now() - handedOffAtMs).toBeGreaterThan(250)
   expect(other.fencingToken).toBeGreaterThan(second.fencingToken)
 })
 
-test('a process that leads is killed: another one leads when its lease has ended, and never two', async () => {
+test("elects a new leader when a killed leader's lease expires, and never has two", async () => {
   const ttlMs = 1_000
   const leaders = new Leaders(redis, { ttlMs })
   await Promise.all([leaders.start(), leaders.start()])
@@ -55,12 +55,12 @@ test('a process that leads is killed: another one leads when its lease has ended
   expect(await leaders.close()).toEqual([])
 })
 
-test('close() takes a second and a half at most while the server is away', async () => {
-  const own = await startRedis()
-  const locksmith = createLocksmith({ url: own.url })
+test('close() takes at most 1.5 s while the server is unreachable', async () => {
+  const server = await startRedis()
+  const locksmith = createLocksmith({ url: server.url })
   await locksmith.acquire('k')
   const waiting = errorOf(locksmith.acquire('k'))
-  await own.stop()
+  await server.stop()
   await expectWithin(1_500, () => locksmith.close())
   await waiting
 })

@@ -4,7 +4,9 @@ import { abortedBefore, endOf, useLabs, VIAS } from '../support/faults/lab.js'
 import { BLACK_HOLE, CUT, KILLED, PAUSED } from '../support/faults/outages.js'
 import { settles } from '../support/util/settles.js'
 
-/** C3, S1: the server goes away while a lock is held. The lock is unknown, then lost at its deadline, or held again. */
+/**
+ * C3, S1: the server becomes unreachable while a lock is held. The state becomes `unknown`, then `lost` at the deadline or `held` again.
+ */
 
 const CASES = [
   { outage: KILLED, vias: VIAS },
@@ -13,75 +15,75 @@ const CASES = [
   { outage: BLACK_HOLE, vias: VIAS },
 ]
 
-const openLab = useLabs()
+const openFixture = useLabs()
 
 for (const { outage, vias } of CASES) {
   const { what, silent, own, begin, end } = outage
-  // A renewal must be known to have failed well before the end of the lease.
+  // The failure of a renewal must be detected well before the lease expires.
   const ttlMs = silent ? 6_000 : 4_000
 
-  test.concurrent.for(vias)(`${what}, %s: unknown, and lost at the deadline`, async (via, context) => {
-    const lab = await openLab(context, own)
-    const [locksmith, other] = [await lab.locksmith({ via, ttlMs }), await lab.locksmith({ direct: true })]
-    const askedAtMs = performance.now()
-    const lock = await locksmith.acquire(lab.name)
+  test.concurrent.for(vias)(`${what}, %s: becomes unknown, then lost at the deadline`, async (via, context) => {
+    const fixture = await openFixture(context, own)
+    const [locksmith, other] = [await fixture.locksmith({ via, ttlMs }), await fixture.locksmith({ direct: true })]
+    const requestedAtMs = performance.now()
+    const lock = await locksmith.acquire(fixture.name)
     const { signal, fencingToken } = lock
-    const next = other.acquire(lab.name)
-    const abortedWhenNextEntered = next.then(() => signal.aborted)
-    await lab.diary.seen('waiting')
+    const next = other.acquire(fixture.name)
+    const abortedWhenNextAcquired = next.then(() => signal.aborted)
+    await fixture.diary.seen('waiting')
 
-    await begin(lab)
-    await lab.diary.seen('unknown')
+    await begin(fixture)
+    await fixture.diary.seen('unknown')
     const deadlineMs = performance.now() + lock.remainingMs
-    // The server may have been asked since, and answers in whole milliseconds.
-    expect(deadlineMs).toBeGreaterThanOrEqual(askedAtMs + ttlMs - safetyMarginMs(ttlMs) - 1)
+    // The lease may have been renewed since, and the server replies in whole milliseconds.
+    expect(deadlineMs).toBeGreaterThanOrEqual(requestedAtMs + ttlMs - safetyMarginMs(ttlMs) - 1)
     expect(lock.state).toBe('unknown')
     lock.assertHeld()
     expect(signal.aborted).toBe(false)
 
     const reason = await abortedBefore(signal, endOf(deadlineMs, ttlMs))
-    expect(reason).toMatchObject({ code: 'LOCK_LOST', key: lab.name })
-    expect((await lab.diary.seen('lost')).atMs).toBeGreaterThanOrEqual(deadlineMs - 0.1)
+    expect(reason).toMatchObject({ code: 'LOCK_LOST', key: fixture.name })
+    expect((await fixture.diary.seen('lost')).atMs).toBeGreaterThanOrEqual(deadlineMs - 0.1)
     expect(lock.state).toBe('lost')
     expect(lock.remainingMs).toBe(0)
     expect(() => lock.assertHeld()).toThrow(reason)
     expect(await settles(lock.release())).toEqual({ released: false, reason: 'lost' })
 
-    await end(lab)
+    await end(fixture)
     expect((await next).fencingToken).toBeGreaterThan(fencingToken)
-    expect(await abortedWhenNextEntered).toBe(true)
-    expect(lab.diary.kinds).toEqual(['granted', 'waiting', 'unknown', 'lost', 'granted'])
+    expect(await abortedWhenNextAcquired).toBe(true)
+    expect(fixture.diary.kinds).toEqual(['granted', 'waiting', 'unknown', 'lost', 'granted'])
   })
 
-  test.concurrent.for(vias)(`${what}, %s: unknown, and held again when it is back in time`, async (via, context) => {
-    const lab = await openLab(context, own)
-    // Clients take up to two seconds between attempts to connect.
+  test.concurrent.for(vias)(`${what}, %s: becomes unknown, then held again if the server recovers in time`, async (via, context) => {
+    const fixture = await openFixture(context, own)
+    // Clients wait up to two seconds between connection attempts.
     const leaseMs = silent ? 8_000 : 9_000
-    const locksmith = await lab.locksmith({ via, ttlMs: leaseMs })
-    const lock = await locksmith.acquire(lab.name)
+    const locksmith = await fixture.locksmith({ via, ttlMs: leaseMs })
+    const lock = await locksmith.acquire(fixture.name)
     const { signal } = lock
 
-    await begin(lab)
-    await lab.diary.seen('unknown')
-    await end(lab)
-    const heldAt = await lab.diary.seen('held')
+    await begin(fixture)
+    await fixture.diary.seen('unknown')
+    await end(fixture)
+    const heldEvent = await fixture.diary.seen('held')
     expect(lock.state).toBe('held')
-    expect(lock.remainingMs).toBeGreaterThan(leaseMs / 2 - (performance.now() - heldAt.atMs))
+    expect(lock.remainingMs).toBeGreaterThan(leaseMs / 2 - (performance.now() - heldEvent.atMs))
     expect(signal.aborted).toBe(false)
-    expect(await lab.holders()).toHaveLength(1)
+    expect(await fixture.holders()).toHaveLength(1)
     expect(await lock.release()).toEqual({ released: true })
-    expect(lab.diary.kinds).toEqual(['granted', 'unknown', 'held', 'released'])
+    expect(fixture.diary.kinds).toEqual(['granted', 'unknown', 'held', 'released'])
   })
 }
 
-test.concurrent('a lease that is shorter than the patience with a request ends on time all the same', async (context) => {
-  const lab = await openLab(context)
+test.concurrent('expires a lease on time even if it is shorter than the request timeout', async (context) => {
+  const fixture = await openFixture(context)
   const ttlMs = 1_500
-  const locksmith = await lab.locksmith({ ttlMs })
-  await lab.warmUp(locksmith)
-  const lock = await locksmith.acquire(lab.name)
-  lab.proxy.blackHole()
+  const locksmith = await fixture.locksmith({ ttlMs })
+  await fixture.warmUp(locksmith)
+  const lock = await locksmith.acquire(fixture.name)
+  fixture.proxy.blackHole()
   const deadlineMs = performance.now() + lock.remainingMs
   await abortedBefore(lock.signal, endOf(deadlineMs, ttlMs))
-  expect((await lab.diary.seen('lost')).atMs).toBeGreaterThanOrEqual(deadlineMs - 0.1)
+  expect((await fixture.diary.seen('lost')).atMs).toBeGreaterThanOrEqual(deadlineMs - 0.1)
 })

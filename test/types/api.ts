@@ -1,4 +1,4 @@
-// The public API, name by name: what is missing or has another type here would be missed by somebody's program.
+// Checks the public API name by name. Removing a name or changing its type would break applications.
 import { createServer, type Server } from 'node:http'
 import halocksmith, {
   createLocksmith,
@@ -30,8 +30,8 @@ import { createDashboard, type DashboardHandler, type DashboardOptions } from 'h
 import { type Fence, type FencedReply, fence } from 'halocksmith/fence'
 import { FakeClock, TestStore } from 'halocksmith/testing'
 
-type Same<A, B> = [A, B] extends [B, A] ? true : false
-function same<A, B>(_equal: Same<A, B>): void {}
+type IsSameType<A, B> = [A, B] extends [B, A] ? true : false
+function expectSameType<A, B>(_equal: IsSameType<A, B>): void {}
 
 const nodes: readonly NodeAddress[] = ['a', 'a:1', 1, { host: 'a', port: 1 }]
 export const locksmithOptions: Required<Omit<LocksmithOptions, 'store'>> = {
@@ -57,16 +57,16 @@ export const locksmithOptions: Required<Omit<LocksmithOptions, 'store'>> = {
   protocol: 'setnx',
   pollMs: 1_000,
 }
-same<LocksmithOptions['store'], LockStore | undefined>(true)
+expectSameType<LocksmithOptions['store'], LockStore | undefined>(true)
 
 interface Connection {
   password?: string
 }
-declare const [ofAnyKind, ofAnInterface, record]: [object, Connection, Record<string, unknown>]
-export const connections: LocksmithOptions['redis'][] = [ofAnyKind, ofAnInterface, record, { password: '' }]
-// @ts-expect-error a client has to be connected first
-export const connecting: LocksmithOptions['redis'] = Promise.resolve(ofAnyKind)
-// @ts-expect-error an address is the option url
+declare const [plainObject, typedConnection, record]: [object, Connection, Record<string, unknown>]
+export const connections: LocksmithOptions['redis'][] = [plainObject, typedConnection, record, { password: '' }]
+// @ts-expect-error the client must be connected first, so a promise is not accepted
+export const connecting: LocksmithOptions['redis'] = Promise.resolve(plainObject)
+// @ts-expect-error a URL belongs in the `url` option
 export const address: () => unknown = () => createLocksmith('redis://localhost')
 
 export const acquireOptions: Required<AcquireOptions> = {
@@ -95,7 +95,7 @@ export const compatOptions: HalocksmithOptions = {
   redisClient: {},
   any: 1,
 }
-same<HalocksmithOptions['store'], LockStore | undefined>(true)
+expectSameType<HalocksmithOptions['store'], LockStore | undefined>(true)
 export async function testStore(): Promise<Locksmith> {
   const clock = new FakeClock()
   const store = new TestStore({ clock })
@@ -107,14 +107,14 @@ export async function testStore(): Promise<Locksmith> {
 }
 export const callback: LockCallback = (err, release) => {
   if (err) return
-  same<typeof release, Release>(true)
+  expectSameType<typeof release, Release>(true)
   release()
 }
 export const accepted: LockFunction[] = [halocksmith(nodes), new HALocksmith(nodes).lock, halocksmith({ nodes, sentinels: nodes })]
 export const frozen: LocksmithOptions = Object.freeze({ nodes: Object.freeze(['a:1', 'b:1'] as const) })
 
-/** However a callback is declared, it can be given. */
-export function callbacks(lock: LockFunction, given: LockCallback): void {
+/** Every common way of declaring a callback is accepted. */
+export function callbacks(lock: LockFunction, typedCallback: LockCallback): void {
   lock('k', (err, release) => {
     if (err) return
     release()
@@ -124,11 +124,11 @@ export function callbacks(lock: LockFunction, given: LockCallback): void {
   lock('k', (err: any, release: any) => err ?? release())
   lock('k', (err?: Error | null, release?: () => void) => err ?? release?.())
   lock('k', (err) => console.log(err?.message))
-  lock(given)
+  lock(typedCallback)
 }
 
 export async function locksmithMembers(locksmith: Locksmith): Promise<void> {
-  same<Parameters<typeof createLocksmith>[0], LocksmithOptions | undefined>(true)
+  expectSameType<Parameters<typeof createLocksmith>[0], LocksmithOptions | undefined>(true)
   const held: HeldLock = await locksmith.acquire('a', acquireOptions)
   const tried: HeldLock | null = await locksmith.tryAcquire(['a', 'b'])
   const used: string = await locksmith.using('a', acquireOptions, (lock) => lock.name)
@@ -147,10 +147,10 @@ export async function locksmithMembers(locksmith: Locksmith): Promise<void> {
 }
 
 export async function recipes(mutex: Mutex, semaphore: Semaphore, readWrite: ReadWriteLock): Promise<void> {
-  for (const recipe of [mutex, readWrite.read, readWrite.write]) {
-    const held: HeldLock = await recipe.acquire({ waitMs: 1 })
-    const tried: HeldLock | null = await recipe.tryAcquire()
-    const used: number = await recipe.using((lock) => lock.fencingToken)
+  for (const definition of [mutex, readWrite.read, readWrite.write]) {
+    const held: HeldLock = await definition.acquire({ waitMs: 1 })
+    const tried: HeldLock | null = await definition.tryAcquire()
+    const used: number = await definition.using((lock) => lock.fencingToken)
     console.log(held, tried, used)
   }
   const permits: HeldLock = await semaphore.acquire({ permits: 2 })
@@ -160,19 +160,19 @@ export async function recipes(mutex: Mutex, semaphore: Semaphore, readWrite: Rea
 }
 
 export async function heldLock(held: HeldLock): Promise<void> {
-  same<HeldLock['state'], 'held' | 'unknown' | 'lost' | 'released'>(true)
-  same<HeldLock['names'], readonly string[]>(true)
-  same<HeldLock['signal'], AbortSignal>(true)
+  expectSameType<HeldLock['state'], 'held' | 'unknown' | 'lost' | 'released'>(true)
+  expectSameType<HeldLock['names'], readonly string[]>(true)
+  expectSameType<HeldLock['signal'], AbortSignal>(true)
   const numbers: number[] = [held.fencingToken, held.remainingMs]
   held.assertHeld()
   await held.extend()
   await held.extend(1000)
   const { released, reason } = await held.release()
-  same<typeof released, boolean>(true)
-  same<typeof reason, 'lost' | 'already released' | undefined>(true)
+  expectSameType<typeof released, boolean>(true)
+  expectSameType<typeof reason, 'lost' | 'already released' | undefined>(true)
   await held[Symbol.asyncDispose]()
   console.log(held.name, numbers)
-  // @ts-expect-error what one holds can't be changed by hand
+  // @ts-expect-error the properties of a held lock are read-only
   held.fencingToken = 1
 }
 
@@ -180,7 +180,7 @@ export async function fenced(held: HeldLock, client: unknown): Promise<void> {
   const fenced: Fence = fence(held, client)
   const written: boolean[] = [await fenced.raise('a'), await fenced.set('a', '1'), await fenced.hSet('a', 'b', 'c'), await fenced.del('a')]
   const result: FencedReply = await fence(held.fencingToken, client).eval('return 1', ['a'], ['b'])
-  same<typeof result, { applied: true; reply: unknown } | { applied: false }>(true)
+  expectSameType<typeof result, { applied: true; reply: unknown } | { applied: false }>(true)
   console.log(written, result.applied && result.reply)
 }
 
@@ -193,18 +193,20 @@ export function dashboards(locksmith: Locksmith): Server {
 export function errors(
   error: LockTimeoutError | LockUnavailableError | LockLostError | LockConflictError | LockClosedError | LockOptionError,
 ): string {
-  same<typeof error.code, 'LOCK_TIMEOUT' | 'LOCK_UNAVAILABLE' | 'LOCK_LOST' | 'LOCK_CONFLICT' | 'LOCK_CLOSED' | 'LOCK_OPTION'>(true)
-  same<typeof error.key, string | undefined>(true)
-  // The code tells the classes apart.
+  expectSameType<typeof error.code, 'LOCK_TIMEOUT' | 'LOCK_UNAVAILABLE' | 'LOCK_LOST' | 'LOCK_CONFLICT' | 'LOCK_CLOSED' | 'LOCK_OPTION'>(
+    true,
+  )
+  expectSameType<typeof error.key, string | undefined>(true)
+  // `code` discriminates the error classes.
   if (error.code === 'LOCK_OPTION') return error.option
   return String(error.cause)
 }
 
 export function lockInfo(info: LockInfo): void {
-  same<LockInfo['mode'], 'exclusive' | 'shared'>(true)
-  same<LockInfo['limit'], number | null>(true)
-  const text: string[] = [info.name, info.clientId, info.label ?? '', info.host ?? '', info.metadata?.who ?? '']
+  expectSameType<LockInfo['mode'], 'exclusive' | 'shared'>(true)
+  expectSameType<LockInfo['limit'], number | null>(true)
+  const strings: string[] = [info.name, info.clientId, info.label ?? '', info.host ?? '', info.metadata?.who ?? '']
   const numbers: (number | undefined)[] = [info.permits, info.pid, info.fencingToken, info.heldMs, info.expiresInMs]
   const waiting: (number | undefined)[] = [info.waitingMs, info.position, info.priority]
-  console.log(text, numbers, waiting)
+  console.log(strings, numbers, waiting)
 }

@@ -39,14 +39,14 @@ export const accepted: halocksmith.LockFunction[] = [
   halocksmith({ nodes: ['a:1'], prefix: 'p', retries: 3, retryTimeout: 100, redisClient: {}, tls: {} }),
 ]
 
-// Every export is a property: values, and types of the same namespace.
+// Every export is a property of the function, and the types are in a namespace of the same name.
 const locksmith: halocksmith.Locksmith = halocksmith.createLocksmith({ ttlMs: 1000 })
 const options: halocksmith.AcquireOptions = { waitMs: 0, priority: 1 }
 export const held: Promise<halocksmith.HeldLock | null> = locksmith.tryAcquire('key', options)
 export const isTimeout = (error: unknown): error is halocksmith.LockTimeoutError => error instanceof halocksmith.LockTimeoutError
 export class MyError extends halocksmith.LockLostError {}
 
-// @ts-expect-error a number of seconds, not text
+// @ts-expect-error `timeout` is a number of seconds, not a string
 halocksmith({ timeout: '120' })
 // @ts-expect-error there is no such export
 halocksmith.createLocksmiths

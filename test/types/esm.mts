@@ -25,9 +25,9 @@ try {
   if (error instanceof LockTimeoutError) console.log(error.code, error.key)
 }
 
-// The default export carries the named ones here too, and they are the same types.
+// The default export also has the named exports as properties, with the same types.
 export const same: Locksmith = halocksmith.createLocksmith(options)
-// Whoever uses an adapter by itself may not know what the server refused.
+// The argument is optional, because code that uses an adapter directly may not have the server's error.
 clients.toRedisClient({}).lookAgain?.()
 export const paths = [typeof clients, typeof dashboards, typeof fencing, typeof memory, typeof testing]
 

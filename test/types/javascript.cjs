@@ -16,5 +16,5 @@ halocksmith
     console.log(held.fencingToken.toFixed())
   })
 
-// @ts-expect-error keys are text
+// @ts-expect-error a key must be a string
 lock(1)

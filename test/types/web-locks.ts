@@ -1,5 +1,5 @@
 /// <reference lib="dom" />
-// Code that was written and typed for `navigator.locks`. The reference is the program's own: the package's types need nothing of it.
+// Code written and typed for `navigator.locks`. Only this program needs the DOM reference; the package's types do not.
 import { createLocksmith, type WebLockManager } from 'halocksmith'
 
 const locksmith = createLocksmith()
@@ -15,14 +15,14 @@ async function save(manager: LockManager, text: string): Promise<number> {
 
 export const saved: Promise<number>[] = [save(locks, 'a'), save(locksmith.locks, 'b')]
 
-// Browser code takes ours in the place of its own.
+// `locksmith.locks` can replace `navigator.locks` in browser code.
 const page: { locks: LockManager } = typeof navigator === 'undefined' ? locksmith : navigator
 export const value: Promise<string> = page.locks.request('a', { ifAvailable: true }, (lock) => (lock === null ? 'busy' : 'mine'))
 
-// What a callback returns is what the request resolves to, however it is returned.
-const ours: WebLockManager = locksmith.locks
+// `request()` resolves to the callback's return value, whether the callback is synchronous or async.
+const webLocks: WebLockManager = locksmith.locks
 export const numbers: Promise<number>[] = [
-  ours.request('a', () => 1),
-  ours.request('a', async () => 1),
-  ours.request('a', { steal: true }, async (lock) => lock?.fencingToken ?? 0),
+  webLocks.request('a', () => 1),
+  webLocks.request('a', async () => 1),
+  webLocks.request('a', { steal: true }, async (lock) => lock?.fencingToken ?? 0),
 ]

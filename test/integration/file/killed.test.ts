@@ -12,55 +12,56 @@ import { stopPolling } from '../../support/processes/polling.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { settles } from '../../support/util/settles.js'
 
-/** A process that was killed holds nothing and waits for nothing, whatever its leases. */
+/** A killed process loses its locks and queue slots, regardless of its leases. */
 
 const makeLocksmith = useFolders()
 useWorkers()
 
-const LONG = { ttlMs: 600_000 }
+const LONG_LEASE = { ttlMs: 600_000 }
 
-test('a holder is killed: those who wait are woken, and enter in their order', async () => {
-  const folder = tempFolder()
-  const locksmith = makeLocksmith(folder)
-  const [holder, next] = (await spawnCrew(folder, 2)) as [LockWorker, LockWorker]
+test('wakes the waiters in order when the holder is killed', async () => {
+  const dir = tempFolder()
+  const locksmith = makeLocksmith(dir)
+  const [holder, next] = (await spawnCrew(dir, 2)) as [LockWorker, LockWorker]
   await stopPolling(next)
-  const { fencingToken } = await holder.acquire({ name: 'k', options: LONG })
-  const second = next.acquire({ name: 'k', options: LONG })
+  const { fencingToken } = await holder.acquire({ name: 'k', options: LONG_LEASE })
+  const second = next.acquire({ name: 'k', options: LONG_LEASE })
   await waitersOf(locksmith, 'k', 1)
   const third = locksmith.acquire('k')
   await waitersOf(locksmith, 'k', 2)
 
-  const heir = await settles(Promise.all([second, holder.process.kill()])).then(([lock]) => lock)
-  expect(heir.fencingToken).toBeGreaterThan(fencingToken)
-  // The new holder's life is watched as well.
+  const successor = await settles(Promise.all([second, holder.process.kill()])).then(([lock]) => lock)
+  expect(successor.fencingToken).toBeGreaterThan(fencingToken)
+  // The new holder's liveness is monitored too.
   const last = await settles(Promise.all([third, next.process.kill()])).then(([lock]) => lock)
-  expect(last.fencingToken).toBeGreaterThan(heir.fencingToken)
+  expect(last.fencingToken).toBeGreaterThan(successor.fencingToken)
 })
 
-// Sessions without files look like those of a living process whose folder was cleaned, and everybody would wait a second for it to show itself.
-test('the files of a killed process stay until all can see that its sessions are gone', async () => {
-  const folder = tempFolder()
-  const [holder] = (await spawnCrew(folder, 1)) as [LockWorker]
-  await holder.acquire({ name: 'k', options: LONG })
-  const itsFiles = readdirSync(folder).filter((file) => !file.startsWith('locks.db'))
-  const filesLeft = () => readdirSync(folder).filter((file) => itsFiles.includes(file))
-  const other = new OtherDatabase(join(folder, 'locks.db'))
+// Sessions without files look like those of a live process whose directory was cleaned up. Every other process would wait a second for that
+// process to reappear.
+test('keeps the files of a killed process until the removal of its sessions is committed', async () => {
+  const dir = tempFolder()
+  const [holder] = (await spawnCrew(dir, 1)) as [LockWorker]
+  await holder.acquire({ name: 'k', options: LONG_LEASE })
+  const holderFiles = readdirSync(dir).filter((file) => !file.startsWith('locks.db'))
+  const listRemainingFiles = () => readdirSync(dir).filter((file) => holderFiles.includes(file))
+  const other = new OtherDatabase(join(dir, 'locks.db'))
   const readSessions = async () =>
     (await other.read("SELECT session FROM sessions WHERE session != ''")).map(({ session }) => session as string)
   const sessions = await readSessions()
-  const seen: object[] = []
-  const engine = new FileEngine(folder, '', async () => void seen.push({ sessions: await readSessions(), files: filesLeft() }))
+  const snapshots: object[] = []
+  const engine = new FileEngine(dir, '', async () => void snapshots.push({ sessions: await readSessions(), files: listRemainingFiles() }))
   onTestFinished(() => engine.close())
   expect(await engine.haveEnded(sessions)).toBe(false)
 
   await holder.process.kill()
   expect(await engine.haveEnded(sessions)).toBe(true)
-  expect(seen).toEqual([{ sessions: [], files: itsFiles }])
-  expect(filesLeft()).toEqual([])
+  expect(snapshots).toEqual([{ sessions: [], files: holderFiles }])
+  expect(listRemainingFiles()).toEqual([])
 })
 
-describe('who comes after a death finds the lock free with', () => {
-  /** What each of them comes to where the name is free, and where it is not. */
+describe('after the holder is killed, a new locksmith finds the lock free with', () => {
+  /** Each function resolves to whether the lock is free. */
   const ATTEMPTS: Record<string, (locksmith: Locksmith) => Promise<boolean>> = {
     query: async (locksmith) => (await locksmith.query({ name: 'k' })).held.length === 0,
     tryAcquire: async (locksmith) => (await locksmith.tryAcquire('k')) !== null,
@@ -69,23 +70,23 @@ describe('who comes after a death finds the lock free with', () => {
   }
 
   test.each(Object.keys(ATTEMPTS))('%s', async (method) => {
-    const folder = tempFolder()
-    const attempt = () => ATTEMPTS[method]?.(makeLocksmith(folder))
-    const [holder] = (await spawnCrew(folder, 1)) as [LockWorker]
-    await holder.acquire({ name: 'k', options: LONG })
+    const dir = tempFolder()
+    const attempt = () => ATTEMPTS[method]?.(makeLocksmith(dir))
+    const [holder] = (await spawnCrew(dir, 1)) as [LockWorker]
+    await holder.acquire({ name: 'k', options: LONG_LEASE })
     if (method !== 'acquire') expect(await attempt()).toBe(false)
     await holder.process.kill()
     expect(await attempt()).toBe(true)
   })
 })
 
-test('a waiter that was killed is passed over', async () => {
-  const folder = tempFolder()
-  const locksmith = makeLocksmith(folder)
-  const [first, second] = (await spawnCrew(folder, 2)) as [LockWorker, LockWorker]
+test('skips a waiter that was killed', async () => {
+  const dir = tempFolder()
+  const locksmith = makeLocksmith(dir)
+  const [first, second] = (await spawnCrew(dir, 2)) as [LockWorker, LockWorker]
   await stopPolling(second)
   const lock = await locksmith.acquire('k')
-  first.acquire({ name: 'k', options: LONG }).catch(() => {})
+  first.acquire({ name: 'k', options: LONG_LEASE }).catch(() => {})
   await waitersOf(locksmith, 'k', 1)
   const next = second.acquire({ name: 'k' })
   await waitersOf(locksmith, 'k', 2)
@@ -94,15 +95,15 @@ test('a waiter that was killed is passed over', async () => {
   await settles(next)
 })
 
-test('permits, readers and several names of a killed process are free as well', async () => {
-  const folder = tempFolder()
-  const locksmith = makeLocksmith(folder)
-  const [holder] = (await spawnCrew(folder, 1)) as [LockWorker]
+test('releases the permits, read locks and multi-name locks of a killed process', async () => {
+  const dir = tempFolder()
+  const locksmith = makeLocksmith(dir)
+  const [holder] = (await spawnCrew(dir, 1)) as [LockWorker]
   await stopPolling()
-  await holder.acquire({ name: 's', recipe: { kind: 'semaphore', limit: 2, permits: 2 }, options: LONG })
-  await holder.acquire({ name: 'rw', recipe: { kind: 'read' }, options: LONG })
-  await holder.acquire({ name: ['a', 'b'], options: LONG })
-  await holder.tryAcquire({ name: 'tried', options: LONG })
+  await holder.acquire({ name: 's', recipe: { kind: 'semaphore', limit: 2, permits: 2 }, options: LONG_LEASE })
+  await holder.acquire({ name: 'rw', recipe: { kind: 'read' }, options: LONG_LEASE })
+  await holder.acquire({ name: ['a', 'b'], options: LONG_LEASE })
+  await holder.tryAcquire({ name: 'tried', options: LONG_LEASE })
   const waiting = [
     locksmith.semaphore('s', 2).acquire(),
     locksmith.readWriteLock('rw').write.acquire(),

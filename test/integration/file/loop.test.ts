@@ -4,34 +4,34 @@ import { MemoryStore } from '../../../src/memory.js'
 import { useFolders } from '../../support/file/locks.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 
-/** A file answers at once, without an event: whoever asks it in a loop must not keep the rest of the program waiting. */
+/** The SQLite store replies without an I/O event, so calling it in a loop must not starve the event loop. */
 
 const makeLocksmith = useFolders()
 
-/** Whether a timer fires while a program does nothing else. */
-async function hearsTimers(call: () => Promise<unknown>): Promise<boolean> {
+/** Resolves to whether a timer fires while `call` runs in a tight loop. */
+async function timerFiresDuring(call: () => Promise<unknown>): Promise<boolean> {
   const endMs = performance.now() + 30_000
-  let isTold = false
+  let hasFired = false
   setTimeout(() => {
-    isTold = true
+    hasFired = true
   }, 20)
-  while (!isTold && performance.now() < endMs) await call()
-  return isTold
+  while (!hasFired && performance.now() < endMs) await call()
+  return hasFired
 }
 
 test.each<[string, (locksmith: Locksmith) => Promise<unknown>]>([
   ['using', (locksmith) => locksmith.using('k', () => {})],
   ['tryUsing', (locksmith) => locksmith.tryUsing('k', () => {})],
-  ['tryUsing, of a busy lock,', (locksmith) => locksmith.tryUsing('busy', () => {})],
-])('a program that calls %s in a loop goes on hearing of timers and signals', async (_what, call) => {
-  const folder = tempFolder()
-  await makeLocksmith(folder).acquire('busy')
-  const locksmith = makeLocksmith(folder)
-  expect(await hearsTimers(() => call(locksmith))).toBe(true)
+  ['tryUsing on a busy lock', (locksmith) => locksmith.tryUsing('busy', () => {})],
+])('calling %s in a loop does not starve timers and signals', async (_what, call) => {
+  const dir = tempFolder()
+  await makeLocksmith(dir).acquire('busy')
+  const locksmith = makeLocksmith(dir)
+  expect(await timerFiresDuring(() => call(locksmith))).toBe(true)
 })
 
-test('so does one whose locks are in memory', async () => {
+test('calling using in a loop on a MemoryStore does not starve timers', async () => {
   const locksmith = createLocksmith({ store: new MemoryStore() })
-  expect(await hearsTimers(() => locksmith.using('k', () => {}))).toBe(true)
+  expect(await timerFiresDuring(() => locksmith.using('k', () => {}))).toBe(true)
   await locksmith.close()
 })

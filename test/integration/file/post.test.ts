@@ -5,9 +5,9 @@ import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { Post } from '../../../src/store/file/post.js'
 import { tempFolder } from '../../support/file/sqlite.js'
 
-/** What a process tells others just before it ends. */
+/** Messages that a process sends to its peers just before it exits. */
 
-// A test decides when the wait for a slow reader ends.
+// Use fake timers, so that the test controls the timeout for a slow reader.
 vi.mock('../../../src/util/node.js', async (original) => ({
   ...(await original<object>()),
   setTimeout: (...args: Parameters<typeof setTimeout>) => globalThis.setTimeout(...args),
@@ -16,30 +16,30 @@ vi.mock('../../../src/util/node.js', async (original) => ({
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] }))
 afterEach(() => void vi.useRealTimers())
 
-const nothing = () => {}
+const noop = () => {}
 
-function post(folder: string, id: string, heard: (line: string) => void = nothing): Post {
-  const one = new Post(folder, id, heard, nothing)
-  onTestFinished(() => one.close(true))
-  return one
+function createSockets(dir: string, id: string, onMessage: (line: string) => void = noop): Post {
+  const sockets = new Post(dir, id, onMessage, noop)
+  onTestFinished(() => sockets.close(true))
+  return sockets
 }
 
-test('a message arrives although its sender closes at once, if it waits until all are sent', async () => {
-  const folder = tempFolder()
-  const heard = new Promise<string>((resolve) => post(folder, 'waiter', resolve).open(nothing))
-  const holder = post(folder, 'holder')
+test('delivers a message if the sender flushes and then closes immediately', async () => {
+  const dir = tempFolder()
+  const received = new Promise<string>((resolve) => createSockets(dir, 'waiter', resolve).open(noop))
+  const holder = createSockets(dir, 'holder')
   holder.send('waiter', 'it is free')
   await holder.sent()
   holder.close(true)
-  expect(await heard).toBe('it is free')
+  expect(await received).toBe('it is free')
 })
 
-test('nobody who has ended, or does not read, is waited for without end', async () => {
-  const folder = tempFolder()
-  const silent = createServer({ pauseOnConnect: true }).listen(join(folder, 'silent.sock'))
+test('does not wait indefinitely for a peer that has exited or does not read', async () => {
+  const dir = tempFolder()
+  const silent = createServer({ pauseOnConnect: true }).listen(join(dir, 'silent.sock'))
   onTestFinished(() => void silent.close())
   await once(silent, 'listening')
-  const holder = post(folder, 'holder')
+  const holder = createSockets(dir, 'holder')
   holder.send('ended', 'it is free')
   for (let i = 0; i < 10; i++) holder.send('silent', 'x'.repeat(100_000))
   const sent = holder.sent()

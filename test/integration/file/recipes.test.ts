@@ -3,5 +3,5 @@ import { useFolder } from '../../support/file/sqlite.js'
 import { testBetweenProcesses } from '../../support/processes/between-processes.js'
 
 const makeLocksmith = useFolders()
-const folder = useFolder()
-testBetweenProcesses({ url: `file:${folder}` }, () => makeLocksmith(folder), true)
+const dir = useFolder()
+testBetweenProcesses({ url: `file:${dir}` }, () => makeLocksmith(dir), true)
