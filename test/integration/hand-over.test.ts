@@ -30,12 +30,12 @@ describe('claims of one process', () => {
 
   /** Queues `count` claims behind `holders`, releases the holders, and counts the requests until every claim has released. */
   async function run(holders: HeldLock[], claim: () => Promise<HeldLock>, count: number) {
-    const entries: { place: number; fencingToken: number; inside: number }[] = []
+    const entries: { position: number; fencingToken: number; activeHolders: number }[] = []
     let activeHolders = 0
     const hold = async (position: number) => {
       const lock = await claim()
       activeHolders += 1
-      entries.push({ place: position, fencingToken: lock.fencingToken, inside: activeHolders })
+      entries.push({ position, fencingToken: lock.fencingToken, activeHolders })
       // Some claims hold the lock across an await.
       if (position % 50 === 0) await delay(1)
       else if (position % 5 === 0) await Promise.resolve()
@@ -48,14 +48,14 @@ describe('claims of one process', () => {
       for (const holder of holders) await holder.release()
       await Promise.all(holds)
     })
-    return { entries, asked: calls.evalsha ?? 0 }
+    return { entries, requestCount: calls.evalsha ?? 0 }
   }
 
   test('acquire a mutex in arrival order, with increasing tokens and few requests', async () => {
     const first = await locksmith.acquire('n')
-    const { entries, asked: requestCount } = await run([first], () => locksmith.acquire('n'), 500)
-    expect(entries.map(({ place: position }) => position)).toEqual(Array.from({ length: 500 }, (_, i) => i))
-    expect(new Set(entries.map(({ inside: activeHolders }) => activeHolders))).toEqual(new Set([1]))
+    const { entries, requestCount } = await run([first], () => locksmith.acquire('n'), 500)
+    expect(entries.map(({ position }) => position)).toEqual(Array.from({ length: 500 }, (_, i) => i))
+    expect(new Set(entries.map(({ activeHolders }) => activeHolders))).toEqual(new Set([1]))
     const tokens = [first.fencingToken, ...entries.map(({ fencingToken }) => fencingToken)]
     expect(tokens.every((token, i) => i === 0 || token > (tokens[i - 1] as number))).toBe(true)
     // The count includes this test's queries for waiters.
@@ -70,8 +70,8 @@ describe('claims of one process', () => {
   test('share the permits of a semaphore without exceeding its limit', async () => {
     const semaphore = locksmith.semaphore('n', 3)
     const holders = [await semaphore.acquire(), await semaphore.acquire(), await semaphore.acquire()]
-    const { entries, asked: requestCount } = await run(holders, () => semaphore.acquire(), 200)
-    expect(Math.max(...entries.map(({ inside: activeHolders }) => activeHolders))).toBeLessThanOrEqual(3)
+    const { entries, requestCount } = await run(holders, () => semaphore.acquire(), 200)
+    expect(Math.max(...entries.map(({ activeHolders }) => activeHolders))).toBeLessThanOrEqual(3)
     const tokens = [...holders, ...entries].map(({ fencingToken }) => fencingToken)
     expect(new Set(tokens).size).toBe(203)
     expect(entries).toHaveLength(200)
@@ -91,9 +91,9 @@ describe('claims of one process', () => {
       () => read.acquire({ priority: 1 }),
     ]
     const { entries } = await run([first], () => (kinds[count++ % 4] as () => Promise<HeldLock>)(), 80)
-    expect(entries.map(({ place: position }) => position).sort((a, b) => a - b)).toEqual(Array.from({ length: 80 }, (_, i) => i))
+    expect(entries.map(({ position }) => position).sort((a, b) => a - b)).toEqual(Array.from({ length: 80 }, (_, i) => i))
     // Readers go first, concurrently, because of their priority. All other claims hold the lock alone.
-    for (const { place: position, inside: activeHolders } of entries) if (position % 4 !== 3) expect(activeHolders).toBe(1)
+    for (const { position, activeHolders } of entries) if (position % 4 !== 3) expect(activeHolders).toBe(1)
     await redis.expectOnlyTokens()
   })
 

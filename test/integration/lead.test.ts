@@ -34,7 +34,7 @@ function createLeader({ stopsOnAbort = false } = {}) {
     if (failure !== undefined) throw failure
   }
   const waitForTerm = (count = 1) => until(() => terms.length === count && terms[count - 1], { what: `term ${count} begins` })
-  return { fn, terms, leads: waitForTerm, end: (failure?: Error) => end(failure) }
+  return { fn, terms, waitForTerm, end: (failure?: Error) => end(failure) }
 }
 
 let count = 0
@@ -45,7 +45,7 @@ describe.each(STORES)('lead (%s)', (_, create) => {
     const name = uniqueName()
     const [a, b, c] = [createLeader(), createLeader(), createLeader()]
     const first = create().lead(name, a.fn)
-    await a.leads()
+    await a.waitForTerm()
     const second = errorOf(create().lead(name, b.fn))
     const observer = create()
     await waitersOf(observer, name, 1)
@@ -54,11 +54,11 @@ describe.each(STORES)('lead (%s)', (_, create) => {
     expect([b.terms, c.terms]).toEqual([[], []])
     a.end()
     expect(await first).toBeUndefined()
-    await b.leads()
+    await b.waitForTerm()
     const failure = new Error('no more')
     b.end(failure)
     expect(await second).toBe(failure)
-    await c.leads()
+    await c.waitForTerm()
     c.end()
     await third
     expect([a, b, c].map(({ terms }) => terms.length)).toEqual([1, 1, 1])
@@ -73,12 +73,12 @@ describe.each(STORES)('lead (%s)', (_, create) => {
     const name = uniqueName()
     const [a, b] = [createLeader(), createLeader()]
     const first = create().lead(name, a.fn)
-    const lost = await a.leads()
+    const lost = await a.waitForTerm()
     const second = create().lead(name, b.fn)
     const observer = create()
     await waitersOf(observer, name, 1)
     await observer.forceRelease(name)
-    await b.leads()
+    await b.waitForTerm()
     await until(() => lost.signal.aborted)
     // The former leader does not rejoin the queue until its callback has finished.
     expect((await observer.query({ name })).pending).toEqual([])
@@ -86,7 +86,7 @@ describe.each(STORES)('lead (%s)', (_, create) => {
     await waitersOf(observer, name, 1)
     b.end()
     await second
-    expect((await a.leads(2)).fencingToken).toBeGreaterThan(b.terms[0]!.fencingToken)
+    expect((await a.waitForTerm(2)).fencingToken).toBeGreaterThan(b.terms[0]!.fencingToken)
     a.end()
     await first
   })
@@ -97,7 +97,7 @@ describe.each(STORES)('lead (%s)', (_, create) => {
     const reason = new Error('enough')
     expect(await errorOf(create().lead(name, { signal: AbortSignal.abort(reason) }, b.fn))).toBe(reason)
     const first = create().lead(name, a.fn)
-    await a.leads()
+    await a.waitForTerm()
     const controller = new AbortController()
     const waiting = errorOf(create().lead(name, { signal: controller.signal }, b.fn))
     const observer = create()
@@ -115,7 +115,7 @@ describe.each(STORES)('lead (%s)', (_, create) => {
     const [a, b] = [createLeader(), createLeader()]
     const controller = new AbortController()
     const first = create().lead(name, { signal: controller.signal }, a.fn)
-    const lock = await a.leads()
+    const lock = await a.waitForTerm()
     const second = create().lead(name, b.fn)
     const observer = create()
     await waitersOf(observer, name, 1)
@@ -126,7 +126,7 @@ describe.each(STORES)('lead (%s)', (_, create) => {
     await waitersOf(observer, name, 1)
     a.end()
     expect(await first).toBeUndefined()
-    await b.leads()
+    await b.waitForTerm()
     b.end()
     await second
     expect(a.terms).toHaveLength(1)
@@ -137,7 +137,7 @@ describe.each(STORES)('lead (%s)', (_, create) => {
     const a = createLeader()
     const controller = new AbortController()
     const first = create().lead(name, { signal: controller.signal }, a.fn)
-    const lock = await a.leads()
+    const lock = await a.waitForTerm()
     controller.abort()
     const observer = create()
     await observer.forceRelease(name)
@@ -152,7 +152,7 @@ describe.each(STORES)('lead (%s)', (_, create) => {
     const [a, b, c] = [createLeader({ stopsOnAbort: true }), createLeader(), createLeader()]
     const [locksmith, other, lastLocksmith] = [create(), create(), create()]
     const first = locksmith.lead(name, a.fn)
-    await a.leads()
+    await a.waitForTerm()
     const waiting = other.lead(name, b.fn)
     await waitersOf(lastLocksmith, name, 1)
     const third = lastLocksmith.lead(name, c.fn)
@@ -162,7 +162,7 @@ describe.each(STORES)('lead (%s)', (_, create) => {
     await locksmith.close()
     // The callback threw its signal's abort reason.
     expect(await first).toBeUndefined()
-    await c.leads()
+    await c.waitForTerm()
     c.end()
     await third
     expect([a.terms.length, b.terms.length]).toEqual([1, 0])
@@ -210,7 +210,7 @@ describe.each(STORES)('lead (%s)', (_, create) => {
     const [locksmith, other] = [create(), create()]
     const [a, b] = [createLeader(), createLeader({ stopsOnAbort: true })]
     const [failing, stopping] = [locksmith.lead(uniqueName(), a.fn).catch((error) => error), other.lead(uniqueName(), b.fn)]
-    await Promise.all([a.leads(), b.leads()])
+    await Promise.all([a.waitForTerm(), b.waitForTerm()])
     const closed = Promise.all([locksmith.close(), other.close()])
     a.end('a text' as unknown as Error)
     expect(await failing).toBe('a text')
@@ -223,7 +223,7 @@ describe.each(STORES)('lead (%s)', (_, create) => {
     const [a, b] = [createLeader({ stopsOnAbort: true }), createLeader()]
     const [locksmith, other] = [create(), create()]
     const first = locksmith.lead(name, a.fn)
-    const lock = await a.leads()
+    const lock = await a.waitForTerm()
     let end = (_: string) => {}
     const locks: HeldLock[] = []
     const run = (held: HeldLock) => {
@@ -247,7 +247,7 @@ describe.each(STORES)('lead (%s)', (_, create) => {
     await skipAhead(8_000)
     await closed
     expect(await first).toBeUndefined()
-    await b.leads()
+    await b.waitForTerm()
     b.end()
     await second
     expect(locks).toHaveLength(1)

@@ -342,11 +342,11 @@ describe('a waiter on a Cluster', () => {
     const messages: string[] = []
     const channel = `${STATE}:inbox:${sha1('w')}`
     await listener.subscribe(channel, (message) => messages.push(message), 'SSUBSCRIBE')
-    return { heard: messages, leave: () => listener.unsubscribe(channel, 'SUNSUBSCRIBE') }
+    return { messages, unsubscribe: () => listener.unsubscribe(channel, 'SUNSUBSCRIBE') }
   }
 
   test("that uses SPUBLISH is notified on a channel in the lock's hash slot", async () => {
-    const { heard: messages } = await listen()
+    const { messages } = await listen()
     await call(acquire('h.1'), acquire('w.1', { wake: 's' }), 'L h.1 0 0 0')
     await until(() => messages.length > 0)
     expect(messages).toEqual([expect.stringMatching(/^g 1 \d+ \d+ 5000 0 [0-9a-f]{40}$/)])
@@ -354,7 +354,7 @@ describe('a waiter on a Cluster', () => {
   })
 
   test('that uses SPUBLISH and has unsubscribed is skipped, and notified by PUBLISH to requeue', async () => {
-    const { leave: unsubscribe } = await listen()
+    const { unsubscribe } = await listen()
     await call(acquire('h.1'), acquire('w.1', { wake: 's' }), acquire('v.1'))
     await unsubscribe()
     const { calls } = await redis.countCommands(() => call('L h.1 0 0 0'))
@@ -363,7 +363,7 @@ describe('a waiter on a Cluster', () => {
   })
 
   test('that uses SPUBLISH and has unsubscribed does not block smaller claims, and is notified to requeue', async () => {
-    const { leave: unsubscribe } = await listen()
+    const { unsubscribe } = await listen()
     await call(acquire('h.1', permits(2, '-')), acquire('w.1', permits(3, 's')))
     await unsubscribe()
     const { calls } = await redis.countCommands(() => call(acquire('v.1', permits(1, '-'))))
@@ -379,7 +379,7 @@ describe('a waiter on a Cluster', () => {
   })
 
   test("that uses SPUBLISH on the slot's previous node is notified by PUBLISH", async () => {
-    const { leave: unsubscribe } = await listen()
+    const { unsubscribe } = await listen()
     await call(acquire('h.1'), acquire('w.1', { wake: 's' }))
     await unsubscribe()
     const record: string = await redis.command('HGET', `${STATE}:waiters`, 'w.1')

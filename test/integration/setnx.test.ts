@@ -122,7 +122,7 @@ describe('with a halocksmith 2 process', () => {
       }
     })
     await Promise.all([...v2Runs, ...currentRuns])
-    expect({ most: maxHolders, entries }).toEqual({ most: 1, entries: 8 * CYCLES })
+    expect({ maxHolders, entries }).toEqual({ maxHolders: 1, entries: 8 * CYCLES })
     expect(tokens).toEqual(tokens.toSorted((a, b) => a - b))
     expect(new Set(tokens).size).toBe(tokens.length)
   })
