@@ -17,10 +17,10 @@ const CACHE = fileURLToPath(new URL('../../node_modules/.cache/halocksmith', imp
  * @returns the directory of its programs
  */
 export async function installConda(spec: string, cache = CACHE): Promise<string> {
-  const folder = await cached(join(cache, spec.replaceAll('=', '-')), (target) =>
+  const dir = await cached(join(cache, spec.replaceAll('=', '-')), (target) =>
     run(target, 'micromamba', 'create', '--quiet', '--yes', '--prefix', join(target, 'env'), '--channel', 'conda-forge', spec),
   )
-  return join(folder, 'env/bin')
+  return join(dir, 'env/bin')
 }
 
 /**
@@ -33,12 +33,12 @@ export async function installPinned(source: string, buildEnv?: NodeJS.ProcessEnv
   const hash = createHash('sha256').update(await readFile(join(source, 'package-lock.json')))
   // A compiled addon only loads in the Node.js version that built it.
   if (buildEnv !== undefined) hash.update(process.versions.modules)
-  const folder = await cached(join(CACHE, `${basename(source)}-${hash.digest('hex').slice(0, 12)}`), async (target) => {
+  const dir = await cached(join(CACHE, `${basename(source)}-${hash.digest('hex').slice(0, 12)}`), async (target) => {
     for (const file of ['package.json', 'package-lock.json']) await cp(join(source, file), join(target, file))
     const flags = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error', `--ignore-scripts=${buildEnv === undefined}`]
     await runWithEnv(buildEnv ?? {}, target, 'npm', 'ci', ...flags)
   })
-  return join(folder, 'node_modules')
+  return join(dir, 'node_modules')
 }
 
 /** `link` appears only when `fill` has succeeded. It is a symbolic link because a conda environment cannot be renamed. */

@@ -11,45 +11,45 @@ import {
 import { inMode } from './mode.mjs'
 import { eventually } from './util/until.js'
 
-/** Lets the tests of a file or suite make locksmiths on a server, which are closed after each test. */
+/** Returns a function that creates locksmiths on a server. They are closed after each test. */
 export function useLocksmiths(redis: { readonly url: string }): (options?: LocksmithOptions) => Locksmith {
-  const open: Locksmith[] = []
+  const locksmiths: Locksmith[] = []
   afterEach(async () => {
-    await Promise.all(open.splice(0).map((locksmith) => locksmith.close()))
+    await Promise.all(locksmiths.splice(0).map((locksmith) => locksmith.close()))
   })
   return (options = {}) => {
-    const elsewhere = options.client !== undefined || options.nodes !== undefined || options.store !== undefined
-    const locksmith = createLocksmith(inMode(elsewhere ? options : { url: redis.url, ...options }))
-    open.push(locksmith)
+    const hasOwnStore = options.client !== undefined || options.nodes !== undefined || options.store !== undefined
+    const locksmith = createLocksmith(inMode(hasOwnStore ? options : { url: redis.url, ...options }))
+    locksmiths.push(locksmith)
     return locksmith
   }
 }
 
-/** Resolves to the waiters of a name as soon as there are so many. */
+/** Resolves to the waiters of a lock as soon as there are exactly `count`. */
 export async function waitersOf(locksmith: Locksmith, name: string, count = 1): Promise<LockInfo[]> {
-  // A query that a slow server did not answer in time is made again.
+  // Retries queries that time out on a slow server.
   return eventually(
     async () => {
       const { pending } = await locksmith.query({ name })
-      if (pending.length !== count) throw new Error(`there are ${pending.length}`)
+      if (pending.length !== count) throw new Error(`found ${pending.length}`)
       return pending
     },
     { what: `${count} waiters for ${JSON.stringify(name)}` },
   )
 }
 
-/** Resolves as soon as nobody waits for a name or holds it. */
+/** Resolves as soon as a lock has no holders and no waiters. */
 export async function free(locksmith: Locksmith, name: string, timeoutMs = 5_000): Promise<void> {
   await eventually(
     async () => {
       const { held, pending } = await locksmith.query({ name })
-      if (held.length + pending.length > 0) throw new Error(`${held.length} hold it, ${pending.length} wait`)
+      if (held.length + pending.length > 0) throw new Error(`${held.length} holders, ${pending.length} waiters`)
     },
     { what: `${JSON.stringify(name)} is free`, timeoutMs },
   )
 }
 
-/** The messages of one event while `work` runs. */
+/** Collects the messages published for an event while `work` runs. */
 export async function eventsOf<K extends LockEventName>(event: K, work: () => Promise<unknown>): Promise<LockEvents[K][]> {
   const messages: LockEvents[K][] = []
   const listener = (message: unknown) => void messages.push(message as LockEvents[K])
@@ -62,12 +62,12 @@ export async function eventsOf<K extends LockEventName>(event: K, work: () => Pr
   return messages
 }
 
-/** What a promise rejects with. @throws Error when it resolves */
+/** Resolves to the error that `promise` rejects with. @throws Error if the promise resolves */
 export async function errorOf(promise: Promise<unknown>): Promise<any> {
-  const outcome = await promise.then(
+  const result = await promise.then(
     () => ({ resolved: true }),
     (error) => ({ resolved: false, error }),
   )
-  if ('error' in outcome) return outcome.error
-  throw new Error('it resolved')
+  if ('error' in result) return result.error
+  throw new Error('expected a rejection, but the promise resolved')
 }

@@ -1,7 +1,7 @@
 // @ts-check
 /**
- * Options that all locksmiths of the tests are made with, unless a test says otherwise: `npm run test:matrix` also runs tests with batching
- * and local handoff switched off. Child processes inherit them.
+ * Default options for all locksmiths in the tests. `npm run test:matrix` uses them to also run the tests with batching and local handoff
+ * disabled. Child processes inherit them.
  */
 
 /** @type {Readonly<Record<string, unknown>>} */
@@ -9,27 +9,27 @@ export const MODE = Object.freeze(JSON.parse(process.env.HALOCKSMITH_TEST_OPTION
 
 /**
  * @template {object} Options
- * @param {Options} options of a locksmith
+ * @param {Options} options locksmith options, which take precedence over the defaults
  * @returns {Options}
  */
 export function inMode(options) {
   const { batchLimit, ...others } = MODE
-  // A store that was made already has its own.
+  // An existing store has its own batch limit.
   const mode = batchLimit === undefined || 'store' in options ? others : { ...others, batchLimit }
   return { ...mode, ...options }
 }
 
 /**
- * Each claim is a waiter of its own in the server's queue, and first come, first served holds between processes too. For tests of that queue,
- * in which several claims of one locksmith stand.
+ * Disables local handoff, so that each claim has its own entry in the server's queue and FIFO order also holds between processes. For
+ * tests of that queue that use several claims of one locksmith.
  */
 export const IN_ORDER = Object.freeze({ handOverLimit: 0 })
 
-/** What hand-over is by default, for tests of it: whatever the mode is. */
+/** The default handoff options, for tests of handoff that must not depend on the test mode. */
 export const HANDING_ON = Object.freeze({ handOverLimit: 16, handOverMs: 50 })
 
 /**
- * How many waiters the server has of so many processes with so many claims each on one name.
+ * Returns the number of waiters that the server sees when each of `processes` has `claims` claims waiting for one lock.
  *
  * @param {number} processes
  * @param {number} claims

@@ -5,19 +5,19 @@ import { MeterProvider } from '@opentelemetry/sdk-metrics'
 import { InMemorySpanExporter, NodeTracerProvider, type ReadableSpan, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
 import { afterEach } from 'vitest'
 
-/** One line of what Prometheus reads. */
+/** One line of a Prometheus scrape. */
 export interface Sample {
   readonly metric: string
   readonly labels: Readonly<Record<string, string>>
   readonly value: number
 }
 
-/** What a program has that sends its metrics to Prometheus. */
+/** The metrics setup of an application that exports to Prometheus. */
 export class Metrics {
   private readonly exporter = new PrometheusExporter({ preventServerStart: true })
   readonly provider = new MeterProvider({ readers: [this.exporter] })
 
-  /** What Prometheus would read now. */
+  /** Returns the text of a scrape. */
   text(): Promise<string> {
     return new Promise((resolve) => {
       const response = { setHeader: () => undefined, end: resolve }
@@ -34,16 +34,16 @@ export class Metrics {
     }))
   }
 
-  /** The sum of a metric over all series that have these labels. */
+  /** Returns the sum of a metric over all series that have these labels. */
   async sum(metric: string, labels: Readonly<Record<string, string>> = {}): Promise<number> {
-    const fitting = (await this.samples()).filter(
+    const matching = (await this.samples()).filter(
       (sample) => sample.metric === metric && Object.entries(labels).every(([label, text]) => sample.labels[label] === text),
     )
-    return fitting.reduce((sum, { value }) => sum + value, 0)
+    return matching.reduce((sum, { value }) => sum + value, 0)
   }
 }
 
-/** Lets the tests of a file have spans, in contexts as Node's SDK keeps them. */
+/** Returns a function that registers a tracer provider with the Node.js SDK's context manager, until the test ends. */
 export function useTracing(): () => { provider: NodeTracerProvider; spans: () => ReadableSpan[] } {
   afterEach(() => {
     trace.disable()

@@ -1,4 +1,4 @@
-/** For tests on real servers, which cannot use a `FakeClock`: the test decides when a lease or a wait of this process ends. */
+/** For tests on real servers, which cannot use a `FakeClock`: the test decides when a lease or a wait in this process expires. */
 
 import { beforeEach, onTestFinished, vi } from 'vitest'
 import { Deadlines } from '../../src/acquire/deadlines.js'
@@ -6,17 +6,17 @@ import type { HeldLock } from '../../src/index.js'
 import { type Clock, memoryClock, systemClock } from '../../src/util/clock.js'
 import { until } from './util/until.js'
 
-/** A lease that ends only when a test skips ahead. */
+/** A lease that expires only if a test skips ahead. */
 export const LEASE_MS = 15_000
 
-/** After this part of a lease its renewal is due. */
+/** The time after which a renewal of that lease is due. */
 export const RENEWAL_DUE_MS = 0.35 * LEASE_MS
 
 const CLOCKS = [systemClock, memoryClock as Clock & { rearm(): void }]
 
 /**
- * Moves the clocks of all locksmiths and memory stores in this process ahead, for the rest of the test file. Resolves when the timers
- * that came due have fired. The clocks of servers stay as they are.
+ * Advances the clocks of all locksmiths and memory stores in this process, for the rest of the test file. Resolves when the timers that
+ * became due have fired. Server clocks are not affected.
  */
 export async function skipAhead(ms: number): Promise<void> {
   for (const clock of CLOCKS) {
@@ -27,7 +27,7 @@ export async function skipAhead(ms: number): Promise<void> {
   await new Promise<void>((resolve) => void systemClock.after(1, resolve))
 }
 
-/** Skips ahead until a lock with a lease of {@link LEASE_MS} is due, and resolves when it was renewed. @throws LockLostError */
+/** Skips ahead to the renewal of a lock with a lease of {@link LEASE_MS}, and resolves when it is renewed. @throws LockLostError */
 export async function skipToRenewal(lock: HeldLock): Promise<void> {
   await skipAhead(RENEWAL_DUE_MS)
   const isRenewed = () => {
@@ -43,10 +43,10 @@ export async function outlastLease(lock: HeldLock): Promise<void> {
 }
 
 /**
- * In the tests of this file, `waitMs` does not end before the store has answered or failed. Otherwise a short wait for a busy lock would
- * end with `LOCK_UNAVAILABLE` instead of `LOCK_TIMEOUT` whenever the machine is slow.
+ * In the tests of this file, `waitMs` does not expire before the store has replied or failed. Otherwise a short wait for a busy lock would
+ * reject with `LOCK_UNAVAILABLE` instead of `LOCK_TIMEOUT` whenever the machine is slow.
  *
- * @returns the values of `waitMs` that the current test has waited with
+ * @returns the `waitMs` values that the current test has used
  */
 export function useAnsweredWaits(): Set<number> {
   const { arm } = Deadlines.prototype
@@ -55,11 +55,11 @@ export function useAnsweredWaits(): Set<number> {
     waitsMs.clear()
     const spy = vi.spyOn(Deadlines.prototype, 'arm').mockImplementation(function (this: Deadlines, pending, delayMs, isLast) {
       waitsMs.add(pending.patience.waitMs)
-      const armIfAnswered = (): void => {
+      const armAfterReply = (): void => {
         if (pending.queue?.answered === true || pending.queue?.problem !== undefined) arm.call(this, pending, 0, isLast)
-        else pending.deadline = systemClock.after(1, armIfAnswered)
+        else pending.deadline = systemClock.after(1, armAfterReply)
       }
-      pending.deadline = systemClock.after(delayMs, armIfAnswered)
+      pending.deadline = systemClock.after(delayMs, armAfterReply)
     })
     onTestFinished(() => spy.mockRestore())
   })

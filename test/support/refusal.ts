@@ -1,7 +1,7 @@
 import { expect } from 'vitest'
 import { LockOptionError } from '../../src/errors.js'
 
-/** What the call throws, which must be a LockOptionError. */
+/** Asserts that `call` throws a `LockOptionError`, and returns the error. */
 export function refusal(call: () => unknown): LockOptionError {
   try {
     call()

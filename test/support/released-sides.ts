@@ -1,4 +1,4 @@
-/** What processes of a released version and of this one owe each other during a rolling deploy, wherever their locks are. */
+/** Tests that a released version and the current version interoperate during a rolling deploy, on any store. */
 
 import { createRequire } from 'node:module'
 import { isDeepStrictEqual } from 'node:util'
@@ -15,16 +15,16 @@ import { moduleOf, type Released } from './released.js'
 import { settles } from './util/settles.js'
 import { until } from './util/until.js'
 
-/** Who contend have done so when the lock has gone from one version to the other as often. */
-const TURNS = 40
+/** A contention test ends after the lock has passed between the versions this many times. */
+const MIN_ALTERNATIONS = 40
 
-/** One of the versions. */
+/** One version in a mixed fleet. */
 export interface Side {
-  /** A process of it, for all tests of the suite. */
+  /** A worker of this version that all tests of the suite share. */
   readonly worker: LockWorker
-  /** Starts another one. */
+  /** Starts another worker. */
   spawn(): Promise<LockWorker>
-  /** Makes a locksmith of it in the process of the test, which is closed after the test. */
+  /** Creates a locksmith of this version in the test process. It is closed after the test. */
   make(options?: LocksmithOptions): Locksmith
 }
 
@@ -34,39 +34,39 @@ export interface Sides {
 }
 
 /**
- * Both versions, in one place.
+ * Sets up both versions on one store.
  *
- * @param place has the address; it is not looked at before the first test, which is skipped where no such place can be
+ * @param location its URL is not read before the first test, which is skipped if the store is unavailable
  */
-export function useSides(release: Released, place: { readonly url: string }): () => Sides {
-  let sides: Promise<Sides> | undefined
-  const open: Locksmith[] = []
+export function useSides(release: Released, location: { readonly url: string }): () => Sides {
+  let versionsPromise: Promise<Sides> | undefined
+  const locksmiths: Locksmith[] = []
   const start = async (create: typeof createLocksmith, module?: string): Promise<Side> => {
-    const spawn = () => spawnLockWorker({ locksmith: { url: place.url }, ...(module !== undefined && { module }) })
-    const make = (options: LocksmithOptions = {}) => {
-      const locksmith = create({ url: place.url, ...options })
-      open.push(locksmith)
+    const spawn = () => spawnLockWorker({ locksmith: { url: location.url }, ...(module !== undefined && { module }) })
+    const createVersionLocksmith = (options: LocksmithOptions = {}) => {
+      const locksmith = create({ url: location.url, ...options })
+      locksmiths.push(locksmith)
       return locksmith
     }
-    return { worker: await spawn(), spawn, make }
+    return { worker: await spawn(), spawn, make: createVersionLocksmith }
   }
-  let found: Sides | undefined
+  let versions: Sides | undefined
   beforeEach(async () => {
     const module = moduleOf(release)
-    sides ??= Promise.all([start(createRequire(import.meta.url)(module).createLocksmith, module), start(createLocksmith)]).then(
+    versionsPromise ??= Promise.all([start(createRequire(import.meta.url)(module).createLocksmith, module), start(createLocksmith)]).then(
       ([older, newer]) => ({ older, newer }),
     )
-    found = await sides
+    versions = await versionsPromise
   })
-  afterEach(async () => void (await Promise.all(open.splice(0).map((locksmith) => locksmith.close()))))
+  afterEach(async () => void (await Promise.all(locksmiths.splice(0).map((locksmith) => locksmith.close()))))
   afterAll(killWorkers)
-  return () => found as Sides
+  return () => versions as Sides
 }
 
-/** Who comes first in a test, and who second. */
-const ORDERS: readonly (readonly [string, (sides: Sides) => readonly [Side, Side]])[] = [
-  ['the older', ({ older, newer }) => [older, newer]],
-  ['this one', ({ older, newer }) => [newer, older]],
+/** The two orders in which a test uses the versions. */
+const ORDERS: readonly (readonly [string, (versions: Sides) => readonly [Side, Side]])[] = [
+  ['released version', ({ older, newer }) => [older, newer]],
+  ['current version', ({ older, newer }) => [newer, older]],
 ]
 
 const RECIPES: [string, Recipe, Recipe][] = [
@@ -76,11 +76,11 @@ const RECIPES: [string, Recipe, Recipe][] = [
   ['a writer to a reader', { kind: 'write' }, { kind: 'read' }],
 ]
 
-/** What any two versions do with each other's locks. */
-export function testHandOver(sides: () => Sides, observer: Observer): void {
+/** Tests lock handoff and transfer, which every released version supports. */
+export function testHandOver(getVersions: () => Sides, observer: Observer): void {
   describe.each(ORDERS)('%s first', (_first, inOrder) => {
-    test.each(RECIPES)('hand over %s by a push', async (_what, recipe, other) => {
-      const [{ worker: holder }, { worker: waiter }] = inOrder(sides())
+    test.each(RECIPES)('hands off %s by notification', async (_label, recipe, other) => {
+      const [{ worker: holder }, { worker: waiter }] = inOrder(getVersions())
       await stopPolling(waiter)
       const held = await holder.acquire({ name: 'n', recipe })
       const waiting = waiter.acquire({ name: 'n', recipe: other })
@@ -91,8 +91,8 @@ export function testHandOver(sides: () => Sides, observer: Observer): void {
       expect(await waiter.release(next.handle)).toMatchObject({ released: true })
     })
 
-    test('take over locks that the other gives on as text, and release them by force', async () => {
-      const [{ worker: first }, { worker: second }] = inOrder(sides())
+    test('restores and force-releases locks of the other version', async () => {
+      const [{ worker: first }, { worker: second }] = inOrder(getVersions())
       const held = await first.acquire({ name: ['x', 'y'], options: { maxHoldMs: 60_000, minHoldMs: 10 } })
       const restored = await second.restore(await first.serialize(held.handle))
       expect(restored).toMatchObject({ names: ['x', 'y'], state: 'held', fencingToken: held.fencingToken })
@@ -109,60 +109,66 @@ export function testHandOver(sides: () => Sides, observer: Observer): void {
   })
 }
 
-/** What they do besides since all stores do the same. */
-export function testTogether(sides: () => Sides, observer: Observer): void {
-  test('a waiter of either version gets a result of this one that exceeds 1 MiB only with its types', async () => {
-    const { older, newer } = sides()
+/** Tests the additional features of the versions in which all stores have the same feature set. */
+export function testTogether(getVersions: () => Sides, observer: Observer): void {
+  test('a waiter of either version receives a current-version result that exceeds 1 MiB only with its type annotations', async () => {
+    const { older, newer } = getVersions()
     const value = Array.from({ length: 20_000 }, (_, id) => ({ id, at: new Date(id * 1_234_567) }))
-    for (const side of [older, newer]) {
-      const [, waited] = await runBeside(observer, newer.make(), side.make(), async () => value)
+    for (const version of [older, newer]) {
+      const [, waited] = await runOnceWithWaiter(observer, newer.make(), version.make(), async () => value)
       expect(isDeepStrictEqual(waited, { value })).toBe(true)
     }
   })
 
-  test('this one frees one of two holders, of either version, and the other keeps its permit', async () => {
-    const { older, newer } = sides()
+  test('the current version force-releases one of two holders of either version, and the other keeps its permit', async () => {
+    const { older, newer } = getVersions()
     const locksmith = newer.make()
     const claim: RemoteRequest = { name: 'permit', recipe: { kind: 'semaphore', limit: 2 } }
-    for (const [hangs, works] of [
+    for (const [hungWorker, healthyWorker] of [
       [older.worker, newer.worker],
       [newer.worker, older.worker],
     ] as const) {
-      const [lost, kept] = [await hangs.acquire(claim), await works.acquire(claim)]
+      const [lost, kept] = [await hungWorker.acquire(claim), await healthyWorker.acquire(claim)]
       const { held } = await locksmith.query({ name: 'permit' })
-      const holder = held.find(({ pid }) => pid === hangs.process.pid)
+      const holder = held.find(({ pid }) => pid === hungWorker.process.pid)
       expect(await locksmith.forceRelease('permit', holder)).toBe(1)
-      expect((await hangs.lost(lost.handle)).error.code).toBe('LOCK_LOST')
-      expect(await works.release(kept.handle)).toMatchObject({ released: true })
+      expect((await hungWorker.lost(lost.handle)).error.code).toBe('LOCK_LOST')
+      expect(await healthyWorker.release(kept.handle)).toMatchObject({ released: true })
     }
   })
 
   describe.each(ORDERS)('%s first', (_first, inOrder) => {
-    test('see the same holders and waiters', async () => {
-      const [{ worker: first }, { worker: second }] = inOrder(sides())
+    test('both versions report the same holders and waiters', async () => {
+      const [{ worker: first }, { worker: second }] = inOrder(getVersions())
       const held = await first.acquire({ name: 'seen', recipe: { kind: 'read' }, options: { metadata: { job: '7' } } })
       const waiting = second.acquire({ name: 'seen', recipe: { kind: 'write' }, options: { metadata: { job: '8' } } })
       await observer.queued('seen', 1)
-      const [older, newer] = [await sides().older.worker.query({ name: 'seen' }), await sides().newer.worker.query({ name: 'seen' })]
-      expect(older.held.map(lasting)).toMatchObject([{ pid: first.process.pid, mode: 'shared', metadata: { job: '7' } }])
-      expect(older.pending.map(lasting)).toMatchObject([{ pid: second.process.pid, mode: 'exclusive', metadata: { job: '8' } }])
-      expect([newer.held.map(lasting), newer.pending.map(lasting)]).toMatchObject([older.held.map(lasting), older.pending.map(lasting)])
+      const [older, newer] = [
+        await getVersions().older.worker.query({ name: 'seen' }),
+        await getVersions().newer.worker.query({ name: 'seen' }),
+      ]
+      expect(older.held.map(stableFields)).toMatchObject([{ pid: first.process.pid, mode: 'shared', metadata: { job: '7' } }])
+      expect(older.pending.map(stableFields)).toMatchObject([{ pid: second.process.pid, mode: 'exclusive', metadata: { job: '8' } }])
+      expect([newer.held.map(stableFields), newer.pending.map(stableFields)]).toMatchObject([
+        older.held.map(stableFields),
+        older.pending.map(stableFields),
+      ])
       await first.release(held.handle)
       await second.release((await waiting).handle)
     })
 
-    test('have one queue: by priority, then by arrival', async () => {
-      const [first, second] = inOrder(sides())
+    test('both versions share one queue, ordered by priority and then by arrival', async () => {
+      const [first, second] = inOrder(getVersions())
       const held = await first.worker.acquire({ name: 'queue' })
       const served: string[] = []
       const claims: Promise<unknown>[] = []
-      for (const [side, priority, what] of [
+      for (const [version, priority, label] of [
         [first, 0, 'third'],
         [second, 0, 'fourth'],
         [second, 1, 'first'],
         [first, 1, 'second'],
       ] as const) {
-        claims.push(side.make().using('queue', { priority }, () => served.push(what)))
+        claims.push(version.make().using('queue', { priority }, () => served.push(label)))
         await observer.queued('queue', claims.length)
       }
       await first.worker.release(held.handle)
@@ -170,32 +176,34 @@ export function testTogether(sides: () => Sides, observer: Observer): void {
       expect(served).toEqual(['first', 'second', 'third', 'fourth'])
     })
 
-    test('share the permits of a semaphore, also while its limit changes', async () => {
-      const [{ worker: first }, { worker: second }] = inOrder(sides())
+    test('both versions share the permits of a semaphore, also while its limit changes', async () => {
+      const [{ worker: first }, { worker: second }] = inOrder(getVersions())
       const [two, four] = [2, 4].map((limit) => ({ name: 'permits', recipe: { kind: 'semaphore', limit } as const })) as [
         RemoteRequest,
         RemoteRequest,
       ]
-      const inside = [await first.acquire(two), await first.acquire(two)]
+      const holders = [await first.acquire(two), await first.acquire(two)]
       expect(await second.tryAcquire(two)).toBeNull()
       const others = [await second.acquire(four), await second.acquire(four)] as [RemoteLock, RemoteLock]
       expect(await second.tryAcquire(four)).toBeNull()
       const waiting = second.acquire(two)
       await observer.queued('permits', 1)
-      for (const { handle } of inside) await first.release(handle)
-      expect((await observer.look('permits')).pending, 'two of the larger limit are inside').toHaveLength(1)
+      for (const { handle } of holders) await first.release(handle)
+      expect((await observer.look('permits')).pending, 'two holders with the higher limit remain').toHaveLength(1)
       await second.release(others[0].handle)
       for (const { handle } of [await waiting, others[1]]) await second.release(handle)
     })
 
-    test('have equal results and errors of once, and can forget them', async () => {
-      const [first, second] = inOrder(sides()).map((side) => side.make()) as [Locksmith, Locksmith]
+    test("both versions share once() results and errors, and can forget() each other's results", async () => {
+      const [first, second] = inOrder(getVersions()).map((version) => version.make()) as [Locksmith, Locksmith]
       const result = { at: new Date(5), ids: new Set([1n]), left: undefined }
-      expect(await runBeside(observer, first, second, async () => result)).toEqual([{ value: result }, { value: result }])
+      expect(await runOnceWithWaiter(observer, first, second, async () => result)).toEqual([{ value: result }, { value: result }])
       const missing = Object.assign(new Error('no such page'), { code: 'E_PAGE', status: 404 })
-      const [failed, told] = await runBeside(observer, first, second, () => Promise.reject(missing))
+      const [failed, waiterResult] = await runOnceWithWaiter(observer, first, second, () => Promise.reject(missing))
       expect(failed).toEqual({ error: missing })
-      expect(told).toMatchObject({ error: { code: 'LOCK_ONCE_FAILED', cause: { message: missing.message, code: 'E_PAGE', status: 404 } } })
+      expect(waiterResult).toMatchObject({
+        error: { code: 'LOCK_ONCE_FAILED', cause: { message: missing.message, code: 'E_PAGE', status: 404 } },
+      })
 
       await first.once('kept', { keepMs: 60_000 }, () => 'old')
       expect(await second.forget('kept', 'another')).toBe(false)
@@ -204,8 +212,8 @@ export function testTogether(sides: () => Sides, observer: Observer): void {
       expect(await first.once('kept', () => 'new')).toBe('new')
     })
 
-    test('let in readers behind a writer that becomes one, and are told who stole a lock', async () => {
-      const [{ worker }, other] = inOrder(sides())
+    test("a downgrade admits the other version's readers, and a steal notifies its holder", async () => {
+      const [{ worker }, other] = inOrder(getVersions())
       const locksmith = other.make()
       const writer = await locksmith.acquire('page')
       const reading = worker.acquire({ name: 'page', recipe: { kind: 'read' } })
@@ -225,25 +233,25 @@ export function testTogether(sides: () => Sides, observer: Observer): void {
 }
 
 /**
- * All processes of one version have ended before the first of the other begins: an update, or the way back.
+ * Tests an upgrade or a rollback in which all processes of one version exit before the first process of the other starts.
  *
- * @param makePlace resolves to the address of a place where nobody has locked yet
+ * @param createStore resolves to the URL of an unused store
  */
-export function testAtRest(sides: () => Sides, makePlace: () => Promise<string>): void {
-  test.each(ORDERS)('%s first: what it has left is there for the other', async (_first, inOrder) => {
-    const [first, second] = inOrder(sides())
-    const url = await makePlace()
+export function testAtRest(getVersions: () => Sides, createStore: () => Promise<string>): void {
+  test.each(ORDERS)('%s first: the other version can use the stored data', async (_first, inOrder) => {
+    const [first, second] = inOrder(getVersions())
+    const url = await createStore()
     const before = first.make({ url })
-    const given = await before.acquire('given', { ttlMs: 60_000 })
-    const text = given.serialize()
+    const transferred = await before.acquire('given', { ttlMs: 60_000 })
+    const serialized = transferred.serialize()
     const { fencingToken } = await before.using('k', async (lock) => lock)
     await before.once('result', { keepMs: 60_000 }, () => 'kept')
     await before.close()
 
     const after = second.make({ url })
-    expect(await after.query()).toMatchObject({ held: [{ name: 'given', fencingToken: given.fencingToken }], pending: [] })
+    expect(await after.query()).toMatchObject({ held: [{ name: 'given', fencingToken: transferred.fencingToken }], pending: [] })
     expect(await after.tryAcquire('given')).toBeNull()
-    const restored = await after.restore(text)
+    const restored = await after.restore(serialized)
     expect(await restored.release()).toEqual({ released: true })
     expect((await after.acquire('k')).fencingToken).toBeGreaterThan(fencingToken)
     expect(await after.once('result', () => 'never')).toBe('kept')
@@ -255,75 +263,80 @@ const CONTENDED: [string, (older: boolean) => Recipe, number][] = [
   ['a semaphore', () => ({ kind: 'semaphore', limit: 2 }), 2],
   ['a read-write lock', (older) => ({ kind: older ? 'read' : 'write' }), Number.POSITIVE_INFINITY],
 ]
-/** Where a limit changes in the deploy. */
-const OF_TWO_LIMITS: typeof CONTENDED = [['a semaphore with two limits', (older) => ({ kind: 'semaphore', limit: older ? 2 : 4 }), 4]]
+/** A semaphore whose limit changes during the deploy. */
+const WITH_TWO_LIMITS: typeof CONTENDED = [['a semaphore with two limits', (older) => ({ kind: 'semaphore', limit: older ? 2 : 4 }), 4]]
 
-/** @param canChangeLimit the older one lets claims with another limit wait */
+/** @param canChangeLimit whether the released version queues claims that have a different limit */
 export function testContention(
-  sides: () => Sides,
+  getVersions: () => Sides,
   observer: Observer,
   canChangeLimit: boolean,
   expectClean = async (): Promise<void> => {},
 ): void {
-  const contended = canChangeLimit ? [...CONTENDED, ...OF_TWO_LIMITS] : CONTENDED
-  test.each(contended)('they contend for %s, and nobody is inside who must not be', async (_what, recipeOf, limit) => {
-    const { older, newer } = sides()
+  const contended = canChangeLimit ? [...CONTENDED, ...WITH_TWO_LIMITS] : CONTENDED
+  test.each(contended)('preserves mutual exclusion when both versions contend for %s', async (_label, getRecipe, limit) => {
+    const { older, newer } = getVersions()
     const workers = [older.worker, newer.worker]
-    const witnessFile = tempFile('witness')
-    const tail = new Tail(witnessFile)
+    const historyFile = tempFile('witness')
+    const tail = new Tail(historyFile)
     onTestFinished(() => tail.close())
-    const job = { names: ['n'], claims: 4, forMs: 600_000, thinkMs: 1, witnessFile }
-    const reports = cycle(workers, (i) => ({ ...job, recipe: recipeOf(i === 0) }))
-    const turns = () => {
+    const job = { names: ['n'], claims: 4, forMs: 600_000, thinkMs: 1, witnessFile: historyFile }
+    const reports = cycle(workers, (i) => ({ ...job, recipe: getRecipe(i === 0) }))
+    const countAlternations = () => {
       tail.read()
       const pids = tail.records.filter(({ kind }) => kind === 'in').map(({ holder }) => holder.split('.')[0])
       return pids.filter((pid, i) => i > 0 && pid !== pids[i - 1]).length
     }
-    await until(() => turns() >= TURNS, { what: 'they take turns', timeoutMs: 30_000, everyMs: 50 })
+    await until(() => countAlternations() >= MIN_ALTERNATIONS, { what: 'the versions alternate', timeoutMs: 30_000, everyMs: 50 })
     await Promise.all(workers.map((worker) => worker.stopCycles()))
     expectNoTrouble(await reports)
     tail.read()
     expect(checkIntervals(tail.records, limit).violations).toEqual([])
-    // Aborted claims are withdrawn in the background. A reader that is left would be in conflict with the semaphore of the next test.
+    // Aborted claims are canceled in the background. A remaining reader would conflict with the semaphore of the next test.
     await observer.unused('n')
     await expectClean()
   })
 }
 
-/** @param detectsDeath whether the store notices the end of a process; otherwise its lease has to expire */
-export function testDeath(sides: () => Sides, observer: Observer, detectsDeath: boolean): void {
-  test.each(ORDERS)('%s is killed, as holder and as waiter: the other has the lock', async (_first, inOrder) => {
-    const [first, { worker: heir }] = inOrder(sides())
+/** @param detectsProcessExit whether the store detects that a process has exited; otherwise its lease has to expire */
+export function testDeath(getVersions: () => Sides, observer: Observer, detectsProcessExit: boolean): void {
+  test.each(ORDERS)('%s killed as holder and as waiter: the other version acquires the lock', async (_first, inOrder) => {
+    const [first, { worker: nextWaiter }] = inOrder(getVersions())
     const [holder, waiter] = (await Promise.all([first.spawn(), first.spawn()])) as [LockWorker, LockWorker]
-    if (detectsDeath) await stopPolling(heir)
-    const claim = { name: 'k', options: { ttlMs: detectsDeath ? 600_000 : 2_000 } }
+    if (detectsProcessExit) await stopPolling(nextWaiter)
+    const claim = { name: 'k', options: { ttlMs: detectsProcessExit ? 600_000 : 2_000 } }
     const { fencingToken } = await holder.acquire(claim)
     const [, next] = await queueUp(
       observer,
       'k',
-      [waiter, heir].map((worker) => ({ worker, options: claim.options })),
+      [waiter, nextWaiter].map((worker) => ({ worker, options: claim.options })),
     )
     await Promise.all([holder.process.kill(), waiter.process.kill()])
     const lock = await settles(next as Promise<RemoteLock>)
     expect(lock.fencingToken).toBeGreaterThan(fencingToken)
-    await heir.release(lock.handle)
+    await nextWaiter.release(lock.handle)
   })
 }
 
 type Settled = { value: unknown } | { error: unknown }
 
-/** Runs `work` in the one while the other asks for it. Resolves to what both get. */
-async function runBeside(observer: Observer, one: Locksmith, other: Locksmith, work: () => Promise<unknown>): Promise<Settled[]> {
+/** Runs `work` through `runner.once()` while `waiter` waits for the same result. Resolves to the results of both calls. */
+async function runOnceWithWaiter(
+  observer: Observer,
+  runner: Locksmith,
+  waiter: Locksmith,
+  work: () => Promise<unknown>,
+): Promise<Settled[]> {
   let begin = () => {}
   const gate = new Promise<void>((resolve) => {
     begin = resolve
   })
-  const running = settled(one.once('beside', () => gate.then(work)))
+  const running = settled(runner.once('beside', () => gate.then(work)))
   await observer.heldBy('beside', process.pid)
-  const asking = settled(other.once('beside', () => 'never'))
+  const waiting = settled(waiter.once('beside', () => 'never'))
   await observer.queued('beside', 1)
   begin()
-  return Promise.all([running, asking])
+  return Promise.all([running, waiting])
 }
 
 function settled(promise: Promise<unknown>): Promise<Settled> {
@@ -333,7 +346,7 @@ function settled(promise: Promise<unknown>): Promise<Settled> {
   )
 }
 
-/** What does not change from one moment to the next. */
-function lasting({ heldMs: _, expiresInMs: __, waitingMs: ___, ...info }: LockInfo): Partial<LockInfo> {
+/** Omits the fields that change over time. */
+function stableFields({ heldMs: _, expiresInMs: __, waitingMs: ___, ...info }: LockInfo): Partial<LockInfo> {
   return info
 }

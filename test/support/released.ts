@@ -4,7 +4,7 @@ import type { Keys, Step } from '../released/operations.mjs'
 import { unpack } from '../released/package.mjs'
 import type { Programs } from '../released/programs.mjs'
 
-/** What `test/released` has of a version. */
+/** The fixtures of one version in `test/released`. */
 export interface Released {
   readonly commit: string
   readonly operations: Readonly<Record<string, readonly Step[]>>
@@ -25,7 +25,7 @@ const SECOND = load('b351d6e')
 /** Added the SQLite and PostgreSQL stores, and typed `once` results. */
 const THIRD = load('28a67e6')
 
-/** The versions whose processes may share locks with this one's. */
+/** The versions whose processes may share locks with the current version. */
 export const RELEASES: readonly Released[] = [FIRST, SECOND, THIRD]
 /** The versions that reject a semaphore request while other processes use a different limit. */
 export const WITH_FIXED_LIMITS = [FIRST, SECOND]
@@ -36,7 +36,7 @@ export const ON_ALL_STORES = [THIRD]
 
 const unpacked = new Map<string, string>()
 
-/** A version's package, for processes that run it: the `module` of a lock worker. It goes with the other files of the test run. */
+/** Unpacks a version's package and returns its path, for a lock worker's `module`. It is removed with the test run's other files. */
 export function moduleOf({ commit }: Released): string {
   const module = unpacked.get(commit) ?? unpack(file(`${commit}.package.br`), process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir())
   unpacked.set(commit, module)

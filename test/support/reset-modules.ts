@@ -3,20 +3,20 @@ import { afterAll, vi } from 'vitest'
 // Runs before each file that shares its process with others. Each gets new modules, so that state such as "warn only once" does not leak.
 vi.resetModules()
 
-let hasEnded = false
+let hasFileEnded = false
 
 // A lock that this file leaves behind may be garbage-collected during a later one, which must not get the warning about it.
 vi.stubGlobal(
   'FinalizationRegistry',
   class<T> extends FinalizationRegistry<T> {
     constructor(cleanUp: (value: T) => void) {
-      super((value) => hasEnded || cleanUp(value))
+      super((value) => hasFileEnded || cleanUp(value))
     }
   },
 )
 
 afterAll(async () => {
-  hasEnded = true
+  hasFileEnded = true
   vi.useRealTimers()
   vi.restoreAllMocks()
   vi.unstubAllGlobals()

@@ -2,7 +2,7 @@ import { relative } from 'node:path'
 import { stripVTControlCharacters } from 'node:util'
 import type { Reporter, SerializedError, TestCase, TestModule } from 'vitest/node'
 
-/** Begins the note of a test that is skipped by design, and not because something is missing. */
+/** The prefix of the note of a test that is skipped by design, and not because something is missing. */
 const NOT_APPLICABLE = 'not applicable: '
 
 /**
@@ -20,9 +20,9 @@ export default class SummaryReporter implements Reporter {
     const skipped = inState('skipped')
     const notRun = notRunLines(skipped)
     const failed = [
-      ...inState('failed').map((test) => failure(`${test.module.relativeModuleId} > ${test.fullName}`, test.result().errors)),
-      ...brokenSuites.map((suite) => failure(suite.type === 'module' ? suite.relativeModuleId : suite.fullName, suite.errors())),
-      ...unhandledErrors.map((error) => `${failure(`outside of any test, ${whileRunning(error)}`, [error])}${origin(error)}`),
+      ...inState('failed').map((test) => formatFailure(`${test.module.relativeModuleId} > ${test.fullName}`, test.result().errors)),
+      ...brokenSuites.map((suite) => formatFailure(suite.type === 'module' ? suite.relativeModuleId : suite.fullName, suite.errors())),
+      ...unhandledErrors.map((error) => `${formatFailure(`outside of any test, ${whileRunning(error)}`, [error])}${formatStack(error)}`),
       ...(process.env.CI && notRun.length > 0 ? ['failed: in CI, all tests must run'] : []),
     ]
     if (failed.length > 0) process.exitCode = 1
@@ -42,19 +42,19 @@ function notRunLines(skipped: readonly TestCase[]): string[] {
   return [...counts].map(([note, count]) => `Not run: ${count} ${count === 1 ? 'test' : 'tests'}: ${note}`)
 }
 
-function failure(what: string, errors: readonly SerializedError[] = []): string {
+function formatFailure(subject: string, errors: readonly SerializedError[] = []): string {
   const [message = 'no error given'] = errors.map((error) => stripVTControlCharacters(String(error.message)).split('\n')[0])
-  return `failed: ${what}: ${message}`
+  return `failed: ${subject}: ${message}`
 }
 
-/** Which test or file was running, for an error that none of them caught: its stack often names neither. */
+/** Names the test or file that was running when an unhandled error occurred, because the stack trace often names neither. */
 function whileRunning({ VITEST_TEST_PATH: path, VITEST_TEST_NAME: name }: SerializedError): string {
   const file = typeof path === 'string' ? relative(process.cwd(), path) : 'an unknown file'
   return typeof name === 'string' ? `during ${file} > ${name}` : `during ${file}`
 }
 
-/** The first lines of its stack. */
-function origin({ stack = '' }: SerializedError): string {
+/** Returns the first frames of an error's stack trace. */
+function formatStack({ stack = '' }: SerializedError): string {
   const frames = stripVTControlCharacters(stack)
     .split('\n')
     .filter((line) => /^\s+at /.test(line))

@@ -11,8 +11,11 @@ import { TestStore } from '../../src/testing/index.js'
 import { useLocksmiths } from './locksmiths.js'
 import { useRedis } from './servers/redis.js'
 
-/** The same story with locks in Redis and in memory. Each locksmith is another process to the others. */
-export function onEachStore(what: string, tests: (make: (options?: LocksmithOptions) => Locksmith, fresh: () => string) => void): void {
+/** Runs the same tests on Redis and in memory. Each locksmith acts as a separate process. */
+export function onEachStore(
+  title: string,
+  tests: (create: (options?: LocksmithOptions) => Locksmith, uniqueName: () => string) => void,
+): void {
   const redis = useRedis()
   const locksmiths = useLocksmiths(redis)
   const store = new TestStore()
@@ -21,16 +24,16 @@ export function onEachStore(what: string, tests: (make: (options?: LocksmithOpti
     ['memory', (options) => createLocksmith({ store, ...options })],
   ]
   let count = 0
-  describe.each(stores)(`${what}, with locks in %s`, (_, make) => tests(make, () => `resource ${count++}`))
+  describe.each(stores)(`${title}, with locks in %s`, (_, create) => tests(create, () => `resource ${count++}`))
 }
 
-/** A request whose callback runs until it is told to end. */
+/** A request whose callback runs until `end()` is called. */
 export interface Request {
-  /** What the callback got, once it runs. */
+  /** Resolves to the callback's argument when the callback starts. */
   readonly granted: Promise<WebLock | null>
   /** Ends the callback. */
   end(value?: unknown): void
-  /** What the request comes to. Nobody has to wait for it. */
+  /** The request's promise. It need not be awaited. */
   readonly done: Promise<unknown>
 }
 
@@ -50,9 +53,9 @@ export function request(locks: WebLockManager, name: string, options: WebLockOpt
   return { granted, end, done }
 }
 
-/** How many hold a name and how many wait for it, by their mode. */
+/** Returns the modes of a lock's holders and waiters. */
 export async function modesOf(locks: WebLockManager, name: string): Promise<{ held: string[]; pending: string[] }> {
   const { held, pending } = await locks.query()
-  const modes = (all: typeof held) => all.filter((one) => one.name === name).map(({ mode }) => mode)
+  const modes = (entries: typeof held) => entries.filter((entry) => entry.name === name).map(({ mode }) => mode)
   return { held: modes(held), pending: modes(pending) }
 }

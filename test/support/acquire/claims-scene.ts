@@ -5,7 +5,7 @@ import type { AcquireOptions } from '../../../src/options/acquire.js'
 import { makeClaims, TTL_MS } from '../store/claims.js'
 import { turn } from '../store/fake-store.js'
 
-/** The claims of one process on one lock, and a store that a test answers. Whoever imports this has new ones for each test. */
+/** A `LockManager` on a `FakeStore`, for claims on one lock. Importing this module creates a new fixture before each test. */
 
 export const FIRST = 1_000_000
 
@@ -21,9 +21,9 @@ afterEach(() => {
   vi.unstubAllGlobals()
 })
 
-/** Others in their place. */
-export function openWith(made: ReturnType<typeof makeClaims>): void {
-  ;({ clock, store, claims } = made)
+/** Replaces the current fixture. */
+export function openWith(fixture: ReturnType<typeof makeClaims>): void {
+  ;({ clock, store, claims } = fixture)
 }
 
 export const granted = () => ({
@@ -44,7 +44,7 @@ export async function hold(options: AcquireOptions = {}): Promise<HeldLock> {
   return acquiring
 }
 
-/** A claim that waits, and the lock that it gets. */
+/** Starts an acquire. The returned object receives the lock or the error. */
 export function wait(options: AcquireOptions = {}) {
   const entry = { lock: undefined as HeldLock | undefined, error: undefined as { code?: string } | undefined }
   claims.acquire(['a'], EXCLUSIVE, options).then(
@@ -54,7 +54,7 @@ export function wait(options: AcquireOptions = {}) {
   return entry
 }
 
-/** A holder and one claim behind it, for which the server was asked. */
+/** Acquires the lock, then starts a second claim, which the store queues. */
 export async function holdAndWait(options: AcquireOptions = {}, next: AcquireOptions = options) {
   const first = await hold(options)
   const entry = wait(next)
@@ -63,7 +63,7 @@ export async function holdAndWait(options: AcquireOptions = {}, next: AcquireOpt
   return { first, entry }
 }
 
-/** The lock has gone from the first to the second, who is the last: the seat of that one has been given back. */
+/** Hands the lock off from the first claim to the second. No waiter remains, so the second claim's queue slot is canceled. */
 export async function handOver(options: AcquireOptions = {}): Promise<{ first: HeldLock; second: HeldLock }> {
   const { first, entry } = await holdAndWait(options)
   await clock.advance(1)

@@ -8,7 +8,7 @@ import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { HAND_OVER, LISTENING } from '../store/claims.js'
 import { FakeStore, turn } from '../store/fake-store.js'
 
-/** A waiting room on a store that a test answers, at a time that it moves. Whoever imports this has a new one for each test. */
+/** An `AcquireCoordinator` on a `FakeStore` and a `FakeClock`. Importing this module creates a new fixture before each test. */
 
 export const CLAIM: Claim = { name: 'a', mode: 'exclusive', permits: 1, limit: 1, ttlMs: 30_000, priority: 0, info: '' }
 export const FOREVER: Patience = { waitMs: Number.POSITIVE_INFINITY }
@@ -29,44 +29,44 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-/** Another room in its place, which hands locks on so often. */
+/** Replaces the coordinator with one that has these handoff limits. */
 export function openWith(limits: HandOverLimits): void {
   room = new WaitingRoom(store, 'session', clock, limits, LISTENING)
 }
 
-export const grant = (rest: Partial<Grant> = {}) => ({
+export const grant = (overrides: Partial<Grant> = {}) => ({
   fencingToken: FIRST,
   validUntilMs: clock.now() + 30_000,
   othersWait: false,
   canHandOn: true,
-  ...rest,
+  ...overrides,
 })
-export const granted = (rest?: Partial<Grant>) => ({ status: 'granted' as const, ...grant(rest) })
+export const granted = (overrides?: Partial<Grant>) => ({ status: 'granted' as const, ...grant(overrides) })
 export const waiting = (waiters = 1) => ({ status: 'waiting' as const, ticket: 5, nextEndMs: clock.now() + 60_000, waiters })
 
-/** A claim, and what has become of it so far. */
-export function enter(claim: Partial<Claim> = {}, patience: Patience = FOREVER) {
+/** Starts a claim. The returned object tracks the state of its promise. */
+export function enter(claim: Partial<Claim> = {}, waitOptions: Patience = FOREVER) {
   const state = { outcome: 'undecided' as 'undecided' | 'resolved' | 'rejected', value: undefined as any }
-  room.enter({ ...CLAIM, ...claim }, patience).then(
+  room.enter({ ...CLAIM, ...claim }, waitOptions).then(
     (value) => Object.assign(state, { outcome: 'resolved', value }),
     (value) => Object.assign(state, { outcome: 'rejected', value }),
   )
   return state
 }
 
-/** Somebody here holds the lock, on the word of the server. */
-export async function hold(claim: Partial<Claim> = {}, rest: Partial<Grant> = {}): Promise<Tenure> {
+/** Starts a claim and has the store grant it. */
+export async function hold(claim: Partial<Claim> = {}, overrides: Partial<Grant> = {}): Promise<Tenure> {
   const entry = enter(claim)
-  await store.take('acquire').reply(granted(rest))
+  await store.take('acquire').reply(granted(overrides))
   return (entry.value as Granted).tenure
 }
 
-/** A millisecond later, the holder leaves. */
-export async function handOver(tenure: Tenure, name = 'a'): Promise<boolean> {
+/** Advances the clock by 1 ms, then offers the holder's grant to the next local waiter. */
+export async function handOver(sharedGrant: Tenure, name = 'a'): Promise<boolean> {
   await clock.advance(1)
-  const done = room.handOver(name, tenure)
+  const handedOff = room.handOver(name, sharedGrant)
   await turn()
-  return done
+  return handedOff
 }
 
 export const outcomes = (entries: { outcome: string }[]) => entries.map(({ outcome }) => outcome)

@@ -3,28 +3,28 @@ import { type ClientUnderTest, clientConformance } from '../../../src/testing/cl
 import type { ConnectedClient, Library } from './libraries.js'
 import { type Selecting, waysToSelect } from './selecting.js'
 
-/** What the conformance cases of a client need of the place that it is connected to. */
-export interface Place<Where> {
-  /** Known when a case runs. */
-  where(): Where
+/** The server or cluster that the client conformance cases run against. */
+export interface Place<Address> {
+  /** Called only when a case runs: the address is not known earlier. */
+  where(): Address
   command(...args: string[]): Promise<unknown>
   readonly isCluster?: boolean
 }
 
-/** The port's contract, on each of these libraries. */
-export function testClients<Where>(libraries: readonly Library<Where>[], { where, command, isCluster }: Place<Where>): void {
+/** Runs the client adapter conformance suite on each library. */
+export function testClients<Address>(libraries: readonly Library<Address>[], { where, command, isCluster }: Place<Address>): void {
   describe.each(libraries)('$name', ({ name, of, connect, resends, silent, unordered, wake, skip }) => {
-    const make = () => connect(where())
-    const byMethod = waysToSelect(name)['its method'] as Selecting
+    const create = () => connect(where())
+    const selectByMethod = waysToSelect(name)['its method'] as Selecting
     const select =
       of === undefined || isCluster
         ? undefined
-        : (made: ClientUnderTest, database: number) => byMethod((made as ConnectedClient).raw, database)
-    for (const one of clientConformance({ make, command, select, resends, silent, unordered, isCluster }, wake)) {
-      const reason = skip ?? one.skip
-      test(one.name, async (context) => {
+        : (underTest: ClientUnderTest, database: number) => selectByMethod((underTest as ConnectedClient).raw, database)
+    for (const testCase of clientConformance({ make: create, command, select, resends, silent, unordered, isCluster }, wake)) {
+      const reason = skip ?? testCase.skip
+      test(testCase.name, async (context) => {
         if (reason !== undefined) context.skip(`not applicable: ${reason}`)
-        await one.run()
+        await testCase.run()
       })
     }
   })

@@ -2,15 +2,15 @@ import type { ChannelListener, ClientWarning, ConnectionListener, RedisClient, W
 import { ClientError } from '../../../src/store/redis/clients/client.js'
 import { turn } from '../store/fake-store.js'
 
-/** A command that reached the client, to be answered by the test. */
+/** A command that the client received and that the test must reply to. */
 export interface Sent {
   readonly args: readonly string[]
-  /** Resolves when everything that the answer sets in motion at once has happened. */
+  /** Resolves after the microtasks triggered by the reply have run. */
   reply(reply: unknown): Promise<void>
   fail(error: unknown): Promise<void>
 }
 
-/** A client library whose every answer the test gives by hand. */
+/** A client adapter whose replies the test supplies manually. */
 export class FakeClient implements RedisClient {
   readonly library = 'fake'
   wake: WakeKind = 'publish'
@@ -19,26 +19,26 @@ export class FakeClient implements RedisClient {
   looksForMessage = false
   connects = 0
   reconnects = 0
-  /** How often it was told to look whether another server is the primary. */
+  /** Number of topology refreshes requested. */
   looks = 0
   closed = 0
-  /** What {@link keepProcessAlive} was last told; undefined before the first time. */
+  /** The last argument of {@link keepProcessAlive}; undefined before the first call. */
   keepsAlive: boolean | undefined
   readonly channels = new Map<string, ChannelListener>()
-  /** When set, what subscribing fails with. */
+  /** If set, {@link subscribe} rejects with this error. */
   subscribeError: unknown
   readonly watchers = new Set<ConnectionListener>()
   private readonly sent: Sent[] = []
 
-  /** The commands that the test has not taken yet, by name. */
+  /** Names of the commands that the test has not taken yet. */
   get open(): string[] {
     return this.sent.map(({ args }) => args[0] ?? '')
   }
 
-  /** Takes the oldest open command, which must have this name. */
+  /** Removes and returns the oldest pending command, which must have this name. */
   take(name: string): Sent {
     const next = this.sent.shift()
-    if (next?.args[0] !== name) throw new Error(`expected ${name}, there was ${next?.args[0] ?? 'no command'}`)
+    if (next?.args[0] !== name) throw new Error(`expected ${name}, got ${next?.args[0] ?? 'no command'}`)
     return next
   }
 
@@ -58,11 +58,11 @@ export class FakeClient implements RedisClient {
 
   command(args: readonly string[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      const settle = (decide: () => void) => {
-        decide()
+      const settle = (resolveOrReject: () => void) => {
+        resolveOrReject()
         return turn()
       }
-      // A copy, because the same array is sent a second time with other content.
+      // Copied because the caller reuses the array with different contents.
       this.sent.push({ args: [...args], reply: (reply) => settle(() => resolve(reply)), fail: (error) => settle(() => reject(error)) })
     })
   }
@@ -88,14 +88,14 @@ export class FakeClient implements RedisClient {
     this.closed += 1
   }
 
-  /** The connection stands. */
+  /** Reports that the connection is established. */
   up(): Promise<void> {
     this.isUp = true
     for (const watcher of this.watchers) watcher.up()
     return turn()
   }
 
-  /** The connection is lost, or an attempt failed. */
+  /** Reports a lost connection or a failed connection attempt. */
   down(message = 'connection lost'): Promise<void> {
     this.isUp = false
     for (const watcher of this.watchers) watcher.down(new ClientError('CONNECTION', message))

@@ -2,7 +2,7 @@ import { Connection, type ConnectionOptions } from '../../../src/store/redis/cli
 import type { Wire, WireEvents } from '../../../src/store/redis/clients/common/wire.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 
-/** A wire whose fate the test decides. */
+/** A transport that the test controls. */
 export class FakeWire implements Wire {
   readonly sent: string[] = []
   held: boolean | undefined
@@ -44,29 +44,29 @@ export class FakeWire implements Wire {
 
 export function scene(options: Partial<ConnectionOptions<FakeWire>> = {}) {
   const clock = new FakeClock()
-  const wires: FakeWire[] = []
-  const told: string[] = []
+  const transports: FakeWire[] = []
+  const events: string[] = []
   const connection = new Connection<FakeWire>({
     makeWire: (events) => {
-      wires.push(new FakeWire(events))
-      return lastOf(wires)
+      transports.push(new FakeWire(events))
+      return lastTransport(transports)
     },
     describe: 'host:1',
     attemptMs: 2_000,
     clock,
     ...options,
   })
-  connection.watch({ up: () => told.push('up'), down: (error) => told.push(`down ${error.message}`) })
+  connection.watch({ up: () => events.push('up'), down: (error) => events.push(`down ${error.message}`) })
   const settled = (): Promise<void> => clock.advance(0)
-  return { clock, wires, told, connection, settled, last: () => lastOf(wires) }
+  return { clock, wires: transports, told: events, connection, settled, last: () => lastTransport(transports) }
 }
 
 export type Scene = ReturnType<typeof scene>
 
-function lastOf(wires: FakeWire[]): FakeWire {
-  const wire = wires.at(-1)
-  if (!wire) throw new Error('no wire was made')
-  return wire
+function lastTransport(transports: FakeWire[]): FakeWire {
+  const transport = transports.at(-1)
+  if (!transport) throw new Error('no transport was created')
+  return transport
 }
 
 export async function open({ connection, last, settled }: Scene): Promise<FakeWire> {
@@ -77,4 +77,7 @@ export async function open({ connection, last, settled }: Scene): Promise<FakeWi
   return last()
 }
 
-export const listener = (heard: string[]) => ({ message: (payload: string) => heard.push(payload), restored: () => heard.push('restored') })
+export const listener = (received: string[]) => ({
+  message: (payload: string) => received.push(payload),
+  restored: () => received.push('restored'),
+})

@@ -1,6 +1,6 @@
 /**
- * The client libraries that are installed for the tests, and how a client of each is connected. Where each of them is tested says
- * `scripts/client-matrix.mjs`.
+ * The client libraries installed for the tests, and how to connect a client of each. `scripts/client-matrix.mjs` lists the topologies
+ * that each library is tested on.
  */
 
 import type { EventEmitter } from 'node:events'
@@ -16,23 +16,23 @@ import type { ClientUnderTest } from '../../../src/testing/client-conformance.js
 import type { ReplicaSet } from '../servers/redis-replicas.mjs'
 import { modern } from './selecting.js'
 
-/** The libraries' own types, as far as they have some, differ from version to version. */
+/** A library's client object. Untyped because the libraries' typings, where they exist, differ between versions. */
 export type Raw = any
 
-/** A library on a topology. `Where` is what it connects to. */
-export interface Library<Where> extends Support {
+/** A library on one topology. `Address` is the type of the address that it connects to. */
+export interface Library<Address> extends Support {
   readonly name: string
-  /** Which client of `scripts/client-matrix.mjs` it is; absent for our own connections. */
+  /** The client's id in `scripts/client-matrix.mjs`; undefined for the built-in client. */
   readonly of?: string
-  /** Why it can't be used here. */
+  /** The reason why the library cannot run in this environment, if any. */
   readonly skip: string | undefined
-  connect(where: Where): Promise<ConnectedClient>
+  connect(address: Address): Promise<ConnectedClient>
 }
 
 export interface ConnectedClient extends ClientUnderTest {
-  /** The library's client, as its owner would pass it. */
+  /** The library's client object, as an application would pass it. */
   readonly raw: unknown
-  /** Another port to the same client. */
+  /** Creates another adapter for the same client. */
   another(): RedisClient
 }
 
@@ -45,22 +45,22 @@ const require = createRequire(import.meta.url)
 const host = '127.0.0.1'
 const nodeMajor = Number(process.versions.node.split('.')[0])
 
-/** What a client connects to. */
-interface Places {
+/** The address type of each topology. */
+interface Addresses {
   readonly server: number
   readonly sentinel: ReplicaSet
   readonly cluster: readonly Seed[]
 }
 
-/** How the clients of a library are connected, wherever it can be used. */
-type Connecting = {
-  readonly [Where in Topology]?: (module: string, where: Places[Where], options: object) => Promise<ConnectedClient>
+/** A library's connect function for each topology that it supports. */
+type Connectors = {
+  readonly [T in Topology]?: (module: string, address: Addresses[T], options: object) => Promise<ConnectedClient>
 }
 
-/** A caller's client, as its owner sees it. */
-function owned(raw: Raw, ping: () => Promise<unknown>, end: () => unknown): ConnectedClient {
+/** Wraps an external client, with the operations that its owner would use. */
+function wrapExternal(raw: Raw, ping: () => Promise<unknown>, close: () => unknown): ConnectedClient {
   const emitter = raw as EventEmitter
-  // One listener stays on node-redis 5 and later, for an event without a name.
+  // node-redis 5 and later keep one listener on an unnamed event, so count only named events.
   const events = (): string[] => emitter.eventNames().filter((name) => typeof name === 'string')
   const count = (): number => events().reduce((sum, name) => sum + emitter.listenerCount(name), 0)
   const before = count()
@@ -70,96 +70,96 @@ function owned(raw: Raw, ping: () => Promise<unknown>, end: () => unknown): Conn
     another: () => toRedisClient(raw),
     ownerPing: ping,
     countListeners: () => count() - before,
-    dispose: async () => void (await end()),
+    dispose: async () => void (await close()),
   }
 }
 
 /** Connects a node-redis client of version 4 or later. */
 export async function nodeRedis(module: string, options: object): Promise<Raw> {
-  return connected(require(module).createClient(options))
+  return connectClient(require(module).createClient(options))
 }
 
-async function connected(raw: Raw): Promise<Raw> {
+async function connectClient(raw: Raw): Promise<Raw> {
   raw.on('error', () => {})
   await raw.connect()
   return raw
 }
 
-async function ready(raw: Raw): Promise<Raw> {
+async function waitUntilReady(raw: Raw): Promise<Raw> {
   raw.on('error', () => {})
   await new Promise((resolve) => raw.once('ready', resolve))
   return raw
 }
 
-const NODE_REDIS: Connecting = {
+const NODE_REDIS: Connectors = {
   async server(module, port, options) {
     const raw = await nodeRedis(module, { socket: { host, port }, ...options })
-    const end = () => raw.disconnect()
-    return owned(raw, () => modern(raw).ping(), end)
+    const close = () => raw.disconnect()
+    return wrapExternal(raw, () => modern(raw).ping(), close)
   },
   async sentinel(module, { name, sentinels }) {
-    const raw = await connected(require(module).createSentinel({ name, sentinelRootNodes: sentinels.map(addressOf) }))
-    const end = () => raw.destroy()
-    return owned(raw, () => raw.sendCommand(false, ['PING']), end)
+    const raw = await connectClient(require(module).createSentinel({ name, sentinelRootNodes: sentinels.map(toAddress) }))
+    const close = () => raw.destroy()
+    return wrapExternal(raw, () => raw.sendCommand(false, ['PING']), close)
   },
   async cluster(module, seeds, options) {
-    const raw = await connected(require(module).createCluster({ rootNodes: seeds.map((socket) => ({ socket })), ...options }))
-    const end = () => raw.disconnect()
-    return owned(raw, () => raw.sendCommand('key', true, ['PING']), end)
+    const raw = await connectClient(require(module).createCluster({ rootNodes: seeds.map((socket) => ({ socket })), ...options }))
+    const close = () => raw.disconnect()
+    return wrapExternal(raw, () => raw.sendCommand('key', true, ['PING']), close)
   },
 }
 
-const IOREDIS: Connecting = {
+const IOREDIS: Connectors = {
   server: (module, port, options) => ioredis(module, 'Redis', { host, port, ...options }),
   sentinel: (module, { name, sentinels }) =>
-    ioredis(module, 'Redis', { name, sentinels: sentinels.map(addressOf), sentinelRetryStrategy: () => 20, failoverDetector: true }),
+    ioredis(module, 'Redis', { name, sentinels: sentinels.map(toAddress), sentinelRetryStrategy: () => 20, failoverDetector: true }),
   cluster: (module, seeds, options) => ioredis(module, 'Cluster', seeds, options),
 }
 
-async function ioredis(module: string, kind: 'Redis' | 'Cluster', ...given: unknown[]): Promise<ConnectedClient> {
-  const raw = await ready(new (require(module)[kind])(...given))
-  const end = () => raw.disconnect()
-  return owned(raw, () => raw.ping(), end)
+async function ioredis(module: string, kind: 'Redis' | 'Cluster', ...args: unknown[]): Promise<ConnectedClient> {
+  const raw = await waitUntilReady(new (require(module)[kind])(...args))
+  const close = () => raw.disconnect()
+  return wrapExternal(raw, () => raw.ping(), close)
 }
 
-const GLIDE: Connecting = {
+const GLIDE: Connectors = {
   server: (module, port, options) => glide(module, 'GlideClient', { addresses: [{ host, port }], ...options }),
-  cluster: (module, seeds) => glide(module, 'GlideClusterClient', { addresses: seeds.map(addressOf) }),
+  cluster: (module, seeds) => glide(module, 'GlideClusterClient', { addresses: seeds.map(toAddress) }),
 }
 
 async function glide(path: string, kind: 'GlideClient' | 'GlideClusterClient', options: object): Promise<ConnectedClient> {
   const module = require(path)
-  // It prints error replies, wherever they go.
+  // GLIDE logs error replies even when they are handled.
   module.Logger.setLoggerConfig('off')
-  // Its default has it wait for seconds.
+  // The default backoff takes seconds.
   const connectionBackoff = { numberOfRetries: 3, factor: 20, exponentBase: 2 }
-  // Its default of 250 ms is less than a busy machine may need.
+  // The default request timeout of 250 ms is too short for a busy machine.
   const raw = await module[kind].createClient({ connectionBackoff, requestTimeout: 2_000, ...options })
-  const [port, ownerPing] = [() => toRedisClient(raw), () => raw.ping({ decoder: module.Decoder.String })]
-  return { raw, client: port(), another: port, ownerPing, dispose: async () => raw.close() }
+  const [createAdapter, ownerPing] = [() => toRedisClient(raw), () => raw.ping({ decoder: module.Decoder.String })]
+  return { raw, client: createAdapter(), another: createAdapter, ownerPing, dispose: async () => raw.close() }
 }
 
-const LEGACY: Connecting = {
+const LEGACY: Connectors = {
   async server(module, port, options) {
-    // haredis prints otherwise.
-    const raw = await ready(require(module).createClient(port, host, { log_level: 0, ...options }))
+    // log_level 0 silences haredis.
+    const raw = await waitUntilReady(require(module).createClient(port, host, { log_level: 0, ...options }))
     const ping = () =>
       new Promise((resolve, reject) => raw.ping((error: unknown, reply: unknown) => (error ? reject(error) : resolve(String(reply)))))
-    return owned(raw, ping, () => endLegacy(raw))
+    return wrapExternal(raw, ping, () => closeLegacy(raw))
   },
 }
 
 /**
- * Version 0.7, which haredis is made of, takes all listeners off its sockets when it ends, also off one that is connecting: if that fails then, it is
- * an error of the process.
+ * redis 0.7, which haredis is built on, removes all listeners from its sockets in `end()`, even from a socket that is still connecting.
+ * If that connection attempt then fails, the error becomes an uncaught exception.
  */
-function endLegacy(raw: Raw): void {
+function closeLegacy(raw: Raw): void {
   raw.end(false)
   for (const client of [raw, ...(raw.nodes ?? []).flatMap((node: Raw) => node.clients)]) client.stream?.on('error', () => {})
 }
 
-/** By the ids of `scripts/client-matrix.mjs`. */
-const CONNECTING: Record<string, Connecting> = {
+/** Keyed by the ids in `scripts/client-matrix.mjs`. */
+const CONNECTORS: Record<string, Connectors> = {
   'redis 6': NODE_REDIS,
   'redis 5': NODE_REDIS,
   'redis 4': NODE_REDIS,
@@ -173,10 +173,10 @@ const CONNECTING: Record<string, Connecting> = {
   haredis: LEGACY,
 }
 
-/** GLIDE's number for it. */
+/** The value of GLIDE's `Decoder.Bytes`. */
 const BYTES = 0
 
-/** For some ids the options with which they are tested once more, by what the tests call them. */
+/** Additional option sets to test, by client id and then by the label used in test titles. */
 type Variants = Record<string, Record<string, object>>
 
 const VARIANTS: Record<Topology, Variants> = {
@@ -193,91 +193,97 @@ const VARIANTS: Record<Topology, Variants> = {
   cluster: { 'ioredis 5': { scaleReads: { scaleReads: 'slave' } } },
 }
 
-/** All libraries that can be used there. */
-function librariesOn<Where extends Topology>(topology: Where, variants: Variants = VARIANTS[topology]): Library<Places[Where]>[] {
+/** Returns all libraries that support the topology. */
+function librariesOn<T extends Topology>(topology: T, variants: Variants = VARIANTS[topology]): Library<Addresses[T]>[] {
   return CLIENTS.flatMap(({ id, on }) => {
     const support = on[topology]
     if (typeof support === 'string') return []
     return [['', {}] as const, ...Object.entries(variants[id] ?? {})].map(([variant, options]) =>
-      library(id, topology, support, variant, options),
+      createLibrary(id, topology, support, variant, options),
     )
   })
 }
 
-function library<Where extends Topology>(
-  of: string,
-  topology: Where,
+function createLibrary<T extends Topology>(
+  id: string,
+  topology: T,
   support: Support,
   variant: string,
   options: object,
-): Library<Places[Where]> {
-  const connect = CONNECTING[of]?.[topology]
-  if (connect === undefined) throw new Error(`how is a client of ${of} connected to a ${topology}?`)
-  const [unfit, reason] = support.notOnNode?.split(': ') ?? []
-  const skip = unfit !== undefined && nodeMajor >= Number(unfit) ? reason : undefined
-  const module = moduleOf(of)
-  return { ...support, name: of + (variant && `, ${variant}`), of, skip, connect: (where) => connect(module, where, options) }
+): Library<Addresses[T]> {
+  const connect = CONNECTORS[id]?.[topology]
+  if (connect === undefined) throw new Error(`no connect function for ${id} on topology ${topology}`)
+  const [firstUnsupportedMajor, reason] = support.notOnNode?.split(': ') ?? []
+  const skip = firstUnsupportedMajor !== undefined && nodeMajor >= Number(firstUnsupportedMajor) ? reason : undefined
+  const module = getModuleName(id)
+  return { ...support, name: id + (variant && `, ${variant}`), of: id, skip, connect: (address) => connect(module, address, options) }
 }
 
-const moduleOf = (of: string): string => (of === 'GLIDE' ? '@valkey/valkey-glide' : of.replace(' ', '-').replace('.', ''))
+const getModuleName = (id: string): string => (id === 'GLIDE' ? '@valkey/valkey-glide' : id.replace(' ', '-').replace('.', ''))
 
-/** Each keeps the process from all else for a moment, on a busy machine for seconds: for tests in which requests have a limit. */
+/** Preloads libraries, for tests with request timeouts: loading one blocks the event loop, for seconds on a busy machine. */
 export function load(libraries: readonly Library<never>[]): void {
-  for (const { of, skip } of libraries) if (of !== undefined && skip === undefined) require(moduleOf(of))
+  for (const { of, skip } of libraries) if (of !== undefined && skip === undefined) require(getModuleName(of))
 }
 
-function ownServer(variant = '', options: object = {}): Library<number> {
-  const make = (port: number) => createOwnedClient({ options: { socket: { host, port }, ...options }, describe: `${host}:${port}` })
-  return own(`our own connection${variant}`, 'publish', make)
+function builtinServerClient(variant = '', options: object = {}): Library<number> {
+  const create = (port: number) => createOwnedClient({ options: { socket: { host, port }, ...options }, describe: `${host}:${port}` })
+  return builtinLibrary(`our own connection${variant}`, 'publish', create)
 }
 
-function ownCluster(variant = '', options: NodeRedisOptions = {}): Library<readonly Seed[]> {
-  return own(`our own connections${variant}`, 'spublish', (seeds) => createOwnedClusterClient({ seeds, options, describe: 'the cluster' }))
+function builtinClusterClient(variant = '', options: NodeRedisOptions = {}): Library<readonly Seed[]> {
+  return builtinLibrary(`our own connections${variant}`, 'spublish', (seeds) =>
+    createOwnedClusterClient({ seeds, options, describe: 'the cluster' }),
+  )
 }
 
-function own<Where>(name: string, wake: Support['wake'], make: (where: Where) => RedisClient): Library<Where> {
-  const connect = async (where: Where): Promise<ConnectedClient> => {
-    const client = make(where)
+function builtinLibrary<Address>(name: string, wake: Support['wake'], create: (address: Address) => RedisClient): Library<Address> {
+  const connect = async (address: Address): Promise<ConnectedClient> => {
+    const client = create(address)
     client.connect()
-    return { raw: client, client, another: () => make(where), dispose: async () => {} }
+    return { raw: client, client, another: () => create(address), dispose: async () => {} }
   }
   return { name, wake, skip: undefined, connect }
 }
 
-const addressOf = ({ host, port }: Seed): Seed => ({ host, port })
+const toAddress = ({ host, port }: Seed): Seed => ({ host, port })
 
-/** On one server, by its port. */
-export const LIBRARIES: readonly Library<number>[] = [ownServer(), ownServer(', RESP2', { RESP: 2 }), ...librariesOn('server')]
+/** Libraries on a standalone server, addressed by port. */
+export const LIBRARIES: readonly Library<number>[] = [
+  builtinServerClient(),
+  builtinServerClient(', RESP2', { RESP: 2 }),
+  ...librariesOn('server'),
+]
 
-/** Clients of a caller's that can be made a second time, so that another connection can take the place of theirs. */
+/** External clients that can be duplicated, so that a fallback connection can replace theirs. */
 export const REPLACEABLE = LIBRARIES.filter(({ of, skip, wake }) => of !== undefined && skip === undefined && wake !== 'none')
 
-/** Whether `npm test` has its cases already; those of the others take a minute. */
+/** Whether `npm test` already covers this library. The cases of the other libraries take a minute. */
 export const isCommon = ({ name }: Library<number>): boolean => ['our own connection', 'redis 6', 'ioredis 6'].includes(name)
 
 export const SENTINEL_LIBRARIES: readonly Library<ReplicaSet>[] = librariesOn('sentinel')
 
-/** On a Cluster, by some of its nodes. */
+/** Libraries on a Redis Cluster, addressed by seed nodes. */
 export const CLUSTER_LIBRARIES: readonly Library<readonly Seed[]>[] = librariesOn('cluster')
 
-/** Our own connections to one. */
-export const OUR_CLUSTER = ownCluster()
+/** The built-in cluster client. */
+export const OUR_CLUSTER = builtinClusterClient()
 
-/** For what is alike with all: our own connections, and one library. */
+/** For behavior that does not depend on the library: the built-in client and node-redis. */
 export const SOME_CLUSTER_LIBRARIES: readonly Library<readonly Seed[]>[] = [
   OUR_CLUSTER,
-  ownCluster(', RESP2', { RESP: 2 }),
+  builtinClusterClient(', RESP2', { RESP: 2 }),
   ...librariesOn('cluster', {
     'redis 6': { RESP2: { RESP: 2 }, minimizeConnections: { minimizeConnections: true } },
   }).filter(({ of }) => of?.startsWith('redis')),
 ]
 
-/** A library of one of these lists. */
+/** Finds a library by name in one of these lists. */
 export function byName<Where>(libraries: readonly Library<Where>[], name: string): Library<Where> {
-  const found = libraries.find((one) => one.name === name)
-  if (!found) throw new Error(`no library ${name}`)
-  return found
+  const library = libraries.find((candidate) => candidate.name === name)
+  if (!library) throw new Error(`no library ${name}`)
+  return library
 }
 
-/** All that a person or a log would see of an error. */
+/** Formats an error with everything that a console or a log could show. */
 export const everythingIn = (error: unknown): string => inspect(error, { depth: 9, showHidden: true })

@@ -1,36 +1,36 @@
 import { createRequire } from 'node:module'
 import type { Raw } from './libraries.js'
 
-/** How the owner of a client selects another database. */
+/** Selects another database on a client, as the client's owner would. */
 export type Selecting = (raw: Raw, database: number) => Promise<unknown>
 
 const require = createRequire(import.meta.url)
 
-/** A function of the old callback style. */
-const called = (call: (done: (error: unknown, reply: unknown) => void) => unknown): Promise<unknown> =>
+/** Calls a function that takes a Node.js-style callback, and returns a promise. */
+const fromCallback = (call: (done: (error: unknown, reply: unknown) => void) => unknown): Promise<unknown> =>
   new Promise((resolve, reject) => call((error, reply) => (error ? reject(error) : resolve(reply))))
 
-/** Version 4 of node-redis made with `legacyMode` has its own methods there. */
+/** Returns the promise API, which node-redis 4 in `legacyMode` exposes as `v4`. */
 export const modern = (raw: Raw): Raw => (raw.options?.legacyMode ? raw.v4 : raw)
 
 const CALLBACKS: Record<string, Selecting> = {
-  'its method': (raw, database) => called((done) => raw.select(database, done)),
-  'a plain command': (raw, database) => called((done) => raw.send_command('select', [String(database)], done)),
-  'a transaction': (raw, database) => called((done) => raw.multi().select(database).exec(done)),
+  'its method': (raw, database) => fromCallback((done) => raw.select(database, done)),
+  'a plain command': (raw, database) => fromCallback((done) => raw.send_command('select', [String(database)], done)),
+  'a transaction': (raw, database) => fromCallback((done) => raw.multi().select(database).exec(done)),
 }
 
 const PROMISES: Record<string, Selecting> = {
-  // A node-redis sentinel has no such method.
+  // A node-redis sentinel client has no select() method.
   'its method': (raw, database) =>
     raw.getSentinelNode ? raw.sendCommand(false, ['SELECT', String(database)]) : modern(raw).select(database),
   'a plain command': (raw, database) => {
-    const words = ['SELECT', String(database)]
-    if (raw.customCommand) return raw.customCommand(words)
-    return raw.call ? raw.call(...words) : modern(raw).sendCommand(words)
+    const args = ['SELECT', String(database)]
+    if (raw.customCommand) return raw.customCommand(args)
+    return raw.call ? raw.call(...args) : modern(raw).sendCommand(args)
   },
   'a transaction': (raw, database) => {
     if (raw.options?.legacyMode)
-      return called((done) =>
+      return fromCallback((done) =>
         raw
           .multi()
           .addCommand(['SELECT', String(database)])
@@ -42,7 +42,7 @@ const PROMISES: Record<string, Selecting> = {
   },
 }
 
-/** The ways there are, for a client of this library. */
+/** Returns the ways in which a client of this library can select a database. */
 export function waysToSelect(library: string): Record<string, Selecting> {
   return /^(?:redis (?:0\.7|2|3)|haredis)/.test(library) ? CALLBACKS : PROMISES
 }

@@ -1,4 +1,4 @@
-/** Real client objects of every library, none of them ready: what they connect to never answers. */
+/** Real client objects of every library that never become ready, because their server never replies. */
 
 import { createRequire } from 'node:module'
 import { type AddressInfo, createServer } from 'node:net'
@@ -6,21 +6,21 @@ import { afterAll, beforeAll } from 'vitest'
 import type { Raw } from './libraries.js'
 
 const require = createRequire(import.meta.url)
-const ends: (() => unknown)[] = []
-const silent = createServer()
+const cleanups: (() => unknown)[] = []
+const silentServer = createServer()
 export const nowhere = { host: '127.0.0.1', port: 0 }
 export const nodes = [nowhere]
 
-/** For all tests of a file that make these. */
+/** Starts the unresponsive server. Call it in every test file that creates these clients. */
 export function serveNobody(): void {
   beforeAll(async () => {
-    await new Promise<void>((resolve) => silent.listen(0, nowhere.host, resolve))
-    nowhere.port = (silent.address() as AddressInfo).port
+    await new Promise<void>((resolve) => silentServer.listen(0, nowhere.host, resolve))
+    nowhere.port = (silentServer.address() as AddressInfo).port
   })
   afterAll(() => {
-    for (const end of ends) end()
-    // It goes on listening: an old client that was ended before it was connected has no listener for an error any more.
-    silent.unref()
+    for (const cleanup of cleanups) cleanup()
+    // Keep listening: a legacy client that was closed before it connected no longer has an error listener.
+    silentServer.unref()
   })
 }
 
@@ -49,11 +49,11 @@ export function ioredisCluster(module: string, options: object = {}): Raw {
 export function legacy(module: string, options: object = {}): Raw {
   const raw = require(module).createClient(nowhere.port, nowhere.host, options)
   raw.on('error', () => {})
-  ends.push(() => raw.end(false))
+  cleanups.push(() => raw.end(false))
   return raw
 }
 
-/** All that can be used, with the name of their adapter. */
+/** All supported clients, each with the name of its adapter. */
 export const USABLE: readonly [string, () => Raw, string][] = [
   ['redis 6', () => nodeRedis('redis-6'), 'node-redis'],
   ['redis 6 withTypeMapping', () => nodeRedis('redis-6').withTypeMapping({}), 'node-redis'],

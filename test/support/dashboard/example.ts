@@ -1,14 +1,14 @@
-/** What a busy system might look like, for the picture of the page in the documentation. */
+/** Sample data of a busy system, for the dashboard screenshot in the documentation. */
 
 import type { ListReply, Row } from '../../../src/dashboard/reply.js'
 import type { LockInfo } from '../../../src/index.js'
 
 const SECOND_MS = 1_000
 const MINUTE_MS = 60 * SECOND_MS
-/** For how long somebody has looked. */
-const LOOKS = 60
+/** Length of the history, in polls one second apart. */
+const POLL_COUNT = 60
 
-/** Made up, but for their form. */
+/** Invented values in the real format. */
 const ROWS: readonly Row[] = [
   row('invoice:8841', 'billing', 'web-3', 4127, 108, { customer: '1042', step: 'pdf' }, { waiting: 9, waitedMs: 31 * SECOND_MS }),
   row('encoders', 'media', 'worker-2', 977, 216, undefined, { holders: 2, waiting: 2, waitedMs: 22 * SECOND_MS }),
@@ -25,19 +25,19 @@ function row(
   pid: number,
   heldSeconds: number,
   metadata?: LockInfo['metadata'],
-  more: Partial<Row> = {},
+  overrides: Partial<Row> = {},
 ): Row {
   const holder = { name, label, host, pid, metadata, heldMs: heldSeconds * SECOND_MS } as LockInfo
-  return { name, holder, holders: 1, waiting: 0, waitedMs: 0, ...more }
+  return { name, holder, holders: 1, waiting: 0, waitedMs: 0, ...overrides }
 }
 
-const sumOf = (of: 'holders' | 'waiting'): number => ROWS.reduce((sum, one) => sum + one[of], 0)
+const sumField = (field: 'holders' | 'waiting'): number => ROWS.reduce((sum, entry) => sum + entry[field], 0)
 
-/** What the handler would answer. */
+/** Returns the reply that the dashboard handler would send. */
 export function exampleReply(): ListReply {
-  const [held, waiting] = [sumOf('holders'), sumOf('waiting')]
-  const history = Array.from({ length: LOOKS + 1 }, (_, i): ListReply['history'][number] => {
-    const past = Math.sin((i / LOOKS) * Math.PI)
+  const [held, waiting] = [sumField('holders'), sumField('waiting')]
+  const history = Array.from({ length: POLL_COUNT + 1 }, (_, i): ListReply['history'][number] => {
+    const past = Math.sin((i / POLL_COUNT) * Math.PI)
     return [MINUTE_MS - i * SECOND_MS, held - Math.round(5 * past + (i % 3 === 1 ? 1 : 0)), waiting - Math.round(9 * past ** 2)]
   })
   return { allowRelease: false, problem: undefined, nextInMs: SECOND_MS, names: ROWS.length, found: ROWS.length, rows: ROWS, history }

@@ -4,18 +4,18 @@ import { afterAll, beforeAll } from 'vitest'
 import { installPinned } from '../install.js'
 import type { TestPostgres } from '../servers/postgres.js'
 
-/** What people run transactions with. The first test that needs the packages installs them. */
+/** Database drivers and ORMs that applications run transactions with. The first test that needs the packages installs them. */
 
-const LIBRARIES_FOLDER = fileURLToPath(new URL('.', import.meta.url))
+const LIBRARIES_DIR = fileURLToPath(new URL('.', import.meta.url))
 
-/** A transaction, as the library passes it, and a way to run a statement in it. */
+/** Receives the library's transaction object and a function that runs a statement in that transaction. */
 export type Work = (transaction: any, run: (statement: string) => Promise<unknown>) => Promise<void>
 
-/** A library with connections to a server. */
+/** A library that is connected to a server. */
 export interface OpenLibrary {
-  /** Commits what `work` wrote, or rolls it back and rejects if that rejects. */
+  /** Runs `work` in a transaction and commits. If `work` rejects, rolls back and rejects. */
   transact(work: Work): Promise<void>
-  /** What stands for all connections, and what else people take for a transaction. */
+  /** The connection pool, and other objects that users may mistake for a transaction. */
   readonly pools: readonly object[]
   close(): Promise<unknown>
 }
@@ -42,33 +42,33 @@ const openPg: Open = (load, url) => {
 
 const openPostgres: Open = (load, url) => {
   const sql = load('postgres').default(url)
-  return { transact: (work) => sql.begin((tx: any) => work(tx, (text) => tx.unsafe(text))), pools: [sql], close: () => sql.end() }
+  return { transact: (work) => sql.begin((tx: any) => work(tx, (statement) => tx.unsafe(statement))), pools: [sql], close: () => sql.end() }
 }
 
 const openKnex: Open = (load, url) => {
   const knex = load('knex')({ client: 'pg', connection: url })
   return {
-    transact: (work) => knex.transaction((trx: any) => work(trx, async (text) => trx.raw(text))),
+    transact: (work) => knex.transaction((trx: any) => work(trx, async (statement) => trx.raw(statement))),
     pools: [knex],
     close: () => knex.destroy(),
   }
 }
 
-/** @param db Drizzle, on whatever it stands on */
-const ofDrizzle = (db: any, close: () => Promise<unknown>): OpenLibrary => ({
-  transact: (work) => db.transaction((tx: any) => work(tx, async (text) => tx.execute(text))),
+/** @param db a Drizzle instance on any driver */
+const wrapDrizzle = (db: any, close: () => Promise<unknown>): OpenLibrary => ({
+  transact: (work) => db.transaction((tx: any) => work(tx, async (statement) => tx.execute(statement))),
   pools: [db],
   close,
 })
 
 const openDrizzleOnPg: Open = (load, url) => {
   const pool = new (load('pg').Pool)({ connectionString: url })
-  return ofDrizzle(load('drizzle-orm/node-postgres').drizzle(pool), () => pool.end())
+  return wrapDrizzle(load('drizzle-orm/node-postgres').drizzle(pool), () => pool.end())
 }
 
 const openDrizzleOnPostgres: Open = (load, url) => {
   const sql = load('postgres').default(url)
-  return ofDrizzle(load('drizzle-orm/postgres-js').drizzle(sql), () => sql.end())
+  return wrapDrizzle(load('drizzle-orm/postgres-js').drizzle(sql), () => sql.end())
 }
 
 async function openTypeOrm(load: (name: string) => any, url: string): Promise<{ source: any; close: () => Promise<unknown> }> {
@@ -80,7 +80,7 @@ async function openTypeOrm(load: (name: string) => any, url: string): Promise<{ 
 const openManager: Open = async (load, url) => {
   const { source, close } = await openTypeOrm(load, url)
   return {
-    transact: (work) => source.transaction((manager: any) => work(manager, (text) => manager.query(text))),
+    transact: (work) => source.transaction((manager: any) => work(manager, (statement) => manager.query(statement))),
     pools: [source, source.manager],
     close,
   }
@@ -93,7 +93,7 @@ const openQueryRunner: Open = async (load, url) => {
     const runner = source.createQueryRunner()
     await runner.startTransaction()
     try {
-      await work(runner, (text) => runner.query(text))
+      await work(runner, (statement) => runner.query(statement))
       await runner.commitTransaction()
     } catch (error) {
       await runner.rollbackTransaction()
@@ -105,7 +105,7 @@ const openQueryRunner: Open = async (load, url) => {
   return { transact, pools: [idle], close }
 }
 
-/** Each in the words that its users have for it. */
+/** Keyed by the name that each library's users know. */
 export const LIBRARIES: Record<string, Open> = {
   pg: openPg,
   'postgres.js': openPostgres,
@@ -116,30 +116,30 @@ export const LIBRARIES: Record<string, Open> = {
   'a QueryRunner of TypeORM': openQueryRunner,
 }
 
-/** Makes the role that the libraries log in as, with these rights: `ALL ON stock`. */
-export async function addUser(postgres: TestPostgres, ...rights: readonly string[]): Promise<void> {
-  await postgres.run("CREATE ROLE shop LOGIN PASSWORD 'shop'", ...rights.map((right) => `GRANT ${right} TO shop`))
+/** Creates the role that the libraries log in as, with privileges such as `ALL ON stock`. */
+export async function addUser(postgres: TestPostgres, ...privileges: readonly string[]): Promise<void> {
+  await postgres.run("CREATE ROLE shop LOGIN PASSWORD 'shop'", ...privileges.map((privilege) => `GRANT ${privilege} TO shop`))
 }
 
-/** As that role. */
+/** Returns the connection string for the role created by {@link addUser}. */
 export function urlOf({ port }: TestPostgres): string {
   return `postgres://shop:shop@127.0.0.1:${port}/postgres`
 }
 
-/** Installed when the first test begins, which may take a minute. */
-const INSTALLING_MS = 300_000
+/** The packages are installed before the first test, which may take a minute. */
+const INSTALL_TIMEOUT_MS = 300_000
 
 /**
  * Opens a library for the tests of a suite. They fail if its packages cannot be installed.
  *
  * @param install resolves to the `node_modules` directory that contains the library
  */
-export function useLibrary(postgres: TestPostgres, open: Open, install = () => installPinned(LIBRARIES_FOLDER)): OpenLibrary {
+export function useLibrary(postgres: TestPostgres, open: Open, install = () => installPinned(LIBRARIES_DIR)): OpenLibrary {
   const library = {} as OpenLibrary
   beforeAll(async () => {
     if (postgres.port === 0) return
     Object.assign(library, await open(createRequire(await install()), urlOf(postgres)))
-  }, INSTALLING_MS)
+  }, INSTALL_TIMEOUT_MS)
   afterAll(() => library.close?.())
   return library
 }

@@ -1,4 +1,4 @@
-/** What the fault tests stand on: for each test a proxy before a server, and locksmiths that can be cut off and looked at. */
+/** The fixture of the fault tests: a proxy in front of a server for each test, and locksmiths that can be disconnected and inspected. */
 
 import { createRequire } from 'node:module'
 import { afterAll, beforeAll, inject, type TestContext, vi } from 'vitest'
@@ -19,93 +19,97 @@ import { Diary } from './watch.js'
 
 export * from './watch.js'
 
-/** How a locksmith reaches the server. */
+/** The client that a locksmith connects with. */
 export type Via = 'our own connection' | 'ioredis 6' | 'redis 6'
 export const VIAS: readonly Via[] = ['our own connection', 'ioredis 6', 'redis 6']
 
-/** The server writes down each change before it answers, so that killing it loses nothing. */
+/** Server arguments that persist each write before the reply, so that killing the server loses no data. */
 export const KEEPS_DATA: readonly string[] = ['--appendonly', 'yes', '--appendfsync', 'always']
 
 const require = createRequire(import.meta.url)
-/** Whose timers and sockets must be gone at the end. */
-const OURS = /\/src\/(?!testing)|node_modules\/(?:@redis|ioredis)/
-const SIDE_BY_SIDE = 8
-/** So many look at their servers at once. */
+/** Matches the stack traces of timers and sockets that must be closed after the last test. */
+const LIBRARY_ORIGIN = /\/src\/(?!testing)|node_modules\/(?:@redis|ioredis)/
+const MAX_CONCURRENCY = 8
+/** Longer than the default because many concurrent tests poll their servers. */
 const POLL_MS = 20
-let labs = 0
+let fixtureCount = 0
 
-/** Settings of a server that a lab has for itself: whoever kills it, or changes what is not only the lab's, needs one. */
+/** Options of a dedicated server. A test needs one if it kills the server or changes state outside its key prefix. */
 export type OwnServer = Omit<StartOptions, 'redis'>
-export type OpenLab = (context: TestContext, own?: OwnServer) => Promise<Lab>
+export type OpenLab = (context: TestContext, dedicatedServer?: OwnServer) => Promise<Lab>
 
 /**
- * Lets the tests of a file open labs, also side by side, on a server that they share or on their own. After the last test no timer and no
- * connection of the library may be left, and nothing may have been warned of but by the library itself.
+ * Returns a function that opens a fixture on a shared or a dedicated server, also from concurrent tests. After the last test, asserts
+ * that the library leaked no timer or connection, and that only the library emitted warnings.
  */
 export function useLabs(): OpenLab {
-  // They wait most of the time.
-  vi.setConfig({ maxConcurrency: SIDE_BY_SIDE })
-  const foreign: string[] = []
-  const note = (warning: Error): void => void (warning.name === 'HalocksmithWarning' || foreign.push(String(warning.stack)))
+  // The tests are idle most of the time.
+  vi.setConfig({ maxConcurrency: MAX_CONCURRENCY })
+  const foreignWarnings: string[] = []
+  const onWarning = (warning: Error): void => void (warning.name === 'HalocksmithWarning' || foreignWarnings.push(String(warning.stack)))
   let resources: ResourceTracker
   let shared: Promise<RedisServer> | undefined
   beforeAll(() => {
-    // Loading the libraries keeps the process from all else for a second or more, in which the first tests' leases would go on.
-    for (const via of VIAS.slice(1)) makeClient(via, 0, { lazyConnect: true })
+    // Preload the client libraries: loading blocks the event loop for a second or more, which would use up the first tests' leases.
+    for (const via of VIAS.slice(1)) createClient(via, 0, { lazyConnect: true })
     resources = trackResources()
-    process.on('warning', note)
+    process.on('warning', onWarning)
   })
   afterAll(async () => {
     await (await shared)?.stop()
     await eventually(() => {
-      const left = ['Timeout', 'Immediate', 'TCPWRAP', 'PIPEWRAP'].flatMap((kind) => resources.origins(kind)).filter((at) => OURS.test(at))
-      if (left.length > 0) throw new Error(`left behind: ${left.join('\n\n')}`)
+      const leaked = ['Timeout', 'Immediate', 'TCPWRAP', 'PIPEWRAP']
+        .flatMap((kind) => resources.origins(kind))
+        .filter((stack) => LIBRARY_ORIGIN.test(stack))
+      if (leaked.length > 0) throw new Error(`leaked resources: ${leaked.join('\n\n')}`)
     })
     resources.stop()
-    process.removeListener('warning', note)
-    if (foreign.length > 0) throw new Error(`warned of: ${foreign.join('\n')}`)
+    process.removeListener('warning', onWarning)
+    if (foreignWarnings.length > 0) throw new Error(`unexpected warnings: ${foreignWarnings.join('\n')}`)
   })
-  return async (context, own) => {
+  return async (context, dedicatedServer) => {
     const redis = inject('redisProgram')
     if (redis.path === null) return context.skip(redis.reason)
-    const lab = new Lab(own)
-    // Everything is closed, and the server must be clean, unless something is wrong already.
-    context.onTestFinished(() => lab.close(context.task.result?.state !== 'fail'))
-    if (own === undefined) shared ??= startServer({ redis })
-    await lab.open(await (own === undefined ? (shared as Promise<RedisServer>) : startServer({ ...own, redis })))
-    return lab
+    const fixture = new Lab(dedicatedServer)
+    // Close everything. Check that the server is clean only if the test has not already failed.
+    context.onTestFinished(() => fixture.close(context.task.result?.state !== 'fail'))
+    if (dedicatedServer === undefined) shared ??= startServer({ redis })
+    await fixture.open(
+      await (dedicatedServer === undefined ? (shared as Promise<RedisServer>) : startServer({ ...dedicatedServer, redis })),
+    )
+    return fixture
   }
 }
 
 export interface LabLocksmithOptions extends LocksmithOptions {
-  /** Default: our own connection. */
+  /** Default: the built-in client. */
   via?: Via
-  /** Past the proxy. */
+  /** Connects to the server directly, without the proxy. */
   direct?: boolean
-  /** Whether a client of the caller's must be connected first; default true. */
+  /** Whether to wait until an external client is connected. Default: true. */
   waits?: boolean
 }
 
 interface ClientOptions {
   direct?: boolean
   waits?: boolean
-  /** The library's own. */
+  /** Other options are passed to the client library. */
   [option: string]: unknown
 }
 
 export class Lab {
-  /** A lock name that no other lab of this process uses, so that its events can be told apart. */
-  readonly name = `lock ${++labs}`
-  /** The lab's part of the server. */
-  readonly keys = new Keyspace(`lab${labs}:`)
+  /** A lock name that is unique in this process, so that events can be attributed to this fixture. */
+  readonly name = `lock ${++fixtureCount}`
+  /** The fixture's keys on the server. */
+  readonly keys = new Keyspace(`lab${fixtureCount}:`)
   readonly redis: TestRedis
-  /** What is told of that lock. */
+  /** The events published for the lock {@link name}. */
   readonly diary = new Diary(this.name)
   #proxy: RedisProxy | undefined
   readonly #closers: (() => Promise<unknown>)[] = []
 
-  constructor(private readonly own: OwnServer | undefined) {
-    this.redis = new TestRedis(own?.password)
+  constructor(private readonly dedicatedServer: OwnServer | undefined) {
+    this.redis = new TestRedis(dedicatedServer?.password)
   }
 
   get server() {
@@ -113,7 +117,7 @@ export class Lab {
   }
 
   get proxy(): RedisProxy {
-    if (!this.#proxy) throw new Error('the lab is not open')
+    if (!this.#proxy) throw new Error('the fixture is not open')
     return this.#proxy
   }
 
@@ -126,64 +130,64 @@ export class Lab {
     })
   }
 
-  /** A locksmith, closed at the end of the test. With a client of the caller's where `via` or `client` says so. */
+  /** Creates a locksmith that is closed when the test ends. It uses an external client if `via` or `client` selects one. */
   async locksmith({ via = 'our own connection', direct = false, waits, ...options }: LabLocksmithOptions = {}): Promise<Locksmith> {
     const source = options.client ?? (via === 'our own connection' ? undefined : await this.client(via, { direct, waits }))
     const { port } = direct ? this.server : this.proxy
-    const where =
+    const connection =
       source === undefined ? (options.url === undefined && options.nodes === undefined ? { nodes: [port] } : {}) : { client: source }
-    const locksmith = createLocksmith(inMode({ prefix: this.keys.prefix, ...where, ...options }))
+    const locksmith = createLocksmith(inMode({ prefix: this.keys.prefix, ...connection, ...options }))
     this.#closers.unshift(() => locksmith.close())
     return locksmith
   }
 
-  /** A client as a caller makes it, closed at the end of the test, after all locksmiths; connected, unless `waits` is false. */
+  /** Creates an external client, connected unless `waits` is false. It is closed when the test ends, after all locksmiths. */
   async client(via: Exclude<Via, 'our own connection'>, { direct = false, waits = true, ...options }: ClientOptions = {}): Promise<Raw> {
     const { port } = direct ? this.server : this.proxy
-    const client = makeClient(via, port, options)
+    const client = createClient(via, port, options)
     this.#closers.push(async () => (via === 'ioredis 6' ? client.disconnect() : client.isOpen && client.destroy()))
     const connected = via === 'redis 6' ? client.connect() : new Promise((resolve) => client.once('ready', resolve))
     if (waits) await connected
-    // It never is where the test closes it first.
+    // The promise rejects if the test closes the client before it connects.
     else connected.catch(() => {})
     return client
   }
 
-  /** The script is loaded, both ends are connected, and messages are heard: what comes next is one request. */
+  /** Loads the script, connects and subscribes, so that the next operation takes exactly one request. */
   async warmUp(...locksmiths: Locksmith[]): Promise<void> {
     const name = `warm ${this.name}`
     for (const locksmith of locksmiths) {
       const lock = await locksmith.acquire(name)
       const [id] = (await this.holders(name)) as [string]
       const inbox = this.keys.inbox(sessionOf(id))
-      const isHeard = async () => (await this.redis.command('PUBSUB', 'NUMSUB', inbox))[1] === 1
-      await until(isHeard, { what: 'the locksmith subscribes', everyMs: POLL_MS })
+      const isSubscribed = async () => (await this.redis.command('PUBSUB', 'NUMSUB', inbox))[1] === 1
+      await until(isSubscribed, { what: 'the locksmith subscribes', everyMs: POLL_MS })
       await lock.release()
-      // That it has subscribed comes on another connection than answers to claims, perhaps right behind that to the release.
+      // The subscribe confirmation arrives on a different connection than command replies, possibly just after the reply to the release.
       await locksmith.using(name, () => {})
     }
   }
 
-  /** The state of the lock as the server has it; empty when there is none. */
+  /** Returns the lock's state hash from the server; empty if it does not exist. */
   async state(name = this.name): Promise<Record<string, string>> {
     const flat: string[] = await this.redis.command('HGETALL', this.keys.stateKey(name))
     return Object.fromEntries(flat.flatMap((field, i) => (i % 2 === 0 ? [[field, flat[i + 1] as string]] : [])))
   }
 
-  /** The ids of those that hold the lock. */
+  /** Returns the claim ids of the lock's holders. */
   async holders(name = this.name): Promise<string[]> {
     return Object.entries(await this.state(name)).flatMap(([field, record]) =>
       /\..*/.test(field) && !record.startsWith('w') ? [field] : [],
     )
   }
 
-  /** The ids of those that wait for the lock, the next one first. */
+  /** Returns the claim ids of the lock's waiters, in queue order. */
   async waiters(name = this.name): Promise<string[]> {
     const members: string[] = await this.redis.command('ZRANGE', `${this.keys.stateKey(name)}:queue`, 0, -1)
     return members.map((member) => member.slice(member.indexOf(' ') + 1))
   }
 
-  /** All keys of this lab. */
+  /** Returns all keys with this fixture's prefix. */
   async allKeys(): Promise<string[]> {
     return (await this.redis.keys()).filter((key) => key.startsWith(this.keys.prefix))
   }
@@ -197,65 +201,65 @@ export class Lab {
     return until(async () => (await this.waiters()).length === count, { what: `${count} waiters`, timeoutMs, everyMs: POLL_MS })
   }
 
-  /** Resolves when so many inboxes are listened to at the server. */
+  /** Resolves when the server has subscribers on exactly `count` inbox channels. */
   inboxesAre(count: number, timeoutMs = 10_000): Promise<unknown> {
     const inboxes = (): Promise<string[]> => this.redis.command('PUBSUB', 'CHANNELS', `${this.keys.inboxPrefix}*`)
     return until(async () => (await inboxes()).length === count, { what: `${count} inboxes`, timeoutMs, everyMs: POLL_MS })
   }
 
   /**
-   * Every name that was asked for can be had, so that nothing is held by nobody; then nothing is left but last tokens, and
-   * marks of withdrawn ids, which expire.
+   * Asserts that every lock that was used can be acquired, so that no grant is orphaned, and that only last tokens and expiring
+   * tombstones remain.
    */
   async expectClean(withinMs = 10_000): Promise<void> {
-    const witness = createLocksmith({ url: this.server.url, prefix: this.keys.prefix })
+    const checker = createLocksmith({ url: this.server.url, prefix: this.keys.prefix })
     try {
       for (const name of (await this.redis.keys()).flatMap((key) => this.keys.nameOf(key) ?? [])) {
-        await (await witness.acquire(name, { waitMs: withinMs })).release()
+        await (await checker.acquire(name, { waitMs: withinMs })).release()
       }
     } finally {
-      await witness.close()
+      await checker.close()
     }
     await this.redis.expectEmpty(this.keys.prefix, isTrace)
   }
 
-  /** Whether a command is one of our calls and carries this operation (`A` acquire, `R` renew, `L` release, `H` greeting) on the name. */
+  /** Returns a matcher for script calls that contain this operation on the lock: `A` acquire, `R` renew, `L` release, `H` heartbeat. */
   carries(letter: 'A' | 'R' | 'L' | 'H', name = this.name): (command: SeenCommand) => boolean {
     const key = this.keys.stateKey(name)
     return ({ name: command, args }) => {
       if (command !== 'EVALSHA' && command !== 'EVAL') return false
       const count = Number(args[1])
-      return args.slice(2, 2 + count).some((one, i) => one === key && args[2 + count + i]?.startsWith(`${letter} `))
+      return args.slice(2, 2 + count).some((arg, i) => arg === key && args[2 + count + i]?.startsWith(`${letter} `))
     }
   }
 
-  /** Closes all that was opened; with `check` the server must then be clean. */
+  /** Closes everything that was opened. If `check` is true, also asserts that the server is clean. */
   async close(check: boolean): Promise<void> {
     this.diary.close()
     if (!this.#proxy) return
     try {
       await this.#proxy.pass()
-      if (this.own) this.server.resume()
+      if (this.dedicatedServer) this.server.resume()
       if (!this.server.alive) await this.server.start()
-      for (const closeOne of this.#closers) await settles(closeOne())
+      for (const close of this.#closers) await settles(close())
       if (check) await this.expectClean()
     } finally {
       this.#proxy.close()
       this.redis.disconnect()
-      if (this.own) await this.server.stop()
+      if (this.dedicatedServer) await this.server.stop()
     }
   }
 }
 
 const startServer = (options: StartOptions): Promise<RedisServer> => onOwnPort((port) => startRedis({ ...options, port }))
 
-function makeClient(via: Via, port: number, options: object): Raw {
+function createClient(via: Via, port: number, options: object): Raw {
   const client =
     via === 'ioredis 6'
-      ? // By default it waits ever longer between two attempts to connect, and longer than a lease that is to be kept.
+      ? // The default retry delay keeps growing, until it exceeds a lease that the test needs to keep.
         new (require('ioredis-6').Redis)({ port, retryStrategy: (attempts: number) => Math.min(attempts * 50, 2_000), ...options })
       : require('redis-6').createClient({ ...options, socket: { port, ...(options as { socket?: object }).socket } })
-  // As its owner must: without it a lost connection ends the process.
+  // Without an error listener, a lost connection crashes the process.
   client.on('error', () => {})
   return client
 }

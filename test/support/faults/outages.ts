@@ -1,16 +1,16 @@
-/** What servers do to those who hold locks and wait for them. */
+/** Server and network failures that the fault tests apply to holders and waiters. */
 
 import { KEEPS_DATA, type Lab, type OwnServer } from './lab.js'
 
-/** A server that is away until it is back. */
+/** A failure that keeps the server unreachable from `begin` until `end`. */
 export interface Outage {
   readonly what: string
-  /** Nothing tells that the server is away: only requests that nobody answers, each for two seconds, show it. */
+  /** No connection error is reported: the outage is detected only by requests that time out after two seconds. */
   readonly silent: boolean
-  /** The server that the lab needs for itself, where the server is what fails; else it is the way there. */
+  /** Options of the dedicated server, if the server itself fails. Undefined if the network fails. */
   readonly own?: OwnServer
-  begin(lab: Lab): Promise<void> | void
-  end(lab: Lab): Promise<void> | void
+  begin(fixture: Lab): Promise<void> | void
+  end(fixture: Lab): Promise<void> | void
 }
 
 export const KILLED: Outage = {
@@ -22,7 +22,7 @@ export const KILLED: Outage = {
 }
 
 export const PAUSED: Outage = {
-  what: 'a server that stands still',
+  what: 'a paused server',
   silent: true,
   own: {},
   begin: ({ server }) => server.pause(),
@@ -30,7 +30,7 @@ export const PAUSED: Outage = {
 }
 
 export const CUT: Outage = {
-  what: 'a cut connection',
+  what: 'a connection reset',
   silent: false,
   begin({ proxy }) {
     proxy.refuse()
@@ -46,24 +46,24 @@ export const BLACK_HOLE: Outage = {
   end: ({ proxy }) => proxy.heal(),
 }
 
-/** Something that happens to a server which is there again at once. */
+/** A disruption after which the server is available again immediately. */
 export interface Disturbance {
   readonly what: string
-  happens(lab: Lab): Promise<unknown>
+  happens(fixture: Lab): Promise<unknown>
 }
 
-/** All that the server keeps for us is there afterwards. */
+/** Disruptions that preserve all lock data. */
 export const HARMLESS: readonly Disturbance[] = [
   {
-    what: 'a restart with its data',
+    what: 'a restart with persistence',
     async happens({ server }) {
       await server.kill()
       await server.start()
     },
   },
   { what: 'SCRIPT FLUSH', happens: ({ redis }) => redis.command('SCRIPT', 'FLUSH') },
-  { what: 'CLIENT KILL of those that listen', happens: ({ redis }) => redis.killClients(({ sub }) => sub > 0) },
-  { what: 'CLIENT KILL of all', happens: ({ redis }) => redis.killClients() },
+  { what: 'CLIENT KILL of subscribers', happens: ({ redis }) => redis.killClients(({ sub }) => sub > 0) },
+  { what: 'CLIENT KILL of all clients', happens: ({ redis }) => redis.killClients() },
 ]
 
-export const RESTART_WITHOUT: Disturbance = { what: 'a restart without its data', happens: ({ server }) => server.restart() }
+export const RESTART_WITHOUT: Disturbance = { what: 'a restart with data loss', happens: ({ server }) => server.restart() }

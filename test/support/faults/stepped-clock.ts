@@ -1,7 +1,10 @@
-/** The clock of a server that runs can't be set by a test. What it wrote down is moved instead, which comes to the same. */
+/** A test cannot set the clock of a running server, so it shifts the stored timestamps instead, which has the same effect. */
 
-/** Moves every time in a name's state and outcome, as lua/includes/ and lua/ops/ write them: by so many ms, and tokens and tickets by so many µs. */
-const SHIFT = `
+/**
+ * Shifts every timestamp in a lock's state and cached result, in the format that the Lua scripts write: times by ARGV[1] ms, tokens and
+ * tickets by ARGV[2] µs.
+ */
+const SHIFT_SCRIPT = `
 local key, by, by_us = KEYS[1], tonumber(ARGV[1]), tonumber(ARGV[2])
 local function moved(text) return string.format('%.0f', tonumber(text) + by) end
 local function moved_us(text) return string.format('%.0f', tonumber(text) + by_us) end
@@ -41,15 +44,15 @@ for _, each_key in ipairs({ key, key .. ':queue', key .. ':waiters', key .. ':ou
   if left > 0 then redis.call('PEXPIRE', each_key, string.format('%.0f', left + by)) end
 end`
 
-interface Commands {
+interface CommandSender {
   command(...args: readonly (string | number)[]): Promise<unknown>
 }
 
 /**
- * The server's clock steps back by so many ms (forward, if that is negative), as far as one name can tell.
+ * Simulates, for one lock, that the server's clock steps back by `byMs` (forward if negative).
  *
- * @param byClaimants whether tokens and tickets are made from the claimants' clocks, as on several servers: they stay
+ * @param usesClientClocks whether tokens and tickets come from the clients' clocks, as in a quorum; if so, they are not shifted
  */
-export async function stepClockBack(server: Commands, stateKey: string, byMs: number, byClaimants = false): Promise<void> {
-  await server.command('EVAL', SHIFT, 1, stateKey, byMs, byClaimants ? 0 : byMs * 1_000)
+export async function stepClockBack(server: CommandSender, stateKey: string, byMs: number, usesClientClocks = false): Promise<void> {
+  await server.command('EVAL', SHIFT_SCRIPT, 1, stateKey, byMs, usesClientClocks ? 0 : byMs * 1_000)
 }

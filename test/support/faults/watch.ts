@@ -1,25 +1,25 @@
-/** How a test sees what a lock does, and waits for it, without looking at the lock itself. */
+/** Observes a lock through its events, and waits for them, without reading the lock object. */
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { inspect } from 'node:util'
 import type { LockEventName, LockEvents } from '../../../src/events.js'
 import { safetyMarginMs } from '../../../src/util/validity.js'
 
-type Kind = LockEventName extends `halocksmith:${infer K}` ? K : never
+type EventKind = LockEventName extends `halocksmith:${infer K}` ? K : never
 
 export interface Entry {
-  readonly kind: Kind
-  /** By the clock of `performance.now()`. */
+  readonly kind: EventKind
+  /** A `performance.now()` timestamp. */
   readonly atMs: number
   readonly message: Readonly<Record<string, unknown>>
 }
 
-const KINDS: readonly Kind[] = ['waiting', 'granted', 'released', 'unknown', 'held', 'lost']
+const KINDS: readonly EventKind[] = ['waiting', 'granted', 'released', 'unknown', 'held', 'lost']
 
-/** What was told of one lock, in order, to all who want it. Looking at a lock makes it look at the clock; this shows what it does without being looked at. */
+/** Records the events of one lock, in order. Unlike reading the lock's state, this does not trigger its deadline check. */
 export class Diary {
   readonly entries: Entry[] = []
-  private readonly waiting = new Set<() => void>()
+  private readonly pendingChecks = new Set<() => void>()
   private readonly listeners = KINDS.map((kind) => {
     const listener = (message: unknown): void => {
       const { name, ...rest } = message as LockEvents['halocksmith:lost']
@@ -31,31 +31,31 @@ export class Diary {
 
   constructor(private readonly name: string) {}
 
-  get kinds(): Kind[] {
+  get kinds(): EventKind[] {
     return this.entries.map(({ kind }) => kind)
   }
 
-  all(kind: Kind): Entry[] {
+  all(kind: EventKind): Entry[] {
     return this.entries.filter((entry) => entry.kind === kind)
   }
 
-  /** Resolves to the `nth` entry of a kind. */
-  seen(kind: Kind, nth = 1, timeoutMs = 10_000): Promise<Entry> {
+  /** Resolves to the `nth` event of a kind. */
+  seen(kind: EventKind, nth = 1, timeoutMs = 10_000): Promise<Entry> {
     return new Promise((resolve, reject) => {
-      const look = () => {
+      const check = () => {
         const entry = this.all(kind)[nth - 1]
         if (!entry) return
-        this.waiting.delete(look)
+        this.pendingChecks.delete(check)
         clearTimeout(timer)
         resolve(entry)
       }
-      const giveUp = () => {
-        const seen = this.entries.map((entry) => [entry.kind, (entry.message.error as Error | undefined)?.message])
-        reject(new Error(`not within ${timeoutMs} ms: '${kind}' no. ${nth} of ${this.name}; there was: ${JSON.stringify(seen)}`))
+      const onTimeout = () => {
+        const recorded = this.entries.map((entry) => [entry.kind, (entry.message.error as Error | undefined)?.message])
+        reject(new Error(`no '${kind}' event #${nth} for ${this.name} within ${timeoutMs} ms; recorded: ${JSON.stringify(recorded)}`))
       }
-      const timer = setTimeout(giveUp, timeoutMs)
-      this.waiting.add(look)
-      look()
+      const timer = setTimeout(onTimeout, timeoutMs)
+      this.pendingChecks.add(check)
+      check()
     })
   }
 
@@ -65,38 +65,38 @@ export class Diary {
 
   private write(entry: Entry): void {
     this.entries.push(entry)
-    for (const look of this.waiting) look()
+    for (const check of this.pendingChecks) check()
   }
 }
 
-/** The moment after which the server may give the lock to somebody else, as far as its holder can know. */
+/** Returns the earliest time, as far as the holder can know, at which the server may grant the lock to another claim. */
 export const endOf = (deadlineMs: number, ttlMs: number): number => deadlineMs + safetyMarginMs(ttlMs)
 
 /**
- * Resolves to what the promise does, and rejects if a timer of `ms` fires before. Timers fire in their order however busy the machine
- * is: a promise that is settled by a timer that is due earlier always wins.
+ * Settles like `promise`, or rejects if a timer of `ms` fires first. Timers fire in order however busy the machine is, so a promise that
+ * an earlier timer settles always wins.
  */
 export async function within<T>(ms: number, promise: Promise<T>): Promise<T> {
-  const started = performance.now()
+  const startMs = performance.now()
   let timer: NodeJS.Timeout | undefined
   let immediate: NodeJS.Immediate | undefined
-  const late = new Promise<never>((_, reject) => {
+  const timeout = new Promise<never>((_, reject) => {
     const fire = () => {
-      const leftMs = started + ms - performance.now()
+      const leftMs = startMs + ms - performance.now()
       if (leftMs > 0) timer = setTimeout(fire, Math.ceil(leftMs))
       else immediate = setImmediate(() => reject(new Error(`not settled within ${ms} ms`)))
     }
     timer = setTimeout(fire, ms)
   })
   try {
-    return await Promise.race([promise, late])
+    return await Promise.race([promise, timeout])
   } finally {
     clearTimeout(timer)
     clearImmediate(immediate)
   }
 }
 
-/** Resolves to the reason of the signal, which must abort before a timer that is due at that moment fires. */
+/** Resolves to the signal's abort reason. Rejects if a timer due at `atMs` fires before the signal aborts. */
 export function abortedBefore(signal: AbortSignal, atMs: number): Promise<Error> {
   const aborted = new Promise<Error>((resolve) => {
     if (signal.aborted) resolve(signal.reason)
@@ -105,12 +105,12 @@ export function abortedBefore(signal: AbortSignal, atMs: number): Promise<Error>
   return within(atMs - performance.now(), aborted)
 }
 
-/** The error that a promise rejects with. */
+/** Resolves to the error that `promise` rejects with. */
 export async function failure(promise: Promise<unknown>): Promise<Error & { code?: string; key?: string }> {
-  const outcome = await promise.then(
+  const result = await promise.then(
     (value) => ({ value }),
     (error) => ({ error }),
   )
-  if ('error' in outcome) return outcome.error
-  throw new Error(`it did not reject, it resolved to ${inspect(outcome.value)}`)
+  if ('error' in result) return result.error
+  throw new Error(`expected a rejection, but the promise resolved to ${inspect(result.value)}`)
 }

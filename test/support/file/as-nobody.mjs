@@ -1,5 +1,5 @@
 // @ts-check
-/** The library in a process that has become another user's: what `module` of a lock worker may name. Only root can do so. */
+/** Loads the library and then switches to the user `nobody`. Pass it as a lock worker's `module`. Requires root. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,12 +9,12 @@ export { createLocksmith }
 
 const NOBODY = 65_534
 
-// All that is loaded at its first use is loaded before: that user may not read it.
-const folder = mkdtempSync(join(tmpdir(), 'halocksmith-nobody-'))
-const first = createLocksmith({ url: `file:${folder}` })
-await first.using('k', () => {})
-await first.close()
-rmSync(folder, { recursive: true })
+// Load the lazily loaded modules first, because that user may lack permission to read them.
+const dir = mkdtempSync(join(tmpdir(), 'halocksmith-nobody-'))
+const warmUp = createLocksmith({ url: `file:${dir}` })
+await warmUp.using('k', () => {})
+await warmUp.close()
+rmSync(dir, { recursive: true })
 
 process.umask(Number(process.env.UMASK ?? 0o022))
 process.setgroups?.([NOBODY])

@@ -1,14 +1,14 @@
 // @ts-check
 /**
- * A program that runs in Node's cluster, as under pm2: the primary starts workers, which lock `k` one after the other. `{ type: 'ask' }` has the next one ask for it, and
- * `{ type: 'kill', pid }` kills one.
+ * An application that uses `node:cluster`, as under pm2. The primary starts workers, which acquire `k` in turn. `{ type: 'ask' }` makes
+ * the next worker request the lock, and `{ type: 'kill', pid }` kills a worker.
  */
 import cluster from 'node:cluster'
 import { createLocksmith } from 'halocksmith'
 
-async function serve() {
+async function runWorker() {
   const locksmith = createLocksmith({ url: process.env.LOCKS_URL })
-  // As every worker there has: it is the primary that listens for it.
+  // Like any cluster worker, it runs a server, for which the primary does the listening.
   const { createServer } = await import('node:http')
   createServer().listen(0, '127.0.0.1', () => process.send?.({ type: 'started', pid: process.pid }))
   process.on('message', async () => {
@@ -17,7 +17,7 @@ async function serve() {
   })
 }
 
-async function lead() {
+async function runPrimary() {
   const { args, onMessage, send } = await import('../processes/workers/channel.mjs')
   const idle = Array.from({ length: args.workers }, () => cluster.fork({ LOCKS_URL: args.url }))
   for (const worker of idle) worker.on('message', send)
@@ -27,4 +27,4 @@ async function lead() {
   })
 }
 
-await (cluster.isPrimary ? lead() : serve())
+await (cluster.isPrimary ? runPrimary() : runWorker())

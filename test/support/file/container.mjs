@@ -1,18 +1,19 @@
 // @ts-check
 /**
- * A lock worker as in a container: process ids, network and mounts of its own. What is bound over what is in `binds`. Messages go through; it ends with this process.
+ * Runs a lock worker in its own PID, network and mount namespaces, as in a container. `binds` lists the bind mounts. Messages are
+ * forwarded in both directions, and the worker exits with this process.
  */
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { args, onMessage, send } from '../processes/workers/channel.mjs'
 
 const WORKER = fileURLToPath(new URL('../processes/workers/lock-worker.mjs', import.meta.url))
-const APART = ['--pid', '--fork', '--kill-child=SIGKILL', '--mount', '--mount-proc', '--net', '--ipc', '--uts']
+const UNSHARE_FLAGS = ['--pid', '--fork', '--kill-child=SIGKILL', '--mount', '--mount-proc', '--net', '--ipc', '--uts']
 
 /** @type {readonly (readonly [from: string, to: string])[]} */
 const binds = args.binds
 const mounts = binds.map(([from, to]) => `mount --bind '${from}' '${to}' && `).join('')
-const command = ['unshare', ...APART, 'sh', '-c', `${mounts}exec "$0" "$@"`, process.execPath, WORKER]
+const command = ['unshare', ...UNSHARE_FLAGS, 'sh', '-c', `${mounts}exec "$0" "$@"`, process.execPath, WORKER]
 const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...command], {
   stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
   serialization: 'advanced',

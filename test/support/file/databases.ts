@@ -2,7 +2,7 @@ import { spawnWorker } from '../processes/processes.js'
 
 const PROGRAM = new URL('./sql.mjs', import.meta.url)
 
-/** A database that another process has open. It is killed like every other worker. */
+/** A SQLite database opened by another process, which is killed like any other worker. */
 export class OtherDatabase {
   readonly process: ReturnType<typeof spawnWorker>
 

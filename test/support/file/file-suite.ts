@@ -9,16 +9,16 @@ import { machineClock } from '../../../src/util/clock.js'
 import { TIMES } from '../store/documents.js'
 import { ALL_PARTS } from '../store/store-cases.js'
 
-/** The store of a folder that is taken for one of this kind. */
-export function openAs(kind: FolderKind, folder: string, times = TIMES): DocumentStore {
+/** Opens a store in a directory that is treated as being of this kind. */
+export function openAs(kind: FolderKind, dir: string, times = TIMES): DocumentStore {
   const prepare = () => {
-    prepareFolder(folder)
+    prepareFolder(dir)
     return kind
   }
-  return new DocumentStore((ended) => new FileEngine(folder, '', ended, prepare), machineClock, times)
+  return new DocumentStore((onSessionsEnded) => new FileEngine(dir, '', onSessionsEnded, prepare), machineClock, times)
 }
 
-/** The published suite, on locks in a folder of this kind: there is no server whose date or memory could be wrong. */
+/** The conformance suite for a directory of this kind. Omits the clock-skew and out-of-memory cases, which need a server. */
 export function fileSuite(kind: FolderKind) {
   const suiteWith = (times: typeof TIMES) =>
     storeConformance({
@@ -27,21 +27,23 @@ export function fileSuite(kind: FolderKind) {
       seesWhoIsGone: true,
       knowsDeath: true,
       async open() {
-        const folder = mkdtempSync(join(tmpdir(), 'halocksmith-'))
-        const [store, peer] = [openAs(kind, folder, times), openAs(kind, folder, times)]
+        const dir = mkdtempSync(join(tmpdir(), 'halocksmith-'))
+        const [store, peer] = [openAs(kind, dir, times), openAs(kind, dir, times)]
         return {
           store,
           peer,
           close: async () => {
             await Promise.all([store.close(), peer.close()])
-            rmSync(folder, { recursive: true })
+            rmSync(dir, { recursive: true })
           },
         }
       },
     })
-  // To pass over 1,200 waiters can take longer than the short claim window.
-  const patient = suiteWith({ ...TIMES, claimWindowMs: 60_000 }).filter(({ name }) => name.includes('however many waiters are gone'))
+  // Skipping 1,200 dead waiters can take longer than the short claim window.
+  const longWindowCases = suiteWith({ ...TIMES, claimWindowMs: 60_000 }).filter(({ name }) =>
+    name.includes('however many waiters are gone'),
+  )
   return suiteWith(TIMES)
-    .map((one) => patient.find(({ name }) => name === one.name) ?? one)
+    .map((testCase) => longWindowCases.find(({ name }) => name === testCase.name) ?? testCase)
     .filter(({ skip }) => skip === undefined)
 }

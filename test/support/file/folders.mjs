@@ -1,5 +1,5 @@
 // @ts-check
-/** A process that names its folder in its own way, and changes its working directory: it takes `k`, says so, and waits for its end. */
+/** Opens `url` from the working directory `cwd`, optionally changes to `thenCwd`, acquires `k`, reports it and waits to be killed. */
 import { createLocksmith } from 'halocksmith'
 import { args, send } from '../processes/workers/channel.mjs'
 

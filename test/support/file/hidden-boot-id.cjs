@@ -1,5 +1,5 @@
 // @ts-check
-/** Preloaded into a process, hides the boot id from it, as `node --permission` and systemd's `ProcSubset=pid` do. */
+/** Preload that hides the boot id, as `node --permission` and systemd's `ProcSubset=pid` do. */
 const fs = require('node:fs')
 
 const { readFileSync } = fs

@@ -3,23 +3,23 @@ import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../..
 import { MODE } from '../mode.mjs'
 import { type LockWorker, spawnLockWorker } from '../processes/lock-worker.js'
 
-/** Lets the tests of a file lock in folders; the locksmiths are closed after each test. */
-export function useFolders(): (folder: string, options?: LocksmithOptions) => Locksmith {
-  // Nothing is sent in batches to a file, and the option is refused. Processes inherit it.
+/** Returns a function that creates locksmiths on the SQLite store in a directory. They are closed after each test. */
+export function useFolders(): (dir: string, options?: LocksmithOptions) => Locksmith {
+  // The SQLite store does not batch and rejects `batchLimit`. Child processes inherit the variable.
   const { batchLimit: _, ...mode } = MODE
   process.env.HALOCKSMITH_TEST_OPTIONS = JSON.stringify(mode)
-  const open: Locksmith[] = []
+  const locksmiths: Locksmith[] = []
   afterEach(async () => {
-    await Promise.all(open.splice(0).map((locksmith) => locksmith.close()))
+    await Promise.all(locksmiths.splice(0).map((locksmith) => locksmith.close()))
   })
-  return (folder, options = {}) => {
-    const locksmith = createLocksmith({ ...mode, url: `file:${folder}`, ...options })
-    open.push(locksmith)
+  return (dir, options = {}) => {
+    const locksmith = createLocksmith({ ...mode, url: `file:${dir}`, ...options })
+    locksmiths.push(locksmith)
     return locksmith
   }
 }
 
-/** Starts processes that all lock in one folder. */
-export function spawnCrew(folder: string, count: number, options: LocksmithOptions = {}): Promise<LockWorker[]> {
-  return Promise.all(Array.from({ length: count }, () => spawnLockWorker({ locksmith: { url: `file:${folder}`, ...options } })))
+/** Starts lock workers that share one lock directory. */
+export function spawnCrew(dir: string, count: number, options: LocksmithOptions = {}): Promise<LockWorker[]> {
+  return Promise.all(Array.from({ length: count }, () => spawnLockWorker({ locksmith: { url: `file:${dir}`, ...options } })))
 }

@@ -1,5 +1,5 @@
 // @ts-check
-/** Preloaded into a process, gives it a boot id of its own, as LXC does. */
+/** Preload that gives the process a different boot id, as LXC does. */
 const fs = require('node:fs')
 
 const { readFileSync } = fs

@@ -1,5 +1,5 @@
 // @ts-check
-/** Preloaded into a Node.js process, gives it the clocks of Bun and Deno: `hrtime` counts from its start, and the uptime is in seconds. */
+/** Preload that emulates the clocks of Bun and Deno: `hrtime` counts from process start, and the uptime has whole seconds. */
 const os = require('node:os')
 
 const { uptime } = os

@@ -1,16 +1,16 @@
 // @ts-check
-/** Short programs, by what they do. They say when they hold `k`, and go on when they are told to. */
+/** Acquires `k` and reports it, then runs the scenario named by `does` when the test sends `go on`. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createLocksmith } from 'halocksmith'
 import { args, onMessage, send } from '../processes/workers/channel.mjs'
 
-const { folder, does } = args
-const locksmith = createLocksmith({ url: `file:${folder}` })
+const { folder: dir, does: scenario } = args
+const locksmith = createLocksmith({ url: `file:${dir}` })
 const lock = await locksmith.acquire('k', { ttlMs: 600_000 })
 
 /** @type {Record<string, () => unknown>} */
-const ends = {
+const scenarios = {
   'releases and exits at once': () => {
     void lock.release()
     process.exit()
@@ -18,8 +18,8 @@ const ends = {
   'exits without a release': () => process.exit(),
   'closes its locksmith, and lives on': () => locksmith.close(),
   'reads the files of the folder': () => {
-    const files = readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isFile())
-    for (const { name } of files) readFileSync(join(folder, name))
+    const files = readdirSync(dir, { withFileTypes: true }).filter((entry) => entry.isFile())
+    for (const { name } of files) readFileSync(join(dir, name))
     send({ type: 'did it' })
   },
   'says something itself': async () => {
@@ -28,5 +28,5 @@ const ends = {
     setImmediate(() => process.exit())
   },
 }
-onMessage(({ type }) => type === 'go on' && ends[does]?.())
+onMessage(({ type }) => type === 'go on' && scenarios[scenario]?.())
 send({ type: 'has it' })

@@ -1,16 +1,16 @@
 // @ts-check
-/** A script as cron starts it: takes the lock, does its work, lets go and exits in the same moment. */
+/** A typical cron script: acquires the lock, works, then releases and exits in the same tick. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { createLocksmith } from 'halocksmith'
 import { args } from '../processes/workers/channel.mjs'
 import { Witness } from '../processes/workers/witness.mjs'
 
-const witness = new Witness(args.witnessFile)
-const stay = { name: 'k', holder: `${process.pid}.0`, permits: 1, exclusive: true }
-witness.note('ask', { ...stay, call: 'acquire', names: ['k'], boundMs: 60_000 })
+const history = new Witness(args.witnessFile)
+const hold = { name: 'k', holder: `${process.pid}.0`, permits: 1, exclusive: true }
+history.note('ask', { ...hold, call: 'acquire', names: ['k'], boundMs: 60_000 })
 const lock = await createLocksmith({ url: args.url }).acquire('k', { ttlMs: 600_000 })
-witness.enter({ ...stay, fencingToken: lock.fencingToken })
+history.enter({ ...hold, fencingToken: lock.fencingToken })
 await delay(args.workMs)
-witness.leave({ ...stay, fencingToken: lock.fencingToken })
+history.leave({ ...hold, fencingToken: lock.fencingToken })
 void lock.release()
 process.exit()

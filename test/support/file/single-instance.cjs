@@ -8,10 +8,10 @@ async function acquire() {
 }
 
 void acquire().then((lock) => {
-  let turnsLeft = 5
+  let ticksLeft = 5
   setInterval(() => {
     globalThis.gc?.()
     // Finalizers run in a later turn of the event loop.
-    if (lock.deref() === undefined && turnsLeft-- === 0) process.send?.({ type: 'collected' })
+    if (lock.deref() === undefined && ticksLeft-- === 0) process.send?.({ type: 'collected' })
   }, 20)
 })

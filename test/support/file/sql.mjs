@@ -1,5 +1,5 @@
 // @ts-check
-/** Somebody else who opens a database: `{ type: 'run', sql }` runs statements there, and `{ type: 'read', sql }` tells the rows. */
+/** Opens a database from another process. `{ type: 'run', sql }` executes statements, and `{ type: 'read', sql }` replies with the rows. */
 import { isBuiltin } from 'node:module'
 import { args, describeError, onMessage, send } from '../processes/workers/channel.mjs'
 

@@ -3,14 +3,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, onTestFinished } from 'vitest'
 
-/** The path of a new folder, which is removed when the test has finished. */
+/** Creates a temporary directory, which is removed when the test finishes. */
 export function tempFolder(name = 'locks'): string {
-  const folder = mkdtempSync(join(tmpdir(), `halocksmith-${name}-`))
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
-  return folder
+  const dir = mkdtempSync(join(tmpdir(), `halocksmith-${name}-`))
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }))
+  return dir
 }
 
-/** The path of a folder that is made by the first lock there, and removed after all tests of a file. */
+/** Returns the path of a directory that the first acquire creates. It is removed after the last test of the file. */
 export function useFolder(): string {
   const parent = mkdtempSync(join(tmpdir(), 'halocksmith-'))
   afterAll(() => rmSync(parent, { recursive: true, force: true }))

@@ -1,11 +1,11 @@
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import type { HistoryRecord } from '../histories/history.js'
 
-const NS = /Ns$/
+const NS_SUFFIX = /Ns$/
 
-/** Reads a history while others write it. */
+/** Reads a history file while other processes append to it. */
 export class Tail {
-  /** All that was read so far. */
+  /** All records read so far. */
   readonly records: HistoryRecord[] = []
   readonly #file: number
   #offset = 0
@@ -14,17 +14,17 @@ export class Tail {
     this.#file = openSync(path, 'r')
   }
 
-  /** What was written since the last call. */
+  /** Returns the records appended since the last call. */
   read(): HistoryRecord[] {
     const bytes = Buffer.alloc(fstatSync(this.#file).size - this.#offset)
     readSync(this.#file, bytes, 0, bytes.length, this.#offset)
-    // Only whole lines.
+    // Consume complete lines only.
     const length = bytes.lastIndexOf('\n') + 1
     this.#offset += length
     const lines = bytes.toString('utf8', 0, length).split('\n').slice(0, -1)
-    const found = lines.map((line): HistoryRecord => JSON.parse(line, (key, value) => (NS.test(key) ? BigInt(value) : value)))
-    this.records.push(...found)
-    return found
+    const records = lines.map((line): HistoryRecord => JSON.parse(line, (key, value) => (NS_SUFFIX.test(key) ? BigInt(value) : value)))
+    this.records.push(...records)
+    return records
   }
 
   close(): void {

@@ -1,11 +1,12 @@
 // @ts-check
 /**
- * A process with worker threads, each with a locksmith of its own. `{ type: 'tell', thread, call, name }` has one of them `acquire`, `tryAcquire` or `release`; what
- * comes of it is `{ type: 'told', thread, call, got }`. `{ type: 'terminate', thread }` ends a thread, whatever it holds.
+ * Runs worker threads that each have their own locksmith. `{ type: 'tell', thread, call, name }` makes a thread call `acquire`,
+ * `tryAcquire` or `release`, and the reply is `{ type: 'told', thread, call, got }`. `{ type: 'terminate', thread }` terminates a thread
+ * even if it holds locks.
  */
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
 
-async function serve() {
+async function runWorker() {
   const { createLocksmith } = await import('halocksmith')
   const locksmith = createLocksmith({ url: workerData.url })
   /** @type {Map<string, import('halocksmith').HeldLock>} */
@@ -22,7 +23,7 @@ async function serve() {
   parentPort?.postMessage({ call: 'start', got: true })
 }
 
-async function lead() {
+async function runMain() {
   const { args, onMessage, send } = await import('../processes/workers/channel.mjs')
   const threads = Array.from({ length: args.threads }, (_, thread) => {
     const worker = new Worker(new URL(import.meta.url), { workerData: { url: args.url } })
@@ -37,4 +38,4 @@ async function lead() {
   })
 }
 
-await (isMainThread ? lead() : serve())
+await (isMainThread ? runMain() : runWorker())

@@ -4,50 +4,53 @@ import { join } from 'node:path'
 import { Witness } from '../processes/workers/witness.mjs'
 import type { HistoryEvent } from './history.js'
 
-/** What a record of a kind has beside its time. */
+/** The fields of a record of kind `K`, without the kind and the timestamp. */
 type FieldsOf<K> = HistoryEvent extends infer E
-  ? E extends { kind: infer Of }
-    ? K extends Of
+  ? E extends { kind: infer Kind }
+    ? K extends Kind
       ? Omit<E, 'kind' | 'atNs'>
       : never
     : never
   : never
 
-/** Where all processes of a run write down what they do, and the one that runs them what it does to them. A long run has one file after the other. */
+/** The log to which all processes of a run append their operations, and the test process its injected faults. Long runs rotate it. */
 export class HistoryFile {
-  readonly #folder = mkdtempSync(join(tmpdir(), 'halocksmith-history-'))
-  readonly #witness: Witness
-  #turns = 0
+  readonly #dir = mkdtempSync(join(tmpdir(), 'halocksmith-history-'))
+  readonly #writer: Witness
+  #rotations = 0
 
   constructor() {
-    this.#witness = new Witness(this.path)
+    this.#writer = new Witness(this.path)
   }
 
-  /** The file that is current; several processes append to it. */
+  /** The current file, which several processes append to. */
   get path(): string {
-    return this.#pathOf(this.#turns)
+    return this.#getPath(this.#rotations)
   }
 
   note<K extends HistoryEvent['kind']>(kind: K, fields: FieldsOf<K>): void {
-    this.#witness.note(kind, fields)
+    this.#writer.note(kind, fields)
   }
 
-  /** Begins another file, and removes all but the last one before. That is whole when every process has turned to the new. Returns its path. */
+  /**
+   * Starts a new file and deletes all older ones except the previous file. Returns the path of the previous file, which is complete once
+   * every process has switched.
+   */
   turn(): string {
-    const before = this.path
-    rmSync(this.#pathOf(this.#turns - 1), { force: true })
-    this.#turns++
-    this.#witness.turnTo(this.path)
-    return before
+    const previous = this.path
+    rmSync(this.#getPath(this.#rotations - 1), { force: true })
+    this.#rotations++
+    this.#writer.turnTo(this.path)
+    return previous
   }
 
-  /** Removes the files, or keeps them for whoever wants to look. */
+  /** Removes the files, unless `keep` is set for later inspection. */
   close(keep: boolean): void {
-    this.#witness.close()
-    if (!keep) rmSync(this.#folder, { recursive: true, force: true })
+    this.#writer.close()
+    if (!keep) rmSync(this.#dir, { recursive: true, force: true })
   }
 
-  #pathOf(turn: number): string {
-    return join(this.#folder, `${turn}.jsonl`)
+  #getPath(index: number): string {
+    return join(this.#dir, `${index}.jsonl`)
   }
 }

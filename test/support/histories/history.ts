@@ -1,35 +1,35 @@
 /**
- * Histories: what processes did, written down by themselves as it happened, one line each (`workers/witness.mjs`). All times are by the
- * monotonic clock that the processes of a machine share. What a history must not have is said in `rules/`.
+ * A history is a log of what the processes did. Each process appends one line per event as it happens, with a `HistoryWriter`. All
+ * timestamps come from the machine-wide monotonic clock. The invariants are in `rules/`.
  */
 
 import { readFileSync } from 'node:fs'
 import { Holds } from './rules/holds.js'
 
-interface Noted {
+interface Timestamped {
   readonly atNs: bigint
 }
 
-interface ByHolder extends Noted {
-  /** The process and its claim, `3.1`: it does one thing after the other. */
+interface HolderEvent extends Timestamped {
+  /** The process and its claim, such as `3.1`. A holder's operations are sequential. */
   readonly holder: string
 }
 
-/** Somebody entered a lock or left it. */
-export interface HistoryRecord extends ByHolder {
+/** A holder entered or left the critical section. */
+export interface HistoryRecord extends HolderEvent {
   readonly kind: 'in' | 'out'
   readonly name: string
   readonly fencingToken: number
   readonly permits: number
   readonly exclusive: boolean
-  /** Permits that there are of this name; none given: no limit. */
+  /** The lock's total number of permits. Undefined: unlimited. */
   readonly limit?: number
-  /** Until then the lock was certainly held, by its own account as it was entered; none given: until it was left. */
+  /** The time until which the lock was guaranteed to be held, as the lock reported on entry. Undefined: until the holder left. */
   readonly untilNs?: bigint
 }
 
-/** A holder looked: until `untilNs` the lock is certainly its own. */
-export interface LookRecord extends ByHolder {
+/** A holder checked its lease: the lock is guaranteed to be held until `untilNs`. */
+export interface LookRecord extends HolderEvent {
   readonly kind: 'look'
   readonly name: string
   readonly untilNs: bigint
@@ -37,84 +37,84 @@ export interface LookRecord extends ByHolder {
 
 export type Call = 'acquire' | 'attempt' | 'extend' | 'release'
 
-/** A call began. */
-export interface AskRecord extends ByHolder {
+/** A call was invoked. */
+export interface AskRecord extends HolderEvent {
   readonly kind: 'ask'
   readonly call: Call
   readonly names: readonly string[]
-  /** It promises to be settled after this time. */
+  /** The time within which the call must settle. */
   readonly boundMs: number
   readonly priority?: number
-  /** As in {@link HistoryRecord}. */
+  /** See {@link HistoryRecord.limit}. */
   readonly limit?: number
 }
 
-/** That call was settled. */
-export interface ToldRecord extends ByHolder {
+/** The holder's pending call settled. */
+export interface ToldRecord extends HolderEvent {
   readonly kind: 'told'
   /** `granted`, `busy`, …: see `rules/calls.ts`. */
   readonly answer: string
 }
 
-/** The server was heard to have a claim in its queue. */
-export interface QueuedRecord extends ByHolder {
+/** The server confirmed that a claim is queued. */
+export interface QueuedRecord extends HolderEvent {
   readonly kind: 'queued'
   readonly name: string
 }
 
-/** The fenced resource decided on a write. */
-export interface WriteRecord extends ByHolder {
+/** The fenced resource accepted or rejected a write. */
+export interface WriteRecord extends HolderEvent {
   readonly kind: 'write'
   readonly name: string
   readonly fencingToken: number
   readonly accepted: boolean
 }
 
-/** What the processes were up against, and what they promised; the first line of a run. */
-export interface RunRecord extends Noted {
+/** The first record of a run: its configuration and the guarantees to check. */
+export interface RunRecord extends Timestamped {
   readonly kind: 'run'
   readonly topology: string
   readonly seed: number
-  /** No two holders are inside at once that exclude each other. */
+  /** Whether mutual exclusion is guaranteed. */
   readonly exclusive: boolean
-  /** At most so many claims that came later, of other processes, go before one that waits; none given: nothing is promised. */
+  /** The maximum number of later claims from other processes that may overtake a waiter. Undefined: no fairness guarantee. */
   readonly overtaken?: number
-  /** Codes of warnings that processes may give. */
+  /** The warning codes that processes may emit. */
   readonly warnings: readonly string[]
 }
 
-/** A server or its connections are made to fail. */
-export interface FaultRecord extends Noted {
+/** A server or network fault was injected. */
+export interface FaultRecord extends Timestamped {
   readonly kind: 'fault'
   readonly what: string
 }
 
-/** That is over. */
-export interface CalmRecord extends Noted {
+/** The current fault ended. */
+export interface CalmRecord extends Timestamped {
   readonly kind: 'calm'
 }
 
-/** All faults are over: from now on these processes must have had each of these names again within `recoverMs`. */
-export interface HealedRecord extends Noted {
+/** All faults have ended. Each of these processes must acquire each of these locks again within `recoverMs`. */
+export interface HealedRecord extends Timestamped {
   readonly kind: 'healed'
   readonly processes: readonly string[]
   readonly names: readonly string[]
   readonly recoverMs: number
 }
 
-/** A process is about to be killed, stopped (SIGSTOP), or was made to go on. */
-export interface SignalRecord extends Noted {
+/** A process is about to be killed, stopped (SIGSTOP) or continued (SIGCONT). */
+export interface SignalRecord extends Timestamped {
   readonly kind: 'killed' | 'stopped' | 'continued'
   readonly process: string
 }
 
-/** A process was asked to come to its end, and did. */
-export interface EndedRecord extends Noted {
+/** A process exited after the test requested a shutdown. */
+export interface EndedRecord extends Timestamped {
   readonly kind: 'ended'
   readonly process: string
-  /** Null when it did not end by itself. */
+  /** Null if the process did not exit on its own. */
   readonly code: number | null
-  /** What it printed. */
+  /** The process's stdout and stderr. */
   readonly output: string
 }
 
@@ -133,44 +133,44 @@ export type HistoryEvent =
   | EndedRecord
 
 export interface HistoryReport {
-  /** How often somebody entered. */
+  /** Number of entries into a critical section. */
   readonly entries: number
-  /** The most permits that were in use at once on one name. */
+  /** The maximum number of permits of one lock that were in use at the same time. */
   readonly maxInside: number
-  /** What must not be, in words; empty when all was well. */
+  /** Descriptions of the invariant violations; empty if there are none. */
   readonly violations: readonly string[]
 }
 
-/** What a history file has, in the order in which it was written. */
+/** Reads the events of a history file, in the order in which they were written. */
 export function readEvents(file: string): HistoryEvent[] {
   const lines = readFileSync(file, 'utf8').split('\n').slice(0, -1)
   return lines.map((line) => JSON.parse(line, (key, value) => (key.endsWith('Ns') ? BigInt(value) : value)))
 }
 
-/** The same of a file in which nothing was written down but who was inside when. */
+/** {@link readEvents} for a file that contains only `in` and `out` records. */
 export const readHistory = readEvents as (file: string) => HistoryRecord[]
 
-/** By time; who left at the same nanosecond as another entered left first. */
+/** Sorts events by time. Within the same nanosecond, `out` records come first. */
 export function inOrder<E extends HistoryEvent>(events: readonly E[]): E[] {
   const rank = ({ kind }: HistoryEvent) => (kind === 'out' ? 0 : 1)
   return [...events].sort((a, b) => (a.atNs === b.atNs ? rank(a) - rank(b) : a.atNs < b.atNs ? -1 : 1))
 }
 
 /**
- * Checks who was inside when, by the rule in `rules/holds.ts`.
+ * Checks the hold intervals against the mutual exclusion rule.
  *
- * @param limit permits of each name; `Infinity` for readers
- * @param endedAtNs when holders that never left were killed, by holder: from then on they are not inside
+ * @param limit the number of permits of each lock; `Infinity` for readers
+ * @param endedAtNs the kill time of each holder that never left; its hold ends at that time
  */
 export function checkIntervals(
   records: readonly HistoryRecord[],
   limit: number,
   endedAtNs: ReadonlyMap<string, bigint> = new Map(),
 ): HistoryReport {
-  const holds = new Holds(true)
+  const rule = new Holds(true)
   const violations = inOrder(records).flatMap((record) => {
     const untilNs = endedAtNs.get(record.holder)
-    return holds.see({ ...record, limit, ...(untilNs !== undefined && { untilNs }) })
+    return rule.see({ ...record, limit, ...(untilNs !== undefined && { untilNs }) })
   })
-  return { entries: holds.entries, maxInside: holds.maxInside, violations }
+  return { entries: rule.entries, maxInside: rule.maxInside, violations }
 }

@@ -1,6 +1,4 @@
-/**
- * How evenly something was shared, after Jain: 1 when all got the same, 1/n when one of n got everything. 1 for nobody and for nothing.
- */
+/** Jain's fairness index: 1 if all counts are equal, 1/n if one of n has everything. Also 1 if there are no counts or all are zero. */
 export function jainIndex(counts: readonly number[]): number {
   const sum = counts.reduce((total, count) => total + count, 0)
   const squares = counts.reduce((total, count) => total + count * count, 0)

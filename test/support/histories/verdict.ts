@@ -1,4 +1,4 @@
-/** What a history must not have, by all rules together. It may be told in parts, and is forgotten as it is judged: hours of it fit. */
+/** Checks a history against all rules. Events can be added in batches and are discarded once checked, so hours of history fit in memory. */
 
 import { type HistoryEvent, inOrder, type RunRecord } from './history.js'
 import { Calls } from './rules/calls.js'
@@ -8,79 +8,79 @@ import { Holds } from './rules/holds.js'
 import { Order } from './rules/order.js'
 import { Recovery } from './rules/recovery.js'
 
-/** More than that tells nothing new. */
-const MOST_TOLD = 1_000
+/** Further violations would add no information. */
+const MAX_VIOLATIONS = 1_000
 
 export class Verdict {
-  /** What must not be, in words; empty as long as all is well. */
+  /** Descriptions of the violations found so far. */
   readonly wrong: string[] = []
   readonly #run: RunRecord
-  readonly #holds: Holds
+  readonly #exclusion: Holds
   readonly #calls = new Calls()
-  readonly #order: Order
+  readonly #fairness: Order
   readonly #fence: Fence
   readonly #recovery = new Recovery()
-  readonly #endings: Endings
-  /** Told, and not judged yet. */
+  readonly #exits: Endings
+  /** Events that were added but not yet checked. */
   #events: HistoryEvent[] = []
 
   constructor(run: RunRecord) {
     this.#run = run
-    this.#holds = new Holds(run.exclusive)
-    this.#order = new Order(run)
-    this.#fence = new Fence(this.#holds, run.exclusive)
-    this.#endings = new Endings(run.warnings)
+    this.#exclusion = new Holds(run.exclusive)
+    this.#fairness = new Order(run)
+    this.#fence = new Fence(this.#exclusion, run.exclusive)
+    this.#exits = new Endings(run.warnings)
   }
 
-  /** Takes events in any order; none may be older than what was judged. */
+  /** Adds events in any order. None may be older than the events already checked. */
   add(events: readonly HistoryEvent[]): void {
     this.#events = this.#events.concat(events)
   }
 
-  /** Judges what happened before a moment, when nobody can have more to tell of that time. */
+  /** Checks the events before `atNs`. Call it only when no process can add more events for that period. */
   judgeUntil(atNs: bigint): void {
-    this.#judge(this.#events.filter((event) => event.atNs < atNs))
+    this.#check(this.#events.filter((event) => event.atNs < atNs))
     this.#events = this.#events.filter((event) => event.atNs >= atNs)
-    this.#tell(this.#calls.overdue(atNs))
+    this.#report(this.#calls.overdue(atNs))
   }
 
-  /** Judges the rest: all processes have ended. */
+  /** Checks the remaining events, after all processes have exited. */
   finish(): void {
-    this.#judge(this.#events.splice(0))
-    this.#tell([...this.#calls.unsettled(), ...this.#recovery.missing()])
+    this.#check(this.#events.splice(0))
+    this.#report([...this.#calls.unsettled(), ...this.#recovery.missing()])
   }
 
-  /** What there was to judge, in a line. */
+  /** A one-line summary of what was checked. */
   get summary(): string {
-    const { entries, maxInside } = this.#holds
-    const { judged, most } = this.#order
+    const { entries, maxInside } = this.#exclusion
+    const { judged, most } = this.#fairness
     const { writes, refused } = this.#fence
     const answers = Object.entries(this.#calls.answers).map(([answer, count]) => `${answer} ${count}`)
     const order = this.#run.overtaken === undefined ? '' : `; ${judged} waits in order, overtaken ${most} times at most`
     return `${entries} holds, ${maxInside} permits at once at most; ${answers.join(', ')}; writes ${writes}, refused as stale ${refused}${order}`
   }
 
-  /** Locks that were entered. */
+  /** Number of entries into a critical section. */
   get entries(): number {
-    return this.#holds.entries
+    return this.#exclusion.entries
   }
 
-  #judge(events: readonly HistoryEvent[]): void {
-    const rules = [this.#fence, this.#holds, this.#calls, this.#order, this.#recovery, this.#endings]
-    for (const event of inOrder(events)) for (const rule of rules) this.#tell(rule.see(event))
+  #check(events: readonly HistoryEvent[]): void {
+    const rules = [this.#fence, this.#exclusion, this.#calls, this.#fairness, this.#recovery, this.#exits]
+    for (const event of inOrder(events)) for (const rule of rules) this.#report(rule.see(event))
   }
 
-  #tell(violations: readonly string[]): void {
-    this.wrong.push(...violations.slice(0, MOST_TOLD - this.wrong.length))
+  #report(violations: readonly string[]): void {
+    this.wrong.push(...violations.slice(0, MAX_VIOLATIONS - this.wrong.length))
   }
 }
 
-/** Judges a history from its beginning to its end. */
+/** Checks a complete history. */
 export function judge(events: readonly HistoryEvent[]): Verdict {
   const run = events.find((event) => event.kind === 'run')
   if (run === undefined) throw new Error('a history begins with a record of the kind "run"')
-  const verdict = new Verdict(run)
-  verdict.add(events)
-  verdict.finish()
-  return verdict
+  const checker = new Verdict(run)
+  checker.add(events)
+  checker.finish()
+  return checker
 }

@@ -1,15 +1,15 @@
 import { Tenure } from '../../../src/lease/tenure.js'
 import type { Grant } from '../../../src/store/store.js'
 
-/** What a grant was asked for and came with; all but what a test is about has its usual value. */
+/** Overrides for the request and the grant. Omitted fields get typical values. */
 export interface TenureParts extends Partial<Tenure['asked']>, Partial<Grant> {
   readonly pushed?: boolean
   readonly stray?: boolean
   readonly info?: string
 }
 
-/** A lease for the test's `ttlMs`, granted by a reply at `nowMs`, with nothing known about others. */
-export function makeTenure(nowMs: number, parts: TenureParts = {}): Tenure {
+/** Creates a `SharedGrant` as if a reply had granted it at `nowMs`, with no information about other waiters. */
+export function makeTenure(nowMs: number, overrides: TenureParts = {}): Tenure {
   const {
     id = 's.1',
     mode = 'exclusive',
@@ -18,10 +18,10 @@ export function makeTenure(nowMs: number, parts: TenureParts = {}): Tenure {
     ttlMs = 30_000,
     priority = 0,
     pushed = false,
-    stray = false,
+    stray: inDoubt = false,
     info = '',
-  } = parts
-  const { fencingToken = 7, validUntilMs = nowMs + ttlMs, othersWait, canHandOn } = parts
+  } = overrides
+  const { fencingToken = 7, validUntilMs = nowMs + ttlMs, othersWait, canHandOn } = overrides
   const grant = { fencingToken, validUntilMs, othersWait, canHandOn }
-  return new Tenure({ id, mode, permits, limit, ttlMs, priority }, grant, pushed, stray, info, nowMs)
+  return new Tenure({ id, mode, permits, limit, ttlMs, priority }, grant, pushed, inDoubt, info, nowMs)
 }

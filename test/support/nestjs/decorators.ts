@@ -1,5 +1,5 @@
-// A user's program, which compiles with both kinds of decorators, and runs on every version of Nest that is supported. Standard ones can't be
-// on parameters, so it names what it needs with @Dependencies.
+// An application that compiles with both legacy and standard decorators, and runs on every supported NestJS version. Standard decorators
+// cannot decorate parameters, so it declares its dependencies with @Dependencies.
 
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -8,7 +8,7 @@ import { NestFactory } from '@nestjs/core'
 import type { Locksmith } from 'halocksmith'
 import { currentLock, getLocksmithToken, HalocksmithModule, InjectLocksmith, Locked } from 'halocksmith/nestjs'
 
-/** Closes its connection in the first of Nest's hooks. One is near the root and one far from it: versions of Nest begin at either end. */
+/** Closes in the first shutdown hook. One instance is near the root module and one far from it, as NestJS versions start at either end. */
 @Injectable()
 class Database {
   isOpen = true
@@ -45,7 +45,7 @@ class Invoices {
     this.isRunning = true
     await sleep(20)
     this.isRunning = false
-    assert.ok(this.database.isOpen && this.files.isOpen, 'what it needs was closed first')
+    assert.ok(this.database.isOpen && this.files.isOpen, 'a dependency was closed while the method ran')
     return `${currentLock().name} ${invoice.id}`
   }
 
@@ -72,12 +72,12 @@ class AppModule {}
 async function main(): Promise<void> {
   const start = () => NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false })
   const [a, b] = [await start(), await start()]
-  const [invoices, others] = [a.get(Invoices), b.get(Invoices)]
-  assert.notEqual(invoices.locksmith, others.locksmith)
+  const [invoices, otherInvoices] = [a.get(Invoices), b.get(Invoices)]
+  assert.notEqual(invoices.locksmith, otherInvoices.locksmith)
   assert.equal(await a.get(Special).special(), 'special')
   assert.equal(Invoices.prototype.pay.name, 'pay')
 
-  await others.locksmith.using('report:1', async () => assert.equal(await invoices.report('1'), undefined))
+  await otherInvoices.locksmith.using('report:1', async () => assert.equal(await invoices.report('1'), undefined))
   assert.equal(await invoices.report('1'), '1')
   await assert.rejects(invoices.pay({} as { id: number }), { code: 'LOCK_OPTION' })
 

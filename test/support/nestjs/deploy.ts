@@ -1,5 +1,5 @@
-// A user's web service that a deploy replaces while requests come: SIGTERM, a grace until nobody sends any more, the end. It runs on every version of Nest that
-// is supported, and on both of its HTTP servers.
+// A web service that is redeployed under load: SIGTERM, a grace period until requests stop, then shutdown. It runs on every supported
+// NestJS version, with both Express and Fastify.
 
 import assert from 'node:assert/strict'
 import { get } from 'node:http'
@@ -10,7 +10,7 @@ import { NestFactory } from '@nestjs/core'
 import type { Locksmith, Mutex } from 'halocksmith'
 import { getLocksmithToken, HalocksmithModule, InjectLocksmith, Locked } from 'halocksmith/nestjs'
 
-/** Closes its connection in the first of Nest's hooks, as many do. */
+/** Closes its connection in the first shutdown hook, as many providers do. */
 @Injectable()
 class EarlyDatabase {
   isOpen = true
@@ -20,7 +20,7 @@ class EarlyDatabase {
   }
 }
 
-/** Closes its connection in the last one. */
+/** Closes its connection in the last shutdown hook. */
 @Injectable()
 class Database {
   isOpen = true
@@ -32,21 +32,21 @@ class Database {
 
 const PATHS = ['/decorated', '/injected', '/recipe', '/acquired']
 
-/** The answers that requests got, in their order. */
-const answers: { path: string; status: number }[] = []
+/** The responses received, in order. */
+const responses: { path: string; status: number }[] = []
 
-/** Resolves when as many more requests were answered on each path. */
-async function answered(count: number): Promise<void> {
-  const start = answers.length
-  const isAnswered = (path: string) => answers.slice(start).filter((answer) => answer.path === path).length >= count
-  while (!PATHS.every(isAnswered)) await sleep(5)
+/** Resolves after `count` more responses on each path. */
+async function waitForResponses(count: number): Promise<void> {
+  const start = responses.length
+  const hasResponses = (path: string) => responses.slice(start).filter((response) => response.path === path).length >= count
+  while (!PATHS.every(hasResponses)) await sleep(5)
 }
 
-/** The load balancer goes on sending requests for a while. */
+/** Delays the shutdown while the load balancer keeps sending requests. */
 @Injectable()
-class Grace {
+class GracePeriod {
   beforeApplicationShutdown(): Promise<void> {
-    return answered(5)
+    return waitForResponses(5)
   }
 }
 
@@ -72,32 +72,32 @@ class Orders {
 
   @Locked('order', { reentrant: true })
   async inner(): Promise<string> {
-    return this.answer()
+    return this.respond()
   }
 
   @Get('injected')
   injected(): Promise<string> {
-    return this.locksmith.using('order', () => this.answer())
+    return this.locksmith.using('order', () => this.respond())
   }
 
   @Get('recipe')
   recipe(): Promise<string> {
-    return this.mutex.using(() => this.answer())
+    return this.mutex.using(() => this.respond())
   }
 
   @Get('acquired')
   async acquired(): Promise<string> {
     const lock = await this.locksmith.acquire('order')
     try {
-      return await this.answer()
+      return await this.respond()
     } finally {
       assert.ok((await lock.release()).released)
     }
   }
 
-  private async answer(): Promise<string> {
+  private async respond(): Promise<string> {
     await sleep(2)
-    assert.ok(this.database.isOpen, 'the database was closed under a request')
+    assert.ok(this.database.isOpen, 'the database was closed during a request')
     return 'ok'
   }
 }
@@ -118,12 +118,12 @@ class Jobs {
 @Module({
   imports: [HalocksmithModule.forRoot({ url: process.env.REDIS_URL, drainMs: 10_000 })],
   controllers: [Orders],
-  providers: [Database, EarlyDatabase, Grace, Jobs],
+  providers: [Database, EarlyDatabase, GracePeriod, Jobs],
 })
 class AppModule {}
 
-/** Sends one request after the other until the server takes no more. */
-async function ask(port: number, path: string): Promise<void> {
+/** Sends requests sequentially until the server stops accepting them. */
+async function sendRequests(port: number, path: string): Promise<void> {
   for (;;) {
     const status = await new Promise<number | undefined>((resolve) => {
       const request = get({ host: '127.0.0.1', port, path, agent: false }, (reply) => {
@@ -131,9 +131,9 @@ async function ask(port: number, path: string): Promise<void> {
       })
       request.on('error', () => resolve(undefined))
     })
-    // Fastify has an answer of its own for those that come when it ends.
+    // Fastify responds with 503 to requests that arrive while it is closing.
     if (status === undefined || (process.env.FASTIFY && status === 503)) return
-    answers.push({ path, status })
+    responses.push({ path, status })
   }
 }
 
@@ -144,21 +144,21 @@ async function main(): Promise<void> {
   app.enableShutdownHooks()
   await app.listen(0, '127.0.0.1')
   const { port } = app.getHttpServer().address() as AddressInfo
-  const clients = Promise.all([...PATHS, ...PATHS].map((path) => ask(port, path)))
-  await answered(1)
+  const clients = Promise.all([...PATHS, ...PATHS].map((path) => sendRequests(port, path)))
+  await waitForResponses(1)
 
-  // Nest repeats the signal when it has closed the application. A listener alone does not keep the process.
-  const stay = setInterval(() => {}, 1_000)
+  // NestJS raises the signal again after it has closed the application. A signal listener alone does not keep the process alive.
+  const keepAlive = setInterval(() => {}, 1_000)
   const closed = new Promise<void>((resolve) => {
     process.once('SIGTERM', () => process.once('SIGTERM', () => resolve()))
   })
   const job = app.get(Jobs).run()
   process.kill(process.pid, 'SIGTERM')
   await Promise.all([closed, clients])
-  clearInterval(stay)
-  assert.equal(await job, true, 'a method ran longer than the database that it needs')
+  clearInterval(keepAlive)
+  assert.equal(await job, true, 'the database was closed before the locked method finished')
   assert.deepEqual(
-    answers.filter(({ status }) => status !== 200),
+    responses.filter(({ status }) => status !== 200),
     [],
   )
   console.log('done')

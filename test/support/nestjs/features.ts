@@ -1,5 +1,5 @@
-// A user's program with several modules that each have a locksmith of their own. It runs on every version of Nest that is supported: they tell modules
-// apart in different ways.
+// An application with several modules that each have their own locksmith. It runs on every supported NestJS version, because the versions
+// identify modules differently.
 
 import assert from 'node:assert/strict'
 import { Dependencies, Injectable, Module, type ModuleMetadata } from '@nestjs/common'
@@ -19,7 +19,7 @@ class Config {
 @Module({ providers: [Config], exports: [Config] })
 class ConfigModule {}
 
-/** A module with a service that locks, and the token of that service. */
+/** Creates a module with a service that uses a lock. Returns the module and the service's injection token. */
 function feature(imports: Imports): [module: new () => object, service: new (locksmith: Locksmith) => Service] {
   @Injectable()
   @InjectLocksmith()
@@ -66,7 +66,7 @@ async function main(): Promise<void> {
     const locksmiths = services.map(({ locksmith }) => locksmith)
     assert.equal(new Set(locksmiths).size, 5)
     assert.equal(locksmiths[4], locksmiths[5])
-    // All at once, but for those that share.
+    // All can hold the lock at once, except for the two modules that share a locksmith.
     const locks = await Promise.all(locksmiths.map((locksmith) => locksmith.tryAcquire('a')))
     assert.deepEqual(
       locks.map((lock) => lock !== null),

@@ -5,17 +5,17 @@ import { runNode } from '../../package/run.js'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 
-/** How NestJS programs are compiled; without these two, decorators are the standard ones. */
+/** The compiler options of NestJS applications. Without them, TypeScript uses standard decorators. */
 export const NEST_DECORATORS = { experimentalDecorators: true, emitDecoratorMetadata: true }
 
-/** The packages that are installed here, as a program's own. */
+/** Links this package and its installed NestJS and type packages into a project's `node_modules`. */
 export async function linkPackages(project: string): Promise<void> {
   await mkdir(join(project, 'node_modules'), { recursive: true })
   await symlink(root, join(project, 'node_modules/halocksmith'), 'junction')
   for (const name of ['@nestjs', '@types']) await symlink(join(root, 'node_modules', name), join(project, 'node_modules', name), 'junction')
 }
 
-/** Compiles a program of this repository in a user's project, for which it has a `tsconfig.json` unless `options` are given. */
+/** Compiles a program from this repository in a user project. Writes a `tsconfig.json` if `options` are given; otherwise it must exist. */
 export async function compile(project: string, program: string, options?: object): Promise<string> {
   await cp(join(root, program), join(project, 'main.ts'))
   if (options !== undefined) {

@@ -1,4 +1,4 @@
-/** Whatever a locksmith can do works between two processes that have nothing in common but the place of their locks. */
+/** Tests every locksmith feature between two processes that share only their store. */
 
 import { beforeEach, expect, test } from 'vitest'
 import halocksmith, { type LockFunction, type Locksmith, type Release } from '../../../src/index.js'
@@ -11,24 +11,24 @@ import { stopPolling } from './polling.js'
 import { useWorkers } from './processes.js'
 import { SectionWorker } from './section-worker.js'
 
-/** Where nothing but the lease tells that a process has ended. */
+/** The lease for stores that detect a dead process only by lease expiry. */
 const TTL_MS = 2_000
 
 /**
- * @param make makes a locksmith there, which is closed after the test
- * @param detectsDeath whether the store notices the end of a process; otherwise its lease has to expire
+ * @param create creates a locksmith on that store, which is closed after the test
+ * @param detectsProcessExit whether the store detects that a process has exited; otherwise its lease has to expire
  */
-export function testBetweenProcesses(place: Place, make: () => Locksmith, detectsDeath: boolean): void {
+export function testBetweenProcesses(location: Place, create: () => Locksmith, detectsProcessExit: boolean): void {
   const spawnWorker = useWorkers('file')
   let locksmith: Locksmith
   let other: LockWorker
-  // Not before the first test: all are skipped where there can be no such place.
+  // Not in beforeAll, which would also run when the store is unavailable and all tests are skipped.
   beforeEach(async () => {
-    locksmith = make()
-    other ??= await spawnLockWorker({ locksmith: { url: place.url } })
+    locksmith = create()
+    other ??= await spawnLockWorker({ locksmith: { url: location.url } })
   })
 
-  test('a mutex is handed from one to the other, with a larger token', async () => {
+  test('passes a mutex between processes with an increasing fencing token', async () => {
     await stopPolling(other)
     const lock = await locksmith.acquire('m')
     expect(await other.tryAcquire({ name: 'm' })).toBeNull()
@@ -36,12 +36,12 @@ export function testBetweenProcesses(place: Place, make: () => Locksmith, detect
     await waitersOf(locksmith, 'm')
     const [next] = await settles(Promise.all([waiting, lock.release()]))
     expect(next.fencingToken).toBeGreaterThan(lock.fencingToken)
-    const back = locksmith.acquire('m')
+    const reacquiring = locksmith.acquire('m')
     await waitersOf(locksmith, 'm')
-    await settles(Promise.all([back, other.release('mine')]))
+    await settles(Promise.all([reacquiring, other.release('mine')]))
   })
 
-  test('a semaphore has its permits in both together', async () => {
+  test('shares the permits of a semaphore between processes', async () => {
     await stopPolling(other)
     const recipe = { kind: 'semaphore', limit: 3 } as const
     await other.acquire({ name: 's', recipe })
@@ -52,7 +52,7 @@ export function testBetweenProcesses(place: Place, make: () => Locksmith, detect
     await settles(Promise.all([waiting, lock.release()]))
   })
 
-  test('readers share, and a writer is alone', async () => {
+  test('allows concurrent readers and an exclusive writer', async () => {
     await other.acquire({ name: 'rw', handle: 'reads', recipe: { kind: 'read' } })
     const { read, write } = locksmith.readWriteLock('rw')
     const reader = await read.acquire()
@@ -65,7 +65,7 @@ export function testBetweenProcesses(place: Place, make: () => Locksmith, detect
     expect(await other.tryAcquire({ name: 'rw', recipe: { kind: 'read' } })).toBeNull()
   })
 
-  test('several names are had all or none', async () => {
+  test('acquires multiple names atomically', async () => {
     await other.acquire({ name: ['a', 'b'], handle: 'both' })
     expect(await locksmith.tryAcquire(['b', 'c'])).toBeNull()
     expect(await locksmith.tryAcquire('c')).not.toBeNull()
@@ -75,7 +75,7 @@ export function testBetweenProcesses(place: Place, make: () => Locksmith, detect
     expect((await waiting).names).toEqual(['a', 'b'])
   })
 
-  test('a query names who holds and who waits, in any process', async () => {
+  test('query() lists holders and waiters from all processes', async () => {
     const name = "it's 100 % odd \\ \u0000 \u{1f512}"
     await other.acquire({ name, handle: 'odd', options: { metadata: { job: 'one' } } })
     const waiting = locksmith.acquire(name)
@@ -87,15 +87,15 @@ export function testBetweenProcesses(place: Place, make: () => Locksmith, detect
     await waiting
   })
 
-  test('forceRelease takes a lock from another process, which is told', async () => {
+  test("forceRelease() releases another process's lock and aborts its signal", async () => {
     await other.acquire({ name: 'taken', handle: 'taken' })
     expect(await locksmith.forceRelease('taken')).toBe(1)
     expect((await other.lost('taken')).error.code).toBe('LOCK_LOST')
     expect(await locksmith.tryAcquire('taken')).not.toBeNull()
   })
 
-  test('the v2 API locks there, and excludes a locksmith', async () => {
-    const lock: LockFunction = halocksmith({ url: place.url, retries: 0 })
+  test('the v2 API uses the store and excludes other locksmiths', async () => {
+    const lock: LockFunction = halocksmith({ url: location.url, retries: 0 })
     try {
       const [error, release] = await new Promise<[Error | null, Release]>((resolve) => lock('v2', (...args) => resolve(args as never)))
       expect(error).toBeNull()
@@ -107,23 +107,23 @@ export function testBetweenProcesses(place: Place, make: () => Locksmith, detect
     }
   })
 
-  test('once runs in one of both, and lead in one at a time', async () => {
-    const ttlMs = detectsDeath ? 600_000 : TTL_MS
-    const sections = new SectionWorker(spawnWorker('section-worker.mjs', { locksmith: { url: place.url, ttlMs } }))
-    await sections.process.next('ready')
-    let end = (_: string) => {}
-    const running = locksmith.once('result', () => new Promise<string>((resolve) => (end = resolve)))
-    await until(async () => (await locksmith.query({ name: 'result' })).held.length === 1, { what: 'it runs' })
-    const asked = sections.ask({ method: 'once', name: 'result' })
+  test('once() runs in only one process, and lead() in one process at a time', async () => {
+    const ttlMs = detectsProcessExit ? 600_000 : TTL_MS
+    const sectionWorker = new SectionWorker(spawnWorker('section-worker.mjs', { locksmith: { url: location.url, ttlMs } }))
+    await sectionWorker.process.next('ready')
+    let finish = (_: string) => {}
+    const running = locksmith.once('result', () => new Promise<string>((resolve) => (finish = resolve)))
+    await until(async () => (await locksmith.query({ name: 'result' })).held.length === 1, { what: 'the callback runs' })
+    const remoteCall = sectionWorker.ask({ method: 'once', name: 'result' })
     await waitersOf(locksmith, 'result')
-    end('of the one that ran')
-    expect(await running).toBe('of the one that ran')
-    expect((await asked.answered).answers).toEqual([{ value: 'of the one that ran', times: 1 }])
+    finish('first result')
+    expect(await running).toBe('first result')
+    expect((await remoteCall.answered).answers).toEqual([{ value: 'first result', times: 1 }])
 
-    await sections.ask({ method: 'lead', name: 'leader' }).begins()
-    if (detectsDeath) await stopPolling()
+    await sectionWorker.ask({ method: 'lead', name: 'leader' }).begins()
+    if (detectsProcessExit) await stopPolling()
     const leading = locksmith.lead('leader', () => {})
     await waitersOf(locksmith, 'leader')
-    await settles(Promise.all([leading, sections.process.kill()]))
+    await settles(Promise.all([leading, sectionWorker.process.kill()]))
   })
 }

@@ -1,4 +1,4 @@
-/** The built command line, as people and scripts use it. */
+/** Runs the built CLI as users and scripts do. */
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'
@@ -19,19 +19,19 @@ export interface CliEnd {
 
 export interface CliOptions {
   readonly env?: Readonly<Record<string, string>>
-  /** What it reads; default: nothing. */
+  /** The standard input. Default: empty. */
   readonly input?: string
 }
 
-/** Without what the machine or the test runner has put there. */
-function environment(env: CliOptions['env']): NodeJS.ProcessEnv {
-  const others = Object.entries(process.env).filter(
+/** Returns the child's environment, without the variables from the machine or the test runner that would affect it. */
+function createEnv(env: CliOptions['env']): NodeJS.ProcessEnv {
+  const inherited = Object.entries(process.env).filter(
     ([name]) => !/^(VITEST.*|NODE_ENV|NODE_OPTIONS|REDIS_URL|HALOCKSMITH_URL|NO_COLOR|FORCE_COLOR)$/.test(name),
   )
-  return { ...Object.fromEntries(others), ...env }
+  return { ...Object.fromEntries(inherited), ...env }
 }
 
-/** One call of a program. */
+/** One invocation of a program. */
 export class CliCall {
   out = ''
   err = ''
@@ -39,17 +39,17 @@ export class CliCall {
   readonly child: ChildProcess
 
   constructor(command: string, args: readonly string[], { env, input }: CliOptions) {
-    const child = spawn(command, args, { env: environment(env), stdio: 'pipe' })
+    const child = spawn(command, args, { env: createEnv(env), stdio: 'pipe' })
     this.child = child
     child.stdout.on('data', (chunk) => (this.out += chunk))
     child.stderr.on('data', (chunk) => (this.err += chunk))
     child.stdin.on('error', () => {}).end(input)
-    const folder = process.env.HALOCKSMITH_RUN_FOLDER
-    const note = folder && join(folder, `cli-${child.pid}.pid`)
-    if (note) writeFileSync(note, `${child.pid}`)
+    const dir = process.env.HALOCKSMITH_RUN_FOLDER
+    const pidFile = dir && join(dir, `cli-${child.pid}.pid`)
+    if (pidFile) writeFileSync(pidFile, `${child.pid}`)
     this.ended = new Promise((resolve) => {
       child.once('close', (code, signal) => {
-        if (note) rmSync(note, { force: true })
+        if (pidFile) rmSync(pidFile, { force: true })
         resolve({ code, signal, out: this.out, err: this.err })
       })
     })
@@ -59,37 +59,37 @@ export class CliCall {
     return this.child.pid as number
   }
 
-  /** Resolves when it has printed this; to what it matched. */
+  /** Resolves when the output matches `pattern`, to the first capture group or else the whole match. */
   async prints(pattern: RegExp): Promise<string> {
-    const found = await until(() => pattern.exec(this.out + this.err), { what: `it prints ${pattern}`, timeoutMs: 20_000 })
-    return found[1] ?? found[0]
+    const match = await until(() => pattern.exec(this.out + this.err), { what: `the output matches ${pattern}`, timeoutMs: 20_000 })
+    return match[1] ?? match[0]
   }
 }
 
-/** Lets the tests of a file call the command line on a server; calls that still run after a test are ended. */
+/** Returns functions that run the CLI against a server. Processes that are still running after a test are killed. */
 export function useCli(redis: { readonly url: string }): {
-  /** Starts it, and does not wait. */
+  /** Starts the CLI without waiting for it. */
   start(args: readonly string[], options?: CliOptions): CliCall
-  /** Resolves when it has ended. */
+  /** Runs the CLI and resolves when it exits. */
   call(...args: string[]): Promise<CliEnd>
-  /** A line for a shell, in which `halocksmith` is the command line. */
+  /** Runs a shell command line in which `halocksmith` invokes the CLI. */
   shell(line: string, options?: CliOptions): CliCall
 } {
-  const open = new Set<CliCall>()
-  const begin = (command: string, args: readonly string[], { env, ...options }: CliOptions) => {
+  const running = new Set<CliCall>()
+  const launch = (command: string, args: readonly string[], { env, ...options }: CliOptions) => {
     const call = new CliCall(command, args, { ...options, env: { HALOCKSMITH_URL: redis.url, ...env } })
-    open.add(call)
-    void call.ended.then(() => open.delete(call))
+    running.add(call)
+    void call.ended.then(() => running.delete(call))
     return call
   }
   afterEach(async () => {
-    for (const { child } of open) child.kill('SIGKILL')
-    await Promise.all([...open].map(({ ended }) => ended))
+    for (const { child } of running) child.kill('SIGKILL')
+    await Promise.all([...running].map(({ ended }) => ended))
   })
-  const start = (args: readonly string[], options: CliOptions = {}) => begin(process.execPath, [MAIN, ...args], options)
+  const start = (args: readonly string[], options: CliOptions = {}) => launch(process.execPath, [MAIN, ...args], options)
   return {
     start,
     call: (...args) => start(args).ended,
-    shell: (line, options = {}) => begin('bash', ['-c', `${HALOCKSMITH}\n${line}`], options),
+    shell: (line, options = {}) => launch('bash', ['-c', `${HALOCKSMITH}\n${line}`], options),
   }
 }

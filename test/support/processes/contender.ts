@@ -1,4 +1,4 @@
-/** Processes that contend for locks while servers fail, as the process that runs them sees them. */
+/** The test side of the processes that contend for locks while faults are injected. */
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { FencedResource } from '../histories/fenced-resource.js'
@@ -6,52 +6,52 @@ import type { HistoryFile } from '../histories/history-file.js'
 import { spawnWorker, type Worker } from './processes.js'
 import type { Recipe } from './workers/recipes.mjs'
 
-/** How a process reaches the locks; all of it can be cloned. */
+/** How a process connects to the store. Must be structured-cloneable. */
 export interface Source {
-  /** What its locksmith is made with. */
+  /** The options of the process's locksmith. */
   readonly options: Readonly<Record<string, unknown>>
-  /** A client that it makes itself; default: the locksmith connects by its own options. */
+  /** An external client for the process to create. Default: the built-in client. */
   readonly client?: CallersClient
 }
 
 export interface CallersClient {
   readonly module: string
-  /** A function or a class that the module exports. */
+  /** The name of a factory function or class that the module exports. */
   readonly make: string
   readonly args: readonly unknown[]
 }
 
-/** What is contended for. */
+/** A lock that the processes contend for. */
 export interface Contended {
-  /** Several are held as one lock. */
+  /** Multiple names are acquired as one lock. */
   readonly names: readonly string[]
-  /** Default: the locksmith's own `acquire`. */
+  /** Default: `locksmith.acquire()`. */
   readonly recipe?: Recipe
-  /** How long it is held. */
-  readonly holdMs: readonly [least: number, most: number]
-  /** How often it is chosen, compared with the others. */
+  /** The range of hold times. */
+  readonly holdMs: readonly [min: number, max: number]
+  /** How often this lock is chosen, relative to the others. */
   readonly weight: number
 }
 
 export interface ContenderArgs {
   readonly source: Source
-  /** By which the history knows the process. */
+  /** Identifies the process in the history. */
   readonly label: string
-  /** What its claims do is drawn from it. */
+  /** Seeds the random behavior of the process's claims. */
   readonly seed: number
   readonly contended: readonly Contended[]
-  /** At work at once. */
+  /** Number of concurrent claims. */
   readonly claims: number
   readonly ttlMs: number
-  /** From one lock to the next. */
-  readonly thinkMs: readonly [least: number, most: number]
+  /** The range of pauses between a release and the next acquire. */
+  readonly thinkMs: readonly [min: number, max: number]
   readonly historyFile: string
-  /** It can be asked for samples of what must not grow, which slows it down. */
+  /** Enables resource usage samples for leak detection, which slows the process down. */
   readonly sampled: boolean
 }
 
-/** To start takes a second, and half a minute and more where many others want the machine. */
-const START_MS = 120_000
+/** Startup takes a second, or more than half a minute on a heavily loaded machine. */
+const START_TIMEOUT_MS = 120_000
 
 export class Contender {
   private constructor(
@@ -60,7 +60,7 @@ export class Contender {
     private readonly history: HistoryFile,
   ) {}
 
-  /** Resolves when it has had a lock. */
+  /** Starts a process, and resolves after its warm-up acquire. */
   static async start(args: Omit<ContenderArgs, 'historyFile'>, history: HistoryFile, resource: FencedResource): Promise<Contender> {
     const worker = spawnWorker('contender.mjs', { ...args, historyFile: history.path })
     worker.onMessage(({ type, id, name, holder, fencingToken }) => {
@@ -69,7 +69,7 @@ export class Contender {
       return true
     })
     try {
-      await worker.next('ready', START_MS)
+      await worker.next('ready', START_TIMEOUT_MS)
     } catch (error) {
       await worker.kill()
       throw error
@@ -77,12 +77,12 @@ export class Contender {
     return new Contender(args.label, worker, history)
   }
 
-  /** It contends from now on. */
+  /** Starts contending. */
   go(): void {
     this.process.send({ type: 'go' })
   }
 
-  /** Its history goes on in the file that is current. */
+  /** Switches the process to the current history file. */
   async turn(): Promise<void> {
     this.process.send({ type: 'turn', file: this.history.path })
     await this.process.next('turned')
@@ -93,33 +93,33 @@ export class Contender {
     return (await this.process.next('sampled')).sample
   }
 
-  /** SIGKILL, whatever it holds. */
+  /** Sends SIGKILL, even if the process holds locks. */
   async kill(): Promise<void> {
     this.history.note('killed', { process: this.label })
     await this.process.kill()
   }
 
-  /** SIGSTOP. */
+  /** Sends SIGSTOP. */
   async stop(): Promise<void> {
     this.history.note('stopped', { process: this.label })
     await this.process.pause()
   }
 
-  /** SIGCONT. */
+  /** Sends SIGCONT. */
   goOn(): void {
-    // First: what it does at once is not to be older.
+    // Record this first, so that the process's next events have later timestamps.
     this.history.note('continued', { process: this.label })
     this.process.resume()
   }
 
-  /** Begins no further claim, but one on each name, which waits for `waitMs`; closes all, and ends: `withinMs` is for all of this. */
+  /** Stops contending, acquires each lock once more with `waitMs`, closes and exits. The process is killed if this exceeds `withinMs`. */
   async settle(waitMs: number, withinMs: number): Promise<void> {
     const { process, label } = this
     process.send({ type: 'settle', waitMs })
-    const inTime = new AbortController()
-    const late = delay(withinMs, null, { signal: inTime.signal }).catch(() => null)
-    const exit = await Promise.race([process.exited, late])
-    inTime.abort()
+    const cancelTimeout = new AbortController()
+    const timeout = delay(withinMs, null, { signal: cancelTimeout.signal }).catch(() => null)
+    const exit = await Promise.race([process.exited, timeout])
+    cancelTimeout.abort()
     if (exit === null) await process.kill()
     this.history.note('ended', { process: label, code: exit?.code ?? null, output: process.output })
   }

@@ -10,18 +10,18 @@ import { type CycleJob, type CycleReport, type LockWorker, type RemoteLock, type
 import { useWorkers } from './processes.js'
 import { withStandstill } from './standstill.js'
 
-/** The path of an empty file, which is removed when the test has finished. */
+/** Creates an empty temporary file, which is removed when the test finishes. */
 export function tempFile(name: string): string {
-  const folder = mkdtempSync(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'contention-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
-  const file = join(folder, name)
+  const dir = mkdtempSync(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'contention-'))
+  onTestFinished(() => rmSync(dir, { recursive: true }))
+  const file = join(dir, name)
   writeFileSync(file, '')
   return file
 }
 
 /**
- * How often each holder entered while all `holders` of them were contending: from the last one's first entry until the first one's last,
- * after which it may have had nothing left to do.
+ * Counts each holder's acquisitions in the period when all `holders` were contending. The period starts when the last holder first
+ * acquires, and ends at the earliest final acquisition, after which that holder may have had no work left.
  */
 export function enteredWhileAllContend(history: readonly HistoryRecord[], holders: number): number[] {
   const entries = history.filter(({ kind }) => kind === 'in').sort((a, b) => a.fencingToken - b.fencingToken)
@@ -31,7 +31,7 @@ export function enteredWhileAllContend(history: readonly HistoryRecord[], holder
     if (!first.has(holder)) first.set(holder, fencingToken)
     last.set(holder, fencingToken)
   }
-  if (first.size !== holders) throw new Error(`${first.size} of ${holders} holders ever entered`)
+  if (first.size !== holders) throw new Error(`only ${first.size} of ${holders} holders acquired the lock`)
   const from = Math.max(...first.values())
   const to = Math.min(...last.values())
   const counts = new Map([...first.keys()].map((holder) => [holder, 0]))
@@ -41,36 +41,36 @@ export function enteredWhileAllContend(history: readonly HistoryRecord[], holder
   return [...counts.values()]
 }
 
-/** Starts processes that all lock on one server. */
+/** Starts lock workers that share one server. */
 export function spawnCrew(redis: TestRedis, count: number, options: LocksmithOptions = {}): Promise<LockWorker[]> {
   return Promise.all(Array.from({ length: count }, () => spawnLockWorker({ locksmith: { url: redis.url, ...options } })))
 }
 
 /**
- * Processes that all tests of a file use in turn, for tests which leave them as they were. Call it at the top of the file, behind
- * `useRedis`; the function that is returned gives the first `count` of them.
+ * Starts a pool of lock workers that all tests of a file reuse, so the tests must leave them unchanged. Call it at the top of the file,
+ * after `useRedis`. The returned function gives the first `count` workers.
  */
 export function useCrew(redis: TestRedis, size: number, options?: LocksmithOptions): (count?: number) => LockWorker[] {
   useWorkers('file')
-  let crew: LockWorker[] = []
+  let workers: LockWorker[] = []
   beforeAll(async () => {
     // Without a server all tests are skipped.
-    if (inject('redisProgram').path !== null) crew = await spawnCrew(redis, size, options)
+    if (inject('redisProgram').path !== null) workers = await spawnCrew(redis, size, options)
   })
-  return (count = size) => crew.slice(0, count)
+  return (count = size) => workers.slice(0, count)
 }
 
-/** How many locksmiths are connected, each by one connection for requests and messages. */
+/** Counts the connected locksmiths. Each uses one connection for both commands and Pub/Sub. */
 export async function connected(redis: TestRedis): Promise<number> {
   return (await redis.clientList()).length
 }
 
 /**
- * Has processes lock and unlock; `jobOf` says what each of them does. It may be left unawaited: that a process was killed is nobody's
- * mistake then.
+ * Runs acquire/release cycles in each worker, as configured by `getJob`. The result need not be awaited: killing a worker does not cause
+ * an unhandled rejection.
  */
-export function cycle(workers: readonly LockWorker[], jobOf: (index: number) => CycleJob): Promise<CycleReport[]> {
-  const reports = Promise.all(workers.map((worker, i) => worker.cycle(jobOf(i))))
+export function cycle(workers: readonly LockWorker[], getJob: (index: number) => CycleJob): Promise<CycleReport[]> {
+  const reports = Promise.all(workers.map((worker, i) => worker.cycle(getJob(i))))
   reports.catch(() => {})
   return reports
 }
@@ -80,13 +80,14 @@ export function expectNoTrouble(reports: readonly CycleReport[]): void {
   expect(reports.map(({ lost, failures }) => ({ lost, failures }))).toEqual(reports.map(() => ({ lost: 0, failures: [] })))
 }
 
-/** The heir of a lock enters at most this long after the lease has ended on the server. */
-const LATE_MS = 250
+/** The maximum delay between the expiry of a lease on the server and the next waiter's acquisition. */
+const MAX_TAKEOVER_DELAY_MS = 250
 
 /**
- * Resolves to what `next` got, which is after a holder that let nobody in: when its lease has ended, not before, and soon.
+ * Asserts that `next` acquires the lock promptly after the lease of a holder that never released it expires, and not before. Resolves to
+ * the acquired lock.
  *
- * @param token of the holder, whose heir's is larger
+ * @param token the holder's fencing token, which the next waiter's must exceed
  */
 export async function expectHeir(
   observer: Observer,
@@ -94,27 +95,27 @@ export async function expectHeir(
   next: Promise<RemoteLock>,
 ): Promise<RemoteLock> {
   const { notBeforeNs, notAfterNs } = await observer.leaseEnd(name, pid)
-  const { result: heir, standstillMs } = await withStandstill(() => next)
-  expect(heir.atNs, name).toBeGreaterThan(notBeforeNs)
-  expect(heir.atNs, name).toBeLessThan(notAfterNs + ms(LATE_MS + standstillMs))
-  expect(heir.fencingToken, name).toBeGreaterThan(token)
-  return heir
+  const { result: nextLock, standstillMs: stallMs } = await withStandstill(() => next)
+  expect(nextLock.atNs, name).toBeGreaterThan(notBeforeNs)
+  expect(nextLock.atNs, name).toBeLessThan(notAfterNs + ms(MAX_TAKEOVER_DELAY_MS + stallMs))
+  expect(nextLock.fencingToken, name).toBeGreaterThan(token)
+  return nextLock
 }
 
-/** Has claims queue up one behind the other, each in place before the next one asks. Returns what they wait for, in that order. */
+/** Queues claims in order, waiting until each is queued before starting the next. Returns their acquire promises in that order. */
 export async function queueUp(
   observer: Observer,
   name: string,
   claims: readonly (Omit<RemoteRequest, 'name'> & { worker: LockWorker })[],
 ): Promise<Promise<RemoteLock>[]> {
-  const already = (await observer.look(name)).pending.length
+  const alreadyQueued = (await observer.look(name)).pending.length
   const locks: Promise<RemoteLock>[] = []
   for (const [i, { worker, ...request }] of claims.entries()) {
     const lock = worker.acquire({ name, ...request })
-    // Awaited later, if at all: its process may be killed.
+    // The promise is awaited later or never, because its process may be killed.
     lock.catch(() => {})
     locks.push(lock)
-    await observer.queued(name, already + i + 1)
+    await observer.queued(name, alreadyQueued + i + 1)
   }
   return locks
 }

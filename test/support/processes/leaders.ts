@@ -7,11 +7,11 @@ import { until } from '../util/until.js'
 import { spawnWorker, type Worker } from './processes.js'
 import { withStandstill } from './standstill.js'
 
-/** How a process ends: SIGKILL, the signal that it gave to `lead`, or `close()`. */
+/** How a candidate is stopped: by SIGKILL, by aborting the signal passed to `lead()`, or by `close()`. */
 export const ENDINGS = ['kill', 'stop', 'close'] as const
 export type Ending = (typeof ENDINGS)[number]
 
-/** How long it took until somebody led again, and how much of that the machine may have stood still. */
+/** The time until a new leader took over, and for how much of that time the machine may have stalled. */
 export interface Succession {
   readonly ending: Ending
   readonly tookMs: number
@@ -20,7 +20,7 @@ export interface Succession {
 
 const NS_PER_MS = 1e6
 
-/** Processes that want to lead under one name, and what they wrote down. */
+/** Candidate processes in one leader election, and their history. */
 export class Leaders {
   readonly #history = new HistoryFile()
   readonly #workers = new Map<string, Worker>()
@@ -31,7 +31,7 @@ export class Leaders {
     private readonly options: AcquireOptions,
   ) {}
 
-  /** One more; resolves when it is connected. */
+  /** Starts another candidate, and resolves when it is connected. */
   async start(): Promise<void> {
     const label = `p${++this.#started}`
     const { options, redis } = this
@@ -45,47 +45,47 @@ export class Leaders {
     return [...this.#workers.keys()]
   }
 
-  /** Resolves to who leads, which is nobody's before `afterNs`. */
+  /** Resolves to the current leader, as soon as there is one that was elected after `afterNs`. */
   async leader(afterNs = 0n): Promise<{ label: string; sinceNs: bigint }> {
-    const leads = () => {
+    const findLeader = () => {
       const events = this.#events()
       const last = events.findLast((event): event is HistoryRecord => event.kind === 'in')
       if (last === undefined || last.atNs <= afterNs) return undefined
       const label = processOf(last.holder)
-      const hasEnded = events.some((event) => event.atNs >= last.atNs && isEndOf(event, label))
+      const hasEnded = events.some((event) => event.atNs >= last.atNs && endsLeadership(event, label))
       return hasEnded ? undefined : { label, sinceNs: last.atNs }
     }
-    return until(leads, { what: 'somebody leads', timeoutMs: 20_000 })
+    return until(findLeader, { what: 'a leader is elected', timeoutMs: 20_000 })
   }
 
-  /** Ends a process, and resolves when it has gone. */
-  async end(label: string, ending: Ending): Promise<void> {
+  /** Stops a candidate, and resolves when its process has exited. */
+  async end(label: string, method: Ending): Promise<void> {
     const worker = this.#workers.get(label) as Worker
     this.#workers.delete(label)
-    if (ending === 'kill') {
+    if (method === 'kill') {
       this.#history.note('killed', { process: label })
       await worker.kill()
       return
     }
-    worker.send({ type: ending })
+    worker.send({ type: method })
     const { code } = await worker.exited
-    if (code !== 0) throw new Error(`${label} ended with ${code}: ${worker.output}`)
+    if (code !== 0) throw new Error(`${label} exited with code ${code}: ${worker.output}`)
   }
 
-  /** Ends the one that leads, and resolves when another does. */
-  async succeed(ending: Ending): Promise<Succession> {
+  /** Stops the leader, and resolves when another candidate has taken over. */
+  async succeed(method: Ending): Promise<Succession> {
     const { label, sinceNs } = await this.leader()
-    const { result, standstillMs } = await withStandstill(async () => {
-      const ended = this.end(label, ending)
+    const { result, standstillMs: stallMs } = await withStandstill(async () => {
+      const ended = this.end(label, method)
       const next = await this.leader(sinceNs)
       await ended
       return next
     })
-    const left = this.#events().findLast((event) => isEndOf(event, label)) as HistoryEvent
-    return { ending, tookMs: Number(result.sinceNs - left.atNs) / NS_PER_MS, standstillMs }
+    const endEvent = this.#events().findLast((event) => endsLeadership(event, label)) as HistoryEvent
+    return { ending: method, tookMs: Number(result.sinceNs - endEvent.atNs) / NS_PER_MS, standstillMs: stallMs }
   }
 
-  /** Pauses the one that leads until another does. */
+  /** Pauses the leader until another candidate has taken over. */
   async pause(): Promise<void> {
     const { label, sinceNs } = await this.leader()
     const worker = this.#workers.get(label) as Worker
@@ -93,11 +93,11 @@ export class Leaders {
     await this.leader(sinceNs).finally(() => worker.resume())
   }
 
-  /** Ends all of them. Returns whatever was wrong: two leaders at once whose signals had not fired, or a token that did not grow. */
+  /** Stops all candidates. Returns the violations: concurrent leaders whose signals had not aborted, or a token that did not increase. */
   async close(): Promise<string[]> {
     await Promise.all(this.labels.map((label) => this.end(label, 'stop')))
-    const holds = new Holds(true)
-    const violations = this.#events().flatMap((event) => holds.see(event))
+    const rule = new Holds(true)
+    const violations = this.#events().flatMap((event) => rule.see(event))
     this.#history.close(violations.length > 0)
     return violations
   }
@@ -107,6 +107,6 @@ export class Leaders {
   }
 }
 
-function isEndOf(event: HistoryEvent, label: string): boolean {
+function endsLeadership(event: HistoryEvent, label: string): boolean {
   return event.kind === 'out' ? processOf(event.holder) === label : event.kind === 'killed' && event.process === label
 }

@@ -6,18 +6,18 @@ import type { Recipe } from './workers/recipes.mjs'
 export type { CycleJob, CycleReport } from './workers/cycles.mjs'
 export type { Recipe } from './workers/recipes.mjs'
 
-/** An acquire in another process. */
+/** An acquire request for another process. */
 export interface RemoteRequest {
   name: string | string[]
-  /** How the lock is called in later calls; default: one is made up, and is in the answer. */
+  /** Identifies the lock in later calls. Default: generated, and returned in the reply. */
   handle?: string
-  /** Default: the locksmith's own `acquire`. */
+  /** Default: `locksmith.acquire()`. */
   recipe?: Recipe
-  /** Those of `acquire`, but for its signal: see {@link LockWorker.abort}. */
+  /** The options of `acquire()`, except for `signal`: see {@link LockWorker.abort}. */
   options?: Readonly<Record<string, unknown>>
 }
 
-/** A lock that another process got. Times are by the clock that all processes of a machine share. */
+/** A lock acquired by another process. Timestamps come from the machine-wide monotonic clock. */
 export interface RemoteLock {
   readonly handle: string
   readonly fencingToken: number
@@ -28,11 +28,11 @@ export interface RemoteLock {
   readonly atNs: bigint
 }
 
-/** What another process sees of a lock at one moment. */
+/** A snapshot of a lock in another process. */
 export interface RemoteState {
   readonly state: string
   readonly remainingMs: number
-  /** Of its signal. */
+  /** Whether the lock's signal has aborted. */
   readonly aborted: boolean
   /** Whether `assertHeld()` passes. */
   readonly held: boolean
@@ -46,7 +46,7 @@ export interface RemoteErrorInfo {
   readonly message: string
 }
 
-/** An error that another process met: `name`, `code` and message are those of the original. */
+/** An error thrown in another process, with the original `name`, `code` and `message`. */
 class RemoteError extends Error {
   readonly code: string | undefined
   constructor(info: RemoteErrorInfo) {
@@ -57,33 +57,33 @@ class RemoteError extends Error {
 }
 
 export interface LockWorkerArgs {
-  /** What its locksmith is made with: `{ url: redis.url }`. Anything that can be cloned. */
+  /** The locksmith options, such as `{ url: redis.url }`. Must be structured-cloneable. */
   locksmith: Readonly<Record<string, unknown>>
-  /** What `createLocksmith` is imported from; default: `halocksmith`, as it was built into `dist/`. */
+  /** The module to import `createLocksmith` from. Default: `halocksmith`, as built into `dist/`. */
   module?: string
 }
 
-/** Starts a process with a locksmith of its own, and resolves when that is made. It is killed like every other worker. */
+/** Starts a process with its own locksmith, and resolves when the locksmith is created. The process is killed like any other worker. */
 export async function spawnLockWorker(args: LockWorkerArgs, options?: SpawnOptions): Promise<LockWorker> {
   const worker = new LockWorker(spawnWorker('lock-worker.mjs', args, options))
   await worker.process.next('ready')
   return worker
 }
 
-/** A locksmith in another process. Every method rejects with a `RemoteError` for an error there. */
+/** A locksmith in another process. Every method rejects with a `RemoteError` if the call throws in that process. */
 export class LockWorker {
-  #lastCall = 0
-  #ended: Error | undefined
+  #lastCallId = 0
+  #exitError: Error | undefined
   readonly #calls = new Map<number, { resolve: (value: any) => void; reject: (error: Error) => void }>()
 
   constructor(
-    /** To kill, pause and resume it. */
+    /** For killing, pausing and resuming the process. */
     readonly process: Worker,
   ) {
     process.onMessage((message) => this.settle(message))
     void process.exited.then(({ code, signal }) => {
-      this.#ended = new Error(`the lock worker ${process.pid} has ended (${signal ?? code})\n${process.output}`)
-      for (const { reject } of this.#calls.values()) reject(this.#ended)
+      this.#exitError = new Error(`the lock worker ${process.pid} has ended (${signal ?? code})\n${process.output}`)
+      for (const { reject } of this.#calls.values()) reject(this.#exitError)
     })
   }
 
@@ -100,7 +100,7 @@ export class LockWorker {
     return this.call('tryOnce', { name, options })
   }
 
-  /** Aborts an acquire that was called with this handle. */
+  /** Aborts the pending acquire that has this handle. */
   abort(handle: string, reason = 'aborted by the test'): Promise<void> {
     return this.call('abort', { handle, reason })
   }
@@ -113,19 +113,19 @@ export class LockWorker {
     return this.call('extend', { handle, ttlMs })
   }
 
-  /** State, signal and `assertHeld()`, all at one moment. */
+  /** Reads the state, the signal and `assertHeld()` in one synchronous step. */
   look(handle: string): Promise<RemoteState> {
     return this.call('look', { handle })
   }
 
-  /** Resolves when the signal of a lock has fired, with the moment at which it did. */
+  /** Resolves when the lock's signal has aborted, with the time of the abort. */
   async lost(handle: string, timeoutMs = 5_000): Promise<{ fencingToken: number; atNs: bigint; error: RemoteErrorInfo }> {
     const { messages } = this.process
-    const found = await until(() => messages.find((message) => message.type === 'lost' && message.handle === handle), {
+    const report = await until(() => messages.find((message) => message.type === 'lost' && message.handle === handle), {
       timeoutMs,
       what: `process ${this.process.pid} reports that '${handle}' is lost`,
     })
-    return found as unknown as { fencingToken: number; atNs: bigint; error: RemoteErrorInfo }
+    return report as unknown as { fencingToken: number; atNs: bigint; error: RemoteErrorInfo }
   }
 
   serialize(handle: string): Promise<string> {
@@ -149,40 +149,40 @@ export class LockWorker {
     return this.call('suspendLongTimers', { suspended })
   }
 
-  /** Lets go of the lock object without releasing it, for the garbage collector. */
+  /** Drops the reference to the lock without releasing it, so that it can be garbage-collected. */
   forget(handle: string): Promise<void> {
     return this.call('forget', { handle })
   }
 
-  /** Closes the locksmith; the process stays. */
+  /** Closes the locksmith. The process keeps running. */
   close(): Promise<void> {
     return this.call('close')
   }
 
-  /** From now on only what it does itself keeps the process alive: await `process.exited`. */
+  /** Closes the IPC channel, so that only the process's own work keeps it alive. Await `process.exited`. */
   leave(): void {
     this.call('leave').catch(() => {})
   }
 
-  /** `process.exit()`, whatever it holds or waits for: await `process.exited`. */
+  /** Calls `process.exit()`, even with locks held or awaited. Await `process.exited`. */
   exit(): void {
     this.call('exit').catch(() => {})
   }
 
-  /** Keeps the event loop of the process busy for so long. */
+  /** Blocks the process's event loop for `ms`. */
   block(ms: number): Promise<void> {
     return this.call('block', { ms })
   }
 
   /**
-   * Acquires, keeps the event loop busy for so long at once, and looks at the lock before anything else can run. `computes`: also the processor; `file`: written
-   * when it begins.
+   * Acquires a lock, immediately blocks the event loop for `ms`, and reads the lock's state before anything else can run. With `computes`
+   * the process spins instead of sleeping. `file` is written when the blocking starts.
    */
-  occupy(request: RemoteRequest, ms: number, more: { readonly computes?: boolean; readonly file?: string } = {}): Promise<RemoteState> {
-    return this.call('occupy', { request, ms, ...more })
+  occupy(request: RemoteRequest, ms: number, options: { readonly computes?: boolean; readonly file?: string } = {}): Promise<RemoteState> {
+    return this.call('occupy', { request, ms, ...options })
   }
 
-  /** From now on looks at a lock every `everyMs`, by default 1, as a user who asks `assertHeld()` before each write. */
+  /** Starts sampling a lock's state every `everyMs` (default 1), like an application that calls `assertHeld()` before each write. */
   startProbe(handle: string, everyMs?: number): Promise<void> {
     return this.call('startProbe', { handle, everyMs })
   }
@@ -191,12 +191,12 @@ export class LockWorker {
     return this.call('stopProbe', { handle })
   }
 
-  /** Writes to a key that refuses writes with a smaller token than it has seen. Whether it was accepted. */
+  /** Writes to a key that rejects tokens lower than one it has seen. Resolves to whether the write was accepted. */
   fencedWrite(handle: string, port: number, key: string, value: string): Promise<boolean> {
     return this.call('fencedWrite', { handle, port, key, value })
   }
 
-  /** Locks and unlocks until the job's bounds are reached, or {@link stopCycles}. */
+  /** Acquires and releases in a loop, until the job's limits are reached or {@link stopCycles} is called. */
   cycle(job: CycleJob): Promise<CycleReport> {
     return this.call('cycle', job)
   }
@@ -206,9 +206,9 @@ export class LockWorker {
   }
 
   private call(method: string, params: object = {}): Promise<any> {
-    const id = ++this.#lastCall
+    const id = ++this.#lastCallId
     return new Promise((resolve, reject) => {
-      if (this.#ended) return reject(this.#ended)
+      if (this.#exitError) return reject(this.#exitError)
       this.#calls.set(id, { resolve, reject })
       this.process.send({ type: 'call', id, method, params })
     })

@@ -1,4 +1,4 @@
-/* Clocks as they are on a machine that slept, was paused, or was set: a process that loads this with LD_PRELOAD sees what the file CLOCKS says. */
+/* LD_PRELOAD library that simulates a suspend, a paused virtual machine or a wall clock step. The file named by CLOCKS has the offsets. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
@@ -10,7 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
-/* In ms. In sleep, the monotonic clock alone stands still; while a virtual machine is paused, all do. */
+/* Offsets in ms. A suspend stops only the monotonic clock; pausing a virtual machine stops all clocks. */
 struct clocks {
   long slept, paused, wall;
 };
@@ -31,7 +31,7 @@ static void add(struct timespec *time, long ms) {
 int clock_gettime(clockid_t clock, struct timespec *time) {
   struct clocks before;
   long result;
-  /* Whoever is stopped in here must not see the time of before with what holds afterwards. */
+  /* Retry if the offsets changed, so that a process stopped here does not combine an old time with new offsets. */
   do {
     before = *now;
     result = syscall(SYS_clock_gettime, clock, time);
@@ -44,15 +44,15 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
 }
 
 int gettimeofday(struct timeval *restrict time, void *restrict zone) {
-  struct timespec found;
+  struct timespec realtime;
   (void)zone;
-  clock_gettime(CLOCK_REALTIME, &found);
-  time->tv_sec = found.tv_sec;
-  time->tv_usec = found.tv_nsec / 1000;
+  clock_gettime(CLOCK_REALTIME, &realtime);
+  time->tv_sec = realtime.tv_sec;
+  time->tv_usec = realtime.tv_nsec / 1000;
   return 0;
 }
 
-/* The time since the start, which Node looks up there first, and then asks the clock for. */
+/* Hides /proc/uptime, which Node.js reads first for the uptime, so that it falls back to the clock. */
 int open(const char *path, int flags, ...) {
   va_list rest;
   va_start(rest, flags);

@@ -5,41 +5,41 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, beforeEach } from 'vitest'
 
-/** What the clocks of a process show, in ms. */
+/** The clock offsets of a process, in ms. */
 export interface ClockState {
-  /** The machine slept for so long: the monotonic clock does not know. */
+  /** Time spent suspended, which the monotonic clock does not count. */
   readonly slept?: number
-  /** A virtual machine was paused for so long: no clock knows but the wall clock, which was set since. */
+  /** Time for which a virtual machine was paused. Only the wall clock, corrected afterward, reflects it. */
   readonly paused?: number
-  /** The wall clock is ahead by so much. */
+  /** How far the wall clock is ahead. */
   readonly wall?: number
 }
 
 const SOURCE = fileURLToPath(new URL('machine-clocks.c', import.meta.url))
 
-/** Lets tests give processes a machine's clocks that stood still or were set. Without Linux and gcc the tests of the file are skipped. */
+/** Lets tests stop or step the clocks of child processes. The file's tests are skipped without Linux and gcc. */
 export function useMachineClocks(): { readonly env: Record<string, string>; set(state: ClockState): void } {
   const clocks = { env: {}, set }
-  let folder = ''
-  let missing: string | undefined
+  let dir = ''
+  let skipReason: string | undefined
   function set({ slept = 0, paused = 0, wall = 0 }: ClockState): void {
-    writeFileSync(join(folder, 'clocks'), new BigInt64Array([slept, paused, wall].map(BigInt)), { flag: 'r+' })
+    writeFileSync(join(dir, 'clocks'), new BigInt64Array([slept, paused, wall].map(BigInt)), { flag: 'r+' })
   }
   beforeAll(() => {
-    folder = mkdtempSync(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'clocks-'))
-    writeFileSync(join(folder, 'clocks'), Buffer.alloc(24))
+    dir = mkdtempSync(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'clocks-'))
+    writeFileSync(join(dir, 'clocks'), Buffer.alloc(24))
     try {
-      execFileSync('gcc', ['-D_GNU_SOURCE', '-O1', '-Wall', '-shared', '-fPIC', '-o', join(folder, 'clocks.so'), SOURCE])
+      execFileSync('gcc', ['-D_GNU_SOURCE', '-O1', '-Wall', '-shared', '-fPIC', '-o', join(dir, 'clocks.so'), SOURCE])
     } catch (error) {
       if (process.platform === 'linux' && (error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
-      missing = 'needs Linux, and gcc to give a process other clocks'
+      skipReason = 'needs Linux and gcc to fake the clocks of a process'
     }
-    Object.assign(clocks.env, { LD_PRELOAD: join(folder, 'clocks.so'), CLOCKS: join(folder, 'clocks') })
+    Object.assign(clocks.env, { LD_PRELOAD: join(dir, 'clocks.so'), CLOCKS: join(dir, 'clocks') })
   })
   beforeEach(({ skip }) => {
-    if (missing !== undefined) skip(missing)
+    if (skipReason !== undefined) skip(skipReason)
     set({})
   })
-  afterAll(() => rmSync(folder, { recursive: true }))
+  afterAll(() => rmSync(dir, { recursive: true }))
   return clocks
 }

@@ -6,24 +6,24 @@ import { afterAll, afterEach } from 'vitest'
 import { processState } from '../../../scripts/processes.mjs'
 import { until } from '../util/until.js'
 
-/** What processes tell each other: any value that can be cloned, BigInt and Infinity included. */
+/** An IPC message. Fields may be any structured-cloneable value, including BigInt and Infinity. */
 export interface Message {
   readonly type: string
   readonly [field: string]: any
 }
 
 export interface SpawnOptions {
-  /** Settings of Node, such as `--expose-gc`; default none. */
+  /** Node.js options, such as `--expose-gc`. Default: none. */
   execArgv?: readonly string[]
   env?: Readonly<Record<string, string>>
 }
 
 const WORKERS = new URL('./workers/', import.meta.url)
 const alive = new Set<Worker>()
-let hooked = false
+let hasExitHook = false
 
 /**
- * Lets the tests of a file or suite start processes, which are killed after each test (or, with `'file'`, after the last one).
+ * Registers a hook that kills all worker processes after each test or, with `'file'`, after the last test of the file or suite.
  *
  * @returns {@link spawnWorker}
  */
@@ -34,59 +34,59 @@ export function useWorkers(lifetime: 'test' | 'file' = 'test'): typeof spawnWork
 }
 
 /**
- * Starts a Node process.
+ * Starts a Node.js process.
  *
- * @param file in `test/support/workers/`, or a URL
- * @param args what `args` of `workers/channel.mjs` gives it
+ * @param file a file name in `workers/`, or a URL
+ * @param args available to the process as `args` from `workers/channel.mjs`
  */
 export function spawnWorker(file: string | URL, args: unknown = {}, options: SpawnOptions = {}): Worker {
   const worker = new Worker(new URL(file, WORKERS), args, options)
-  if (!hooked) process.on('exit', () => alive.forEach((left) => left.signal('SIGKILL')))
-  hooked = true
+  if (!hasExitHook) process.on('exit', () => alive.forEach((running) => running.signal('SIGKILL')))
+  hasExitHook = true
   alive.add(worker)
   void worker.exited.then(() => alive.delete(worker))
   return worker
 }
 
-/** Kills all that are alive, and resolves when they are gone. */
+/** Kills all running workers, and resolves when they have exited. */
 export async function killWorkers(): Promise<void> {
   await Promise.all([...alive].map((worker) => worker.kill()))
 }
 
-/** A Node process of a test, and the messages it sent. */
+/** A Node.js child process of a test, and the messages that it sent. */
 export class Worker {
-  /** All messages so far, the oldest first, but for those that a listener dealt with. */
+  /** All messages so far, oldest first, except those that a listener consumed. */
   readonly messages: Message[] = []
-  /** Settles when the process has ended, however it did. */
+  /** Resolves when the process has exited for any reason. */
   readonly exited: Promise<{ code: number | null; signal: NodeJS.Signals | null }>
   readonly #child: ChildProcess
   readonly #unread: Message[] = []
-  readonly #waiting = new Set<Waiting>()
+  readonly #waiters = new Set<MessageWaiter>()
   readonly #listeners = new Set<(message: Message) => unknown>()
   #output = ''
   #ended = false
 
   constructor(file: URL, args: unknown, { execArgv = [], env = {} }: SpawnOptions) {
     const child = fork(fileURLToPath(file), {
-      // Not those of the test runner.
+      // Do not inherit the test runner's options.
       execArgv: [...execArgv],
       env: { ...process.env, ...env },
-      // Knows BigInt and Infinity, which JSON does not.
+      // Unlike JSON, this supports BigInt and Infinity.
       serialization: 'advanced',
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     })
     this.#child = child
-    const note = noteOf(this.pid)
-    if (note) writeFileSync(note, `${this.pid}`)
+    const pidFile = getPidFile(this.pid)
+    if (pidFile) writeFileSync(pidFile, `${this.pid}`)
     for (const stream of [child.stdout, child.stderr]) stream?.on('data', (chunk) => (this.#output += chunk))
     child.on('message', (message) => this.receive(message as Message))
     child.on('error', (error) => (this.#output += error))
     this.exited = new Promise((resolve) => {
-      // 'close' comes behind 'exit', when its last output and messages are here too.
+      // 'close' follows 'exit', after the remaining output and messages have arrived.
       child.once('close', (code, signal) => {
         this.#ended = true
-        if (note) rmSync(note, { force: true })
-        for (const waiting of this.#waiting) waiting.reject(this.error(`ended (${signal ?? code}) without a message '${waiting.type}'`))
+        if (pidFile) rmSync(pidFile, { force: true })
+        for (const waiter of this.#waiters) waiter.reject(this.error(`ended (${signal ?? code}) without a message '${waiter.type}'`))
         resolve({ code, signal })
       })
     })
@@ -101,26 +101,26 @@ export class Worker {
     return this.#ended
   }
 
-  /** What it printed, to either stream. */
+  /** The combined stdout and stderr. */
   get output(): string {
     return this.#output
   }
 
-  /** Goes nowhere when the process has ended. */
+  /** Does nothing if the process has exited. */
   send(message: Message): void {
     if (this.#child.connected) this.#child.send(message, () => {})
   }
 
-  /** Calls `listener` for every message from now on. One for which it returns true is dealt with, and not kept. */
+  /** Calls `listener` for every later message. If it returns true, the message is consumed and not stored. */
   onMessage(listener: (message: Message) => unknown): void {
     this.#listeners.add(listener)
   }
 
   /**
-   * Resolves to the oldest message of a type that was not yet waited for.
+   * Resolves to the oldest unread message of a type.
    *
-   * @param timeoutMs default 30,000: several processes that start on a busy machine take seconds
-   * @throws Error when it does not come in time, or the process ends without it; with what the process printed
+   * @param timeoutMs default 30,000, because starting several processes on a busy machine takes seconds
+   * @throws Error on timeout, or if the process exits without sending the message; the error includes the process's output
    */
   async next(type: string, timeoutMs = 30_000): Promise<Message> {
     const index = this.#unread.findIndex((message) => message.type === type)
@@ -128,66 +128,66 @@ export class Worker {
     if (unread) return unread
     if (this.#ended) throw this.error(`has ended without a message '${type}'`)
     let timer: NodeJS.Timeout | undefined
-    let waiting: Waiting | undefined
+    let waiter: MessageWaiter | undefined
     try {
       return await new Promise<Message>((resolve, reject) => {
-        waiting = { type, resolve, reject }
-        this.#waiting.add(waiting)
+        waiter = { type, resolve, reject }
+        this.#waiters.add(waiter)
         timer = setTimeout(() => reject(this.error(`sent no message '${type}' within ${timeoutMs} ms`)), timeoutMs)
       })
     } finally {
       clearTimeout(timer)
-      if (waiting) this.#waiting.delete(waiting)
+      if (waiter) this.#waiters.delete(waiter)
     }
   }
 
-  /** Sends a signal, and does not wait. */
+  /** Sends a signal without waiting. */
   signal(signal: NodeJS.Signals): void {
     this.#child.kill(signal)
   }
 
-  /** Sends a signal that ends it, SIGKILL by default, and resolves when it is gone. Harmless when it is gone already. */
+  /** Sends a terminating signal, SIGKILL by default, and resolves when the process has exited. Safe to call after it has exited. */
   kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<{ code: number | null; signal: NodeJS.Signals | null }> {
     this.signal(signal)
     return this.exited
   }
 
-  /** SIGSTOP. Resolves when it stands still. */
+  /** Sends SIGSTOP, and resolves when the process has stopped. */
   async pause(): Promise<void> {
     this.signal('SIGSTOP')
-    if (process.platform === 'linux') await until(() => processState(this.pid) !== 'running', { everyMs: 1, what: 'it stands still' })
+    if (process.platform === 'linux') await until(() => processState(this.pid) !== 'running', { everyMs: 1, what: 'the process stops' })
   }
 
-  /** SIGCONT. */
+  /** Sends SIGCONT. */
   resume(): void {
     this.signal('SIGCONT')
   }
 
   private receive(message: Message): void {
-    const answers = [...this.#listeners].map((listener) => listener(message))
-    if (answers.includes(true)) return
+    const results = [...this.#listeners].map((listener) => listener(message))
+    if (results.includes(true)) return
     this.messages.push(message)
-    for (const waiting of this.#waiting) {
-      if (waiting.type !== message.type) continue
-      this.#waiting.delete(waiting)
-      return waiting.resolve(message)
+    for (const waiter of this.#waiters) {
+      if (waiter.type !== message.type) continue
+      this.#waiters.delete(waiter)
+      return waiter.resolve(message)
     }
     this.#unread.push(message)
   }
 
-  private error(what: string): Error {
-    return new Error(`process ${this.pid} ${what}${this.#output && `; it printed:\n${this.#output}`}`)
+  private error(problem: string): Error {
+    return new Error(`process ${this.pid} ${problem}${this.#output && `; it printed:\n${this.#output}`}`)
   }
 }
 
-interface Waiting {
+interface MessageWaiter {
   readonly type: string
   readonly resolve: (message: Message) => void
   readonly reject: (error: Error) => void
 }
 
-/** Where global-setup.ts looks for processes that were left over. */
-function noteOf(pid: number): string | undefined {
-  const folder = process.env.HALOCKSMITH_RUN_FOLDER
-  return folder && join(folder, `worker-${pid}.pid`)
+/** Returns the path of the PID file by which global-setup.ts detects leaked processes. */
+function getPidFile(pid: number): string | undefined {
+  const dir = process.env.HALOCKSMITH_RUN_FOLDER
+  return dir && join(dir, `worker-${pid}.pid`)
 }

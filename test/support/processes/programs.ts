@@ -1,10 +1,10 @@
-/** Programs as their users start them: text goes in by the environment, and comes out on their streams. */
+/** Runs programs as their users do: with input in environment variables, and output on stdout and stderr. */
 
 import { spawn } from 'node:child_process'
 import { afterEach } from 'vitest'
 
 export interface Program {
-  /** What it has printed so far. */
+  /** The lines written to stdout so far. */
   readonly lines: string[]
   readonly exited: Promise<{ code: number | null; stderr: string }>
   signal(name: NodeJS.Signals): void
@@ -13,13 +13,13 @@ export interface Program {
 export interface ProgramOptions {
   readonly cwd: string
   readonly env?: Readonly<Record<string, string>>
-  /** Signals reach all processes that it starts too, as those of a terminal do. Default false. */
+  /** Sends signals to the whole process group, as a terminal does. Default: false. */
   readonly isGroup?: boolean
 }
 
 const running = new Set<Program>()
 
-/** Lets the tests of a file start programs, which are killed after each test. */
+/** Returns a function that starts programs, which are killed after each test. */
 export function usePrograms(): typeof startProgram {
   afterEach(async () => {
     for (const program of running) program.signal('SIGKILL')
@@ -31,12 +31,12 @@ export function usePrograms(): typeof startProgram {
 function startProgram(command: string, args: readonly string[], { cwd, env, isGroup = false }: ProgramOptions): Program {
   const child = spawn(command, args, { cwd, env: { ...process.env, ...env }, detached: isGroup })
   const lines: string[] = []
-  let rest = ''
+  let partialLine = ''
   let stderr = ''
   child.stdout.on('data', (chunk) => {
-    const texts = `${rest}${chunk}`.split('\n')
-    rest = texts.pop() ?? ''
-    lines.push(...texts)
+    const parts = `${partialLine}${chunk}`.split('\n')
+    partialLine = parts.pop() ?? ''
+    lines.push(...parts)
   })
   child.stderr.on('data', (chunk) => (stderr += chunk))
   const exited = new Promise<{ code: number | null; stderr: string }>((resolve) =>

@@ -7,42 +7,42 @@ import { type Message, spawnWorker, type Worker } from './processes.js'
 export interface SectionRequest {
   readonly method: 'once' | 'tryOnce' | 'lead'
   readonly name: string
-  /** But for the signal: see {@link Asked.abort}. */
+  /** All options except `signal`: see {@link Asked.abort}. */
   readonly options?: OnceOptions
-  /** So many calls at the same time; default 1. */
+  /** Number of concurrent calls. Default: 1. */
   readonly callers?: number
-  /** The section ends by itself after so long; default: when it is told to. */
+  /** The callback returns after this time. Default: when {@link SectionWorker.end} is called. */
   readonly workMs?: number
 }
 
-/** What came of one or more calls. A section resolves to who ran it, and when it ended. */
+/** A result shared by one or more calls. The callback resolves to its PID and its end time. */
 export interface Answer {
   readonly value?: any
   readonly error?: RemoteErrorInfo
   readonly times: number
 }
 
-/** A section that began, or was told by its signal to end, by the clock that all processes share. */
+/** The start of a callback or the abort of its signal, timed by the machine-wide monotonic clock. */
 export interface Moment {
   readonly fencingToken: number
   readonly atNs: bigint
 }
 
-/** Calls that were made in another process. */
+/** A group of calls made in another process. */
 export interface Asked {
-  /** When all of them are settled. */
+  /** Resolves when all calls have settled. */
   readonly answered: Promise<{ readonly answers: readonly Answer[]; readonly atNs: bigint }>
-  /** The sections that ran, the first one first. */
+  /** The callbacks that have started, in order. */
   began(): Moment[]
-  /** Resolves to the section that began behind `earlier` others. */
-  begins(earlier?: number): Promise<Moment>
-  /** Those whose signal has fired. */
+  /** Resolves when the callback with this index, by default the first, has started. */
+  begins(index?: number): Promise<Moment>
+  /** The callbacks whose signal has aborted. */
   told(): Moment[]
-  /** Aborts the signal that was given to the calls. */
+  /** Aborts the signal passed to the calls. */
   abort(): void
 }
 
-/** Starts processes that all lock on one server, and are connected to it. */
+/** Starts section workers that share one server, and resolves when they are connected. */
 export function spawnSectionWorkers(redis: TestRedis, count: number, options: LocksmithOptions = {}): Promise<SectionWorker[]> {
   return Promise.all(
     Array.from({ length: count }, async () => {
@@ -53,33 +53,35 @@ export function spawnSectionWorkers(redis: TestRedis, count: number, options: Lo
   )
 }
 
-/** Another process, which is asked for sections. */
+/** A process that calls `once()`, `tryOnce()` or `lead()` on request. */
 export class SectionWorker {
-  #last = 0
+  #lastId = 0
 
-  /** @param process to kill it */
+  /** @param process for killing the process */
   constructor(readonly process: Worker) {}
 
   ask(request: SectionRequest): Asked {
-    const id = ++this.#last
+    const id = ++this.#lastId
     const { process } = this
-    const of = (type: string) => process.messages.filter((message) => message.type === type && message.id === id) as unknown as Moment[]
+    const messagesOfType = (type: string) =>
+      process.messages.filter((message) => message.type === type && message.id === id) as unknown as Moment[]
     process.send({ type: 'ask', id, callers: 1, ...request })
     return {
-      answered: until(() => of('answered')[0], { what: `process ${process.pid} is answered`, timeoutMs: 30_000 }) as Promise<any>,
-      began: () => of('began'),
-      begins: (earlier = 0) => until(() => of('began')[earlier], { what: `process ${process.pid} runs it`, timeoutMs: 15_000, everyMs: 1 }),
-      told: () => of('told'),
+      answered: until(() => messagesOfType('answered')[0], { what: `process ${process.pid} replies`, timeoutMs: 30_000 }) as Promise<any>,
+      began: () => messagesOfType('began'),
+      begins: (index = 0) =>
+        until(() => messagesOfType('began')[index], { what: `process ${process.pid} runs the callback`, timeoutMs: 15_000, everyMs: 1 }),
+      told: () => messagesOfType('told'),
       abort: () => process.send({ type: 'abort', id }),
     }
   }
 
-  /** Ends the sections that run there; with a failure they throw that. */
+  /** Ends the running callbacks. If `failure` is given, they throw an error with that message. */
   end(failure?: string): void {
     this.process.send({ type: 'end', failure })
   }
 
-  /** Closes its locksmith, behind which the process ends by itself. */
+  /** Closes the locksmith, after which the process exits on its own. */
   close(options?: CloseOptions): Promise<Message> {
     this.process.send({ type: 'close', options })
     return this.process.next('closed')

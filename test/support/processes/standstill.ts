@@ -1,38 +1,38 @@
 import { readFileSync } from 'node:fs'
 
-/** How often a process looks whether it runs. */
-const EVERY_MS = 10
+/** Interval of the timer that detects stalls. */
+const INTERVAL_MS = 10
 
-/** In which Linux counts the time of processors. */
+/** The unit of the CPU times in `/proc/stat`. */
 const TICK_MS = 10
 
 /**
- * Runs `work`, and tells how long this process stood still meanwhile, and with it most likely the machine; or, if that is more, for how long the
- * host of a virtual machine kept processors from it, which may have stopped another process alone. What is promised "within 250 ms" is meant for
- * a machine that runs.
+ * Runs `work` and measures for how long this process, and so probably the machine, stalled meanwhile. Reports the CPU steal time instead
+ * if that is higher, because a hypervisor may have stalled only another process. Bounds such as "within 250 ms" assume a machine that does
+ * not stall.
  */
 export async function withStandstill<T>(work: () => Promise<T>): Promise<{ result: T; standstillMs: number }> {
-  const stolenBeforeMs = stolenMs()
-  let standstillMs = 0
+  const stealBeforeMs = readStealMs()
+  let stallMs = 0
   let lastMs = performance.now()
-  const look = () => {
+  const sample = () => {
     const nowMs = performance.now()
-    // A timer is often late by as much again.
-    standstillMs += Math.max(0, nowMs - lastMs - 2 * EVERY_MS)
+    // A timer is often late by one more interval.
+    stallMs += Math.max(0, nowMs - lastMs - 2 * INTERVAL_MS)
     lastMs = nowMs
   }
-  const timer = setInterval(look, EVERY_MS)
+  const timer = setInterval(sample, INTERVAL_MS)
   try {
     const result = await work()
-    look()
-    return { result, standstillMs: Math.max(standstillMs, stolenMs() - stolenBeforeMs) }
+    sample()
+    return { result, standstillMs: Math.max(stallMs, readStealMs() - stealBeforeMs) }
   } finally {
     clearInterval(timer)
   }
 }
 
-/** The time since the machine's start for which its processors had work, and the host gave them to others; 0 where no system tells. */
-function stolenMs(): number {
+/** Returns the CPU steal time since boot, or 0 if the system does not report it. */
+function readStealMs(): number {
   try {
     const [, , , , , , , , steal] = readFileSync('/proc/stat', 'utf8').split(/\s+/, 9)
     return Number(steal) * TICK_MS || 0

@@ -1,4 +1,4 @@
-/** Prometheus' own tool, which tries rules on series that it is given. */
+/** Runs promtool, which evaluates Prometheus rules on given series. */
 
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -6,17 +6,17 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { beforeAll, beforeEach, onTestFinished } from 'vitest'
 
-/** What Prometheus reads, each time: `1 1 2`; `_` is nothing. */
+/** A series in promtool's notation, with one value per scrape: `1 1 2`. `_` is a missing sample. */
 export interface Series {
   readonly series: string
   readonly values: string
 }
 
 export interface Trial {
-  /** The text of a file with rules. */
+  /** The contents of a rules file. */
   readonly rules: string
   readonly series: readonly Series[]
-  /** How often the series are read, and the rules applied. */
+  /** The scrape and evaluation interval. */
   readonly everyS: number
   readonly query: string
   readonly atS: number
@@ -24,30 +24,30 @@ export interface Trial {
 
 const promtool = (...args: string[]) => spawnSync('promtool', args, { encoding: 'utf8' })
 
-/** Skips the tests of a file or suite where there is no promtool. */
+/** Skips the tests of a file or suite if promtool is not installed. */
 export function usePromtool(): void {
   let isMissing = false
   beforeAll(() => {
     isMissing = promtool('--version').error !== undefined
   })
-  beforeEach(({ skip }) => skip(isMissing, "promtool is missing: Debian's package prometheus has it"))
+  beforeEach(({ skip }) => skip(isMissing, "promtool is not installed: it is in Debian's prometheus package"))
 }
 
-/** What is wrong with a file of rules; empty: nothing. */
+/** Validates a rules file. Returns promtool's error output, or an empty string if the file is valid. */
 export function problemOf(file: string): string {
   const { status, stdout, stderr } = promtool('check', 'rules', file)
   return status === 0 ? '' : stdout + stderr
 }
 
-/** The labels of all that a query finds, as `{a="b"}`. */
+/** Returns the label set of each query result, as `{a="b"}`. */
 export function find({ rules, series, everyS, query, atS }: Trial): string[] {
-  const folder = mkdtempSync(join(tmpdir(), 'halocksmith-alerts-'))
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
-  writeFileSync(join(folder, 'rules.yml'), rules)
-  // It prints what it has found when it has expected something else.
+  const dir = mkdtempSync(join(tmpdir(), 'halocksmith-alerts-'))
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }))
+  writeFileSync(join(dir, 'rules.yml'), rules)
+  // promtool prints the actual results only when they differ from the expected ones.
   const promql_expr_test = [{ expr: query, eval_time: `${atS}s`, exp_samples: [{ labels: 'expected', value: -1 }] }]
   const tests = [{ interval: `${everyS}s`, input_series: series, promql_expr_test }]
-  const file = join(folder, 'test.yml')
+  const file = join(dir, 'test.yml')
   writeFileSync(file, JSON.stringify({ rule_files: ['rules.yml'], evaluation_interval: `${everyS}s`, tests }))
   const { stdout, stderr } = promtool('test', 'rules', file)
   const got = /^\s*got: *(.*)$/m.exec(stdout + stderr)?.[1]

@@ -1,29 +1,29 @@
 import { readFileSync } from 'node:fs'
 
 const page = readFileSync(new URL('../../../docs/redis.md', import.meta.url), 'utf8')
-/** Other sections have tables with the same words. */
+/** Skips earlier sections, whose tables contain the same words. */
 const guide = page.slice(page.indexOf('## Access rights'))
 
-/** The words of `ACL SETUSER` in docs/redis.md, behind name and password. */
+/** The rules of the `ACL SETUSER` command in docs/redis.md, after the user name and password. */
 export const recipe: readonly string[] = /^ACL SETUSER locks on >\S+ ([^`]+)```/m.exec(guide)?.[1]?.trim().split(/\s+/) ?? []
 
-/** A word that gives no right to a command. */
-export const isPattern = (word: string): boolean => !word.startsWith('+')
+/** Whether a rule is something other than a command permission. */
+export const isPattern = (rule: string): boolean => !rule.startsWith('+')
 
-export const RIGHTS = recipe.filter((word) => !isPattern(word))
+export const RIGHTS = recipe.filter((rule) => !isPattern(rule))
 
-/** What one use needs besides, by the guide's table. */
-export function extrasFor(use: string): string[] {
-  const row = guide.split('\n').find((line) => line.startsWith(`| ${use}`))
-  if (row === undefined) throw new Error(`the guide says nothing of ${use}`)
-  return [...row.matchAll(/(?<=[`\s])[+&][a-z\\|+-]+/g)].map(([right]) => right.replaceAll('\\', ''))
+/** Returns the additional permissions that a use case needs, according to the table in the docs. */
+export function extrasFor(useCase: string): string[] {
+  const row = guide.split('\n').find((line) => line.startsWith(`| ${useCase}`))
+  if (row === undefined) throw new Error(`docs/redis.md has no table row for ${useCase}`)
+  return [...row.matchAll(/(?<=[`\s])[+&][a-z\\|+-]+/g)].map(([permission]) => permission.replaceAll('\\', ''))
 }
 
-/** What the server refused a user, as its log has it: commands, keys and channels. */
+/** Returns the commands, keys and channels that `ACL LOG` lists as denied to a user. */
 export function deniedIn(log: unknown[][], username: string): string[] {
   return log.flatMap((entry) => {
     const fields = Object.fromEntries(entry.flatMap((field, i) => (i % 2 === 0 ? [[field, entry[i + 1]]] : [])))
-    // Since 7.2 clients tell the server their library's name; nothing depends on it.
+    // Since Redis 7.2, clients send their library name with CLIENT SETINFO. Nothing depends on it.
     return fields.username === username && fields.object !== 'client|setinfo' ? [String(fields.object)] : []
   })
 }

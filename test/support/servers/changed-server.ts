@@ -2,23 +2,23 @@ import { connect, createServer } from 'node:net'
 import { onTestFinished } from 'vitest'
 import { encodeCommand, RespParser } from '../../../scripts/resp.mjs'
 
-/** What becomes of a command on its way to the server. */
+/** Rewrites a command on its way to the server. */
 export type Change = (args: readonly string[]) => readonly string[]
 
-/** A command that the server answers with this error. */
-export const refusal = (text: string): readonly string[] => ['EVAL', 'return redis.error_reply(ARGV[1])', '0', text]
+/** Returns a command to which the server replies with this error. */
+export const refusal = (message: string): readonly string[] => ['EVAL', 'return redis.error_reply(ARGV[1])', '0', message]
 
 /**
- * A server that is not quite a plain Redis: stands before one, and changes the commands that it gets. Closed when the test ends.
+ * Emulates a Redis-compatible server with a proxy that rewrites commands. It is closed when the test ends.
  *
- * @returns its port
+ * @returns the proxy's port
  */
-export async function startChangedServer(target: { readonly port: number }, change: Change): Promise<number> {
+export async function startChangedServer(target: { readonly port: number }, rewrite: Change): Promise<number> {
   const sockets = new Set<{ destroy(): unknown }>()
   const listener = createServer((client) => {
     const server = connect(target.port, '127.0.0.1')
     const commands = new RespParser()
-    client.on('data', (chunk) => commands.push(chunk, (args) => server.write(encodeCommand(change(args as string[])))))
+    client.on('data', (chunk) => commands.push(chunk, (args) => server.write(encodeCommand(rewrite(args as string[])))))
     server.on('data', (chunk) => client.write(chunk))
     for (const [socket, other] of [
       [client, server],
@@ -36,9 +36,7 @@ export async function startChangedServer(target: { readonly port: number }, chan
   return (listener.address() as { port: number }).port
 }
 
-/**
- * Runs all scripts behind a text of the test's own, in which `real` is what they know as `redis`, and `redis` what they are to know.
- */
+/** Prepends Lua code to every script. In that code, `real` is the server's `redis` object, and `redis` can be redefined for the script. */
 export const withPrologue =
   (prologue: string): Change =>
   (args) => {

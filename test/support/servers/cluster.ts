@@ -5,13 +5,13 @@ import { type ClientInfo, type Leftover, TestRedis } from './redis.js'
 import { type ClusterOptions, type RedisCluster, startCluster } from './redis-cluster.mjs'
 
 interface UseOptions extends Omit<ClusterOptions, 'redis'> {
-  /** Each test has a prefix of its own and lets nothing fail: nothing is mended or emptied between them. */
+  /** The tests use separate prefixes and inject no faults, so the cluster is not repaired or flushed between them. */
   readonly shared?: boolean
 }
 
 /**
- * A Redis Cluster for the tests of a file or suite, as `useRedis` is a server. Before each test it is whole and empty; what was killed or paused
- * is brought back.
+ * Like `useRedis`, but starts a Redis Cluster. Before each test, killed and paused nodes are brought back, and the cluster is healthy and
+ * empty.
  */
 export function useCluster({ shared = false, ...options }: UseOptions = {}): TestCluster {
   const program = inject('redisProgram')
@@ -21,7 +21,7 @@ export function useCluster({ shared = false, ...options }: UseOptions = {}): Tes
     return cluster
   }
   beforeAll(async () => {
-    // Nodes that a busy machine keeps waiting would drop the connections between them, and with them the messages that are under way.
+    // With a short timeout, nodes that stall on a busy machine would drop their cluster bus links and lose the messages in flight.
     cluster.use(await startCluster({ ...(shared && { nodeTimeoutMs: 60_000 }), ...options, redis: program }))
   })
   if (!shared) {
@@ -35,14 +35,15 @@ export function useCluster({ shared = false, ...options }: UseOptions = {}): Tes
   return cluster
 }
 
-/** What tests do to a cluster from outside the library. */
+/** Controls and inspects a cluster without going through the library. */
 export class TestCluster {
   #servers: RedisCluster | undefined
   readonly #redis = new Map<RedisServer, TestRedis>()
 
-  /** To kill, pause, migrate slots. */
+  /** For killing and pausing nodes, and for migrating slots. */
   get servers(): RedisCluster {
-    if (!this.#servers) throw new Error('there is no cluster: set-up that needs one belongs into beforeEach, which is skipped then')
+    if (!this.#servers)
+      throw new Error('no cluster is running: move setup that needs one into beforeEach, which is skipped without a server')
     return this.#servers
   }
 
@@ -63,27 +64,27 @@ export class TestCluster {
     return this.#redis.get(node) as TestRedis
   }
 
-  /** The node that has a lock's keys, under the usual prefix or another. */
+  /** Returns the node that owns a lock's keys. */
   ownerOf(name: string, prefix = '__halocksmith:'): Promise<RedisServer> {
     return this.servers.ownerOf(`${prefix}{${name}}`)
   }
 
-  /** Names of locks of which each is on another primary. */
+  /** Returns one lock name for each primary. */
   async namesApart(stem = 'lock'): Promise<string[]> {
-    const found = new Map<RedisServer, string>()
+    const namesByOwner = new Map<RedisServer, string>()
     const count = (await this.servers.primaries()).length
-    for (let i = 0; found.size < count; i++) {
+    for (let i = 0; namesByOwner.size < count; i++) {
       const owner = await this.ownerOf(`${stem}${i}`)
-      if (!found.has(owner)) found.set(owner, `${stem}${i}`)
+      if (!namesByOwner.has(owner)) namesByOwner.set(owner, `${stem}${i}`)
     }
-    return [...found.values()]
+    return [...namesByOwner.values()]
   }
 
   async primaries(): Promise<TestRedis[]> {
     return (await this.servers.primaries()).map((node) => this.on(node))
   }
 
-  /** Whole, and without keys. */
+  /** Restores the cluster to health and deletes all keys. */
   async mend(): Promise<void> {
     for (const node of this.servers.nodes) {
       if (node.alive) node.resume()
@@ -93,7 +94,7 @@ export class TestCluster {
     await Promise.all((await this.primaries()).map((redis) => redis.flush()))
   }
 
-  /** As of one server: the commands that all primaries carried out while `work` ran. */
+  /** Like `TestRedis.countCommands`, summed over all primaries. */
   async countCommands<T>(work: () => Promise<T> | T): Promise<{ result: T; calls: Counts }> {
     const calls: Record<string, number> = {}
     let result: T | undefined
@@ -110,19 +111,19 @@ export class TestCluster {
     return { result: result as T, calls }
   }
 
-  /** All connections of programs; those of the harness and between nodes are none. */
+  /** Lists the client connections, except those of the harness and those between nodes. */
   async clientList(): Promise<ClientInfo[]> {
-    const living = this.servers.nodes.filter(({ alive }) => alive)
-    const lists = await Promise.all(living.map((node) => this.on(node).clientList()))
+    const running = this.servers.nodes.filter(({ alive }) => alive)
+    const lists = await Promise.all(running.map((node) => this.on(node).clientList()))
     return lists.flat().filter(({ fields }) => !/[MS]/.test(fields.flags ?? ''))
   }
 
-  /** Of every primary; see `TestRedis.expectEmpty`. */
-  async expectEmpty(prefix: string, allowed?: RegExp | ((left: Leftover) => boolean)): Promise<void> {
+  /** Calls `TestRedis.expectEmpty` on every primary. */
+  async expectEmpty(prefix: string, allowed?: RegExp | ((leftover: Leftover) => boolean)): Promise<void> {
     for (const redis of await this.primaries()) await redis.expectEmpty(prefix, allowed)
   }
 
-  /** Asserts that of every name there is at most the last token left. */
+  /** Asserts that at most the last token of each lock remains. */
   async expectOnlyTokens(prefix?: string): Promise<void> {
     for (const redis of await this.primaries()) await redis.expectOnlyTokens(prefix)
   }

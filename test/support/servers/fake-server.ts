@@ -1,14 +1,14 @@
 import { createServer, type Socket } from 'node:net'
 import { RespParser } from '../../../scripts/resp.mjs'
 
-/** What a server answers to a command: a value, which is encoded, or bytes, which are sent as they are. */
+/** Returns the reply to a command: either a value to encode, or {@link Bytes} to send unchanged. */
 export type FakeReply = (command: string, args: readonly string[]) => unknown
 
 export class Bytes {
   constructor(readonly text: string) {}
 }
 
-/** Like a Redis that has nothing to do: clients connect, listen and ask for INFO; everything else is the test's to answer. */
+/** Starts a fake Redis server that handles the handshake, subscriptions and INFO. The test replies to all other commands. */
 export async function startFakeServer(reply: FakeReply): Promise<{ port: number; close(): void }> {
   const sockets = new Set<Socket>()
   const server = createServer((socket) => {
@@ -17,7 +17,7 @@ export async function startFakeServer(reply: FakeReply): Promise<{ port: number;
     socket.on('close', () => sockets.delete(socket))
     const parser = new RespParser()
     socket.on('data', (chunk) =>
-      parser.push(chunk, ([command, ...args]: string[]) => socket.write(answerTo(command as string, args, reply))),
+      parser.push(chunk, ([command, ...args]: string[]) => socket.write(replyTo(command as string, args, reply))),
     )
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -28,7 +28,7 @@ export async function startFakeServer(reply: FakeReply): Promise<{ port: number;
   return { port: (server.address() as { port: number }).port, close }
 }
 
-function answerTo(command: string, args: readonly string[], reply: FakeReply): string {
+function replyTo(command: string, args: readonly string[], reply: FakeReply): string {
   if (command === 'HELLO') return encode(new Map([['server', 'redis']]))
   if (command === 'CLIENT') return encode('OK')
   if (command === 'INFO') return encode('role:master\r\nredis_mode:standalone\r\nmaxmemory:0\r\n')
@@ -37,7 +37,7 @@ function answerTo(command: string, args: readonly string[], reply: FakeReply): s
   return encode(reply(command, args))
 }
 
-/** In RESP3. */
+/** Encodes a value as RESP3. */
 function encode(value: unknown): string {
   if (value instanceof Bytes) return value.text
   if (value === null || value === undefined) return '_\r\n'

@@ -5,21 +5,21 @@ import { inMode } from '../mode.mjs'
 import { until } from '../util/until.js'
 
 /**
- * Lets the tests of a file make locksmiths that follow the primary of a replica set, which are closed after each test.
+ * Returns a function that creates locksmiths that follow the primary of a replica set. They are closed after each test.
  *
- * @param where the options that say where the set is, known when a test runs
+ * @param getConnection returns the connection options, which are not known until a test runs
  */
-export function useFollowers(where: () => LocksmithOptions): (options?: LocksmithOptions) => Locksmith {
-  const open: Locksmith[] = []
-  afterEach(() => Promise.all(open.splice(0).map((locksmith) => locksmith.close())))
+export function useFollowers(getConnection: () => LocksmithOptions): (options?: LocksmithOptions) => Locksmith {
+  const locksmiths: Locksmith[] = []
+  afterEach(() => Promise.all(locksmiths.splice(0).map((locksmith) => locksmith.close())))
   return (options) => {
-    const locksmith = createLocksmith(inMode({ ...where(), ...options }))
-    open.push(locksmith)
+    const locksmith = createLocksmith(inMode({ ...getConnection(), ...options }))
+    locksmiths.push(locksmith)
     return locksmith
   }
 }
 
-/** Resolves when so many locksmiths hear their grants from a server. */
+/** Resolves when exactly `count` locksmiths are subscribed to grant notifications on a server. */
 export async function followed(server: RedisServer, count = 1): Promise<void> {
   await until(async () => (await server.command('PUBSUB', 'CHANNELS', '__halocksmith:*')).length === count, {
     what: `${count} locksmiths are connected to ${server.port}`,
@@ -27,7 +27,7 @@ export async function followed(server: RedisServer, count = 1): Promise<void> {
   })
 }
 
-/** The name's hash, as a server has it. */
+/** Returns a lock's state hash from a server. */
 export async function stateOf(server: RedisServer, name: string): Promise<string[]> {
   return server.command('HGETALL', `__halocksmith:{${name}}`)
 }

@@ -3,28 +3,28 @@ import { type RedisServer, startRedis } from '../../../scripts/redis-server.mjs'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
 import { type RedisProxy, startProxy } from './proxy.js'
 
-/** Several servers that know nothing of each other, for one test, and locksmiths that lock on all of them. */
+/** Independent servers for one test, and locksmiths that use them as a quorum. */
 export interface Independents {
   readonly servers: readonly RedisServer[]
-  /** `host:port` of each. */
+  /** The `host:port` of each server. */
   readonly nodes: string[]
-  /** A locksmith on all of them, or on others in their place; closed when the test ends. */
+  /** Creates a locksmith on all servers, unless `options` names other nodes. It is closed when the test ends. */
   make(options?: LocksmithOptions): Locksmith
-  /** A network before each server; the second value makes locksmiths that use it. */
+  /** Starts a proxy in front of each server. Pass the returned `nodes` to a locksmith to connect through the proxies. */
   proxied(): Promise<{ proxies: RedisProxy[]; nodes: string[] }>
 }
 
-/** Starts them, and stops them when the test ends. Skips the test where there is no server program. */
+/** Starts the servers, and stops them when the test ends. Skips the test if Redis is not installed. */
 export async function startIndependents(count: number, skip: (reason: string) => never): Promise<Independents> {
   const redis = inject('redisProgram')
   if (redis.path === null) return skip(redis.reason)
   const starting = Promise.all(Array.from({ length: count }, () => startRedis({ redis })))
-  const open: Locksmith[] = []
-  // Before the first wait: after one, Vitest no longer knows which of several concurrent tests asks.
+  const locksmiths: Locksmith[] = []
+  // Register before the first await: after it, Vitest no longer knows which concurrent test is calling.
   onTestFinished(async () => {
     const started = await starting
     for (const server of started) server.resume()
-    await Promise.all(open.map((locksmith) => locksmith.close()))
+    await Promise.all(locksmiths.map((locksmith) => locksmith.close()))
     await Promise.all(started.map((server) => server.stop()))
   })
   const servers = await starting
@@ -34,7 +34,7 @@ export async function startIndependents(count: number, skip: (reason: string) =>
     nodes,
     make(options = {}) {
       const locksmith = createLocksmith({ nodes, ...options })
-      open.push(locksmith)
+      locksmiths.push(locksmith)
       return locksmith
     },
     async proxied() {

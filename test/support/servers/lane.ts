@@ -1,24 +1,24 @@
-/** One direction of a connection: bytes in order, as slow, late or held up as a test wants them. */
+/** One direction of a proxied connection. It delivers bytes in order, and a test can throttle, delay or hold them. */
 
-/** In how many slices a second a throttled lane writes. */
+/** Number of writes per second when throttled. */
 const SLICES_PER_SECOND = 50
 
 interface Entry {
   bytes: Buffer
   readonly dueAt: number
-  /** Called in its turn, instead of writing: the end of the stream. */
+  /** Marks the end of the stream: called instead of writing when the entry is due. */
   readonly atEnd?: () => void
   started: boolean
 }
 
 export class Lane {
-  /** How late what comes in from now on goes out. */
+  /** The delay applied to bytes pushed from now on. */
   delayMs = 0
   bytesPerSecond = Number.POSITIVE_INFINITY
   #queue: Entry[] = []
   #held = false
-  /** When a throttled line has carried what was last put on it. */
-  #lineFreeAt = 0
+  /** When throttled, the time at which the last write has been transmitted. */
+  #busyUntilMs = 0
   #timer: NodeJS.Timeout | undefined
 
   constructor(private readonly write: (bytes: Buffer) => void) {}
@@ -27,12 +27,12 @@ export class Lane {
     this.add({ bytes, dueAt: performance.now() + this.delayMs, started: false })
   }
 
-  /** Calls `atEnd` when everything before it has gone out. */
+  /** Calls `atEnd` after all earlier bytes have been written. */
   end(atEnd: () => void): void {
     this.add({ bytes: Buffer.alloc(0), dueAt: performance.now() + this.delayMs, atEnd, started: false })
   }
 
-  /** Keeps what comes in until {@link release}. */
+  /** Buffers all bytes until {@link release} is called. */
   hold(): void {
     this.#held = true
     clearTimeout(this.#timer)
@@ -40,10 +40,10 @@ export class Lane {
 
   release(): void {
     this.#held = false
-    this.pump()
+    this.flush()
   }
 
-  /** Forgets what has not gone out, but for the rest of what has begun to. Returns how many writes that were. */
+  /** Drops the buffered writes, except for one that is partly written. Returns the number of writes dropped. */
   discard(): number {
     const kept = this.#queue.filter((entry) => entry.started || entry.atEnd)
     const discarded = this.#queue.length - kept.length
@@ -58,18 +58,18 @@ export class Lane {
 
   private add(entry: Entry): void {
     this.#queue.push(entry)
-    if (this.#queue.length === 1) this.pump()
+    if (this.#queue.length === 1) this.flush()
   }
 
-  private pump(): void {
+  private flush(): void {
     clearTimeout(this.#timer)
     while (!this.#held) {
       const entry = this.#queue[0]
       if (!entry) return
       const now = performance.now()
-      const waitMs = Math.max(entry.dueAt, this.#lineFreeAt) - now
+      const waitMs = Math.max(entry.dueAt, this.#busyUntilMs) - now
       if (waitMs > 0) {
-        this.#timer = setTimeout(() => this.pump(), Math.ceil(waitMs))
+        this.#timer = setTimeout(() => this.flush(), Math.ceil(waitMs))
         return
       }
       this.send(entry, now)
@@ -77,12 +77,12 @@ export class Lane {
   }
 
   private send(entry: Entry, now: number): void {
-    const most = Math.max(1, Math.floor(this.bytesPerSecond / SLICES_PER_SECOND))
-    const slice = entry.bytes.subarray(0, most)
+    const maxBytes = Math.max(1, Math.floor(this.bytesPerSecond / SLICES_PER_SECOND))
+    const slice = entry.bytes.subarray(0, maxBytes)
     entry.bytes = entry.bytes.subarray(slice.length)
     entry.started = true
     if (entry.bytes.length === 0) this.#queue.shift()
-    this.#lineFreeAt = now + (slice.length / this.bytesPerSecond) * 1_000
+    this.#busyUntilMs = now + (slice.length / this.bytesPerSecond) * 1_000
     if (slice.length > 0) this.write(slice)
     entry.atEnd?.()
   }

@@ -1,4 +1,4 @@
-/** nginx, as people have it in front of the dashboard. */
+/** Runs nginx as a reverse proxy in front of the dashboard. */
 
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -11,68 +11,68 @@ import { freePort, guard } from '../../../scripts/redis-server.mjs'
 import { until } from '../util/until.js'
 import { tlsFile } from './tls.js'
 
-/** Debian's is not on everybody's path. */
-const program = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin'].map((folder) => join(folder, 'nginx')).find(existsSync)
+/** Debian installs nginx in /usr/sbin, which is not on every user's PATH. */
+const program = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin'].map((dir) => join(dir, 'nginx')).find(existsSync)
 
 export const USER = 'ops'
 export const PASSWORD = 'secret'
 
 export interface NginxOptions {
-  /** Over TLS, HTTP/2 included. Default false. */
+  /** Enables TLS and HTTP/2. Default: false. */
   readonly tls?: boolean
-  /** Asks everybody for {@link USER} and {@link PASSWORD}. Default false. */
+  /** Requires basic authentication with {@link USER} and {@link PASSWORD}. Default: false. */
   readonly password?: boolean
 }
 
 /**
- * Lets the tests of a file start nginx with the blocks that its users write into a `server` block, and nothing else changed; resolves to its port. Where there is
- * no nginx the tests are skipped.
+ * Returns a function that starts nginx with `blocks` inside a `server` block and otherwise default settings, and resolves to its port.
+ * The tests are skipped if nginx is not installed.
  */
 export function useNginx(): (blocks: string, options?: NginxOptions) => Promise<number> {
-  if (program === undefined) beforeEach(({ skip }) => skip("there is no nginx: Debian's package is nginx"))
-  const ends: (() => Promise<void>)[] = []
+  if (program === undefined) beforeEach(({ skip }) => skip("nginx is not installed: it is in Debian's nginx package"))
+  const cleanups: (() => Promise<void>)[] = []
   afterEach(async () => {
-    for (const end of ends.splice(0)) await end()
+    for (const cleanup of cleanups.splice(0)) await cleanup()
   })
   return async (blocks, { tls = false, password = false } = {}) => {
-    const [folder, port] = [await mkdtemp(join(tmpdir(), 'halocksmith-nginx-')), await freePort()]
-    // Its workers run as somebody else if it is started by root.
-    await chmod(folder, 0o755)
-    await writeFile(join(folder, 'users'), `${USER}:{PLAIN}${PASSWORD}\n`)
-    const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${folder};`)
-    const settings = `daemon off; pid ${folder}/pid; error_log stderr; events {}
+    const [dir, port] = [await mkdtemp(join(tmpdir(), 'halocksmith-nginx-')), await freePort()]
+    // When root starts nginx, its workers run as another user.
+    await chmod(dir, 0o755)
+    await writeFile(join(dir, 'users'), `${USER}:{PLAIN}${PASSWORD}\n`)
+    const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${dir};`)
+    const config = `daemon off; pid ${dir}/pid; error_log stderr; events {}
       http { access_log off; ${temporary.join(' ')}
         server { listen 127.0.0.1:${port}${tls ? ' ssl http2' : ''};
           ${tls ? `ssl_certificate ${tlsFile('server.pem')}; ssl_certificate_key ${tlsFile('server.key')};` : ''}
-          ${password ? `auth_basic "tools"; auth_basic_user_file ${folder}/users;` : ''}
+          ${password ? `auth_basic "tools"; auth_basic_user_file ${dir}/users;` : ''}
           ${blocks} } }`
-    await writeFile(join(folder, 'settings'), settings)
-    const child = spawn(program as string, ['-p', folder, '-e', 'stderr', '-c', join(folder, 'settings')], {
+    await writeFile(join(dir, 'settings'), config)
+    const child = spawn(program as string, ['-p', dir, '-e', 'stderr', '-c', join(dir, 'settings')], {
       stdio: ['ignore', 'ignore', 'pipe'],
     })
-    let said = ''
-    child.stderr.on('data', (text) => (said += text))
+    let stderr = ''
+    child.stderr.on('data', (chunk) => (stderr += chunk))
     const exited = new Promise((resolve) => child.once('exit', resolve))
-    const guardian = guard(child.pid as number, folder)
-    ends.push(async () => {
-      // With its workers.
+    const watchdog = guard(child.pid as number, dir)
+    cleanups.push(async () => {
+      // SIGTERM also stops the workers.
       child.kill('SIGTERM')
       await exited
-      guardian.kill('SIGKILL')
-      await rm(folder, { recursive: true, force: true })
+      watchdog.kill('SIGKILL')
+      await rm(dir, { recursive: true, force: true })
     })
-    await until(() => child.exitCode !== null || answers(port), { what: 'nginx listens', timeoutMs: 20_000 })
-    if (child.exitCode !== null) throw new Error(`nginx has ended: ${said}`)
+    await until(() => child.exitCode !== null || isListening(port), { what: 'nginx listens', timeoutMs: 20_000 })
+    if (child.exitCode !== null) throw new Error(`nginx exited: ${stderr}`)
     return port
   }
 }
 
-const answers = (port: number): Promise<boolean> =>
+const isListening = (port: number): Promise<boolean> =>
   new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1')
-    const end = (answer: boolean) => () => {
+    const finish = (connected: boolean) => () => {
       socket.destroy()
-      resolve(answer)
+      resolve(connected)
     }
-    socket.once('connect', end(true)).once('error', end(false))
+    socket.once('connect', finish(true)).once('error', finish(false))
   })

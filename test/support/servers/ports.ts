@@ -1,20 +1,20 @@
-/** Ports for servers and proxies that are away for a while, and must find their place free when they come back. */
+/** Ports for servers and proxies that stop listening for a while and must be able to bind the same port again. */
 
 /**
- * Ports that no other test file takes: while a proxy refuses, or a server is dead, nobody else may come to listen in its place. Below those
- * that `freePort` gives, and apart by worker.
+ * No other test file may bind one of these ports while a proxy refuses connections or a server is down. So they are below the range of
+ * `freePort`, and each Vitest worker has its own range.
  */
 const FIRST_PORT = 10_000
-const PORTS_EACH = 250
-const firstPort = FIRST_PORT + (Number(process.env.VITEST_POOL_ID ?? 0) % 8) * PORTS_EACH
-let ports = Math.floor(Math.random() * PORTS_EACH)
+const PORTS_PER_WORKER = 250
+const firstPort = FIRST_PORT + (Number(process.env.VITEST_POOL_ID ?? 0) % 8) * PORTS_PER_WORKER
+let nextOffset = Math.floor(Math.random() * PORTS_PER_WORKER)
 
 export async function onOwnPort<T>(use: (port: number) => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await use(firstPort + (ports++ % PORTS_EACH))
+      return await use(firstPort + (nextOffset++ % PORTS_PER_WORKER))
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE' || attempt === PORTS_EACH) throw error
+      if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE' || attempt === PORTS_PER_WORKER) throw error
     }
   }
 }

@@ -8,34 +8,34 @@ import { freePort, guard } from '../../../scripts/redis-server.mjs'
 import { until } from '../util/until.js'
 import { PASSWORD, type PostgresServer } from './postgres-server.js'
 
-export const NO_BOUNCER = "there is no PgBouncer: Debian's package is pgbouncer"
+export const NO_BOUNCER = "PgBouncer is not installed: it is in Debian's pgbouncer package"
 
 export interface BouncerOptions {
-  /** Connections to the server for each database and user; default 20, as PgBouncer has it. */
+  /** Server connections per database and user. Default: 20, as in PgBouncer. */
   readonly poolSize?: number
-  /** Default: a free one. */
+  /** Default: a free port. */
   readonly port?: number
 }
 
-/** A PgBouncer, which gives its clients a connection for each transaction, and any of them. */
+/** A PgBouncer in transaction pooling mode, in which each transaction may use a different server connection. */
 export interface Bouncer {
-  /** For {@link PostgresServer.url}. */
+  /** Pass it to {@link PostgresServer.url}. */
   readonly port: number
   close(): Promise<void>
 }
 
 export function findBouncer(): string | undefined {
-  const folders = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin']
-  return folders.map((folder) => join(folder, 'pgbouncer')).find((file) => existsSync(file))
+  const dirs = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin']
+  return dirs.map((dir) => join(dir, 'pgbouncer')).find((file) => existsSync(file))
 }
 
-/** @throws Error where there is none */
-export async function startBouncer(server: PostgresServer, { poolSize = 20, port: wanted }: BouncerOptions = {}): Promise<Bouncer> {
+/** @throws Error if PgBouncer is not installed */
+export async function startBouncer(server: PostgresServer, { poolSize = 20, port: requestedPort }: BouncerOptions = {}): Promise<Bouncer> {
   const program = findBouncer()
   if (program === undefined) throw new Error(NO_BOUNCER)
-  const folder = await mkdtemp(join(tmpdir(), 'halocksmith-bouncer-'))
-  const port = wanted ?? (await freePort())
-  const [settings, users, log] = ['settings', 'users', 'log'].map((name) => join(folder, name)) as [string, string, string]
+  const dir = await mkdtemp(join(tmpdir(), 'halocksmith-bouncer-'))
+  const port = requestedPort ?? (await freePort())
+  const [settings, users, log] = ['settings', 'users', 'log'].map((name) => join(dir, name)) as [string, string, string]
   await writeFile(users, `"postgres" "${PASSWORD}"\n`)
   await writeFile(
     settings,
@@ -52,28 +52,28 @@ default_pool_size = ${poolSize}
 max_client_conn = 1000
 `,
   )
-  for (const path of [folder, users, settings]) await own(path)
+  for (const path of [dir, users, settings]) await own(path)
   const output = openSync(log, 'a')
-  const child = spawn(program, [settings], { ...notRoot(), cwd: folder, stdio: ['ignore', output, output] })
+  const child = spawn(program, [settings], { ...notRoot(), cwd: dir, stdio: ['ignore', output, output] })
   closeSync(output)
   const exited = new Promise((resolve) => child.once('exit', resolve))
-  const guardian = guard(child.pid as number, folder)
+  const watchdog = guard(child.pid as number, dir)
   const close = async () => {
     child.kill('SIGKILL')
     await exited
-    guardian.kill('SIGKILL')
-    await rm(folder, { recursive: true, force: true })
+    watchdog.kill('SIGKILL')
+    await rm(dir, { recursive: true, force: true })
   }
   try {
     await until(() => server.query('SELECT 1', [], { port }).catch(() => false), {
-      what: 'PgBouncer answers',
+      what: 'PgBouncer responds',
       timeoutMs: 20_000,
       everyMs: 20,
     })
   } catch (error) {
-    const said = readFileSync(log, 'utf8')
+    const logText = readFileSync(log, 'utf8')
     await close()
-    throw new Error(`${(error as Error).message}\n${said}`)
+    throw new Error(`${(error as Error).message}\n${logText}`)
   }
   return { port, close }
 }

@@ -4,22 +4,22 @@ import { HOST } from '../../../scripts/postgres-server.mjs'
 import { Lane } from './lane.js'
 import { onOwnPort } from './ports.js'
 
-/** What a test may do to a connection. */
-interface Link {
+/** A proxied connection. */
+interface ProxyConnection {
   readonly toServer: Lane
   readonly toClient: Lane
   cut(): void
 }
 
-/** A network before a database server that a test can break, and mend. It knows nothing of what is said. */
+/** A TCP proxy in front of a database server, for injecting network faults. It does not parse the protocol. */
 export class PostgresProxy {
-  readonly #links = new Set<Link>()
-  readonly #forgotten = new Set<Link>()
+  readonly #openConnections = new Set<ProxyConnection>()
+  readonly #abandoned = new Set<ProxyConnection>()
   #listener: Server | undefined
   #silent = false
   #repliesToLose = 0
   #delayMs = 0
-  /** Connections that were ever made. */
+  /** Total number of connections accepted. */
   connections = 0
 
   private constructor(
@@ -27,12 +27,12 @@ export class PostgresProxy {
     readonly port: number,
   ) {}
 
-  /** Closed when the test ends; outside a test call `close()`. */
+  /** Starts a proxy that is closed when the test ends. Outside a test, call `close()`. */
   static async start(target: number): Promise<PostgresProxy> {
     const proxy = await onOwnPort(async (port) => {
-      const one = new PostgresProxy(target, port)
-      await one.accept()
-      return one
+      const candidate = new PostgresProxy(target, port)
+      await candidate.accept()
+      return candidate
     })
     try {
       onTestFinished(() => proxy.close())
@@ -42,23 +42,23 @@ export class PostgresProxy {
     return proxy
   }
 
-  /** How many are open. */
+  /** Number of open connections. */
   get open(): number {
-    return this.#links.size
+    return this.#openConnections.size
   }
 
-  /** New connections go to another server, as after a failover. */
+  /** Routes new connections to another server, as after a failover. */
   leadTo(port: number): void {
     this.target = port
   }
 
-  /** Resets all connections. Clients may come back at once, unless {@link refuse} was called before. */
+  /** Resets all connections. Clients can reconnect immediately, unless {@link refuse} was called. */
   cut(): void {
-    for (const link of [...this.#links, ...this.#forgotten]) link.cut()
-    this.#forgotten.clear()
+    for (const connection of [...this.#openConnections, ...this.#abandoned]) connection.cut()
+    this.#abandoned.clear()
   }
 
-  /** New connections are refused; those that are open stay. */
+  /** Refuses new connections. Open connections are not affected. */
   refuse(): void {
     this.#listener?.close()
     this.#listener = undefined
@@ -66,35 +66,35 @@ export class PostgresProxy {
 
   async accept(): Promise<void> {
     if (this.#listener) return
-    const listener = createServer({ allowHalfOpen: true }, (client) => this.link(client))
+    const listener = createServer({ allowHalfOpen: true }, (client) => this.handleConnection(client))
     await new Promise<void>((resolve, reject) => listener.once('error', reject).listen(this.port, HOST, resolve))
     this.#listener = listener
   }
 
-  /** Nothing passes any more, and nobody is told; new connections are taken, and stay silent too. */
+  /** Holds all traffic without notifying either side. New connections are accepted, and their traffic is also held. */
   silence(): void {
     this.#silent = true
-    for (const { toServer, toClient } of this.#links) for (const lane of [toServer, toClient]) lane.hold()
+    for (const { toServer, toClient } of this.#openConnections) for (const pipe of [toServer, toClient]) pipe.hold()
   }
 
-  /** What was said meanwhile arrives now. */
+  /** Delivers the held traffic and resumes forwarding. */
   heal(): void {
     this.#silent = false
-    for (const { toServer, toClient } of this.#links) for (const lane of [toServer, toClient]) lane.release()
+    for (const { toServer, toClient } of this.#openConnections) for (const pipe of [toServer, toClient]) pipe.release()
   }
 
-  /** Connections that are open now stay silent for good, as when a firewall has forgotten them; new ones pass. Returns how many. */
+  /** Black-holes the open connections for good, like a firewall that has dropped their state, and returns their count. New ones work. */
   forget(): number {
-    const forgotten = [...this.#links]
-    for (const link of forgotten) {
-      for (const lane of [link.toServer, link.toClient]) lane.hold()
-      this.#links.delete(link)
-      this.#forgotten.add(link)
+    const abandoned = [...this.#openConnections]
+    for (const connection of abandoned) {
+      for (const pipe of [connection.toServer, connection.toClient]) pipe.hold()
+      this.#openConnections.delete(connection)
+      this.#abandoned.add(connection)
     }
-    return forgotten.length
+    return abandoned.length
   }
 
-  /** The next answers, so many, are lost with their connections: the server has done what it was asked for. */
+  /** Drops the next `count` replies and resets their connections, after the server has executed the requests. */
   loseReplies(count = 1): void {
     this.#repliesToLose = count
   }
@@ -103,7 +103,7 @@ export class PostgresProxy {
     return this.#repliesToLose
   }
 
-  /** What is said on connections that are made from now on arrives so much later, each way. */
+  /** Delays traffic in each direction on connections opened from now on. */
   delay(delayMs: number): void {
     this.#delayMs = delayMs
   }
@@ -113,40 +113,40 @@ export class PostgresProxy {
     this.cut()
   }
 
-  private link(client: Socket): void {
+  private handleConnection(client: Socket): void {
     this.connections += 1
     const server = connect({ port: this.target, host: HOST, allowHalfOpen: true })
     const [toServer, toClient] = [new Lane((bytes) => server.write(bytes)), new Lane((bytes) => client.write(bytes))]
-    for (const lane of [toServer, toClient]) lane.delayMs = this.#delayMs
-    const link: Link = {
+    for (const pipe of [toServer, toClient]) pipe.delayMs = this.#delayMs
+    const connection: ProxyConnection = {
       toServer,
       toClient,
       cut: () => {
-        this.#links.delete(link)
-        for (const lane of [toServer, toClient]) lane.stop()
+        this.#openConnections.delete(connection)
+        for (const pipe of [toServer, toClient]) pipe.stop()
         for (const socket of [client, server]) socket.resetAndDestroy()
       },
     }
-    this.#links.add(link)
-    if (this.#silent) for (const lane of [toServer, toClient]) lane.hold()
+    this.#openConnections.add(connection)
+    if (this.#silent) for (const pipe of [toServer, toClient]) pipe.hold()
     client.on('data', (bytes) => toServer.push(bytes))
     server.on('data', (bytes) => {
       if (this.#repliesToLose === 0) return toClient.push(bytes)
       this.#repliesToLose -= 1
-      link.cut()
+      connection.cut()
     })
-    this.passOnEnd(client, toServer, server, link)
-    this.passOnEnd(server, toClient, client, link)
+    this.forwardClose(client, toServer, server, connection)
+    this.forwardClose(server, toClient, client, connection)
   }
 
-  private passOnEnd(socket: Socket, lane: Lane, other: Socket, link: Link): void {
+  private forwardClose(socket: Socket, pipe: Lane, other: Socket, connection: ProxyConnection): void {
     socket.setNoDelay(true)
-    // 'close' follows.
+    // A 'close' event always follows.
     socket.on('error', () => {})
-    socket.on('end', () => lane.end(() => other.end()))
+    socket.on('end', () => pipe.end(() => other.end()))
     socket.on('close', (hadError) => {
-      lane.end(() => (hadError ? other.resetAndDestroy() : other.destroySoon()))
-      if (other.destroyed) this.#links.delete(link)
+      pipe.end(() => (hadError ? other.resetAndDestroy() : other.destroySoon()))
+      if (other.destroyed) this.#openConnections.delete(connection)
     })
   }
 }

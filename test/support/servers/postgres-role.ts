@@ -1,11 +1,11 @@
 import type { TestPostgres } from './postgres.js'
 
-let roles = 0
+let roleCount = 0
 
-/** A new role with a new database, in which it may do all: resolves to its address. */
+/** Creates a role and a database that it owns, and resolves to their connection string. */
 export async function addressOfRole(postgres: TestPostgres): Promise<string> {
-  roles += 1
-  const name = `app_${roles}`
+  roleCount += 1
+  const name = `app_${roleCount}`
   await postgres.run(`CREATE ROLE ${name} LOGIN PASSWORD 'secret'`, `CREATE DATABASE ${name} OWNER ${name}`)
   return `postgres://${name}:secret@127.0.0.1:${postgres.port}/${name}`
 }

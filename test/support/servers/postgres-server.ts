@@ -16,39 +16,39 @@ export type Settings = Readonly<Record<string, string | number>>
 
 export interface ServerOptions {
   readonly settings?: Settings
-  /** Takes connections over TLS too, with the certificate of the tests; default false. */
+  /** Also accepts TLS connections, with the test certificate. Default: false. */
   readonly tls?: boolean
 }
 
-/** How somebody connects; by default the owner of everything, directly. */
+/** Connection parameters. The default is a direct connection as the superuser. */
 export interface Login {
   readonly user?: string
   readonly password?: string
-  /** Of a proxy or a pooler in between. */
+  /** The port of a proxy or a pooler. */
   readonly port?: number
   readonly database?: string
 }
 
-/** A PostgreSQL that can be killed, and come back with its data on the same port. */
+/** A PostgreSQL server that can be killed and then restarted with its data on the same port. */
 export class PostgresServer extends Postgres {
-  /** With an empty database, and started. @throws Error where its programs are missing */
+  /** Initializes and starts an empty server. @throws Error if PostgreSQL is not installed */
   static make(options: ServerOptions = {}): Promise<PostgresServer> {
     return PostgresServer.launch(options, (server) => server.initialize())
   }
 
-  /** A copy that follows this server. If `synchronous`, what is committed from now on is there too. */
+  /** Starts a streaming replica of this server. If `synchronous`, every later commit also reaches the replica. */
   async replica({ synchronous = false, ...options }: ServerOptions & { synchronous?: boolean } = {}): Promise<PostgresServer> {
-    const replica = await PostgresServer.launch(options, async ({ folder, data }) => {
-      const from = ['-h', HOST, '-p', `${this.port}`, '-U', 'postgres']
-      await runProgram('pg_basebackup', ['-D', data, ...from, '-R', '-c', 'fast', '--no-sync'], folder, {
+    const replica = await PostgresServer.launch(options, async ({ folder: dir, data }) => {
+      const connectionArgs = ['-h', HOST, '-p', `${this.port}`, '-U', 'postgres']
+      await runProgram('pg_basebackup', ['-D', data, ...connectionArgs, '-R', '-c', 'fast', '--no-sync'], dir, {
         PGPASSWORD: PASSWORD,
       })
     })
     if (synchronous) await this.query("ALTER SYSTEM SET synchronous_standby_names = '*'")
     if (synchronous) await this.query('SELECT pg_reload_conf()')
-    const wanted = synchronous ? 'sync' : 'async'
-    await until(async () => (await this.query('SELECT sync_state FROM pg_stat_replication'))[0]?.sync_state === wanted, {
-      what: `the replica follows (${wanted})`,
+    const expectedState = synchronous ? 'sync' : 'async'
+    await until(async () => (await this.query('SELECT sync_state FROM pg_stat_replication'))[0]?.sync_state === expectedState, {
+      what: `the replica is streaming (${expectedState})`,
       timeoutMs: START_MS,
     })
     // Commits wait for the replica only once the checkpointer has read the new setting.
@@ -56,11 +56,11 @@ export class PostgresServer extends Postgres {
     return replica
   }
 
-  private static launch({ settings = {}, tls = false }: ServerOptions, fill: (server: PostgresServer) => Promise<void>) {
-    // What a killed process has written is there without fsync; only a machine that loses power forgets.
+  private static launch({ settings = {}, tls = false }: ServerOptions, populate: (server: PostgresServer) => Promise<void>) {
+    // Without fsync, writes still survive a killed process. Only a power failure would lose them.
     const server = new PostgresServer({ fsync: 'off', ...settings }, PASSWORD)
     return server.create(async () => {
-      await fill(server)
+      await populate(server)
       if (tls) server.settings = { ...(await tlsSettings(server.folder)), ...server.settings }
       server.port = await onOwnPort(async (port) => {
         if (await isFree(port)) return port
@@ -73,24 +73,24 @@ export class PostgresServer extends Postgres {
     return this.pid !== undefined
   }
 
-  /** Ends at once, with its own processes, as in a crash: what was committed is there when it starts again. Resolves when it is gone. */
+  /** Simulates a crash of the server and its child processes, and resolves when they have exited. Committed data survives a restart. */
   override async stop(signal: 'SIGQUIT' | 'SIGKILL' = 'SIGQUIT'): Promise<void> {
     const { pid } = this
-    // After SIGQUIT, the server waits for its processes. After SIGKILL, they answer until they have noticed that it is gone.
+    // After SIGQUIT, the postmaster waits for its children. After SIGKILL, they keep responding until they notice that it has died.
     const orphans = signal === 'SIGKILL' && pid !== undefined ? descendantsOf(pid) : []
     await super.stop(signal)
-    await until(() => !orphans.some(isAlive), { what: 'the processes of PostgreSQL have ended', timeoutMs: START_MS })
+    await until(() => !orphans.some(isAlive), { what: 'all PostgreSQL processes have exited', timeoutMs: START_MS })
   }
 
-  /** From now on it takes writes. For a replica whose primary is gone. */
+  /** Promotes a replica whose primary is down, so that it accepts writes. */
   async promote(): Promise<void> {
     await runProgram('pg_ctl', ['promote', '-D', this.data, '-w', '-t', '60'], this.folder)
   }
 }
 
-/** The server takes no key that others can read. */
-async function tlsSettings(folder: string): Promise<Settings> {
-  const [cert, key] = [join(folder, 'server.pem'), join(folder, 'server.key')]
+/** Copies the certificate and key, because the server rejects a key file that other users can read. */
+async function tlsSettings(dir: string): Promise<Settings> {
+  const [cert, key] = [join(dir, 'server.pem'), join(dir, 'server.key')]
   await copyFile(tlsFile('server.pem'), cert)
   await writeFile(key, readFileSync(tlsFile('server.key')), { mode: 0o600 })
   for (const file of [cert, key]) await own(file)

@@ -8,25 +8,25 @@ import type { StoreHarness } from '../../../src/testing/store/harness.js'
 import { ALL_PARTS, openPair, TIMES } from '../store/store-cases.js'
 import type { TestPostgres } from './postgres.js'
 
-/** Where a store gets its connections; known when a case runs. */
+/** Returns a store's connection options, which are not known until a case runs. */
 export type Way = () => { readonly url?: string; readonly client?: unknown; readonly listenUrl?: string }
 
-/** The published suite, on one way to a server. */
-export function postgresSuite(postgres: TestPostgres, way: Way, more: Partial<StoreHarness> = {}): ConformanceCase[] {
+/** The conformance suite for one way of connecting to a server. */
+export function postgresSuite(postgres: TestPostgres, getConnection: Way, overrides: Partial<StoreHarness> = {}): ConformanceCase[] {
   const open = (prefix: string): LockStore => {
-    const { listenUrl, ...source } = way()
+    const { listenUrl, ...source } = getConnection()
     return openPostgres(resolvePostgres(source, { listenUrl }, prefix), TIMES)
   }
   return storeConformance({
     ...TIMES,
     ...ALL_PARTS,
-    ...more,
+    ...overrides,
     open: async () => openPair(open, (prefix) => expectNothingHeld(postgres, prefix)),
   })
 }
 
-/** A lease, and the time for which a late write is refused, are over within an hour. */
+/** Asserts that every row expires within an hour, as leases and the tombstones that reject late writes do. */
 async function expectNothingHeld({ server }: TestPostgres, prefix: string): Promise<void> {
-  const staying = 'part = 0 AND starts_with(name, $1) AND ends_ms > extract(epoch FROM now()) * 1000 + 3600000'
-  expect(await server.query(`SELECT name, state FROM halocksmith WHERE ${staying}`, [prefix])).toEqual([])
+  const longLived = 'part = 0 AND starts_with(name, $1) AND ends_ms > extract(epoch FROM now()) * 1000 + 3600000'
+  expect(await server.query(`SELECT name, state FROM halocksmith WHERE ${longLived}`, [prefix])).toEqual([])
 }

@@ -4,14 +4,15 @@ import { afterAll, beforeAll, beforeEach } from 'vitest'
 import { findPostgres, HOST, NO_POSTGRES } from '../../../scripts/postgres-server.mjs'
 import { type Login, PASSWORD, PostgresServer, type ServerOptions } from './postgres-server.js'
 
-/** A PostgreSQL of the test's own. */
+/** A PostgreSQL server started for the tests. */
 export class TestPostgres {
   #server: PostgresServer | undefined
-  #databases = 0
+  #databaseCount = 0
 
-  /** To kill, restart, and copy. */
+  /** For killing, restarting and replicating the server. */
   get server(): PostgresServer {
-    if (!this.#server) throw new Error('there is no PostgreSQL: set-up that needs one belongs into beforeEach, which is skipped then')
+    if (!this.#server)
+      throw new Error('no PostgreSQL server is running: move setup that needs one into beforeEach, which is skipped without a server')
     return this.#server
   }
 
@@ -19,28 +20,28 @@ export class TestPostgres {
     this.#server = server
   }
 
-  /** Of the database that is there from the beginning. */
+  /** The URL of the default database. */
   get url(): string {
     return this.server.url()
   }
 
-  /** 0 where there is none. */
+  /** 0 if there is no server. */
   get port(): number {
     return this.#server?.port ?? 0
   }
 
-  /** Runs statements in a session of their own. Resolves to the rows, and to what the server says of each statement: `UPDATE 0`. */
+  /** Runs statements in a new session. Resolves to the rows and to each statement's command tag, such as `UPDATE 0`. */
   async run(...statements: readonly string[]): Promise<string[]> {
     const args = ['-h', HOST, '-p', `${this.port}`, '-U', 'postgres', '-X', '-A', '-t', '-v', 'ON_ERROR_STOP=1']
     const env = { ...process.env, PGPASSWORD: PASSWORD }
-    const { stdout } = await promisify(execFile)('psql', [...args, ...statements.flatMap((one) => ['-c', one])], { env })
+    const { stdout } = await promisify(execFile)('psql', [...args, ...statements.flatMap((statement) => ['-c', statement])], { env })
     return stdout.split('\n').slice(0, -1)
   }
 
-  /** A new database, so that nobody meets what others have left. */
+  /** Creates a new database, to isolate a test from the data of other tests. */
   async database(): Promise<TestDatabase> {
-    this.#databases += 1
-    const name = `of test ${this.#databases}`
+    this.#databaseCount += 1
+    const name = `of test ${this.#databaseCount}`
     await this.server.query(`CREATE DATABASE "${name}"`)
     return new TestDatabase(this.server, name)
   }
@@ -56,10 +57,10 @@ export class TestDatabase {
     return this.server.url({ database: this.name, ...login })
   }
 
-  /** A user of this database alone, who has no rights there but those that are given. @param grants `CREATE ON SCHEMA public` */
+  /** Creates a user for this database with only the given privileges. @param grants such as `CREATE ON SCHEMA public` */
   async user(grants: readonly string[] = [], password = 'a secret of app'): Promise<Required<Pick<Login, 'user' | 'password'>>> {
     const user = `app ${this.name}`
-    // As it is by default since PostgreSQL 15.
+    // This is the default since PostgreSQL 15.
     await this.query('REVOKE CREATE ON SCHEMA public FROM PUBLIC')
     await this.query(`CREATE ROLE "${user}" LOGIN PASSWORD '${password.replaceAll("'", "''")}'`)
     for (const grant of grants) await this.query(`GRANT ${grant} TO "${user}"`)
@@ -78,8 +79,8 @@ export class TestDatabase {
 }
 
 /**
- * A PostgreSQL for the tests of a file or suite, on a free port of 127.0.0.1, which is gone after the last of them. Where its programs are missing, the
- * tests are skipped.
+ * Starts a PostgreSQL server on a free port of 127.0.0.1 for the tests of a file or suite, and removes it after the last test. The tests
+ * are skipped if PostgreSQL is not installed.
  */
 export function usePostgres(options: ServerOptions = {}): TestPostgres {
   const postgres = new TestPostgres()
@@ -92,7 +93,7 @@ export function usePostgres(options: ServerOptions = {}): TestPostgres {
     server = await PostgresServer.make(options)
     postgres.server = server
   })
-  // A test that failed may have left it dead.
+  // A failed test may have left the server stopped.
   beforeEach(async () => void (server?.alive || (await server?.start())))
   afterAll(() => server?.dispose())
   return postgres

@@ -5,55 +5,55 @@ import { Lane } from './lane.js'
 
 /** A command that a client sent through the proxy. */
 export interface SeenCommand {
-  /** In capitals: `EVALSHA`. */
+  /** In uppercase, such as `EVALSHA`. */
   readonly name: string
   readonly args: readonly string[]
-  /** Which connection it came by, counted from 1. */
+  /** The id of the connection that carried the command, starting at 1. */
   readonly link: number
 }
 
 /**
- * What becomes of a command and of its connection.
+ * What the proxy does with a command and its connection.
  *
- * - `pass`: nothing happens to it
- * - `cut before`: it does not reach the server; the connection is reset
- * - `cut after`: the server carries it out; its reply is lost, as the connection is reset then
- * - `hole before`: it does not reach the server; the connection stays open and is silent from then on, until `heal`
- * - `hole after`: the server carries it out; the connection stays open and is silent from the reply on, until `heal`
+ * - `pass`: forwards the command
+ * - `cut before`: resets the connection before the command reaches the server
+ * - `cut after`: lets the server execute the command, then drops the reply and resets the connection
+ * - `hole before`: black-holes the connection until `heal`, before the command reaches the server
+ * - `hole after`: lets the server execute the command, then black-holes the connection from the reply on, until `heal`
  */
 export type Fate = 'pass' | 'cut before' | 'cut after' | 'hole before' | 'hole after'
 
-/** How a connection that was silent goes on. */
+/** How a black-holed connection recovers. */
 export type Healing = 'late' | 'lost' | 'reset'
 
-/** What a link asks the proxy. */
+/** The callbacks through which a connection consults the proxy. */
 export interface Traffic {
-  /** Told of every command; what becomes of it. A promise holds up this command and those behind it. */
+  /** Called for every command. Returning a promise delays this command and all later ones. */
   fateOf(command: SeenCommand): Fate | Promise<Fate>
-  /** Told of every published message; calls `deliver` as often, and as late, as it is to arrive. */
+  /** Called for every Pub/Sub message. It may call `deliver` at any time and any number of times. */
   onPush(deliver: () => void): void
   readonly repliesHeld: boolean
   onClosed(link: Link): void
 }
 
-const MESSAGES = new Set(['MESSAGE', 'PMESSAGE', 'SMESSAGE'])
-const SUBSCRIBING = /^[PS]?(UN)?SUBSCRIBE$/
+const MESSAGE_TYPES = new Set(['MESSAGE', 'PMESSAGE', 'SMESSAGE'])
+const SUBSCRIPTION_COMMAND = /^[PS]?(UN)?SUBSCRIBE$/
 
-interface Awaiting {
+interface PendingCommand {
   readonly command: SeenCommand
   readonly fate: Fate
   repliesLeft: number
 }
 
-/** One connection through the proxy: frames are told apart, matched as command and reply, and let through, held or lost. */
+/** One proxied connection. It parses frames, matches replies to commands, and forwards, holds or drops them. */
 export class Link {
   readonly server: Socket
   readonly #toServer: Lane
   readonly #toClient: Lane
-  readonly #awaiting: Awaiting[] = []
+  readonly #pending: PendingCommand[] = []
   readonly #subscriptions = new Set<string>()
   #commands: { command: SeenCommand; bytes: Buffer }[] = []
-  #deciding = false
+  #isProcessing = false
   #heldReplies: Buffer[] = []
   #silent = false
   #cut = false
@@ -63,7 +63,7 @@ export class Link {
     readonly id: number,
     readonly client: Socket,
     target: { host: string; port: number },
-    private readonly traffic: Traffic,
+    private readonly hooks: Traffic,
   ) {
     this.server = connect({ ...target, allowHalfOpen: true })
     this.#toServer = new Lane((bytes) => this.server.write(bytes))
@@ -72,11 +72,11 @@ export class Link {
     const replies = new RespParser()
     client.on('data', (chunk) => commands.push(chunk, (value, _kind, bytes) => this.onCommand(value, bytes)))
     this.server.on('data', (chunk) => replies.push(chunk, (value, kind, bytes) => this.onReply(value, kind, bytes)))
-    this.passOnEnd(client, this.#toServer, this.server)
-    this.passOnEnd(this.server, this.#toClient, client)
+    this.forwardClose(client, this.#toServer, this.server)
+    this.forwardClose(this.server, this.#toClient, client)
   }
 
-  /** Whether it listens to a channel now. */
+  /** Whether the connection is subscribed to a channel. */
   get subscribed(): boolean {
     return this.#subscriptions.size > 0
   }
@@ -86,7 +86,7 @@ export class Link {
     Object.assign(this.#toClient, { delayMs: toClientMs, bytesPerSecond })
   }
 
-  /** A reset in both directions. What was on its way is lost. */
+  /** Resets both sides of the connection. Data in flight is lost. */
   cut(): void {
     this.#cut = true
     this.#toServer.stop()
@@ -95,21 +95,21 @@ export class Link {
     this.server.resetAndDestroy()
   }
 
-  /** Nothing passes any more in either direction, and neither side is told. */
+  /** Holds all traffic in both directions, without notifying either side. */
   goSilent(): void {
     this.#silent = true
     this.#toServer.hold()
     this.#toClient.hold()
   }
 
-  heal(how: Healing): void {
+  heal(mode: Healing): void {
     if (!this.#silent) return
-    if (how === 'reset') return this.cut()
-    if (how === 'lost') {
+    if (mode === 'reset') return this.cut()
+    if (mode === 'lost') {
       this.#toClient.discard()
-      // Nobody will answer what the server never got.
+      // The server will not reply to commands that it never received.
       const lost = this.#toServer.discard()
-      this.#awaiting.splice(this.#awaiting.length - lost)
+      this.#pending.splice(this.#pending.length - lost)
     }
     this.#silent = false
     this.#toServer.release()
@@ -121,90 +121,87 @@ export class Link {
   }
 
   private onCommand(value: Reply, bytes: Buffer): void {
-    // The rest of a chunk whose first part had the connection cut.
+    // Ignore the rest of a chunk whose earlier command caused a reset.
     if (this.#cut) return
     const [name = '', ...args] = [value].flat().map(String)
     this.#commands.push({ command: { name: name.toUpperCase(), args, link: this.id }, bytes })
-    if (!this.#deciding) void this.decide()
+    if (!this.#isProcessing) void this.processCommands()
   }
 
-  /** Takes the commands in order; waits only where a test makes it wait. */
-  private async decide(): Promise<void> {
-    this.#deciding = true
+  /** Processes the commands in order. Waits only if a rule returns a promise. */
+  private async processCommands(): Promise<void> {
+    this.#isProcessing = true
     for (let next = this.#commands.shift(); next; next = this.#commands.shift()) {
-      const answer = this.traffic.fateOf(next.command)
-      const fate = typeof answer === 'string' ? answer : await answer
-      if (fate === 'cut before') {
+      const decision = this.hooks.fateOf(next.command)
+      const action = typeof decision === 'string' ? decision : await decision
+      if (action === 'cut before') {
         this.#commands = []
         this.cut()
         break
       }
-      if (fate === 'hole before') this.goSilent()
+      if (action === 'hole before') this.goSilent()
       if (next.command.name === 'HELLO') this.#resp3 = next.command.args[0] === '3'
-      this.#awaiting.push({ command: next.command, fate, repliesLeft: this.repliesOf(next.command) })
+      this.#pending.push({ command: next.command, fate: action, repliesLeft: this.countReplies(next.command) })
       this.#toServer.push(next.bytes)
     }
-    this.#deciding = false
+    this.#isProcessing = false
   }
 
   private onReply(value: Reply, kind: string, bytes: Buffer): void {
     if (this.#cut) return
-    const next = this.#awaiting[0]
-    const word = this.outOfBand(value, kind, next)
-    // What a session has said to itself is an answer, like that to the question which it saves.
-    const isAnswer = Array.isArray(value) && value.at(-1) === GREETING
-    if (MESSAGES.has(word) && !isAnswer) return this.traffic.onPush(() => this.client.destroyed || this.#toClient.push(bytes))
-    if (SUBSCRIBING.test(word)) this.noteSubscription(word, value[1])
-    // The server also ends subscriptions unasked, when a slot moves.
-    const answered = word === '' || word === next?.command.name ? next : undefined
-    if (answered && (--answered.repliesLeft === 0 || value instanceof ReplyError)) this.#awaiting.shift()
-    if (answered?.fate === 'cut after') return this.cut()
-    if (answered?.fate === 'hole after') this.goSilent()
-    if (this.traffic.repliesHeld || this.#heldReplies.length > 0) this.#heldReplies.push(bytes)
+    const next = this.#pending[0]
+    const type = this.getPubSubType(value, kind, next)
+    // A session's heartbeat to itself counts as a reply, because it replaces the reply to a request.
+    const isHeartbeat = Array.isArray(value) && value.at(-1) === GREETING
+    if (MESSAGE_TYPES.has(type) && !isHeartbeat) return this.hooks.onPush(() => this.client.destroyed || this.#toClient.push(bytes))
+    if (SUBSCRIPTION_COMMAND.test(type)) this.trackSubscription(type, value[1])
+    // The server also sends unsolicited unsubscribe messages when a slot moves.
+    const repliedTo = type === '' || type === next?.command.name ? next : undefined
+    if (repliedTo && (--repliedTo.repliesLeft === 0 || value instanceof ReplyError)) this.#pending.shift()
+    if (repliedTo?.fate === 'cut after') return this.cut()
+    if (repliedTo?.fate === 'hole after') this.goSilent()
+    if (this.hooks.repliesHeld || this.#heldReplies.length > 0) this.#heldReplies.push(bytes)
     else this.#toClient.push(bytes)
   }
 
-  /**
-   * The first word, in capitals, of what the server says about subscriptions, with which version 2 of the protocol answers in plain
-   * lists; empty for a plain reply.
-   */
-  private outOfBand(value: Reply, kind: string, next: Awaiting | undefined): string {
-    const listens = this.subscribed || SUBSCRIBING.test(next?.command.name ?? '')
-    const possible = kind === '>' || (kind === '*' && !this.#resp3 && listens)
-    const word = possible && Array.isArray(value) ? String(value[0]).toUpperCase() : ''
-    return kind === '>' || MESSAGES.has(word) || SUBSCRIBING.test(word) ? word : ''
+  /** Returns the uppercase type of a Pub/Sub frame, which RESP2 sends as a plain array, or an empty string for a regular reply. */
+  private getPubSubType(value: Reply, kind: string, next: PendingCommand | undefined): string {
+    const isSubscriber = this.subscribed || SUBSCRIPTION_COMMAND.test(next?.command.name ?? '')
+    const possible = kind === '>' || (kind === '*' && !this.#resp3 && isSubscriber)
+    const type = possible && Array.isArray(value) ? String(value[0]).toUpperCase() : ''
+    return kind === '>' || MESSAGE_TYPES.has(type) || SUBSCRIPTION_COMMAND.test(type) ? type : ''
   }
 
-  private repliesOf({ name, args }: SeenCommand): number {
-    if (!SUBSCRIBING.test(name)) return 1
+  private countReplies({ name, args }: SeenCommand): number {
+    if (!SUBSCRIPTION_COMMAND.test(name)) return 1
     const ofKind = [...this.#subscriptions].filter((entry) => entry.startsWith(`${subscriptionKind(name)} `)).length
     return Math.max(1, args.length || ofKind)
   }
 
-  private noteSubscription(word: string, channel: unknown): void {
-    const entry = `${subscriptionKind(word)} ${channel}`
-    if (word.includes('UNSUB')) this.#subscriptions.delete(entry)
+  private trackSubscription(type: string, channel: unknown): void {
+    const entry = `${subscriptionKind(type)} ${channel}`
+    if (type.includes('UNSUB')) this.#subscriptions.delete(entry)
     else this.#subscriptions.add(entry)
   }
 
-  /** Tells `other` what became of `socket`, in its turn behind the bytes that are still on their way. */
-  private passOnEnd(socket: Socket, lane: Lane, other: Socket): void {
+  /** Propagates the end or the reset of `socket` to `other`, after the bytes that are still in flight. */
+  private forwardClose(socket: Socket, pipe: Lane, other: Socket): void {
     socket.setNoDelay(true)
-    // What went wrong is told by 'close', which always follows.
+    // Errors are handled in 'close', which always follows.
     socket.on('error', () => {})
-    socket.on('end', () => lane.end(() => other.end()))
+    socket.on('end', () => pipe.end(() => other.end()))
     socket.on('close', (hadError) => {
-      lane.end(() => (hadError ? other.resetAndDestroy() : other.destroySoon()))
+      pipe.end(() => (hadError ? other.resetAndDestroy() : other.destroySoon()))
       if (other.destroyed) {
         this.#toServer.stop()
         this.#toClient.stop()
-        this.traffic.onClosed(this)
+        this.hooks.onClosed(this)
       }
     })
   }
 }
 
-/** `P`, `S` or nothing: patterns, sharded channels and channels have names of their own. */
-function subscriptionKind(word: string): string {
-  return word.replace(/(UN)?SUBSCRIBE$/, '')
+/** Returns `P`, `S` or an empty string: patterns, shard channels and channels have separate namespaces. */
+function subscriptionKind(type: string): string {
+  return type.replace(/(UN)?SUBSCRIBE$/, '')
 }

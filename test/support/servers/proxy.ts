@@ -5,23 +5,23 @@ import { type Fate, type Healing, Link, type SeenCommand, type Traffic } from '.
 
 export type { Fate, Healing, Link, SeenCommand } from './proxy-link.js'
 
-/** Which commands: by name, by the whole command as words (`/^EVALSHA \w+ 3 /`), or by a function. */
+/** Matches commands by name, by a pattern on the space-separated command (`/^EVALSHA \w+ 3 /`), or by a predicate. */
 export type CommandMatch = string | RegExp | ((command: SeenCommand) => boolean)
 
-/** A rule for commands, as {@link RedisProxy.onCommand} makes it. */
+/** A rule created by {@link RedisProxy.onCommand}. */
 export interface CommandRule {
-  /** How many commands it was applied to. */
+  /** Number of commands that the rule was applied to. */
   readonly hits: number
-  /** Resolves to the `count`th command that it was applied to, the first by default; at once when that has been. */
+  /** Resolves to the `count`th matching command, by default the first. Resolves immediately if it has already been seen. */
   hit(count?: number): Promise<SeenCommand>
   off(): void
 }
 
-type Which = (link: Link) => boolean
+type ConnectionFilter = (connection: Link) => boolean
 
 /**
- * Starts a proxy in front of a server that speaks Redis' protocol, version 2 or 3, without TLS. In a test it is closed when the test
- * ends; elsewhere call `close()`.
+ * Starts a proxy in front of a server that speaks RESP2 or RESP3 without TLS. Inside a test it is closed when the test ends; elsewhere
+ * call `close()`.
  */
 export async function startProxy(target: { host?: string; port: number }): Promise<RedisProxy> {
   const proxy = new RedisProxy({ host: target.host ?? '127.0.0.1', port: target.port }, await freePort())
@@ -34,21 +34,21 @@ export async function startProxy(target: { host?: string; port: number }): Promi
   return proxy
 }
 
-/** A network between clients and a server that a test can break, and mend, in every way that networks break. */
+/** A proxy between clients and a Redis server, for injecting network faults. */
 export class RedisProxy implements Traffic {
   readonly host = '127.0.0.1'
-  /** Connections that are open, in the order in which they came. */
+  /** The open connections, oldest first. */
   readonly links = new Set<Link>()
-  /** How often each command was seen, by its name in capitals. */
+  /** Number of commands seen, by uppercase name. */
   commands: Record<string, number> = {}
   repliesHeld = false
-  /** Messages seen, and those of them that never arrived. */
+  /** Number of Pub/Sub messages seen and dropped. */
   pushes = { seen: 0, dropped: 0 }
   #listener: Server | undefined
-  #lastLink = 0
+  #lastConnectionId = 0
   #rules: Rule[] = []
-  #slowness: [toServerMs: number, toClientMs: number, bytesPerSecond: number] = [0, 0, Number.POSITIVE_INFINITY]
-  #allSilent = false
+  #shaping: [toServerMs: number, toClientMs: number, bytesPerSecond: number] = [0, 0, Number.POSITIVE_INFINITY]
+  #isBlackHole = false
   #pushesToDrop = 0
   #pushCopies = 1
   #pushDelayMs = 0
@@ -56,7 +56,7 @@ export class RedisProxy implements Traffic {
 
   constructor(
     private target: { host: string; port: number },
-    /** The same through `refuse` and `accept`. */
+    /** Stays the same across `refuse` and `accept`. */
     readonly port: number,
   ) {}
 
@@ -64,105 +64,105 @@ export class RedisProxy implements Traffic {
     return `redis://${this.host}:${this.port}`
   }
 
-  /** New connections go to another server, as after a failover by DNS or a load balancer; those that are open stay where they are. */
+  /** Routes new connections to another server, as after a DNS or load balancer failover. Open connections are not affected. */
   leadTo(target: { host: string; port: number }): void {
     this.target = target
   }
 
-  /** Resets connections: all, or `which`. Clients may come back at once, unless {@link refuse} was called before. */
-  cut(which: Which = () => true): void {
-    for (const link of this.matching(which)) link.cut()
+  /** Resets all connections, or those matching `filter`. Clients can reconnect immediately, unless {@link refuse} was called. */
+  cut(filter: ConnectionFilter = () => true): void {
+    for (const connection of this.matching(filter)) connection.cut()
   }
 
-  /** New connections are refused, as by a machine on which nothing runs. Those that are open stay: see {@link cut}. */
+  /** Refuses new connections, like a host with no server running. Open connections are not affected: see {@link cut}. */
   refuse(): void {
     this.#listener?.close()
     this.#listener = undefined
   }
 
-  /** Takes connections again, on the same port. */
+  /** Accepts connections again, on the same port. */
   async accept(): Promise<void> {
     if (this.#listener) return
     const listener = createServer({ allowHalfOpen: true }, (client) => {
-      const link = new Link(++this.#lastLink, client, this.target, this)
-      this.links.add(link)
-      link.slowDown(...this.#slowness)
-      if (this.#allSilent) link.goSilent()
+      const connection = new Link(++this.#lastConnectionId, client, this.target, this)
+      this.links.add(connection)
+      connection.slowDown(...this.#shaping)
+      if (this.#isBlackHole) connection.goSilent()
     })
     this.#listener = listener
     await new Promise<void>((resolve, reject) => listener.once('error', reject).listen(this.port, this.host, resolve))
   }
 
   /**
-   * Nothing passes any more in either direction, and nobody is told: neither FIN nor RST. Without `which` also on connections that are
-   * made from now on: these are taken, as the system does that, and stay silent.
+   * Holds all traffic in both directions, without sending FIN or RST. Without `filter` this includes new connections, which are accepted,
+   * as the kernel would do, and then stay silent.
    */
-  blackHole(which?: Which): void {
-    if (!which) this.#allSilent = true
-    for (const link of this.matching(which ?? (() => true))) link.goSilent()
+  blackHole(filter?: ConnectionFilter): void {
+    if (!filter) this.#isBlackHole = true
+    for (const connection of this.matching(filter ?? (() => true))) connection.goSilent()
   }
 
   /**
-   * Ends silence, be it from {@link blackHole} or from a `hole` rule. What was said meanwhile arrives `late` (the default: TCP sends it
-   * again), or is `lost` and the connection goes on with what is said from now on, or the connection is `reset`.
+   * Ends a black hole caused by {@link blackHole} or a `hole` rule. The held data arrives `late` (the default, like a TCP retransmission),
+   * or it is `lost` and the connection continues with new data, or the connection is `reset`.
    */
-  heal(how: Healing = 'late'): void {
-    this.#allSilent = false
-    for (const link of [...this.links]) link.heal(how)
+  heal(mode: Healing = 'late'): void {
+    this.#isBlackHole = false
+    for (const connection of [...this.links]) connection.heal(mode)
   }
 
-  /** Replies wait in the proxy, in order, until {@link releaseReplies}; published messages pass. */
+  /** Buffers replies, in order, until {@link releaseReplies}. Pub/Sub messages are still forwarded. */
   holdReplies(): void {
     this.repliesHeld = true
   }
 
   releaseReplies(): void {
     this.repliesHeld = false
-    for (const link of this.links) link.releaseReplies()
+    for (const connection of this.links) connection.releaseReplies()
   }
 
   /**
-   * The next `times` commands that match are carried out and their replies are lost, each with its connection, as TCP loses nothing from
-   * the middle: the connection is reset (`by: 'cut'`, the default) or silent from then on (`'hole'`).
+   * Lets the server execute the next `times` matching commands, but drops their replies. TCP cannot lose data in the middle of a stream,
+   * so the connection is also reset (`by: 'cut'`, the default) or black-holed (`'hole'`).
    */
   dropReplies(match: CommandMatch, options: { times?: number; by?: 'cut' | 'hole' } = {}): CommandRule {
     return this.onCommand(match, options.by === 'hole' ? 'hole after' : 'cut after', { times: options.times ?? 1 })
   }
 
   /**
-   * Decides on commands as they pass: one {@link Fate} for all, or a function that is asked each time, and may take its time (stop a
-   * process, kill the server): the command waits for it. The oldest rule that matches counts.
+   * Adds a rule for matching commands: either a fixed {@link Fate} or a function that is called for each command. The function may be
+   * asynchronous, for example to stop a process or kill the server, and the command waits for it. The oldest matching rule applies.
    *
-   * @param options `times`: for so many commands; default for all until `off()`
+   * @param options `times`: the number of commands to apply the rule to; default: all, until `off()` is called
    */
   onCommand(
     match: CommandMatch,
-    fate: Fate | ((command: SeenCommand) => Fate | Promise<Fate>),
+    action: Fate | ((command: SeenCommand) => Fate | Promise<Fate>),
     options: { times?: number } = {},
   ): CommandRule {
-    const rule = new Rule(match, fate, options.times ?? Number.POSITIVE_INFINITY, () => {
+    const rule = new Rule(match, action, options.times ?? Number.POSITIVE_INFINITY, () => {
       this.#rules = this.#rules.filter((other) => other !== rule)
     })
     this.#rules.push(rule)
     return rule
   }
 
-  /** The next `count` messages, by default all, are lost. */
+  /** Drops the next `count` Pub/Sub messages, by default all. */
   dropPushes(count = Number.POSITIVE_INFINITY): void {
     this.#pushesToDrop = count
   }
 
-  /** Every message arrives so many times. */
+  /** Delivers every Pub/Sub message `copies` times. */
   duplicatePushes(copies = 2): void {
     this.#pushCopies = copies
   }
 
-  /** Every message arrives so much later than it would, and replies are not held up by it. */
+  /** Delays every Pub/Sub message, without delaying replies. */
   delayPushes(delayMs: number): void {
     this.#pushDelayMs = delayMs
   }
 
-  /** Messages wait in the proxy until {@link releasePushes}; replies pass. */
+  /** Buffers Pub/Sub messages until {@link releasePushes}. Replies are still forwarded. */
   holdPushes(): void {
     this.#heldPushes ??= []
   }
@@ -171,28 +171,28 @@ export class RedisProxy implements Traffic {
     return this.#heldPushes?.length ?? 0
   }
 
-  /** @param order `reversed`: the last message first */
+  /** @param order `reversed` delivers the last message first */
   releasePushes(order: 'kept' | 'reversed' = 'kept'): void {
     const held = this.#heldPushes ?? []
     this.#heldPushes = undefined
     for (const deliver of order === 'kept' ? held : held.reverse()) deliver()
   }
 
-  /** Everything that is said from now on arrives so much later, each way or as given for each. */
+  /** Delays all further traffic, equally in both directions or separately for each. */
   delay(delayMs: number | { toServerMs?: number; toClientMs?: number }): void {
     const { toServerMs = 0, toClientMs = 0 } = typeof delayMs === 'number' ? { toServerMs: delayMs, toClientMs: delayMs } : delayMs
-    this.slowDown(toServerMs, toClientMs, this.#slowness[2])
+    this.setShaping(toServerMs, toClientMs, this.#shaping[2])
   }
 
-  /** No more than so many bytes a second, on each connection and each way. */
+  /** Limits the bandwidth of each connection, in each direction. */
   throttle(bytesPerSecond: number): void {
-    this.slowDown(this.#slowness[0], this.#slowness[1], bytesPerSecond)
+    this.setShaping(this.#shaping[0], this.#shaping[1], bytesPerSecond)
   }
 
-  /** Mends everything: no rule, no delay, nothing held or lost, connections are taken. What was held arrives now. */
+  /** Removes all rules and faults, delivers everything that was held, and accepts connections again. */
   async pass(): Promise<void> {
     this.#rules = []
-    this.slowDown(0, 0, Number.POSITIVE_INFINITY)
+    this.setShaping(0, 0, Number.POSITIVE_INFINITY)
     this.dropPushes(0)
     this.duplicatePushes(1)
     this.delayPushes(0)
@@ -202,7 +202,7 @@ export class RedisProxy implements Traffic {
     await this.accept()
   }
 
-  /** Ends all connections and the proxy. */
+  /** Closes the proxy and resets all connections. */
   close(): void {
     this.refuse()
     this.cut()
@@ -227,18 +227,18 @@ export class RedisProxy implements Traffic {
     }
   }
 
-  onClosed(link: Link): void {
-    this.links.delete(link)
+  onClosed(connection: Link): void {
+    this.links.delete(connection)
   }
 
-  private slowDown(...slowness: [number, number, number]): void {
-    this.#slowness = slowness
-    for (const link of this.links) link.slowDown(...slowness)
+  private setShaping(...shaping: [number, number, number]): void {
+    this.#shaping = shaping
+    for (const connection of this.links) connection.slowDown(...shaping)
   }
 
-  /** A copy: what is done to a link may take it out of the set. */
-  private matching(which: Which): Link[] {
-    return [...this.links].filter(which)
+  /** Returns a copy, because acting on a connection may remove it from the set. */
+  private matching(filter: ConnectionFilter): Link[] {
+    return [...this.links].filter(filter)
   }
 }
 
@@ -248,7 +248,7 @@ class Rule implements CommandRule {
 
   constructor(
     private readonly match: CommandMatch,
-    private readonly fate: Fate | ((command: SeenCommand) => Fate | Promise<Fate>),
+    private readonly action: Fate | ((command: SeenCommand) => Fate | Promise<Fate>),
     private readonly times: number,
     readonly off: () => void,
   ) {}
@@ -273,6 +273,6 @@ class Rule implements CommandRule {
     if (this.hits >= this.times) this.off()
     for (const { resolve } of this.#waiting.filter(({ count }) => count === this.hits)) resolve(command)
     this.#waiting = this.#waiting.filter(({ count }) => count > this.hits)
-    return typeof this.fate === 'function' ? this.fate(command) : this.fate
+    return typeof this.action === 'function' ? this.action(command) : this.action
   }
 }

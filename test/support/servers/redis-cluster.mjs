@@ -1,7 +1,7 @@
 // @ts-check
 /**
- * Starts a Redis Cluster for the tests: servers of `redis-server.mjs`, joined, with their slots spread over the primaries.
- * It fails over within two or three seconds.
+ * Starts a Redis Cluster for the tests from `redis-server.mjs` servers, with the slots spread over the primaries. A failover takes two to
+ * three seconds.
  */
 import { poll } from '../../../scripts/poll.mjs'
 import { processState } from '../../../scripts/processes.mjs'
@@ -10,21 +10,21 @@ import { freePort, isFree, RedisServer, startRedis } from '../../../scripts/redi
 /**
  * @typedef {object} ClusterOptions
  * @property {number} [replicas] default: one for each primary
- * @property {number} [nodeTimeoutMs] after this silence a node counts as failed; default 1,000
- * @property {import('../../../scripts/redis-server.mjs').FoundServer} [redis] the program; default: what is found
+ * @property {number} [nodeTimeoutMs] a node that is unresponsive for this long counts as failed; default 1,000
+ * @property {import('../../../scripts/redis-server.mjs').FoundServer} [redis] the executable; default: detected
  */
 
 /** @typedef {{ id: string, port: number, isPrimary: boolean, failed: boolean, slots: [number, number][] }} NodeInfo */
 
 const SLOTS = 16_384
-/** The fewest that can agree on a failover. */
+/** The minimum that can agree on a failover. */
 const PRIMARIES = 3
-/** The bus is 10,000 above the port, and must stay below the ports that systems hand to outgoing connections. */
-const BUS = 10_000
-const HIGHEST_PORT = 22_700
-const ATTEMPTS = 20
-/** While a slot is moved, a node that a busy machine keeps waiting is not replaced: the slot would never arrive. */
-const MOVING_TIMEOUT_MS = 60_000
+/** The cluster bus port is 10,000 above the client port, and must stay below the ephemeral port range. */
+const BUS_PORT_OFFSET = 10_000
+const MAX_PORT = 22_700
+const MAX_ATTEMPTS = 20
+/** The node timeout during a slot migration. A failover of a node that stalls on a busy machine would keep the migration from finishing. */
+const MIGRATION_TIMEOUT_MS = 60_000
 
 /**
  * Starts a cluster and resolves when every slot is served and every replica follows its primary.
@@ -36,10 +36,10 @@ export async function startCluster({ replicas = PRIMARIES, nodeTimeoutMs = 1_000
   const settings = ['--cluster-enabled', 'yes', '--cluster-config-file', 'nodes.conf', '--cluster-node-timeout', `${nodeTimeoutMs}`]
   settings.push('--cluster-replica-validity-factor', '0', '--cluster-allow-replica-migration', 'no')
   const started = await Promise.allSettled(Array.from({ length: PRIMARIES + replicas }, () => startNode(settings, redis)))
-  const nodes = started.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []))
+  const nodes = started.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
   const cluster = new RedisCluster(nodes, nodeTimeoutMs)
   try {
-    for (const one of started) if (one.status === 'rejected') throw one.reason
+    for (const result of started) if (result.status === 'rejected') throw result.reason
     await cluster.join()
     return cluster
   } catch (error) {
@@ -53,10 +53,10 @@ async function startNode(/** @type {readonly string[]} */ args, /** @type {Clust
   for (let attempt = 1; ; attempt++) {
     const port = await freePort()
     try {
-      if (port > HIGHEST_PORT || !(await isFree(port + BUS))) throw Object.assign(new Error('taken'), { code: 'EADDRINUSE' })
+      if (port > MAX_PORT || !(await isFree(port + BUS_PORT_OFFSET))) throw Object.assign(new Error('taken'), { code: 'EADDRINUSE' })
       return await startRedis({ port, args, redis })
     } catch (error) {
-      if (/** @type {NodeJS.ErrnoException} */ (error).code !== 'EADDRINUSE' || attempt === ATTEMPTS) throw error
+      if (/** @type {NodeJS.ErrnoException} */ (error).code !== 'EADDRINUSE' || attempt === MAX_ATTEMPTS) throw error
     }
   }
 }
@@ -70,23 +70,23 @@ export class RedisCluster {
    */
   constructor(nodes, nodeTimeoutMs) {
     this.#nodeTimeoutMs = nodeTimeoutMs
-    /** To kill, pause, restart, and to send commands to; the first were primaries at the start. */
+    /** For killing, pausing, restarting and sending commands. The first nodes are the initial primaries. */
     this.nodes = nodes
   }
 
-  /** Where a client may begin. */
+  /** The seed addresses for a client. */
   get seeds() {
     return this.nodes.map(({ host, port }) => ({ host, port }))
   }
 
-  /** Makes a cluster of the nodes. */
+  /** Forms a cluster from the nodes. */
   async join() {
     const [first, ...others] = this.nodes
     await Promise.all(this.nodes.map((node, i) => node.command('CLUSTER', 'SET-CONFIG-EPOCH', i + 1)))
     await Promise.all(others.map((node) => first?.command('CLUSTER', 'MEET', node.host, node.port)))
-    await Promise.all(this.nodes.slice(0, PRIMARIES).map((node, i) => addSlots(node, share(i), share(i + 1))))
+    await Promise.all(this.nodes.slice(0, PRIMARIES).map((node, i) => addSlots(node, firstSlot(i), firstSlot(i + 1))))
     await poll('all nodes know one another', async () => {
-      const known = await Promise.all(this.nodes.map(async (node) => (await nodesKnownTo(node)).length))
+      const known = await Promise.all(this.nodes.map(async (node) => (await getClusterNodes(node)).length))
       return known.every((count) => count === this.nodes.length)
     })
     const ids = await Promise.all(this.nodes.map((node) => node.command('CLUSTER', 'MYID')))
@@ -95,28 +95,28 @@ export class RedisCluster {
     await this.whenOk()
   }
 
-  /** Resolves when every living node sees every slot served, and every living replica follows its primary. */
+  /** Resolves when every running node sees all slots served, and every running replica is linked to its primary. */
   async whenOk() {
-    await poll('the cluster is whole', async () => {
-      const answers = await Promise.all(this.#living.map((node) => healthy(node, this.nodes.length)))
-      return answers.every(Boolean)
+    await poll('the cluster is healthy', async () => {
+      const results = await Promise.all(this.#running.map((node) => isHealthy(node, this.nodes.length)))
+      return results.every(Boolean)
     })
   }
 
   /**
-   * The primary that serves a key, as the others see it.
+   * Returns the primary that serves a key or slot, according to the running nodes.
    *
    * @param {string | number} keyOrSlot
    * @returns {Promise<RedisServer>}
    */
   async ownerOf(keyOrSlot) {
     const slot = await this.slotOf(keyOrSlot)
-    for (const node of this.#living) {
-      const owner = (await nodesKnownTo(node)).find((one) => one.isPrimary && !one.failed && has(one, slot))
+    for (const node of this.#running) {
+      const owner = (await getClusterNodes(node)).find((info) => info.isPrimary && !info.failed && ownsSlot(info, slot))
       const server = this.nodes.find(({ port }) => port === owner?.port)
       if (server?.alive) return server
     }
-    throw new Error(`nobody serves slot ${slot}`)
+    throw new Error(`no node serves slot ${slot}`)
   }
 
   /**
@@ -124,29 +124,29 @@ export class RedisCluster {
    * @returns {Promise<number>}
    */
   async slotOf(keyOrSlot) {
-    return typeof keyOrSlot === 'number' ? keyOrSlot : this.#any.command('CLUSTER', 'KEYSLOT', keyOrSlot)
+    return typeof keyOrSlot === 'number' ? keyOrSlot : this.#anyNode.command('CLUSTER', 'KEYSLOT', keyOrSlot)
   }
 
   /** @returns {Promise<RedisServer[]>} */
   async primaries() {
-    const known = await nodesKnownTo(this.#any)
+    const known = await getClusterNodes(this.#anyNode)
     return this.nodes.filter(
-      (node) => node.alive && known.some((one) => one.port === node.port && one.isPrimary && !one.failed && one.slots.length > 0),
+      (node) => node.alive && known.some((info) => info.port === node.port && info.isPrimary && !info.failed && info.slots.length > 0),
     )
   }
 
   /**
-   * Moves a slot with its keys to another primary, as resharding does, and resolves when all nodes know it. `between`: called before and
-   * after the keys are moved, while the slot belongs to both: answers are ASK for a key that is not at the old owner (any more).
+   * Migrates a slot and its keys to another primary, as resharding does, and resolves when all nodes know the new owner. The `hooks` are
+   * called before and after the keys move, while the slot is migrating and the old owner replies with ASK for keys that it does not have.
    *
    * @param {string | number} keyOrSlot
    * @param {RedisServer} to
-   * @param {{ beforeKeys?: () => unknown, afterKeys?: () => unknown }} [between]
+   * @param {{ beforeKeys?: () => unknown, afterKeys?: () => unknown }} [hooks]
    */
-  async migrateSlot(keyOrSlot, to, between = {}) {
-    await this.#setNodeTimeout(MOVING_TIMEOUT_MS)
+  async migrateSlot(keyOrSlot, to, hooks = {}) {
+    await this.#setNodeTimeout(MIGRATION_TIMEOUT_MS)
     try {
-      await this.#migrateSlot(await this.slotOf(keyOrSlot), to, between)
+      await this.#migrateSlot(await this.slotOf(keyOrSlot), to, hooks)
     } finally {
       await this.#setNodeTimeout(this.#nodeTimeoutMs)
     }
@@ -167,30 +167,30 @@ export class RedisCluster {
     await afterKeys?.()
     await to.command('CLUSTER', 'SETSLOT', slot, 'NODE', toId)
     await from.command('CLUSTER', 'SETSLOT', slot, 'NODE', toId)
-    await poll('all nodes know the slot in its new place', async () => {
-      const views = await Promise.all(this.#living.map(nodesKnownTo))
-      return views.every((known) => known.some((one) => one.id === toId && has(one, slot)))
+    await poll("all nodes know the slot's new owner", async () => {
+      const views = await Promise.all(this.#running.map(getClusterNodes))
+      return views.every((known) => known.some((info) => info.id === toId && ownsSlot(info, slot)))
     })
   }
 
-  /** Ends all of it. */
+  /** Stops all nodes. */
   async stop() {
     await Promise.all(this.nodes.map((node) => node.stop()))
   }
 
-  /** Those that answer: a node that stands still is none. */
-  get #living() {
+  /** The nodes that are running and not paused. */
+  get #running() {
     return this.nodes.filter(({ alive, pid }) => alive && processState(pid) === 'running')
   }
 
-  get #any() {
-    const node = this.#living[0]
+  get #anyNode() {
+    const node = this.#running[0]
     if (node === undefined) throw new Error('no node of the cluster is alive')
     return node
   }
 
   async #setNodeTimeout(/** @type {number} */ ms) {
-    await Promise.all(this.#living.map((node) => node.command('CONFIG', 'SET', 'cluster-node-timeout', ms)))
+    await Promise.all(this.#running.map((node) => node.command('CONFIG', 'SET', 'cluster-node-timeout', ms)))
   }
 }
 
@@ -202,20 +202,20 @@ async function migrateKeys(/** @type {number} */ slot, /** @type {RedisServer} *
   }
 }
 
-/** The first slot of a primary's share. */
-function share(/** @type {number} */ index) {
+/** Returns the first slot of a primary's range. */
+function firstSlot(/** @type {number} */ index) {
   return Math.round((SLOTS / PRIMARIES) * index)
 }
 
-/** In a form that version 6 knows too. */
+/** Uses ADDSLOTS because Redis 6 has no ADDSLOTSRANGE. */
 async function addSlots(/** @type {RedisServer} */ node, /** @type {number} */ from, /** @type {number} */ to) {
   await node.command('CLUSTER', 'ADDSLOTS', ...Array.from({ length: to - from }, (_, i) => from + i))
 }
 
 /** @returns {Promise<boolean>} */
-async function healthy(/** @type {RedisServer} */ node, /** @type {number} */ count) {
+async function isHealthy(/** @type {RedisServer} */ node, /** @type {number} */ count) {
   const info = String(await node.command('CLUSTER', 'INFO'))
-  const known = await nodesKnownTo(node)
+  const known = await getClusterNodes(node)
   const covered = known
     .filter(({ isPrimary, failed }) => isPrimary && !failed)
     .reduce((sum, { slots }) => sum + slots.reduce((all, [a, b]) => all + b - a + 1, 0), 0)
@@ -224,8 +224,8 @@ async function healthy(/** @type {RedisServer} */ node, /** @type {number} */ co
   return /role:master/.test(replication) || /master_link_status:up/.test(replication)
 }
 
-/** @returns {Promise<NodeInfo[]>} what a node knows of all, but for those that it is still meeting */
-async function nodesKnownTo(/** @type {RedisServer} */ node) {
+/** @returns {Promise<NodeInfo[]>} the node's view of the cluster, without nodes that are still in the handshake */
+async function getClusterNodes(/** @type {RedisServer} */ node) {
   const lines = String(await node.command('CLUSTER', 'NODES'))
     .trim()
     .split('\n')
@@ -235,14 +235,14 @@ async function nodesKnownTo(/** @type {RedisServer} */ node) {
 function parseNode(/** @type {string} */ line) {
   const [id = '', address = '', flags = '', , , , , , ...slots] = line.split(' ')
   const [, port = ''] = /:(\d+)@/.exec(address) ?? []
-  const set = new Set(flags.split(','))
+  const flagSet = new Set(flags.split(','))
   return {
     id,
     port: Number(port),
-    isPrimary: set.has('master'),
-    failed: set.has('fail'),
-    handshake: set.has('handshake') || set.has('noaddr'),
-    // A slot that is on its way stands in brackets.
+    isPrimary: flagSet.has('master'),
+    failed: flagSet.has('fail'),
+    handshake: flagSet.has('handshake') || flagSet.has('noaddr'),
+    // Slots that are being migrated are in brackets.
     slots: slots.filter((range) => !range.startsWith('[')).map(parseRange),
   }
 }
@@ -253,6 +253,6 @@ function parseRange(/** @type {string} */ range) {
   return [Number(from), Number(to)]
 }
 
-function has(/** @type {NodeInfo} */ { slots }, /** @type {number} */ slot) {
+function ownsSlot(/** @type {NodeInfo} */ { slots }, /** @type {number} */ slot) {
   return slots.some(([from, to]) => from <= slot && slot <= to)
 }

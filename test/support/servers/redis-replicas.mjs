@@ -1,7 +1,7 @@
 // @ts-check
 /**
- * Starts a primary with its replicas, and sentinels that watch over them where they are asked for: for tests of what happens when one of
- * them goes. As with `redis-server.mjs`, nothing outlives the process that started it.
+ * Starts a primary with replicas and optional sentinels, for failover tests. As with `redis-server.mjs`, no server outlives the process
+ * that started it.
  */
 import { randomBytes } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -13,20 +13,20 @@ import { freePort, startRedis } from '../../../scripts/redis-server.mjs'
 
 /**
  * @typedef {object} ReplicaSetOptions
- * @property {number} [replicas] how many beside the primary; default 2
- * @property {number} [sentinels] default 0; three can lose one
- * @property {number} [downAfterMs] how long a server may be silent before a sentinel counts it as down; default 500
- * @property {string} [password] of primary and replicas
- * @property {string} [sentinelPassword] of the sentinels
- * @property {readonly string[]} [args] settings of primary and replicas
- * @property {import('../../../scripts/find-redis.mjs').FoundServer} [redis] the program; default: what `findRedisServer()` finds
+ * @property {number} [replicas] default 2
+ * @property {number} [sentinels] default 0; three tolerate the loss of one
+ * @property {number} [downAfterMs] how long a server may be unresponsive before a sentinel considers it down; default 500
+ * @property {string} [password] for the primary and the replicas
+ * @property {string} [sentinelPassword] for the sentinels
+ * @property {readonly string[]} [args] command-line arguments for the primary and the replicas
+ * @property {import('../../../scripts/find-redis.mjs').FoundServer} [redis] the executable; default: the result of `findRedisServer()`
  */
 
 const HOST = '127.0.0.1'
-/** Twice this time passes before sentinels fail over again by themselves. */
+/** Sentinels wait for twice this time before they start another automatic failover. */
 const FAILOVER_TIMEOUT_MS = 2_000
 const SENTINEL_ATTEMPTS = 5
-/** How much of the log of a server that ended is shown. */
+/** Number of log characters to show for a server that exited. */
 const LOG_LENGTH = 4_000
 
 /**
@@ -45,13 +45,13 @@ export async function startReplicaSet(options = {}) {
   }
 }
 
-/** What {@link startReplicaSet} makes. Servers are killed, paused and started again one by one: each is a `RedisServer`. */
+/** Created by {@link startReplicaSet}. Each server is a `RedisServer`, which can be killed, paused and restarted individually. */
 export class ReplicaSet {
-  /** Primary and replicas, whoever is which at the moment; at first the primary is the first. @type {RedisServer[]} */
+  /** The primary and the replicas. Roles can change; the first node is the initial primary. @type {RedisServer[]} */
   nodes = []
   /** @type {RedisServer[]} */
   sentinels = []
-  /** What the sentinels call the primary. */
+  /** The master name that the sentinels monitor. */
   name = 'mymaster'
   #options
 
@@ -60,7 +60,7 @@ export class ReplicaSet {
     this.#options = options
   }
 
-  /** `host:port` of each, as a list of nodes is given. */
+  /** The `host:port` of each node, as the `nodes` option expects. */
   get addresses() {
     return this.nodes.map(({ host, port }) => `${host}:${port}`)
   }
@@ -76,7 +76,7 @@ export class ReplicaSet {
     this.nodes.push(await startRedis(nodeOptions))
     const [primary] = /** @type {[RedisServer]} */ (this.nodes)
     for (let i = 0; i < replicas; i++) this.nodes.push(await startRedis(nodeOptions))
-    // By command rather than by setting: what it is told later must outlast nothing but its process.
+    // Use a command, not an argument, so that a restarted node does not return to its original role.
     await Promise.all(this.nodes.slice(1).map((node) => node.command('REPLICAOF', HOST, primary.port)))
     await this.whenLinked()
     await this.#startSentinels(primary)
@@ -87,58 +87,58 @@ export class ReplicaSet {
   }
 
   /**
-   * The server that is the primary now, as most see it: the one that answers as such and that most replicas name.
+   * Returns the current primary: of the servers that report that role, the one that most replicas follow.
    *
    * @returns {Promise<RedisServer>}
    */
   async primary() {
-    const roles = await Promise.all(this.nodes.map(roleOf))
-    const named = roles.map((role) => (role?.[0] === 'slave' ? Number(role[2]) : 0))
-    const votes = (/** @type {RedisServer} */ node) => named.filter((port) => port === node.port).length
+    const roles = await Promise.all(this.nodes.map(getRole))
+    const followedPorts = roles.map((role) => (role?.[0] === 'slave' ? Number(role[2]) : 0))
+    const votes = (/** @type {RedisServer} */ node) => followedPorts.filter((port) => port === node.port).length
     const primaries = this.nodes.filter((_, i) => roles[i]?.[0] === 'master').sort((a, b) => votes(b) - votes(a))
     if (primaries[0] === undefined) throw new Error('none of the servers is a primary')
     return primaries[0]
   }
 
-  /** Those that answer as replicas now. */
+  /** Returns the servers that currently report the replica role. */
   async replicas() {
-    const roles = await Promise.all(this.nodes.map(roleOf))
+    const roles = await Promise.all(this.nodes.map(getRole))
     return this.nodes.filter((_, i) => roles[i]?.[0] === 'slave')
   }
 
   /**
-   * Has the sentinels make a replica the primary, as an operator does, and resolves to the new primary as soon as it is one. The old one
-   * stays writable for about ten seconds beside it.
+   * Requests a manual failover from the sentinels, and resolves to the new primary as soon as it is promoted. The old primary stays
+   * writable for about ten more seconds.
    */
   async failover() {
     const before = await this.whenPrimary()
-    // Refused while a replica is late, or because they have begun by themselves.
+    // The command is rejected while a replica lags, or if the sentinels have already started a failover.
     await poll('a failover begins', async () => {
-      const refusal = await this.#sentinelCommand('FAILOVER', this.name).then(() => '', String)
-      if (refusal !== '' && !refusal.includes('INPROG')) throw new Error(refusal)
+      const errorMessage = await this.#sentinelCommand('FAILOVER', this.name).then(() => '', String)
+      if (errorMessage !== '' && !errorMessage.includes('INPROG')) throw new Error(errorMessage)
       return true
     })
     return this.whenPromoted(before)
   }
 
   /**
-   * Resolves to the new primary as soon as another server than this one is one.
+   * Resolves to the new primary as soon as a server other than `before` has that role.
    *
    * @param {RedisServer} before
    * @returns {Promise<RedisServer>}
    */
   async whenPromoted(before) {
     return poll('another primary', async () => {
-      const roles = await Promise.all(this.nodes.map(roleOf))
+      const roles = await Promise.all(this.nodes.map(getRole))
       return this.nodes.find((node, i) => node !== before && roles[i]?.[0] === 'master')
     })
   }
 
   /**
-   * Makes a server the primary, as an operator does where there are no sentinels: it, and those of the others that answer.
+   * Promotes a server manually, as an operator does without sentinels, and makes the other reachable servers its replicas.
    *
    * @param {RedisServer} next
-   * @param {{ leaveAlone?: readonly RedisServer[] }} [options] `leaveAlone`: these are not told
+   * @param {{ leaveAlone?: readonly RedisServer[] }} [options] `leaveAlone`: servers that are not reconfigured
    */
   async promote(next, { leaveAlone = [] } = {}) {
     await next.command('REPLICAOF', 'NO', 'ONE')
@@ -146,15 +146,15 @@ export class ReplicaSet {
     await Promise.all(others.map((node) => node.command('REPLICAOF', HOST, next.port).catch(() => {})))
   }
 
-  /** Resolves when there is one primary, and all other servers that run replicate from it. */
+  /** Resolves when there is one primary, and all other running servers replicate from it. */
   async whenLinked() {
     await this.#whenConnected()
     const primary = await this.whenPrimary()
-    // After a full synchronization, replicas say that they are connected up to a second before they are sent anything.
+    // After a full synchronization, replicas report that they are connected up to a second before they receive any data.
     const client = await BareRedis.connect({ port: primary.port, password: this.#options.password })
     try {
       const replicas = this.nodes.filter(({ alive }) => alive).length - 1
-      await poll('replicas have what the primary has', async () => {
+      await poll('the replicas have caught up', async () => {
         await client.command('PUBLISH', 'harness', '')
         return (await client.command('WAIT', replicas, 1_000)) >= replicas
       })
@@ -163,14 +163,14 @@ export class ReplicaSet {
     }
   }
 
-  /** The primary, as soon as it answers: on a slow machine all may be late at once. */
+  /** Resolves to the primary as soon as it responds. On a slow machine, all servers may time out at once. */
   async whenPrimary() {
     return poll('a primary', () => this.primary())
   }
 
   async #whenConnected() {
     await poll('all replicas are linked', async () => {
-      const [primary, roles] = [await this.primary(), await Promise.all(this.nodes.map(roleOf))]
+      const [primary, roles] = [await this.primary(), await Promise.all(this.nodes.map(getRole))]
       return this.nodes.every((node, i) => {
         if (!node.alive || node === primary) return true
         const [kind, , port, link] = roles[i] ?? []
@@ -179,28 +179,32 @@ export class ReplicaSet {
     })
   }
 
-  /** Resolves when all sentinels agree on who is primary, know each other and all replicas, and see nothing down. */
+  /** Resolves when all sentinels agree on the primary, know each other and all replicas, and consider no server down. */
   async whenWatched() {
-    await poll('the sentinels agree', () => this.#isWatched())
+    await poll('the sentinels agree', () => this.#isMonitored())
   }
 
-  async #isWatched() {
+  async #isMonitored() {
     const primary = await this.primary()
     const views = await Promise.all(this.sentinels.map((sentinel) => this.#view(sentinel)))
     return views.every(({ master, replicas }) => {
       const others = this.sentinels.length - 1
-      const isWhole =
-        replicas.length === this.nodes.length - 1 && replicas.every((one) => one.flags === 'slave' && one['master-link-status'] === 'ok')
+      const areReplicasHealthy =
+        replicas.length === this.nodes.length - 1 &&
+        replicas.every((replica) => replica.flags === 'slave' && replica['master-link-status'] === 'ok')
       return (
-        Number(master.port) === primary.port && master.flags === 'master' && Number(master['num-other-sentinels']) === others && isWhole
+        Number(master.port) === primary.port &&
+        master.flags === 'master' &&
+        Number(master['num-other-sentinels']) === others &&
+        areReplicasHealthy
       )
     })
   }
 
-  /** After whatever a test did: everything runs, has one primary, is linked, watched and empty. Sentinels may have other ports then. */
+  /** Resets the set after a test: all servers running, linked to one primary, monitored and empty. The sentinels may get new ports. */
   async heal() {
     for (const server of [...this.nodes, ...this.sentinels]) server.resume()
-    // They would go on with what they had begun, and leave a former primary alone for ten seconds.
+    // Replace the sentinels: they would continue a failover in progress, and wait ten seconds before reconfiguring a former primary.
     await Promise.all(this.sentinels.splice(0).map((sentinel) => sentinel.stop()))
     for (const node of this.nodes) if (!node.alive) await node.start()
     const primary = await this.primary().catch(() => /** @type {RedisServer} */ (this.nodes[0]))
@@ -217,11 +221,11 @@ export class ReplicaSet {
     if (sentinels === 0) return
     const quorum = Math.floor(sentinels / 2) + 1
     /** @type {{ port: number, id: string }[]} */
-    const all = []
-    for (let i = 0; i < sentinels; i++) all.push({ port: await freePort(), id: randomBytes(20).toString('hex') })
-    const started = all.map(({ port, id }) => {
-      // What they would find out by themselves, in seconds, is told to them.
-      const others = all
+    const identities = []
+    for (let i = 0; i < sentinels; i++) identities.push({ port: await freePort(), id: randomBytes(20).toString('hex') })
+    const started = identities.map(({ port, id }) => {
+      // Preconfigure what the sentinels would take seconds to discover.
+      const others = identities
         .filter((other) => other.id !== id)
         .map((other) => `sentinel known-sentinel ${name} ${HOST} ${other.port} ${other.id}`)
       const replicas = this.nodes.filter((node) => node !== primary).map((node) => `sentinel known-replica ${name} ${HOST} ${node.port}`)
@@ -240,23 +244,23 @@ export class ReplicaSet {
       return startRedis({ port, redis, config, password: sentinelPassword, args: ['--sentinel'] })
     })
     const settled = await Promise.allSettled(started)
-    for (const one of settled) if (one.status === 'fulfilled') this.sentinels.push(one.value)
-    const failed = settled.find((one) => one.status === 'rejected')
+    for (const result of settled) if (result.status === 'fulfilled') this.sentinels.push(result.value)
+    const failed = settled.find((result) => result.status === 'rejected')
     if (failed !== undefined) {
-      // They must know each other's ports before they have them: somebody else may have been faster.
+      // The ports must be chosen before they are bound, so another process may have taken one.
       if (failed.reason.code !== 'EADDRINUSE' || attempt === SENTINEL_ATTEMPTS) throw failed.reason
       await Promise.all(this.sentinels.splice(0).map((sentinel) => sentinel.stop()))
       return this.#startSentinels(primary, attempt + 1)
     }
     await Promise.all(this.sentinels.map(hurry))
-    const findEnded = () => this.sentinels.find(({ alive }) => !alive)
-    await poll('the sentinels agree', async () => findEnded() !== undefined || this.#isWatched())
-    const ended = findEnded()
-    if (ended === undefined) return
-    // Seen once in a hundred runs of all tests, and not why: its log is kept for whoever sees it again.
-    const problem = `the sentinel on port ${ended.port} ended by itself; its log: ${ended.log().slice(-LOG_LENGTH)}`
-    if (attempt === SENTINEL_ATTEMPTS) throw new Error(problem)
-    console.warn(problem)
+    const findExited = () => this.sentinels.find(({ alive }) => !alive)
+    await poll('the sentinels agree', async () => findExited() !== undefined || this.#isMonitored())
+    const exited = findExited()
+    if (exited === undefined) return
+    // Seen once in a hundred runs of the whole suite, with no known cause. Include the log for the next occurrence.
+    const message = `the sentinel on port ${exited.port} exited unexpectedly; its log: ${exited.log().slice(-LOG_LENGTH)}`
+    if (attempt === SENTINEL_ATTEMPTS) throw new Error(message)
+    console.warn(message)
     await Promise.all(this.sentinels.splice(0).map((sentinel) => sentinel.stop()))
     return this.#startSentinels(primary, attempt + 1)
   }
@@ -270,20 +274,20 @@ export class ReplicaSet {
       sentinel.command('SENTINEL', 'MASTER', this.name),
       sentinel.command('SENTINEL', 'REPLICAS', this.name),
     ])
-    return { master: fields(master), replicas: replicas.map(fields) }
+    return { master: toRecord(master), replicas: replicas.map(toRecord) }
   }
 
-  /** Of the first sentinel that runs. @param {...string} args */
+  /** Sends a command to the first running sentinel. @param {...string} args */
   async #sentinelCommand(...args) {
     const sentinel = this.sentinels.find(({ alive }) => alive)
-    if (sentinel === undefined) throw new Error('there is no sentinel to ask')
+    if (sentinel === undefined) throw new Error('no sentinel is running')
     return sentinel.command('SENTINEL', ...args)
   }
 }
 
 /**
- * Has a sentinel look at servers twice a second in place of every ten, and after it stood still for two seconds do nothing for one in place of
- * thirty. It forgets that with its process; older ones than 7.0 can't be told. How long a former primary is left alone does not depend on it.
+ * Shortens a sentinel's INFO period from 10 s to 500 ms, and its TILT period, which follows a 2 s stall, from 30 s to 1 s. The settings do
+ * not survive a restart, and versions before 7.0 do not support them. They do not affect how soon a former primary is reconfigured.
  *
  * @param {RedisServer} sentinel
  */
@@ -291,22 +295,22 @@ export async function hurry(sentinel) {
   await sentinel.command('SENTINEL', 'DEBUG', 'INFO-PERIOD', 500, 'TILT-PERIOD', 1_000).catch(() => {})
 }
 
-/** What a server says of itself; undefined when it does not answer soon. @param {RedisServer} server */
-async function roleOf(server) {
+/** Returns a server's ROLE reply, or undefined if it does not respond promptly. @param {RedisServer} server */
+async function getRole(server) {
   if (!server.alive) return undefined
-  const giveUp = new AbortController()
-  const { signal } = giveUp
-  // Where this process stood still, the answer may be there and not read yet.
-  const late = delay(500, undefined, { signal })
+  const cancelTimeout = new AbortController()
+  const { signal } = cancelTimeout
+  // If this process stalled, the reply may have arrived without being read yet, so wait a little longer.
+  const timeout = delay(500, undefined, { signal })
     .then(() => delay(20, undefined, { signal }))
     .catch(() => undefined)
-  const role = await Promise.race([server.command('ROLE').catch(() => undefined), late])
-  giveUp.abort()
+  const role = await Promise.race([server.command('ROLE').catch(() => undefined), timeout])
+  cancelTimeout.abort()
   return role
 }
 
-/** @param {string[]} flat name then value */
-function fields(flat) {
+/** @param {string[]} flat alternating names and values */
+function toRecord(flat) {
   /** @type {Record<string, string>} */
   const map = {}
   for (let i = 0; i < flat.length; i += 2) map[/** @type {string} */ (flat[i])] = /** @type {string} */ (flat[i + 1])

@@ -4,12 +4,12 @@ import { type RedisServer, type StartOptions, startRedis } from '../../../script
 import { type Counts, moreThan } from '../util/leaks.js'
 import { eventually } from '../util/until.js'
 
-const NO_SERVER = 'there is no Redis server: set-up that needs one belongs into beforeEach, which is skipped then'
+const NO_SERVER = 'no Redis server is running: move setup that needs one into beforeEach, which is skipped without a server'
 const HOUR_MS = 3_600_000
-/** How long a token may outlive its name, with what rounding and a slow test add. */
+/** How long the last token may outlive its lock, with a margin for rounding and slow tests. */
 const TOKEN_TTL_MS = HOUR_MS + 600_000
 
-/** One line of CLIENT LIST. `fields` has all of it; `sub` counts the channels, patterns and sharded channels it is subscribed to. */
+/** One line of CLIENT LIST. `fields` has all fields; `sub` counts the subscribed channels, patterns and shard channels. */
 export interface ClientInfo {
   readonly id: number
   readonly name: string
@@ -21,26 +21,26 @@ export interface ClientInfo {
 export interface Leftover {
   readonly key: string
   readonly type: string
-  /** -1 when it never expires. */
+  /** -1 if the key never expires. */
   readonly ttlMs: number
-  /** Field names, when it is a hash. */
+  /** The field names, if the key is a hash. */
   readonly fields: readonly string[]
-  /** By how much its `token`, if it has one, is ahead of the server's clock. */
+  /** How far the `token` field, if present, is ahead of the server's clock. */
   readonly aheadMs: number
 }
 
 export interface UseOptions extends Omit<StartOptions, 'redis'> {
-  /** Each test has a prefix of its own: nothing is emptied between them. */
+  /** The tests use separate prefixes, so the server is not flushed between them. */
   readonly shared?: boolean
-  /** Looked at when the server is started. */
+  /** Environment variables for the server, read when it starts. */
   readonly env?: Readonly<Record<string, string>>
 }
 
 /**
- * A Redis server for the tests of a file or suite: started before the first, stopped after the last, emptied before each. Where there
- * is none, these tests are skipped, with the reason.
+ * Starts a Redis server before the first test of a file or suite, flushes it before each test, and stops it after the last. If Redis is
+ * not installed, the tests are skipped with the reason.
  *
- * Call it at the top of the file, or in a `describe`. What it returns can be used from `beforeEach` on.
+ * Call it at the top of the file, or in a `describe`. The result can be used from `beforeEach` on.
  */
 export function useRedis({ shared = false, env, ...options }: UseOptions = {}): TestRedis {
   const program = inject('redisProgram')
@@ -58,17 +58,17 @@ export function useRedis({ shared = false, env, ...options }: UseOptions = {}): 
   return redis
 }
 
-/** What tests do to a server from outside the library. */
+/** Controls and inspects a server without going through the library. */
 export class TestRedis {
   #server: RedisServer | undefined
   #control: { client: Promise<BareRedis>; pid: number } | undefined
   readonly #clients: BareRedis[] = []
-  /** Commands that the harness itself sent, so that they can be told from those of the library. */
-  readonly #own: Record<string, number> = {}
+  /** Counts of the commands that the harness sent, to distinguish them from the library's. */
+  readonly #harnessCalls: Record<string, number> = {}
 
   constructor(private readonly password?: string) {}
 
-  /** To kill, pause, restart. */
+  /** For killing, pausing and restarting the server. */
   get server(): RedisServer {
     if (!this.#server) throw new Error(NO_SERVER)
     return this.#server
@@ -90,18 +90,18 @@ export class TestRedis {
     return this.server.url
   }
 
-  /** One command, on a connection of the harness. It does not count in {@link countCommands}. @throws ReplyError */
+  /** Sends a command on the harness's connection. {@link countCommands} does not count it. @throws ReplyError */
   async command(...args: readonly (string | number | Buffer)[]): Promise<Reply> {
     const client = await this.control()
-    // The server counts some commands together with their subcommand; only one of the two names will be in its statistics.
-    for (const words of [args.slice(0, 1), args.slice(0, 2)]) {
-      const name = words.join('|').toLowerCase()
-      this.#own[name] = (this.#own[name] ?? 0) + 1
+    // The server counts some commands together with their subcommand. Only one of the two names appears in its statistics.
+    for (const parts of [args.slice(0, 1), args.slice(0, 2)]) {
+      const name = parts.join('|').toLowerCase()
+      this.#harnessCalls[name] = (this.#harnessCalls[name] ?? 0) + 1
     }
     return client.command(...args)
   }
 
-  /** A connection for the test, closed after it. */
+  /** Opens a connection that is closed after the test. */
   async connect(): Promise<BareRedis> {
     const client = await BareRedis.connect({ port: this.port, password: this.password })
     this.#clients.push(client)
@@ -119,8 +119,8 @@ export class TestRedis {
   }
 
   /**
-   * The commands that the server carried out while `work` ran, by lower-case name; subcommands as `client|setinfo`. What a script calls
-   * counts too, beside the script itself (`evalsha`).
+   * Counts the commands that the server executed while `work` ran, by lowercase name, with subcommands as `client|setinfo`. Commands
+   * called by a script are counted in addition to the script itself (`evalsha`).
    */
   async countCommands<T>(work: () => Promise<T> | T): Promise<{ result: T; calls: Counts; total: number }> {
     const before = await this.commandStats()
@@ -129,21 +129,21 @@ export class TestRedis {
     return { result, calls, total: Object.values(calls).reduce((sum, count) => sum + count, 0) }
   }
 
-  /** All connections but the harness' own. */
+  /** Lists all connections except the harness's own. */
   async clientList(): Promise<ClientInfo[]> {
     const ownId = await this.command('CLIENT', 'ID')
     const lines: string[] = (await this.command('CLIENT', 'LIST')).trim().split('\n')
     return lines.map(parseClient).filter(({ id }) => id !== ownId)
   }
 
-  /** Has the server close connections; without `which`, all but those of replication. Returns how many. */
-  async killClients(which: (client: ClientInfo) => boolean = (client) => !/[MS]/.test(client.fields.flags ?? '')): Promise<number> {
-    const victims = (await this.clientList()).filter(which)
+  /** Kills the connections that match `filter`, by default all except replication links. Returns their count. */
+  async killClients(filter: (client: ClientInfo) => boolean = (client) => !/[MS]/.test(client.fields.flags ?? '')): Promise<number> {
+    const victims = (await this.clientList()).filter(filter)
     const counts: number[] = await Promise.all(victims.map(({ id }) => this.command('CLIENT', 'KILL', 'ID', id)))
     return counts.reduce((sum, count) => sum + count, 0)
   }
 
-  /** Every key that begins with `prefix`, seen at one moment. */
+  /** Returns an atomic snapshot of all keys that start with `prefix`. */
   async leftovers(prefix = ''): Promise<Leftover[]> {
     const rows: [string, string, number, string[], number][] = await this.command('EVAL', LIST_KEYS, 0)
     return rows
@@ -152,21 +152,21 @@ export class TestRedis {
   }
 
   /**
-   * Asserts that no key beginning with `prefix` is there but those that are `allowed`; an empty prefix means all keys. What is cleaned
-   * up in the background has `withinMs` for it, default 2,000; a server that is clean is not waited for.
+   * Asserts that only `allowed` keys start with `prefix`; an empty prefix matches all keys. Waits up to `withinMs` (default 2,000) for
+   * background cleanup, and returns immediately if the server is clean.
    */
-  async expectEmpty(prefix: string, allowed: RegExp | ((left: Leftover) => boolean) = () => false, withinMs = 2_000): Promise<void> {
-    const isAllowed = (left: Leftover) => (allowed instanceof RegExp ? allowed.test(left.key) : allowed(left))
+  async expectEmpty(prefix: string, allowed: RegExp | ((leftover: Leftover) => boolean) = () => false, withinMs = 2_000): Promise<void> {
+    const isAllowed = (leftover: Leftover) => (allowed instanceof RegExp ? allowed.test(leftover.key) : allowed(leftover))
     await eventually(
       async () => {
-        const wrong = (await this.leftovers(prefix)).filter((left) => !isAllowed(left))
-        if (wrong.length > 0) throw new Error(`left in Redis: ${wrong.map((left) => JSON.stringify(left)).join(', ')}`)
+        const unexpected = (await this.leftovers(prefix)).filter((leftover) => !isAllowed(leftover))
+        if (unexpected.length > 0) throw new Error(`left in Redis: ${unexpected.map((leftover) => JSON.stringify(leftover)).join(', ')}`)
       },
       { what: 'nothing left in Redis', timeoutMs: withinMs },
     )
   }
 
-  /** Asserts that of every name there is at most the last token left: a hash with nothing but `token`, and with a TTL. */
+  /** Asserts that at most the last token of each lock remains: a hash with a TTL and only a `token` field. */
   expectOnlyTokens(prefix = '__halocksmith:', withinMs?: number): Promise<void> {
     return this.expectEmpty(prefix, isLastToken, withinMs)
   }
@@ -177,15 +177,16 @@ export class TestRedis {
   }
 
   private async commandStats(): Promise<Counts> {
-    // An INFO is not yet in its own answer.
-    const own = { ...this.#own }
+    // The statistics in an INFO reply do not include that INFO command.
+    const harnessCalls = { ...this.#harnessCalls }
     const info: string = await this.command('INFO', 'commandstats')
     const stats: Record<string, number> = {}
-    for (const [, name = '', calls] of info.matchAll(/^cmdstat_(.+?):calls=(\d+)/gm)) stats[name] = Number(calls) - (own[name] ?? 0)
+    for (const [, name = '', calls] of info.matchAll(/^cmdstat_(.+?):calls=(\d+)/gm))
+      stats[name] = Number(calls) - (harnessCalls[name] ?? 0)
     return stats
   }
 
-  /** One connection for as long as it lasts and the server process is the same, so that the harness is hardly seen in what it looks at. */
+  /** Reuses one connection until it closes or the server restarts, so that the harness barely affects what it measures. */
   private control(): Promise<BareRedis> {
     if (this.#control?.pid === this.server.pid) return this.#control.client
     const control = { client: BareRedis.connect({ port: this.port, password: this.password }), pid: this.server.pid }
@@ -207,16 +208,21 @@ for _, key in ipairs(redis.call('KEYS', '*')) do
 end
 return rows`
 
-/** Whether a key is what a free name may leave: a hash with the field `token` alone, and not for much longer than an hour, or until that time has come. */
+/** Whether a key is a free lock's last token: a hash with only `token`, which expires about an hour after now or after the token's time. */
 export function isLastToken({ type, fields, ttlMs, aheadMs }: Leftover): boolean {
   return type === 'hash' && fields.length === 1 && fields[0] === 'token' && ttlMs >= 0 && ttlMs <= TOKEN_TTL_MS + aheadMs
 }
 
-/** What a free name may leave: its last token, and for half a minute ids that must not be granted any more. */
-export function isTrace(left: Leftover): boolean {
-  if (isLastToken(left)) return true
-  const others = left.fields.filter((field) => field !== 'token' && field !== 'gone')
-  return left.type === 'hash' && left.ttlMs > 0 && left.fields.includes('gone') && others.every((field) => /^[\w-]{22}\.\w+$/.test(field))
+/** Whether a key is the expected residue of a free lock: its last token, and tombstones that last half a minute. */
+export function isTrace(leftover: Leftover): boolean {
+  if (isLastToken(leftover)) return true
+  const others = leftover.fields.filter((field) => field !== 'token' && field !== 'gone')
+  return (
+    leftover.type === 'hash' &&
+    leftover.ttlMs > 0 &&
+    leftover.fields.includes('gone') &&
+    others.every((field) => /^[\w-]{22}\.\w+$/.test(field))
+  )
 }
 
 function parseClient(line: string): ClientInfo {

@@ -2,28 +2,28 @@ import { afterAll, beforeAll, beforeEach, inject } from 'vitest'
 import { type ReplicaSet, type ReplicaSetOptions, startReplicaSet } from './redis-replicas.mjs'
 
 interface UseOptions extends Omit<ReplicaSetOptions, 'redis'> {
-  /** Each test has a prefix of its own and lets nothing fail: nothing is mended or emptied between them. */
+  /** The tests use separate prefixes and inject no faults, so the set is not repaired or flushed between them. */
   readonly shared?: boolean
 }
 
 /**
- * A primary with its replicas, and sentinels where they are asked for, for the tests of a file or suite: started before the first, made
- * whole and empty before each (whoever is primary then), stopped after the last. Where there is no server program, these tests are skipped.
+ * Starts a primary with replicas and optional sentinels before the first test of a file or suite, and stops them after the last. Before
+ * each test the set is repaired and flushed; any node may be the primary then. The tests are skipped if Redis is not installed.
  *
- * Call it at the top of the file, or in a `describe`. What it returns has its `set` from `beforeEach` on.
+ * Call it at the top of the file, or in a `describe`. The result's `set` can be used from `beforeEach` on.
  */
 export function useReplicaSet({ shared = false, ...options }: UseOptions = {}): { readonly set: ReplicaSet } {
   const program = inject('redisProgram')
-  const holder: { set: ReplicaSet } = { set: undefined as never }
+  const fixture: { set: ReplicaSet } = { set: undefined as never }
   if (program.path === null) {
     beforeEach(({ skip }) => skip(program.reason))
-    return holder
+    return fixture
   }
   beforeAll(async () => {
-    // A primary that a busy machine keeps waiting would be replaced.
-    holder.set = await startReplicaSet({ ...(shared && { downAfterMs: 60_000 }), ...options, redis: program })
+    // With a short timeout, a primary that stalls on a busy machine would be failed over.
+    fixture.set = await startReplicaSet({ ...(shared && { downAfterMs: 60_000 }), ...options, redis: program })
   })
-  if (!shared) beforeEach(() => holder.set.heal())
-  afterAll(() => holder.set?.stop())
-  return holder
+  if (!shared) beforeEach(() => fixture.set.heal())
+  afterAll(() => fixture.set?.stop())
+  return fixture
 }

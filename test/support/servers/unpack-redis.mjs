@@ -1,5 +1,5 @@
 // @ts-check
-/** Gives the tests a Redis server on Debian and Ubuntu by unpacking its packages. Needs no root, and writes only inside the given folder. */
+/** Provides a Redis server on Debian and Ubuntu by unpacking its packages. Needs no root, and writes only inside the given directory. */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises'
@@ -18,53 +18,53 @@ LD_LIBRARY_PATH=$(printf '%s:' "$root"/usr/lib/*-linux-* "$root"/lib/*-linux-*)$
 /**
  * Does nothing if the cache already has the server.
  *
- * @param {string} cacheFolder created if it is missing
+ * @param {string} cacheDir created if it is missing
  * @param {number} [timeoutMs] for all commands together
- * @returns {Promise<string>} the folder to add to PATH
+ * @returns {Promise<string>} the directory to add to PATH
  * @throws Error a command is missing, failed or timed out; the message is one line
  */
-export async function unpackRedis(cacheFolder, timeoutMs = 120_000) {
-  const root = join(cacheFolder, 'redis')
-  const launcherFolder = join(root, 'launcher')
-  if (existsSync(launcherFolder)) return launcherFolder
-  await mkdir(cacheFolder, { recursive: true })
-  // Built in a temporary folder and then renamed, because another process may be doing the same.
-  const work = await mkdtemp(join(cacheFolder, 'new-'))
+export async function unpackRedis(cacheDir, timeoutMs = 120_000) {
+  const root = join(cacheDir, 'redis')
+  const launcherDir = join(root, 'launcher')
+  if (existsSync(launcherDir)) return launcherDir
+  await mkdir(cacheDir, { recursive: true })
+  // Built in a temporary directory and then renamed, because another process may be doing the same.
+  const workDir = await mkdtemp(join(cacheDir, 'new-'))
   try {
-    await unpackInto(work, AbortSignal.timeout(timeoutMs))
-    await rename(join(work, 'root'), root).catch((error) => {
-      if (!existsSync(launcherFolder)) throw error
+    await unpackInto(workDir, AbortSignal.timeout(timeoutMs))
+    await rename(join(workDir, 'root'), root).catch((error) => {
+      if (!existsSync(launcherDir)) throw error
     })
-    return launcherFolder
+    return launcherDir
   } finally {
-    await rm(work, { recursive: true, force: true })
+    await rm(workDir, { recursive: true, force: true })
   }
 }
 
 /**
- * @param {string} work gets the result as `root`
+ * @param {string} workDir receives the result in its subdirectory `root`
  * @param {AbortSignal} signal
  */
-async function unpackInto(work, signal) {
+async function unpackInto(workDir, signal) {
   const run = (/** @type {string} */ file, /** @type {string[]} */ ...args) =>
-    promisify(execFile)(file, args, { cwd: work, signal }).catch((error) => {
+    promisify(execFile)(file, args, { cwd: workDir, signal }).catch((error) => {
       const reason = signal.aborted ? 'timed out' : (/^E: .*/m.exec(error.stderr)?.[0] ?? error.message.split('\n')[0])
       throw new Error(`${file}: ${reason}`, { cause: error })
     })
   const apt = (/** @type {string[]} */ ...args) => run('apt-get', '-c', 'apt.conf', ...args)
 
   // Private package lists, cache and logs, and none of the system's hooks, which write elsewhere.
-  const folders = ['Dir::State::Lists', 'Dir::Cache', 'Dir::Log'].map((key) => `${key} "${work}/apt";\n`).join('')
-  await writeFile(join(work, 'apt.conf'), `${folders}APT::Sandbox::User "";\n#clear APT::Update;\n#clear AptCli::Hooks;\n`)
-  await mkdir(join(work, 'apt/partial'), { recursive: true })
+  const dirSettings = ['Dir::State::Lists', 'Dir::Cache', 'Dir::Log'].map((key) => `${key} "${workDir}/apt";\n`).join('')
+  await writeFile(join(workDir, 'apt.conf'), `${dirSettings}APT::Sandbox::User "";\n#clear APT::Update;\n#clear AptCli::Hooks;\n`)
+  await mkdir(join(workDir, 'apt/partial'), { recursive: true })
   await apt('update')
   const plan = await apt('--simulate', '--no-install-recommends', 'install', 'redis-tools')
   await apt('download', ...PACKAGES, ...(plan.stdout.match(/(?<=^Inst )lib\S+/gm) ?? []))
-  for (const file of await readdir(work)) {
+  for (const file of await readdir(workDir)) {
     if (file.endsWith('.deb')) await run('dpkg', '-x', file, 'root')
   }
-  await mkdir(join(work, 'root/launcher'))
-  await writeFile(join(work, 'root/launcher/redis-server'), LAUNCHER, { mode: 0o755 })
+  await mkdir(join(workDir, 'root/launcher'))
+  await writeFile(join(workDir, 'root/launcher/redis-server'), LAUNCHER, { mode: 0o755 })
   // A server that does not run must not get into the cache.
-  await run(join(work, 'root/launcher/redis-server'), '--version')
+  await run(join(workDir, 'root/launcher/redis-server'), '--version')
 }

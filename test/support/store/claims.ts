@@ -5,27 +5,27 @@ import type { ClaimReply } from '../../../src/store/store.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { FakeStore } from './fake-store.js'
 
-/** The lease that claims ask for unless they say otherwise. */
+/** The default lease of a claim. */
 export const TTL_MS = 30_000
 
 export const HAND_OVER: HandOverLimits = { most: 16, forMs: 50 }
 
 type Granted = Extract<ClaimReply, { status: 'granted' }>
 
-/** Claims on a store that a test answers, at a time that it moves. */
+/** A `LockManager` on a `FakeStore` and a `FakeClock`. */
 export interface ClaimsScene {
   clock: FakeClock
   store: FakeStore
   claims: Claims
-  /** A whole lease from now. */
+  /** Returns a grant that is valid for a full lease from now. */
   granted: () => Granted
-  /** Answers everything as a server does that nobody else uses. */
+  /** Makes the store reply to all requests like an uncontended server. */
   serve: () => void
 }
 
-/** @param given what another scene has already: both then stand on the same */
-export function makeClaims(given: Partial<ClaimsScene> & { pid?: number; limits?: HandOverLimits } = {}): ClaimsScene {
-  const { clock = new FakeClock(), store = new FakeStore(), pid = 1, limits = HAND_OVER } = given
+/** @param overrides may contain the clock and store of another fixture, which both fixtures then share */
+export function makeClaims(overrides: Partial<ClaimsScene> & { pid?: number; limits?: HandOverLimits } = {}): ClaimsScene {
+  const { clock = new FakeClock(), store = new FakeStore(), pid = 1, limits = HAND_OVER } = overrides
   const claims = new Claims(store, clock, ACQUIRE_DEFAULTS, { label: undefined, host: 'h', pid }, limits)
   const granted = () => ({ status: 'granted' as const, fencingToken: 7, validUntilMs: clock.now() + TTL_MS })
   const serve = () => {
@@ -36,8 +36,8 @@ export function makeClaims(given: Partial<ClaimsScene> & { pid?: number; limits?
   return { clock, store, claims, granted, serve }
 }
 
-/** Matches the id of a claim, whose text may not have been made yet. */
-export const claimId = (text: string) => ({ asymmetricMatch: (id: unknown) => String(id) === text })
+/** Matches a claim id, which may not have been converted to a string yet. */
+export const claimId = (expected: string) => ({ asymmetricMatch: (id: unknown) => String(id) === expected })
 
-/** For a waiting room whose messages arrive from the start. */
+/** A subscription that is ready from the start, for an `AcquireCoordinator`. */
 export const LISTENING = { isReady: true, ready: () => undefined }

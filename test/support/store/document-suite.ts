@@ -8,29 +8,29 @@ import { MemoryEngine } from './memory-engine.js'
 import { ALL_PARTS } from './store-cases.js'
 
 /**
- * The published suite for a store on texts in memory, by a clock that is moved by hand. Without the cases for a full memory, which this has not.
+ * The conformance suite for a document store on an in-memory backend and a fake clock. Omits the out-of-memory cases, which do not apply.
  *
- * @param storeOn makes the store of each case; whoever calls `open` shares its texts with the others
+ * @param createStore creates the store of each case; all callers of `open` share one backend
  */
 export function documentSuite(
-  storeOn: (open: (ended: Ended) => MemoryEngine, clock: FakeClock, times: typeof TIMES) => LockStore,
+  createStore: (open: (onSessionsEnded: Ended) => MemoryEngine, clock: FakeClock, times: typeof TIMES) => LockStore,
 ): ConformanceCase[] {
-  let engine: MemoryEngine
+  let backend: MemoryEngine
   const cases = storeConformance({
     ...TIMES,
     ...ALL_PARTS,
     seesWhoIsGone: true,
     knowsDeath: true,
-    setClock: async (aheadMs) => void (engine.aheadMs = aheadMs),
+    setClock: async (aheadMs) => void (backend.aheadMs = aheadMs),
     async open() {
       const clock = new FakeClock()
-      const told: Ended[] = []
-      engine = new MemoryEngine(clock, async (...ended) => void (await Promise.all(told.map((tell) => tell(...ended)))))
-      const open = (ended: Ended) => {
-        told.push(ended)
-        return engine
+      const listeners: Ended[] = []
+      backend = new MemoryEngine(clock, async (...args) => void (await Promise.all(listeners.map((listener) => listener(...args)))))
+      const open = (onSessionsEnded: Ended) => {
+        listeners.push(onSessionsEnded)
+        return backend
       }
-      const store = storeOn(open, clock, TIMES)
+      const store = createStore(open, clock, TIMES)
       return { store, advance: (ms) => clock.advance(ms), close: () => store.close() }
     },
   })

@@ -3,22 +3,22 @@ import type { Ended } from '../../../src/store/documents/engine.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { MemoryEngine } from './memory-engine.js'
 
-/** Short, so that a test need not wait for long. */
+/** Short, to keep the tests fast. */
 export const TIMES = { claimWindowMs: 400, checkEveryMs: 100, waiterLifeMs: 1_500 }
 
 export interface Documents {
   readonly clock: FakeClock
   readonly engine: MemoryEngine
   readonly store: DocumentStore
-  /** Tells the store that the processes of these sessions have ended. */
+  /** Notifies the store that the processes of these sessions have exited. */
   readonly tell: Ended
 }
 
-/** A store on texts in memory. It sees when a session ends, as one in a folder sees that of a process. */
-export function openDocuments(Engine = MemoryEngine): Documents {
+/** Opens a document store on an in-memory backend, which detects the end of a session as the SQLite store detects a process exit. */
+export function openDocuments(Backend = MemoryEngine): Documents {
   const clock = new FakeClock()
-  const made: { engine?: MemoryEngine; tell?: Ended } = {}
-  const open = (tell: Ended) => Object.assign(made, { tell, engine: new Engine(clock, tell) }).engine
+  const captured: { engine?: MemoryEngine; tell?: Ended } = {}
+  const open = (tell: Ended) => Object.assign(captured, { tell, engine: new Backend(clock, tell) }).engine
   const store = new DocumentStore(open, clock, TIMES)
-  return { clock, store, ...(made as Required<typeof made>) }
+  return { clock, store, ...(captured as Required<typeof captured>) }
 }

@@ -12,7 +12,7 @@ import type {
 } from '../../../src/store/store.js'
 import { StoreFailure } from '../../../src/store/store.js'
 
-/** The operations that a test answers, with their arguments and replies. */
+/** The operations that a test replies to, with their argument and reply types. */
 interface Operations {
   acquire: { args: [request: ClaimRequest]; reply: ClaimReply }
   renew: { args: [name: string, id: string, ttlMs: number, holder?: Successor]; reply: RenewReply }
@@ -21,16 +21,16 @@ interface Operations {
 
 type Method = keyof Operations
 
-/** A request that reached the store, to be answered by the test when and how it likes. */
+/** A request that the store received. The test decides when and how to reply. */
 export interface Asked<M extends Method = Method> {
   readonly method: M
   readonly args: Operations[M]['args']
-  /** Resolves when everything that the answer sets in motion at once has happened. */
+  /** Resolves after the microtasks triggered by the reply have run. */
   reply(reply: Operations[M]['reply']): Promise<void>
   fail(error: unknown): Promise<void>
 }
 
-/** An engine whose every answer the test gives by hand. Nothing is answered by itself, unless {@link FakeStore.answer} says how. */
+/** A store whose replies the test supplies manually, unless {@link FakeStore.answer} sets an automatic reply. */
 export class FakeStore implements LockStore {
   claimWindowMs = 5_000
   checkEveryMs = 2_000
@@ -39,24 +39,24 @@ export class FakeStore implements LockStore {
   session: string | undefined
   left = 0
   closed = 0
-  private readonly asked: Asked[] = []
-  private readonly answers: { [M in Method]?: (...args: Operations[M]['args']) => Operations[M]['reply'] } = {}
+  private readonly requests: Asked[] = []
+  private readonly autoReplies: { [M in Method]?: (...args: Operations[M]['args']) => Operations[M]['reply'] } = {}
 
-  /** The requests that the test has not taken yet. */
+  /** The methods of the requests that the test has not taken yet. */
   get open(): readonly Method[] {
-    return this.asked.map(({ method }) => method)
+    return this.requests.map(({ method }) => method)
   }
 
-  /** Takes the oldest open request, which must be a call of this method. */
+  /** Removes and returns the oldest pending request, which must be a call of this method. */
   take<M extends Method>(method: M): Asked<M> {
-    const next = this.asked.shift()
-    if (next?.method !== method) throw new Error(`expected a call of ${method}(), there was ${next ? `one of ${next.method}()` : 'none'}`)
+    const next = this.requests.shift()
+    if (next?.method !== method) throw new Error(`expected a call of ${method}(), got ${next ? `${next.method}()` : 'none'}`)
     return next as unknown as Asked<M>
   }
 
-  /** From now on such requests are answered at once, and can't be taken. */
+  /** Replies immediately to all further requests of this method, which then cannot be taken. */
   answer<M extends Method>(method: M, reply: (...args: Operations[M]['args']) => Operations[M]['reply']): void {
-    Object.assign(this.answers, { [method]: reply })
+    Object.assign(this.autoReplies, { [method]: reply })
   }
 
   async listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
@@ -68,15 +68,15 @@ export class FakeStore implements LockStore {
   }
 
   acquire(...args: Operations['acquire']['args']): Promise<ClaimReply> {
-    return this.ask('acquire', args)
+    return this.enqueue('acquire', args)
   }
 
   renew(...args: Operations['renew']['args']): Promise<RenewReply> {
-    return this.ask('renew', args)
+    return this.enqueue('renew', args)
   }
 
   release(...args: Operations['release']['args']): Promise<ReleaseReply> {
-    return this.ask('release', args)
+    return this.enqueue('release', args)
   }
 
   async query(): Promise<{ held: HolderRecord[]; pending: WaiterRecord[] }> {
@@ -91,12 +91,17 @@ export class FakeStore implements LockStore {
     this.closed += 1
   }
 
-  private async ask<M extends Method>(method: M, args: Operations[M]['args']): Promise<Operations[M]['reply']> {
-    const answer = this.answers[method] as ((...args: Operations[M]['args']) => Operations[M]['reply']) | undefined
-    if (answer !== undefined) return answer(...args)
+  private async enqueue<M extends Method>(method: M, args: Operations[M]['args']): Promise<Operations[M]['reply']> {
+    const autoReply = this.autoReplies[method] as ((...args: Operations[M]['args']) => Operations[M]['reply']) | undefined
+    if (autoReply !== undefined) return autoReply(...args)
     return new Promise((resolve, reject) => {
-      const asked: Asked<M> = { method, args, reply: (reply) => settle(() => resolve(reply)), fail: (error) => settle(() => reject(error)) }
-      this.asked.push(asked as unknown as Asked)
+      const request: Asked<M> = {
+        method,
+        args,
+        reply: (reply) => settle(() => resolve(reply)),
+        fail: (error) => settle(() => reject(error)),
+      }
+      this.requests.push(request as unknown as Asked)
     })
   }
 }
@@ -104,12 +109,12 @@ export class FakeStore implements LockStore {
 export const unreachable = (message = 'no connection'): StoreFailure => new StoreFailure('unreachable', message)
 export const refused = (message = 'NOPERM no rights'): StoreFailure => new StoreFailure('refused', message)
 
-function settle(decide: () => void): Promise<void> {
-  decide()
+function settle(resolveOrReject: () => void): Promise<void> {
+  resolveOrReject()
   return turn()
 }
 
-/** Every microtask that is due has run when this resolves. */
+/** Resolves in the next turn of the event loop, after all pending microtasks have run. */
 export function turn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }

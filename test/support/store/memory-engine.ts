@@ -2,14 +2,14 @@ import type { Change, Ended, Engine, Listener, Present } from '../../../src/stor
 import type { StoreFilter } from '../../../src/store/store.js'
 import type { Clock } from '../../../src/util/clock.js'
 
-/** When a test's clock begins, by the engine's time. */
-const SINCE_MS = 1_700_000_000_000
+/** The backend's time when the test's clock reads 0. */
+const EPOCH_MS = 1_700_000_000_000
 
-/** Keeps texts in this process. Whoever listens no more has ended, as if each session were a process. */
+/** Keeps documents in memory. A session that unsubscribes counts as an exited process. */
 export class MemoryEngine implements Engine {
   readonly knowsDeath: boolean = true
   readonly isSteady = false
-  /** By how much its date is wrong. */
+  /** The skew of the backend's clock. */
   aheadMs = 0
   readonly canWake = true
   readonly behindMs = 0
@@ -19,11 +19,11 @@ export class MemoryEngine implements Engine {
 
   constructor(
     private readonly clock: Clock,
-    private readonly ended: Ended,
+    private readonly onSessionsEnded: Ended,
   ) {}
 
   momentOf(timeMs: number): number {
-    return timeMs - SINCE_MS - this.aheadMs
+    return timeMs - EPOCH_MS - this.aheadMs
   }
 
   async change<Result>(name: string, step: (present: Present) => Change<Result>): Promise<Result> {
@@ -36,16 +36,16 @@ export class MemoryEngine implements Engine {
   }
 
   async list({ name, prefix = '' }: StoreFilter) {
-    const texts = [...this.texts].map(([one, text]) => ({ name: one, text }))
+    const documents = [...this.texts].map(([key, text]) => ({ name: key, text }))
     const isListening = (session: string) => this.listeners.has(session)
-    const found = texts.filter((one) => (name === undefined ? one.name.startsWith(prefix) : one.name === name))
-    return { nowMs: this.nowMs, texts: found, isListening }
+    const matching = documents.filter((entry) => (name === undefined ? entry.name.startsWith(prefix) : entry.name === name))
+    return { nowMs: this.nowMs, texts: matching, isListening }
   }
 
   async listen(session: string, listener: Listener): Promise<() => Promise<void>> {
     this.listeners.set(session, listener)
     return async () => {
-      if (this.listeners.delete(session)) await this.ended([session], true)
+      if (this.listeners.delete(session)) await this.onSessionsEnded([session], true)
     }
   }
 
@@ -60,6 +60,6 @@ export class MemoryEngine implements Engine {
   }
 
   private get nowMs(): number {
-    return SINCE_MS + this.aheadMs + this.clock.now()
+    return EPOCH_MS + this.aheadMs + this.clock.now()
   }
 }

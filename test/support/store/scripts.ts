@@ -4,8 +4,8 @@ import type { TestRedis } from '../servers/redis.js'
 export const STATE = 'p:{k}'
 
 /**
- * Carries out operations on one name in one call of the scripts, as `lua/ops/` describes them, and resolves to their replies. For what a store
- * can't be brought to ask, or the library never sees.
+ * Returns a function that runs raw operations on one lock in a single script call, in the format that `lua/ops/` documents, and resolves
+ * to their replies. For requests that a store cannot be made to send, and replies that the library never sees.
  */
 export function scriptsOn(redis: TestRedis, settings: Partial<ScriptSettings> = {}): (...operations: string[]) => Promise<unknown[]> {
   const { source } = scriptFor({
@@ -23,7 +23,7 @@ export function scriptsOn(redis: TestRedis, settings: Partial<ScriptSettings> = 
   }
 }
 
-interface Asked {
+interface AcquireFields {
   readonly mode?: 'x' | 'c'
   readonly permits?: number
   readonly limit?: number
@@ -34,8 +34,8 @@ interface Asked {
   readonly wake?: string
 }
 
-/** The text of an acquire. By default an exclusive claim that waits, and that nobody can wake. */
-export function acquire(id: string, asked: Asked = {}): string {
-  const { mode = 'x', permits = 1, limit = 0, ttlMs = 60_000, ticket = 0, queue = '1', wake = '-' } = asked
+/** Encodes an acquire operation. The default is an exclusive claim that queues and cannot be notified. */
+export function acquire(id: string, fields: AcquireFields = {}): string {
+  const { mode = 'x', permits = 1, limit = 0, ttlMs = 60_000, ticket = 0, queue = '1', wake = '-' } = fields
   return `A ${id} ${mode} ${permits} ${limit} ${ttlMs} 0 ${ticket} ${queue} ${wake} info`
 }

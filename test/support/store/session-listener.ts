@@ -3,7 +3,7 @@ import { sha1 } from '../../../src/store/redis/message.js'
 import type { SessionListener } from '../../../src/store/store.js'
 import { sessionOf } from '../../../src/util/claim-id.js'
 
-/** A listener that remembers what it heard. */
+/** Creates a listener whose methods are spies. */
 export function makeListener() {
   return {
     granted: vi.fn<SessionListener['granted']>(),
@@ -15,8 +15,8 @@ export function makeListener() {
   }
 }
 
-/** A message as the scripts make it for a session: words such as `c 1`, and the seal. */
-export const sealed = (session: string, words: string): string => `${words} ${sha1(words + session)}`
+/** Builds a notification for a session as the scripts do: a payload such as `c 1`, followed by its signature. */
+export const sealed = (session: string, payload: string): string => `${payload} ${sha1(payload + session)}`
 
-/** The message by which the scripts make a claim ask again. */
+/** Builds the notification with which the scripts prompt a claim to retry. */
 export const hintAbout = (id: string): string => sealed(sessionOf(id), `c ${id.slice(id.indexOf('.') + 1)}`)

@@ -6,40 +6,41 @@ import { type StoreUnderTest, storeConformance } from '../../../src/testing/stor
 import type { ConnectedClient, Library } from '../clients/libraries.js'
 import { isLastToken, type Leftover } from '../servers/redis.js'
 
-/** Short, as the cases wait for them; but a waiter outlives a machine that stands still for two seconds. */
+/** Short, because the cases wait for them, but a waiter still survives a machine stall of two seconds. */
 export const TIMES = { claimWindowMs: 400, checkEveryMs: 100, waiterLifeMs: 2_500 }
 
-/** Cases of an engine's contract. One after the other: their leases are short, and a process that plays several at once lets them end. */
+/** Registers store conformance cases. They run sequentially, because their short leases would expire if one process ran several at once. */
 export function testCases(name: string, cases: readonly ConformanceCase[]): void {
   describe(name, () => {
-    for (const one of cases) test(one.name, ({ skip }) => (one.skip === undefined ? one.run() : skip(`not applicable: ${one.skip}`)))
+    for (const testCase of cases)
+      test(testCase.name, ({ skip }) => (testCase.skip === undefined ? testCase.run() : skip(`not applicable: ${testCase.skip}`)))
   })
 }
 
-/** What the stores of servers have of what a store may leave out. */
+/** The optional store capabilities, all of which the server-backed stores support. */
 export const ALL_PARTS = { knowsOutcomes: true, canReleaseOne: true, canSteal: true, canDowngrade: true, canChangeLimit: true } as const
 
-/** A free name leaves its last token, and for some time the ids that must not be granted, and what the last section came to. */
-export function isTrace(left: Leftover): boolean {
-  if (left.key.endsWith('}:outcome')) return left.ttlMs > 0
-  const known = left.fields.every((field) => ['token', 'gone', 'ends', 'span'].includes(field) || /^\w+\.\d+$/.test(field))
-  return isLastToken(left) || (left.type === 'hash' && left.ttlMs > 0 && left.fields.includes('gone') && known)
+/** Whether a key is the expected residue of a free lock: its last token, expiring tombstones, or an expiring cached result. */
+export function isTrace(leftover: Leftover): boolean {
+  if (leftover.key.endsWith('}:outcome')) return leftover.ttlMs > 0
+  const hasOnlyKnownFields = leftover.fields.every((field) => ['token', 'gone', 'ends', 'span'].includes(field) || /^\w+\.\d+$/.test(field))
+  return isLastToken(leftover) || (leftover.type === 'hash' && leftover.ttlMs > 0 && leftover.fields.includes('gone') && hasOnlyKnownFields)
 }
 
-let opened = 0
+let pairCount = 0
 
 /**
- * Two stores, as two processes have them, on a prefix that no case had before.
+ * Opens two stores, as two processes would, on a prefix that no earlier case has used.
  *
- * @param openStore called for each, with its place
- * @param expectEmpty asserts that they have left nothing behind, when both are closed
+ * @param openStore called for each store, with its index
+ * @param expectEmpty called after both stores are closed, to assert that they left no data behind
  */
 export function openPair<Store extends LockStore>(
-  openStore: (prefix: string, place: number) => Store,
+  openStore: (prefix: string, index: number) => Store,
   expectEmpty: (prefix: string) => Promise<void> = async () => undefined,
 ): StoreUnderTest & { store: Store; peer: Store } {
-  opened += 1
-  const prefix = `case${opened}:`
+  pairCount += 1
+  const prefix = `case${pairCount}:`
   const [store, peer] = [openStore(prefix, 0), openStore(prefix, 1)]
   return {
     store,
@@ -52,19 +53,19 @@ export function openPair<Store extends LockStore>(
 }
 
 /**
- * The engine's contract over callers' clients of these libraries: two stores, each with a client of its own.
+ * Runs the store conformance suite on external clients of these libraries, with two stores that each have their own client.
  *
- * @param where known when a case runs
+ * @param getAddress called only when a case runs, because the address is not known earlier
  */
-export function testStores<Where>(libraries: readonly Library<Where>[], where: () => Where, isCluster = false): void {
+export function testStores<Address>(libraries: readonly Library<Address>[], getAddress: () => Address, isCluster = false): void {
   for (const { name, connect } of libraries) {
-    // Connected once: a store leaves its caller's client as it was, and to connect takes longer than most cases.
+    // Connect only once: a store leaves an external client unchanged, and connecting takes longer than most cases.
     let connected: Promise<ConnectedClient[]> | undefined
     afterAll(async () => void (await Promise.all(((await connected) ?? []).map(({ dispose }) => dispose()))))
     const open = async () => {
-      connected ??= Promise.all([connect(where()), connect(where())])
+      connected ??= Promise.all([connect(getAddress()), connect(getAddress())])
       const clients = await connected
-      return openPair((prefix, place) => new RedisStore({ client: (clients[place] as ConnectedClient).another(), prefix, ...TIMES }))
+      return openPair((prefix, index) => new RedisStore({ client: (clients[index] as ConnectedClient).another(), prefix, ...TIMES }))
     }
     testCases(name, storeConformance({ ...TIMES, ...ALL_PARTS, ...(isCluster ? { hintsOnly: true } : { seesWhoIsGone: true }), open }))
   }

@@ -3,27 +3,27 @@ import { expect } from 'vitest'
 import { isLockError, type LockErrorCode } from '../../../src/errors.js'
 
 /**
- * `npm test` tries the same values each time: what it says is about the code. `HALOCKSMITH_FUZZ=50` looks for more, with fifty times as many that
- * are new each time. fast-check prints the seed and the path of a failure; `HALOCKSMITH_FUZZ_SEED` tries these again.
+ * `npm test` uses a fixed seed, so that its result depends only on the code. `HALOCKSMITH_FUZZ=50` runs fifty times as many cases with a
+ * random seed. fast-check prints the seed and the path of a failure, and `HALOCKSMITH_FUZZ_SEED` reproduces it.
  */
-const { HALOCKSMITH_FUZZ: TIMES, HALOCKSMITH_FUZZ_SEED: SEED = TIMES === undefined ? '1' : undefined } = process.env
+const { HALOCKSMITH_FUZZ: MULTIPLIER, HALOCKSMITH_FUZZ_SEED: SEED = MULTIPLIER === undefined ? '1' : undefined } = process.env
 
 export function runs(count: number): { numRuns: number; seed?: number } {
-  return { numRuns: count * Number(TIMES ?? 1), ...(SEED !== undefined && { seed: Number(SEED) }) }
+  return { numRuns: count * Number(MULTIPLIER ?? 1), ...(SEED !== undefined && { seed: Number(SEED) }) }
 }
 
-/** Thrown by values that have code in them: that, and nothing else, may be the cause of a refusal. */
-class Trap extends Error {}
+/** Thrown by the getters, methods and proxy traps of generated values. No other error may be the `cause` of a rejection. */
+class TrapError extends Error {}
 
-const spring = (): never => {
-  throw new Trap('a trap')
+const throwTrap = (): never => {
+  throw new TrapError('a trap')
 }
-const TRAPS = Object.fromEntries(Object.getOwnPropertyNames(Reflect).map((name) => [name, spring]))
+const TRAPS = Object.fromEntries(Object.getOwnPropertyNames(Reflect).map((name) => [name, throwTrap]))
 
 function cyclic(): object {
-  const circle: Record<string, unknown> = { a: 1 }
-  circle.self = circle
-  return circle
+  const object: Record<string, unknown> = { a: 1 }
+  object.self = object
+  return object
 }
 
 function revoked(target: object): object {
@@ -32,17 +32,17 @@ function revoked(target: object): object {
   return proxy
 }
 
-/** What breaks code that trusts its caller. */
-const MONSTERS: Record<string, () => unknown> = {
+/** Values that break code that trusts its input. */
+const HOSTILE_VALUES: Record<string, () => unknown> = {
   'getters that throw': () => ({
     get ttlMs() {
-      return spring()
+      return throwTrap()
     },
     get name() {
-      return spring()
+      return throwTrap()
     },
   }),
-  'methods that throw': () => ({ toString: spring, valueOf: spring, toJSON: spring, [Symbol.toPrimitive]: spring }),
+  'methods that throw': () => ({ toString: throwTrap, valueOf: throwTrap, toJSON: throwTrap, [Symbol.toPrimitive]: throwTrap }),
   'a proxy that throws': () => new Proxy({}, TRAPS),
   'a proxy of an array that throws': () => new Proxy([], TRAPS),
   'a proxy of a function that throws': () => new Proxy(() => {}, TRAPS),
@@ -65,26 +65,26 @@ const MONSTERS: Record<string, () => unknown> = {
   'a promise': () => Promise.resolve('a'),
 }
 
-/** A value that is made when it is used: fast-check itself would trip over some. */
-abstract class Later {
+/** A value that is created only when it is used, because some of the values would break fast-check itself. */
+abstract class LazyValue {
   abstract make(): unknown
   abstract [fc.toStringMethod](): string
 }
 
-class Monster extends Later {
-  constructor(private readonly what: string) {
+class HostileValue extends LazyValue {
+  constructor(private readonly label: string) {
     super()
   }
   make(): unknown {
-    return MONSTERS[this.what]?.()
+    return HOSTILE_VALUES[this.label]?.()
   }
   [fc.toStringMethod](): string {
-    return `<${this.what}>`
+    return `<${this.label}>`
   }
 }
 
-/** Frozen: nobody may write to a caller's object. */
-class Options extends Later {
+/** An options object, frozen because the library must not modify its caller's objects. */
+class LazyOptions extends LazyValue {
   constructor(private readonly members: object) {
     super()
   }
@@ -96,21 +96,21 @@ class Options extends Later {
   }
 }
 
-/** Whatever a text can have in it. fast-check's own unit for that makes a table of all characters first, which takes seconds. */
+/** Any Unicode scalar value. The equivalent unit in fast-check first builds a table of all characters, which takes seconds. */
 export const character = fc
   .oneof(fc.integer({ min: 0, max: 0xd7ff }), fc.integer({ min: 0xe000, max: 0x10ffff }))
   .map((code) => String.fromCodePoint(code))
 export const text = fc.string({ unit: character, maxLength: 30 })
 
-/** What a property is to be tried with, from what fast-check drew. */
-export function made(drawn: unknown): unknown {
-  if (drawn instanceof Later) return drawn.make()
-  return Array.isArray(drawn) && drawn.some((one) => one instanceof Later) ? drawn.map(made) : drawn
+/** Converts a value generated by fast-check to the input of a property. */
+export function made(generated: unknown): unknown {
+  if (generated instanceof LazyValue) return generated.make()
+  return Array.isArray(generated) && generated.some((value) => value instanceof LazyValue) ? generated.map(made) : generated
 }
 
-/** Anything at all; {@link made} makes it. */
+/** Any value. Pass it through {@link made} before use. */
 export const anything: fc.Arbitrary<unknown> = fc.oneof(
-  { weight: 2, arbitrary: fc.constantFrom(...Object.keys(MONSTERS)).map((what) => new Monster(what)) },
+  { weight: 2, arbitrary: fc.constantFrom(...Object.keys(HOSTILE_VALUES)).map((label) => new HostileValue(label)) },
   {
     weight: 3,
     arbitrary: fc.anything({
@@ -129,62 +129,64 @@ export const anything: fc.Arbitrary<unknown> = fc.oneof(
   },
 )
 
-/** Objects with some of these members, of which most are what fits there, and some anything; those in `exact` are nothing else. */
+/** Objects with a subset of these properties. Most values are valid and some are arbitrary; those in `exact` are always valid. */
 export function optionsOf(
   members: Record<string, fc.Arbitrary<unknown>>,
   exact: Record<string, fc.Arbitrary<unknown>> = {},
 ): fc.Arbitrary<unknown> {
-  const drawn = Object.entries(members).map(([name, fitting]) => [
+  const entries = Object.entries(members).map(([name, valid]) => [
     name,
-    fc.oneof({ weight: 9, arbitrary: fitting }, { weight: 1, arbitrary: anything }),
+    fc.oneof({ weight: 9, arbitrary: valid }, { weight: 1, arbitrary: anything }),
   ])
-  return fc.record({ ...Object.fromEntries(drawn), ...exact }, { requiredKeys: [] }).map((some) => new Options(some))
+  return fc.record({ ...Object.fromEntries(entries), ...exact }, { requiredKeys: [] }).map((subset) => new LazyOptions(subset))
 }
 
 export const whole = fc.integer({ min: 0, max: 100_000 })
 
-/** A password, for wherever one may be given: no refusal shows it. */
+/** A password to use wherever one is accepted. No error message may contain it. */
 export const SECRET = 'open sesame'
 const SECRET_FORMS = /open( |%20)sesame/
 
 /**
- * Whether a call worked; false: it was refused as the documentation says. The cause of a refusal is at most what the caller's own code threw.
+ * Resolves to true if the call succeeded, or false if it was rejected as documented. The rejection's `cause` may only be an error thrown
+ * by the caller's own code.
  *
- * @param outcome another code that is an answer
- * @throws whatever else comes of it
+ * @param acceptedCode an error code that also counts as success
+ * @throws any other error
  */
-export async function isWorking(call: () => unknown, outcome?: LockErrorCode): Promise<boolean> {
+export async function isWorking(call: () => unknown, acceptedCode?: LockErrorCode): Promise<boolean> {
   try {
     await call()
     return true
   } catch (error) {
-    if (outcome !== undefined && isLockError(error, outcome)) return true
+    if (acceptedCode !== undefined && isLockError(error, acceptedCode)) return true
     if (!isLockError(error, 'LOCK_OPTION')) throw error
     expect(error.message).toMatch(/; got ./s)
     expect(error.message.length).toBeLessThan(1_000)
     expect(error.message).not.toMatch(SECRET_FORMS)
-    const isOurs = error.cause !== undefined && !(error.cause instanceof Trap) && !/revoked|primitive value/.test(String(error.cause))
-    if (isOurs) throw error
+    const isInternalError =
+      error.cause !== undefined && !(error.cause instanceof TrapError) && !/revoked|primitive value/.test(String(error.cause))
+    if (isInternalError) throw error
     return false
   }
 }
 
-const OF_OBJECTS = Object.getOwnPropertyNames(Object.prototype)
+const OBJECT_PROTOTYPE_KEYS = Object.getOwnPropertyNames(Object.prototype)
 
-/** Nothing that was given has reached a prototype. */
+/** Asserts that no input has polluted a prototype. */
 export function expectNoPollution(): void {
-  expect(Object.getOwnPropertyNames(Object.prototype)).toEqual(OF_OBJECTS)
-  expect([[], '', () => {}].flatMap((one) => Object.keys(Object.getPrototypeOf(one)))).toEqual([])
+  expect(Object.getOwnPropertyNames(Object.prototype)).toEqual(OBJECT_PROTOTYPE_KEYS)
+  expect([[], '', () => {}].flatMap((value) => Object.keys(Object.getPrototypeOf(value)))).toEqual([])
 }
 
-/** What client libraries make of what a server may say in RESP3. */
+/** Any RESP3 reply, as client libraries decode it. */
 export const hostileReply: fc.Arbitrary<unknown> = fc.letrec<{ reply: unknown }>((tie) => ({
   reply: fc.oneof(
     { maxDepth: 3, depthSize: 'small' },
     fc.constantFrom<unknown>(null, true, Number.NaN, Number.POSITIVE_INFINITY, 2 ** 53, -1, 10n ** 30n),
     fc.integer(),
     fc.string({ unit: character, maxLength: 50 }),
-    fc.string().map((words) => new Error(words)),
+    fc.string().map((message) => new Error(message)),
     fc.array(tie('reply'), { maxLength: 4 }),
     fc.dictionary(fc.string(), tie('reply'), { maxKeys: 3, noNullPrototype: false }),
     fc.array(fc.tuple(tie('reply'), tie('reply')), { maxLength: 3 }).map((pairs) => new Map(pairs)),

@@ -3,24 +3,24 @@ import { eventually } from './until.js'
 
 export { type Counts, heapUsedAfterGc, listenerCounts, type ResourceTracker, trackResources } from './resources.mjs'
 
-/** What keeps this process alive now. A timer or socket that was unref'd is not in it: see {@link trackResources}. */
+/** Counts the resources that keep this process alive. Unref'd timers and sockets are not included: see {@link trackResources}. */
 export function activeResources(): Counts {
   return countBy(process.getActiveResourcesInfo(), (kind) => kind)
 }
 
-/** What there is more of now than in `before`; empty when nothing was left behind. */
+/** Returns the counts that have increased since `before`, with the increase; empty if nothing leaked. */
 export function moreThan(before: Counts, now: Counts): Counts {
-  const more = Object.entries(now).map(([kind, count]) => [kind, count - (before[kind] ?? 0)] as const)
-  return Object.fromEntries(more.filter(([, count]) => count > 0))
+  const increases = Object.entries(now).map(([kind, count]) => [kind, count - (before[kind] ?? 0)] as const)
+  return Object.fromEntries(increases.filter(([, count]) => count > 0))
 }
 
-/** Asserts that nothing more than in `before` keeps the process alive, or soon will not: closing a socket takes a turn or two. */
+/** Asserts that no resources beyond `before` keep the process alive. It retries, because closing a socket takes a tick or two. */
 export async function expectNoMoreResources(before: Counts, withinMs = 1_000): Promise<void> {
   await eventually(
     () => {
-      const more = moreThan(before, activeResources())
-      if (Object.keys(more).length > 0) throw new Error(`left behind: ${JSON.stringify(more)}`)
+      const increases = moreThan(before, activeResources())
+      if (Object.keys(increases).length > 0) throw new Error(`left behind: ${JSON.stringify(increases)}`)
     },
-    { what: 'nothing left behind', timeoutMs: withinMs },
+    { what: 'no leaked resources', timeoutMs: withinMs },
   )
 }

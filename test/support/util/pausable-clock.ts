@@ -1,7 +1,7 @@
 import type { Timer } from '../../../src/memory.js'
 import { FakeClock, settled } from '../../../src/testing/fake-clock.js'
 
-/** A fake clock in a virtual machine that may have been paused, or whose wall clock was set: it can't tell which. */
+/** A fake clock for a virtual machine that may have been paused or had its wall clock set. The two cases are indistinguishable. */
 export class PausableClock extends FakeClock {
   private readonly gaps: { atMs: number; byMs: number }[] = []
   private readonly early = new Set<{ timer: Timer; fire: () => void }>()
@@ -18,13 +18,13 @@ export class PausableClock extends FakeClock {
     return { cancel: () => void (this.early.delete(entry) && entry.timer.cancel()) }
   }
 
-  /** So much time may have passed unseen. What can be done before somebody looks is done when this resolves. */
+  /** Records that `byMs` may have passed unnoticed. Early timers do not fire until {@link notice} is called. */
   async miss(byMs: number): Promise<void> {
     await this.advance(1)
     this.gaps.push({ atMs: this.now(), byMs })
   }
 
-  /** Somebody looks at the time. */
+  /** Simulates a read of the clock that detects the gap, which fires all early timers. */
   async notice(): Promise<void> {
     await this.advance(1)
     for (const entry of [...this.early]) {

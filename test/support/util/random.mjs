@@ -1,26 +1,26 @@
 // @ts-check
-/** Chance that can be had again: the same seed gives the same numbers, in the tests and in their child processes. */
+/** A seeded random number generator: the same seed gives the same numbers, in the tests and in their child processes. */
 
 /**
- * The seed that somebody asked for, or any.
+ * Parses a seed, or returns a random one if none is given.
  *
  * @param {string} [text]
- * @throws Error when it is no whole number
+ * @throws Error if the string is not a non-negative integer
  */
 export function seedFrom(text = `${Math.floor(Math.random() * 2 ** 32)}`) {
-  if (!/^\d+$/.test(text)) throw new Error(`a seed is a whole number, and not ${text}`)
+  if (!/^\d+$/.test(text)) throw new Error(`the seed must be a non-negative integer, got ${text}`)
   return Number(text)
 }
 
 export class Random {
   #state
 
-  /** @param {number} seed a whole number */
+  /** @param {number} seed an integer */
   constructor(seed) {
     this.#state = seed >>> 0
   }
 
-  /** From 0 up to, not including, 1. The generator is known as mulberry32. */
+  /** Returns a number in [0, 1), using the mulberry32 algorithm. */
   next() {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0
     let mixed = Math.imul(this.#state ^ (this.#state >>> 15), this.#state | 1)
@@ -29,32 +29,32 @@ export class Random {
   }
 
   /**
-   * A whole number of a range, both ends included.
+   * Returns an integer in an inclusive range.
    *
-   * @param {readonly [least: number, most: number]} range
+   * @param {readonly [min: number, max: number]} range
    */
-  within([least, most]) {
-    return least + Math.floor(this.next() * (most - least + 1))
+  within([min, max]) {
+    return min + Math.floor(this.next() * (max - min + 1))
   }
 
   /**
    * @template T
-   * @param {readonly T[]} things at least one
+   * @param {readonly T[]} items must not be empty
    * @returns {T}
    */
-  pick(things) {
-    return /** @type {T} */ (things[Math.floor(this.next() * things.length)])
+  pick(items) {
+    return /** @type {T} */ (items[Math.floor(this.next() * items.length)])
   }
 
   /**
    * @template T
-   * @param {readonly T[]} things
-   * @returns {T[]} all of them, in an order of its own
+   * @param {readonly T[]} items
+   * @returns {T[]} a shuffled copy
    */
-  shuffle(things) {
-    const left = [...things]
+  shuffle(items) {
+    const remaining = [...items]
     const shuffled = []
-    while (left.length > 0) shuffled.push(...left.splice(Math.floor(this.next() * left.length), 1))
+    while (remaining.length > 0) shuffled.push(...remaining.splice(Math.floor(this.next() * remaining.length), 1))
     return shuffled
   }
 }

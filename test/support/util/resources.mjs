@@ -1,50 +1,50 @@
 // @ts-check
-/** What a process has that must not become more with time. Plain JavaScript, so that child processes of tests look at themselves with it, too. */
+/** Measures a process's resources, to detect leaks. Plain JavaScript, so that the child processes of tests can also use it. */
 
 import { createHook } from 'node:async_hooks'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
-/** How many there are of each kind: `{ Timeout: 1, TCPSocketWrap: 2 }`. @typedef {Readonly<Record<string, number>>} Counts */
+/** Counts by kind, such as `{ Timeout: 1, TCPSocketWrap: 2 }`. @typedef {Readonly<Record<string, number>>} Counts */
 
-/** Kinds that end when somebody ends them, and not when the garbage collector comes by, as promises do. */
+/** The kinds that are destroyed explicitly, unlike promises, which are destroyed by garbage collection. */
 const TRACKED = new Set(['Timeout', 'Immediate', 'TCPSERVERWRAP', 'TCPWRAP', 'PIPEWRAP', 'PROCESSWRAP', 'FSEVENTWRAP', 'MESSAGEPORT'])
 
 /**
- * Counts what is made from now on and is not yet ended, whether or not it keeps the process alive.
+ * Counts the resources created since tracking began and not yet destroyed, whether or not they keep the process alive.
  *
  * @typedef {object} ResourceTracker
- * @property {() => Counts} alive by kind, as async_hooks calls them: `Timeout`, `TCPWRAP` (a socket), `TCPSERVERWRAP`, …
- * @property {(kind: string) => string[]} origins where those that are alive were made, for the failing test's message
+ * @property {() => Counts} alive by async_hooks type: `Timeout`, `TCPWRAP` (a socket), `TCPSERVERWRAP`, …
+ * @property {(kind: string) => string[]} origins the stack traces that created the live resources, for failure messages
  * @property {() => void} stop
  */
 
 /**
- * Also sees timers that were unref'd, as all timers of the library are. Costly: for a test, not for a benchmark.
+ * Also tracks unref'd timers, which all of the library's timers are. Slow, so do not use it in a benchmark.
  *
- * @param {{ origins?: boolean }} [options] without `origins` it costs less
+ * @param {{ origins?: boolean }} [options] `origins: false` omits the stack traces, which is faster
  * @returns {ResourceTracker}
  */
 export function trackResources({ origins = true } = {}) {
   /** @type {Map<number, { kind: string, stack: string }>} */
-  const made = new Map()
+  const resources = new Map()
   const hook = createHook({
     init(id, kind) {
-      if (TRACKED.has(kind)) made.set(id, { kind, stack: origins ? (new Error('made here').stack ?? '') : '' })
+      if (TRACKED.has(kind)) resources.set(id, { kind, stack: origins ? (new Error('created here').stack ?? '') : '' })
     },
     destroy(id) {
-      made.delete(id)
+      resources.delete(id)
     },
   }).enable()
   return {
-    alive: () => countBy([...made.values()], ({ kind }) => kind),
-    origins: (kind) => [...made.values()].filter((resource) => resource.kind === kind).map(({ stack }) => stack),
+    alive: () => countBy([...resources.values()], ({ kind }) => kind),
+    origins: (kind) => [...resources.values()].filter((resource) => resource.kind === kind).map(({ stack }) => stack),
     stop: () => void hook.disable(),
   }
 }
 
 /**
- * The listeners of an emitter by event, to compare before and after.
+ * Counts an emitter's listeners by event, for comparing before and after.
  *
  * @param {import('node:events').EventEmitter} emitter
  * @returns {Counts}
@@ -53,13 +53,13 @@ export function listenerCounts(emitter) {
   return Object.fromEntries(emitter.eventNames().map((name) => [String(name), emitter.listenerCount(name)]))
 }
 
-/** Bytes of heap in use after everything that can be collected was. */
+/** Returns the heap usage in bytes after a full garbage collection. */
 export function heapUsedAfterGc() {
-  // So that nobody needs the flag on the command line.
+  // Set here so that the flag is not needed on the command line.
   setFlagsFromString('--expose-gc')
   /** @type {() => void} */
   const collect = runInNewContext('gc')
-  // The second run takes what finalizers of the first let go.
+  // The second run collects what the first run's finalizers released.
   collect()
   collect()
   return process.memoryUsage().heapUsed
@@ -68,12 +68,12 @@ export function heapUsedAfterGc() {
 /**
  * @template T
  * @param {readonly T[]} items
- * @param {(item: T) => string} kindOf
+ * @param {(item: T) => string} getKind
  * @returns {Counts}
  */
-export function countBy(items, kindOf) {
+export function countBy(items, getKind) {
   /** @type {Record<string, number>} */
   const counts = {}
-  for (const item of items) counts[kindOf(item)] = (counts[kindOf(item)] ?? 0) + 1
+  for (const item of items) counts[getKind(item)] = (counts[getKind(item)] ?? 0) + 1
   return counts
 }

@@ -8,11 +8,11 @@ export async function settles<T>(promise: Promise<T>): Promise<T> {
   // Created here, so that its stack shows the caller.
   const error = new Error(`not settled within ${HANG_MS} ms`)
   let timer: NodeJS.Timeout | undefined
-  const late = new Promise<never>((_, reject) => {
+  const timeout = new Promise<never>((_, reject) => {
     timer = setTimeout(reject, HANG_MS, error)
   })
   try {
-    return await Promise.race([promise, late])
+    return await Promise.race([promise, timeout])
   } finally {
     clearTimeout(timer)
   }

@@ -1,53 +1,53 @@
 import { setTimeout as delay } from 'node:timers/promises'
 
 export interface UntilOptions {
-  /** What is awaited, for the error: 'the lock is free'. */
+  /** Describes the condition in the error message, such as 'the lock is free'. */
   what?: string
-  /** Default 5,000; on a machine that is slow or stands still it takes longer, {@link SLOWEST} times at most. */
+  /** Default: 5,000. On a slow or stalled machine the timeout is extended, by a factor of at most {@link MAX_SLOWDOWN}. */
   timeoutMs?: number
-  /** How often the condition is looked at; default 5. */
+  /** The polling interval. Default: 5. */
   everyMs?: number
 }
 
-/** A limit is meant for a machine that runs. So much slower than that one may be. */
-const SLOWEST = 5
+/** Timeouts assume a machine that runs at normal speed. This is the maximum slowdown that they tolerate. */
+const MAX_SLOWDOWN = 5
 
-/** A look and the pause behind it take no longer than the pause and this, unless the machine is slow. */
-const LOOK_MS = 20
+/** Unless the machine is slow, one poll takes no longer than the interval plus this time. */
+const POLL_OVERHEAD_MS = 20
 
 type Truthy<T> = Exclude<T, false | 0 | '' | null | undefined>
 
 /**
- * Resolves to the condition's value as soon as that is truthy. For what no event tells; a fixed pause proves nothing.
+ * Polls a condition and resolves to its first truthy value. Use it when there is no event to await: a fixed sleep proves nothing.
  *
- * @throws Error when it is not within `timeoutMs`, with what was awaited and the last value; whatever the condition throws, at once
+ * @throws Error after `timeoutMs`, with the description and the last value; errors from the condition are rethrown immediately
  */
 export async function until<T>(condition: () => T | Promise<T>, options: UntilOptions = {}): Promise<Truthy<T>> {
   const { what = `${condition}`, timeoutMs = 5_000, everyMs = 5 } = options
   const startedMs = performance.now()
   let lastMs = startedMs
-  let ranMs = 0
+  let countedMs = 0
   for (;;) {
     const value = await condition()
     if (value) return value as Truthy<T>
     const nowMs = performance.now()
-    ranMs += Math.min(nowMs - lastMs, everyMs + LOOK_MS)
+    countedMs += Math.min(nowMs - lastMs, everyMs + POLL_OVERHEAD_MS)
     lastMs = nowMs
-    if (ranMs > timeoutMs || nowMs - startedMs > timeoutMs * SLOWEST) {
-      throw new Error(`not within ${timeoutMs} ms: ${what}; it was ${show(value)} at last`)
+    if (countedMs > timeoutMs || nowMs - startedMs > timeoutMs * MAX_SLOWDOWN) {
+      throw new Error(`not within ${timeoutMs} ms: ${what}; it was ${formatValue(value)} at last`)
     }
     await delay(everyMs)
   }
 }
 
 /**
- * Resolves to what `assertion` returns as soon as it does not throw.
+ * Retries `assertion` until it does not throw, and resolves to its result.
  *
- * @throws Error when it throws for longer than `timeoutMs`: the last error is its cause, and its text is in the message
+ * @throws Error after `timeoutMs`, with the last error as its cause and in its message
  */
 export async function eventually<T>(assertion: () => T | Promise<T>, options: UntilOptions = {}): Promise<T> {
   let lastError: unknown
-  const outcome = await until(
+  const result = await until(
     async () => {
       try {
         return { value: await assertion() }
@@ -62,9 +62,9 @@ export async function eventually<T>(assertion: () => T | Promise<T>, options: Un
       cause: lastError,
     })
   })
-  return outcome.value
+  return result.value
 }
 
-function show(value: unknown): string {
+function formatValue(value: unknown): string {
   return typeof value === 'object' ? JSON.stringify(value) : String(value)
 }

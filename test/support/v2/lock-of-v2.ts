@@ -1,10 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { BareRedis } from '../../../scripts/bare-redis.mjs'
 
-/** The algorithm of halocksmith 2, as it was observed: what `protocol: 'setnx'` shares locks with. */
+/** A reimplementation of halocksmith 2's observed algorithm, with which `protocol: 'setnx'` must share locks. */
 export class LockOfV2 {
-  /** What this process has written last. */
-  private until = 0
+  /** The expiry time that this process last wrote. */
+  private expiresAtS = 0
 
   private constructor(
     private readonly redis: BareRedis,
@@ -18,23 +18,23 @@ export class LockOfV2 {
     return new LockOfV2(await BareRedis.connect({ port }), key, timeout, retryTimeoutMs)
   }
 
-  /** One attempt. */
+  /** Makes one attempt to acquire the lock. */
   async attempt(): Promise<boolean> {
-    this.until = seconds() + this.timeout
-    if ((await this.redis.command('SETNX', this.key, this.until)) === 1) return true
-    const present: string | null = await this.redis.command('GET', this.key)
-    // Whatever is no number counts as expired, and so does a key that is gone.
-    if (Number(present) > seconds()) return false
-    return (await this.redis.command('GETSET', this.key, this.until)) === present
+    this.expiresAtS = nowSeconds() + this.timeout
+    if ((await this.redis.command('SETNX', this.key, this.expiresAtS)) === 1) return true
+    const current: string | null = await this.redis.command('GET', this.key)
+    // A non-numeric value counts as expired, and so does a missing key.
+    if (Number(current) > nowSeconds()) return false
+    return (await this.redis.command('GETSET', this.key, this.expiresAtS)) === current
   }
 
   async acquire(): Promise<void> {
     while (!(await this.attempt())) await delay(this.retryTimeoutMs)
   }
 
-  /** False: too late, by this process's clock alone. */
+  /** Returns false if the lock has already expired, judged only by this process's clock. */
   async release(): Promise<boolean> {
-    if (seconds() >= this.until) return false
+    if (nowSeconds() >= this.expiresAtS) return false
     await this.redis.command('DEL', this.key)
     return true
   }
@@ -44,6 +44,6 @@ export class LockOfV2 {
   }
 }
 
-function seconds(): number {
+function nowSeconds(): number {
   return Math.floor(Date.now() / 1_000)
 }

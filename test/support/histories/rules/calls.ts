@@ -1,68 +1,70 @@
 import type { AskRecord, Call, HistoryEvent, ToldRecord } from '../history.js'
 import { processOf } from './holds.js'
 
-/** A call that is not settled so long after its own bound hangs. Less than that is what a process that stands still, or a busy machine, may take. */
-const HANGS_MS = 10_000
+/** A call counts as hung this long after its time limit. A shorter delay can be caused by a stopped process or a busy machine. */
+const HANG_THRESHOLD_MS = 10_000
 const NS_PER_MS = 1_000_000
 
-/** All that a caller may be told. */
-const ANSWERS: Readonly<Record<Call, readonly string[]>> = {
+/** The valid results of each call. */
+const VALID_RESULTS: Readonly<Record<Call, readonly string[]>> = {
   acquire: ['granted', 'timed out', 'unavailable', 'aborted'],
   attempt: ['granted', 'busy', 'unavailable', 'aborted'],
   extend: ['extended', 'lost', 'unavailable'],
   release: ['released', 'lost', 'unavailable'],
 }
 
-/** Every call is settled, soon after its bound at the latest, with an answer that it may have. */
+/** Every call settles with a valid result, at the latest shortly after its time limit. */
 export class Calls {
-  /** How often each answer was given. */
+  /** Number of calls for each result. */
   readonly answers: Record<string, number> = {}
-  readonly #open = new Map<string, AskRecord>()
+  readonly #pending = new Map<string, AskRecord>()
   readonly #killed = new Set<string>()
 
   see(event: HistoryEvent): string[] {
     switch (event.kind) {
       case 'ask':
-        // Else it was written down between our last look at the process and its end.
-        if (!this.#killed.has(processOf(event.holder))) this.#open.set(event.holder, event)
+        // A process can still write records between its `killed` record and its death.
+        if (!this.#killed.has(processOf(event.holder))) this.#pending.set(event.holder, event)
         return []
       case 'told':
-        return this.#settled(event)
+        return this.#checkResult(event)
       case 'killed':
         this.#killed.add(event.process)
-        for (const holder of this.#open.keys()) if (processOf(holder) === event.process) this.#open.delete(holder)
+        for (const holder of this.#pending.keys()) if (processOf(holder) === event.process) this.#pending.delete(holder)
         return []
       default:
         return []
     }
   }
 
-  /** What should have been settled by then, each told once. */
+  /** Reports the calls that should have settled by `atNs`, each only once. */
   overdue(atNs: bigint): string[] {
-    return [...this.#open.values()].flatMap((ask) => {
-      if (msSince(ask, atNs) <= ask.boundMs + HANGS_MS) return []
-      this.#open.delete(ask.holder)
-      return [`${show(ask)} hangs: not settled ${HANGS_MS} ms after its bound of ${ask.boundMs} ms`]
+    return [...this.#pending.values()].flatMap((invocation) => {
+      if (msSince(invocation, atNs) <= invocation.boundMs + HANG_THRESHOLD_MS) return []
+      this.#pending.delete(invocation.holder)
+      return [`${formatCall(invocation)} hangs: not settled ${HANG_THRESHOLD_MS} ms after its bound of ${invocation.boundMs} ms`]
     })
   }
 
-  /** Nobody is left who could settle what is open. */
+  /** Reports the calls that are still pending after all processes have exited. */
   unsettled(): string[] {
-    return [...this.#open.values()].map((ask) => `${show(ask)} was never settled`)
+    return [...this.#pending.values()].map((invocation) => `${formatCall(invocation)} was never settled`)
   }
 
-  #settled({ holder, answer, atNs }: ToldRecord): string[] {
-    const ask = this.#open.get(holder)
-    // Its process was killed between the two, or it was told to hang before.
-    if (ask === undefined) return []
-    this.#open.delete(holder)
+  #checkResult({ holder, answer, atNs }: ToldRecord): string[] {
+    const invocation = this.#pending.get(holder)
+    // The process was killed during the call, or the call was already reported as hung.
+    if (invocation === undefined) return []
+    this.#pending.delete(holder)
     this.answers[answer] = (this.answers[answer] ?? 0) + 1
-    if (!ANSWERS[ask.call].includes(answer)) return [`${show(ask)} was told: ${answer}`]
-    const tookMs = msSince(ask, atNs)
-    return tookMs > ask.boundMs + HANGS_MS ? [`${show(ask)} took ${tookMs} ms, with a bound of ${ask.boundMs} ms`] : []
+    if (!VALID_RESULTS[invocation.call].includes(answer)) return [`${formatCall(invocation)} was told: ${answer}`]
+    const tookMs = msSince(invocation, atNs)
+    return tookMs > invocation.boundMs + HANG_THRESHOLD_MS
+      ? [`${formatCall(invocation)} took ${tookMs} ms, with a bound of ${invocation.boundMs} ms`]
+      : []
   }
 }
 
 const msSince = ({ atNs }: AskRecord, nowNs: bigint): number => Math.round(Number(nowNs - atNs) / NS_PER_MS)
 
-const show = ({ call, names, holder, atNs }: AskRecord): string => `the ${call} of ${holder} on '${names.join("', '")}' at ${atNs}`
+const formatCall = ({ call, names, holder, atNs }: AskRecord): string => `the ${call} of ${holder} on '${names.join("', '")}' at ${atNs}`

@@ -1,6 +1,6 @@
 import type { HistoryEvent } from '../history.js'
 
-/** Processes end by themselves and without an error, and print nothing but the warnings that they should give. */
+/** Every process exits on its own with code 0, and prints nothing but the expected warnings. */
 export class Endings {
   constructor(private readonly warnings: readonly string[]) {}
 
@@ -16,9 +16,9 @@ export class Endings {
 
   #unexpected(output: string): string {
     const isExpected = (line: string) =>
-      // Servers are away for long in these runs, and who waits says so.
+      // These runs have long outages, which waiters warn about.
       ['HALOCKSMITH_UNREACHABLE', ...this.warnings].some((code) => line.includes(`[${code}] HalocksmithWarning`)) ||
-      // Node says once where more could be learned of a warning.
+      // Node.js prints this hint once, after the first warning.
       /^\(Use `node --trace-warn/.test(line)
     return output
       .split('\n')

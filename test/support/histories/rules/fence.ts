@@ -2,33 +2,33 @@ import type { HistoryEvent, WriteRecord } from '../history.js'
 import type { Holds } from './holds.js'
 
 /**
- * No write with a smaller token is accepted after one with a larger: looked up again, what the resource decided is not taken on trust. And
- * where no two are inside at once, whoever is has the largest token: no write of such a holder is refused.
+ * No write is accepted after a write with a higher token. This is checked independently of the resource's own decision. Where mutual
+ * exclusion is guaranteed, the current holder also has the highest token, so none of its writes may be rejected.
  */
 export class Fence {
   writes = 0
   refused = 0
-  readonly #largest = new Map<string, number>()
+  readonly #maxTokens = new Map<string, number>()
 
   constructor(
-    private readonly holds: Holds,
+    private readonly exclusionRule: Holds,
     private readonly exclusive: boolean,
   ) {}
 
   see(event: HistoryEvent): string[] {
-    return event.kind === 'write' ? this.#write(event) : []
+    return event.kind === 'write' ? this.#checkWrite(event) : []
   }
 
-  #write(write: WriteRecord): string[] {
+  #checkWrite(write: WriteRecord): string[] {
     const { name, holder, fencingToken, accepted } = write
-    const largest = this.#largest.get(name) ?? 0
+    const maxToken = this.#maxTokens.get(name) ?? 0
     this.writes++
     if (!accepted) {
       this.refused++
-      if (!this.exclusive || !this.holds.isInside(write)) return []
+      if (!this.exclusive || !this.exclusionRule.isInside(write)) return []
       return [`a write of ${holder} to '${name}' with token ${fencingToken} was refused while it was inside`]
     }
-    this.#largest.set(name, Math.max(largest, fencingToken))
-    return fencingToken < largest ? [`a stale write of ${holder} to '${name}' was accepted: ${fencingToken} after ${largest}`] : []
+    this.#maxTokens.set(name, Math.max(maxToken, fencingToken))
+    return fencingToken < maxToken ? [`a stale write of ${holder} to '${name}' was accepted: ${fencingToken} after ${maxToken}`] : []
   }
 }

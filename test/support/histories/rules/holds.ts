@@ -1,28 +1,28 @@
 import type { HistoryEvent, HistoryRecord } from '../history.js'
 
-/** Tokens count microseconds: what is so much below the largest can't come again by mistake, only by a step back, which is found otherwise. */
-const TOKENS_KEPT = 60_000_000
-const MOST_TOKENS = 20_000
+/** Tokens count microseconds. One this far below the maximum can only recur if tokens go backward, which is checked separately. */
+const TOKEN_RETENTION_US = 60_000_000
+const MAX_TOKENS = 20_000
 
 /**
- * Never more permits of a name in use than there are, nobody beside an exclusive holder, and tokens that grow.
+ * The permits in use never exceed the limit, an exclusive holder is always alone, and fencing tokens increase.
  *
- * Only *definite* holds count: from the moment at which the process had the lock until it let it go, heard of its loss, or was killed, and
- * never beyond the time until which the lock, at the last look, was certainly held. So what is found is wrong beyond doubt.
+ * Only *definite* holds count. A hold lasts from the acquire until the process released the lock, learned of its loss or was killed, and
+ * never beyond the validity that the last lease check reported. So there are no false positives.
  *
- * Tokens must grow in the order of entry where claims exclude each other; among those who may be inside together, who enters first says
- * nothing about who was granted first, so there each must only be a new one.
+ * Between claims that exclude each other, tokens must increase in order of entry. Concurrent holders may enter in a different order than
+ * they were granted, so their tokens only need to be unique.
  */
 export class Holds {
   entries = 0
   maxInside = 0
-  readonly #names = new Map<string, Name>()
+  readonly #locks = new Map<string, LockState>()
   readonly #killed = new Set<string>()
 
-  /** @param exclusive whether all this is promised; else no more than that a token is never used twice */
+  /** @param exclusive whether mutual exclusion is guaranteed; if not, only the uniqueness of tokens is checked */
   constructor(private readonly exclusive: boolean) {}
 
-  /** The next event by time; to what is wrong with it. */
+  /** Processes the next event in time order, and returns the violations that it causes. */
   see(event: HistoryEvent): string[] {
     switch (event.kind) {
       case 'in':
@@ -30,14 +30,14 @@ export class Holds {
       case 'out':
         return this.#leave(event)
       case 'look': {
-        const record = this.#of(event.name).inside.get(event.holder)
-        if (record !== undefined) this.#of(event.name).inside.set(event.holder, { ...record, untilNs: event.untilNs })
+        const record = this.#getState(event.name).inside.get(event.holder)
+        if (record !== undefined) this.#getState(event.name).inside.set(event.holder, { ...record, untilNs: event.untilNs })
         return []
       }
       case 'killed':
         this.#killed.add(event.process)
-        for (const { inside } of this.#names.values()) {
-          for (const holder of inside.keys()) if (isOf(event.process, holder)) inside.delete(holder)
+        for (const { inside } of this.#locks.values()) {
+          for (const holder of inside.keys()) if (belongsTo(event.process, holder)) inside.delete(holder)
         }
         return []
       default:
@@ -45,65 +45,66 @@ export class Holds {
     }
   }
 
-  /** Whether a holder is inside beyond doubt, under this token. */
+  /** Whether the holder definitely holds the lock with this token. */
   isInside({ name, holder, fencingToken, atNs }: Pick<HistoryRecord, 'name' | 'holder' | 'fencingToken' | 'atNs'>): boolean {
-    const record = this.#names.get(name)?.inside.get(holder)
-    return record?.fencingToken === fencingToken && isSure(record, atNs)
+    const record = this.#locks.get(name)?.inside.get(holder)
+    return record?.fencingToken === fencingToken && isValidAt(record, atNs)
   }
 
-  #of(name: string): Name {
-    const known = this.#names.get(name) ?? { inside: new Map(), tokens: new Set(), largest: 0, largestExclusive: 0 }
-    this.#names.set(name, known)
-    return known
+  #getState(name: string): LockState {
+    const state = this.#locks.get(name) ?? { inside: new Map(), tokens: new Set(), largest: 0, largestExclusive: 0 }
+    this.#locks.set(name, state)
+    return state
   }
 
   #enter(record: HistoryRecord): string[] {
     this.entries++
-    const name = this.#of(record.name)
-    // Its process may have stood still since the grant: by the lock's own account it is then inside no more.
-    const isInside = isSure(record, record.atNs)
-    const violations = this.#token(name, record, isInside)
-    // Written down between our last look at the process and its end.
+    const state = this.#getState(record.name)
+    // The process may have stalled since the grant, in which case the lock itself reports that it has expired.
+    const isHeld = isValidAt(record, record.atNs)
+    const violations = this.#checkToken(state, record, isHeld)
+    // The record was written between the process's `killed` record and its death.
     if (this.#killed.has(processOf(record.holder))) return violations
-    const others = [...name.inside.values()].filter((other) => isInside && isSure(other, record.atNs))
+    const others = [...state.inside.values()].filter((other) => isHeld && isValidAt(other, record.atNs))
     const permits = others.reduce((sum, other) => sum + other.permits, record.permits)
     const { limit = Number.POSITIVE_INFINITY } = record
     this.maxInside = Math.max(this.maxInside, permits)
     if (this.exclusive) {
-      if (name.inside.has(record.holder)) violations.push(`entered twice: ${show(record)}`)
+      if (state.inside.has(record.holder)) violations.push(`entered twice: ${formatHold(record)}`)
       if (others.some((other) => other.exclusive || record.exclusive)) {
-        violations.push(`entered beside ${others.map(show).join(' and ')}: ${show(record)}`)
-      } else if (permits > limit) violations.push(`${permits} permits of ${limit} in use: ${show(record)}`)
+        violations.push(`entered beside ${others.map(formatHold).join(' and ')}: ${formatHold(record)}`)
+      } else if (permits > limit) violations.push(`${permits} permits of ${limit} in use: ${formatHold(record)}`)
     }
-    name.inside.set(record.holder, record)
+    state.inside.set(record.holder, record)
     return violations
   }
 
-  #token(name: Name, record: HistoryRecord, isInside: boolean): string[] {
+  #checkToken(state: LockState, record: HistoryRecord, isHeld: boolean): string[] {
     const { fencingToken, exclusive, limit } = record
     const violations: string[] = []
-    if (name.tokens.has(fencingToken)) violations.push(`the token was used before: ${show(record)}`)
-    const mustExceed = exclusive || limit === 1 ? name.largest : name.largestExclusive
-    if (this.exclusive && isInside && fencingToken <= mustExceed) violations.push(`the token is not above ${mustExceed}: ${show(record)}`)
-    name.tokens.add(fencingToken)
-    name.largest = Math.max(name.largest, fencingToken)
-    if (exclusive) name.largestExclusive = Math.max(name.largestExclusive, fencingToken)
-    if (name.tokens.size > MOST_TOKENS) {
-      for (const token of name.tokens) if (token < name.largest - TOKENS_KEPT) name.tokens.delete(token)
+    if (state.tokens.has(fencingToken)) violations.push(`the token was used before: ${formatHold(record)}`)
+    const mustExceed = exclusive || limit === 1 ? state.largest : state.largestExclusive
+    if (this.exclusive && isHeld && fencingToken <= mustExceed)
+      violations.push(`the token is not above ${mustExceed}: ${formatHold(record)}`)
+    state.tokens.add(fencingToken)
+    state.largest = Math.max(state.largest, fencingToken)
+    if (exclusive) state.largestExclusive = Math.max(state.largestExclusive, fencingToken)
+    if (state.tokens.size > MAX_TOKENS) {
+      for (const token of state.tokens) if (token < state.largest - TOKEN_RETENTION_US) state.tokens.delete(token)
     }
     return violations
   }
 
   #leave(record: HistoryRecord): string[] {
     if (this.#killed.has(processOf(record.holder))) return []
-    const { inside } = this.#of(record.name)
-    if (inside.get(record.holder)?.fencingToken !== record.fencingToken) return [`left without being inside: ${show(record)}`]
+    const { inside } = this.#getState(record.name)
+    if (inside.get(record.holder)?.fencingToken !== record.fencingToken) return [`left without being inside: ${formatHold(record)}`]
     inside.delete(record.holder)
     return []
   }
 }
 
-interface Name {
+interface LockState {
   readonly inside: Map<string, HistoryRecord>
   readonly tokens: Set<number>
   largest: number
@@ -112,8 +113,9 @@ interface Name {
 
 export const processOf = (holder: string): string => holder.slice(0, holder.lastIndexOf('.'))
 
-const isOf = (process: string, holder: string): boolean => processOf(holder) === process
+const belongsTo = (process: string, holder: string): boolean => processOf(holder) === process
 
-const isSure = ({ untilNs }: HistoryRecord, atNs: bigint): boolean => untilNs === undefined || atNs <= untilNs
+const isValidAt = ({ untilNs }: HistoryRecord, atNs: bigint): boolean => untilNs === undefined || atNs <= untilNs
 
-const show = (record: HistoryRecord): string => `${record.holder} on '${record.name}' with token ${record.fencingToken} at ${record.atNs}`
+const formatHold = (record: HistoryRecord): string =>
+  `${record.holder} on '${record.name}' with token ${record.fencingToken} at ${record.atNs}`

@@ -1,56 +1,57 @@
 import type { AskRecord, HistoryEvent, HistoryRecord, QueuedRecord, RunRecord } from '../history.js'
 import { processOf } from './holds.js'
 
-/** After a fault connections come back, and waiters find their places again. */
+/** Time after a fault for connections to recover and for waiters to regain their queue positions. */
 const GRACE_NS = 500_000_000n
 
-/** A grant may be on its way for so long to a claim that gives up without having heard of it. */
-const UNDER_WAY_NS = 500_000_000n
+/** How long a grant may be in flight to a claim that gives up before receiving it. */
+const IN_FLIGHT_NS = 500_000_000n
 
-/** A claim of which it is certain that the server had it in its queue, and when. */
+/** A claim that the server is known to have queued, with the time of that confirmation. */
 interface Waiter {
   readonly ask: AskRecord
   readonly queued: QueuedRecord
-  /** Those who came later and were let in. */
+  /** Later claims that acquired the lock. */
   readonly overtakers: { readonly token: number; readonly atNs: bigint }[]
 }
 
 /**
- * First come, first served: a claim that waits is overtaken by at most so many claims of other processes that came later.
+ * FIFO fairness: only a bounded number of later claims from other processes may overtake a waiter.
  *
- * *Later* is certain: the other one's call began when this one had already heard that it was in the queue. *Before* is so too: the other one's
- * token is smaller, or this one was never let in, nor could a grant have been on its way to it. Claims of a higher priority may go before. Judged is what was queued in calm times, and
- * not caught by a fault since: a connection that is cut, or a process that stands still, may cost a turn.
+ * A claim is *later* only if it was invoked after the waiter learned that it was queued. It *overtakes* only if its token is lower than
+ * the waiter's, or if the waiter never acquired the lock and no grant can have been in flight to it. Claims with a higher priority may
+ * overtake. Only waits that began outside a fault and were not interrupted by one are checked, because a connection reset or a stopped
+ * process can cost a waiter its turn.
  *
- * Where processes hand locks on inside (decision 0008), only claims count that wait alone of their process for a name with one permit: they
- * have their process's seat in the queue, and so a bound of their own, {@link overtakenAtMost}.
+ * With local handoff (decision 0008), a claim is checked only if it is its process's only waiter for a lock with one permit. Such a claim
+ * owns the process's queue slot, so {@link overtakenAtMost} applies to it.
  */
 export class Order {
-  /** Claims that waited, and were judged. */
+  /** Number of waits checked. */
   judged = 0
-  /** The most that went before one of them. */
+  /** The highest number of claims that overtook one waiter. */
   most = 0
   readonly #limit: number
-  readonly #asks = new Map<string, AskRecord>()
+  readonly #invocations = new Map<string, AskRecord>()
   readonly #waiting = new Map<string, Waiter>()
-  #calmSinceNs: bigint | undefined
+  #faultFreeSinceNs: bigint | undefined
 
   constructor({ overtaken = Number.POSITIVE_INFINITY, atNs }: Pick<RunRecord, 'overtaken' | 'atNs'>) {
     this.#limit = overtaken
-    this.#calmSinceNs = atNs
+    this.#faultFreeSinceNs = atNs
   }
 
   see(event: HistoryEvent): string[] {
     switch (event.kind) {
       case 'fault':
-        this.#calmSinceNs = undefined
+        this.#faultFreeSinceNs = undefined
         this.#waiting.clear()
         return []
       case 'calm':
-        this.#calmSinceNs = event.atNs + GRACE_NS
+        this.#faultFreeSinceNs = event.atNs + GRACE_NS
         return []
       case 'ask':
-        if (event.call === 'acquire' || event.call === 'attempt') this.#asks.set(event.holder, event)
+        if (event.call === 'acquire' || event.call === 'attempt') this.#invocations.set(event.holder, event)
         return []
       case 'queued':
         this.#queue(event)
@@ -58,13 +59,13 @@ export class Order {
       case 'in':
         return this.#enter(event)
       case 'told':
-        this.#asks.delete(event.holder)
-        return this.#judge(event.holder, Number.POSITIVE_INFINITY, event.atNs - UNDER_WAY_NS)
+        this.#invocations.delete(event.holder)
+        return this.#checkWait(event.holder, Number.POSITIVE_INFINITY, event.atNs - IN_FLIGHT_NS)
       case 'killed':
       case 'stopped':
       case 'continued':
-        // Who stands still as it is granted the lock loses its turn.
-        for (const holders of [this.#asks, this.#waiting]) {
+        // A process that is stopped when it is granted the lock loses its turn.
+        for (const holders of [this.#invocations, this.#waiting]) {
           for (const holder of holders.keys()) if (processOf(holder) === event.process) holders.delete(holder)
         }
         return []
@@ -74,32 +75,32 @@ export class Order {
   }
 
   #queue(queued: QueuedRecord): void {
-    const ask = this.#asks.get(queued.holder)
-    if (ask === undefined || this.#calmSinceNs === undefined || ask.atNs < this.#calmSinceNs) return
-    if (this.#limit > 0 && !(ask.limit === 1 && this.#isAlone(ask, queued.name))) return
-    this.#waiting.set(queued.holder, { ask, queued, overtakers: [] })
+    const invocation = this.#invocations.get(queued.holder)
+    if (invocation === undefined || this.#faultFreeSinceNs === undefined || invocation.atNs < this.#faultFreeSinceNs) return
+    if (this.#limit > 0 && !(invocation.limit === 1 && this.#isAlone(invocation, queued.name))) return
+    this.#waiting.set(queued.holder, { ask: invocation, queued, overtakers: [] })
   }
 
   #isAlone({ holder }: AskRecord, name: string): boolean {
-    for (const other of this.#asks.values()) {
+    for (const other of this.#invocations.values()) {
       if (other.holder !== holder && processOf(other.holder) === processOf(holder) && other.names.includes(name)) return false
     }
     return true
   }
 
   #enter({ holder, name, fencingToken, atNs }: HistoryRecord): string[] {
-    const ask = this.#asks.get(holder)
-    if (ask !== undefined) {
+    const invocation = this.#invocations.get(holder)
+    if (invocation !== undefined) {
       for (const { ask: waiting, queued, overtakers } of this.#waiting.values()) {
-        const cameLater = queued.name === name && ask.atNs > queued.atNs && (ask.priority ?? 0) <= (waiting.priority ?? 0)
+        const cameLater = queued.name === name && invocation.atNs > queued.atNs && (invocation.priority ?? 0) <= (waiting.priority ?? 0)
         if (cameLater && processOf(holder) !== processOf(queued.holder)) overtakers.push({ token: fencingToken, atNs })
       }
     }
-    return this.#judge(holder, fencingToken, atNs)
+    return this.#checkWait(holder, fencingToken, atNs)
   }
 
-  /** It waits no more: whose token is smaller than its own, and who was in before that moment, went before. */
-  #judge(holder: string, fencingToken: number, beforeNs: bigint): string[] {
+  /** Checks a finished wait. A later claim overtook the waiter if it has a lower token and entered by `beforeNs`. */
+  #checkWait(holder: string, fencingToken: number, beforeNs: bigint): string[] {
     const waiter = this.#waiting.get(holder)
     if (waiter === undefined) return []
     this.#waiting.delete(holder)
@@ -114,8 +115,8 @@ export class Order {
 }
 
 /**
- * How many later claims of other processes may go before one that has its process's seat. Each other process may have a tenure under way and
- * a seat that is older than the waiter's; in each of these tenures the lock is granted once and handed on `handOverLimit` times.
+ * Returns how many later claims from other processes may overtake a claim that owns its process's queue slot. Each other process may have
+ * one active shared grant and one older queue slot, and each of these two grants is used once and handed off `handOverLimit` times.
  */
 export function overtakenAtMost(processes: number, handOverLimit: number): number {
   return handOverLimit === 0 ? 0 : 2 * (processes - 1) * (1 + handOverLimit)

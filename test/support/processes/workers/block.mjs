@@ -1,15 +1,15 @@
 // @ts-check
 
-const nobody = new Int32Array(new SharedArrayBuffer(4))
+const neverNotified = new Int32Array(new SharedArrayBuffer(4))
 
 /**
- * Nothing else of this process runs until it is over, as in a long computation; the processor is free for others meanwhile.
+ * Blocks the event loop like a long computation, but without using the CPU.
  *
- * @param {number} ms for so long at the least
- * @param {() => boolean} [isOver] and until this holds, for 30 s at the most
+ * @param {number} ms the minimum duration
+ * @param {() => boolean} [isDone] keeps blocking until this returns true, for at most 30 s
  */
-export function block(ms, isOver = () => true) {
-  const start = performance.now()
-  for (let leftMs = ms; leftMs > 0; leftMs = start + ms - performance.now()) Atomics.wait(nobody, 0, 0, leftMs)
-  while (!isOver() && performance.now() < start + 30_000) Atomics.wait(nobody, 0, 0, 5)
+export function block(ms, isDone = () => true) {
+  const startMs = performance.now()
+  for (let remainingMs = ms; remainingMs > 0; remainingMs = startMs + ms - performance.now()) Atomics.wait(neverNotified, 0, 0, remainingMs)
+  while (!isDone() && performance.now() < startMs + 30_000) Atomics.wait(neverNotified, 0, 0, 5)
 }

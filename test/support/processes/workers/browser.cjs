@@ -1,14 +1,14 @@
 // @ts-check
 /**
- * A program whose globals are a browser's, as in Jest's jsdom environment: timers return numbers, some are missing, classes are others than Node's. It
- * takes locks, tells what came of it, and ends when nothing keeps it alive.
+ * Uses locks with browser globals, as in Jest's jsdom environment: timers return numbers, some globals are missing, and classes differ
+ * from those of Node.js. Reports the results, and exits when nothing keeps the process alive.
  */
 
 /** @type {Record<string, any>} */
 const browser = globalThis
 const node = { setTimeout, setInterval, AbortSignal, Event, EventTarget, URL }
 
-/** Has what a signal has, and is none of Node's. */
+/** Has the interface of an `AbortSignal`, but is not an instance of the Node.js class. */
 class Signal {
   aborted = false
   /** @type {unknown} */
@@ -47,11 +47,11 @@ const locksmiths = {
 }
 
 /** @param {import('halocksmith').Locksmith} locksmith */
-async function use(locksmith) {
+async function exercise(locksmith) {
   const signal = new Signal()
   const lock = await locksmith.acquire('k', { waitMs: 5_000, ttlMs: 300 })
   const waiting = locksmith.acquire('k', { signal: /** @type {any} */ (signal) }).catch((error) => error.name)
-  // Longer than a lease: it is renewed.
+  // Longer than the lease, so that it must be renewed.
   await new Promise((resolve) => node.setTimeout(resolve, 400))
   signal.abort()
   const { released } = await lock.release()
@@ -61,7 +61,7 @@ async function use(locksmith) {
 async function main() {
   /** @type {Record<string, unknown>} */
   const outcomes = {}
-  for (const [name, locksmith] of Object.entries(locksmiths)) outcomes[name] = await use(locksmith).catch((error) => error.message)
+  for (const [name, locksmith] of Object.entries(locksmiths)) outcomes[name] = await exercise(locksmith).catch((error) => error.message)
   const lock = await locksmiths.TestStore.acquire('lost')
   await store.loseLock('lost')
   outcomes.lost = lock.state

@@ -1,5 +1,5 @@
 // @ts-check
-/** A process that is kept busy by the very section that the lock is for: nothing else of it runs between its entry and the section's end. */
+/** A process whose critical section blocks the event loop: nothing else runs between the acquire and the end of the section. */
 
 import { statSync } from 'node:fs'
 import { createLocksmith } from 'halocksmith'
@@ -16,16 +16,16 @@ import { fencedWrite } from './witness.mjs'
  * @property {string} name
  * @property {object} options
  * @property {number} busyMs
- * @property {string} [untilFile] busy for longer, until something is written there
+ * @property {string} [untilFile] keeps blocking until this file is no longer empty
  * @property {string} resource
  */
 
-const { locksmith, port, name, options, busyMs, untilFile, resource } = /** @type {BusyArgs} */ (args)
-const smith = createLocksmith(/** @type {any} */ (inMode(locksmith)))
+const { locksmith: locksmithOptions, port, name, options, busyMs, untilFile, resource } = /** @type {BusyArgs} */ (args)
+const locksmith = createLocksmith(/** @type {any} */ (inMode(locksmithOptions)))
 const resourceServer = await BareRedis.connect({ port })
 
 /** @param {any} lock */
-function look(lock) {
+function snapshot(lock) {
   let error
   try {
     lock.assertHeld()
@@ -37,15 +37,15 @@ function look(lock) {
 
 onMessage(async ({ type }) => {
   if (type !== 'enter') return
-  const lock = await smith.acquire(name, options)
+  const lock = await locksmith.acquire(name, options)
   send({ type: 'entered', fencingToken: lock.fencingToken, atNs: process.hrtime.bigint() })
   block(busyMs, () => untilFile === undefined || statSync(untilFile).size > 0)
-  // Nothing has run in between: this is what the section finds when it looks before it acts, and when it does not look.
-  const looked = look(lock)
+  // The event loop has not run since the acquire. Check the lock as a careful holder would, then write as a careless one would.
+  const state = snapshot(lock)
   const accepted = await fencedWrite(resourceServer, resource, lock.fencingToken, 'late')
-  send({ type: 'acted', looked, accepted })
+  send({ type: 'acted', looked: state, accepted })
   onMessage(async (message) => {
-    if (message.type === 'look') send({ type: 'looked', looked: look(lock) })
+    if (message.type === 'look') send({ type: 'looked', looked: snapshot(lock) })
     if (message.type === 'release') send({ type: 'released', outcome: await lock.release() })
   })
 })

@@ -1,21 +1,21 @@
 // @ts-check
-/** A program of halocksmith 2 whose callbacks misbehave as SCENARIO says. Tells what reached the process. */
+/** A halocksmith 2 application whose callbacks misbehave as SCENARIO selects. Reports the resulting process-level errors and warnings. */
 const halocksmith = require('halocksmith')
 
 const { REDIS_ADDRESS: address = '', SCENARIO: scenario = '' } = process.env
 const lock = halocksmith({ nodes: [address], timeout: 1, retries: 0 })
 /** @type {string[]} */
-const seen = []
+const processEvents = []
 
-process.on('uncaughtException', (error) => seen.push(`uncaughtException ${error.message}`))
-process.on('unhandledRejection', (error) => seen.push(`unhandledRejection ${error}`))
-process.on('warning', (warning) => seen.push(`warning ${warning.message}`))
+process.on('uncaughtException', (error) => processEvents.push(`uncaughtException ${error.message}`))
+process.on('unhandledRejection', (error) => processEvents.push(`unhandledRejection ${error}`))
+process.on('warning', (warning) => processEvents.push(`warning ${warning.message}`))
 
-// Waiting for a loss keeps no process alive.
-const alive = setInterval(() => {}, 1_000)
+// Waiting for a lock to be lost does not keep the process alive.
+const keepAlive = setInterval(() => {}, 1_000)
 const done = () => {
-  clearInterval(alive)
-  process.send?.({ type: 'done', seen })
+  clearInterval(keepAlive)
+  process.send?.({ type: 'done', seen: processEvents })
 }
 /** @param {any} release */
 const afterLoss = ({ signal }) =>

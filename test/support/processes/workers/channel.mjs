@@ -1,31 +1,31 @@
 // @ts-check
-/** The worker's end of `processes.ts`: what the test said at the start, and messages both ways. */
+/** The worker side of `processes.ts`: the start arguments, and messages in both directions. */
 
 /** @typedef {{ type: string, [field: string]: any }} Message */
 
 /** @type {((message: Message) => void)[]} */
 const listeners = []
-/** Messages that came before anybody listened. @type {Message[]} */
-const early = []
-let stays = false
+/** Messages that arrived before the first listener was added. @type {Message[]} */
+const buffered = []
+let isDetached = false
 /** @type {(args: any) => void} */
-let begin = () => {}
+let resolveArgs = () => {}
 
-/** The test's process is gone, or wants no more of this one. */
-process.on('disconnect', () => stays || process.exit())
+/** Exit when the test process dies or disconnects. */
+process.on('disconnect', () => isDetached || process.exit())
 
 process.on('message', (/** @type {Message} */ message) => {
-  if (message.type === 'args') begin(message.args)
-  else if (listeners.length === 0) early.push(message)
+  if (message.type === 'args') resolveArgs(message.args)
+  else if (listeners.length === 0) buffered.push(message)
   else for (const listener of listeners) listener(message)
 })
 
 /**
- * What the test gave to `spawnWorker`.
+ * The arguments that the test passed to `spawnWorker`.
  *
  * @type {any}
  */
-export const args = await new Promise((resolve) => (begin = resolve))
+export const args = await new Promise((resolve) => (resolveArgs = resolve))
 
 /** @param {Message} message */
 export function send(message) {
@@ -33,23 +33,23 @@ export function send(message) {
 }
 
 /**
- * Calls `listener` for every message; the first listener also gets those that came before it.
+ * Calls `listener` for every message. The first listener also receives the messages that arrived earlier.
  *
  * @param {(message: Message) => void} listener
  */
 export function onMessage(listener) {
   listeners.push(listener)
-  for (const message of early.splice(0)) listener(message)
+  for (const message of buffered.splice(0)) listener(message)
 }
 
-/** Ends the connection to the test, so that this process ends by itself as soon as nothing else keeps it alive. */
+/** Closes the IPC channel, so that this process exits as soon as nothing else keeps it alive. */
 export function leave() {
-  stays = true
+  isDetached = true
   process.disconnect()
 }
 
 /**
- * An error as the test sees it.
+ * Serializes an error for the test.
  *
  * @param {any} error
  * @returns {{ name: string, code: string | undefined, message: string }}

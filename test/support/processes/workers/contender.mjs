@@ -1,8 +1,8 @@
 // @ts-check
 /**
- * A process whose claims contend for locks while servers fail: `contender.ts` is the other end. It writes down each call, its answer, and when
- * it was inside. Who holds a lock alone also writes to the fenced resource of the test's process, at the beginning and, without looking whether
- * the lock is still its own, at the end.
+ * The worker side of `contender.ts`: its claims contend for locks while faults are injected. It records each call, its result and each
+ * hold. An exclusive holder also writes to the test process's fenced resource, at the start of the hold and again at the end, without
+ * checking that it still holds the lock.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { subscribe } from 'node:diagnostics_channel'
@@ -16,17 +16,17 @@ import { startSampling } from './sample.mjs'
 import { Stay } from './stay.mjs'
 import { Witness } from './witness.mjs'
 
-// Ctrl-C is for the process that runs this one.
+// The parent process handles Ctrl-C.
 process.on('SIGINT', () => {})
 
 const { createLocksmith } = await import('halocksmith')
 
-/** The longest that a release, or an extension, may take by its own account, with the server away. */
-const SERVER_MS = 5_000
-/** How often a holder looks how long the lock is certainly its own. */
-const LOOK_MS = 50
-/** After a refusal, so that a server that is away is not asked without a break. */
-const PAUSE_MS = 20
+/** The time limit of a release or an extension while the server is unreachable. */
+const REQUEST_LIMIT_MS = 5_000
+/** How often a holder records the remaining validity of its lease. */
+const LEASE_CHECK_MS = 50
+/** Pause after a failed acquire, so that an unreachable server is not retried in a tight loop. */
+const RETRY_DELAY_MS = 20
 const WAIT_MS = /** @type {const} */ ([200, 3_000])
 const ABORT_MS = /** @type {const} */ ([0, 50])
 
@@ -34,84 +34,84 @@ const ABORT_MS = /** @type {const} */ ([0, 50])
 
 /** @type {import('../contender.js').ContenderArgs} */
 const { source, label, seed, contended, claims, ttlMs, thinkMs, historyFile, sampled } = args
-// First of all, to see what is made.
+// Start sampling first, so that all resources are tracked.
 const sample = sampled ? startSampling() : undefined
-const witness = new Witness(historyFile)
+const history = new Witness(historyFile)
 const { client, closeClient } = await lockClient(source)
 const locksmith = createLocksmith(inMode({ ...source.options, ...(client === undefined ? {} : { client }) }))
 
-const choices = contended.flatMap((one) => new Array(one.weight).fill(one))
+const choices = contended.flatMap((entry) => new Array(entry.weight).fill(entry))
 const stopping = new AbortController()
 const ABORTED = new Error('aborted by the contender')
-/** What a call is told by an error of each code. @type {Record<string, string>} */
-const ANSWERS = { LOCK_TIMEOUT: 'timed out', LOCK_UNAVAILABLE: 'unavailable', LOCK_LOST: 'lost' }
+/** The call result to record for each error code. @type {Record<string, string>} */
+const RESULTS_BY_CODE = { LOCK_TIMEOUT: 'timed out', LOCK_UNAVAILABLE: 'unavailable', LOCK_LOST: 'lost' }
 /** @type {Map<number, (accepted: boolean) => void>} */
-const writing = new Map()
-let lastWrite = 0
+const pendingWrites = new Map()
+let lastWriteId = 0
 
-/** The call that is under way where this is asked. @type {AsyncLocalStorage<{ holder: string, names: readonly string[], open: boolean }>} */
-const calling = new AsyncLocalStorage()
+/** The current async context's call. @type {AsyncLocalStorage<{ holder: string, names: readonly string[], open: boolean }>} */
+const currentCall = new AsyncLocalStorage()
 subscribe('halocksmith:waiting', (message) => {
   const { name } = /** @type {{ name: string }} */ (message)
-  const call = calling.getStore()
-  // A timer of the library may outlive the call in which it was set. Several names are waited for one after the other.
-  if (call?.open && call.names.join() === name) witness.note('queued', { holder: call.holder, name })
+  const call = currentCall.getStore()
+  // A library timer may outlive the call that set it. Multi-name calls are skipped, because they wait for one name at a time.
+  if (call?.open && call.names.join() === name) history.note('queued', { holder: call.holder, name })
 })
 
 /**
- * Makes a call, and writes down that it began and what it came to.
+ * Makes a call, and records its invocation and its result.
  *
  * @template T
- * @param {{ holder: string, call: import('../../histories/history.js').Call, names: readonly string[], boundMs: number }} ask
- * @param {() => Promise<{ answer: string, value?: T }>} make
+ * @param {{ holder: string, call: import('../../histories/history.js').Call, names: readonly string[], boundMs: number }} invocation
+ * @param {() => Promise<{ answer: string, value?: T }>} invoke
  * @returns {Promise<T | undefined>}
  */
-async function call(ask, make) {
-  witness.note('ask', ask)
-  const { holder, names } = ask
+async function call(invocation, invoke) {
+  history.note('ask', invocation)
+  const { holder, names } = invocation
   const context = { holder, names, open: true }
-  const { answer, value } = await calling.run(context, () => make().catch((error) => ({ answer: answerOf(error), value: undefined })))
+  const { answer, value } = await currentCall.run(context, () => invoke().catch((error) => ({ answer: toResult(error), value: undefined })))
   context.open = false
-  witness.note('told', { holder, answer })
+  history.note('told', { holder, answer })
   return value
 }
 
 /** @param {unknown} error */
-function answerOf(error) {
+function toResult(error) {
   if (error === ABORTED) return 'aborted'
   const { name, code, message } = describeError(error)
-  return ANSWERS[code ?? ''] ?? `${name} ${code ?? 'without a code'}: ${message}`
+  return RESULTS_BY_CODE[code ?? ''] ?? `${name} ${code ?? 'without a code'}: ${message}`
 }
 
 /**
  * @param {string} name
  * @param {string} holder
  * @param {number} fencingToken
- * @returns {Promise<boolean>} whether it was accepted
+ * @returns {Promise<boolean>} whether the write was accepted
  */
 function write(name, holder, fencingToken) {
-  const write = ++lastWrite
+  const id = ++lastWriteId
   return new Promise((resolve) => {
-    writing.set(write, resolve)
-    send({ type: 'write', id: write, name, holder, fencingToken })
+    pendingWrites.set(id, resolve)
+    send({ type: 'write', id, name, holder, fencingToken })
   })
 }
 
-/** @param {number} ms ends sooner when the contention does */
-async function work(ms, /** @type {Stay} */ stay) {
-  const end = performance.now() + ms
-  for (let leftMs = ms; leftMs > 0 && !stopping.signal.aborted; leftMs = end - performance.now()) {
-    await delay(Math.min(leftMs, LOOK_MS), undefined, { signal: stopping.signal }).catch(() => {})
-    if (leftMs > LOOK_MS) stay.look()
+/** @param {number} ms how long to hold the lock; cut short when the contention stops */
+async function work(ms, /** @type {Stay} */ recorder) {
+  const endMs = performance.now() + ms
+  for (let remainingMs = ms; remainingMs > 0 && !stopping.signal.aborted; remainingMs = endMs - performance.now()) {
+    await delay(Math.min(remainingMs, LEASE_CHECK_MS), undefined, { signal: stopping.signal }).catch(() => {})
+    if (remainingMs > LEASE_CHECK_MS) recorder.look()
   }
 }
 
 /**
- * What a claim does, drawn at once: the same seed gives the same, whatever comes of it.
+ * Draws all random choices of a claim up front, so that a seed produces the same plans whatever the results are.
  *
  * @param {Random} random
  */
-function draw(random) {
+function createPlan(random) {
   const choice = /** @type {Contended} */ (random.pick(choices))
   const chance = random.next()
   const [attempts, aborts] = [chance < 0.2, chance > 0.85]
@@ -128,12 +128,12 @@ function draw(random) {
   }
 }
 
-/** @typedef {ReturnType<typeof draw>} Plan */
+/** @typedef {ReturnType<typeof createPlan>} Plan */
 
 /**
  * @param {string} holder
  * @param {Plan} plan
- * @returns {Promise<{ lock: any, stay: Stay } | undefined>} nothing when it was not granted
+ * @returns {Promise<{ lock: any, stay: Stay } | undefined>} undefined if the lock was not acquired
  */
 async function claim(holder, { choice: { names, recipe }, waitMs, abortMs, priority }) {
   const abort = new AbortController()
@@ -141,23 +141,23 @@ async function claim(holder, { choice: { names, recipe }, waitMs, abortMs, prior
   const method = waitMs === 0 ? 'tryAcquire' : 'acquire'
   const options = { ttlMs, priority, signal: abort.signal, ...(waitMs > 0 && { waitMs }) }
   const weight = weightOf(recipe)
-  const limit = limitOf(recipe)
-  const ask = { holder, call: waitMs === 0 ? 'attempt' : 'acquire', names, boundMs: waitMs, priority, limit }
+  const limit = getLimit(recipe)
+  const invocation = { holder, call: waitMs === 0 ? 'attempt' : 'acquire', names, boundMs: waitMs, priority, limit }
   try {
-    return await call(/** @type {any} */ (ask), async () => {
-      const from = recipeFor(locksmith, names.length === 1 ? (names[0] ?? '') : [...names], recipe)
-      const lock = await acquireFrom(from, method, recipe, options)
+    return await call(/** @type {any} */ (invocation), async () => {
+      const primitive = recipeFor(locksmith, names.length === 1 ? (names[0] ?? '') : [...names], recipe)
+      const lock = await acquireFrom(primitive, method, recipe, options)
       if (lock === null) return { answer: 'busy' }
-      const stays = names.map((name) => ({ name, holder, fencingToken: lock.fencingToken, ...weight, limit }))
-      return { answer: 'granted', value: { lock, stay: new Stay(lock, witness, stays) } }
+      const holds = names.map((name) => ({ name, holder, fencingToken: lock.fencingToken, ...weight, limit }))
+      return { answer: 'granted', value: { lock, stay: new Stay(lock, history, holds) } }
     })
   } finally {
     clearTimeout(timer)
   }
 }
 
-/** Permits that there are of a name; undefined: no limit. @param {Contended['recipe']} recipe */
-function limitOf(recipe) {
+/** Returns the lock's total number of permits, or undefined if unlimited. @param {Contended['recipe']} recipe */
+function getLimit(recipe) {
   if (recipe?.kind === 'semaphore') return recipe.limit
   return recipe?.kind === 'read' || recipe?.kind === 'write' ? undefined : 1
 }
@@ -169,10 +169,10 @@ function limitOf(recipe) {
 async function hold(holder, plan) {
   const held = await claim(holder, plan)
   if (held === undefined) return false
-  const { lock, stay } = held
+  const { lock, stay: recorder } = held
   const { names, recipe } = plan.choice
   const writes = async () => {
-    // Those who are inside together have tokens in no order.
+    // The tokens of concurrent holders are not ordered, so only exclusive holders write.
     if (weightOf(recipe).exclusive) await Promise.all(names.map((name) => write(name, holder, lock.fencingToken)))
   }
   const extend = async () => {
@@ -180,10 +180,13 @@ async function hold(holder, plan) {
     return { answer: 'extended' }
   }
   await writes()
-  await Promise.all([work(plan.holdMs, stay), plan.extends && call({ holder, call: 'extend', names, boundMs: SERVER_MS }, extend)])
+  await Promise.all([
+    work(plan.holdMs, recorder),
+    plan.extends && call({ holder, call: 'extend', names, boundMs: REQUEST_LIMIT_MS }, extend),
+  ])
   await writes()
-  stay.end()
-  await call({ holder, call: 'release', names, boundMs: SERVER_MS }, async () => {
+  recorder.end()
+  await call({ holder, call: 'release', names, boundMs: REQUEST_LIMIT_MS }, async () => {
     const { released } = await lock.release()
     return { answer: released ? 'released' : 'lost' }
   })
@@ -194,27 +197,27 @@ async function hold(holder, plan) {
 async function contend(claimant) {
   const random = new Random(seed + claimant)
   while (!stopping.signal.aborted) {
-    const plan = draw(random)
+    const plan = createPlan(random)
     const held = await hold(`${label}.${claimant}`, plan)
-    await delay(held ? plan.thinkMs : PAUSE_MS)
+    await delay(held ? plan.thinkMs : RETRY_DELAY_MS)
   }
 }
 
-/** Takes each name once more. @param {number} waitMs */
-async function takeAll(waitMs) {
+/** Acquires each lock once more. @param {number} waitMs */
+async function acquireAll(waitMs) {
   const single = contended.filter(
-    ({ names }, i) => names.length === 1 && contended.findIndex((one) => one.names.join() === names.join()) === i,
+    ({ names }, i) => names.length === 1 && contended.findIndex((entry) => entry.names.join() === names.join()) === i,
   )
   const plan = { waitMs, abortMs: undefined, priority: 0, holdMs: 0, extends: false, thinkMs: 0 }
   const endMs = performance.now() + waitMs
-  const take = async (/** @type {Contended} */ choice, /** @type {number} */ i) => {
+  const acquireOne = async (/** @type {Contended} */ choice, /** @type {number} */ i) => {
     while (!(await hold(`${label}.last${i}`, { ...plan, choice }))) {
-      // A replica that confirms a grant too late has it refused at once, however long one would wait.
+      // If a replica acknowledges a grant too late, the acquire is rejected immediately regardless of waitMs, so retry.
       if (source.options.minReplicas === undefined || performance.now() > endMs) return
-      await delay(PAUSE_MS)
+      await delay(RETRY_DELAY_MS)
     }
   }
-  await Promise.all(single.map(take))
+  await Promise.all(single.map(acquireOne))
 }
 
 /** @type {Promise<unknown>} */
@@ -222,18 +225,18 @@ let contending = Promise.resolve()
 
 onMessage(async ({ type, id, accepted, waitMs, file }) => {
   if (type === 'written') {
-    writing.get(id)?.(accepted)
-    writing.delete(id)
+    pendingWrites.get(id)?.(accepted)
+    pendingWrites.delete(id)
   } else if (type === 'go') {
     contending = Promise.all(Array.from({ length: claims }, (_, i) => contend(i)))
   } else if (type === 'turn') {
-    witness.turnTo(file)
+    history.turnTo(file)
     send({ type: 'turned' })
   } else if (type === 'sample') {
     send({ type: 'sampled', sample: sample?.() })
   } else if (type === 'settle') {
     stopping.abort()
-    await takeAll(waitMs)
+    await acquireAll(waitMs)
     await contending
     let stage = 'locksmith.close()'
     // Only fires if the process does not exit, and then says why.
@@ -242,11 +245,11 @@ onMessage(async ({ type, id, accepted, waitMs, file }) => {
     stage = 'closing the client'
     await closeClient()
     stage = 'everything was closed'
-    witness.close()
+    history.close()
     leave()
   }
 })
-// Connected, and with its code compiled: what comes now is contention. A server that fails just now is one of the things that happen.
+// Connect and warm up the code before the contention starts. The server may already be failing, which is expected.
 await locksmith
   .using('warm-up', { ttlMs }, () => {})
   .catch((error) => {

@@ -1,7 +1,7 @@
 // @ts-check
 /**
- * Takes a lock and lets it go, again and again, and tells of each: `{ type: 'cycle', token }`; of a claim that failed `{ type: 'failed', code }`,
- * and of what an operator is told `{ type: 'warning', code, message }`. Ends when the test is done with it.
+ * Acquires and releases a lock in a loop. Sends `{ type: 'cycle', token }` for each cycle, `{ type: 'failed', code }` for each error and
+ * `{ type: 'warning', code, message }` for each library warning. Runs until the test stops it.
  */
 
 import { setTimeout as delay } from 'node:timers/promises'

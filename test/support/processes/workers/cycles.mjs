@@ -1,5 +1,5 @@
 // @ts-check
-/** Many claims of one process that lock and unlock for a while, with a witness that writes down who was inside when. */
+/** Runs acquire/release cycles with many concurrent claims in one process, and optionally records each hold in a history file. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { describeError } from './channel.mjs'
 import { acquireFrom, recipeFor, weightOf } from './recipes.mjs'
@@ -7,89 +7,89 @@ import { Witness } from './witness.mjs'
 
 /**
  * @typedef {object} CycleJob
- * @property {string[]} names each claim takes them in turn
- * @property {import('./recipes.mjs').Recipe} [recipe] default: the locksmith's own `acquire`
- * @property {object} [options] of every acquire
- * @property {number} [claims] at work at once; default 1
- * @property {number} [cycles] of all claims together; default no bound
- * @property {number} [forMs] no cycle begins later than this; default no bound. One of the two bounds is needed
- * @property {number} [workMs] time inside; default 0: leaves again at once
- * @property {number} [thinkMs] time between leaving and the next try; default 0
- * @property {string} [witnessFile] default: none is written
+ * @property {string[]} names each claim uses them round-robin
+ * @property {import('./recipes.mjs').Recipe} [recipe] default: `locksmith.acquire()`
+ * @property {object} [options] passed to every acquire
+ * @property {number} [claims] number of concurrent claims; default 1
+ * @property {number} [cycles] total for all claims; default unlimited
+ * @property {number} [forMs] no cycle starts after this time; default unlimited. Either this or `cycles` is required
+ * @property {number} [workMs] hold time; default 0, which releases immediately
+ * @property {number} [thinkMs] pause between a release and the next acquire; default 0
+ * @property {string} [witnessFile] the history file; by default none is written
  */
 
 /**
  * @typedef {object} CycleReport
- * @property {number[]} cycles that each claim completed
- * @property {number[]} waitsMs how long every completed acquire took
- * @property {number} lost how often a lock was lost inside, or was no more ours at the release
- * @property {{ name: string, code: string | undefined, message: string }[]} failures of acquire, up to 1,000
+ * @property {number[]} cycles number of cycles that each claim completed
+ * @property {number[]} waitsMs the duration of each successful acquire
+ * @property {number} lost number of locks that were lost during the hold, or found lost at the release
+ * @property {{ name: string, code: string | undefined, message: string }[]} failures acquire errors, up to 1,000
  * @property {number} elapsedMs
  */
 
-const MOST_FAILURES = 1_000
-/** After a failure, so that a server that is down is not asked without a break. */
-const PAUSE_MS = 10
+const MAX_FAILURES = 1_000
+/** Pause after a failure, so that an unreachable server is not retried in a tight loop. */
+const RETRY_DELAY_MS = 10
 
 /**
  * @param {any} locksmith
  * @param {CycleJob} job
- * @param {AbortSignal} stop no cycle begins after it; waiting ones are aborted
+ * @param {AbortSignal} stop prevents new cycles and aborts pending acquires
  * @returns {Promise<CycleReport>}
  */
 export async function runCycles(locksmith, job, stop) {
   const { names, recipe, options = {}, claims = 1, cycles = Infinity, forMs = Infinity, workMs = 0, thinkMs = 0 } = job
   if (cycles === Infinity && forMs === Infinity) throw new Error('cycles or forMs must be given, or it never ends')
-  const witness = job.witnessFile === undefined ? undefined : new Witness(job.witnessFile)
-  const began = performance.now()
+  const history = job.witnessFile === undefined ? undefined : new Witness(job.witnessFile)
+  const startMs = performance.now()
   /** @type {CycleReport} */
   const report = { cycles: new Array(claims).fill(0), waitsMs: [], lost: 0, failures: [], elapsedMs: 0 }
-  let begun = 0
+  let startedCycles = 0
 
   /**
    * @param {number} claim
    * @param {string} name
    */
   async function cycle(claim, name) {
-    const asked = performance.now()
+    const requestedMs = performance.now()
     const lock = await acquireFrom(recipeFor(locksmith, name, recipe), 'acquire', recipe, { ...options, signal: stop })
-    report.waitsMs.push(performance.now() - asked)
-    const stay = { name, holder: `${process.pid}.${claim}`, fencingToken: lock.fencingToken, ...weightOf(recipe) }
-    let inside = true
-    const getOut = () => {
-      if (inside) witness?.leave(stay)
-      inside = false
+    report.waitsMs.push(performance.now() - requestedMs)
+    const hold = { name, holder: `${process.pid}.${claim}`, fencingToken: lock.fencingToken, ...weightOf(recipe) }
+    let isHeld = true
+    const endHold = () => {
+      if (isHeld) history?.leave(hold)
+      isHeld = false
     }
-    witness?.enter(stay)
-    // A lock that is lost is left at once, as an honest user of it would: from here on somebody else may be inside.
-    if (lock.signal.aborted) getOut()
-    lock.signal.addEventListener('abort', getOut, { once: true })
+    history?.enter(hold)
+    // End the hold as soon as the lock is lost, as a well-behaved application would: another claim may hold it from then on.
+    if (lock.signal.aborted) endHold()
+    lock.signal.addEventListener('abort', endHold, { once: true })
     if (workMs > 0) await delay(workMs)
-    const wasInside = inside
-    getOut()
-    lock.signal.removeEventListener('abort', getOut)
+    const wasHeld = isHeld
+    endHold()
+    lock.signal.removeEventListener('abort', endHold)
     const { released } = await lock.release()
-    if (!wasInside || !released) report.lost++
+    if (!wasHeld || !released) report.lost++
     report.cycles[claim] = (report.cycles[claim] ?? 0) + 1
   }
 
   /** @param {number} claim */
   async function work(claim) {
-    for (let turn = claim; !stop.aborted && begun < cycles && performance.now() - began < forMs; turn++) {
-      begun++
+    for (let round = claim; !stop.aborted && startedCycles < cycles && performance.now() - startMs < forMs; round++) {
+      startedCycles++
       try {
-        await cycle(claim, names[turn % names.length] ?? '')
+        await cycle(claim, names[round % names.length] ?? '')
         if (thinkMs > 0) await delay(thinkMs)
       } catch (error) {
         if (stop.aborted) return
-        if (report.failures.length < MOST_FAILURES) report.failures.push(describeError(error))
-        await delay(PAUSE_MS)
+        if (report.failures.length < MAX_FAILURES) report.failures.push(describeError(error))
+        await delay(RETRY_DELAY_MS)
       }
     }
   }
 
   await Promise.all(Array.from({ length: claims }, (_, claim) => work(claim)))
-  witness?.close()
-  report.elapsedMs = performance.now() - began
+  history?.close()
+  report.elapsedMs = performance.now() - startMs
   return report
 }

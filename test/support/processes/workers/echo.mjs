@@ -1,5 +1,5 @@
 // @ts-check
-/** A process that answers every message with the same message, and otherwise does as it is told: for the tests of `processes.ts`. */
+/** Echoes every message, and prints, exits or disconnects on request. For the tests of `processes.ts`. */
 import { args, leave, onMessage, send } from './channel.mjs'
 
 send({ type: 'args', args })

@@ -1,7 +1,7 @@
 // @ts-check
 /**
- * Holds locks in sections that never end, and that nothing refers to: each waits for a promise that nobody will ever settle. Run with --expose-gc. Tells
- * which locks are held when the collector has been at work for longer than a lease lasts: `{ type: 'done', held }`.
+ * Holds locks in callbacks that await an unreferenced promise that never settles. Run with --expose-gc. After collecting garbage for
+ * longer than a lease, reports which locks are still held: `{ type: 'done', held }`.
  */
 
 import { setTimeout as delay } from 'node:timers/promises'
@@ -11,17 +11,17 @@ import { args, leave, send } from './channel.mjs'
 const locksmith = createLocksmith({ ...args.locksmith, ttlMs: 1_000 })
 
 /** @returns {Promise<void>} */
-const forEver = () => new Promise(() => {})
-void locksmith.using('using', forEver)
-void locksmith.lead('lead', forEver)
-void locksmith.locks.request('request', forEver)
+const neverSettle = () => new Promise(() => {})
+void locksmith.using('using', neverSettle)
+void locksmith.lead('lead', neverSettle)
+void locksmith.locks.request('request', neverSettle)
 
 /**
- * Resolves when the collector has found a lock that was dropped, and its lease is over.
+ * Acquires a lock and drops the reference. Resolves when the lock has been garbage-collected and its lease has expired.
  *
  * @param {string} name
  */
-async function takeAndForget(name) {
+async function acquireAndDrop(name) {
   await (async () => void (await locksmith.acquire(name)))()
   for (;;) {
     await delay(20)
@@ -30,8 +30,8 @@ async function takeAndForget(name) {
   }
 }
 
-// The second is taken when the collector has done its work, and lasts for a lease of its own.
-for (const name of ['first', 'second']) await takeAndForget(name)
+// The second lock is acquired after a garbage collection, so waiting for it adds one more full lease.
+for (const name of ['first', 'second']) await acquireAndDrop(name)
 const { held } = await locksmith.query()
 send({ type: 'done', held: held.map(({ name }) => name).sort() })
 await locksmith.close()

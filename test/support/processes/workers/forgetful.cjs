@@ -1,7 +1,7 @@
 // @ts-check
 /**
- * Takes locks and forgets them. Run with --expose-gc; its environment says where Redis is. Tells the warnings of the process, and when
- * each lock is gone from the server's view.
+ * Acquires locks and drops the references without releasing them. Run with --expose-gc and REDIS_URL. Once the dropped locks have expired
+ * on the server, reports the process's warnings and the locks that remain.
  */
 const halocksmith = require('halocksmith')
 
@@ -16,8 +16,8 @@ halocksmith.onLockEvent('halocksmith:dropped', ({ name }) => dropped.push(name))
 async function main() {
   const locksmith = halocksmith.createLocksmith({ url: process.env.REDIS_URL })
   const kept = await locksmith.acquire('kept', { ttlMs: 2_000 })
-  await takeAndForget(locksmith)
-  // Each is renewed at least once, and only then watched; the collector runs until nothing but the lease's end is left to wait for.
+  await acquireAndDrop(locksmith)
+  // A lock is watched for garbage collection only after its first renewal. Keep collecting until the leases have expired.
   const deadline = performance.now() + 8_000
   while (performance.now() < deadline) {
     await new Promise((resolve) => setTimeout(resolve, 20))
@@ -32,11 +32,11 @@ async function main() {
 }
 
 /**
- * In a function of its own, so that no variable of the caller's frame refers to the locks.
+ * A separate function, so that the caller's stack frame holds no reference to the locks.
  *
  * @param {import('halocksmith').Locksmith} locksmith
  */
-async function takeAndForget(locksmith) {
+async function acquireAndDrop(locksmith) {
   for (let i = 0; i < 3; i++) await locksmith.acquire(`forgotten/${i}`, { ttlMs: 2_000 })
   await locksmith.acquire(['forgotten/x', 'forgotten/y'], { ttlMs: 2_000 })
 }

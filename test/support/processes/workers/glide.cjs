@@ -1,5 +1,5 @@
 // @ts-check
-/** A program with a GLIDE client of its own, as its owner left it: what it prints, and that it ends when only our connection is left. */
+/** Uses a GLIDE client with default logging. The test checks the output, and that the library's connection does not prevent the exit. */
 const glide = require('@valkey/valkey-glide')
 const halocksmith = require('halocksmith')
 

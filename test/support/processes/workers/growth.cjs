@@ -1,25 +1,25 @@
 // @ts-check
 /**
- * Does the same thing thousands of times and tells what has grown. Run with --expose-gc; SCENARIO names the thing. The first rounds are
- * not counted: code is compiled in them, and buffers find their size.
+ * Repeats the operation that SCENARIO selects thousands of times, and reports what has grown. Run with --expose-gc. The warm-up rounds
+ * are not measured, because they compile code and size buffers.
  */
 const inspector = require('node:inspector')
 const halocksmith = require('halocksmith')
 
 /**
- * The private `#claims` of a locksmith, where whatever is left behind shows first. Only the inspector can read a private field.
+ * Returns a locksmith's private `LockManager`, where leaks show up first. Only the inspector can read a private field.
  *
  * @param {object} locksmith
  * @returns {any}
  */
-function claimsOf(locksmith) {
+function getLockManager(locksmith) {
   const session = new inspector.Session()
   session.connect()
-  /** A session on its own thread answers synchronously. @type {(method: string, params: object) => any} */
+  /** A same-thread session replies synchronously. @type {(method: string, params: object) => any} */
   const post = (method, params) => {
-    let answer
-    session.post(method, params, (error, result) => (answer = error ?? result))
-    return answer
+    let reply
+    session.post(method, params, (error, result) => (reply = error ?? result))
+    return reply
   }
   const inspected = { locksmith, claims: undefined }
   Object.assign(globalThis, { inspected })
@@ -35,12 +35,12 @@ const { REDIS_URL: url = '', SCENARIO: scenario = '' } = process.env
 const locksmith = halocksmith.createLocksmith({ url })
 const holder = halocksmith.createLocksmith({ url })
 
-const { room, keeper, holding } = claimsOf(locksmith)
+const { room, keeper, holding } = getLockManager(locksmith)
 
-const UNCOUNTED = 2_000
+const WARM_UP_COUNT = 2_000
 
-/** How many run at a time. */
-const WIDTH = 100
+/** Number of concurrent operations. */
+const CONCURRENCY = 100
 
 /** @type {Record<string, { count: number, once: (i: number) => Promise<unknown> }>} */
 const scenarios = {
@@ -82,19 +82,19 @@ const legacy = halocksmith({ nodes: [url], timeout: 60 })
 const shared = new AbortController()
 require('node:events').setMaxListeners(0, shared.signal)
 
-// A process that only waits for locks would end.
-const alive = setInterval(() => {}, 1_000)
+// Waiting for locks alone would not keep the process alive.
+const keepAlive = setInterval(() => {}, 1_000)
 
 async function main() {
-  const { count, once } = scenarios[scenario] ?? { count: 0, once: async () => {} }
-  // Who drops a held lock is warned.
+  const { count, once: operation } = scenarios[scenario] ?? { count: 0, once: async () => {} }
+  // Keep a reference: dropping a held lock emits a warning.
   const taken = await holder.acquire('taken', { ttlMs: 300_000 })
-  await rounds(once, UNCOUNTED)
-  const listenersBefore = listeners()
+  await repeat(operation, WARM_UP_COUNT)
+  const listenersBefore = countListeners()
   const before = await settledHeap()
-  await rounds(once, count)
+  await repeat(operation, count)
   const after = await settledHeap()
-  clearInterval(alive)
+  clearInterval(keepAlive)
   process.send?.({
     type: 'done',
     bytesEach: (after - before) / count,
@@ -109,7 +109,7 @@ async function main() {
       checks: room.lines.checks.size,
       releasing: holding.releasing.size,
     },
-    newListeners: listeners() - listenersBefore,
+    newListeners: countListeners() - listenersBefore,
     active: process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout' || kind === 'Immediate'),
   })
   process.on('message', async (/** @type {any} */ { type }) => {
@@ -120,17 +120,17 @@ async function main() {
   })
 }
 
-const listeners = () => process.eventNames().reduce((sum, name) => sum + process.listenerCount(name), 0)
+const countListeners = () => process.eventNames().reduce((sum, name) => sum + process.listenerCount(name), 0)
 
 /**
- * @param {(i: number) => Promise<unknown>} once
+ * @param {(i: number) => Promise<unknown>} operation
  * @param {number} count
  */
-async function rounds(once, count) {
-  for (let i = 0; i < count; i += WIDTH) await Promise.all(Array.from({ length: WIDTH }, (_, j) => once(i + j)))
+async function repeat(operation, count) {
+  for (let i = 0; i < count; i += CONCURRENCY) await Promise.all(Array.from({ length: CONCURRENCY }, (_, j) => operation(i + j)))
 }
 
-/** What is in use when finalizers have run and what was under way is done. */
+/** Returns the heap usage after in-flight cancellations have finished and finalizers have run. */
 async function settledHeap() {
   while (room.takingBack.size > 0) await new Promise((resolve) => setTimeout(resolve, 5))
   for (let i = 0; i < 3; i++) {

@@ -1,9 +1,9 @@
 // @ts-check
 /**
- * Four locksmiths that have something in common: two in one process, one in a thread of it, and one in a child that was forked when the
- * first had connected and held a lock. The test speaks to each by its role: `one`, `two`, `thread`, `child`.
+ * Four related locksmiths: two in one process, one in a worker thread, and one in a child process that is forked after the first has
+ * connected and acquired a lock. The test addresses each by its role: `one`, `two`, `thread` or `child`.
  *
- * Messages: `{ type: 'do', role, id, method, params }`, answered by `{ type: 'done', id, value }` or `{ type: 'done', id, error }`.
+ * The request is `{ type: 'do', role, id, method, params }`, and the reply `{ type: 'done', id, value }` or `{ type: 'done', id, error }`.
  */
 
 import { fork } from 'node:child_process'
@@ -12,24 +12,24 @@ import { isMainThread, parentPort, Worker, workerData } from 'node:worker_thread
 import { createLocksmith } from 'halocksmith'
 import { inMode } from '../../mode.mjs'
 
-const OUTLIVES_MS = 10_000
+const ORPHAN_LIFETIME_MS = 10_000
 const FILE = fileURLToPath(import.meta.url)
 
 /** @typedef {(request: { id: number, method: string, params: any }) => void} Role */
 
 /**
- * @param {object} options of the locksmith
- * @param {(answer: { type: string, [field: string]: any }) => void} answer
+ * @param {object} options the locksmith options
+ * @param {(reply: { type: string, [field: string]: any }) => void} reply
  * @returns {Role}
  */
-function serve(options, answer) {
+function serve(options, reply) {
   const locksmith = createLocksmith(/** @type {any} */ (inMode(options)))
   /** @type {Map<string, any>} */
   const held = new Map()
   /** @type {Record<string, (params: any) => unknown>} */
   const methods = {
-    async acquire({ name, options: asked }) {
-      const lock = await locksmith.acquire(name, asked)
+    async acquire({ name, options: acquireOptions }) {
+      const lock = await locksmith.acquire(name, acquireOptions)
       held.set(name, lock)
       return { fencingToken: lock.fencingToken, atNs: process.hrtime.bigint() }
     },
@@ -44,14 +44,14 @@ function serve(options, answer) {
   }
   return async ({ id, method, params }) => {
     try {
-      answer({ type: 'done', id, value: await methods[method]?.(params ?? {}) })
+      reply({ type: 'done', id, value: await methods[method]?.(params ?? {}) })
     } catch (error) {
-      answer({ type: 'done', id, error: `${/** @type {any} */ (error)?.code ?? error}` })
+      reply({ type: 'done', id, error: `${/** @type {any} */ (error)?.code ?? error}` })
     }
   }
 }
 
-/** The process that the test started. */
+/** Runs in the process that the test started. */
 async function main() {
   const { args, onMessage, send } = await import('./channel.mjs')
   /** @type {Map<string, Role>} */
@@ -65,7 +65,7 @@ async function main() {
     const thread = new Worker(FILE, { workerData: args.locksmith })
     thread.on('message', send)
     roles.set('thread', (message) => thread.postMessage(message))
-    // Without our output, which would otherwise be open for as long as the child lives.
+    // Do not share stdout and stderr, which would otherwise stay open for as long as the child lives.
     const stdio = /** @type {const} */ (['ignore', 'ignore', 'ignore', 'ipc'])
     const child = fork(FILE, [JSON.stringify(args.locksmith)], { execArgv: [], serialization: 'advanced', stdio: [...stdio] })
     child.on('message', (message) => send(/** @type {any} */ (message)))
@@ -76,13 +76,13 @@ async function main() {
 }
 
 if (!isMainThread) {
-  const role = serve(workerData, (answer) => parentPort?.postMessage(answer))
+  const role = serve(workerData, (reply) => parentPort?.postMessage(reply))
   parentPort?.on('message', role)
 } else if (process.argv[2] !== undefined) {
-  const role = serve(JSON.parse(process.argv[2]), (answer) => process.send?.(answer, () => {}))
+  const role = serve(JSON.parse(process.argv[2]), (reply) => process.send?.(reply, () => {}))
   process.on('message', /** @type {any} */ (role))
-  // It outlives its parent, which is what the test looks at, but not the test.
-  process.on('disconnect', () => setTimeout(() => process.exit(), OUTLIVES_MS))
+  // The child must outlive its parent, which the test checks, but not the test.
+  process.on('disconnect', () => setTimeout(() => process.exit(), ORPHAN_LIFETIME_MS))
 } else {
   await main()
 }

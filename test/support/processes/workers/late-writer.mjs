@@ -1,5 +1,5 @@
 // @ts-check
-/** A process that gets a lock and writes under it, when the test says so and not before. */
+/** Acquires a lock, and makes a fenced write only when the test requests it. */
 
 import { createClient } from '@redis/client'
 import { createLocksmith } from 'halocksmith'

@@ -1,18 +1,18 @@
 // @ts-check
 /**
- * A program that has nothing else to do than what SCENARIO names, and ends when Node finds nothing that keeps it alive. It hears no
- * messages: that would keep it alive.
+ * Runs the scenario that SCENARIO selects, and exits when nothing keeps the event loop alive. It does not listen for messages, because a
+ * listener would keep the process alive.
  */
 const threads = require('node:worker_threads')
 const halocksmith = require('halocksmith')
 
 const { REDIS_URL: url = '', SCENARIO: scenario = '' } = process.env
 const { createLocksmith } = halocksmith
-const say = (/** @type {string} */ type, /** @type {object} */ fields = {}) => process.send?.({ type, atMs: Date.now(), ...fields })
+const report = (/** @type {string} */ type, /** @type {object} */ fields = {}) => process.send?.({ type, atMs: Date.now(), ...fields })
 
-process.on('exit', () => say('exit'))
+process.on('exit', () => report('exit'))
 
-/** @param {string} library as package.json has it */
+/** @param {string} library the dependency's name in package.json */
 async function connect(library) {
   const port = Number(new URL(url).port)
   if (library === '@valkey/valkey-glide') {
@@ -27,56 +27,56 @@ async function connect(library) {
 const scenarios = {
   async holds() {
     await createLocksmith({ url }).acquire('k', { ttlMs: 60_000 })
-    say('ready')
+    report('ready')
   },
   async 'holds several, with a short lease'() {
     const locksmith = createLocksmith({ url })
     await locksmith.acquire(['k', 'l'], { ttlMs: 2_000 })
     await locksmith.semaphore('s', 5).acquire({ ttlMs: 2_000 })
-    say('ready')
+    report('ready')
   },
   async 'waits for a busy lock'() {
     const locksmith = createLocksmith({ url })
-    locksmith.acquire('taken').then((lock) => say('granted', { token: lock.fencingToken }))
-    await waiting(locksmith)
-    say('ready')
+    locksmith.acquire('taken').then((lock) => report('granted', { token: lock.fencingToken }))
+    await waitUntilQueued(locksmith)
+    report('ready')
   },
   async 'waits through the callback API'() {
     const lock = halocksmith(url.replace('redis://', ''))
-    lock('taken', (/** @type {Error | null} */ error) => say('granted', { error }))
-    await waiting(lock.locksmith)
-    say('ready')
+    lock('taken', (/** @type {Error | null} */ error) => report('granted', { error }))
+    await waitUntilQueued(lock.locksmith)
+    report('ready')
   },
   async 'waits in a worker thread'() {
-    if (threads.isMainThread) return void new threads.Worker(__filename, { env: process.env }).on('message', (message) => say(message))
+    if (threads.isMainThread) return void new threads.Worker(__filename, { env: process.env }).on('message', (message) => report(message))
     const locksmith = createLocksmith({ url })
     locksmith.acquire('taken').then(() => threads.parentPort?.postMessage('granted'))
-    await waiting(locksmith)
+    await waitUntilQueued(locksmith)
     threads.parentPort?.postMessage('ready')
   },
   async 'waits for a server that is not there'() {
     createLocksmith({ url })
       .acquire('k', { waitMs: 500 })
-      .catch((error) => say('gave up', { code: error.code }))
-    say('ready')
+      .catch((error) => report('gave up', { code: error.code }))
+    report('ready')
   },
   async 'holds through the callback API'() {
-    halocksmith(url.replace('redis://', ''))('k', () => say('ready'))
+    halocksmith(url.replace('redis://', ''))('k', () => report('ready'))
   },
   async 'holds on nodes that it follows'() {
     const locksmith = createLocksmith(JSON.parse(process.env.LOCKSMITH ?? '{}'))
     await locksmith.acquire('k', { ttlMs: 60_000 })
     await locksmith.query()
-    say('ready')
+    report('ready')
   },
   async 'releases and exits'() {
     const { REDIS_CLIENT: client, LOCKSMITH: options, WHEN: when } = process.env
     const connected = client === undefined ? undefined : await connect(client)
     const locksmith = createLocksmith(connected === undefined ? JSON.parse(options ?? '{}') : { client: connected })
     const lock = await locksmith.acquire('k', { ttlMs: 60_000 })
-    // In a turn of its own, as in a program.
+    // Run in a separate turn of the event loop, as an application would.
     setTimeout(async () => {
-      // What a library does in threads of its own has no more time than that.
+      // Kill the process on exit, so that a client library's native threads get no extra time.
       process.on('exit', () => process.kill(process.pid, 'SIGKILL'))
       if (when === 'after a command of its own') void connected.get('x')
       void lock.release()
@@ -89,11 +89,11 @@ const scenarios = {
   async 'has only made one'() {
     createLocksmith({ url })
     halocksmith(url.replace('redis://', ''))
-    say('ready')
+    report('ready')
   },
   async 'acquires and releases'() {
     const lock = await createLocksmith({ url }).acquire('k')
-    say('ready', { outcome: await lock.release() })
+    report('ready', { outcome: await lock.release() })
   },
   async 'uses everything once'() {
     const locksmith = createLocksmith({ url })
@@ -106,17 +106,17 @@ const scenarios = {
       await locksmith.semaphore('s', 2).using({ permits: 2 }, () => 'used'),
     ]
     await locksmith.close()
-    say('ready', { results })
+    report('ready', { results })
   },
   async 'locks through the callback API'() {
     halocksmith(url.replace('redis://', ''))('k', (/** @type {Error | null} */ error, /** @type {any} */ release) => {
-      release((/** @type {Error | null} */ releaseError) => say('ready', { error, releaseError }))
+      release((/** @type {Error | null} */ releaseError) => report('ready', { error, releaseError }))
     })
   },
 }
 
 /** @param {import('halocksmith').Locksmith} locksmith */
-async function waiting(locksmith) {
+async function waitUntilQueued(locksmith) {
   while ((await locksmith.query({ name: 'taken' })).pending.length === 0) await new Promise((resolve) => setTimeout(resolve, 5))
 }
 

@@ -1,20 +1,20 @@
 // @ts-check
-/** The client of a caller, for a process that is told only in words how it connects. */
+/** Creates an external client in a worker process from a serializable description. */
 import { createRequire } from 'node:module'
 
 const require = createRequire(import.meta.url)
 
 /**
  * @param {import('../contender.js').Source} source
- * @returns {Promise<{ client: any, closeClient: () => Promise<void> }>} no client: the locksmith connects by itself
+ * @returns {Promise<{ client: any, closeClient: () => Promise<void> }>} `client` is undefined if the built-in client is to be used
  */
-export async function lockClient({ client: how }) {
-  if (how === undefined) return { client: undefined, closeClient: async () => {} }
-  const make = require(how.module)[how.make]
-  // A class connects by itself (ioredis), what a function makes does so when it is told (node-redis).
-  const isClass = /^[A-Z]/.test(how.make)
-  const client = isClass ? new make(...how.args) : make(...how.args)
-  // As its owner must: without it a lost connection ends the process.
+export async function lockClient({ client: spec }) {
+  if (spec === undefined) return { client: undefined, closeClient: async () => {} }
+  const factory = require(spec.module)[spec.make]
+  // A class instance connects automatically (ioredis), while a client from a factory function needs connect() (node-redis).
+  const isClass = /^[A-Z]/.test(spec.make)
+  const client = isClass ? new factory(...spec.args) : factory(...spec.args)
+  // Without an error listener, a lost connection crashes the process.
   client.on('error', () => {})
   if (isClass) await new Promise((resolve) => client.once('ready', resolve))
   else await client.connect()
@@ -22,7 +22,7 @@ export async function lockClient({ client: how }) {
 }
 
 /**
- * A node-redis cluster that is destroyed while it reads the map of slots connects to the nodes afterwards, and keeps the process alive.
+ * A node-redis cluster client that is destroyed while reading the slot map still connects to the nodes, which keeps the process alive.
  *
  * @param {any} client
  */

@@ -1,7 +1,7 @@
 // @ts-check
 /**
- * A process that locks as the test tells it, and reports when it loses a lock: `lock-worker.ts` is the other end. Every report has the
- * time by the clock that all processes of a machine share.
+ * The worker side of `lock-worker.ts`: runs lock operations on request, and reports lost locks. Timestamps come from the machine-wide
+ * monotonic clock.
  */
 
 import { writeFileSync } from 'node:fs'
@@ -30,7 +30,7 @@ let lastHandle = 0
 const now = () => process.hrtime.bigint()
 
 /** @param {string} handle */
-function lockOf(handle) {
+function getLock(handle) {
   const lock = held.get(handle)
   if (!lock) throw new Error(`this worker has no lock '${handle}'`)
   return lock
@@ -40,20 +40,20 @@ function lockOf(handle) {
  * @param {string} handle
  * @param {any} lock
  */
-function keep(handle, lock) {
+function track(handle, lock) {
   const atNs = now()
   held.set(handle, lock)
   const { fencingToken, name, names, signal } = lock
-  const lost = () => send({ type: 'lost', handle, fencingToken, atNs: now(), error: describeError(signal.reason) })
-  if (signal.aborted) lost()
-  else signal.addEventListener('abort', lost, { once: true })
+  const reportLoss = () => send({ type: 'lost', handle, fencingToken, atNs: now(), error: describeError(signal.reason) })
+  if (signal.aborted) reportLoss()
+  else signal.addEventListener('abort', reportLoss, { once: true })
   return { handle, fencingToken, name, names, state: lock.state, remainingMs: lock.remainingMs, atNs }
 }
 
 /** @param {string} handle */
-function look(handle) {
-  const lock = lockOf(handle)
-  // Before it looks: a process that is stopped in the middle of that would seem to have found the lock held when it goes on.
+function snapshot(handle) {
+  const lock = getLock(handle)
+  // Read the time first. Otherwise a process that is stopped during the check would appear to have held the lock after it resumed.
   const atNs = now()
   const { state, remainingMs, signal } = lock
   let error
@@ -74,7 +74,7 @@ async function acquire(method, { handle = `#${++lastHandle}`, name, recipe, opti
   pending.set(handle, controller)
   try {
     const lock = await acquireFrom(recipeFor(locksmith, name, recipe), method, recipe, { ...options, signal: controller.signal })
-    return lock && keep(handle, lock)
+    return lock && track(handle, lock)
   } finally {
     pending.delete(handle)
   }
@@ -85,11 +85,11 @@ const methods = {
   acquire: (request) => acquire('acquire', request),
   tryAcquire: (request) => acquire('tryAcquire', request),
   abort: ({ handle, reason }) => pending.get(handle)?.abort(new Error(reason)),
-  release: async ({ handle }) => ({ ...(await lockOf(handle).release()), atNs: now() }),
-  extend: ({ handle, ttlMs }) => lockOf(handle).extend(ttlMs),
-  look: ({ handle }) => look(handle),
-  serialize: ({ handle }) => lockOf(handle).serialize(),
-  restore: async ({ handle = `#${++lastHandle}`, serialized }) => keep(handle, await locksmith.restore(serialized)),
+  release: async ({ handle }) => ({ ...(await getLock(handle).release()), atNs: now() }),
+  extend: ({ handle, ttlMs }) => getLock(handle).extend(ttlMs),
+  look: ({ handle }) => snapshot(handle),
+  serialize: ({ handle }) => getLock(handle).serialize(),
+  restore: async ({ handle = `#${++lastHandle}`, serialized }) => track(handle, await locksmith.restore(serialized)),
   tryOnce: async ({ name, options }) => (await locksmith.tryOnce(name, options, () => {})).ran,
   query: ({ filter }) => locksmith.query(filter),
   forceRelease: ({ name }) => locksmith.forceRelease(name),
@@ -106,12 +106,12 @@ const methods = {
     const endMs = performance.now() + ms
     if (computes) while (performance.now() < endMs);
     else block(ms)
-    return look(handle)
+    return snapshot(handle)
   },
 
   startProbe: ({ handle, everyMs = 1 }) => {
-    const samples = /** @type {object[]} */ ([look(handle)])
-    probes.set(handle, { samples, timer: setInterval(() => samples.push(look(handle)), everyMs) })
+    const samples = /** @type {object[]} */ ([snapshot(handle)])
+    probes.set(handle, { samples, timer: setInterval(() => samples.push(snapshot(handle)), everyMs) })
   },
   stopProbe: ({ handle }) => {
     const probe = probes.get(handle)
@@ -123,7 +123,7 @@ const methods = {
   fencedWrite: async ({ handle, port, key, value }) => {
     const redis = await BareRedis.connect({ port })
     try {
-      return await fencedWrite(redis, key, lockOf(handle).fencingToken, value)
+      return await fencedWrite(redis, key, getLock(handle).fencingToken, value)
     } finally {
       redis.close()
     }

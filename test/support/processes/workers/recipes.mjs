@@ -1,15 +1,15 @@
 // @ts-check
-/** The kinds of locks that a test can name. */
+/** The lock types that a test can request from a worker. */
 
 /**
  * @typedef {object} Recipe
  * @property {'mutex' | 'semaphore' | 'read' | 'write'} kind
- * @property {number} [limit] of a semaphore
- * @property {number} [permits] that a claim on a semaphore asks for; default 1
+ * @property {number} [limit] a semaphore's total number of permits
+ * @property {number} [permits] number of semaphore permits to acquire; default 1
  */
 
 /**
- * What `name` is acquired from. Without a recipe it is the locksmith itself, which also takes several names.
+ * Returns the lock primitive for `name`. Without a recipe it uses the locksmith's own methods, which also accept multiple names.
  *
  * @param {any} locksmith
  * @param {string | string[]} name
@@ -45,7 +45,7 @@ export function acquireFrom(lock, method, recipe, options) {
 }
 
 /**
- * What the witness is told of a claim.
+ * Returns a claim's exclusivity and number of permits, as recorded in the history.
  *
  * @param {Recipe | undefined} recipe
  */

@@ -1,7 +1,7 @@
 // @ts-check
 /**
- * Makes locksmiths and drops them, as a module does that is loaded anew at each change. Run with --expose-gc; its environment says where Redis is. Tells how
- * many connections were left when nobody referred to the locksmiths any more, and what became of those that were still of use.
+ * Creates and drops locksmiths, like a module under hot reloading. Run with --expose-gc and REDIS_URL. The test checks how many
+ * connections remain once the locksmiths are unreferenced, and that those still in use keep working.
  */
 const halocksmith = require('halocksmith')
 
@@ -10,18 +10,18 @@ const url = process.env.REDIS_URL
 
 async function main() {
   const operator = createLocksmith({ url })
-  const theirs = await operator.acquire('taken')
+  const operatorLock = await operator.acquire('taken')
   for (let i = 0; i < 30; i++) await createLocksmith({ url }).using(`k${i}`, () => {})
-  // Of these somebody has something yet.
+  // These locksmiths are still in use, through a held lock, a mutex and a pending acquire.
   const lock = await createLocksmith({ url, ttlMs: 1_000 }).acquire('held')
-  const recipe = createLocksmith({ url }).mutex('recipe')
-  await recipe.using(() => {})
+  const mutex = createLocksmith({ url }).mutex('recipe')
+  await mutex.using(() => {})
   const waiting = createLocksmith({ url }).acquire('taken')
   process.on('message', async (message) => {
     if (message !== 'go on') return
     lock.assertHeld()
-    await recipe.using(() => {})
-    await theirs.release()
+    await mutex.using(() => {})
+    await operatorLock.release()
     const outcomes = [await lock.release(), await (await waiting).release()]
     process.send?.({ type: 'went on', outcomes })
   })

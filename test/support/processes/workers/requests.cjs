@@ -1,7 +1,7 @@
 // @ts-check
 /**
- * A server that keeps what it knows of a request in an AsyncLocalStorage, and loads the library in the first one. Run with --expose-gc; CLIENT says which
- * client it makes. Tells what was heard in whose context, and which requests are still in memory when all have ended.
+ * A server that keeps request state in an AsyncLocalStorage and loads the library during the first request. Run with --expose-gc; CLIENT
+ * selects the client. Reports the context in which each event was received, and which requests are still in memory after all have ended.
  */
 const hooks = require('node:async_hooks')
 const channels = require('node:diagnostics_channel')
@@ -11,13 +11,13 @@ const request = new hooks.AsyncLocalStorage()
 /** @type {Map<string, WeakRef<object>>} */
 const requests = new Map()
 /** @type {string[]} */
-const heard = []
+const received = []
 
 const EVENTS = ['waiting', 'granted', 'released', 'unknown', 'held', 'lost', 'warning']
 for (const event of EVENTS) {
   channels.subscribe(`halocksmith:${event}`, (message) => {
     const { name } = /** @type {{ name: string }} */ (message)
-    heard.push(`${event} ${name} in ${request.getStore()?.name ?? 'none'}`)
+    received.push(`${event} ${name} in ${request.getStore()?.name ?? 'none'}`)
   })
 }
 
@@ -35,17 +35,17 @@ const CLIENTS = {
   'node-redis': async () => ({ client: await require('redis-6').createClient({ url, RESP: 3 }).connect() }),
   ioredis: async () => ({ client: new (require('ioredis-6').Redis)(url) }),
 }
-const pause = (/** @type {number} */ ms) => new Promise((resolve) => setTimeout(resolve, ms))
+const sleep = (/** @type {number} */ ms) => new Promise((resolve) => setTimeout(resolve, ms))
 
 /** @param {import('halocksmith').HeldLock} lock */
 async function releaseWhenAwaited(lock) {
-  const before = heard.length
-  while (!heard.slice(before).some((line) => line.startsWith(`waiting ${lock.name} `))) await pause(5)
+  const before = received.length
+  while (!received.slice(before).some((line) => line.startsWith(`waiting ${lock.name} `))) await sleep(5)
   await lock.release()
 }
 
 async function main() {
-  // Node makes this stream at its first use, and it keeps the context of that: it is none of the library's.
+  // Node.js creates this stream lazily and retains the context of its first use, which must not count as a leak in the library.
   process.stderr.write('')
   const options = await CLIENTS[kind]?.()
   /** @type {import('halocksmith').Locksmith} */
@@ -54,25 +54,29 @@ async function main() {
     locksmith = require('halocksmith').createLocksmith(options)
     return locksmith.using(name, () => {})
   })
-  const elsewhere = require('halocksmith').createLocksmith(options)
-  // Renewed, with a timer that another request's lock set.
-  await serve('long', (name) => locksmith.using(name, { ttlMs: 3_000 }, () => pause(1_200)))
-  // Handed on inside the process, and pushed from another.
-  for (const holder of [locksmith, elsewhere]) {
+  const otherLocksmith = require('halocksmith').createLocksmith(options)
+  // This lock is renewed by a timer that another request's lock set.
+  await serve('long', (name) => locksmith.using(name, { ttlMs: 3_000 }, () => sleep(1_200)))
+  // First a local handoff, then a grant notification after another locksmith's release.
+  for (const holder of [locksmith, otherLocksmith]) {
     const lock = await holder.acquire('b')
     void releaseWhenAwaited(lock)
-    await serve('b', (name) => locksmith.using(name, async () => heard.push(`section in ${request.getStore()?.name}`)))
+    await serve('b', (name) => locksmith.using(name, async () => received.push(`section in ${request.getStore()?.name}`)))
   }
-  // Kept where it leads to itself, and forgotten.
+  // The lock is stored in its own request context, which forms a reference cycle, and is never released.
   await serve('forgotten', async (name) =>
     Object.assign(request.getStore() ?? {}, { lock: await locksmith.acquire(name, { ttlMs: 3_000 }) }),
   )
-  const kept = () => Array.from(requests).flatMap(([name, ref]) => (ref.deref() ? [name] : []))
-  for (let left = 50; left > 0 && (kept().length > 0 || !heard.some((line) => line.startsWith('warning forgotten'))); left--) {
-    await pause(200)
+  const retained = () => Array.from(requests).flatMap(([name, ref]) => (ref.deref() ? [name] : []))
+  for (
+    let attemptsLeft = 50;
+    attemptsLeft > 0 && (retained().length > 0 || !received.some((line) => line.startsWith('warning forgotten')));
+    attemptsLeft--
+  ) {
+    await sleep(200)
     globalThis.gc?.()
   }
-  process.send?.({ type: 'done', heard, kept: kept() })
+  process.send?.({ type: 'done', heard: received, kept: retained() })
   process.exit()
 }
 

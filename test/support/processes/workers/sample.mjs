@@ -1,8 +1,8 @@
 // @ts-check
-/** What a process has of that which must not grow, for a run of hours. */
+/** Samples a process's resource usage, to detect leaks in runs that last hours. */
 import { heapUsedAfterGc, listenerCounts, trackResources } from '../../util/resources.mjs'
 
-/** @returns {() => Record<string, number>} takes a sample, in names that have their unit */
+/** @returns {() => Record<string, number>} takes a sample, whose keys include their unit */
 export function startSampling() {
   const tracker = trackResources({ origins: false })
   return () => {

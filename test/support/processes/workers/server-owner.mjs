@@ -1,5 +1,5 @@
 // @ts-check
-/** A process that starts a server and then ends in whichever way the test wants it to. */
+/** Starts a server, then exits in the way that the test requests. */
 import { startRedis } from '../../../../scripts/redis-server.mjs'
 import { args, onMessage, send } from './channel.mjs'
 

@@ -1,46 +1,46 @@
 // @ts-check
-/** Writes down when somebody is inside a lock, as far as the lock itself says that it is held: after that, an honest holder touches nothing. */
+/** Records a hold in the history, for as long as the lock reports that it is held. A well-behaved holder does nothing after that. */
 
 const NS_PER_MS = 1_000_000
 
 export class Stay {
   #lock
-  #witness
-  #stays
-  #inside = true
+  #history
+  #holds
+  #isHeld = true
 
   /**
    * @param {any} lock
-   * @param {import('./witness.mjs').Witness} witness
-   * @param {import('./witness.mjs').Stay[]} stays one for each name of the lock
+   * @param {import('./witness.mjs').Witness} history
+   * @param {import('./witness.mjs').Stay[]} holds one entry for each of the lock's names
    */
-  constructor(lock, witness, stays) {
+  constructor(lock, history, holds) {
     this.#lock = lock
-    this.#witness = witness
-    this.#stays = stays
+    this.#history = history
+    this.#holds = holds
     const untilNs = this.#untilNs()
-    for (const stay of stays) witness.enter({ ...stay, untilNs })
+    for (const hold of holds) history.enter({ ...hold, untilNs })
     if (lock.signal.aborted) this.end()
     else lock.signal.addEventListener('abort', this.end, { once: true })
   }
 
-  /** Leases are renewed: what is certain becomes more. */
+  /** Records the lease's current validity, which renewals extend. */
   look() {
-    if (!this.#inside) return
+    if (!this.#isHeld) return
     const untilNs = this.#untilNs()
-    for (const { holder, name } of this.#stays) this.#witness.note('look', { holder, name, untilNs })
+    for (const { holder, name } of this.#holds) this.#history.note('look', { holder, name, untilNs })
   }
 
-  /** Call it before the release; a loss has ended it already. */
+  /** Call it before the release. Losing the lock calls it automatically. */
   end = () => {
-    if (!this.#inside) return
-    this.#inside = false
+    if (!this.#isHeld) return
+    this.#isHeld = false
     this.#lock.signal.removeEventListener('abort', this.end)
-    for (const stay of this.#stays) this.#witness.leave(stay)
+    for (const hold of this.#holds) this.#history.leave(hold)
   }
 
   #untilNs() {
-    // The time first: if this process is stopped between the two, the stay seems shorter than it was, never longer.
+    // Read the time first: if this process is stopped between the two reads, the hold appears shorter than it was, never longer.
     const nowNs = process.hrtime.bigint()
     return nowNs + BigInt(Math.floor(this.#lock.remainingMs * NS_PER_MS))
   }

@@ -1,7 +1,7 @@
 // @ts-check
 /**
- * A lock for the tests of the harness, in the place of the library: enough of it to be obeyed and watched. With `exclusive: false` it
- * lets everybody in at once, and with `tokens: 'falling'` its tokens get smaller, which the harness must notice.
+ * A minimal replacement for the library, used to test the harness itself. With `exclusive: false` it grants every request, and with
+ * `tokens: 'falling'` its tokens decrease. The harness must detect both.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { BareRedis } from '../../../../scripts/bare-redis.mjs'
@@ -27,7 +27,7 @@ export function createLocksmith({ port, exclusive = true, tokens = 'growing' }) 
     const mode = exclusive ? 'exclusive' : 'open'
     const fencingToken = await redis.command('EVAL', ACQUIRE, 2, key, `${key}:token`, tokens === 'growing' ? 1 : -1, mode, ttlMs)
     if (fencingToken === null) return null
-    const end = performance.now() + ttlMs
+    const expiresAtMs = performance.now() + ttlMs
     const controller = new AbortController()
     const timer = setTimeout(() => controller.abort(Object.assign(new Error('the lease ended'), { code: 'LOCK_LOST' })), ttlMs).unref()
     return {
@@ -36,10 +36,10 @@ export function createLocksmith({ port, exclusive = true, tokens = 'growing' }) 
       fencingToken,
       signal: controller.signal,
       get state() {
-        return performance.now() < end ? 'held' : 'lost'
+        return performance.now() < expiresAtMs ? 'held' : 'lost'
       },
       get remainingMs() {
-        return Math.max(0, end - performance.now())
+        return Math.max(0, expiresAtMs - performance.now())
       },
       assertHeld() {
         if (this.state === 'lost') throw Object.assign(new Error('the lease ended'), { code: 'LOCK_LOST' })

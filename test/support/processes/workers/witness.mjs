@@ -1,44 +1,44 @@
 // @ts-check
 /**
- * What a process did, written down by itself, as it happens, to a file that all processes append to; read by `history.ts`. What was written
- * is there however the process ends. It knows nothing of Redis or of the lock's own idea of itself.
+ * Appends a process's events to a shared history file, which `history.ts` reads. Writes are synchronous, so they survive however the
+ * process exits. The writer is independent of Redis and of the lock's own state.
  */
 import { closeSync, openSync, writeSync } from 'node:fs'
 
 /**
  * @typedef {object} Stay
- * @property {string} name what was locked
- * @property {string} holder who is inside: the process and its claim
+ * @property {string} name the lock name
+ * @property {string} holder the process and its claim
  * @property {number} fencingToken
  * @property {number} permits
  * @property {boolean} exclusive
- * @property {number} [limit] permits that there are; default: no limit
- * @property {bigint} [untilNs] it is certainly inside until then; default: until it leaves
+ * @property {number} [limit] the lock's total number of permits; default unlimited
+ * @property {bigint} [untilNs] the lock is guaranteed to be held until this time; default: until the holder leaves
  */
 
 export class Witness {
   #file
 
-  /** @param {string} file made when it is missing */
+  /** @param {string} file created if it is missing */
   constructor(file) {
-    // Appending is atomic: lines of several processes never mix.
+    // Appends are atomic, so lines from different processes never interleave.
     this.#file = openSync(file, 'a')
   }
 
-  /** @param {Stay} stay */
-  enter(stay) {
-    this.note('in', stay)
+  /** @param {Stay} hold */
+  enter(hold) {
+    this.note('in', hold)
   }
 
   /**
-   * @param {Stay} stay
+   * @param {Stay} hold
    * @param {bigint} [atNs] default: now
    */
-  leave(stay, atNs) {
-    this.note('out', stay, atNs)
+  leave(hold, atNs) {
+    this.note('out', hold, atNs)
   }
 
-  /** @param {string} file that it goes on with */
+  /** @param {string} file the file to write to from now on */
   turnTo(file) {
     this.close()
     this.#file = openSync(file, 'a')
@@ -49,27 +49,27 @@ export class Witness {
   }
 
   /**
-   * Writes down anything that `history.ts` has a kind for.
+   * Writes a record of any kind that `history.ts` defines.
    *
    * @param {import('../../histories/history.js').HistoryEvent['kind']} kind
    * @param {object} fields
-   * @param {bigint} [atNs] by the clock that all processes of a machine share; default: now
+   * @param {bigint} [atNs] from the machine-wide monotonic clock; default: now
    */
   note(kind, fields, atNs = process.hrtime.bigint()) {
-    // JSON knows no BigInt; a number would lose digits after a hundred days.
-    const text = JSON.stringify({ kind, atNs, ...fields }, (_, value) => (typeof value === 'bigint' ? `${value}` : value))
-    writeSync(this.#file, `${text}\n`)
+    // JSON has no BigInt, and a number would lose precision after a hundred days of uptime.
+    const line = JSON.stringify({ kind, atNs, ...fields }, (_, value) => (typeof value === 'bigint' ? `${value}` : value))
+    writeSync(this.#file, `${line}\n`)
   }
 }
 
 /**
- * Writes to a key the way a resource does that checks fencing tokens: refused when a larger token has written before.
+ * Writes to a key like a resource that checks fencing tokens: the write is rejected if a higher token has already written.
  *
  * @param {import('../../../../scripts/bare-redis.mjs').BareRedis} redis
  * @param {string} key
  * @param {number} fencingToken
  * @param {string} value
- * @returns {Promise<boolean>} whether it was accepted
+ * @returns {Promise<boolean>} whether the write was accepted
  */
 export async function fencedWrite(redis, key, fencingToken, value) {
   const script = `
