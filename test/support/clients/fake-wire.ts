@@ -49,7 +49,7 @@ export function scene(options: Partial<ConnectionOptions<FakeWire>> = {}) {
   const connection = new Connection<FakeWire>({
     makeWire: (events) => {
       transports.push(new FakeWire(events))
-      return lastTransport(transports)
+      return getLast(transports)
     },
     describe: 'host:1',
     attemptMs: 2_000,
@@ -58,12 +58,12 @@ export function scene(options: Partial<ConnectionOptions<FakeWire>> = {}) {
   })
   connection.watch({ up: () => events.push('up'), down: (error) => events.push(`down ${error.message}`) })
   const settled = (): Promise<void> => clock.advance(0)
-  return { clock, wires: transports, told: events, connection, settled, last: () => lastTransport(transports) }
+  return { clock, wires: transports, told: events, connection, settled, last: () => getLast(transports) }
 }
 
 export type Scene = ReturnType<typeof scene>
 
-function lastTransport(transports: FakeWire[]): FakeWire {
+function getLast(transports: FakeWire[]): FakeWire {
   const transport = transports.at(-1)
   if (!transport) throw new Error('no transport was created')
   return transport

@@ -17,8 +17,14 @@ export interface Documents {
 /** Opens a document store on an in-memory backend, which detects the end of a session as the SQLite store detects a process exit. */
 export function openDocuments(Backend = MemoryEngine): Documents {
   const clock = new FakeClock()
-  const captured: { engine?: MemoryEngine; tell?: Ended } = {}
-  const open = (tell: Ended) => Object.assign(captured, { tell, engine: new Backend(clock, tell) }).engine
+  // The store's constructor calls `open`, which assigns both.
+  let backend!: MemoryEngine
+  let notify!: Ended
+  const open = (onSessionsEnded: Ended) => {
+    notify = onSessionsEnded
+    backend = new Backend(clock, onSessionsEnded)
+    return backend
+  }
   const store = new DocumentStore(open, clock, TIMES)
-  return { clock, store, ...(captured as Required<typeof captured>) }
+  return { clock, store, engine: backend, tell: notify }
 }
