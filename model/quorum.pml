@@ -181,7 +181,7 @@ inline free(s) {
   fi
 }
 
-/* lua/includes/queue.lua, pump: to the first in the queue; who has gone is passed over. */
+/* lua/includes/queue.lua, grant_waiters: to the first in the queue; who has gone is passed over. */
 #ifdef ORDER_OF_ITS_OWN
 #define NTH(n, s) ((s) == 1 -> CLAIMS - 1 - (n) : (n))
 #else
@@ -197,7 +197,7 @@ inline pump(s) {
   }
 }
 
-/* lua/ops/acquire.lua; `back`: what the claim has there is given back first (yield). */
+/* lua/ops/acquire.lua; `back`: what the claim has there is given back first (yield_grant). */
 inline acquire(c, s, back) {
   if
   :: withdrawn[LINK(c, s)]

@@ -26,7 +26,7 @@ hidden byte other, first, last, on_record, let_go, own_granted, was_held;
 /* includes/state.lua, fits */
 #define FITS(id) (used == 0 || (!IS_EXCLUSIVE(id) && !exclusively && used + PERMITS(id) <= LIMIT_OF(id)))
 
-/* includes/state.lua, sweep: looks at nothing while no lease can be over. */
+/* includes/state.lua, remove_expired: looks at nothing while no lease can be over. */
 inline sweep() {
   if
   :: ends == OVER ->
@@ -106,7 +106,7 @@ inline forget_place(id) {
 #define GOES_BEFORE(id, another) (place[id] < place[another])
 #endif
 
-/* includes/queue.lua, pump: grants to the heads of the queue while they fit. `own` reads the reply; all others are told. */
+/* includes/queue.lua, grant_waiters: grants to the heads of the queue while they fit. `own` reads the reply; all others are told. */
 inline pump(own) {
   own_granted = false;
   do

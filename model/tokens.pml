@@ -31,7 +31,7 @@ inline new_token(id) {
   turn[id] = turns
 }
 
-/* includes/state.lua, note_token: at a renewal and at the release the server is told which token was used last. */
+/* includes/state.lua, record_token: at a renewal and at the release the server is told which token was used last. */
 inline note_token(id) {
 #ifdef FORGET_LAST_TOKEN
   skip

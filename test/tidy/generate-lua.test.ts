@@ -20,8 +20,8 @@ function write(files: Record<string, string>): void {
   }
 }
 
-/** The scripts that the generated module exports, read as a program would read them. */
-function generated(): Record<string, string> {
+/** Evaluates the generated module and returns its exports. */
+function loadGenerated(): Record<string, string> {
   const names: string[] = []
   const code = generate(luaDir).replace(/export const (\w+): string/g, (_, name: string) => {
     names.push(name)
@@ -32,116 +32,116 @@ function generated(): Record<string, string> {
 
 const HEADER = '-- Does something.\n-- KEYS[1]  the key\n-- ARGV[1]  the value\n-- Returns  it\n'
 const BODY = 'return KEYS[1] .. ARGV[1]\n'
-const INCLUDING = (...paths: string[]) => HEADER + paths.map((path) => `--- @include "${path}"\n`).join('') + BODY
+const entryIncluding = (...paths: string[]) => HEADER + paths.map((path) => `--- @include "${path}"\n`).join('') + BODY
 
-describe('what is generated', () => {
-  test('is one const per entry script', () => {
+describe('generated module', () => {
+  test('exports one constant per entry script', () => {
     write({ 'one.lua': HEADER + BODY, 'two-words.lua': HEADER + BODY, 'ops/none.lua': 'not an entry' })
-    const { one, twoWords, ...others } = generated()
+    const { one, twoWords, ...others } = loadGenerated()
     expect(others).toEqual({})
     expect([one, twoWords]).toEqual([BODY.trimEnd(), BODY.trimEnd()])
   })
 
-  test('has no comment lines, blank lines or indentation, and everything else as it was', () => {
+  test('strips comment lines, blank lines and indentation', () => {
     write({ 'one.lua': `${HEADER}\nif KEYS[1] then\n  -- why\n\tlocal s = '  -- not a comment' -- kept\nend\r\n${BODY}` })
-    expect(generated().one).toBe("if KEYS[1] then\nlocal s = '  -- not a comment' -- kept\nend\nreturn KEYS[1] .. ARGV[1]")
+    expect(loadGenerated().one).toBe("if KEYS[1] then\nlocal s = '  -- not a comment' -- kept\nend\nreturn KEYS[1] .. ARGV[1]")
   })
 
-  test('keeps backslashes, backticks and ${', () => {
+  test('preserves backslashes, backticks and dollar-brace sequences', () => {
     const line = "local s = 'a\\n`${b}\\''"
     write({ 'one.lua': `${HEADER}${line}\n${BODY}` })
-    expect(generated().one?.split('\n')[0]).toBe(line)
+    expect(loadGenerated().one?.split('\n')[0]).toBe(line)
   })
 })
 
 describe('includes', () => {
-  test('are taken in place, nested, each once', () => {
+  test('are expanded in place, recursively and only once', () => {
     write({
-      'one.lua': INCLUDING('includes/b', 'includes/a'),
+      'one.lua': entryIncluding('includes/b', 'includes/a'),
       'includes/a.lua': '-- Defines a.\nlocal a = 1\n',
       'includes/b.lua': '-- Defines b.\n--- @include "includes/a"\nlocal b = a\n',
     })
-    expect(generated().one).toBe(`local a = 1\nlocal b = a\n${BODY.trimEnd()}`)
+    expect(loadGenerated().one).toBe(`local a = 1\nlocal b = a\n${BODY.trimEnd()}`)
   })
 
   test.each([
-    ['a file that is not there', { 'one.lua': INCLUDING('includes/x') }, 'one.lua: includes "includes/x", but there is no'],
+    ['a missing file', { 'one.lua': entryIncluding('includes/x') }, 'one.lua: includes "includes/x", but includes/x.lua does not exist'],
     [
-      'a circle',
+      'a circular include',
       {
-        'one.lua': INCLUDING('includes/a'),
+        'one.lua': entryIncluding('includes/a'),
         'includes/a.lua': '-- Defines a.\n--- @include "includes/b"\n',
         'includes/b.lua': '-- Defines b.\n--- @include "includes/a"\n',
       },
-      'includes/b.lua: includes "includes/a", by which it is included itself',
+      'includes/b.lua: circular include of "includes/a"',
     ],
     [
-      'a name that two files define',
+      'a name that is defined in two files',
       {
-        'one.lua': INCLUDING('includes/a', 'includes/b'),
+        'one.lua': entryIncluding('includes/a', 'includes/b'),
         'includes/a.lua': '-- Defines f.\nlocal function f() end\n',
         'includes/b.lua': '-- Defines f.\nlocal g, f = 1, 2\n',
       },
       "includes/b.lua: 'f' is already defined in includes/a.lua",
     ],
-    ['an include in another form', { 'one.lua': `${HEADER}-- @include includes/a\n${BODY}` }, 'one.lua:5: an include is a line of its own'],
-  ])('refuses %s', (_what, files, message) => {
+    ['a malformed include', { 'one.lua': `${HEADER}-- @include includes/a\n${BODY}` }, 'one.lua:5: an include must be on its own line'],
+  ])('rejects %s', (_title, files, message) => {
     write(files as Record<string, string>)
     expect(() => generate(luaDir)).toThrow(message)
   })
 })
 
 describe('headers', () => {
-  const op = (text: string) => ({ 'one.lua': INCLUDING('ops/do-it'), 'ops/do-it.lua': text })
+  const op = (text: string) => ({ 'one.lua': entryIncluding('ops/do-it'), 'ops/do-it.lua': text })
 
-  test('that say everything are accepted', () => {
+  test('accepts a complete header', () => {
     write(op('-- Defines do_it. Fields: id\n-- Reply: { 1 }\nlocal function do_it() end\n'))
     expect(() => generate(luaDir)).not.toThrow()
   })
 
   test.each([
-    ['an entry script without KEYS', { 'one.lua': BODY }, 'one.lua: the header does not say what KEYS is'],
-    ['an entry script without Returns', { 'one.lua': HEADER.replace('Returns', 'gives') + BODY }, 'does not say what Returns is'],
-    ['a key that is read but not named', { 'one.lua': `${HEADER}local x = KEYS[2]\n${BODY}` }, 'does not name KEYS[2]'],
-    ['an argument that is named but not read', { 'one.lua': `${HEADER}return KEYS[1]\n` }, 'names ARGV[1], which the script does not read'],
+    ['an entry script without KEYS', { 'one.lua': BODY }, 'one.lua: the header does not document KEYS'],
+    ['an entry script without Returns', { 'one.lua': HEADER.replace('Returns', 'gives') + BODY }, 'does not document Returns'],
+    ['an undocumented key', { 'one.lua': `${HEADER}local x = KEYS[2]\n${BODY}` }, 'does not document KEYS[2]'],
+    ['an unused argument', { 'one.lua': `${HEADER}return KEYS[1]\n` }, 'documents ARGV[1], which the script does not read'],
     [
-      'an argument that only an included file reads',
-      { 'one.lua': INCLUDING('includes/a'), 'includes/a.lua': '-- Defines a.\nlocal a = ARGV[#KEYS + 1]\n' },
-      'does not name ARGV[#KEYS + 1]',
+      'an undocumented argument that only an included file reads',
+      { 'one.lua': entryIncluding('includes/a'), 'includes/a.lua': '-- Defines a.\nlocal a = ARGV[#KEYS + 1]\n' },
+      'does not document ARGV[#KEYS + 1]',
     ],
-    ['a comment that is not at the top', { 'one.lua': `local x = 1\n${HEADER}${BODY}` }, 'does not say what KEYS is'],
-    ['an include that does not say what it defines', op('local function do_it() end\n'), 'ops/do-it.lua: must begin with a comment'],
-    ['an operation under another name', op('-- Defines other. Fields: none\n-- Reply: 1\nlocal function other() end\n'), 'Defines do_it'],
-    ['an operation without its fields', op('-- Defines do_it.\n-- Reply: 1\nlocal function do_it() end\n'), 'does not say "Fields:"'],
-    ['an operation without its reply', op('-- Defines do_it. Fields: none\nlocal function do_it() end\n'), 'does not say "Reply:"'],
-    ['an operation that is not there', op('-- Defines do_it. Fields: none\n-- Reply: 1\n'), 'ops/do-it.lua: does not define do_it'],
-  ])('refuses %s', (_what, files, message) => {
+    ['a header that is not at the top', { 'one.lua': `local x = 1\n${HEADER}${BODY}` }, 'does not document KEYS'],
+    ['an included file without a header', op('local function do_it() end\n'), 'ops/do-it.lua: must begin with a comment'],
+    ['a misnamed operation', op('-- Defines other. Fields: none\n-- Reply: 1\nlocal function other() end\n'), 'Defines do_it'],
+    ['an operation without its fields', op('-- Defines do_it.\n-- Reply: 1\nlocal function do_it() end\n'), 'is missing "Fields:"'],
+    ['an operation without its reply', op('-- Defines do_it. Fields: none\nlocal function do_it() end\n'), 'is missing "Reply:"'],
+    ['an undefined operation', op('-- Defines do_it. Fields: none\n-- Reply: 1\n'), 'ops/do-it.lua: does not define do_it'],
+  ])('rejects %s', (_title, files, message) => {
     write(files as Record<string, string>)
     expect(() => generate(luaDir)).toThrow(message)
   })
 })
 
-describe('text over several lines, which could not be stripped line by line', () => {
+describe('multi-line strings and comments', () => {
   test.each([
     ['a long string', 'local s = [[a\n-- b]]'],
     ['a long string with a level', 'local s = [==[a]==]'],
     ['a long comment', '--[[ a\nb ]]'],
-    ['a long comment behind code', 'local x = 1 --[=[ a ]=]'],
-    ['a string that goes on', "local s = 'a\\\n-- b'"],
-    ['a string that does not end', 'local s = "a'],
-  ])('refuses %s', (_what, code) => {
+    ['a long comment after code', 'local x = 1 --[=[ a ]=]'],
+    ['a string with a line continuation', "local s = 'a\\\n-- b'"],
+    ['an unterminated string', 'local s = "a'],
+  ])('rejects %s', (_title, code) => {
     write({ 'one.lua': `${HEADER}${code}\n${BODY}` })
     expect(() => generate(luaDir)).toThrow(/one\.lua:5: /)
   })
 
-  test.each(["local s = 'a[[b]] --[[' -- [[ not long", "local s = t[u[1]] .. '\\\\'"])('accepts what only looks like it: %s', (code) => {
+  test.each(["local s = 'a[[b]] --[[' -- [[ not long", "local s = t[u[1]] .. '\\\\'"])('accepts the single-line code %s', (code) => {
     write({ 'one.lua': `${HEADER}${code}\n${BODY}` })
-    expect(generated().one).toContain(code)
+    expect(loadGenerated().one).toContain(code)
   })
 })
 
-describe('the module', () => {
-  test('a folder without an entry script is an error', () => {
-    expect(() => generate(luaDir)).toThrow('there is no entry script')
+describe('source directory', () => {
+  test('must contain an entry script', () => {
+    expect(() => generate(luaDir)).toThrow('no entry script found')
   })
 })

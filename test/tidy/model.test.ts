@@ -41,7 +41,7 @@ const scripts = Object.fromEntries(
   filesIn(LUA, '.lua')
     .map((path) => [path.slice(LUA.length), read(path)] as const)
     // Locks of halocksmith 2 and the memory of voters are no part of this model.
-    .filter(([file]) => /^(?:ops|short|includes)\//.test(file)),
+    .filter(([file]) => /^(?:ops|fast-path|includes)\//.test(file)),
 )
 
 test('each part of the scripts has its step in the model, and none that is named is gone', () => {

@@ -1,10 +1,9 @@
--- Carries out a list of operations on locks that are shared with processes of halocksmith 2. The state is the same as that of batch.lua, so that
--- processes of both protocols exclude each other. In addition it writes the lock of halocksmith 2. The same settings stand before this text, and
--- OLD_PREFIX is always given.
+-- Runs a batch of operations on locks that are shared with halocksmith 2 processes. It uses the same state as batch.lua, so that the two
+-- protocols exclude each other, and also writes the halocksmith 2 lock key. script.ts prepends the same settings; OLD_PREFIX is always set.
 --
 -- KEYS[i]   the state key of operation i
--- ARGV[i]   operation i, as for batch.lua
--- Returns   the same as batch.lua, but always an array
+-- ARGV[i]   operation i, as in batch.lua
+-- Returns   the same replies as batch.lua, but always as an array
 
 --- @include "includes/settings"
 
@@ -16,10 +15,10 @@ local replies = { server_us_text }
 --- @include "ops/release"
 --- @include "ops/force-release"
 --- @include "ops/inspect"
---- @include "setnx/old-lock"
+--- @include "setnx/v2-lock"
 --- @include "setnx/acquire"
---- @include "setnx/keep"
-local operations = { A = acquire_beside, R = renew_beside, L = release_beside, F = force_release_beside, Q = inspect }
+--- @include "setnx/renew-release"
+local operations = { A = acquire_setnx, R = renew_setnx, L = release_setnx, F = force_release_setnx, Q = inspect }
 for i = 1, #ARGV do
   local ok, reply = pcall(operations[string.sub(ARGV[i], 1, 1)], KEYS[i], string.sub(ARGV[i], 3))
   if not ok then

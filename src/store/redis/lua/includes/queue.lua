@@ -1,206 +1,209 @@
--- Defines the queue of one name: a sorted set of `ticket id` by priority, in the order of grants, and a hash with the waiter for each id.
+-- Defines the wait queue of a lock: a sorted set of `ticket id` members, scored by priority and in grant order, and a hash that maps each
+-- id to its waiter record.
 
--- How many waiters one call handles at most. The next call goes on from there.
-local PUMP_BOUND = 1000
--- How many waiters `forewarn` looks at.
-local FOREWARN_BOUND = 10
+-- Maximum number of waiters that one call processes. The next call continues with the rest.
+local MAX_WAITERS_PER_CALL = 1000
+-- Maximum number of waiters that `notify_short_lease` examines.
+local MAX_WAITERS_SCANNED = 10
 
--- Equal scores are ordered by member. So all tickets must have the same length: 16 digits, until the year 2286.
-local function member_of(ticket, id)
+-- Members with equal scores sort lexicographically, so all tickets must have the same length: 16 digits, until the year 2286.
+local function queue_member(ticket, id)
   return string.format('%016.0f %s', ticket, id)
 end
 
-local function dequeue(s, id, member)
-  redis.call('ZREM', s.queue, member)
-  redis.call('HDEL', s.waiters, id)
+local function dequeue(state, id, member)
+  redis.call('ZREM', state.queue, member)
+  redis.call('HDEL', state.waiters, id)
 end
 
--- The text for a waiter that SPUBLISH wakes, with the node on which it has subscribed. While a slot moves, the name may be on another node than the
--- subscription.
-local function here()
+-- Returns the wake code of a waiter that is subscribed on this node and notified by SPUBLISH. The code includes the node id because, during
+-- a slot migration, the lock and the subscription may be on different nodes.
+local function sharded_wake_code()
   local node = redis.pcall('CLUSTER', 'MYID')
   return 's' .. (type(node) == 'string' and node or '')
 end
 
--- The channel of a session: its inbox, or its sharded channel for this name, in the slot of the name. It is not made from the whole key, because some
--- clients add a prefix to that. Nor from the session itself, which is a secret, while everybody may list channels.
-local function channel_of(key, session, sharded)
+-- Returns a session's channel: its inbox, or its sharded channel in the slot of this lock. The name uses only the hash tag of the key,
+-- because some clients prefix keys. It uses a digest of the session, because the session is secret and any client can list channels.
+local function get_channel(key, session, sharded)
   local digest = redis.sha1hex(session)
   if not sharded then return INBOX .. digest end
   return string.sub(INBOX, 1, -7) .. string.match(key, '{[^{}]*}$') .. ':inbox:' .. digest
 end
 
--- Sends a message to the session of an id: a letter, the id without its session, further fields, and a seal, which nobody can make without knowing
--- the session. Returns 0 only if certainly nobody has received it.
-local function tell(key, id, wake, letter, fields)
+-- Publishes a notification to the session that owns `id`. The message consists of a one-letter kind, the id without its session, any
+-- further fields, and a signature that requires knowledge of the session. Returns 0 only if it is certain that no subscriber received it.
+local function notify(key, id, wake, kind, fields)
   if wake == '-' then return 1 end
   local sharded = wake ~= 'p' and wake ~= 'c'
-  local session, number = string.match(id, '^([^.]+)%.(.*)$')
-  local words = letter .. ' ' .. number .. (fields or '')
-  local message = words .. ' ' .. redis.sha1hex(words .. session)
-  local receivers = redis.pcall(sharded and 'SPUBLISH' or 'PUBLISH', channel_of(key, session, sharded), message)
-  if receivers == 0 and sharded and wake ~= here() then return tell(key, id, 'c', letter, fields) end
-  -- If the user may not publish, the waiter finds its grant at its next request. On a Cluster (c), PUBLISH counts only the receivers on one node.
+  local session, sequence = string.match(id, '^([^.]+)%.(.*)$')
+  local payload = kind .. ' ' .. sequence .. (fields or '')
+  local message = payload .. ' ' .. redis.sha1hex(payload .. session)
+  local receivers = redis.pcall(sharded and 'SPUBLISH' or 'PUBLISH', get_channel(key, session, sharded), message)
+  if receivers == 0 and sharded and wake ~= sharded_wake_code() then return notify(key, id, 'c', kind, fields) end
+  -- If the user lacks permission to publish, the waiter finds its grant on its next poll. On a Cluster (c), PUBLISH counts only the
+  -- subscribers on one node.
   if type(receivers) ~= 'number' or wake == 'c' then return 1 end
   return receivers
 end
 
--- Whether a holder or waiter still uses the limit in the state. The one that has set it may be gone, while exclusive claims hold the lock. If the
--- queue is very long, the answer is yes without looking.
-local function is_limited(s)
-  if s.mode == 'c' and s.used > 0 or redis.call('ZCARD', s.queue) > PUMP_BOUND then return true end
-  local fields = redis.call('HGETALL', s.waiters)
+-- Whether a holder or waiter still uses the stored limit. The claim that set the limit may have left while exclusive claims hold the lock.
+-- For a very long queue, returns true without scanning.
+local function is_limit_in_use(state)
+  if state.mode == 'c' and state.used > 0 or redis.call('ZCARD', state.queue) > MAX_WAITERS_PER_CALL then return true end
+  local fields = redis.call('HGETALL', state.waiters)
   for i = 2, #fields, 2 do
     if string.sub(fields[i], 1, 1) == 'c' then return true end
   end
   return false
 end
 
--- A waiter was dropped because nobody received its message. On a Cluster, perhaps only its connection to this node is lost. So tell it by PUBLISH,
--- and it comes back to its place.
-local function recall(key, id, wake)
-  if wake ~= 'p' then tell(key, id, 'c', 'c') end
+-- Notifies a waiter that was dropped because its notification had no subscriber. On a Cluster it may have lost only its connection to this
+-- node. A PUBLISH can still reach it, and it then rejoins the queue at its previous position.
+local function notify_dropped(key, id, wake)
+  if wake ~= 'p' then notify(key, id, 'c', 'c') end
 end
 
--- `id` is the second waiter in the queue. If the first one is of another session, tells it so: while it was alone, its process may have handed off
--- the lock among its own claims without a limit.
-local function end_solitude(s, id)
-  for _, member in ipairs(redis.call('ZRANGE', s.queue, 0, 1)) do
-    local other = string.sub(member, 18)
-    if string.match(other, '^[^.]+') ~= string.match(id, '^[^.]+') then
-      local record = redis.call('HGET', s.waiters, other)
-      if record then tell(s.key, other, parse_waiter(record).wake, 'o') end
+-- Called when `id` becomes the second waiter. Notifies the first waiter if it belongs to another session: while it was the only waiter, its
+-- process may have been handing the lock off locally without a limit.
+local function notify_contention(state, id)
+  for _, member in ipairs(redis.call('ZRANGE', state.queue, 0, 1)) do
+    local other_id = string.sub(member, 18)
+    if string.match(other_id, '^[^.]+') ~= string.match(id, '^[^.]+') then
+      local record = redis.call('HGET', state.waiters, other_id)
+      if record then notify(state.key, other_id, parse_waiter(record).wake, 'o') end
     end
   end
 end
 
--- Whether a message to the id may reach somebody. False only if certainly nobody would receive it.
-local function is_heard(key, id, wake)
+-- Whether a notification for `id` could be delivered. False only if it is certain that the channel has no subscriber.
+local function may_have_subscriber(key, id, wake)
   local sharded = wake ~= 'p'
-  if wake == 'c' or wake == '-' or (sharded and wake ~= here()) then return true end
-  local reply = redis.pcall('PUBSUB', sharded and 'SHARDNUMSUB' or 'NUMSUB', channel_of(key, string.match(id, '^[^.]+'), sharded))
+  if wake == 'c' or wake == '-' or (sharded and wake ~= sharded_wake_code()) then return true end
+  local reply = redis.pcall('PUBSUB', sharded and 'SHARDNUMSUB' or 'NUMSUB', get_channel(key, string.match(id, '^[^.]+'), sharded))
   return reply.err ~= nil or reply[2] ~= 0
 end
 
--- Raises an error if the keys of the queue or its waiters have somebody else's data, which is left as it is.
-local function look_at_queue(s)
+-- Raises an error if the queue key or the waiters key contains foreign data. Foreign data is never modified.
+local function validate_queue(state)
   local first
-  for at = -1, 0 do
-    first = redis.call('ZRANGE', s.queue, at, at)[1]
-    if first and #(string.match(first, '^(%d+) [^.]+%.') or '') ~= 16 then error({ err = 'FOREIGN zset ' .. s.queue }) end
+  for index = -1, 0 do
+    first = redis.call('ZRANGE', state.queue, index, index)[1]
+    if first and #(string.match(first, '^(%d+) [^.]+%.') or '') ~= 16 then error({ err = 'FOREIGN zset ' .. state.queue }) end
   end
-  if first and redis.call('HGET', s.waiters, string.sub(first, 18)) then return end
-  local fields = redis.call('HGETALL', s.waiters)
+  if first and redis.call('HGET', state.waiters, string.sub(first, 18)) then return end
+  local fields = redis.call('HGETALL', state.waiters)
   for i = 1, #fields, 2 do
-    if not parse_waiter(fields[i + 1]).mode then error({ err = 'FOREIGN hash ' .. s.waiters }) end
+    if not parse_waiter(fields[i + 1]).mode then error({ err = 'FOREIGN hash ' .. state.waiters }) end
   end
 end
 
--- Adds a claim to the queue, or notes that a waiter has asked again. Returns its ticket, and how many wait. A claim may bring a ticket from an
--- earlier reply: then it gets its old place back, if the server has lost it, or if its turn has passed unused.
-local function enqueue(s, id, claim)
-  local first, record = not s.ticket, nil
-  if not first or redis.call('EXISTS', s.queue, s.waiters) > 0 then
-    record = redis.call('HGET', s.waiters, id)
-    if first or record or claim.ticket > 0 then look_at_queue(s) end
+-- Adds a claim to the queue, or refreshes the record of a waiter that polls. Returns its ticket and the number of waiters. A claim that
+-- passes a ticket from an earlier reply regains its position if the server lost the entry or an unconfirmed grant expired.
+local function enqueue(state, id, claim)
+  local is_first, record = not state.ticket, nil
+  if not is_first or redis.call('EXISTS', state.queue, state.waiters) > 0 then
+    record = redis.call('HGET', state.waiters, id)
+    if is_first or record or claim.ticket > 0 then validate_queue(state) end
   end
-  local w = record and parse_waiter(record) or claim
+  local waiter = record and parse_waiter(record) or claim
   local wake = claim.wake
   if wake == 's' then
-    -- The session has subscribed to its sharded channel, so wake it by SPUBLISH from this node. While a slot moves, the subscription may still be on
-    -- the former node. Then use PUBLISH, until the session has subscribed here and asks again.
-    wake = here()
-    if not is_heard(s.key, id, wake) then wake = 'c' end
+    -- The session is subscribed to its sharded channel, so notify it by SPUBLISH from this node. During a slot migration the subscription
+    -- may still be on the previous node. In that case use PUBLISH until the session has subscribed here and polls again.
+    wake = sharded_wake_code()
+    if not may_have_subscriber(state.key, id, wake) then wake = 'c' end
   end
-  if record or claim.ticket > 0 then claim_room(s.key) end
-  w.seen, w.wake, w.ttl, w.info = now, wake, claim.ttl, claim.info
+  if record or claim.ticket > 0 then bypass_oom(state.key) end
+  waiter.seen, waiter.wake, waiter.ttl, waiter.info = now, wake, claim.ttl, claim.info
   if not record then
-    w.since = now
-    -- On a quorum this is the proposed time, so that all servers have the same order.
-    w.ticket = claim.ticket > 0 and claim.ticket or VOTER and now_us or math.max((s.ticket or 0) + 1, claim.after + 1, now_us)
+    waiter.since = now
+    -- On a quorum, now_us is the proposed time, so that all nodes order the queue identically.
+    waiter.ticket = claim.ticket > 0 and claim.ticket or VOTER and now_us
+      or math.max((state.ticket or 0) + 1, claim.after_ticket + 1, now_us)
   end
-  -- Also if there is a record already, because the queue alone may have been deleted or evicted.
-  if redis.call('ZADD', s.queue, text(-w.priority), member_of(w.ticket, id)) == 1 then
-    s.ticket = math.max(s.ticket or 0, w.ticket)
-    redis.call('HSET', s.key, 'ticket', text(s.ticket))
-    if w.mode == 'c' and not s.limit then
-      s.limit = w.limit
-      redis.call('HSET', s.key, 'limit', text(w.limit))
-    elseif w.mode == 'c' and w.limit > math.max(s.limit, s.most) then
-      s.most = w.limit
-      redis.call('HSET', s.key, 'most', text(w.limit))
+  -- Runs even if the waiter record exists, because the queue key alone may have been deleted or evicted.
+  if redis.call('ZADD', state.queue, format_int(-waiter.priority), queue_member(waiter.ticket, id)) == 1 then
+    state.ticket = math.max(state.ticket or 0, waiter.ticket)
+    redis.call('HSET', state.key, 'ticket', format_int(state.ticket))
+    if waiter.mode == 'c' and not state.limit then
+      state.limit = waiter.limit
+      redis.call('HSET', state.key, 'limit', format_int(waiter.limit))
+    elseif waiter.mode == 'c' and waiter.limit > math.max(state.limit, state.most) then
+      state.most = waiter.limit
+      redis.call('HSET', state.key, 'most', format_int(waiter.limit))
     end
   end
-  redis.call('HSET', s.waiters, id, waiter_text(w))
-  local waiters = first and 1 or redis.call('ZCARD', s.queue)
-  -- A waiter that is alone may have made these keys just now. They disappear with the last waiter, although the lock is still held.
-  if waiters == 1 or record then
-    redis.call('PEXPIRE', s.queue, KEEP_QUEUE)
-    redis.call('PEXPIRE', s.waiters, KEEP_QUEUE)
+  redis.call('HSET', state.waiters, id, format_waiter(waiter))
+  local waiter_count = is_first and 1 or redis.call('ZCARD', state.queue)
+  -- A sole waiter may have just created these keys: Redis deletes them with their last entry, even while the lock is held.
+  if waiter_count == 1 or record then
+    redis.call('PEXPIRE', state.queue, QUEUE_TTL_MS)
+    redis.call('PEXPIRE', state.waiters, QUEUE_TTL_MS)
   end
-  if waiters == 2 and not record then end_solitude(s, id) end
-  return w.ticket, waiters
+  if waiter_count == 2 and not record then notify_contention(state, id) end
+  return waiter.ticket, waiter_count
 end
 
--- A new lease ends in `lease` ms, which may be sooner than the waiters expect. Each of them asks at least twice in its own lease, and several times
--- in a claim window. If that is too late, this tells the first such waiter to ask now, so that it learns of the end.
-local function forewarn(s, lease)
+-- Called when a new lease expires in `lease` ms, which may be sooner than the waiters expect. Each waiter polls at least twice per its own
+-- lease and several times per claim window. Prompts the first waiter whose next poll could be too late to poll now and learn the expiry.
+local function notify_short_lease(state, lease)
   if lease >= CLAIM_WINDOW / 2 then return end
-  for _, member in ipairs(redis.call('ZRANGE', s.queue, 0, FOREWARN_BOUND - 1)) do
+  for _, member in ipairs(redis.call('ZRANGE', state.queue, 0, MAX_WAITERS_SCANNED - 1)) do
     local id = string.sub(member, 18)
-    local record = redis.call('HGET', s.waiters, id)
-    local w = record and parse_waiter(record)
-    if w and w.ttl / 2 >= lease and tell(s.key, id, w.wake, 'c') > 0 then return end
+    local record = redis.call('HGET', state.waiters, id)
+    local waiter = record and parse_waiter(record)
+    if waiter and waiter.ttl / 2 >= lease and notify(state.key, id, waiter.wake, 'c') > 0 then return end
   end
 end
 
--- Grants the lock to the first waiters in the queue, as many as fit. They get a message, and a claim window. Waiters whose processes are gone are
--- skipped. The claim `own` belongs to this call: it gets `lease` ms and no message. Returns its token if it was granted, and whether others wait
--- behind it.
-local function pump(s, own, lease)
-  local own_token, own_followed, shortest
-  for _ = 1, PUMP_BOUND do
-    if not s.ticket or not has_room(s) then break end
-    local members = redis.call('ZRANGE', s.queue, 0, 1)
-    local member, followed = members[1], members[2] and 1 or 0
+-- Grants the lock to as many waiters at the head of the queue as fit. Each gets a notification and a lease of one claim window. Waiters
+-- whose process has exited are skipped. `own_id` is the claim of the current operation: it gets `lease` ms and no notification. If that
+-- claim was granted, returns its token and whether other waiters are queued behind it.
+local function grant_waiters(state, own_id, lease)
+  local own_token, own_has_waiters, min_window
+  for _ = 1, MAX_WAITERS_PER_CALL do
+    if not state.ticket or not has_capacity(state) then break end
+    local members = redis.call('ZRANGE', state.queue, 0, 1)
+    local member, has_waiters = members[1], members[2] and 1 or 0
     if not member then
-      s.ticket = nil
-      redis.call('HDEL', s.key, 'ticket')
+      state.ticket = nil
+      redis.call('HDEL', state.key, 'ticket')
       break
     end
     local id = string.sub(member, 18)
-    local record = redis.call('HGET', s.waiters, id)
-    local w = record and parse_waiter(record)
-    if not w then look_at_queue(s) end
-    if w and w.seen > now then
-      -- The server's clock was set back. So count its time from now on.
-      w.seen = now
-      redis.call('HSET', s.waiters, id, waiter_text(w))
+    local record = redis.call('HGET', state.waiters, id)
+    local waiter = record and parse_waiter(record)
+    if not waiter then validate_queue(state) end
+    if waiter and waiter.seen > now then
+      -- The server clock was set back. Measure the waiter's idle time from now.
+      waiter.seen = now
+      redis.call('HSET', state.waiters, id, format_waiter(waiter))
     end
-    if not w or now - w.seen > WAITER_LIFE then
-      dequeue(s, id, member)
-    elseif not fits(s, w.mode, w.permits, w.limit) then
-      -- It does not fit. If its process is gone, skip it, because those behind may fit.
-      if id == own or is_heard(s.key, id, w.wake) then break end
-      dequeue(s, id, member)
-      recall(s.key, id, w.wake)
+    if not waiter or now - waiter.seen > WAITER_LIFE then
+      dequeue(state, id, member)
+    elseif not fits(state, waiter.mode, waiter.permits, waiter.limit) then
+      -- The waiter does not fit. Skip it if its process has exited, because later waiters may fit.
+      if id == own_id or may_have_subscriber(state.key, id, waiter.wake) then break end
+      dequeue(state, id, member)
+      notify_dropped(state.key, id, waiter.wake)
     else
-      -- Remove it first. That is allowed even if the server's memory is full, and so are all writes of this script after it.
-      dequeue(s, id, member)
-      if id == own then
-        own_token, own_followed = grant(s, id, w, lease), followed
+      -- Delete first: deletions are allowed when the server is out of memory, and so are all later writes of this script.
+      dequeue(state, id, member)
+      if id == own_id then
+        own_token, own_has_waiters = grant(state, id, waiter, lease), has_waiters
       else
-        local window = math.min(CLAIM_WINDOW, w.ttl)
-        local fields = table.concat({ '', text(next_token(s)), text(now), text(window), followed }, ' ')
-        if tell(s.key, id, w.wake, 'g', fields) > 0 then
-          grant(s, id, w, window)
-          shortest = math.min(shortest or window, window)
+        local window = math.min(CLAIM_WINDOW, waiter.ttl)
+        local fields = table.concat({ '', format_int(next_token(state)), format_int(now), format_int(window), has_waiters }, ' ')
+        if notify(state.key, id, waiter.wake, 'g', fields) > 0 then
+          grant(state, id, waiter, window)
+          min_window = math.min(min_window or window, window)
         else
-          recall(s.key, id, w.wake)
+          notify_dropped(state.key, id, waiter.wake)
         end
       end
     end
   end
-  if shortest and s.ticket then forewarn(s, shortest) end
-  return own_token, own_followed
+  if min_window and state.ticket then notify_short_lease(state, min_window) end
+  return own_token, own_has_waiters
 end

@@ -1,25 +1,28 @@
--- Defines the texts for holders and waiters. `info` is the claimant's own text and comes last. The first letter of a holder is its mode, without a
--- blank after it:
---   x info                                  exclusive. The rest is in the summary of the state: ends, span, token
---   c permits expires lease token info      counted: a semaphore or a reader. Times are in ms
---   w expires                               an id that was withdrawn before its request came. It holds nothing
--- waiter: mode permits limit ttl priority ticket seen since wake info
---   seen, since: when it has last asked, and when it came
---   wake: as in ops/acquire. An s is followed by the node on which the session has subscribed
+-- Defines the record formats of holders and waiters. `info` is an opaque string from the client and always comes last. A holder record
+-- starts with its mode letter, with no space after it:
+--   x info                                  exclusive. The other values are fields of the state hash: ends, span, token
+--   c permits expires lease token info      counted: a semaphore holder or a reader. Times are in ms
+--   w expires                               tombstone of an id that was canceled before its request arrived. It holds no permits
+-- Waiter record: mode permits limit ttl priority ticket seen since wake info
+--   seen, since: when the waiter last polled, and when it joined the queue
+--   wake: see ops/acquire. `s` is followed by the id of the node on which the session is subscribed
 
-local function holder_text(h)
-  if h.mode == 'x' then return 'x' .. h.info end
-  if h.mode == 'w' then return 'w' .. text(h.expires) end
-  return string.format('c%.0f %.0f %.0f %.0f ', h.permits, h.expires, h.lease, h.token) .. h.info
+local function format_holder(holder)
+  if holder.mode == 'x' then return 'x' .. holder.info end
+  if holder.mode == 'w' then return 'w' .. format_int(holder.expires) end
+  return string.format('c%.0f %.0f %.0f %.0f ', holder.permits, holder.expires, holder.lease, holder.token) .. holder.info
 end
 
--- If the server's clock was set back, a lease would last too long. So it ends after its length from now at the latest.
-local function parse_holder(s, record)
+-- Caps the expiry at one lease from now. Otherwise a lease would last too long after the server clock was set back.
+local function parse_holder(state, record)
   local mode = string.sub(record, 1, 1)
   if mode == 'x' then
-    return { mode = 'x', permits = 1, expires = math.min(s.ends, now + s.span), lease = s.span, token = s.token, info = string.sub(record, 2) }
+    return {
+      mode = 'x', permits = 1, expires = math.min(state.ends, now + state.span), lease = state.span, token = state.token,
+      info = string.sub(record, 2),
+    }
   elseif mode == 'w' then
-    return { mode = 'w', permits = 0, expires = math.min(tonumber(string.sub(record, 2)), now + KEEP_WITHDRAWN) }
+    return { mode = 'w', permits = 0, expires = math.min(tonumber(string.sub(record, 2)), now + TOMBSTONE_TTL_MS) }
   end
   local permits, expires, lease, token, info = string.match(record, '^c(%d+) (%d+) (%d+) (%d+) (.*)$')
   lease = tonumber(lease)
@@ -27,9 +30,10 @@ local function parse_holder(s, record)
   return { mode = 'c', permits = tonumber(permits), expires = expires, lease = lease, token = tonumber(token), info = info }
 end
 
-local function waiter_text(w)
-  return string.format(
-    '%s %.0f %.0f %.0f %.0f %.0f %.0f %.0f %s ', w.mode, w.permits, w.limit, w.ttl, w.priority, w.ticket, w.seen, w.since, w.wake) .. w.info
+local function format_waiter(waiter)
+  return string.format('%s %.0f %.0f %.0f %.0f %.0f %.0f %.0f %s ',
+    waiter.mode, waiter.permits, waiter.limit, waiter.ttl, waiter.priority, waiter.ticket, waiter.seen, waiter.since, waiter.wake
+  ) .. waiter.info
 end
 
 local function parse_waiter(record)

@@ -1,32 +1,33 @@
--- Defines the server's time (server_us_text in us, now in ms), the time of which tokens and tickets are made (now_us, now_us_text), and constants.
+-- Defines the server time (server_us_text in us, now in ms), the time from which tokens and tickets are derived (now_us, now_us_text), and
+-- shared constants.
 
--- How long the last token is kept after the last use of a name. So tokens grow even if the server's clock is set back a little.
-local KEEP_TOKEN = 3600000
+-- How long the last token is retained after a lock's last use, so that tokens keep increasing if the server clock is set back slightly.
+local TOKEN_TTL_MS = 3600000
 
--- If the clock was set back behind the last token, the token is kept until the clock has passed it by this time. Otherwise the next token would be
--- smaller.
-local PASSED = 60000
+-- If the clock was set back to before the last token, the token is retained until the clock has passed it by this margin. Otherwise the
+-- next token would be smaller.
+local CLOCK_MARGIN_MS = 60000
 
--- How long a queue is kept if no waiter asks. It is a text, because commands need one.
-local KEEP_QUEUE = '3600000'
+-- TTL of a queue whose waiters have stopped polling. A string, because it is only used as a command argument.
+local QUEUE_TTL_MS = '3600000'
 
--- How many spare tokens come with a counted grant, for claims of the same process to which it is handed off. An exclusive holder needs none: it makes
--- tokens from the time, because nobody else gets one meanwhile, and the next one of the server is not smaller than the time.
+-- Number of tokens reserved with a counted grant for local handoffs. An exclusive holder needs none and derives tokens from elapsed time:
+-- no other claim gets a token meanwhile, and the server's next token is at least the current time.
 local SPARE_TOKENS = 15
 
--- On a quorum, exclusive holders need spare tokens too, because the servers' clocks differ.
+-- On a quorum, exclusive holders also need reserved tokens, because the clocks of the nodes differ.
 local TOKEN_STEP = VOTER and SPARE_TOKENS + 1 or 1
 
--- The server's error if its memory is full. After that, this call must not accept new claims, although the server would allow it after the first
--- write that succeeds.
-local no_memory
+-- The server's OOM error, once one has occurred. The rest of the batch must then reject new claims, although the server would allow their
+-- writes after the first successful write.
+local oom_error
 
 local time = redis.call('TIME')
 local server_us_text = time[1] .. (#time[2] == 6 and time[2] or string.sub('00000' .. time[2], -6))
 local now_us_text, now_us = server_us_text, tonumber(server_us_text)
 local now = math.floor(now_us / 1000)
--- Tokens and tickets must have 16 digits, and must be exact numbers in JavaScript. A date before 2001 or after 2255 is wrong anyway. It is replaced
--- by another one, which advances with the clock.
+-- Tokens and tickets must have 16 digits and be safe integers in JavaScript. A date before 2001 or after 2255 is wrong in any case, and is
+-- mapped to a value in range that still advances with the clock.
 if now_us < 1e15 or now_us >= 9e15 then
   now_us = now_us < 1e15 and 1e15 + now_us or 8e15 + now_us % 1e15
   now_us_text = string.format('%.0f', now_us)

@@ -1,174 +1,178 @@
--- Defines the state of one name: a hash with a field for each holder (its id, which has a dot in it), and these fields:
+-- Defines the state of a lock: a hash with one field per holder (the claim id, which contains a dot) and these summary fields:
 --   token   the last fencing token
---   mode    of the present holders: x exclusive, c counted
---   used    how many permits are in use
---   limit   of counted claims, while the name is in use: see `grant`
---   ends    when the lease of an exclusive holder ends. With counted holders: no lease ends before
---   span    the length of the exclusive holder's lease, or of the longest one of counted holders
---   ticket  the last ticket, while there is a queue
---   gone    when the first mark of a withdrawn id ends
---   most    the largest limit of all waiters since the name is in use, if it is larger than `limit`
+--   mode    the mode of the current holders: x exclusive, c counted
+--   used    the number of permits in use
+--   limit   the limit of counted claims while the lock is in use: see `grant`
+--   ends    the expiry of the exclusive holder's lease, or a lower bound on the expiries of counted holders
+--   span    the duration of the exclusive holder's lease, or of the longest lease among counted holders
+--   ticket  the last ticket issued, while there is a queue
+--   gone    the earliest expiry of a tombstone
+--   most    the largest limit of any waiter since the lock was last idle, if it exceeds `limit`
 
--- How long an id is refused that was withdrawn before its request came.
-local KEEP_WITHDRAWN = 30000
+-- How long a tombstone rejects an id that was canceled before its request arrived.
+local TOMBSTONE_TTL_MS = 30000
 
--- tostring() and redis.call() may round large numbers, or write them with an exponent. %d is cut to 32 bits on some servers.
-local function text(n)
+-- tostring() and redis.call() may round large numbers or use exponent notation, and %d truncates to 32 bits on some servers.
+local function format_int(n)
   return string.format('%.0f', n)
 end
 
 --- @include "includes/records"
 
--- A token that is less than three years (in us) from now is certainly ours. Others may be ours too, because a server's date can be wrong.
-local AGES = 1e14
+-- A token within three years of the current time proves that halocksmith wrote the hash. A token outside that range does not prove the
+-- opposite, because the server's date can be wrong.
+local MAX_TOKEN_AGE_US = 1e14
 
--- Makes sure that writes succeed although the server's memory is full. Then a script may only write after it has removed something, even if that did
--- not exist. To be called first for holders and waiters, but not for new claims.
-local function claim_room(key)
+-- Lets later writes succeed when the server is out of memory. A script may then write only after it has run a deletion, even one that
+-- deleted nothing. Call this before writing for existing holders and waiters, but not for new claims.
+local function bypass_oom(key)
   redis.call('HDEL', key, '')
 end
 
-local function load(key, id)
-  local f = redis.call('HMGET', key, 'token', 'mode', 'used', 'limit', 'ends', 'span', 'ticket', 'gone', 'most', id)
-  local s = {
+local function load_state(key, id)
+  local values = redis.call('HMGET', key, 'token', 'mode', 'used', 'limit', 'ends', 'span', 'ticket', 'gone', 'most', id)
+  local state = {
     key = key, queue = key .. ':queue', waiters = key .. ':waiters',
-    token = tonumber(f[1] or 0) or 0, mode = f[2], used = tonumber(f[3] or 0), limit = tonumber(f[4] or nil), ends = tonumber(f[5] or nil),
-    span = tonumber(f[6] or 0), ticket = tonumber(f[7] or nil), gone = tonumber(f[8] or nil),
-    most = tonumber(f[9] or 0),
+    token = tonumber(values[1] or 0) or 0, mode = values[2], used = tonumber(values[3] or 0), limit = tonumber(values[4] or nil),
+    ends = tonumber(values[5] or nil), span = tonumber(values[6] or 0), ticket = tonumber(values[7] or nil),
+    gone = tonumber(values[8] or nil), most = tonumber(values[9] or 0),
   }
-  if not (math.abs(now_us - s.token) < AGES) then
---- @include "includes/ours"
-    -- Somebody else's data is left as it is.
-    if not is_ours() then error({ err = 'FOREIGN hash ' .. key }) end
+  if not (math.abs(now_us - state.token) < MAX_TOKEN_AGE_US) then
+--- @include "includes/foreign-data"
+    -- Foreign data is never modified.
+    if not is_lock_state() then error({ err = 'FOREIGN hash ' .. key }) end
   end
-  s.mine = f[10] and parse_holder(s, f[10]) or nil
-  return s
+  state.holder = values[10] and parse_holder(state, values[10]) or nil
+  return state
 end
 
--- Sets when the state expires: KEEP_TOKEN after its longest lease, and not before the clock has passed its token.
-local function keep(s, lease)
-  local ttl = math.max(lease + KEEP_TOKEN, s.token / 1000 - now + PASSED)
-  if s.span <= lease or redis.call('PTTL', s.key) < ttl then
-    redis.call('PEXPIRE', s.key, text(ttl))
+-- Sets the state key to expire TOKEN_TTL_MS after its longest lease, and not before the clock has passed its token.
+local function refresh_ttl(state, lease)
+  local ttl = math.max(lease + TOKEN_TTL_MS, state.token / 1000 - now + CLOCK_MARGIN_MS)
+  if state.span <= lease or redis.call('PTTL', state.key) < ttl then
+    redis.call('PEXPIRE', state.key, format_int(ttl))
   end
 end
 
--- Writes the summary if it has changed. If nobody uses the name any more, removes everything except the last token.
-local function save(s)
-  if s.used == 0 and not s.ticket then
-    s.limit = nil
-    redis.call('HDEL', s.key, 'mode', 'used', 'limit', 'ends', 'span', 'most')
-    if s.span > KEEP_TOKEN then
-      s.span = 0
-      keep(s, 0)
+-- Writes the summary fields if they have changed. If the lock is idle, deletes everything except the last token.
+local function save_state(state)
+  if state.used == 0 and not state.ticket then
+    state.limit = nil
+    redis.call('HDEL', state.key, 'mode', 'used', 'limit', 'ends', 'span', 'most')
+    if state.span > TOKEN_TTL_MS then
+      state.span = 0
+      refresh_ttl(state, 0)
     end
-  elseif s.dirty and s.used == 0 then
-    redis.call('HDEL', s.key, 'mode', 'used', 'ends', 'span')
-  elseif s.dirty then
-    redis.call('HSET', s.key, 'used', text(s.used), 'ends', text(s.ends), 'span', text(s.span))
+  elseif state.dirty and state.used == 0 then
+    redis.call('HDEL', state.key, 'mode', 'used', 'ends', 'span')
+  elseif state.dirty then
+    redis.call('HSET', state.key, 'used', format_int(state.used), 'ends', format_int(state.ends), 'span', format_int(state.span))
   end
-  s.dirty = false
+  state.dirty = false
 end
 
-local function fits(s, mode, permits, limit)
-  if s.used == 0 then return true end
-  if mode == 'x' or s.mode == 'x' then return false end
-  return limit == 0 or s.used + permits <= limit
+local function fits(state, mode, permits, limit)
+  if state.used == 0 then return true end
+  if mode == 'x' or state.mode == 'x' then return false end
+  return limit == 0 or state.used + permits <= limit
 end
 
--- Whether a waiter might be granted the lock now.
-local function has_room(s)
-  return s.used == 0 or (s.mode == 'c' and (s.limit == 0 or s.used < math.max(s.limit, s.most)))
+-- Whether any waiter could be granted the lock now.
+local function has_capacity(state)
+  return state.used == 0 or (state.mode == 'c' and (state.limit == 0 or state.used < math.max(state.limit, state.most)))
 end
 
-local function next_token(s)
-  return math.max(s.token + TOKEN_STEP, now_us)
+local function next_token(state)
+  return math.max(state.token + TOKEN_STEP, now_us)
 end
 
--- Grants a claim for `lease` ms, and returns the fencing token. If claims have different limits, each is admitted by its own. The state has the
--- smallest one, unless more permits are in use. Released versions refuse claims with another limit, even if they wait already. So the limit does not
--- change while somebody waits.
-local function grant(s, id, claim, lease)
-  local first = s.used == 0
+-- Grants a claim for `lease` ms and returns the fencing token. Claims with different limits are each admitted by their own limit. The state
+-- stores the smallest limit, unless more permits than that are in use. The stored limit never changes while there are waiters, because
+-- released versions reject claims with a different limit, even queued ones.
+local function grant(state, id, claim, lease)
+  local is_first = state.used == 0
   local holder = {
-    mode = claim.mode, permits = claim.permits, expires = now + lease, lease = lease, token = next_token(s), info = claim.info,
+    mode = claim.mode, permits = claim.permits, expires = now + lease, lease = lease, token = next_token(state), info = claim.info,
   }
-  s.token = claim.mode == 'c' and holder.token + SPARE_TOKENS or holder.token
-  s.mode, s.used = claim.mode, s.used + claim.permits
-  s.ends = first and holder.expires or math.min(s.ends, holder.expires)
-  s.span = first and lease or math.max(s.span, lease)
-  local fields = { 'token', text(s.token), 'mode', s.mode, 'used', text(s.used), 'ends', text(s.ends), 'span', text(s.span), id, holder_text(holder) }
-  local differs = claim.mode == 'c' and s.limit ~= claim.limit
-  if differs and (not s.limit or not s.ticket and (claim.limit < s.limit or s.limit < s.used)) then
-    s.limit = claim.limit
-    fields[13], fields[14] = 'limit', text(claim.limit)
+  state.token = claim.mode == 'c' and holder.token + SPARE_TOKENS or holder.token
+  state.mode, state.used = claim.mode, state.used + claim.permits
+  state.ends = is_first and holder.expires or math.min(state.ends, holder.expires)
+  state.span = is_first and lease or math.max(state.span, lease)
+  local fields = {
+    'token', format_int(state.token), 'mode', state.mode, 'used', format_int(state.used),
+    'ends', format_int(state.ends), 'span', format_int(state.span), id, format_holder(holder),
+  }
+  local limit_differs = claim.mode == 'c' and state.limit ~= claim.limit
+  if limit_differs and (not state.limit or not state.ticket and (claim.limit < state.limit or state.limit < state.used)) then
+    state.limit = claim.limit
+    fields[13], fields[14] = 'limit', format_int(claim.limit)
   end
-  redis.call('HSET', s.key, unpack(fields))
-  s.dirty = false
-  keep(s, lease)
+  redis.call('HSET', state.key, unpack(fields))
+  state.dirty = false
+  refresh_ttl(state, lease)
   return holder.token
 end
 
--- Notes the last token that a process has used under its grant, after it has handed off the lock among its claims.
-local function note_token(s, token)
-  if token <= s.token then return end
-  s.token = token
-  redis.call('HSET', s.key, 'token', text(token))
-  keep(s, s.span)
+-- Records the last token that a process used for local handoffs under its grant.
+local function record_token(state, token)
+  if token <= state.token then return end
+  state.token = token
+  redis.call('HSET', state.key, 'token', format_int(token))
+  refresh_ttl(state, state.span)
 end
 
--- Makes the lease of holder `h` last `lease` ms from now. Never shortens it.
-local function extend(s, id, h, lease)
-  if now + lease > h.expires then
-    h.expires, h.lease = now + lease, lease
+-- Extends the holder's lease to `lease` ms from now. Never shortens a lease.
+local function extend(state, id, holder, lease)
+  if now + lease > holder.expires then
+    holder.expires, holder.lease = now + lease, lease
   end
-  if h.permits == s.used then
-    s.ends, s.span = h.expires, h.lease
+  if holder.permits == state.used then
+    state.ends, state.span = holder.expires, holder.lease
   else
-    s.span = math.max(s.span, h.lease)
+    state.span = math.max(state.span, holder.lease)
   end
-  claim_room(s.key)
-  redis.call('HSET', s.key, id, holder_text(h), 'ends', text(s.ends), 'span', text(s.span))
-  keep(s, h.lease)
+  bypass_oom(state.key)
+  redis.call('HSET', state.key, id, format_holder(holder), 'ends', format_int(state.ends), 'span', format_int(state.span))
+  refresh_ttl(state, holder.lease)
 end
 
--- Whether a time has come that was set at most `span` ms ahead. Also true if it is further ahead, because the clock was set back.
-local function is_due(at, span)
-  return at and (at <= now or at - now > span)
+-- Whether a deadline that was set at most `span` ms ahead has passed. Also true if it is further ahead: the clock was set back.
+local function is_due(deadline, span)
+  return deadline and (deadline <= now or deadline - now > span)
 end
 
--- Removes all holders whose leases have ended, and old marks of withdrawn ids. Reads nothing if there can't be any.
-local function sweep(s)
-  if not is_due(s.ends, s.span) and not is_due(s.gone, KEEP_WITHDRAWN) then return end
-  claim_room(s.key)
-  local fields = redis.call('HGETALL', s.key)
+-- Removes expired holders and tombstones. Reads nothing if the summary fields show that none can have expired.
+local function remove_expired(state)
+  if not is_due(state.ends, state.span) and not is_due(state.gone, TOMBSTONE_TTL_MS) then return end
+  bypass_oom(state.key)
+  local fields = redis.call('HGETALL', state.key)
   local used, ends, span, gone = 0, nil, 0, nil
   for i = 1, #fields, 2 do
     local id = fields[i]
     if string.find(id, '.', 1, true) then
-      local h = parse_holder(s, fields[i + 1])
-      if h.expires <= now then
-        redis.call('HDEL', s.key, id)
+      local holder = parse_holder(state, fields[i + 1])
+      if holder.expires <= now then
+        redis.call('HDEL', state.key, id)
       else
-        -- The text changes only if the clock was set back.
-        local record = holder_text(h)
-        if record ~= fields[i + 1] then redis.call('HSET', s.key, id, record) end
-        if h.mode == 'w' then
-          gone = math.min(gone or h.expires, h.expires)
+        -- The record changes only if the clock was set back.
+        local record = format_holder(holder)
+        if record ~= fields[i + 1] then redis.call('HSET', state.key, id, record) end
+        if holder.mode == 'w' then
+          gone = math.min(gone or holder.expires, holder.expires)
         else
-          used, ends, span = used + h.permits, math.min(ends or h.expires, h.expires), math.max(span, h.lease)
+          used, ends, span = used + holder.permits, math.min(ends or holder.expires, holder.expires), math.max(span, holder.lease)
         end
       end
     end
   end
-  if gone ~= s.gone then
-    redis.call('HDEL', s.key, 'gone')
-    if gone then redis.call('HSET', s.key, 'gone', text(gone)) end
+  if gone ~= state.gone then
+    redis.call('HDEL', state.key, 'gone')
+    if gone then redis.call('HSET', state.key, 'gone', format_int(gone)) end
   end
-  local was_long = s.span > math.max(span, KEEP_TOKEN)
-  s.used, s.ends, s.span, s.gone, s.dirty = used, ends, span, gone, true
-  -- `save` can't tell any more that the state was to be kept for a long lease, which is gone.
-  if was_long then keep(s, span) end
-  if s.mine and s.mine.expires <= now then s.mine = nil end
-  save(s)
+  local had_long_lease = state.span > math.max(span, TOKEN_TTL_MS)
+  state.used, state.ends, state.span, state.gone, state.dirty = used, ends, span, gone, true
+  -- Shorten the TTL here: `save_state` can no longer see that it was set for a long lease that has now been removed.
+  if had_long_lease then refresh_ttl(state, span) end
+  if state.holder and state.holder.expires <= now then state.holder = nil end
+  save_state(state)
 end

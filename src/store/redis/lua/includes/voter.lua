@@ -1,33 +1,34 @@
--- Defines what ends the call if a server of a quorum may not vote. VOTER is the key of the server's notes about itself (mark-voter.lua), or false
--- without a quorum. The field `until` says when it may grant: then all grants are over that it may have forgotten.
+-- Defines the check that aborts the call if this quorum node may not vote. VOTER is the key of the node's voter record (see
+-- mark-voter.lua), or false outside a quorum. The `until` field is the end of the quarantine: by then, every grant that the node may have
+-- lost has expired.
 --
--- There are two cases in which the process that asks has to find out more, and writes it there:
---   - There are no notes, or only `blank`: the server has lost its data, or is new.
---   - `run` is a former run: the server was restarted, perhaps with an old snapshot.
+-- In two cases the client must investigate and update the record:
+--   - The record is missing or has `blank`: the node is new or has lost its data.
+--   - `run` is an earlier run id: the node has restarted, possibly from an old snapshot.
 --
--- To ask for the run takes as long as a whole call. LASTSAVE is faster, and a restart changes it too. So its value is noted as `saved`, in a later
--- second than that value. While LASTSAVE returns the same, there was no restart.
+-- Reading the run id costs as much as a whole script call. LASTSAVE is cheaper and also changes on restart, so its value is stored as
+-- `saved` once the second that it names has passed. As long as LASTSAVE returns that value, the node has not restarted.
 if VOTER then
-  local mark = redis.call('HMGET', VOTER, 'until', 'run', 'saved', 'blank', 'longest')
-  if not mark[1] or mark[4] then return redis.error_reply('NOVOTE no memory of what was granted') end
+  local record = redis.call('HMGET', VOTER, 'until', 'run', 'saved', 'blank', 'longest')
+  if not record[1] or record[4] then return redis.error_reply('NOVOTE no memory of what was granted') end
   local saved = redis.pcall('LASTSAVE')
-  if type(saved) ~= 'number' or string.format('%.0f', saved) ~= mark[3] then
+  if type(saved) ~= 'number' or string.format('%.0f', saved) ~= record[3] then
     local info = redis.pcall('INFO', 'server')
     local run = type(info) == 'string' and string.match(info, 'run_id:(%x+)')
-    if run and run ~= mark[2] then return redis.error_reply('NOVOTE restarted') end
+    if run and run ~= record[2] then return redis.error_reply('NOVOTE restarted') end
     if type(saved) == 'number' and saved < math.floor(now / 1000) then redis.pcall('HSET', VOTER, 'saved', string.format('%.0f', saved)) end
   end
-  local left = mark[1] - now
-  if left > 0 then
-    -- All forgotten grants are over after the longest lease and one second. If more time is left, the clock was set back.
-    if left > (mark[5] or left) + 1000 then
-      left = mark[5] + 1000
+  local remaining = record[1] - now
+  if remaining > 0 then
+    -- All lost grants expire within the longest lease plus one second. If more time remains, the clock was set back.
+    if remaining > (record[5] or remaining) + 1000 then
+      remaining = record[5] + 1000
       redis.pcall('HDEL', VOTER, '')
-      redis.pcall('HSET', VOTER, 'until', string.format('%.0f', now + left))
+      redis.pcall('HSET', VOTER, 'until', string.format('%.0f', now + remaining))
     end
-    return redis.error_reply('NOVOTE for ' .. string.format('%.0f', left) .. ' ms')
+    return redis.error_reply('NOVOTE for ' .. string.format('%.0f', remaining) .. ' ms')
   end
-  -- The time is over for good, even if the clock is set back later. The text has as many digits as any other time.
-  local over = '0000000000000'
-  if mark[1] ~= over then redis.pcall('HSET', VOTER, 'until', over) end
+  -- End the quarantine permanently, even if the clock is set back later. The value has as many digits as a real timestamp.
+  local elapsed = '0000000000000'
+  if record[1] ~= elapsed then redis.pcall('HSET', VOTER, 'until', elapsed) end
 end

@@ -1,90 +1,92 @@
 -- Defines acquire. Fields: id mode permits limit ttl priority ticket queue(0|1|2:token|3:token) wake info
---   queue: 0 one attempt; 1 wait; 2:token first give back a grant up to this token, to the first in the queue, then wait; 3:token only give it back.
---   It names the token because a late request must not give back a later grant
+--   queue: 0 try once; 1 wait; 2:token yield a grant with at most this token to the head of the queue, then wait; 3:token only yield. The
+--          token prevents a delayed request from yielding a later grant
 --   wake: p PUBLISH, c PUBLISH on a Cluster, s SPUBLISH, - none
--- Reply: 1 token lease others-wait(0|1) granted | 0 ticket ms-to-the-next-lease's-end number-of-waiters waiting | 2 busy | 3 limit conflict: readers
---   and a semaphore meet on one name | 4 the id was withdrawn before
+-- Reply: 1 token lease has-waiters(0|1): granted | 0 ticket ms-until-next-expiry waiter-count: queued | 2: busy | 3 limit: the lock is used
+--        both by readers and as a semaphore | 4: the id was already canceled
 
 local function parse_claim(fields)
   local id, mode, permits, limit, ttl, priority, ticket, queue, wake, info =
     string.match(fields, '^(%S+) (%a) (%d+) (%d+) (%d+) (%-?%d+) (%d+) (%S+) (%S) (.*)$')
-  local how, upto = string.match(queue, '^(%d):?(%d*)$')
-  return id, how, {
+  local action, max_token = string.match(queue, '^(%d):?(%d*)$')
+  return id, action, {
     mode = mode, permits = tonumber(permits), limit = tonumber(limit), ttl = tonumber(ttl), priority = tonumber(priority),
-    ticket = tonumber(ticket), wake = wake, info = info, upto = tonumber(upto ~= '' and upto or nil),
+    ticket = tonumber(ticket), wake = wake, info = info, max_token = tonumber(max_token ~= '' and max_token or nil),
   }
 end
 
-local function granted(token, lease, followed)
-  return table.concat({ '1', text(token), text(lease), followed }, ' ')
+local function granted_reply(token, lease, has_waiters)
+  return table.concat({ '1', format_int(token), format_int(lease), has_waiters }, ' ')
 end
 
-local function waiting(s, ticket, waiters)
-  return table.concat({ '0', text(ticket), text(s.ends and math.max(0, s.ends - now) or CLAIM_WINDOW), waiters }, ' ')
+local function waiting_reply(state, ticket, waiter_count)
+  return table.concat({
+    '0', format_int(ticket), format_int(state.ends and math.max(0, state.ends - now) or CLAIM_WINDOW), waiter_count,
+  }, ' ')
 end
 
--- For a quorum, if too few servers have granted the same claim. Takes the grant back, and grants the lock to the first in the queue: the same claim
--- on all servers, perhaps this one.
-local function yield(s, id, claim, again)
-  redis.call('HDEL', s.key, id)
-  s.used, s.mine, s.dirty = s.used - s.mine.permits, nil, true
-  local ticket, waiters
-  if again then ticket, waiters = enqueue(s, id, claim) end
-  local token, followed = pump(s, id, claim.ttl)
-  save(s)
-  if not again then return '2' end
-  if token then return granted(token, claim.ttl, followed) end
-  return waiting(s, ticket, waiters)
+-- Used on a quorum when too few nodes granted the same claim. Revokes the grant and grants the lock to the head of the queue, which is the
+-- same claim on every node and may be this claim.
+local function yield_grant(state, id, claim, requeue)
+  redis.call('HDEL', state.key, id)
+  state.used, state.holder, state.dirty = state.used - state.holder.permits, nil, true
+  local ticket, waiter_count
+  if requeue then ticket, waiter_count = enqueue(state, id, claim) end
+  local token, has_waiters = grant_waiters(state, id, claim.ttl)
+  save_state(state)
+  if not requeue then return '2' end
+  if token then return granted_reply(token, claim.ttl, has_waiters) end
+  return waiting_reply(state, ticket, waiter_count)
 end
 
--- after: a new ticket must be larger than this
-local function acquire(key, fields, after)
+-- after_ticket: a new ticket must be greater than this value.
+local function acquire(key, fields, after_ticket)
   local id, queue, claim = parse_claim(fields)
-  claim.after = after or 0
-  local s = load(key, id)
-  sweep(s)
-  if s.mine and s.mine.mode == 'w' then return '4' end
-  if s.mine and claim.upto and s.mine.token <= claim.upto then return yield(s, id, claim, queue == '2') end
+  claim.after_ticket = after_ticket or 0
+  local state = load_state(key, id)
+  remove_expired(state)
+  if state.holder and state.holder.mode == 'w' then return '4' end
+  if state.holder and claim.max_token and state.holder.token <= claim.max_token then return yield_grant(state, id, claim, queue == '2') end
   if queue == '3' then return '2' end
-  if s.mine then
-    -- The claim holds the lock already, but the reply or the message was lost.
-    extend(s, id, s.mine, claim.ttl)
-    -- Look whether others wait, because `ticket` is removed only by the next call of pump.
-    return granted(s.mine.token, claim.ttl, s.ticket and redis.call('EXISTS', s.queue) or 0)
+  if state.holder then
+    -- The claim already holds the lock, but the reply or notification was lost.
+    extend(state, id, state.holder, claim.ttl)
+    -- Check the queue key, because `ticket` is only removed by the next call of grant_waiters.
+    return granted_reply(state.holder.token, claim.ttl, state.ticket and redis.call('EXISTS', state.queue) or 0)
   end
-  if no_memory and claim.ticket == 0 and not redis.call('HGET', s.waiters, id) then error(no_memory) end
-  if not s.ticket and claim.ticket > 0 and redis.call('EXISTS', s.queue) == 1 then
-    -- The state was deleted or evicted, but not the queue. Without this, the next claim would overtake it.
-    s.ticket = claim.ticket
-    claim_room(key)
-    redis.call('HSET', s.key, 'ticket', text(s.ticket))
+  if oom_error and claim.ticket == 0 and not redis.call('HGET', state.waiters, id) then error(oom_error) end
+  if not state.ticket and claim.ticket > 0 and redis.call('EXISTS', state.queue) == 1 then
+    -- The state key was deleted or evicted, but the queue was not. Restore `ticket`, or the next claim would jump the queue.
+    state.ticket = claim.ticket
+    bypass_oom(key)
+    redis.call('HSET', state.key, 'ticket', format_int(state.ticket))
   end
-  if s.ticket and s.used == 0 then
-    -- Nobody holds the lock, but there is a queue: a lease has just ended. So grant the lock to the next.
-    local token, followed = pump(s, id, claim.ttl)
-    if token then return granted(token, claim.ttl, followed) end
+  if state.ticket and state.used == 0 then
+    -- The lock is free but has a queue, so a lease has just expired. Grant the lock to the next waiter.
+    local token, has_waiters = grant_waiters(state, id, claim.ttl)
+    if token then return granted_reply(token, claim.ttl, has_waiters) end
   end
-  if claim.mode == 'c' and s.limit and s.limit ~= claim.limit then
-    if not is_limited(s) then
-      s.limit = nil
-    elseif s.limit == 0 or claim.limit == 0 then
-      return '3 ' .. text(s.limit)
+  if claim.mode == 'c' and state.limit and state.limit ~= claim.limit then
+    if not is_limit_in_use(state) then
+      state.limit = nil
+    elseif state.limit == 0 or claim.limit == 0 then
+      return '3 ' .. format_int(state.limit)
     end
   end
-  if not s.ticket and fits(s, claim.mode, claim.permits, claim.limit) then
-    return granted(grant(s, id, claim, claim.ttl), claim.ttl, 0)
+  if not state.ticket and fits(state, claim.mode, claim.permits, claim.limit) then
+    return granted_reply(grant(state, id, claim, claim.ttl), claim.ttl, 0)
   end
-  if queue == '0' and not (s.ticket and has_room(s)) then
+  if queue == '0' and not (state.ticket and has_capacity(state)) then
     return '2'
   end
-  -- Enter the queue first, so that priority and ticket decide who is granted the lock. It may be this claim.
-  local ticket, waiters = enqueue(s, id, claim)
-  local token, followed = pump(s, id, claim.ttl)
-  if token then return granted(token, claim.ttl, followed) end
+  -- Enqueue first, so that priority and ticket decide which claim is granted the lock. It may be this claim.
+  local ticket, waiter_count = enqueue(state, id, claim)
+  local token, has_waiters = grant_waiters(state, id, claim.ttl)
+  if token then return granted_reply(token, claim.ttl, has_waiters) end
   if queue == '0' then
-    dequeue(s, id, member_of(ticket, id))
-    pump(s)
+    dequeue(state, id, queue_member(ticket, id))
+    grant_waiters(state)
     return '2'
   end
-  return waiting(s, ticket, waiters)
+  return waiting_reply(state, ticket, waiter_count)
 end

@@ -1,21 +1,21 @@
 -- Defines downgrade. Fields: id token
---   token: the last one that was used under the grant
--- Reply: 1 the id is a reader now | 0 nothing is held under this id | 3 limit others use the name as a semaphore, and nothing was changed
+--   token: the last token used under the grant
+-- Reply: 1 the id is now a reader | 0 the id does not hold the lock | 3 limit: the lock is in use as a semaphore; nothing changed
 
 local function downgrade(key, fields)
   local id, token = string.match(fields, '^(%S+) (%d+)$')
-  local s = load(key, id)
-  local h = s.mine
-  if not h or h.mode == 'w' or h.expires <= now then return '0' end
-  if h.mode == 'c' then return '1' end
-  if s.limit and s.limit ~= 0 and is_limited(s) then return '3 ' .. text(s.limit) end
-  claim_room(key)
-  note_token(s, tonumber(token))
-  h.mode, h.token = 'c', math.max(h.token, tonumber(token))
-  s.mode, s.limit = 'c', 0
-  redis.call('HSET', key, 'mode', 'c', 'limit', '0', id, holder_text(h))
-  -- Ignore errors about the queue. Its waiters will get them.
-  pcall(pump, s)
-  save(s)
+  local state = load_state(key, id)
+  local holder = state.holder
+  if not holder or holder.mode == 'w' or holder.expires <= now then return '0' end
+  if holder.mode == 'c' then return '1' end
+  if state.limit and state.limit ~= 0 and is_limit_in_use(state) then return '3 ' .. format_int(state.limit) end
+  bypass_oom(key)
+  record_token(state, tonumber(token))
+  holder.mode, holder.token = 'c', math.max(holder.token, tonumber(token))
+  state.mode, state.limit = 'c', 0
+  redis.call('HSET', key, 'mode', 'c', 'limit', '0', id, format_holder(holder))
+  -- Ignore queue errors: the waiters get them on their next poll.
+  pcall(grant_waiters, state)
+  save_state(state)
   return '1'
 end

@@ -1,39 +1,39 @@
--- Defines force_release. Fields: none | id: take the lock only from this holder
--- Reply: how many holders were removed. Each gets a message that its state has changed
+-- Defines force_release. Fields: none | id: remove only this holder
+-- Reply: the number of holders removed. Each is notified that its state has changed
 
--- Removes all holders, or only one. Returns how many of them still held the lock.
-local function take_away(s, only)
+-- Removes all holders, or only `only_id`. Returns how many of them had an unexpired lease.
+local function remove_holders(state, only_id)
   local removed, permits = 0, 0
-  local fields = redis.call('HGETALL', s.key)
+  local fields = redis.call('HGETALL', state.key)
   for i = 1, #fields, 2 do
     local id = fields[i]
     if string.find(id, '.', 1, true) then
-      local h = parse_holder(s, fields[i + 1])
-      if h.mode ~= 'w' and (not only or id == only) then
-        redis.call('HDEL', s.key, id)
-        permits = permits + h.permits
-        if h.expires > now then
+      local holder = parse_holder(state, fields[i + 1])
+      if holder.mode ~= 'w' and (not only_id or id == only_id) then
+        redis.call('HDEL', state.key, id)
+        permits = permits + holder.permits
+        if holder.expires > now then
           removed = removed + 1
-          tell(s.key, id, 'c', 'c')
+          notify(state.key, id, 'c', 'c')
         end
       end
     end
   end
-  if only then
-    s.used, s.dirty = s.used - permits, permits > 0
+  if only_id then
+    state.used, state.dirty = state.used - permits, permits > 0
   elseif #fields > 0 then
-    s.used, s.ends, s.span, s.dirty = 0, nil, 0, true
+    state.used, state.ends, state.span, state.dirty = 0, nil, 0, true
   end
   return removed
 end
 
 local function force_release(key, fields)
-  local s = load(key, '-')
-  local removed = take_away(s, fields ~= '' and fields or nil)
-  if s.dirty then
-    -- Ignore errors about the queue. Its waiters will get them.
-    pcall(pump, s)
-    save(s)
+  local state = load_state(key, '-')
+  local removed = remove_holders(state, fields ~= '' and fields or nil)
+  if state.dirty then
+    -- Ignore queue errors: the waiters get them on their next poll.
+    pcall(grant_waiters, state)
+    save_state(state)
   end
-  return text(removed)
+  return format_int(removed)
 end

@@ -1,23 +1,22 @@
--- Defines inspect, which changes nothing. Fields: none | h: only the holders
--- Reply: { 0, number of texts in the state, field, value, ..., number of members, member, ... in the order of grants, id, waiter, ... }. It is flat,
---   because old clients lose deeper arrays | 0 nobody holds or wants the name: from short/inspect
+-- Defines inspect, which is read-only. Fields: none | h: holders only
+-- Reply: { 0, number of state strings, field, value, ..., number of members, member, ... in grant order, id, waiter, ... }, flat because
+--        old clients lose more deeply nested arrays | 0 the lock has no holders or waiters (from fast-path/inspect)
 
--- How many waiters are listed.
-local LISTED = 10000
+local MAX_LISTED_WAITERS = 10000
 
-local function append(list, texts)
-  for i = 1, #texts do
-    list[#list + 1] = texts[i]
+local function append(list, items)
+  for i = 1, #items do
+    list[#list + 1] = items[i]
   end
 end
 
 local function inspect(key, fields)
-  local s = load(key, '-')
-  if fields ~= 'h' and redis.call('EXISTS', s.queue, s.waiters) > 0 then look_at_queue(s) end
-  local state = redis.call('HGETALL', key)
-  local members = fields == 'h' and {} or redis.call('ZRANGE', key .. ':queue', 0, LISTED - 1)
-  local reply = { 0, #state }
-  append(reply, state)
+  local state = load_state(key, '-')
+  if fields ~= 'h' and redis.call('EXISTS', state.queue, state.waiters) > 0 then validate_queue(state) end
+  local entries = redis.call('HGETALL', key)
+  local members = fields == 'h' and {} or redis.call('ZRANGE', key .. ':queue', 0, MAX_LISTED_WAITERS - 1)
+  local reply = { 0, #entries }
+  append(reply, entries)
   reply[#reply + 1] = #members
   append(reply, members)
   if fields ~= 'h' then append(reply, redis.call('HGETALL', key .. ':waiters')) end

@@ -1,64 +1,66 @@
--- Defines release. Fields: id keep(ms) withdraw(0|1) token
---   keep: for how long nobody else gets the name; withdraw: also leave the queue, and refuse the id if its request comes later;
---   token: the last one that was used under the grant, or 0
--- Reply: 1 released | 0 nothing was held under this id
+-- Defines release. Fields: id keep(ms) cancel(0|1) token
+--   keep: how long the lock stays unavailable after the release
+--   cancel: also leave the queue, and reject the id if its acquire request arrives later
+--   token: the last token used under the grant, or 0
+-- Reply: 1 released | 0 the id did not hold the lock
 
--- Appended to the id of a holder that was released, but keeps the name for a while.
-local KEPT = '.kept'
+-- Appended to the id of a released holder that keeps the lock unavailable for `keep` ms.
+local RETAINED_SUFFIX = '.kept'
 
--- Removes a waiter. If there is none, the claim's request may still be under way, so note for a while that the id must be refused.
-local function withdraw(s, id)
-  local record = redis.call('HGET', s.waiters, id)
+-- Removes a waiter. If there is none, the claim's request may still be in flight, so writes a tombstone that rejects the id.
+local function cancel(state, id)
+  local record = redis.call('HGET', state.waiters, id)
   if record then
-    dequeue(s, id, member_of(parse_waiter(record).ticket, id))
+    dequeue(state, id, queue_member(parse_waiter(record).ticket, id))
     return
   end
-  local expires = now + KEEP_WITHDRAWN
-  s.gone = math.min(s.gone or expires, expires)
-  local function mark(call)
-    return call('HSET', s.key, id, holder_text({ mode = 'w', expires = expires }), 'gone', text(s.gone))
+  local expires = now + TOMBSTONE_TTL_MS
+  state.gone = math.min(state.gone or expires, expires)
+  local function write_tombstone(call)
+    return call('HSET', state.key, id, format_holder({ mode = 'w', expires = expires }), 'gone', format_int(state.gone))
   end
-  -- The mark must be written even if the server's memory is full. But then new claims of the same call must still be refused: see no_memory.
-  local written = mark(redis.pcall)
+  -- The tombstone must be written even if the server is out of memory, but new claims in this batch must still fail: see oom_error.
+  local written = write_tombstone(redis.pcall)
   if type(written) == 'table' then
-    if string.find(written.err, 'OOM ', 1, true) then no_memory = written end
-    claim_room(s.key)
-    mark(redis.call)
+    if string.find(written.err, 'OOM ', 1, true) then oom_error = written end
+    bypass_oom(state.key)
+    write_tombstone(redis.call)
   end
-  if redis.call('PTTL', s.key) < KEEP_TOKEN then redis.call('PEXPIRE', s.key, text(KEEP_TOKEN)) end
+  if redis.call('PTTL', state.key) < TOKEN_TTL_MS then redis.call('PEXPIRE', state.key, format_int(TOKEN_TTL_MS)) end
 end
 
 local function release(key, fields)
-  local id, keep_ms, withdrawn, token = string.match(fields, '^(%S+) (%d+) ([01]) (%d+)$')
+  local id, keep_ms, should_cancel, token = string.match(fields, '^(%S+) (%d+) ([01]) (%d+)$')
   keep_ms = tonumber(keep_ms)
-  local s = load(key, id)
-  local h = s.mine
-  local held = h and h.mode ~= 'w' and h.expires > now
+  local state = load_state(key, id)
+  local holder = state.holder
+  local held = holder and holder.mode ~= 'w' and holder.expires > now
   if held and keep_ms > 0 then
-    -- Continue the lease under another id, so that nobody can renew or release it.
-    redis.call('HDEL', s.key, id)
-    note_token(s, tonumber(token))
-    h.expires, h.lease = now + keep_ms + 1, keep_ms + 1
-    s.ends = h.mode == 'x' and h.expires or math.min(s.ends, h.expires)
-    s.span = h.mode == 'x' and h.lease or math.max(s.span, h.lease)
-    redis.call('HSET', s.key, id .. KEPT, holder_text(h), 'ends', text(s.ends), 'span', text(s.span))
-    keep(s, h.lease)
-    if s.ticket then forewarn(s, h.lease) end
+    -- Continue the lease under a different id, so that it cannot be renewed or released.
+    redis.call('HDEL', state.key, id)
+    record_token(state, tonumber(token))
+    holder.expires, holder.lease = now + keep_ms + 1, keep_ms + 1
+    state.ends = holder.mode == 'x' and holder.expires or math.min(state.ends, holder.expires)
+    state.span = holder.mode == 'x' and holder.lease or math.max(state.span, holder.lease)
+    redis.call('HSET', state.key, id .. RETAINED_SUFFIX, format_holder(holder),
+      'ends', format_int(state.ends), 'span', format_int(state.span))
+    refresh_ttl(state, holder.lease)
+    if state.ticket then notify_short_lease(state, holder.lease) end
     return '1'
   end
   if held then
-    -- Remove it first. That is allowed even if the server's memory is full.
-    redis.call('HDEL', s.key, id)
-    s.used, s.mine, s.dirty = s.used - h.permits, nil, true
-    note_token(s, tonumber(token))
-  elseif not h and withdrawn == '1' then
-    withdraw(s, id)
+    -- Delete first: deletions are allowed when the server is out of memory.
+    redis.call('HDEL', state.key, id)
+    state.used, state.holder, state.dirty = state.used - holder.permits, nil, true
+    record_token(state, tonumber(token))
+  elseif not holder and should_cancel == '1' then
+    cancel(state, id)
   end
-  -- Ignore errors about the queue. Its waiters will get them, and the lock is released.
+  -- Ignore queue errors: the release must succeed, and the waiters get the errors on their next poll.
   pcall(function()
-    sweep(s)
-    pump(s)
+    remove_expired(state)
+    grant_waiters(state)
   end)
-  save(s)
+  save_state(state)
   return held and '1' or '0'
 end

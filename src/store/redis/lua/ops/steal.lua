@@ -1,10 +1,10 @@
--- Defines steal, which takes the lock from its holders. Fields: as of acquire, for an exclusive claim
--- Reply: as of acquire, and always granted unless the id was withdrawn. The former holders get a message that their state has changed
+-- Defines steal, which takes the lock from its holders. Fields: same as acquire, for an exclusive claim
+-- Reply: same as acquire; always granted unless the id was canceled. The previous holders are notified that their state has changed
 
 local function steal(key, fields)
   local id, _, claim = parse_claim(fields)
-  local s = load(key, id)
-  if s.mine and s.mine.expires > now then return acquire(key, fields) end
-  take_away(s)
-  return granted(grant(s, id, claim, claim.ttl), claim.ttl, s.ticket and redis.call('EXISTS', s.queue) or 0)
+  local state = load_state(key, id)
+  if state.holder and state.holder.expires > now then return acquire(key, fields) end
+  remove_holders(state)
+  return granted_reply(grant(state, id, claim, claim.ttl), claim.ttl, state.ticket and redis.call('EXISTS', state.queue) or 0)
 end

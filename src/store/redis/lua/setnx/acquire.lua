@@ -1,29 +1,30 @@
--- Defines acquire_beside: the same as acquire (see ops/) for exclusive claims, but without a queue.
--- Reply: as of acquire | 5 key reason: there is something else in the place of the lock of halocksmith 2
+-- Defines acquire_setnx: acquire (see ops/) for exclusive claims, without a queue.
+-- Reply: same as acquire | 5 key reason: the halocksmith 2 lock key contains foreign data
 
-local function acquire_beside(key, fields)
+local function acquire_setnx(key, fields)
   local id, queue, claim = parse_claim(fields)
-  local s = load(key, id)
-  sweep(s)
-  if s.mine then
-    if s.mine.mode == 'w' then return '4' end
-    extend(s, id, s.mine, claim.ttl)
-    show(key)
-    return granted(s.mine.token, claim.ttl, 1)
+  local state = load_state(key, id)
+  remove_expired(state)
+  if state.holder then
+    if state.holder.mode == 'w' then return '4' end
+    extend(state, id, state.holder, claim.ttl)
+    sync_v2_lock(key)
+    return granted_reply(state.holder.token, claim.ttl, 1)
   end
-  local old, reason = old_lock(key, s)
-  if not old then return { 5, old_key(key), reason } end
-  if s.used == 0 and old == 0 then
-    if not s.ticket then
-      local token = grant(s, id, claim, claim.ttl)
-      show(key)
-      -- Without a queue, nobody knows whether others wait. Say that they do, so that no process keeps the lock for its own claims.
-      return granted(token, claim.ttl, 1)
+  local v2_ttl, reason = get_v2_ttl(key, state)
+  if not v2_ttl then return { 5, get_v2_key(key), reason } end
+  if state.used == 0 and v2_ttl == 0 then
+    if not state.ticket then
+      local token = grant(state, id, claim, claim.ttl)
+      sync_v2_lock(key)
+      -- Without a queue it is unknown whether there are waiters. Report that there are, so that no process monopolizes the lock with local
+      -- handoffs.
+      return granted_reply(token, claim.ttl, 1)
     end
-    -- Claims in the queue of the default protocol go first.
-    pump(s)
-    if s.used > 0 then show(key) end
+    -- Claims queued by the default protocol take precedence.
+    grant_waiters(state)
+    if state.used > 0 then sync_v2_lock(key) end
   end
   if queue == '0' then return '2' end
-  return '0 0 ' .. text(math.max(old, s.ends and s.ends - now or 0)) .. ' 2'
+  return '0 0 ' .. format_int(math.max(v2_ttl, state.ends and state.ends - now or 0)) .. ' 2'
 end

@@ -1,0 +1,29 @@
+-- Defines `reply` for the most common cases of release (see ops/): the lock is uncontended, or an exclusive lock is handed off to the next
+-- waiter. In all other cases `reply` stays nil and nothing is modified.
+  local id, used_token = string.match(operation, '^L ([^ ]+) 0 [01] (%d+)$')
+  -- If the holder record exists, so do the summary fields that were written with it.
+  local values = id and redis.pcall('HMGET', key, id, 'ends', 'ticket', 'span')
+  local record = values and values[1]
+  if record and (values[2] ~= cached_ends or values[4] ~= cached_span) then
+    cached_ends, cached_span = values[2], values[4]
+    ends, span = tonumber(cached_ends), tonumber(cached_span)
+  end
+  if record and ends and span and ends > now then
+    local exclusive = string.sub(record, 1, 1) == 'x'
+    if values[3] then
+      if exclusive then
+--- @include "fast-path/handoff"
+        ok, reply = pcall(hand_off, key, id, tonumber(used_token))
+      end
+    elseif span <= TOKEN_TTL_MS and (exclusive or string.match(record, '^c(%d+)') == redis.pcall('HGET', key, 'used')) then
+      local last_token = used_token ~= '0' and math.max(tonumber(redis.pcall('HGET', key, 'token') or 0), tonumber(used_token))
+      if type(redis.pcall('HDEL', key, 'mode', 'used', 'ends', 'span', id, 'limit', 'most')) == 'number' then
+        -- After a deletion, the script may write even if the server is out of memory.
+        if last_token then
+          redis.pcall('HSET', key, 'token', string.format('%.0f', last_token))
+          redis.pcall('PEXPIRE', key, string.format('%.0f', math.max(ends + TOKEN_TTL_MS, last_token / 1000 + CLOCK_MARGIN_MS) - now))
+        end
+        reply = '1'
+      end
+    end
+  end
