@@ -1,6 +1,6 @@
 // @ts-check
 // Generates src/store/redis/scripts.generated.ts from the sources in lua/, so that nothing is read from disk at run time. Comment lines,
-// blank lines and indentation are stripped.
+// blank lines and indentation are stripped, and the identifiers in `SHORT_NAMES` are abbreviated.
 //
 // Each .lua file directly in lua/ is an entry script, which the server runs. The line
 //
@@ -14,6 +14,27 @@ import { basename, join } from 'node:path'
 import { writeIfNew } from './write-if-new.mjs'
 
 const INCLUDE = /^--- @include "([\w/-]+)"$/
+
+/**
+ * Abbreviations for the identifiers that take up the most space. Size matters because the whole script is sent for each lock released at
+ * exit, and with every call to a server without EVALSHA. Table fields are abbreviated too, so never list one that is looked up by string.
+ */
+const SHORT_NAMES = new Map([
+  ['claim', 'c'],
+  ['fields', 'd'],
+  ['format_int', 'o'],
+  ['has_waiters', 'q'],
+  ['holder', 'h'],
+  ['last_token', 'l'],
+  ['record', 'r'],
+  ['result_key', 'k'],
+  ['state', 'z'],
+  ['TOKEN_TTL_MS', 'T'],
+  ['values', 'v'],
+  ['waiter', 'w'],
+  ['waiter_count', 'm'],
+])
+const RESERVED_NAMES = new Set(SHORT_NAMES.values())
 
 /** An invalid Lua source. The message starts with the file name. */
 class LuaSourceError extends Error {}
@@ -123,7 +144,7 @@ function expand(luaDir, path, includeStack, included, definedIn) {
   }
   return lines.flatMap((line) => {
     const target = INCLUDE.exec(line)?.[1]
-    if (!target) return isCode(line) ? [{ from: path, text: line.trimStart() }] : []
+    if (!target) return isCode(line) ? [{ from: path, text: abbreviate(path, line.trimStart()) }] : []
     if (target === path || includeStack.includes(target)) {
       throw new LuaSourceError(`${path}.lua: circular include of "${target}"`)
     }
@@ -142,6 +163,19 @@ function readSource(luaDir, path, from) {
   const file = join(luaDir, `${path}.lua`)
   if (!existsSync(file)) throw new LuaSourceError(`${from}.lua: includes "${path}", but ${path}.lua does not exist`)
   return readFileSync(file, 'utf8').split(/\r?\n/)
+}
+
+/**
+ * Applies `SHORT_NAMES` to a line, except in strings and comments.
+ *
+ * @param {string} path
+ * @param {string} line
+ */
+function abbreviate(path, line) {
+  return line.replace(/'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"|--.*$|\w+/g, (token) => {
+    if (RESERVED_NAMES.has(token)) throw new LuaSourceError(`${path}.lua: '${token}' is reserved as an abbreviation`)
+    return SHORT_NAMES.get(token) ?? token
+  })
 }
 
 /** @param {string} line */

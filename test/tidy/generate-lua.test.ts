@@ -47,6 +47,16 @@ describe('generated module', () => {
     expect(loadGenerated().one).toBe("if KEYS[1] then\nlocal s = '  -- not a comment' -- kept\nend\nreturn KEYS[1] .. ARGV[1]")
   })
 
+  test('abbreviates frequent identifiers, except in strings, comments and longer names', () => {
+    write({ 'one.lua': `${HEADER}local state_key = state.holder .. 'state' .. "holder" -- state\n${BODY}` })
+    expect(loadGenerated().one?.split('\n')[0]).toBe(`local state_key = z.h .. 'state' .. "holder" -- state`)
+  })
+
+  test('rejects an identifier that collides with an abbreviation', () => {
+    write({ 'one.lua': `${HEADER}local h = 1\n${BODY}` })
+    expect(() => generate(luaDir)).toThrow("one.lua: 'h' is reserved as an abbreviation")
+  })
+
   test('preserves backslashes, backticks and dollar-brace sequences', () => {
     const line = "local s = 'a\\n`${b}\\''"
     write({ 'one.lua': `${HEADER}${line}\n${BODY}` })
