@@ -1,7 +1,7 @@
 // @ts-check
 /**
- * A connection to Redis with nothing around it, no reconnect, no retry, no timeout: what tests use to look at a server from outside the
- * library. Commands of one tick go out in one write.
+ * A minimal Redis client without reconnects, retries or command timeouts. Tests use it to inspect a server independently of the library.
+ * Commands sent in the same tick are pipelined in one write.
  */
 import { connect } from 'node:net'
 import { encodeCommand, ReplyError, RespParser } from './resp.mjs'
@@ -20,18 +20,18 @@ export class BareRedis {
   /** @type {Map<string, (payload: string, channel: string) => void>} */
   #listeners = new Map()
   /** @type {Error | undefined} */
-  #ended
+  #closeReason
   /** @type {(reason: Error) => void} */
-  #tellClosed = () => {}
+  #resolveClosed = () => {}
 
   /**
-   * Settles with the reason when the connection is gone, whoever ended it. Never rejects.
+   * Resolves with the reason when either side closes the connection. Never rejects.
    *
    * @type {Promise<Error>}
    */
-  closed = new Promise((resolve) => (this.#tellClosed = resolve))
+  closed = new Promise((resolve) => (this.#resolveClosed = resolve))
 
-  /** @param {import('node:net').Socket} socket a connected one; `BareRedis.connect` makes it */
+  /** @param {import('node:net').Socket} socket a connected socket; see `BareRedis.connect` */
   constructor(socket) {
     this.#socket = socket
     socket.setNoDelay(true)
@@ -43,12 +43,12 @@ export class BareRedis {
   /**
    * @param {{ port: number, password?: string }} options
    * @returns {Promise<BareRedis>}
-   * @throws Error when the server cannot be reached; ReplyError when it refuses the password
+   * @throws Error if the server is unreachable; ReplyError if it rejects the password
    */
   static async connect({ port, password }) {
     const socket = connect({ port, host: HOST })
     const timer = setTimeout(
-      () => socket.destroy(new Error(`no connection to port ${port} within ${CONNECT_TIMEOUT_MS} ms`)),
+      () => socket.destroy(new Error(`connecting to port ${port} timed out after ${CONNECT_TIMEOUT_MS} ms`)),
       CONNECT_TIMEOUT_MS,
     )
     try {
@@ -67,15 +67,15 @@ export class BareRedis {
   }
 
   /**
-   * Sends one command, its name first. An error inside a list stays a value there. A command must have one reply: to subscribe, use
-   * `subscribe`.
+   * Sends a command. Errors nested in an array reply are returned as values. The command must have exactly one reply; use `subscribe` for
+   * subscriptions.
    *
    * @param {(string | number | Buffer)[]} args
    * @returns {Promise<Reply>}
-   * @throws ReplyError the server's error; Error when the connection is lost before the reply comes
+   * @throws ReplyError for an error reply; Error if the connection closes before the reply arrives
    */
   command(...args) {
-    if (this.#ended) return Promise.reject(this.#ended)
+    if (this.#closeReason) return Promise.reject(this.#closeReason)
     this.#socket.cork()
     queueMicrotask(() => this.#socket.uncork())
     this.#socket.write(encodeCommand(args))
@@ -83,9 +83,9 @@ export class BareRedis {
   }
 
   /**
-   * Resolves when the server has confirmed. One listener a channel. Without `HELLO 3`, a connection that subscribes can do nothing else.
+   * Resolves when the server confirms. Each channel has one listener. Without `HELLO 3`, a subscribed connection cannot run other commands.
    *
-   * @param {string} channel with `PSUBSCRIBE` the pattern
+   * @param {string} channel the channel, or the pattern for `PSUBSCRIBE`
    * @param {(payload: string, channel: string) => void} listener
    * @param {'SUBSCRIBE' | 'PSUBSCRIBE' | 'SSUBSCRIBE'} [kind]
    */
@@ -103,7 +103,7 @@ export class BareRedis {
     this.#listeners.delete(channel)
   }
 
-  /** Closes at once; commands that have no reply yet reject. */
+  /** Closes the connection immediately and rejects pending commands. */
   close() {
     this.#end(new Error('this client was closed'))
     this.#socket.destroy()
@@ -112,7 +112,7 @@ export class BareRedis {
   /** @type {(value: Reply, kind: string) => void} */
   #onFrame = (value, kind) => {
     if ((kind === '*' || kind === '>') && Array.isArray(value) && MESSAGE_KINDS.has(value[0])) {
-      // A pmessage names the pattern that it was subscribed with, then the channel, then the payload.
+      // A pmessage contains the pattern, the channel and the payload, in that order.
       this.#listeners.get(value[1])?.(value.at(-1), value.at(-2))
       return
     }
@@ -123,9 +123,9 @@ export class BareRedis {
 
   /** @param {Error} reason */
   #end(reason) {
-    if (this.#ended) return
-    this.#ended = reason
+    if (this.#closeReason) return
+    this.#closeReason = reason
     for (const request of this.#pending.splice(0)) request.reject(reason)
-    this.#tellClosed(reason)
+    this.#resolveClosed(reason)
   }
 }

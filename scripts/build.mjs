@@ -1,13 +1,12 @@
 // @ts-check
-// Builds dist/: the modules of Lua scripts and of the dashboard's page, types (tsc), CommonJS code (rolldown), then the ES module facades.
+// Builds dist/: generates the Lua and dashboard page modules, then emits types (tsc), CommonJS code (rolldown) and the ES module facades.
 //
 //   node scripts/build.mjs [--quiet]
 //
-// Nothing is done when dist/ was made of just what is there now: npm builds at `npm ci` and whenever it packs, and most scripts of
-// package.json build before they use dist/. To build all the same, remove dist/.
+// The build is skipped if its inputs are unchanged, because npm builds on `npm ci` and on every pack, and most package.json scripts build
+// before they use dist/. Remove dist/ to force a build.
 //
-// The work is done in a folder of its own which replaces dist/ at the end, so that neither a failed build nor two at once leave half a
-// dist/ to somebody who is using it.
+// Output goes to a temporary directory that replaces dist/ at the end, so that a failed or concurrent build never exposes a partial dist/.
 
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -19,67 +18,69 @@ import { writeFacades } from './facades.mjs'
 import { writeScripts } from './generate-lua.mjs'
 import { writePage } from './generate-page.mjs'
 
-/** What dist/ is made of, beside src/; package.json also says by which versions of the tools. */
-const SETTINGS = ['package.json', 'tsconfig.json', 'scripts/build.mjs', 'scripts/bundle.mjs', 'scripts/facades.mjs']
+/** Build inputs other than src/. package.json covers the versions of the tools. */
+const CONFIG_FILES = ['package.json', 'tsconfig.json', 'scripts/build.mjs', 'scripts/bundle.mjs', 'scripts/facades.mjs']
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const dist = join(root, 'dist')
-/** Has the digest of what dist/ was made of. It is not in dist/, which is packed whole: yarn 1 packs everything when `files` has exceptions. */
-const note = join(root, 'dist.made-of')
+/** Stores the digest of the inputs. It is outside dist/, which must be packed whole: yarn 1 packs everything if `files` has negations. */
+const digestFile = join(root, 'dist.made-of')
 const startedMs = performance.now()
 
 writeScripts(join(root, 'src/store/redis'))
 writePage(join(root, 'src/dashboard'))
 
-const digest = digestOfInputs()
+const digest = hashInputs()
 const main = join(dist, 'main.cjs')
-if (existsSync(main) && existsSync(note) && readFileSync(note, 'utf8') === digest) {
-  // For those who compare times, such as the benchmark.
+if (existsSync(main) && existsSync(digestFile) && readFileSync(digestFile, 'utf8') === digest) {
+  // For tools that compare modification times, such as the benchmark.
   utimesSync(main, new Date(), new Date())
-  say('dist/ is up to date')
+  log('dist/ is up to date')
 } else {
   await build()
-  say(`built dist/ in ${((performance.now() - startedMs) / 1000).toFixed(1)} s`)
+  log(`built dist/ in ${((performance.now() - startedMs) / 1000).toFixed(1)} s`)
 }
 
 async function build() {
-  const work = join(root, `dist.${process.pid}`)
-  process.on('exit', () => rmSync(work, { recursive: true, force: true }))
-  const { status } = spawnSync(process.execPath, [compiler(), '-p', root, '--outDir', work, '--emitDeclarationOnly'], { stdio: 'inherit' })
+  const tempDir = join(root, `dist.${process.pid}`)
+  process.on('exit', () => rmSync(tempDir, { recursive: true, force: true }))
+  const { status } = spawnSync(process.execPath, [findCompiler(), '-p', root, '--outDir', tempDir, '--emitDeclarationOnly'], {
+    stdio: 'inherit',
+  })
   if (status !== 0) process.exit(status ?? 1)
 
-  // Imported only now, so that `compiler` can explain missing development dependencies.
+  // Imported late, so that `findCompiler` can report missing development dependencies first.
   const { bundle } = await import('./bundle.mjs')
-  await bundle(root, work)
-  writeFacades(root, work)
-  const old = `${work}.old`
-  rmSync(note, { force: true })
-  if (existsSync(dist)) renameSync(dist, old)
-  renameSync(work, dist)
-  writeFileSync(note, digest)
-  rmSync(old, { recursive: true, force: true })
+  await bundle(root, tempDir)
+  writeFacades(root, tempDir)
+  const oldDir = `${tempDir}.old`
+  rmSync(digestFile, { force: true })
+  if (existsSync(dist)) renameSync(dist, oldDir)
+  renameSync(tempDir, dist)
+  writeFileSync(digestFile, digest)
+  rmSync(oldDir, { recursive: true, force: true })
 }
 
-/** Where Node finds it, which in a workspace is further up. */
-function compiler() {
+/** Uses Node's module resolution, because a workspace may hoist TypeScript to a parent directory. */
+function findCompiler() {
   try {
     return join(dirname(createRequire(import.meta.url).resolve('typescript/package.json')), 'bin/tsc')
   } catch {
-    return fail(`dist/ has to be built, and TypeScript is missing: npm ci in ${root} installs it, and builds`)
+    return fail(`cannot build dist/: TypeScript is not installed. Run npm ci in ${root}`)
   }
 }
 
-function digestOfInputs() {
+function hashInputs() {
   const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' }).map((path) => join('src', path))
   const hash = createHash('sha256')
-  for (const path of [...SETTINGS, ...sources.sort()]) {
+  for (const path of [...CONFIG_FILES, ...sources.sort()]) {
     if (statSync(join(root, path)).isFile()) hash.update(`${path}\0`).update(readFileSync(join(root, path)))
   }
   return hash.digest('hex')
 }
 
 /** @param {string} line */
-function say(line) {
+function log(line) {
   if (!process.argv.includes('--quiet')) console.log(line)
 }
 

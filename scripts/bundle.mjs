@@ -9,12 +9,12 @@ import { build } from 'rolldown'
 
 /** Modules that are started by their path, as a process or a thread. */
 const PROGRAMS = ['cli/main', 'cli/keeper', 'cli/stand-in', 'lease/halocksmith-thread']
-/** Bundled by itself: a command waits for this thread, which loads one small file sooner than the shared chunks. */
+/** Bundled separately: a command waits for this thread, and one small file loads faster than the shared chunks. */
 const COMMAND_THREAD = 'cli/command-thread'
 
 /**
- * Chunks, by the modules that they start from. Each also has the static imports of these, unless an earlier chunk has them. Without this,
- * rolldown writes many small chunks, and Node takes longer to find them than to run them.
+ * The root modules of each chunk. A chunk also contains their static imports, unless an earlier chunk does. By default rolldown emits many
+ * small chunks, which take Node longer to resolve than to run.
  */
 const CHUNKS = {
   base: ['errors', 'events', 'util/node'],
@@ -30,18 +30,18 @@ const CHUNKS = {
 }
 
 /**
- * @param {string} root the package
- * @param {string} dist where to write to
+ * @param {string} root the package directory
+ * @param {string} dist the output directory
  */
 export async function bundle(root, dist) {
   const src = join(root, 'src')
   const { exports, peerDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   const entryPoints = Object.values(exports).flatMap((entry) => entry.import?.default.slice('./dist/'.length, -'.mjs'.length) ?? [])
   /** @param {string} module */
-  const fileOf = (module) => join(src, `${module}.ts`)
+  const toSourcePath = (module) => join(src, `${module}.ts`)
   const groups = Object.entries(CHUNKS).map(([name, modules]) => ({
     name,
-    test: (/** @type {string} */ id) => modules.map(fileOf).includes(id),
+    test: (/** @type {string} */ id) => modules.map(toSourcePath).includes(id),
   }))
 
   /**
@@ -49,9 +49,9 @@ export async function bundle(root, dist) {
    * @param {import('rolldown').OutputOptions['codeSplitting']} codeSplitting
    * @returns {import('rolldown').BuildOptions}
    */
-  const options = (modules, codeSplitting) => ({
+  const createOptions = (modules, codeSplitting) => ({
     cwd: root,
-    input: Object.fromEntries(modules.map((module) => [module, fileOf(module)])),
+    input: Object.fromEntries(modules.map((module) => [module, toSourcePath(module)])),
     platform: 'node',
     external: Object.keys(peerDependencies),
     makeAbsoluteExternalsRelative: true,
@@ -73,19 +73,19 @@ export async function bundle(root, dist) {
       codeSplitting,
       keepNames: true,
       minifyInternalExports: false,
-      // Nothing is minified. V8 reads a file faster if it has only ASCII.
+      // Nothing is minified. V8 parses ASCII-only files faster.
       minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
-      // The types have the documentation.
+      // The documentation is in the type declarations.
       comments: false,
       generatedCode: { symbols: false },
     },
   })
-  await build(options([...entryPoints, ...PROGRAMS], { groups }))
-  await build(options([COMMAND_THREAD], false))
+  await build(createOptions([...entryPoints, ...PROGRAMS], { groups }))
+  await build(createOptions([COMMAND_THREAD], false))
 }
 
 /**
- * Makes each module that is loaded with `require` an entry of its own, and keeps the call. By default rolldown would load its code at once.
+ * Emits each module loaded with `require` as a separate entry and preserves the call. By default rolldown would load its code eagerly.
  *
  * @param {string} src
  * @returns {import('rolldown').Plugin}

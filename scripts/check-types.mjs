@@ -1,9 +1,9 @@
 // @ts-check
-// Compiles the programs in test/types/ against the built package, in every way that compilers look for a package.
+// Compiles the programs in test/types/ against the built package, with each module resolution mode.
 //
 //   node scripts/check-types.mjs                          with the installed TypeScript
-//   node scripts/check-types.mjs 5.2 6.0                  with these versions, which npx fetches; `installed` is one too
-//   node scripts/check-types.mjs --package <folder> …     another copy of the package than the one in dist/
+//   node scripts/check-types.mjs 5.2 6.0                  with these versions, fetched by npx; `installed` is also accepted
+//   node scripts/check-types.mjs --package <dir> …        against another copy of the package
 
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -14,26 +14,26 @@ import { parseArgs } from 'node:util'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
-const ALL = ['commonjs.cts', 'javascript.cjs', 'esm.mts', 'syntax.ts', 'api.ts']
-const WAYS = [
-  { module: 'node16', moduleResolution: 'node16', files: ALL },
-  // Alone: it brings the types of browsers, which the others must do without.
+const ALL_FILES = ['commonjs.cts', 'javascript.cjs', 'esm.mts', 'syntax.ts', 'api.ts']
+const CONFIGS = [
+  { module: 'node16', moduleResolution: 'node16', files: ALL_FILES },
+  // Compiled separately because it pulls in the DOM types, which the other files must not depend on.
   { module: 'node16', moduleResolution: 'node16', files: ['web-locks.ts'] },
-  { module: 'nodenext', moduleResolution: 'nodenext', files: ALL },
+  { module: 'nodenext', moduleResolution: 'nodenext', files: ALL_FILES },
   { module: 'esnext', moduleResolution: 'bundler', files: ['esm.mts', 'syntax.ts', 'api.ts'] },
-  // TypeScript 7.0 no longer knows this one, 6.0 only when told to.
+  // Removed in TypeScript 7.0; 6.0 requires `ignoreDeprecations`.
   { module: 'commonjs', moduleResolution: 'node10', files: ['commonjs.cts', 'syntax.ts', 'api.ts'], before: 7 },
 ]
 
 const { values, positionals } = parseArgs({ options: { package: { type: 'string', default: root } }, allowPositionals: true })
 
-// A user's folder: the programs, and a node_modules that has the package in it.
-const folder = mkdtempSync(join(tmpdir(), 'halocksmith-types-'))
-process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
-cpSync(join(root, 'test/types'), folder, { recursive: true })
-mkdirSync(join(folder, 'node_modules'))
-symlinkSync(values.package, join(folder, 'node_modules/halocksmith'))
-symlinkSync(join(root, 'node_modules/@types'), join(folder, 'node_modules/@types'))
+// Simulates a user's project: the programs, and a node_modules that contains the package.
+const dir = mkdtempSync(join(tmpdir(), 'halocksmith-types-'))
+process.on('exit', () => rmSync(dir, { recursive: true, force: true }))
+cpSync(join(root, 'test/types'), dir, { recursive: true })
+mkdirSync(join(dir, 'node_modules'))
+symlinkSync(values.package, join(dir, 'node_modules/halocksmith'))
+symlinkSync(join(root, 'node_modules/@types'), join(dir, 'node_modules/@types'))
 
 for (const version of positionals.length > 0 ? positionals : ['installed']) checkWith(version)
 
@@ -43,17 +43,17 @@ function checkWith(version) {
   const [command = '', ...args] =
     version === 'installed' ? installed : ['npx', '-y', '--prefer-offline', '-p', `typescript@${version}`, 'tsc']
   const major = Number.parseInt(version === 'installed' ? '7' : version, 10)
-  for (const { module, moduleResolution, files, before = 99 } of WAYS) {
+  for (const { module, moduleResolution, files, before = 99 } of CONFIGS) {
     if (major >= before) continue
-    const config = join(folder, `tsconfig.${moduleResolution}.json`)
+    const config = join(dir, `tsconfig.${moduleResolution}.json`)
     const deprecations = major === 6 ? { ignoreDeprecations: '6.0' } : {}
     writeFileSync(
       config,
       JSON.stringify({ extends: './tsconfig.json', compilerOptions: { module, moduleResolution, ...deprecations }, include: [], files }),
     )
-    const { status } = spawnSync(command, [...args, '-p', config], { cwd: folder, stdio: 'inherit' })
+    const { status } = spawnSync(command, [...args, '-p', config], { cwd: dir, stdio: 'inherit' })
     if (status !== 0) {
-      console.error(`test/types does not compile as ${moduleResolution} resolves, TypeScript ${version}`)
+      console.error(`test/types does not compile with TypeScript ${version} and moduleResolution ${moduleResolution}`)
       process.exitCode = 1
     }
   }

@@ -1,33 +1,33 @@
 // @ts-check
-/** Which client library works on which topology: the one list that the tests take their skips from, and the table in `docs/clients.md` is made of. */
+/** The topologies that each client library supports. Test skips and the table in `docs/clients.md` are derived from this list. */
 
 /**
- * @typedef {object} Support What is so with one client on one topology.
- * @property {'publish' | 'spublish' | 'none'} wake how its process is woken
- * @property {boolean} [resends] sends unanswered commands again after a lost connection
- * @property {boolean} [silent] tells nobody of a lost connection: it is seen when a command fails
- * @property {string} [unordered] why commands that are under way at the same time are not carried out in the order of their sending
- * @property {string} [notOnNode] the first Node version that it does not run on, with the reason: `23: …`
+ * @typedef {object} Support The behavior of one client on one topology.
+ * @property {'publish' | 'spublish' | 'none'} wake how waiters are notified
+ * @property {boolean} [resends] resends in-flight commands after a reconnect
+ * @property {boolean} [silent] emits no disconnect event, so a lost connection is only detected when a command fails
+ * @property {string} [unordered] why concurrent commands may run in a different order than they were sent
+ * @property {string} [notOnNode] the first unsupported Node version and the reason: `23: …`
  */
 
 /** @typedef {'server' | 'sentinel' | 'cluster'} Topology */
 
 /**
  * @typedef {object} ClientLibrary
- * @property {string} id as the tests call it
- * @property {string} packages as the table calls it; versions of one name that are equal in all share a row
- * @property {Record<Topology, Support | string>} on a text: why it can't be used there
+ * @property {string} id the name used in tests
+ * @property {string} packages the name used in the table; versions with identical support share a row
+ * @property {Record<Topology, Support | string>} on a string is the reason why the topology is unsupported
  */
 
 const PUBLISH = { wake: /** @type {const} */ ('publish') }
 const SPUBLISH = { wake: /** @type {const} */ ('spublish') }
 const POLLS = { wake: /** @type {const} */ ('none') }
 const RESENDS = { ...PUBLISH, resends: true }
-const GLIDE = { silent: true, unordered: 'GLIDE sends commands that are under way at the same time in any order' }
+const GLIDE = { silent: true, unordered: 'GLIDE does not preserve the order of concurrent commands' }
 
-const NO_SENTINEL = 'the library knows no sentinels'
-const NO_CLUSTER = 'the library knows no Cluster'
-const BUN = 'after a lost connection it says that it is connected, and never subscribes again'
+const NO_SENTINEL = 'the library does not support Sentinel'
+const NO_CLUSTER = 'the library does not support Cluster'
+const BUN = 'after a lost connection the client reports that it is connected, but never resubscribes'
 
 /** @type {readonly ClientLibrary[]} */
 export const CLIENTS = [

@@ -1,11 +1,11 @@
 // @ts-check
-// Writes what makes one CommonJS implementation importable in every way, with the right types (docs/internals/decisions.md).
+// Writes the facades that expose one CommonJS implementation to both `import` and `require`, with types (docs/internals/decisions.md).
 //
-// Each entry point, say fence/index, already has index.js (CommonJS) and index.d.ts, which compilers read as CommonJS too.
+// Each entry point, such as fence/index, already has index.js and index.d.ts, both CommonJS. This script adds:
 // - index.mjs, index.d.mts: the same exports as an ES module
 // - main.cjs, main.d.cts, for the package itself: require('halocksmith') is the default export, with all others as its properties
 //
-// The entry points are those of package.json, their exports those of the compiled modules: nothing here has to be kept in step by hand.
+// Entry points are read from package.json and exports from the compiled modules, so there is no list to maintain here.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -13,11 +13,11 @@ import { basename, dirname, join } from 'node:path'
 
 const require = createRequire(import.meta.url)
 
-const NOTE = '// Written by scripts/facades.mjs.\n'
+const BANNER = '// Written by scripts/facades.mjs.\n'
 
 /**
- * @param {string} root the package
- * @param {string} dist the folder with the code and the types
+ * @param {string} root the package directory
+ * @param {string} dist the directory that contains the compiled code and types
  */
 export function writeFacades(root, dist) {
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
@@ -25,12 +25,12 @@ export function writeFacades(root, dist) {
     if (typeof conditions === 'string') continue
     const module = conditions.import.default.replace(/^\.\/dist\//, '').replace(/\.mjs$/, '')
     const values = Object.keys(require(join(dist, `${module}.js`))).filter((name) => name !== 'default')
-    const declared = declaredExports(join(dist, `${module}.d.ts`))
+    const declared = readDeclaredExports(join(dist, `${module}.d.ts`))
     const undeclared = values.filter((name) => !declared.has(name))
-    if (undeclared.length > 0) throw new Error(`${module}: exported, but not in its types: ${undeclared.join(', ')}`)
+    if (undeclared.length > 0) throw new Error(`${module}: exports missing from the type declarations: ${undeclared.join(', ')}`)
     declared.delete('default')
     const files = entry === '.' ? mainFacade(values, [...declared]) : esmFacade(module, values)
-    for (const [file, text] of Object.entries(files)) writeFileSync(join(dist, file), NOTE + text)
+    for (const [file, text] of Object.entries(files)) writeFileSync(join(dist, file), BANNER + text)
   }
 }
 
@@ -48,8 +48,8 @@ function esmFacade(module, values) {
 }
 
 /**
- * @param {string[]} values what index.js exports at run time, but for the default
- * @param {string[]} declared the same and the types
+ * @param {string[]} values the runtime exports of index.js, except the default export
+ * @param {string[]} declared the runtime exports and the exported types
  * @returns {Record<string, string>} file name -> text
  */
 function mainFacade(values, declared) {
@@ -61,7 +61,7 @@ const { default: halocksmith, ...named } = require('./index.js')
 module.exports = Object.assign(halocksmith, named)
 `,
     'main.d.cts': `import { default as factory, ${declared.join(', ')} } from './index.js'
-/** Makes a lock function, the callback API of halocksmith 2. Every other export of the package is a property of this function. */
+/** Creates a lock function with the callback API of halocksmith 2. Every other export of the package is a property of this function. */
 declare function halocksmith(...args: Parameters<typeof factory>): ReturnType<typeof factory>
 declare namespace halocksmith {
   export { ${declared.join(', ')} }
@@ -74,15 +74,15 @@ export = halocksmith
 }
 
 /**
- * The names that a .d.ts of tsc exports, types included: those have no trace in the code. Fails on a form that it does not know.
+ * Returns the names that a .d.ts file from tsc exports, including types, which do not exist at run time. Throws on unknown export syntax.
  *
  * @param {string} file
  * @returns {Set<string>}
  */
-function declaredExports(file) {
+function readDeclaredExports(file) {
   const text = readFileSync(file, 'utf8').replace(/\/\*[\s\S]*?\*\//g, '')
   const statements = text.match(/^export (?:type )?\{[^}]*\}.*$|^export\b.*$/gm) ?? []
-  return new Set(statements.flatMap((statement) => exportedBy(statement, file)))
+  return new Set(statements.flatMap((statement) => parseExport(statement, file)))
 }
 
 const LIST = /^export (?:type )?\{([^}]*)\}/
@@ -95,13 +95,13 @@ const DECLARATION =
  * @param {string} file
  * @returns {string[]}
  */
-function exportedBy(statement, file) {
+function parseExport(statement, file) {
   const list = LIST.exec(statement)
   if (list) return (list[1] ?? '').split(',').flatMap((item) => item.match(/\w+(?=\s*$)/) ?? [])
   const star = STAR.exec(statement)
-  if (star) return [...declaredExports(join(dirname(file), `${star[1]}.d.ts`))].filter((name) => name !== 'default')
+  if (star) return [...readDeclaredExports(join(dirname(file), `${star[1]}.d.ts`))].filter((name) => name !== 'default')
   const declaration = DECLARATION.exec(statement)
   const name = declaration?.[1] ?? declaration?.[2]
-  if (!name) throw new Error(`${file}: don't know what this exports: ${statement}`)
+  if (!name) throw new Error(`${file}: unsupported export statement: ${statement}`)
   return [name]
 }

@@ -17,14 +17,13 @@ import { promisify } from 'node:util'
  * @property {string} reason one line that says what is missing and how to get it
  */
 
-const NO_REDIS =
-  'there is no redis-server or valkey-server on PATH. Install one, such as the package redis-server (Debian) or redis (Homebrew)'
+const NO_REDIS = 'redis-server or valkey-server not found on PATH. Install a package such as redis-server (Debian) or redis (Homebrew)'
 const VERSION_TIMEOUT_MS = 10_000
 
 /** @returns {Promise<FoundServer | NoServer>} the first `redis-server` on PATH that runs, or else the first `valkey-server` */
 export async function findRedisServer() {
-  const folders = (process.env.PATH ?? '').split(delimiter).filter((folder) => folder !== '')
-  for (const path of ['redis-server', 'valkey-server'].flatMap((name) => folders.map((folder) => resolve(folder, name)))) {
+  const dirs = (process.env.PATH ?? '').split(delimiter).filter((dir) => dir !== '')
+  for (const path of ['redis-server', 'valkey-server'].flatMap((name) => dirs.map((dir) => resolve(dir, name)))) {
     const result = await promisify(execFile)(path, ['--version'], { timeout: VERSION_TIMEOUT_MS }).catch(() => undefined)
     if (result === undefined) continue
     // Valkey also installs itself under the name redis-server.

@@ -1,5 +1,5 @@
 // @ts-check
-/** Makes the transcripts of `docs/cli.md` anew: types what stands there behind `$`, in a real terminal, with a folder of its own. */
+/** Regenerates the transcripts in `docs/cli.md` by running their commands in a real terminal, with a temporary lock directory. */
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,25 +8,25 @@ import { fileURLToPath } from 'node:url'
 import { Terminal } from './terminal.mjs'
 
 const page = fileURLToPath(new URL('../docs/cli.md', import.meta.url))
-const folder = mkdtempSync(join(tmpdir(), 'halocksmith-cli-doc-'))
+const dir = mkdtempSync(join(tmpdir(), 'halocksmith-cli-doc-'))
 /** @type {Terminal[]} */
 const terminals = []
-let claims = 0
+let claimCount = 0
 
-/** Somebody else who has locks, and somebody who waits. @param {string[]} lines */
-async function others(...lines) {
-  const terminal = open()
+/** Starts background holders and waiters, and waits until all are listed. @param {string[]} lines */
+async function startBackgroundClaims(...lines) {
+  const terminal = openTerminal()
   for (const line of lines) terminal.type(`${line} &`, 'Enter')
-  claims += lines.length
-  terminal.type(`until [ "$(halocksmith ls --json | grep -c clientId)" = ${claims} ]; do sleep 0.1; done; echo there are all`, 'Enter')
+  claimCount += lines.length
+  terminal.type(`until [ "$(halocksmith ls --json | grep -c clientId)" = ${claimCount} ]; do sleep 0.1; done; echo there are all`, 'Enter')
   await terminal.shows(/^there are all/m)
 }
 
-/** What a transcript shows, by the command that it begins with. @type {Record<string, () => Promise<string>>} */
+/** Records each transcript, keyed by its first command. @type {Record<string, () => Promise<string>>} */
 const TRANSCRIPTS = {
   async run() {
-    await others('halocksmith run backup -- sleep 60')
-    const terminal = open()
+    await startBackgroundClaims('halocksmith run backup -- sleep 60')
+    const terminal = openTerminal()
     const lines = [
       'halocksmith run --no-wait backup -- ./backup.sh',
       'halocksmith ls',
@@ -34,42 +34,42 @@ const TRANSCRIPTS = {
     ]
     for (const line of lines) {
       terminal.type(line, 'Enter')
-      // The next prompt is the last line.
-      const begin = line.slice(0, line.indexOf(' --')).replaceAll('$', '\\$')
-      await terminal.shows(new RegExp(`\\$ ${begin}[\\s\\S]*\\n\\$$`))
+      // Wait until the last line is a new prompt.
+      const prefix = line.slice(0, line.indexOf(' --')).replaceAll('$', '\\$')
+      await terminal.shows(new RegExp(`\\$ ${prefix}[\\s\\S]*\\n\\$$`))
     }
     return terminal.text.replace(/\n\$$/, '')
   },
   async top() {
-    await others(
+    await startBackgroundClaims(
       'halocksmith run migration -- sleep 60',
       'halocksmith run --slots 2 encode -- sleep 60',
       'halocksmith run --slots 2 encode -- sleep 60',
       'sleep 2; halocksmith run migration -- sleep 60',
       'sleep 2; halocksmith run migration -- sleep 60',
     )
-    const terminal = open(9)
+    const terminal = openTerminal(9)
     terminal.type('halocksmith top', 'Enter')
     return `$ halocksmith top\n${await terminal.shows(/quit/)}`
   },
 }
 
-function open(rows = 24) {
-  const terminal = new Terminal({ HALOCKSMITH_URL: `file:${folder}` }, 80, rows)
+function openTerminal(rows = 24) {
+  const terminal = new Terminal({ HALOCKSMITH_URL: `file:${dir}` }, 80, rows)
   terminals.push(terminal)
   return terminal
 }
 
 try {
   let text = readFileSync(page, 'utf8')
-  for (const [name, make] of Object.entries(TRANSCRIPTS)) {
+  for (const [name, record] of Object.entries(TRANSCRIPTS)) {
     const block = new RegExp(`^\`\`\`console ${name}\\n[\\s\\S]*?^\`\`\``, 'm')
-    if (!block.test(text)) throw new Error(`docs/cli.md has no place for the transcript of ${name}`)
-    const made = `\`\`\`console ${name}\n${await make()}\n\`\`\``
-    text = text.replace(block, () => made)
+    if (!block.test(text)) throw new Error(`docs/cli.md has no transcript block for ${name}`)
+    const transcript = `\`\`\`console ${name}\n${await record()}\n\`\`\``
+    text = text.replace(block, () => transcript)
   }
   writeFileSync(page, text)
 } finally {
   for (const terminal of terminals) terminal.close()
-  rmSync(folder, { recursive: true, force: true })
+  rmSync(dir, { recursive: true, force: true })
 }

@@ -1,6 +1,6 @@
 // @ts-check
-// Runs a command and stops its process group for 500 ms about every 1.2 s, as an overloaded machine would. A test that fails then depends
-// on a margin of time and not on a condition.
+// Runs a command and stops its process group for 500 ms about every 1.2 s, to simulate an overloaded machine. This exposes tests that rely
+// on timing margins instead of waiting for a condition.
 //
 //   node scripts/pause-run.mjs <command> [<argument> …]
 
@@ -31,16 +31,16 @@ function send(pid, signal) {
   try {
     return process.kill(pid, signal)
   } catch {
-    // The process has just ended.
+    // The process has just exited.
     return false
   }
 }
 
-// The group is not the terminal's, so Ctrl-C does not reach it.
+// The command is not in the terminal's foreground process group, so forward Ctrl-C.
 for (const signal of /** @type {const} */ (['SIGINT', 'SIGTERM'])) process.on(signal, () => child.pid && send(-child.pid, signal))
 
 for (;;) {
-  // Varies, so that the pauses do not stay in step with a timer.
+  // Jitter keeps the pauses from synchronizing with a timer.
   await sleep(RUN_MS * (0.75 + Math.random() / 2))
   // A process that a test has stopped must stay stopped. Its state is read after its parent has been stopped, so it cannot change.
   const pids = groupPids().filter((pid) => processState(pid) === 'running' && send(pid, 'SIGSTOP'))

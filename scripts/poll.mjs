@@ -5,21 +5,21 @@ import { setTimeout as delay } from 'node:timers/promises'
 const POLL_MS = 20
 
 /**
- * Resolves to the first truthy result of `look`. An error counts as "not yet"; the last one is the cause of the timeout.
+ * Resolves with the first truthy result of `check`. Errors are retried; the last error becomes the `cause` of the timeout error.
  *
  * @template T
- * @param {string} what
- * @param {() => Promise<T>} look
+ * @param {string} description
+ * @param {() => Promise<T>} check
  * @returns {Promise<Exclude<T, false | undefined>>}
  */
-export async function poll(what, look, timeoutMs = 20_000) {
+export async function poll(description, check, timeoutMs = 20_000) {
   const deadlineMs = performance.now() + timeoutMs
   /** @type {unknown} */
-  let problem
+  let lastError
   for (;;) {
-    const found = await look().catch((error) => void (problem = error))
-    if (found) return /** @type {Exclude<T, false | undefined>} */ (found)
-    if (performance.now() > deadlineMs) throw new Error(`not within ${timeoutMs} ms: ${what}`, { cause: problem })
+    const result = await check().catch((error) => void (lastError = error))
+    if (result) return /** @type {Exclude<T, false | undefined>} */ (result)
+    if (performance.now() > deadlineMs) throw new Error(`timed out after ${timeoutMs} ms: ${description}`, { cause: lastError })
     await delay(POLL_MS)
   }
 }

@@ -1,6 +1,7 @@
 // @ts-check
 /**
- * Starts PostgreSQL servers for the demo, the tests and the benchmark: on 127.0.0.1 only, in a folder of their own, and never outliving the process that started them.
+ * Starts PostgreSQL servers for the demo, the tests and the benchmark. Each listens on 127.0.0.1 only, uses its own temporary directory,
+ * and never outlives the process that started it.
  */
 
 import { execFile, execFileSync, spawn } from 'node:child_process'
@@ -14,29 +15,28 @@ import { poll } from './poll.mjs'
 import { freePort, guard } from './redis-server.mjs'
 
 export const HOST = '127.0.0.1'
-export const NO_POSTGRES =
-  'there is no PostgreSQL server (initdb, postgres) on PATH. Install one, such as the package postgresql (Debian, Homebrew)'
+export const NO_POSTGRES = 'PostgreSQL (initdb, postgres) not found on PATH. Install a package such as postgresql (Debian, Homebrew)'
 
-/** Debian puts the server's programs here, by version, and not on the path. */
-const DEBIAN = '/usr/lib/postgresql'
-/** As whom they run where root starts them: the first that is there. */
+/** Debian installs the server binaries here, in one directory per version, and not on PATH. */
+const DEBIAN_DIR = '/usr/lib/postgresql'
+/** When this process is root, servers run as the first of these users that exists. */
 const USERS = ['postgres', 'nobody']
-const RUN_MS = 60_000
-/** A slow machine may need this long for a server that has much to recover. */
+const PROGRAM_TIMEOUT_MS = 60_000
+/** Allows for a long crash recovery on a slow machine. */
 export const START_MS = 30_000
 
-/** @returns {string | undefined} the folder with the programs of one version: the first on the path, else the newest of Debian's */
+/** @returns {string | undefined} the bin directory of the first installation on PATH, or else of Debian's newest version */
 export function findPostgres() {
-  const versions = existsSync(DEBIAN) ? readdirSync(DEBIAN).sort((a, b) => Number(b) - Number(a)) : []
-  const onPath = (process.env.PATH ?? '').split(delimiter).filter((folder) => folder !== '')
-  const folders = [...onPath, ...versions.map((version) => join(DEBIAN, version, 'bin'))]
-  const folder = folders.find((one) => ['initdb', 'postgres'].every((program) => existsSync(join(one, program))))
-  // On the path there may be links to some of them.
-  return folder && dirname(realpathSync(join(folder, 'postgres')))
+  const versions = existsSync(DEBIAN_DIR) ? readdirSync(DEBIAN_DIR).sort((a, b) => Number(b) - Number(a)) : []
+  const onPath = (process.env.PATH ?? '').split(delimiter).filter((dir) => dir !== '')
+  const dirs = [...onPath, ...versions.map((version) => join(DEBIAN_DIR, version, 'bin'))]
+  const dir = dirs.find((candidate) => ['initdb', 'postgres'].every((program) => existsSync(join(candidate, program))))
+  // PATH may contain symlinks to only some of the binaries.
+  return dir && dirname(realpathSync(join(dir, 'postgres')))
 }
 
 /**
- * Database servers refuse to run as root. Nothing is changed for anybody else.
+ * Returns spawn options for an unprivileged user if this process is root, because database servers do not run as root.
  *
  * @returns {{ uid?: number, gid?: number }}
  */
@@ -44,17 +44,17 @@ export function notRoot() {
   if (process.getuid?.() !== 0) return {}
   for (const user of USERS) {
     try {
-      const idOf = (/** @type {string} */ which) => Number(execFileSync('id', [which, user], { encoding: 'utf8', stdio: 'pipe' }))
-      return { uid: idOf('-u'), gid: idOf('-g') }
+      const getId = (/** @type {string} */ flag) => Number(execFileSync('id', [flag, user], { encoding: 'utf8', stdio: 'pipe' }))
+      return { uid: getId('-u'), gid: getId('-g') }
     } catch {
-      // There is no such user here.
+      // The user does not exist.
     }
   }
-  throw new Error(`a database server can't run as root, and none of these users is there: ${USERS.join(', ')}`)
+  throw new Error(`a database server cannot run as root, and none of these users exists: ${USERS.join(', ')}`)
 }
 
 /**
- * Gives a file to the user whom the server runs as.
+ * Makes the server's user the owner of a file.
  *
  * @param {string} path
  */
@@ -64,25 +64,30 @@ export async function own(path) {
 }
 
 /**
- * Runs one of PostgreSQL's own programs, and resolves when it has ended.
+ * Runs a PostgreSQL binary and resolves when it exits.
  *
  * @param {string} program
  * @param {readonly string[]} args
- * @param {string} folder where it runs
- * @param {Readonly<Record<string, string>>} [env] besides that of this process
+ * @param {string} dir the working directory
+ * @param {Readonly<Record<string, string>>} [env] additional environment variables
  */
-export async function runProgram(program, args, folder, env = {}) {
-  await promisify(execFile)(fileOf(program), args, { ...notRoot(), cwd: folder, env: { ...process.env, ...env }, timeout: RUN_MS })
+export async function runProgram(program, args, dir, env = {}) {
+  await promisify(execFile)(findBinary(program), args, {
+    ...notRoot(),
+    cwd: dir,
+    env: { ...process.env, ...env },
+    timeout: PROGRAM_TIMEOUT_MS,
+  })
 }
 
-/** A server in a temporary folder. Its superuser is `postgres`. */
+/** A server in a temporary directory. Its superuser is `postgres`. */
 export class Postgres {
   port = 0
   folder = ''
   /** @type {import('node:child_process').ChildProcess | undefined} */
   #child
   /** @type {Promise<unknown>} */
-  #gone = Promise.resolve()
+  #exited = Promise.resolve()
 
   /** @param {Record<string, string | number>} settings as in `postgresql.conf` */
   constructor(settings, password = String(randomUUID())) {
@@ -90,7 +95,7 @@ export class Postgres {
     this.password = password
   }
 
-  /** Of the postmaster, while it runs. */
+  /** The postmaster's pid while it is running. */
   get pid() {
     return this.#child?.pid
   }
@@ -104,12 +109,12 @@ export class Postgres {
     return `postgres://${encodeURIComponent(user)}:${encodeURIComponent(password)}@${HOST}:${port}/${encodeURIComponent(database)}`
   }
 
-  /** Creates its folder and data, and starts it. @param {() => Promise<void>} [fill] writes the data; default: an empty database */
-  async create(fill = () => this.initialize()) {
+  /** Creates the directory and starts the server. @param {() => Promise<void>} [populate] writes the data directory; default: initdb */
+  async create(populate = () => this.initialize()) {
     this.folder = await mkdtemp(join(tmpdir(), 'halocksmith-postgres-'))
     try {
       await own(this.folder)
-      await fill()
+      await populate()
       this.port ||= await freePort()
       await this.start()
       return this
@@ -123,37 +128,37 @@ export class Postgres {
     const file = join(this.folder, 'password')
     await writeFile(file, this.password, { mode: 0o600 })
     await own(file)
-    const access = ['-U', 'postgres', '-A', 'scram-sha-256', `--pwfile=${file}`]
-    await runProgram('initdb', ['-D', this.data, ...access, '-E', 'UTF8', '--locale=C', '--no-sync'], this.folder)
+    const authArgs = ['-U', 'postgres', '-A', 'scram-sha-256', `--pwfile=${file}`]
+    await runProgram('initdb', ['-D', this.data, ...authArgs, '-E', 'UTF8', '--locale=C', '--no-sync'], this.folder)
   }
 
-  /** Resolves when it answers. */
+  /** Starts the server and resolves when it accepts queries. */
   async start() {
-    const answers = async () => {
-      // For a moment after a kill, what is left of the old server keeps the new one from starting.
+    const isReady = async () => {
+      // Right after a kill, leftovers of the old server can make the new one fail to start, so spawn it again.
       if (this.#child === undefined) this.#spawn()
       return (await this.query('SHOW data_directory'))[0].data_directory === this.data
     }
-    await poll('PostgreSQL answers', answers, START_MS).catch((error) => {
+    await poll('PostgreSQL accepts queries', isReady, START_MS).catch((error) => {
       throw new Error(`${error.message}\n${readFileSync(join(this.folder, 'log'), 'utf8').slice(-2_000)}`, { cause: error.cause })
     })
   }
 
-  /** Ends it at once, as in a crash. Its data stays. @param {'SIGQUIT' | 'SIGKILL'} [signal] */
+  /** Stops the server immediately, like a crash, and keeps its data. @param {'SIGQUIT' | 'SIGKILL'} [signal] */
   async stop(signal = 'SIGQUIT') {
     this.#child?.kill(signal)
     const timer = setTimeout(() => this.#child?.kill('SIGKILL'), START_MS)
-    await this.#gone
+    await this.#exited
     clearTimeout(timer)
   }
 
-  /** Stops it, and removes its folder. */
+  /** Stops the server and removes its directory. */
   async dispose() {
     await this.stop()
     await rm(this.folder, { recursive: true, force: true, maxRetries: 10 })
   }
 
-  /** A connection that the caller ends. @param {Parameters<Postgres['url']>[0]} [login] */
+  /** Opens a connection, which the caller must close. @param {Parameters<Postgres['url']>[0]} [login] */
   async connect(login) {
     const { default: pg } = await import('pg')
     const client = new pg.Client({ connectionString: this.url(login), connectionTimeoutMillis: START_MS, application_name: 'the test' })
@@ -164,7 +169,7 @@ export class Postgres {
   }
 
   /**
-   * Runs one statement, or several without values, on a connection of its own.
+   * Runs one statement, or several without parameters, on a new connection.
    *
    * @param {string} text
    * @param {readonly unknown[]} [values]
@@ -178,32 +183,32 @@ export class Postgres {
   }
 
   #spawn() {
-    // The system's folder for sockets may be writable only by the package's user.
+    // The default socket directory may be writable only by the package's user.
     const settings = Object.entries({ unix_socket_directories: '', ...this.settings }).flatMap(([name, value]) => [
       '-c',
       `${name}=${value}`,
     ])
     const log = openSync(join(this.folder, 'log'), 'a')
     const args = ['-D', this.data, '-h', HOST, '-p', `${this.port}`, ...settings]
-    // In a group of its own, which Ctrl-C does not reach: when it ends is up to this process, or to the guardian.
-    const child = spawn(fileOf('postgres'), args, { ...notRoot(), cwd: this.folder, stdio: ['ignore', log, log], detached: true })
+    // A separate process group shields the server from Ctrl-C. Only this process or the watchdog stops it.
+    const child = spawn(findBinary('postgres'), args, { ...notRoot(), cwd: this.folder, stdio: ['ignore', log, log], detached: true })
     closeSync(log)
-    const guardian = child.pid === undefined ? undefined : guard(child.pid, this.folder)
-    // The test run looks there for processes that were left over.
-    const note = process.env.HALOCKSMITH_RUN_FOLDER && join(process.env.HALOCKSMITH_RUN_FOLDER, `postgres-${child.pid}.pid`)
-    if (note) writeFileSync(note, `${child.pid}`)
+    const watchdog = child.pid === undefined ? undefined : guard(child.pid, this.folder)
+    // The test run uses this pid file to find leaked processes.
+    const pidFile = process.env.HALOCKSMITH_RUN_FOLDER && join(process.env.HALOCKSMITH_RUN_FOLDER, `postgres-${child.pid}.pid`)
+    if (pidFile) writeFileSync(pidFile, `${child.pid}`)
     this.#child = child
-    this.#gone = new Promise((resolve) => child.once('exit', resolve).once('error', resolve)).then(() => {
-      guardian?.kill('SIGKILL')
+    this.#exited = new Promise((resolve) => child.once('exit', resolve).once('error', resolve)).then(() => {
+      watchdog?.kill('SIGKILL')
       this.#child = undefined
-      if (note) rmSync(note, { force: true })
+      if (pidFile) rmSync(pidFile, { force: true })
     })
   }
 }
 
 /** @param {string} program */
-function fileOf(program) {
-  const folder = findPostgres()
-  if (folder === undefined) throw new Error(NO_POSTGRES)
-  return join(folder, program)
+function findBinary(program) {
+  const dir = findPostgres()
+  if (dir === undefined) throw new Error(NO_POSTGRES)
+  return join(dir, program)
 }

@@ -1,7 +1,7 @@
 // @ts-check
 /**
- * Starts Redis servers for the demo, the tests and the benchmark: on 127.0.0.1 only, keeping nothing on disk, and never outliving the
- * process that started them, however that one ends.
+ * Starts Redis servers for the demo, the tests and the benchmark. Each listens on 127.0.0.1 only, has persistence disabled, and never
+ * outlives the process that started it, even if that process is killed.
  */
 import { spawn } from 'node:child_process'
 import { closeSync, existsSync, openSync, readFileSync, writeFileSync } from 'node:fs'
@@ -19,67 +19,67 @@ import { processState } from './processes.mjs'
 
 /**
  * @typedef {object} StartOptions
- * @property {number} [port] default: a free one, and another when someone else was faster
- * @property {readonly string[]} [args] settings that go behind our own, and override them: `['--maxmemory', '8mb']`
- * @property {FoundServer} [redis] the program; default: what `findRedisServer()` finds
+ * @property {number} [port] default: a free port, retried if another process binds it first
+ * @property {readonly string[]} [args] additional arguments, which override the defaults: `['--maxmemory', '8mb']`
+ * @property {FoundServer} [redis] the executable; default: the result of `findRedisServer()`
  * @property {string} [password] sets `requirepass`; default: none
- * @property {string} [config] the text of a configuration file, for what must stand in one; the server may write to it
+ * @property {string} [config] the contents of a configuration file, for settings that require one; the server may rewrite the file
  */
 
 const HOST = '127.0.0.1'
-/** How long a server may take to start, to answer a command, or to end. */
+/** Timeout for starting the server, for each command, and for the server's exit. */
 const TIMEOUT_MS = 10_000
 const POLL_MS = 3
 const PORT_ATTEMPTS = 10
 /**
- * Below the ports that systems hand to outgoing connections (32768 and up): there a client that reconnects to a port on which nobody
- * listens can end up connected to itself, and keep the server from coming back. And so that a cluster's bus port, 10000 above, exists.
+ * Stays below the ephemeral range (32768 and up), where a client that reconnects to a closed port can connect to itself and prevent the
+ * server from restarting. It also leaves room for the Cluster bus port, which is 10000 higher.
  */
-const LOWEST_PORT = 12_000
-const HIGHEST_PORT = 32_000
+const MIN_PORT = 12_000
+const MAX_PORT = 32_000
 /**
- * Waits for the end of its input, which comes when the process at the other end is gone, even by SIGKILL. It ignores what a terminal
- * sends to all at Ctrl-C, or it would be gone before its work is done.
+ * Kills the server at EOF on stdin, which occurs when the parent process exits, even by SIGKILL. It ignores terminal signals, so that
+ * Ctrl-C does not kill it before it has cleaned up.
  */
-const GUARDIAN = `trap '' INT TERM HUP; read -r _; kill -9 "$1"; [ -z "$2" ] || rm -rf "$2"`
+const WATCHDOG_SCRIPT = `trap '' INT TERM HUP; read -r _; kill -9 "$1"; [ -z "$2" ] || rm -rf "$2"`
 
 /**
- * Starts a server and resolves when it answers.
+ * Starts a server and resolves when it accepts commands.
  *
- * Its temporary folder is made in the folder that the environment variable `HALOCKSMITH_RUN_FOLDER` names, where the test run looks for
- * servers that were left over; without it, in the system's.
+ * Its temporary directory is created in `HALOCKSMITH_RUN_FOLDER`, where the test run looks for leaked servers, or else in the system's
+ * temporary directory.
  *
  * @param {StartOptions} [options]
  * @returns {Promise<RedisServer>}
- * @throws Error when there is no server program, or it does not start; the message has the end of its log
+ * @throws Error if no server is installed or it fails to start; the message includes the end of its log
  */
 export async function startRedis({ port, redis, ...options } = {}) {
-  const found = redis ?? (await findRedisServer())
-  if (found.path === null) throw new Error(found.reason)
+  const executable = redis ?? (await findRedisServer())
+  if (executable.path === null) throw new Error(executable.reason)
   for (let attempt = 1; ; attempt++) {
-    const server = new RedisServer(found, port ?? (await freePort()), options)
+    const server = new RedisServer(executable, port ?? (await freePort()), options)
     try {
       await server.start()
       return server
     } catch (error) {
-      // Another process may have taken the port between our look and the server's bind.
-      const taken = /** @type {NodeJS.ErrnoException} */ (error).code === 'EADDRINUSE'
-      if (port !== undefined || attempt === PORT_ATTEMPTS || !taken) throw error
+      // Another process may have bound the port between the check and the server's bind.
+      const isPortInUse = /** @type {NodeJS.ErrnoException} */ (error).code === 'EADDRINUSE'
+      if (port !== undefined || attempt === PORT_ATTEMPTS || !isPortInUse) throw error
     }
   }
 }
 
 /**
- * A port of 127.0.0.1 on which nobody listens now, outside the range that the system hands to outgoing connections.
+ * Returns an unused port on 127.0.0.1, outside the ephemeral range.
  *
  * @returns {Promise<number>}
  */
 export async function freePort() {
   for (let attempt = 0; attempt < PORT_ATTEMPTS; attempt++) {
-    const port = LOWEST_PORT + Math.floor(Math.random() * (HIGHEST_PORT - LOWEST_PORT))
+    const port = MIN_PORT + Math.floor(Math.random() * (MAX_PORT - MIN_PORT))
     if (await isFree(port)) return port
   }
-  throw new Error(`no free port found between ${LOWEST_PORT} and ${HIGHEST_PORT}`)
+  throw new Error(`no free port found between ${MIN_PORT} and ${MAX_PORT}`)
 }
 
 /** @returns {Promise<boolean>} whether this port of 127.0.0.1 can be bound now */
@@ -88,31 +88,31 @@ export function isFree(/** @type {number} */ port) {
   return new Promise((resolve) => probe.once('error', () => resolve(false)).listen(port, HOST, () => probe.close(() => resolve(true))))
 }
 
-/** A server that belongs to this process. {@link startRedis} makes it. */
+/** A server owned by this process. Created by {@link startRedis}. */
 export class RedisServer {
   host = HOST
-  /** Its working folder; empty after `stop()`. */
+  /** The working directory; empty after `stop()`. */
   folder = ''
   alive = false
-  #found
+  #executable
   #args
   #password
   #config
   /** @type {import('node:child_process').ChildProcess | undefined} */
   #child
   /** @type {Promise<void>} */
-  #gone = Promise.resolve()
+  #exited = Promise.resolve()
 
   /**
-   * @param {FoundServer} found
+   * @param {FoundServer} executable
    * @param {number} port
    * @param {StartOptions} options
    */
-  constructor(found, port, { args = [], password, config }) {
-    this.#found = found
-    /** Stays the same through `restart`. */
+  constructor(executable, port, { args = [], password, config }) {
+    this.#executable = executable
+    /** Unchanged by `restart`. */
     this.port = port
-    /** With the password, if there is one. */
+    /** Includes the password, if any. */
     this.url = `redis://${password === undefined ? '' : `:${encodeURIComponent(password)}@`}${HOST}:${port}`
     this.#args = args
     this.#password = password
@@ -123,7 +123,7 @@ export class RedisServer {
     return this.#child?.pid ?? 0
   }
 
-  /** What the server printed since it was last started. */
+  /** Returns the server's output since its last start. */
   log() {
     try {
       return readFileSync(join(this.folder, 'redis.log'), 'utf8')
@@ -132,15 +132,15 @@ export class RedisServer {
     }
   }
 
-  /** Starts it, the first time or after `kill`, and resolves when it answers. */
+  /** Starts the server, initially or after `kill`, and resolves when it accepts commands. */
   async start() {
     this.folder ||= await mkdtemp(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'halocksmith-redis-'))
     const deadline = performance.now() + TIMEOUT_MS
     this.#launch()
     try {
-      while (!(await this.#answers())) {
+      while (!(await this.#isReady())) {
         if (!this.alive) throw this.#startError()
-        if (performance.now() > deadline) throw new Error(`redis-server on port ${this.port} gave no answer within ${TIMEOUT_MS} ms`)
+        if (performance.now() > deadline) throw new Error(`redis-server on port ${this.port} not ready after ${TIMEOUT_MS} ms`)
         await delay(POLL_MS)
       }
     } catch (error) {
@@ -149,7 +149,7 @@ export class RedisServer {
     }
   }
 
-  /** Kills it, waits until it is gone, removes its temporary folder. Harmless when it is gone already. */
+  /** Kills the server, waits for it to exit and removes its directory. Idempotent. */
   async stop() {
     await this.kill('SIGKILL')
     if (this.folder === '') return
@@ -158,23 +158,23 @@ export class RedisServer {
   }
 
   /**
-   * Sends a signal that ends it, and resolves when it is gone. Its folder stays, for `start` and `restart`.
+   * Sends a terminating signal and resolves when the server has exited. Its directory is kept for `start` and `restart`.
    *
    * @param {NodeJS.Signals} [signal] default SIGKILL
    */
   async kill(signal = 'SIGKILL') {
     if (!this.alive) return
     this.#child?.kill(signal)
-    const giveUp = new AbortController()
-    await Promise.race([this.#gone, delay(TIMEOUT_MS, undefined, { signal: giveUp.signal }).catch(() => {})])
-    giveUp.abort()
-    if (processState(this.pid) !== 'gone') throw new Error(`redis-server ${this.pid} is there ${TIMEOUT_MS} ms after ${signal}`)
+    const timeout = new AbortController()
+    await Promise.race([this.#exited, delay(TIMEOUT_MS, undefined, { signal: timeout.signal }).catch(() => {})])
+    timeout.abort()
+    if (processState(this.pid) !== 'gone') throw new Error(`redis-server ${this.pid} is still running ${TIMEOUT_MS} ms after ${signal}`)
   }
 
-  /** SIGSTOP: its connections stay, and it answers nothing. Resolves when it stands still. */
+  /** Sends SIGSTOP and resolves when the server has stopped. Its connections stay open but get no replies. */
   async pause() {
     this.#child?.kill('SIGSTOP')
-    // The signal is on its way when kill() returns; the system's word alone tells that it has arrived.
+    // Signal delivery is asynchronous, so poll the process state.
     while (process.platform === 'linux' && processState(this.pid) === 'running') await delay(1)
   }
 
@@ -184,10 +184,10 @@ export class RedisServer {
   }
 
   /**
-   * Kills it, if it runs, and starts it again on the same port.
+   * Kills the server if it is running, and starts it again on the same port.
    *
-   * @param {{ keepData?: boolean, args?: readonly string[] }} [options] `keepData`: what is in it is saved first and is there again;
-   *   default false, it comes back empty. `args`: settings instead of those given at the start
+   * @param {{ keepData?: boolean, args?: readonly string[] }} [options] `keepData` saves the dataset first; by default the server
+   *   restarts empty. `args` replaces the original arguments
    */
   async restart({ keepData = false, args = this.#args } = {}) {
     this.resume()
@@ -200,17 +200,17 @@ export class RedisServer {
     await this.start()
   }
 
-  /** For a new replica it may be saving already, and a second time at once is refused. */
+  /** Retries, because SAVE fails while a background save for a new replica is running. */
   async #save() {
     await poll('the server saves its data', () => this.command('SAVE'), TIMEOUT_MS)
   }
 
   /**
-   * Sends one command, on a connection of its own, and resolves to the reply.
+   * Sends a command on a new connection and resolves with the reply.
    *
    * @param {(string | number | Buffer)[]} args
    * @returns {Promise<import('./resp.mjs').Reply>}
-   * @throws ReplyError the server's error; Error when it cannot be reached or says nothing for 10 s
+   * @throws ReplyError for an error reply; Error if the server is unreachable or does not reply within 10 s
    */
   async command(...args) {
     const client = await BareRedis.connect({ port: this.port, password: this.#password })
@@ -229,25 +229,29 @@ export class RedisServer {
     if (this.#password !== undefined) settings.push('--requirepass', this.#password)
     const file = join(this.folder, 'redis.conf')
     if (this.#config !== undefined && !existsSync(file)) writeFileSync(file, this.#config)
-    const before = this.#config === undefined ? [] : [file]
+    const configArgs = this.#config === undefined ? [] : [file]
     const log = openSync(join(this.folder, 'redis.log'), 'w')
-    const env = { ...process.env, ...this.#found.env }
-    // In a group of its own, which Ctrl-C does not reach: when it ends is up to this process, or to the guardian.
-    const child = spawn(this.#found.path, [...before, ...settings, ...this.#args], { stdio: ['ignore', log, log], env, detached: true })
+    const env = { ...process.env, ...this.#executable.env }
+    // A separate process group shields the server from Ctrl-C. Only this process or the watchdog stops it.
+    const child = spawn(this.#executable.path, [...configArgs, ...settings, ...this.#args], {
+      stdio: ['ignore', log, log],
+      env,
+      detached: true,
+    })
     closeSync(log)
     this.#child = child
     child.on('error', () => {})
     if (child.pid === undefined) return
     this.alive = true
-    const guardian = guard(child.pid, this.folder)
-    this.#gone = new Promise((resolve) => {
+    const watchdog = guard(child.pid, this.folder)
+    this.#exited = new Promise((resolve) => {
       child.once('exit', () => {
         this.alive = false
-        guardian.kill('SIGKILL')
+        watchdog.kill('SIGKILL')
         resolve()
       })
     })
-    // Neither the server nor its guardian keeps this process alive: when it is done, they end.
+    // Neither the server nor its watchdog keeps this process alive; both exit when it does.
     child.unref()
   }
 
@@ -255,31 +259,33 @@ export class RedisServer {
     const log = this.log()
     const code = /Address already in use/i.test(log) ? 'EADDRINUSE' : 'START_FAILED'
     const lastLines = log.trimEnd().split('\n').slice(-5).join('\n')
-    return Object.assign(new Error(`${this.#found.path} on port ${this.port} ended at once:\n${lastLines}`), { code })
+    return Object.assign(new Error(`${this.#executable.path} on port ${this.port} exited during startup:\n${lastLines}`), { code })
   }
 
-  /** @returns {Promise<boolean>} whether it takes commands, and is ours and not another one that took the port first */
-  async #answers() {
+  /** @returns {Promise<boolean>} whether the server accepts commands and is not another server that bound the port first */
+  async #isReady() {
     try {
       const info = await this.command('INFO')
       return info.includes(`process_id:${this.pid}\r\n`) && !info.includes('\nloading:1\r\n')
     } catch (error) {
-      // A server whose default user may do nothing has started all the same.
+      // An authentication or permission error also shows that the server has started.
       return /^(NOAUTH|NOPERM)/.test(/** @type {Error} */ (error).message)
     }
   }
 }
 
 /**
+ * Spawns a watchdog that kills `pid` when this process exits.
+ *
  * @param {number} pid
- * @param {string} folder removed after `pid` was killed; may be empty
+ * @param {string} dir removed after `pid` is killed; may be empty
  */
-export function guard(pid, folder) {
-  const guardian = spawn('sh', ['-c', GUARDIAN, 'guardian', `${pid}`, folder], { stdio: ['pipe', 'ignore', 'ignore'], detached: true })
-  guardian.on('error', () => {})
-  guardian.unref()
-  guardian.stdin.on('error', () => {})
-  const pipe = /** @type {import('node:net').Socket} */ (guardian.stdin)
+export function guard(pid, dir) {
+  const watchdog = spawn('sh', ['-c', WATCHDOG_SCRIPT, 'watchdog', `${pid}`, dir], { stdio: ['pipe', 'ignore', 'ignore'], detached: true })
+  watchdog.on('error', () => {})
+  watchdog.unref()
+  watchdog.stdin.on('error', () => {})
+  const pipe = /** @type {import('node:net').Socket} */ (watchdog.stdin)
   pipe.unref()
-  return guardian
+  return watchdog
 }

@@ -1,22 +1,22 @@
 // @ts-check
 /**
- * RESP, the protocol of Redis, versions 2 and 3: the little of it that the harness needs. The library has
- * its own in src/store/redis/clients/own/resp.ts, so that neither hides a mistake of the other.
+ * A minimal RESP2 and RESP3 codec for the test harness. It is independent of the library's codec, so that a bug in one cannot mask a bug in
+ * the other.
  */
 
 const CR = 13
 const LF = 10
-/** What a parse step returns when the bytes so far end inside the value. */
+/** Returned by a parse step when the buffer ends in the middle of a value. */
 const INCOMPLETE = Symbol('incomplete')
 
 /**
- * A value as the harness sees it: text, number, boolean, null, {@link ReplyError}, or a list of these. A map of RESP3 is a flat list,
- * name then value, as RESP2 sends it.
+ * A decoded reply: a string, number, boolean, null, {@link ReplyError}, or an array of these. RESP3 maps are flattened to alternating keys
+ * and values, as in RESP2.
  *
  * @typedef {any} Reply
  */
 
-/** An error that the server replied; `code` is its first word (`NOSCRIPT`, `WRONGTYPE`, …). */
+/** An error reply. `code` is its first word (`NOSCRIPT`, `WRONGTYPE`, …). */
 export class ReplyError extends Error {
   /** @param {string} text */
   constructor(text) {
@@ -27,7 +27,7 @@ export class ReplyError extends Error {
 }
 
 /**
- * One command, as an array of bulk strings.
+ * Encodes a command as an array of bulk strings.
  *
  * @param {readonly (string | number | Buffer)[]} args
  */
@@ -39,16 +39,16 @@ export function encodeCommand(args) {
   return Buffer.concat([Buffer.from(`*${args.length}\r\n`), ...parts])
 }
 
-/** Cuts a stream of bytes into frames, wherever the chunks of the stream happen to begin and end. */
+/** Splits a byte stream into frames, regardless of chunk boundaries. */
 export class RespParser {
-  /** @type {Buffer[]} what came and is not yet part of a complete frame */
+  /** @type {Buffer[]} received bytes that do not yet form a complete frame */
   #chunks = []
   #length = 0
-  /** A frame cannot be complete before so much is there: a large reply in many chunks is not put together anew at each. */
+  /** The minimum length of the pending frame. Avoids concatenating a large reply again for every chunk. */
   #neededLength = 0
-  /** @type {Buffer} what is being parsed */
+  /** @type {Buffer} the bytes being parsed */
   #buffer = Buffer.alloc(0)
-  #at = 0
+  #offset = 0
 
   /**
    * Calls `onFrame` for every frame that `chunk` completes. `kind` is the frame's first byte: `*` `$` `+` `-` `:` or, in RESP3, `>` for a
@@ -65,12 +65,12 @@ export class RespParser {
     this.#neededLength = 0
     let start = 0
     while (start < this.#buffer.length) {
-      this.#at = start
+      this.#offset = start
       const kind = String.fromCharCode(/** @type {number} */ (this.#buffer[start]))
-      const value = this.#value()
+      const value = this.#readValue()
       if (value === INCOMPLETE) break
-      const bytes = this.#buffer.subarray(start, this.#at)
-      start = this.#at
+      const bytes = this.#buffer.subarray(start, this.#offset)
+      start = this.#offset
       onFrame(value, kind, bytes)
     }
     const rest = this.#buffer.subarray(start)
@@ -80,9 +80,9 @@ export class RespParser {
   }
 
   /** @returns {Reply} the value that begins at the cursor */
-  #value() {
-    const kind = String.fromCharCode(this.#buffer[this.#at] ?? 0)
-    const line = this.#line()
+  #readValue() {
+    const kind = String.fromCharCode(this.#buffer[this.#offset] ?? 0)
+    const line = this.#readLine()
     if (line === INCOMPLETE) return INCOMPLETE
     switch (kind) {
       case '+':
@@ -99,33 +99,33 @@ export class RespParser {
       case '_':
         return null
       case '$':
-        return this.#bulk(Number(line))
+        return this.#readBulk(Number(line))
       case '=':
-        // The text's kind and a colon go before the text.
-        return this.#bulk(Number(line), (text) => text.slice(4))
+        // A verbatim string starts with a three-letter format and a colon.
+        return this.#readBulk(Number(line), (text) => text.slice(4))
       case '!':
-        return this.#bulk(Number(line), (text) => new ReplyError(text))
+        return this.#readBulk(Number(line), (text) => new ReplyError(text))
       case '*':
       case '~':
       case '>':
-        return this.#list(Number(line))
+        return this.#readArray(Number(line))
       case '%':
-        return this.#list(Number(line) * 2)
+        return this.#readArray(Number(line) * 2)
       case '|':
-        // Attributes are told before the value that they belong to.
-        return this.#list(Number(line) * 2) === INCOMPLETE ? INCOMPLETE : this.#value()
+        // Attributes precede the value that they describe.
+        return this.#readArray(Number(line) * 2) === INCOMPLETE ? INCOMPLETE : this.#readValue()
       default:
-        // The server also takes a bare line of words as a command (`PING`), as people type it into a terminal.
+        // An inline command, such as `PING` typed into a terminal.
         return (kind + line).trim().split(/\s+/)
     }
   }
 
   /** @returns {any} the text up to the next CR LF, without the type byte */
-  #line() {
-    const end = this.#buffer.indexOf(LF, this.#at + 1)
+  #readLine() {
+    const end = this.#buffer.indexOf(LF, this.#offset + 1)
     if (end === -1) return INCOMPLETE
-    const text = this.#buffer.toString('utf8', this.#at + 1, this.#buffer[end - 1] === CR ? end - 1 : end)
-    this.#at = end + 1
+    const text = this.#buffer.toString('utf8', this.#offset + 1, this.#buffer[end - 1] === CR ? end - 1 : end)
+    this.#offset = end + 1
     return text
   }
 
@@ -134,15 +134,15 @@ export class RespParser {
    * @param {(text: string) => Reply} [convert]
    * @returns {Reply}
    */
-  #bulk(length, convert) {
+  #readBulk(length, convert) {
     if (length < 0) return null
-    const end = this.#at + length
+    const end = this.#offset + length
     if (this.#buffer.length < end + 2) {
       this.#neededLength = end + 2
       return INCOMPLETE
     }
-    const text = this.#buffer.toString('utf8', this.#at, end)
-    this.#at = end + 2
+    const text = this.#buffer.toString('utf8', this.#offset, end)
+    this.#offset = end + 2
     return convert ? convert(text) : text
   }
 
@@ -150,11 +150,11 @@ export class RespParser {
    * @param {number} length
    * @returns {Reply}
    */
-  #list(length) {
+  #readArray(length) {
     if (length < 0) return null
     const list = []
     while (list.length < length) {
-      const value = this.#value()
+      const value = this.#readValue()
       if (value === INCOMPLETE) return INCOMPLETE
       list.push(value)
     }

@@ -1,5 +1,5 @@
 // @ts-check
-// Runs a program that is written in TypeScript, with the same loader as vitest runs the tests with: Node 20 can't by itself.
+// Runs a TypeScript program with the loader that vitest uses, because Node 20 cannot run TypeScript natively.
 //
 //   node scripts/run-typescript.mjs <file> [<argument> …]
 
@@ -7,6 +7,6 @@ import { resolve } from 'node:path'
 import { runnerImport } from 'vite'
 import { requireAsImport } from './require-as-import.mjs'
 
-// The program sees its own arguments only.
+// Remove the file name, so that the program sees only its own arguments.
 const [file = ''] = process.argv.splice(2, 1)
 await runnerImport(resolve(file), { configFile: false, logLevel: 'warn', plugins: [requireAsImport] })

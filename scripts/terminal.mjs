@@ -1,17 +1,17 @@
 // @ts-check
-/** A real terminal with a shell in it, in which somebody types: tmux, without a window. */
+/** Drives an interactive shell in a real terminal, using a detached tmux session. */
 
 import { execFileSync } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 
 const MAIN = fileURLToPath(new URL('../dist/cli/main.js', import.meta.url))
-/** For shells: `halocksmith` is the command line that was built. */
+/** Defines a shell function `halocksmith` that runs the built CLI. */
 export const HALOCKSMITH = `halocksmith() { "${process.execPath}" "${MAIN}" "$@"; }`
 
-const LOOK_EVERY_MS = 50
-/** A busy machine starts a program in seconds. */
-const PATIENCE_MS = 30_000
+const POLL_MS = 50
+/** On a busy machine, starting a program can take seconds. */
+const TIMEOUT_MS = 30_000
 
 /** Whether this machine has tmux. */
 export const hasTerminal = () => {
@@ -37,27 +37,27 @@ export class Terminal {
     this.type(`${HALOCKSMITH}; PS1='$ '; clear`, 'Enter')
   }
 
-  /** @param {string[]} keys by their names in tmux (`Enter`, `C-c`), or texts */
+  /** @param {string[]} keys tmux key names (`Enter`, `C-c`) or literal text */
   type(...keys) {
     for (const key of keys) this.#tmux('send-keys', '--', key)
   }
 
-  /** What is to be seen. */
+  /** The visible screen contents. */
   get text() {
     return this.#tmux('capture-pane', '-p', '-J').replace(/ +$/gm, '').trimEnd()
   }
 
   /**
-   * Resolves to what is to be seen as soon as that has the pattern in it.
+   * Resolves with the screen contents once they match the pattern.
    *
    * @param {RegExp} pattern
    */
   async shows(pattern) {
-    for (const startedMs = performance.now(); performance.now() - startedMs < PATIENCE_MS; await delay(LOOK_EVERY_MS)) {
+    for (const startedMs = performance.now(); performance.now() - startedMs < TIMEOUT_MS; await delay(POLL_MS)) {
       const { text } = this
       if (pattern.test(text)) return text
     }
-    throw new Error(`the terminal does not show ${pattern}, but:\n${this.text}`)
+    throw new Error(`timed out waiting for the terminal to show ${pattern}. Screen:\n${this.text}`)
   }
 
   close() {

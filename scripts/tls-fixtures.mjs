@@ -1,11 +1,10 @@
 // @ts-check
-// Makes the certificates in test/support/tls/, which the tests of TLS use: of an authority, of a server on 127.0.0.1 and localhost, of one that
-// has the name alone, and of a client, all signed by that authority; and of an authority that signed none of them. For a hundred years, so that
-// no test fails for its date.
+// Generates the certificates in test/support/servers/tls/: a CA; three certificates signed by it (a server for 127.0.0.1 and localhost, a
+// server for localhost only, and a client); and an unrelated CA. They are valid for 100 years, so that no test fails because of the date.
 //
 //   node scripts/tls-fixtures.mjs            needs openssl
 //
-// The keys are no secrets: nothing but the tests trusts them.
+// The private keys are not secret: only the tests trust these certificates.
 
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -17,12 +16,12 @@ const TARGET = fileURLToPath(new URL('../test/support/servers/tls/', import.meta
 const DAYS = '36500'
 const KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes']
 
-const scratch = mkdtempSync(join(tmpdir(), 'halocksmith-tls-'))
-const openssl = (/** @type {string[]} */ ...args) => execFileSync('openssl', args, { cwd: scratch, stdio: ['ignore', 'ignore', 'pipe'] })
-const out = (/** @type {string} */ name) => join(TARGET, name)
+const tempDir = mkdtempSync(join(tmpdir(), 'halocksmith-tls-'))
+const openssl = (/** @type {string[]} */ ...args) => execFileSync('openssl', args, { cwd: tempDir, stdio: ['ignore', 'ignore', 'pipe'] })
+const outputPath = (/** @type {string} */ name) => join(TARGET, name)
 
 /** @param {string} name */
-function authority(name) {
+function createAuthority(name) {
   openssl(
     'req',
     '-x509',
@@ -34,21 +33,31 @@ function authority(name) {
     '-keyout',
     `${name}.key`,
     '-out',
-    out(`${name}.pem`),
+    outputPath(`${name}.pem`),
   )
 }
 
 /** @param {string} name @param {string} extensions */
-function signed(name, extensions) {
-  writeFileSync(join(scratch, 'extensions'), extensions)
-  openssl('req', ...KEY, '-subj', `/CN=halocksmith tests ${name}`, '-keyout', out(`${name}.key`), '-out', `${name}.csr`)
-  const by = ['-CA', out('authority.pem'), '-CAkey', 'authority.key', '-CAserial', 'serial', '-CAcreateserial', '-extfile', 'extensions']
-  openssl('x509', '-req', '-in', `${name}.csr`, ...by, '-days', DAYS, '-out', out(`${name}.pem`))
+function createCertificate(name, extensions) {
+  writeFileSync(join(tempDir, 'extensions'), extensions)
+  openssl('req', ...KEY, '-subj', `/CN=halocksmith tests ${name}`, '-keyout', outputPath(`${name}.key`), '-out', `${name}.csr`)
+  const caArgs = [
+    '-CA',
+    outputPath('authority.pem'),
+    '-CAkey',
+    'authority.key',
+    '-CAserial',
+    'serial',
+    '-CAcreateserial',
+    '-extfile',
+    'extensions',
+  ]
+  openssl('x509', '-req', '-in', `${name}.csr`, ...caArgs, '-days', DAYS, '-out', outputPath(`${name}.pem`))
 }
 
-authority('authority')
-authority('stranger')
-signed('server', 'subjectAltName=IP:127.0.0.1,DNS:localhost')
-signed('named', 'subjectAltName=DNS:localhost')
-signed('client', 'extendedKeyUsage=clientAuth')
-rmSync(scratch, { recursive: true })
+createAuthority('authority')
+createAuthority('stranger')
+createCertificate('server', 'subjectAltName=IP:127.0.0.1,DNS:localhost')
+createCertificate('named', 'subjectAltName=DNS:localhost')
+createCertificate('client', 'extendedKeyUsage=clientAuth')
+rmSync(tempDir, { recursive: true })

@@ -1,5 +1,5 @@
 // @ts-check
-// A file that is written anew counts as changed, and whatever was made of it as stale.
+// Skips the write if the content is unchanged, because a new modification time would make everything built from the file look stale.
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 
