@@ -1,4 +1,4 @@
-/** As much as we use of packages that are installed only where mutants are made. */
+/** Minimal declarations for packages that are only installed for mutation testing. */
 
 declare module 'luaparse' {
   const luaparse: { parse(source: string, options: object): { type: string; range: [number, number] } }

@@ -1,16 +1,16 @@
 // @ts-check
-/** What a mutant is, whatever language it is written in: one small change of one file, which some test should notice. */
+/** The language-independent representation of a mutant: one small change to one file, which a test should detect. */
 
 import { createHash } from 'node:crypto'
 
 /**
  * @typedef {object} Mutant
- * @property {string} id made from the change itself: it stays while the code does, wherever in its file that moves to
+ * @property {string} id a hash of the change; stable when the code moves within its file
  * @property {string} file relative to the project
  * @property {number} line where the change begins
- * @property {string} operator what kind of change it is, in Stryker's words
- * @property {string} before the lines that it touches, as they are
- * @property {string} after the same lines, changed
+ * @property {string} operator the kind of change, using Stryker's mutator names
+ * @property {string} before the affected lines
+ * @property {string} after the affected lines after the change
  */
 
 /** @typedef {'killed' | 'timeout' | 'survived'} Outcome */
@@ -19,12 +19,12 @@ import { createHash } from 'node:crypto'
  * @typedef {object} Result
  * @property {Mutant} mutant
  * @property {Outcome} outcome
- * @property {string} [by] the first test that noticed
+ * @property {string} [by] the first test that failed
  */
 
 /**
  * @param {string} file
- * @param {string} source its whole text
+ * @param {string} source the contents of the file
  * @param {{ start: number, end: number, replacement: string, operator: string }} change offsets into `source`
  * @returns {Mutant}
  */
@@ -33,26 +33,26 @@ export function mutantOf(file, source, { start, end, replacement, operator }) {
   const until = source.indexOf('\n', end) < 0 ? source.length : source.indexOf('\n', end)
   const before = source.slice(from, until)
   const after = source.slice(from, start) + replacement + source.slice(end, until)
-  // The same lines may stand in a file more than once.
-  const earlier = source.slice(0, from).split(before.trim()).length - 1
-  const id = createHash('sha256').update([file, earlier, before.trim(), after.trim()].join('\0')).digest('hex').slice(0, 8)
+  // The same lines may occur more than once in a file.
+  const occurrence = source.slice(0, from).split(before.trim()).length - 1
+  const id = createHash('sha256').update([file, occurrence, before.trim(), after.trim()].join('\0')).digest('hex').slice(0, 8)
   return { id, file, line: source.slice(0, start).split('\n').length, operator, before: before.trim(), after: after.trim() }
 }
 
 /**
  * @typedef {object} Selection
- * @property {number} share of all mutants: 0.25 is every fourth
- * @property {readonly string[]} only ids, or beginnings of paths: nothing else is run; empty: everything may be
+ * @property {number} share the fraction of all mutants to run
+ * @property {readonly string[]} only restricts the run to these ids or path prefixes; empty for no restriction
  */
 
 /**
- * Whether a mutant is run. Nobody picks: ids are hashes, and a share of them is those that are small. A larger share has all of a smaller one.
+ * Whether a mutant is in the sample. Ids are hashes, and those below a threshold are sampled, so a larger sample includes a smaller one.
  *
  * @param {Mutant} mutant
  * @param {Selection} selection
  */
 export function isChosen({ id, file }, { share, only }) {
   if (only.includes(id)) return true
-  const inPart = only.length === 0 || only.some((part) => file.startsWith(part))
-  return inPart && Number.parseInt(id, 16) < share * 2 ** 32
+  const matchesFilter = only.length === 0 || only.some((prefix) => file.startsWith(prefix))
+  return matchesFilter && Number.parseInt(id, 16) < share * 2 ** 32
 }

@@ -1,12 +1,12 @@
 // @ts-check
-/** What people read of a run. */
+/** Formats the results of a run. */
 
 import { dirname } from 'node:path'
 
 /** @typedef {import('./mutant.mjs').Result} Result */
 /** @typedef {(mutant: import('./mutant.mjs').Mutant) => string | undefined} ReasonFor */
 
-/** @param {readonly Result[]} results a mutant that keeps the tests from ending is noticed too */
+/** @param {readonly Result[]} results a timeout counts as killed */
 export function scoreOf(results) {
   return results.length === 0 ? 1 : results.filter(({ outcome }) => outcome !== 'survived').length / results.length
 }
@@ -23,32 +23,35 @@ export function describeResult({ mutant, outcome, by }, reason) {
 
 /** @param {readonly Result[]} results */
 export function scoreTable(results) {
-  const folders = [...new Set(results.map(({ mutant }) => dirname(mutant.file)))].sort()
-  const rows = folders.map((folder) =>
-    row(
-      `\`${folder}\``,
-      results.filter(({ mutant }) => dirname(mutant.file) === folder),
+  const dirs = [...new Set(results.map(({ mutant }) => dirname(mutant.file)))].sort()
+  const rows = dirs.map((dir) =>
+    formatRow(
+      `\`${dir}\``,
+      results.filter(({ mutant }) => dirname(mutant.file) === dir),
     ),
   )
-  return ['| folder | mutants | killed | timed out | survived | score |', '|---|--:|--:|--:|--:|--:|', ...rows, row('all', results)].join(
-    '\n',
-  )
+  return [
+    '| directory | mutants | killed | timed out | survived | score |',
+    '|---|--:|--:|--:|--:|--:|',
+    ...rows,
+    formatRow('all', results),
+  ].join('\n')
 }
 
 /**
  * @param {string} name
  * @param {readonly Result[]} results
  */
-function row(name, results) {
-  const counts = ['killed', 'timeout', 'survived'].map((outcome) => results.filter((one) => one.outcome === outcome).length)
+function formatRow(name, results) {
+  const counts = ['killed', 'timeout', 'survived'].map((outcome) => results.filter((result) => result.outcome === outcome).length)
   return `| ${[name, results.length, ...counts, `${(scoreOf(results) * 100).toFixed(1)} %`].join(' | ')} |`
 }
 
 /**
- * The page for people who change the code: `docs/internals/mutants.md`.
+ * Renders `docs/internals/mutants.md`.
  *
  * @param {readonly Result[]} results
- * @param {number} total how many mutants there are
+ * @param {number} total the number of possible mutants
  * @param {ReasonFor} reasonFor
  */
 export function reportPage(results, total, reasonFor) {
@@ -61,8 +64,8 @@ export function reportPage(results, total, reasonFor) {
 
 <!-- Written by npm run test:mutants. -->
 
-A mutant is the code with one small mistake in it. If no test fails, the tests would not notice such a mistake in a real change either. Of
-${total.toLocaleString('en')} possible mutants of the Lua scripts and the TypeScript core, a fixed sample of ${results.length} is tested. The tests notice
+A mutant is a copy of the code with one small injected bug. If no test fails, the tests would also miss that bug in a real change. Of
+${total.toLocaleString('en')} possible mutants of the Lua scripts and the TypeScript core, a fixed sample of ${results.length} is tested. The tests kill
 ${results.length - survivors.length} of them (${(scoreOf(results) * 100).toFixed(1)} %). \`test/mutants/README.md\` explains how to run more.
 
 ## Survivors
@@ -78,6 +81,6 @@ ${entries.join('\n\n')}
  * @param {string} after
  */
 function diff(before, after) {
-  const marked = (/** @type {string} */ sign, /** @type {string} */ text) => text.split('\n').map((line) => `${sign} ${line}`)
-  return ['```diff', ...marked('-', before), ...marked('+', after), '```'].join('\n')
+  const prefixLines = (/** @type {string} */ sign, /** @type {string} */ text) => text.split('\n').map((line) => `${sign} ${line}`)
+  return ['```diff', ...prefixLines('-', before), ...prefixLines('+', after), '```'].join('\n')
 }

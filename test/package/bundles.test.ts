@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest'
 import { requirePostgres, requireRedis } from './required-servers.js'
 import { runNode } from './run.js'
 
-// Programs are bundled with each documented bundler, and run where there is no node_modules.
+// Bundles applications with each documented bundler and runs them without node_modules.
 
 const redis = requireRedis()
 const postgres = requirePostgres()
@@ -21,22 +21,22 @@ describe.each([
   ['vite', 'esm'],
   ['webpack', 'cjs'],
 ])('bundled by %s as %s', (tool, format) => {
-  const folder = mkdtempSync(join(out, `${tool}-`))
+  const dir = mkdtempSync(join(out, `${tool}-`))
   const bundle = async (app: string, program: string, name: string) => {
-    const file = join(folder, `${name}.${format === 'esm' ? 'mjs' : 'cjs'}`)
+    const file = join(dir, `${name}.${format === 'esm' ? 'mjs' : 'cjs'}`)
     const warnings = await runNode(app, join(inject('appWithTools'), '../bundle.mjs'), tool, format, program, file)
     return { file, warnings }
   }
 
-  test('a program that has no driver installed gets no warnings, and locks in Redis', async () => {
+  test('bundles without warnings when no driver is installed, and acquires a Redis lock', async () => {
     const { file, warnings } = await bundle(inject('app'), format === 'esm' ? 'module.mjs' : 'commonjs.cjs', 'redis')
     expect(warnings).toBe('')
-    expect(await runNode(folder, file)).toBe('done\n')
+    expect(await runNode(dir, file)).toBe('done\n')
   })
 
-  test('PostgreSQL clients work, and a URL gets an error that says what to do', async () => {
+  test('works with PostgreSQL clients, and rejects a URL with an actionable error', async () => {
     const { file } = await bundle(inject('appWithTools'), 'postgres-clients.mjs', 'postgres')
-    expect(JSON.parse(await runNode(folder, file, postgres.url))).toEqual({
+    expect(JSON.parse(await runNode(dir, file, postgres.url))).toEqual({
       pool: 'done',
       poolWithListenUrl: 'done',
       sql: 'done',
@@ -46,11 +46,11 @@ describe.each([
     })
   })
 
-  // The documented command for the thread's program uses esbuild.
+  // The documented command for bundling the renewal worker uses esbuild.
   if (tool !== 'esbuild') return
-  test('a busy program keeps its lock if the renewal thread is bundled too', async () => {
+  test('keeps the lock while the event loop is blocked if the renewal worker is bundled too', async () => {
     await bundle(inject('app'), 'node_modules/halocksmith/dist/lease/halocksmith-thread.js', 'halocksmith-thread')
     const { file } = await bundle(inject('app'), 'busy.mjs', 'busy')
-    expect(await runNode(folder, file)).toBe('held\n')
+    expect(await runNode(dir, file)).toBe('held\n')
   })
 })

@@ -4,9 +4,9 @@ import { inject, test } from 'vitest'
 import { createProject } from './project.js'
 import { runNode } from './run.js'
 
-// Frameworks that are not installed here, as docs/dashboard.md has most of them.
+// Mounts the dashboard in frameworks that the project does not depend on, mostly as shown in docs/dashboard.md.
 
-/** Opens the page, asks for the locks, and releases one, through whatever stands before the handler and must not complain. */
+/** Loads the page, queries the locks and releases one through the framework, which must not log any error. */
 const COMMON = `
 import assert from 'node:assert/strict'
 import { createLocksmith } from 'halocksmith'
@@ -82,7 +82,7 @@ const PROGRAMS: Record<string, { readonly packages: readonly string[]; readonly 
   },
 }
 
-test.concurrent.for(Object.keys(PROGRAMS))('it is served by %s', async (framework, { expect }) => {
+test.concurrent.for(Object.keys(PROGRAMS))('the dashboard works with %s', async (framework, { expect }) => {
   const { packages, code } = PROGRAMS[framework] as (typeof PROGRAMS)[string]
   const project = await createProject(inject('app'), packages)
   await writeFile(join(project, 'dashboard.mjs'), COMMON + code)

@@ -19,8 +19,8 @@ declare module 'vitest' {
 
 /** Runs once, before all tests. It also installs `libraries/`, which several test files would otherwise install at the same time. */
 export default async function setup(project: TestProject): Promise<void> {
-  const [nodes, others] = await Promise.all([installNodes(), installBunAndDeno(), locatePackage('fastify')])
-  project.provide('runtimes', { ...nodes, ...others } as Record<Runtime, string>)
+  const [nodes, bunAndDeno] = await Promise.all([installNodes(), installBunAndDeno(), locatePackage('fastify')])
+  project.provide('runtimes', { ...nodes, ...bunAndDeno } as Record<Runtime, string>)
 }
 
 /** The Node.js project publishes no binaries on npm, so they come from conda-forge. */

@@ -12,9 +12,9 @@ declare module 'vitest' {
   interface ProvidedContext {
     /** The paths in the packed package. */
     packed: string[]
-    /** A project with nothing but the package, and the programs of `app/`. */
+    /** A project that contains only the package and the programs in `app/`. */
     app: string
-    /** The same within reach of the packages of `tools/`. */
+    /** A copy of `app` that can also resolve the packages in `tools/`. */
     appWithTools: string
   }
 }
@@ -24,25 +24,25 @@ const root = join(here, '../..')
 
 /** Runs once, before all tests. */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
-  const folder = await realpath(await mkdtemp(join(tmpdir(), 'halocksmith-package-')))
-  const remove = () => rm(folder, { recursive: true, force: true })
-  await install(project, folder).catch(async (error) => {
+  const dir = await realpath(await mkdtemp(join(tmpdir(), 'halocksmith-package-')))
+  const remove = () => rm(dir, { recursive: true, force: true })
+  await install(project, dir).catch(async (error) => {
     await remove()
     throw error
   })
   return remove
 }
 
-async function install(project: TestProject, folder: string): Promise<void> {
-  const [{ filename, files }] = JSON.parse(await npm(root, 'pack', '--json', '--pack-destination', folder))
+async function install(project: TestProject, dir: string): Promise<void> {
+  const [{ filename, files }] = JSON.parse(await npm(root, 'pack', '--json', '--pack-destination', dir))
 
-  const app = join(folder, 'app')
-  await installApp(app, join(folder, filename))
+  const app = join(dir, 'app')
+  await installApp(app, join(dir, filename))
 
-  const tools = join(folder, 'tools')
+  const tools = join(dir, 'tools')
   await cp(join(here, 'tools'), tools, { recursive: true })
   await npm(tools, 'ci', '--ignore-scripts')
-  // The project's own, which need not be fetched again.
+  // Reuse the project's vitest instead of downloading it again.
   await symlink(join(root, 'node_modules/vitest'), join(tools, 'node_modules/vitest'), 'junction')
   const appWithTools = join(tools, 'app')
   await cp(app, appWithTools, { recursive: true })
@@ -52,7 +52,7 @@ async function install(project: TestProject, folder: string): Promise<void> {
   project.provide('appWithTools', appWithTools)
 }
 
-/** Commits the project's files, as they are now, to a new repository. */
+/** Commits the current working tree to a new repository. */
 export async function createRepository(repository: string): Promise<void> {
   for (const file of projectFiles()) await cp(join(root, file), join(repository, file))
   await run(repository, 'git', 'init', '--quiet')
@@ -61,9 +61,9 @@ export async function createRepository(repository: string): Promise<void> {
   await run(repository, 'git', ...author, 'commit', '--quiet', '--message=test')
 }
 
-/** A project with the programs of `app/`, and the package from wherever `address` says. */
-export async function installApp(app: string, address: string, ...options: string[]): Promise<void> {
+/** Creates a project with the programs in `app/`, and installs the package from `spec`. */
+export async function installApp(app: string, spec: string, ...options: string[]): Promise<void> {
   await cp(join(here, 'app'), app, { recursive: true })
   await writeFile(join(app, 'package.json'), '{ "private": true }')
-  await npm(app, 'install', ...options, address)
+  await npm(app, 'install', ...options, spec)
 }

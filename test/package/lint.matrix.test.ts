@@ -6,8 +6,8 @@ import { afterAll, beforeAll, expect, inject, test } from 'vitest'
 import { read } from '../tidy/tree.js'
 import { run, runNode } from './run.js'
 
-// The first examples that people meet, in a TypeScript project with typescript-eslint's strictest rules. It has a TypeScript of its own:
-// typescript-eslint does not work with the one that builds this package.
+// Lints the introductory examples in a TypeScript project with typescript-eslint's strictest rules. The project pins its own TypeScript,
+// because typescript-eslint does not support the version that builds this package.
 
 let project = ''
 
@@ -20,11 +20,11 @@ beforeAll(async () => {
 
 afterAll(() => rm(project, { recursive: true, force: true }))
 
-/** Rejects with what the linter says, if it says anything. */
+/** Rejects with the linter's output if there is any warning or error. */
 const lint = (files: string): Promise<string> => runNode(project, 'node_modules/eslint/bin/eslint.js', '--max-warnings=0', files)
 
-/** The v2 API as a module has it. */
-const V2 = `import halocksmith from 'halocksmith'
+/** Makes a v2 example compile as an ES module. */
+const V2_PREAMBLE = `import halocksmith from 'halocksmith'
 declare function doSomething(): void
 `
 
@@ -33,12 +33,15 @@ test('the examples have no warnings', async () => {
   expect(examples.length).toBeGreaterThan(1)
   for (const [i, code] of examples.entries()) {
     const isModule = code.startsWith('import ')
-    await writeFile(join(project, `example${i + 1}.ts`), isModule ? code : V2 + code.replace("require('halocksmith')", 'halocksmith'))
+    await writeFile(
+      join(project, `example${i + 1}.ts`),
+      isModule ? code : V2_PREAMBLE + code.replace("require('halocksmith')", 'halocksmith'),
+    )
   }
   await lint('example*.ts')
 })
 
-test('a promise that nobody waits for has one', async () => {
+test('a floating promise is reported', async () => {
   await writeFile(join(project, 'floating.ts'), "import { createLocksmith } from 'halocksmith'\ncreateLocksmith().close()\n")
   await expect(lint('floating.ts')).rejects.toThrow('no-floating-promises')
 })

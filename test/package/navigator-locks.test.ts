@@ -5,16 +5,16 @@ import { read } from '../tidy/tree.js'
 import { requireRedis } from './required-servers.js'
 import { run } from './run.js'
 
-// What docs/web-locks.md has for code that calls `navigator.locks`, on each version of Node.js: from 21 on they have a `navigator`, and from 24 on one
-// with locks.
+// Runs the `navigator.locks` snippet from docs/web-locks.md on each Node.js version. Node.js 21 added `navigator`, and 24 added
+// `navigator.locks`.
 
 const redis = requireRedis()
 beforeEach(() => {
   process.env.REDIS_URL = redis.url
 })
 
-/** The lines between those that make the locksmith and those that use it. */
-const [, shown = ''] = /^const locksmith = .*\n((?:.+\n)*.*\bnavigator\b.*\n)\n/m.exec(read('docs/web-locks.md')) ?? []
+/** The lines between the creation of the locksmith and its first use. */
+const [, snippet = ''] = /^const locksmith = .*\n((?:.+\n)*.*\bnavigator\b.*\n)\n/m.exec(read('docs/web-locks.md')) ?? []
 
 const USE = `
 async function main() {
@@ -26,19 +26,21 @@ async function main() {
 }
 main()`
 
-const HEADS = {
+const IMPORTS = {
   mjs: "import { createLocksmith } from 'halocksmith'",
   cjs: "const { createLocksmith } = require('halocksmith')",
 }
 
-test.each([20, 22, 24, 26] as const)('navigator.locks is that of all processes on Node.js %i', async (version) => {
-  expect(shown).toContain("'locks'")
-  for (const [ending, head] of Object.entries(HEADS)) {
-    const file = join(inject('app'), `navigator-${version}.${ending}`)
-    const made = 'const locksmith = createLocksmith({ url: process.env.REDIS_URL })'
+test.each([20, 22, 24, 26] as const)('navigator.locks uses the shared store on Node.js %i', async (version) => {
+  expect(snippet).toContain("'locks'")
+  for (const [extension, importLine] of Object.entries(IMPORTS)) {
+    const file = join(inject('app'), `navigator-${version}.${extension}`)
+    const createLine = 'const locksmith = createLocksmith({ url: process.env.REDIS_URL })'
     await writeFile(
       file,
-      [head, made, `if (!process.version.startsWith('v${version}.')) throw new Error(process.version)`, shown, USE].join('\n'),
+      [importLine, createLine, `if (!process.version.startsWith('v${version}.')) throw new Error(process.version)`, snippet, USE].join(
+        '\n',
+      ),
     )
     expect(await run(inject('app'), inject('runtimes')[`Node.js ${version}`], file)).toBe('report\n')
   }

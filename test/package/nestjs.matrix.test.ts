@@ -4,7 +4,7 @@ import { createProject } from './project.js'
 import { requireRedis } from './required-servers.js'
 import { npm } from './run.js'
 
-// Each version of NestJS has its own order in which it ends an application; version 12 has ES modules only.
+// Each NestJS version shuts an application down in a different order, and version 12 is ESM-only.
 
 const redis = requireRedis({ shared: false })
 

@@ -3,7 +3,7 @@ import { runNestPrograms } from './nestjs.js'
 import { createProject } from './project.js'
 import { requireRedis } from './required-servers.js'
 
-// nestjs.matrix.test.ts has the other versions, and the Fastify adapter.
+// nestjs.matrix.test.ts covers the other versions and the Fastify adapter.
 
 const redis = requireRedis()
 

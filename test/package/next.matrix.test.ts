@@ -28,11 +28,11 @@ export async function GET() {
 
 const redis = requireRedis()
 const postgres = requirePostgres()
-const folder = realpathSync(mkdtempSync(join(tmpdir(), 'halocksmith-next-')))
-afterAll(() => rmSync(folder, { recursive: true, force: true }))
+const dir = realpathSync(mkdtempSync(join(tmpdir(), 'halocksmith-next-')))
+afterAll(() => rmSync(dir, { recursive: true, force: true }))
 
-test('the standalone output of Next.js builds without warnings, and locks in Redis and PostgreSQL', async () => {
-  const [project, deployed] = [join(folder, 'project'), join(folder, 'deployed')]
+test('a standalone Next.js build has no warnings, and acquires Redis and PostgreSQL locks', async () => {
+  const [project, deployed] = [join(dir, 'project'), join(dir, 'deployed')]
   cpSync(new URL('next', import.meta.url), project, { recursive: true })
   await npm(project, 'ci', '--ignore-scripts')
   for (const path of ['node_modules/halocksmith', 'handoff.mjs'])

@@ -15,7 +15,7 @@ test.each(['commonjs.cjs', 'module.mjs', 'exports.mjs'])('%s runs', async (progr
   expect(await runNode(inject('app'), program)).toBe('done\n')
 })
 
-// The oldest compiler that the types are made for, and the one that made them.
+// The oldest supported compiler, and the one that emitted the types.
 test.each(['5.2.2', 'installed'])('programs compile with TypeScript %s', async (version) => {
   const script = fileURLToPath(new URL('../../scripts/check-types.mjs', import.meta.url))
   await runNode(inject('app'), script, '--package', join(inject('app'), 'node_modules/halocksmith'), version)

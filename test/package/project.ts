@@ -15,27 +15,27 @@ const BUILD_ENV = { CFLAGS: '-O0', CXXFLAGS: '-O0', npm_config_build_from_source
 const SOURCES = [
   source('../..', async (root) => join(root, 'node_modules')),
   source('libraries', installPinned),
-  source('better-sqlite3', (folder) => installPinned(folder, BUILD_ENV)),
+  source('better-sqlite3', (dir) => installPinned(dir, BUILD_ENV)),
   source('../support/databases', installPinned),
   source('../support/databases/prisma', installPrisma),
 ]
 
-function source(path: string, install: (folder: string) => Promise<string>) {
-  const folder = fileURLToPath(new URL(path, import.meta.url))
-  const names = Object.keys(JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')).devDependencies)
+function source(path: string, install: (dir: string) => Promise<string>) {
+  const dir = fileURLToPath(new URL(path, import.meta.url))
+  const names = Object.keys(JSON.parse(readFileSync(join(dir, 'package.json'), 'utf8')).devDependencies)
   let modules: Promise<string> | undefined
-  return { names, install: () => (modules ??= install(folder)) }
+  return { names, install: () => (modules ??= install(dir)) }
 }
 
 /** Returns the directory of a pinned package, and installs it if necessary. */
 export async function locatePackage(name: string): Promise<string> {
-  const found = SOURCES.find(({ names }) => names.includes(name))
-  if (found === undefined) throw new Error(`${name} is not pinned. Add it to test/package/libraries/package.json`)
-  return join(await found.install(), name)
+  const match = SOURCES.find(({ names }) => names.includes(name))
+  if (match === undefined) throw new Error(`${name} is not pinned. Add it to test/package/libraries/package.json`)
+  return join(await match.install(), name)
 }
 
 /**
- * Copies a project to a new directory beside it, where only halocksmith and `packages` can be imported.
+ * Copies a project to a new sibling directory, where only halocksmith and `packages` can be imported.
  *
  * @param packages names from a package.json in {@link SOURCES}. `redis-4 as redis` gives an alias its real name.
  */

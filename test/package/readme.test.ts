@@ -32,11 +32,11 @@ describe('installed from a packed file', () => testPrograms(inject('app')))
 
 describe('installed from a git URL', () => {
   const redis = requireRedis()
-  const folder = join(dirname(inject('app')), 'git')
-  const app = join(folder, 'app')
+  const dir = join(dirname(inject('app')), 'git')
+  const app = join(dir, 'app')
   beforeAll(async () => {
-    await createRepository(join(folder, 'repository'))
-    await installApp(app, `git+${pathToFileURL(join(folder, 'repository'))}`, ALLOW_GIT, '--prefer-offline')
+    await createRepository(join(dir, 'repository'))
+    await installApp(app, `git+${pathToFileURL(join(dir, 'repository'))}`, ALLOW_GIT, '--prefer-offline')
   })
 
   testPrograms(app)

@@ -7,7 +7,7 @@ export const WAIT_MS = 20_000
 /** Monotonic clocks start at zero in each Bun and Deno process. A holder of this age has a clock well ahead of a new process's. */
 export const HOLDER_UPTIME_MS = 1_500
 
-/** A process that runs `app/remote.mjs`. It ends at the latest when the test process does, because its stdin closes. */
+/** A process that runs `app/remote.mjs`. It never outlives the test process, because it exits when its stdin closes. */
 export class Remote {
   readonly #child: ChildProcessWithoutNullStreams
   readonly #replies: AsyncIterator<string>

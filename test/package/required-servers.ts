@@ -6,7 +6,7 @@ import { type TestPostgres, usePostgres } from '../support/servers/postgres.js'
 import type { ServerOptions } from '../support/servers/postgres-server.js'
 import { type TestRedis, type UseOptions, useRedis } from '../support/servers/redis.js'
 
-/** By default the server is not emptied between tests, so that they can run concurrently. */
+/** By default the server is not flushed between tests, so that they can run concurrently. */
 export function requireRedis(options: UseOptions = {}): TestRedis {
   const program = inject('redisProgram')
   if (program.path === null) throw new Error(program.reason)

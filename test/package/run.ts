@@ -6,7 +6,7 @@ export function userEnv(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(VITEST.*|NODE_ENV|NODE_OPTIONS|TEST)$/.test(name)))
 }
 
-/** Runs a program in a folder, and resolves to what it prints. @throws Error when it fails, with that */
+/** Runs a program in `cwd` and resolves with its stdout. @throws Error with the program's output if it fails */
 export function run(cwd: string, program: string, ...args: string[]): Promise<string> {
   return runWithEnv({}, cwd, program, ...args)
 }
@@ -23,7 +23,7 @@ export async function runWithEnv(env: NodeJS.ProcessEnv, cwd: string, program: s
   }
 }
 
-/** With the Node that runs the tests. */
+/** Runs the Node.js executable that runs the tests. */
 export function runNode(cwd: string, ...args: string[]): Promise<string> {
   return run(cwd, process.execPath, ...args)
 }

@@ -8,9 +8,9 @@ import { useRedis } from '../support/servers/redis.js'
 import { read } from '../tidy/tree.js'
 import { runNode, userEnv } from './run.js'
 
-// The examples of the documentation, run from the packed package as its readers run them.
+// Runs the documented testing examples against the packed package in each test runner.
 
-interface Outcome {
+interface RunResult {
   readonly passed: number
   readonly failed: number
   readonly output: string
@@ -18,34 +18,34 @@ interface Outcome {
 
 interface Runner {
   readonly name: string
-  /** What marks its examples in the guide. */
+  /** The info string of this runner's code blocks in the guide. */
   readonly fence: string
   readonly ending: string
-  /** The example of the store suite, which is written for node:test, in this runner's terms. */
+  /** Adapts the store suite example, which is written for node:test, to this runner. */
   translate(example: string): string
-  /** Tests in which the runner, or what people use beside it, has replaced timers and other globals: what comes before, and how timers stop and go on. */
+  /** Ways to fake timers and other globals in this runner: the preamble, and the code that installs and restores the fake timers. */
   readonly replaced: Readonly<Record<string, readonly [head: string, stop: string, goOn: string]>>
-  run(file: string): Promise<Outcome>
+  run(file: string): Promise<RunResult>
 }
 
-/** Tests of one's own code, and the suites for stores and client adapters. */
+/** The guide to testing applications, and the guide to the conformance suites for stores and client adapters. */
 const [GUIDE, CONFORMANCE] = [read('docs/testing.md'), read('docs/internals/authors.md')]
-const blocksOf = (text: string, fence: string): string[] =>
+const getCodeBlocks = (text: string, fence: string): string[] =>
   [...text.matchAll(/^```(.*)\n([\s\S]*?)^```/gm)].filter(([, info]) => info === fence).map(([, , code]) => code as string)
 
-const [suite = ''] = blocksOf(CONFORMANCE, 'js run')
-const forOthers = (example: string): string => example.replace(/^for \(.*\n/m, blocksOf(CONFORMANCE, 'js')[0] as string)
+const [suite = ''] = getCodeBlocks(CONFORMANCE, 'js run')
+const adaptSuiteLoop = (example: string): string => example.replace(/^for \(.*\n/m, getCodeBlocks(CONFORMANCE, 'js')[0] as string)
 
-/** Whatever the outcome, a runner prints it. */
-const printed = (app: string, ...args: string[]): Promise<string> => runNode(app, ...args).catch((error) => error.message)
-const ofJson = (output: string): Outcome => {
+/** Returns a runner's output whether it passes or fails. */
+const captureOutput = (app: string, ...args: string[]): Promise<string> => runNode(app, ...args).catch((error) => error.message)
+const parseJsonReport = (output: string): RunResult => {
   const { numPassedTests: passed, numFailedTests: failed } = JSON.parse(/^\{.*\}$/m.exec(output)?.[0] ?? 'null') ?? {}
   return { passed, failed, output }
 }
 const vitest = join(dirname(createRequire(import.meta.url).resolve('vitest/package.json')), 'vitest.mjs')
 
 const IMPORT = "import { createLocksmith } from 'halocksmith'"
-/** Not in one piece: vitest would take it for its own. */
+/** Kept separate from the rest of the pragma, which vitest would otherwise apply to this file. */
 const ENVIRONMENT = 'environment jsdom'
 const REQUIRE = "const { createLocksmith } = require('halocksmith')"
 
@@ -64,8 +64,8 @@ const RUNNERS: Runner[] = [
       ],
     },
     async run(file) {
-      const output = await printed(inject('appWithTools'), '--test', '--test-reporter=tap', file)
-      const count = (what: string): number => Number(new RegExp(`^# ${what} (\\d+)$`, 'm').exec(output)?.[1])
+      const output = await captureOutput(inject('appWithTools'), '--test', '--test-reporter=tap', file)
+      const count = (label: string): number => Number(new RegExp(`^# ${label} (\\d+)$`, 'm').exec(output)?.[1])
       return { passed: count('pass'), failed: count('fail'), output }
     },
   },
@@ -73,21 +73,21 @@ const RUNNERS: Runner[] = [
     name: 'vitest',
     fence: 'js vitest',
     ending: '.test.mjs',
-    translate: (example) => forOthers(example.replace('node:test', 'vitest')),
+    translate: (example) => adaptSuiteLoop(example.replace('node:test', 'vitest')),
     replaced: { vi: [`import { test, vi } from 'vitest'\n${IMPORT}`, 'vi.useFakeTimers()', 'vi.useRealTimers()'] },
-    run: async (file) => ofJson(await printed(inject('appWithTools'), vitest, 'run', '--reporter=json', file)),
+    run: async (file) => parseJsonReport(await captureOutput(inject('appWithTools'), vitest, 'run', '--reporter=json', file)),
   },
   {
     name: 'jest',
     fence: 'js jest',
     ending: '.test.js',
     translate: (example) =>
-      forOthers(example.replace(/^import .* 'node:test'\n/m, '')).replace(/^import (.*) from (.*)$/gm, 'const $1 = require($2)'),
+      adaptSuiteLoop(example.replace(/^import .* 'node:test'\n/m, '')).replace(/^import (.*) from (.*)$/gm, 'const $1 = require($2)'),
     replaced: {
       jest: [REQUIRE, 'jest.useFakeTimers()', 'jest.useRealTimers()'],
       'jest in jsdom': [`/** @jest-${ENVIRONMENT} */\n${REQUIRE}`, 'jest.useFakeTimers()', 'jest.useRealTimers()'],
     },
-    run: async (file) => ofJson(await printed(inject('appWithTools'), '../node_modules/jest/bin/jest.js', '--json', file)),
+    run: async (file) => parseJsonReport(await captureOutput(inject('appWithTools'), '../node_modules/jest/bin/jest.js', '--json', file)),
   },
 ]
 
@@ -95,13 +95,13 @@ const redis = useRedis()
 afterEach(() => void vi.unstubAllEnvs())
 
 describe.each(RUNNERS)('$name', ({ fence, ending, translate, replaced, run }) => {
-  const runText = (name: string, text: string): Promise<Outcome> => {
+  const runText = (name: string, text: string): Promise<RunResult> => {
     writeFileSync(join(inject('appWithTools'), `${name}${ending}`), text)
     return run(`${name}${ending}`)
   }
 
   test('runs the examples of the guide', async () => {
-    const examples = blocksOf(GUIDE, fence)
+    const examples = getCodeBlocks(GUIDE, fence)
     expect(examples).not.toEqual([])
     for (const [i, example] of examples.entries()) {
       const { passed, failed, output } = await runText(`guide${i}`, example)
@@ -110,21 +110,24 @@ describe.each(RUNNERS)('$name', ({ fence, ending, translate, replaced, run }) =>
     }
   })
 
-  test.each(Object.entries(replaced))('does nothing to locks on a server: %s', async (name, [head, stop, goOn]) => {
+  test.each(Object.entries(replaced))('fake timers do not affect server locks: %s', async (name, [preamble, install, restore]) => {
     vi.stubEnv('REDIS_URL', redis.url)
-    const { passed, output } = await runText(`replaced by ${name}`.replaceAll(/\W/g, '-'), `${head}\n${onServer(stop, goOn)}`)
+    const { passed, output } = await runText(
+      `replaced by ${name}`.replaceAll(/\W/g, '-'),
+      `${preamble}\n${createServerTest(install, restore)}`,
+    )
     expect(passed, output).toBe(1)
   })
 
-  test('holds a store to its contract', async () => {
+  test('runs the store conformance suite', async () => {
     const { passed, failed, output } = await runText('store', translate(suite))
     expect(failed, output).toBe(0)
     expect(passed).toBeGreaterThan(100)
   })
 
-  test('says what a store with a fault gets wrong', async () => {
+  test('reports the failing case for a faulty store', async () => {
     const broken = translate(suite).replace('new MemoryStore(', 'new Forgiving(')
-    const { passed, failed, output } = await runText('broken', `${broken}\n${FORGIVING}`)
+    const { passed, failed, output } = await runText('broken', `${broken}\n${FAULTY_STORE}`)
     expect(output).toContain(/^✖ (.*)$/m.exec(CONFORMANCE)?.[1])
     expect(failed).toBeGreaterThan(0)
     expect(passed).toBeGreaterThan(100)
@@ -149,16 +152,16 @@ test('Jest reports no open handle after close(), and no warning about SQLite', a
   expect(stderr).not.toMatch(/open handle|Warning/)
 })
 
-/** A program's locks while timers stand still, and when they go on. An AbortSignal is the environment's. */
-const onServer = (stop: string, goOn: string): string => `
+/** Returns a test that uses locks with fake timers and after restoring them. Its AbortSignal comes from the test environment. */
+const createServerTest = (install: string, restore: string): string => `
 test('locks on a server', async () => {
   const locksmith = createLocksmith({ url: process.env.REDIS_URL })
   const lock = await locksmith.acquire('held', { ttlMs: 500 })
-  ${stop}
+  ${install}
   await locksmith.using('k', () => {})
   const taken = await locksmith.acquire('held', { waitMs: 1000 }).catch((error) => error.code)
   if (taken !== 'LOCK_TIMEOUT') throw new Error('it is taken: ' + taken)
-  ${goOn}
+  ${restore}
   const abort = new AbortController()
   const waiting = locksmith.acquire('held', { signal: abort.signal })
   abort.abort('enough')
@@ -168,8 +171,8 @@ test('locks on a server', async () => {
 })
 `
 
-/** Its fault: a renewal never says that the lock is lost. */
-const FORGIVING = `
+/** A faulty store whose renewals never report a lost lock. */
+const FAULTY_STORE = `
 class Forgiving extends MemoryStore {
   async renew(name, id, ttlMs, ...others) {
     const reply = await super.renew(name, id, ttlMs, ...others)

@@ -67,7 +67,7 @@ test.concurrent.for(RUNTIMES)('on SQLite, every runtime takes over from a killed
   await holder.call('reachUptime', HOLDER_UPTIME_MS)
   const waiters = []
   for (const name of RUNTIMES) {
-    // The lease outlasts the wait, so only the holder's death can free the lock.
+    // The lease outlasts the wait, so only the holder's exit can free the lock.
     const token = await holder.call('acquire', name, { ttlMs: 10 * WAIT_MS })
     const remote = spawnRemote(name, { url }, context)
     expect(await remote.call('tryAcquire', name), name).toBeNull()

@@ -10,20 +10,20 @@ import { until } from '../support/util/until.js'
 import { createProject } from './project.js'
 import { requireRedis } from './required-servers.js'
 
-// The recipes for web servers, which are not installed here.
+// Runs the documented web server recipes with frameworks that the project does not depend on.
 
 const redis = requireRedis({ shared: false })
-const makeLocksmith = useLocksmiths(redis)
+const newLocksmith = useLocksmiths(redis)
 const startProgram = usePrograms()
 
 test.each([
   ['Fastify', 5, 'fastify'],
   ['Express', 4, 'express-4 as express'],
   ['Express', 5, 'express-5 as express'],
-])('%s %i: a request runs under the lock, and may finish when the server is stopped', async (title, _version, pinned) => {
+])('%s %i: a request runs under the lock and completes during a graceful shutdown', async (title, _version, pinned) => {
   const project = await createProject(inject('app'), [pinned])
   const port = await freePort()
-  // Longer than a locksmith that is closed would wait.
+  // Longer than close() waits for a held lock.
   const slow = '() => new Promise((resolve) => setTimeout(resolve, 3_000, `report ${params.id}`))'
   const program = programOf(title, { '() => `report ${params.id}`': slow, 3000: `${port}` })
   await writeFile(join(project, `${title}.mjs`), program)
@@ -33,22 +33,22 @@ test.each([
     return [response.status, await response.text()]
   }
 
-  const locksmith = makeLocksmith()
+  const locksmith = newLocksmith()
   const lock = await locksmith.acquire('report:7')
-  const busy = await until(() => post().catch(() => null), { what: 'the server answers', timeoutMs: 30_000 })
+  const busy = await until(() => post().catch(() => null), { what: 'the server responds', timeoutMs: 30_000 })
   expect(busy).toEqual([409, 'It is being made.'])
   await lock.release()
 
-  const answer = post()
-  await until(async () => (await locksmith.query({ name: 'report:7' })).held.length === 1, { what: 'it works on the request' })
-  // Twice, as a program that npm has started gets Ctrl-C.
+  const pendingResponse = post()
+  await until(async () => (await locksmith.query({ name: 'report:7' })).held.length === 1, { what: 'the request holds the lock' })
+  // Signal twice, because a program started by npm receives Ctrl-C twice.
   server.signal('SIGTERM')
   await setTimeout(100)
   server.signal('SIGTERM')
-  expect(await answer).toEqual([200, 'report 7'])
-  const answeredAtMs = performance.now()
+  expect(await pendingResponse).toEqual([200, 'report 7'])
+  const respondedAtMs = performance.now()
   expect(await server.exited).toEqual({ code: 0, stderr: '' })
-  // The client's connection, which it keeps for further requests, must not hold up the end.
-  expect(performance.now() - answeredAtMs).toBeLessThan(10_000)
+  // The client's keep-alive connection must not delay the exit.
+  expect(performance.now() - respondedAtMs).toBeLessThan(10_000)
   expect(await locksmith.query()).toEqual({ held: [], pending: [] })
 })

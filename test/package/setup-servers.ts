@@ -45,15 +45,15 @@ export interface Addresses {
   readonly redisUrl: string
   /** The password is `secret`. */
   readonly redisTlsPort: number
-  /** They monitor `mymaster`. */
+  /** The sentinels, which monitor `mymaster`. */
   readonly sentinels: readonly Address[]
   readonly clusterNodes: readonly Address[]
   readonly valkeyUrl: string
 }
 
-/** Starts the servers before the tests of a file. The result is filled in then. */
+/** Starts the servers in `beforeAll`. The returned object is empty until then. */
 export function useSetupServers(): Addresses {
-  // haredis needs this setting. Otherwise it changes it, and prints a warning.
+  // Without this setting, haredis changes it and prints a warning.
   const redis = requireRedis({ args: ['--replica-read-only', 'no'] })
   const postgres = requirePostgres({ tls: true })
   const cluster = useCluster({ shared: true })
@@ -96,13 +96,13 @@ export function useSetupServers(): Addresses {
   return addresses
 }
 
-/** Creates {@link TLS_DATABASE}, and switches to the certificate that has only a name. */
+/** Creates {@link TLS_DATABASE}, and switches to the certificate that is valid only for a host name. */
 async function requireTls(server: PostgresServer): Promise<void> {
-  const fileOf = async (setting: string): Promise<string> => (await server.query(`SHOW ${setting}`))[0][setting]
+  const getSetting = async (setting: string): Promise<string> => (await server.query(`SHOW ${setting}`))[0][setting]
   await server.query(`CREATE DATABASE ${TLS_DATABASE}`)
-  await writeFile(await fileOf('ssl_cert_file'), await readFile(tlsFile('named.pem')))
-  await writeFile(await fileOf('ssl_key_file'), await readFile(tlsFile('named.key')))
-  const rules = await fileOf('hba_file')
+  await writeFile(await getSetting('ssl_cert_file'), await readFile(tlsFile('named.pem')))
+  await writeFile(await getSetting('ssl_key_file'), await readFile(tlsFile('named.key')))
+  const rules = await getSetting('hba_file')
   await writeFile(rules, `hostnossl ${TLS_DATABASE} all all reject\n${await readFile(rules, 'utf8')}`)
   await server.query('SELECT pg_reload_conf()')
   await eventually(() => expect(server.query('SELECT', [], { database: TLS_DATABASE })).rejects.toMatchObject({ code: '28000' }))

@@ -10,9 +10,9 @@ import type { Runtime } from './install-runtimes.js'
 export interface Program {
   /** Default: Node.js 24. */
   readonly runtime?: Runtime
-  /** For the runtime. */
+  /** Command-line flags for the runtime. */
   readonly flags?: readonly string[]
-  /** What the program can import besides halocksmith: see `createProject`. */
+  /** The packages that the program can import in addition to halocksmith: see `createProject`. */
   readonly packages?: readonly string[]
   /**
    * An ES module that exports `options` for `createLocksmith`, and `close()` if it opens connections. If it exports `transaction(work)`,
@@ -30,7 +30,7 @@ export interface Setup extends Program {
 
 const withOptions = (options: string, rest: Partial<Program> = {}): Program => ({ ...rest, code: `export const options = ${options}` })
 
-/** `close` ends `client`, which is created by the expression `create`. */
+/** `create` is an expression that creates `client`, and `close` is an expression that closes it. */
 const withClient = (pinned: string, imports: string, create: string, close: string): Program => ({
   packages: [pinned],
   code: `${imports}
@@ -49,7 +49,7 @@ const pgUrl = (url: string, rest: Partial<Program> = {}) => withOptions(`{ url: 
 const pgPool = (config: string) => withClient('pg', "import pg from 'pg'", `new pg.Pool(${config})`, 'client.end()')
 const postgresJs = (version: 3 | 4, args: string) =>
   withClient(version === 3 ? 'postgres-3 as postgres' : 'postgres', "import postgres from 'postgres'", `postgres(${args})`, 'client.end()')
-/** Notifications do not pass a pooler in transaction mode, and the documented warning says so. */
+/** A pooler in transaction mode does not deliver notifications, which triggers this documented warning. */
 const POLLING = { flags: ['--disable-warning=HALOCKSMITH_NO_WAKE_UP'] }
 
 /** The locks are in the database that the library's transactions use. */
@@ -114,18 +114,18 @@ const callbackRedis = (pinned: string, args: string): Program => ({
 export const SETUPS: Readonly<Record<string, Setup>> = {
   // First, so that the other rows run while the driver is compiled.
   'SQLite: better-sqlite3 12': BETTER_SQLITE,
-  'SQLite: better-sqlite3 12 beside @photostructure/sqlite 1': { ...BETTER_SQLITE, beside: PREBUILT_SQLITE },
-  'SQLite: better-sqlite3 12 beside node:sqlite': { ...BETTER_SQLITE, beside: sqlite('Node.js 24') },
+  'SQLite: better-sqlite3 12 with @photostructure/sqlite 1': { ...BETTER_SQLITE, beside: PREBUILT_SQLITE },
+  'SQLite: better-sqlite3 12 with node:sqlite': { ...BETTER_SQLITE, beside: sqlite('Node.js 24') },
   'SQLite: @photostructure/sqlite 1': PREBUILT_SQLITE,
   'SQLite: @photostructure/sqlite 2': sqlite('Node.js 22', {
     packages: ['photostructure-sqlite-2 as @photostructure/sqlite'],
     flags: ['--no-experimental-sqlite'],
   }),
-  'SQLite: Node.js 22 beside Node.js 26': { ...sqlite('Node.js 22'), beside: sqlite('Node.js 26') },
-  'SQLite: Node.js beside node --permission': { ...sqlite('Node.js 24'), beside: sqlite('Node.js 24', { flags: PERMISSIONS }) },
-  'SQLite: node --permission beside Node.js': { ...sqlite('Node.js 24', { flags: PERMISSIONS }), beside: sqlite('Node.js 24') },
+  'SQLite: Node.js 22 with Node.js 26': { ...sqlite('Node.js 22'), beside: sqlite('Node.js 26') },
+  'SQLite: Node.js with node --permission': { ...sqlite('Node.js 24'), beside: sqlite('Node.js 24', { flags: PERMISSIONS }) },
+  'SQLite: node --permission with Node.js': { ...sqlite('Node.js 24', { flags: PERMISSIONS }), beside: sqlite('Node.js 24') },
 
-  'PostgreSQL: Node.js 22 beside Node.js 26': {
+  'PostgreSQL: Node.js 22 with Node.js 26': {
     ...pgUrl('postgresUrl', { runtime: 'Node.js 22' }),
     beside: pgUrl('postgresUrl', { runtime: 'Node.js 26' }),
   },
@@ -202,7 +202,7 @@ export const SETUPS: Readonly<Record<string, Setup>> = {
     ),
   },
 
-  'Redis: Node.js 22 beside Node.js 26': {
+  'Redis: Node.js 22 with Node.js 26': {
     ...withOptions('{ url: redisUrl }', { runtime: 'Node.js 22' }),
     beside: withOptions('{ url: redisUrl }', { runtime: 'Node.js 26' }),
   },

@@ -6,34 +6,34 @@ import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest'
 import { createRepository } from './install.js'
 import { npm, run, runNode } from './run.js'
 
-// What users get who take the sources and not a package: dist/ is not among them, so whatever packs them has to build it.
+// Tests packing from a source checkout, which has no dist/ and therefore has to build it.
 // readme.test.ts installs them from a git URL.
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const folder = realpathSync(mkdtempSync(join(tmpdir(), 'halocksmith-sources-')))
-const repository = join(folder, 'repository')
+const dir = realpathSync(mkdtempSync(join(tmpdir(), 'halocksmith-sources-')))
+const repository = join(dir, 'repository')
 
 beforeAll(() => createRepository(repository))
-afterAll(() => rmSync(folder, { recursive: true, force: true }))
+afterAll(() => rmSync(dir, { recursive: true, force: true }))
 
 describe('in a fresh clone, npm pack', () => {
-  const clone = join(folder, 'clone')
+  const clone = join(dir, 'clone')
   const pack = async (): Promise<string[]> => {
     const [{ files }] = JSON.parse(await npm(clone, 'pack', '--json'))
     return files.map(({ path }: { path: string }) => path).sort()
   }
-  beforeAll(() => run(folder, 'git', 'clone', '--quiet', repository, clone))
+  beforeAll(() => run(dir, 'git', 'clone', '--quiet', repository, clone))
 
-  test('fails without the development dependencies, and says what to do', async () => {
+  test('fails with instructions if the development dependencies are missing', async () => {
     await expect(pack()).rejects.toThrow(`npm ci in ${clone}`)
   })
 
-  test('packs what it packs here', async () => {
+  test('packs the same files as in the working tree', async () => {
     symlinkSync(join(root, 'node_modules'), join(clone, 'node_modules'), 'junction')
     expect(await pack()).toEqual(inject('packed'))
   })
 
-  test('builds anew only what has changed', async () => {
+  test('rebuilds only when the inputs change or dist/ is missing', async () => {
     const build = (): Promise<string> => runNode(clone, 'scripts/build.mjs')
     expect(await build()).toBe('dist/ is up to date\n')
     const source = join(clone, 'src/memory.ts')

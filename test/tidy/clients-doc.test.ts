@@ -3,12 +3,12 @@ import { CLIENTS, type Topology } from '../../scripts/client-matrix.mjs'
 import { CLUSTER_LIBRARIES, LIBRARIES, SENTINEL_LIBRARIES } from '../support/clients/libraries.js'
 import { read } from './tree.js'
 
-/** The list of clients, the table of docs/clients.md and the tests that run on the clients agree. */
+/** Checks that the client matrix, the table in docs/clients.md and the tested clients agree. */
 
-test('the table of docs/clients.md has the rows of the list', () => {
+test('the table in docs/clients.md matches the client matrix', () => {
   const rows = CLIENTS.map(({ packages, on }) => {
-    const cells = [on.server, on.sentinel, on.cluster].map((one) =>
-      typeof one === 'string' ? 'no' : one.wake === 'none' ? 'polls' : 'yes',
+    const cells = [on.server, on.sentinel, on.cluster].map((support) =>
+      typeof support === 'string' ? 'no' : support.wake === 'none' ? 'polls' : 'yes',
     )
     return `| ${[packages, ...cells].join(' | ')} |`
   })
@@ -19,8 +19,8 @@ test.each([
   ['server', LIBRARIES],
   ['sentinel', SENTINEL_LIBRARIES],
   ['cluster', CLUSTER_LIBRARIES],
-] as [Topology, readonly { readonly of?: string }[]][])('all that the list promises is tested: %s', (topology, libraries) => {
-  const promised = CLIENTS.filter(({ on }) => typeof on[topology] !== 'string').map(({ id }) => id)
+] as [Topology, readonly { readonly of?: string }[]][])('every supported client is tested: %s', (topology, libraries) => {
+  const supported = CLIENTS.filter(({ on }) => typeof on[topology] !== 'string').map(({ id }) => id)
   const tested = new Set(libraries.flatMap(({ of }) => of ?? []))
-  expect([...tested].sort()).toEqual(promised.sort())
+  expect([...tested].sort()).toEqual(supported.sort())
 })

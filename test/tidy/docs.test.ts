@@ -4,19 +4,19 @@ import { describe, expect, test } from 'vitest'
 import { deadLinks } from './links.js'
 import { projectFiles, read } from './tree.js'
 
-/** A page that names a test as its proof, or another page, is only as good as its links. */
+/** Checks the links from Markdown pages to other pages, tests and sources. */
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const pages = projectFiles().filter((file) => file.endsWith('.md'))
 
-test.each(pages)('every link of %s leads somewhere', (page) => {
+test.each(pages)('%s has no dead links', (page) => {
   expect(deadLinks(page, read(page), (path) => existsSync(`${root}/${path}`))).toEqual([])
 })
 
-describe('this test notices', () => {
+describe('the check detects', () => {
   const text = '# A heading, `code` and all\n[a](#a-heading-code-and-all) [b](#none) [c](gone.md) [d](here.md) [e](https://host/)'
 
-  test('links to nothing', () => {
+  test('missing files and anchors', () => {
     expect(deadLinks('docs/page.md', text, (path) => path !== 'docs/gone.md')).toEqual(['#none', 'gone.md'])
   })
 })

@@ -2,26 +2,26 @@ import { describe, expect, test } from 'vitest'
 import { filesIn, importsOf, read } from './tree.js'
 
 /**
- * The layers of src/, top to bottom. A part (a folder, or a file) may import itself and whatever is on a line below its own; not what is
- * above, and not its neighbours.
+ * The layers of src/, from top to bottom. A part (a directory or a file) may import from itself and from lower layers, but not from higher
+ * layers or from other parts of its own layer.
  */
 const LAYERS: readonly (readonly string[])[] = [
-  // The command line: a program on top of all.
+  // The CLI, built on everything else.
   ['cli/'],
-  // What the package exports.
+  // The package's exports.
   ['index.ts', 'memory.ts'],
-  // The API of halocksmith 2, in terms of a locksmith.
+  // The halocksmith 2 API, implemented on a locksmith.
   ['v2/'],
-  // The object that a program makes: it ties what follows together.
+  // The facade that applications create. It wires the lower layers together.
   ['locksmith/'],
-  // What is asked, how one waits for it, how one keeps it.
+  // Lock definitions, waiting, lease renewal and options.
   ['locks/'],
   ['acquire/'],
   ['lease/'],
   ['options/'],
-  // Which store the options mean.
+  // Selects the store from the options.
   ['store/choose.ts'],
-  // Redis: which store and client, what a list of nodes is, and which of them is the primary.
+  // Redis: store and client selection, topology discovery and primary tracking.
   ['store/redis/open.ts'],
   ['store/redis/topology/'],
   ['store/redis/quorum/'],
@@ -29,9 +29,9 @@ const LAYERS: readonly (readonly string[])[] = [
   ['store/redis/options/'],
   ['store/redis/clients/'],
   ['store/memory/'],
-  // The contract, and what all stores have in common.
+  // The store interface and shared store code.
   ['store/'],
-  // What everybody may import.
+  // Available to all layers.
   ['checks.ts'],
   ['warnings.ts'],
   ['events.ts'],
@@ -39,106 +39,108 @@ const LAYERS: readonly (readonly string[])[] = [
   ['util/'],
 ]
 
-/** The outer ring: parts that use the package as any program does, by what it exports. */
+/** The outer ring: integrations that use only the public API, like any application. */
 const OUTER_RING = ['dashboard/', 'fence/', 'nestjs/', 'opentelemetry/', 'testing/']
-/** The one exception to that: the command line serves it. */
-const SERVED = ['dashboard/index.ts']
+/** The only import of the outer ring: the CLI serves the dashboard. */
+const CLI_EXCEPTIONS = ['dashboard/index.ts']
 const PUBLIC_API = ['index.ts', 'memory.ts', 'store/index.ts', 'store/redis/clients/index.ts']
-/** Node's own timers, which everybody takes from there; how not to hold up others; and checks, so that what is wrong reads alike everywhere. */
-const OF_ALL = ['util/node.ts', 'util/slices.ts', 'checks.ts']
+/** Internals that the outer ring may also import: native timers, event loop yielding, and validation (for consistent error messages). */
+const SHARED_INTERNALS = ['util/node.ts', 'util/slices.ts', 'checks.ts']
 
-/** Files that only one folder may import. */
+/** Files that only one directory may import. */
 const PRIVATE: Record<string, string> = {
   'store/redis/scripts.generated.ts': 'store/redis/',
 }
 
-/** Packages, and where they may be imported; Node's own modules may be anywhere. */
+/** The directory that may import each package. Node's built-in modules are allowed everywhere. */
 const PACKAGES: Record<string, string> = {
   '@nestjs/common': 'nestjs/',
   '@nestjs/core': 'nestjs/',
   '@opentelemetry/api': 'opentelemetry/',
 }
 
-/** What is imported: from a file in src, a path in src or a package's name. */
+/** Maps each file in src to its imports: paths in src, or package names. */
 type Imports = Record<string, string[]>
 
-/** The part that a file belongs to: the longest that matches, so that a file of its own goes before its folder. */
-function partOf(path: string): string | undefined {
+/** Returns the part that a file belongs to. The longest match wins, so a listed file takes precedence over its directory. */
+function getPart(path: string): string | undefined {
   const matches = [...LAYERS.flat(), ...OUTER_RING].filter((part) => (part.endsWith('/') ? path.startsWith(part) : path === part))
   return matches.sort((a, b) => b.length - a.length)[0]
 }
 
-const rankOf = (part: string): number => LAYERS.findIndex((parts) => parts.includes(part))
+const getRank = (part: string): number => LAYERS.findIndex((parts) => parts.includes(part))
 
-/** Why a file may not import another, or undefined. */
-function objection(from: string, to: string, files: readonly string[]): string | undefined {
+/** Returns why the import is forbidden, or undefined if it is allowed. */
+function checkImport(from: string, to: string, files: readonly string[]): string | undefined {
   if (to.startsWith('node:')) return undefined
   if (!files.includes(to)) {
     if (to.endsWith('.ts')) return 'there is no such file'
     const allowed = PACKAGES[to]
     return allowed && from.startsWith(allowed) ? undefined : `the package may be imported in: ${allowed ?? 'nothing'}`
   }
-  const only = PRIVATE[to]
-  if (only && !from.startsWith(only)) return `only ${only} may`
-  const [fromPart, toPart] = [partOf(from), partOf(to)]
-  if (!fromPart || !toPart) return 'a file in no layer: put it into the table of this test'
+  const allowedDir = PRIVATE[to]
+  if (allowedDir && !from.startsWith(allowedDir)) return `only ${allowedDir} may import this file`
+  const [fromPart, toPart] = [getPart(from), getPart(to)]
+  if (!fromPart || !toPart) return 'the file is in no layer: add it to LAYERS'
   if (fromPart === toPart) return undefined
   if (OUTER_RING.includes(fromPart))
-    return PUBLIC_API.includes(to) || OF_ALL.includes(to) ? undefined : 'the outer ring sees the public API only'
-  if (fromPart === 'cli/' && SERVED.includes(to)) return undefined
-  if (OUTER_RING.includes(toPart)) return 'the outer ring is imported by nobody'
-  return rankOf(fromPart) < rankOf(toPart) ? undefined : 'imports point down only'
+    return PUBLIC_API.includes(to) || SHARED_INTERNALS.includes(to) ? undefined : 'the outer ring may import only the public API'
+  if (fromPart === 'cli/' && CLI_EXCEPTIONS.includes(to)) return undefined
+  if (OUTER_RING.includes(toPart)) return 'the outer ring must not be imported'
+  return getRank(fromPart) < getRank(toPart) ? undefined : 'only lower layers may be imported'
 }
 
-function violations(imports: Imports): string[] {
+function findViolations(imports: Imports): string[] {
   const files = Object.keys(imports)
   return Object.entries(imports).flatMap(([from, targets]) =>
     targets.flatMap((to) => {
-      const why = objection(from, to, files)
-      return why ? [`${from} -> ${to}: ${why}`] : []
+      const reason = checkImport(from, to, files)
+      return reason ? [`${from} -> ${to}: ${reason}`] : []
     }),
   )
 }
 
-/** The files of one circle of imports, or undefined. */
-function cycle(imports: Imports): string[] | undefined {
-  const done = new Set<string>()
-  const walk = (file: string, trail: readonly string[]): string[] | undefined => {
-    if (trail.includes(file)) return [...trail.slice(trail.indexOf(file)), file]
-    if (done.has(file)) return undefined
+/** Returns the files of one import cycle, or undefined. */
+function findCycle(imports: Imports): string[] | undefined {
+  const visited = new Set<string>()
+  const walk = (file: string, stack: readonly string[]): string[] | undefined => {
+    if (stack.includes(file)) return [...stack.slice(stack.indexOf(file)), file]
+    if (visited.has(file)) return undefined
     for (const next of imports[file] ?? []) {
-      const found = walk(next, [...trail, file])
-      if (found) return found
+      const cycle = walk(next, [...stack, file])
+      if (cycle) return cycle
     }
-    done.add(file)
+    visited.add(file)
     return undefined
   }
   for (const file of Object.keys(imports)) {
-    const found = walk(file, [])
-    if (found) return found
+    const cycle = walk(file, [])
+    if (cycle) return cycle
   }
   return undefined
 }
 
-const inSrc = (path: string): string => path.replace(/^src\//, '')
-/** Those that are generated are texts, which import nothing, whatever stands in them. */
+const relativeToSrc = (path: string): string => path.replace(/^src\//, '')
+/** Generated files contain only strings, which may look like imports. */
 const readCode = (file: string): string => (file.endsWith('.generated.ts') ? '' : read(file))
-const actual: Imports = Object.fromEntries(filesIn('src', '.ts').map((file) => [inSrc(file), importsOf(file, readCode(file)).map(inSrc)]))
+const actual: Imports = Object.fromEntries(
+  filesIn('src', '.ts').map((file) => [relativeToSrc(file), importsOf(file, readCode(file)).map(relativeToSrc)]),
+)
 
-test('imports point down', () => {
-  expect(violations(actual)).toEqual([])
+test('files import only from lower layers', () => {
+  expect(findViolations(actual)).toEqual([])
 })
 
-test('there is no circle of imports', () => {
-  expect(cycle(actual)).toBeUndefined()
+test('there are no import cycles', () => {
+  expect(findCycle(actual)).toBeUndefined()
 })
 
 test('every file is in a layer', () => {
-  expect(Object.keys(actual).filter((file) => !partOf(file))).toEqual([])
+  expect(Object.keys(actual).filter((file) => !getPart(file))).toEqual([])
 })
 
-describe('this test notices', () => {
-  const everything: Imports = {
+describe('the check detects', () => {
+  const baseImports: Imports = {
     'index.ts': [],
     'locksmith/locksmith.ts': [],
     'store/store.ts': [],
@@ -174,14 +176,14 @@ describe('this test notices', () => {
     ['store/redis/clients/index.ts', 'left-pad'],
     ['store/redis/clients/index.ts', 'store/redis/clients/missing.ts'],
   ])('%s -> %s', (from, to) => {
-    expect(violations({ ...everything, [from]: [to] })).toHaveLength(1)
+    expect(findViolations({ ...baseImports, [from]: [to] })).toHaveLength(1)
   })
 
-  test('a circle', () => {
-    expect(cycle({ a: ['b'], b: ['c', 'd'], c: [], d: ['b'] })).toEqual(['b', 'd', 'b'])
+  test('a cycle', () => {
+    expect(findCycle({ a: ['b'], b: ['c', 'd'], c: [], d: ['b'] })).toEqual(['b', 'd', 'b'])
   })
 
-  test('every form of import, and none in a comment', () => {
+  test('every import form, except in comments', () => {
     const text = `
       import { a } from './a.js'
       import type { B } from '../b.js'

@@ -3,68 +3,73 @@ import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 
-/** A program pays for what it uses: the rest is loaded when it is first called. */
+/** Checks that modules are loaded lazily, so that an application pays only for the features it uses. */
 
 const root = dirname(fileURLToPath(new URL('..', import.meta.url)))
 
-/** What a locksmith with a Redis URL loads before its first lock. */
-const OF_SERVERS = ['/clients/own/', '/options/addresses/', '/topology/']
-/** What every locksmith loads. */
-const OF_LOCKSMITHS = ['/acquire/', '/lease/', '/locks/', '/options/', '/store/', 'choose.ts', 'claims.ts']
-/** What only some programs need. */
-const LATER = [
+/** Modules that a locksmith with a Redis URL loads before its first lock. */
+const REDIS_MODULES = ['/clients/own/', '/options/addresses/', '/topology/']
+/** Modules that every locksmith loads. */
+const CORE_MODULES = ['/acquire/', '/lease/', '/locks/', '/options/', '/store/', 'choose.ts', 'claims.ts']
+/** Modules that only some applications need. */
+const LAZY_MODULES = [
   ...['@redis/client', '/dashboard/', '/fence/', '/nestjs/', '/opentelemetry/', '@opentelemetry', '/cli/', '/testing/'],
   ...['/clients/glide/', '/clients/ioredis/', '/clients/legacy/', 'cluster.ts', 'sentinel.ts', '/redis/quorum/'],
   ...['promoter.ts', 'setnx-store.ts', 'file-engine.ts', 'postgres-engine.ts', 'lease/thread.ts'],
   ...['once.ts', 'lead.ts', 'reentrant.ts', 'web-locks.ts'],
 ]
 /** Node's modules that are slow to load. */
-const OF_NODE = ['NativeModule crypto', 'NativeModule http', 'NativeModule net', 'NativeModule tls']
+const SLOW_BUILTINS = ['NativeModule crypto', 'NativeModule http', 'NativeModule net', 'NativeModule tls']
 
-/** What is loaded after a program has done `work`: files, the sources that the bundler's comments in them name, and Node's modules. */
-function loadedAfter(work: string, env: NodeJS.ProcessEnv = {}): string[] {
-  const program = `(async () => { const main = require('halocksmith'); ${work}
+/** Runs `code` in a new process. Returns the loaded files, the sources named in their bundler comments, and the loaded Node modules. */
+function loadedAfter(code: string, env: NodeJS.ProcessEnv = {}): string[] {
+  const program = `(async () => { const main = require('halocksmith'); ${code}
     const files = Object.keys(require.cache)
     const sources = files.flatMap((file) => require('node:fs').readFileSync(file, 'utf8').match(/(?<=^\\/\\/ )src\\/.*\\.ts$/gm) ?? [])
     console.log(JSON.stringify([...files, ...sources, ...process.moduleLoadList])) })()`
-  const { JEST_WORKER_ID: _, ...usual } = process.env
-  return JSON.parse(execFileSync(process.execPath, ['-e', program], { cwd: root, encoding: 'utf8', env: { ...usual, ...env } })) as string[]
+  const { JEST_WORKER_ID: _, ...baseEnv } = process.env
+  return JSON.parse(
+    execFileSync(process.execPath, ['-e', program], { cwd: root, encoding: 'utf8', env: { ...baseEnv, ...env } }),
+  ) as string[]
 }
-const foundIn = (files: readonly string[], parts: readonly string[]): string[] =>
+const findLoaded = (files: readonly string[], parts: readonly string[]): string[] =>
   parts.filter((part) => files.some((file) => file.replace(root, '').includes(part)))
 
-test('importing the package loads next to nothing', () => {
+test('importing the package loads only a few files', () => {
   const files = loadedAfter('')
-  expect(foundIn(files, [...LATER, ...OF_LOCKSMITHS, ...OF_SERVERS, ...OF_NODE])).toEqual([])
+  expect(findLoaded(files, [...LAZY_MODULES, ...CORE_MODULES, ...REDIS_MODULES, ...SLOW_BUILTINS])).toEqual([])
   expect(files.filter((file) => file.startsWith(root)).length).toBeLessThan(5)
 })
 
-test('making a locksmith loads what fits its server', () => {
+test('creating a locksmith loads only the modules for its store', () => {
   const files = loadedAfter('main.createLocksmith()')
-  expect(foundIn(files, LATER)).toEqual([])
-  expect(foundIn(files, OF_SERVERS)).toEqual(OF_SERVERS)
+  expect(findLoaded(files, LAZY_MODULES)).toEqual([])
+  expect(findLoaded(files, REDIS_MODULES)).toEqual(REDIS_MODULES)
 })
 
 test.each([
   ['file:unused', 'file-engine.ts'],
   ['postgres://127.0.0.1/unused', 'postgres-engine.ts'],
 ])('a locksmith for %s loads no other store', (url, engine) => {
-  expect(foundIn(loadedAfter(`main.createLocksmith({ url: '${url}' })`), [...LATER, '/clients/', '/topology/'])).toEqual([engine])
+  expect(findLoaded(loadedAfter(`main.createLocksmith({ url: '${url}' })`), [...LAZY_MODULES, '/clients/', '/topology/'])).toEqual([engine])
 })
 
-test('using one in memory loads nothing for servers', () => {
-  const work = `const { MemoryStore } = require('halocksmith/memory')
+test('the memory store loads no server modules', () => {
+  const code = `const { MemoryStore } = require('halocksmith/memory')
     const locksmith = main.createLocksmith({ store: new MemoryStore() }); await locksmith.using('a', () => 1)`
-  expect(foundIn(loadedAfter(work), [...LATER, '/clients/', '/topology/'])).toEqual([])
-  expect(foundIn(loadedAfter(`${work}; await locksmith.once('a', () => 1); locksmith.locks`), LATER)).toEqual(['once.ts', 'web-locks.ts'])
+  expect(findLoaded(loadedAfter(code), [...LAZY_MODULES, '/clients/', '/topology/'])).toEqual([])
+  expect(findLoaded(loadedAfter(`${code}; await locksmith.once('a', () => 1); locksmith.locks`), LAZY_MODULES)).toEqual([
+    'once.ts',
+    'web-locks.ts',
+  ])
 })
 
-test('a caller’s client loads its own adapter', () => {
-  const work = `main.createLocksmith({ client: { customCommand() {} } })`
-  expect(foundIn(loadedAfter(`try { ${work} } catch {}`), LATER)).toEqual(['/clients/glide/'])
+test('an external client loads only its adapter', () => {
+  const code = `main.createLocksmith({ client: { customCommand() {} } })`
+  expect(findLoaded(loadedAfter(`try { ${code} } catch {}`), LAZY_MODULES)).toEqual(['/clients/glide/'])
 })
 
-test('in Jest all is loaded at once, because it may reset modules later', () => {
-  const expected = [...OF_LOCKSMITHS, ...OF_SERVERS, 'file-engine.ts', 'postgres-engine.ts', '/clients/ioredis/']
-  expect(foundIn(loadedAfter('', { JEST_WORKER_ID: '1' }), expected)).toEqual(expected)
+test('loads everything eagerly under Jest, which may reset modules later', () => {
+  const expected = [...CORE_MODULES, ...REDIS_MODULES, 'file-engine.ts', 'postgres-engine.ts', '/clients/ioredis/']
+  expect(findLoaded(loadedAfter('', { JEST_WORKER_ID: '1' }), expected)).toEqual(expected)
 })

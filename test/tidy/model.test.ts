@@ -2,84 +2,84 @@ import { describe, expect, test } from 'vitest'
 import { allRuns, flawsOf, type Run } from '../../model/check.mjs'
 import { filesIn, read } from './tree.js'
 
-/** The models of the protocol are only as good as what ties them to the code. Spin itself is run by `npm run check:model`. */
+/** Checks that the protocol models stay in sync with the code. `npm run check:model` runs Spin itself. */
 
 const LUA = 'src/store/redis/lua/'
 const page = read('model/README.md')
 const steps = filesIn('model', '.pml').map(read).join('\n')
-const codeIn = (text = ''): string[] => Array.from(text.matchAll(/`([^`]+)`/g), ([, code = '']) => code)
+const getCodeSpans = (text = ''): string[] => Array.from(text.matchAll(/`([^`]+)`/g), ([, code = '']) => code)
 
-/** The rows of the table that begins with this heading, as cells. */
-function rowsOf(text: string, heading: string): string[][] {
+/** Returns the cells of the table whose first column has this heading. */
+function getRows(text: string, heading: string): string[][] {
   const [, table = ''] = text.split(`\n| ${heading} |`)
   const lines = table.split('\n').slice(2)
   const end = lines.findIndex((line) => !line.startsWith('|'))
   return lines.slice(0, end === -1 ? undefined : end).map((line) => line.split('|').slice(1, -1))
 }
 
-/** What is wrong with the table that maps the scripts to steps, given the scripts by their paths. */
-function gaps(text: string, scripts: Record<string, string>): string[] {
-  const found: string[] = []
+/** Returns the errors in the table that maps scripts to model steps. `scripts` maps paths to sources. */
+function findGaps(text: string, scripts: Record<string, string>): string[] {
+  const problems: string[] = []
   const mapped = new Set<string>()
-  for (const [scripted, , step] of rowsOf(text, 'scripts')) {
-    const [file = '', ...functions] = codeIn(scripted)
+  for (const [scriptCell, , step] of getRows(text, 'scripts')) {
+    const [file = '', ...functions] = getCodeSpans(scriptCell)
     for (const name of functions) mapped.add(`${file} ${name}`)
     mapped.add(file)
-    if (scripts[file] === undefined) found.push(`there is no ${file}`)
-    else found.push(...functions.filter((name) => !scripts[file]?.includes(`function ${name}(`)).map((name) => `${file} has no ${name}`))
-    const words = codeIn(step).flatMap((code) => code.match(/^\w+(?!\.pml)\b/) ?? [])
-    found.push(...words.filter((word) => !new RegExp(`\\b${word}\\b`).test(steps)).map((word) => `the model has no ${word}`))
+    if (scripts[file] === undefined) problems.push(`there is no ${file}`)
+    else problems.push(...functions.filter((name) => !scripts[file]?.includes(`function ${name}(`)).map((name) => `${file} has no ${name}`))
+    const words = getCodeSpans(step).flatMap((code) => code.match(/^\w+(?!\.pml)\b/) ?? [])
+    problems.push(...words.filter((word) => !new RegExp(`\\b${word}\\b`).test(steps)).map((word) => `the model has no ${word}`))
   }
   for (const file of Object.keys(scripts)) {
     const operation = /^ops\/(.*)\.lua$/.exec(file)?.[1]?.replaceAll('-', '_')
-    if (!mapped.has(operation === undefined ? file : `${file} ${operation}`)) found.push(`${file} is not in the table`)
+    if (!mapped.has(operation === undefined ? file : `${file} ${operation}`)) problems.push(`${file} is not in the table`)
   }
-  return found
+  return problems
 }
 
 const scripts = Object.fromEntries(
   filesIn(LUA, '.lua')
     .map((path) => [path.slice(LUA.length), read(path)] as const)
-    // Locks of halocksmith 2 and the memory of voters are no part of this model.
+    // This model does not cover halocksmith 2 locks or voter records.
     .filter(([file]) => /^(?:ops|fast-path|includes)\//.test(file)),
 )
 
-test('each part of the scripts has its step in the model, and none that is named is gone', () => {
+test('the table maps every script to a model step, and has no stale entries', () => {
   expect(Object.keys(scripts)).toContain('ops/acquire.lua')
-  expect(gaps(page, scripts)).toEqual([])
+  expect(findGaps(page, scripts)).toEqual([])
 })
 
-describe('that notices', () => {
+describe('the check detects', () => {
   test.each([
-    ['a function that is gone', { 'ops/renew.lua': '' }, ['ops/renew.lua has no renew']],
+    ['a removed function', { 'ops/renew.lua': '' }, ['ops/renew.lua has no renew']],
     ['an operation without a step', { 'ops/lend.lua': 'local function lend() end' }, ['ops/lend.lua is not in the table']],
     ['a new include', { 'includes/luck.lua': '' }, ['includes/luck.lua is not in the table']],
-  ])('%s', (_what, changed, expected) => {
-    expect(gaps(page, { ...scripts, ...changed })).toEqual(expected)
+  ])('%s', (_title, changed, expected) => {
+    expect(findGaps(page, { ...scripts, ...changed })).toEqual(expected)
   })
 
-  test('a step that is gone', () => {
-    expect(gaps(page.replace('| `acquire` |', '| `aquire` |'), scripts)).toEqual(['the model has no aquire'])
+  test('a removed step', () => {
+    expect(findGaps(page.replace('| `acquire` |', '| `aquire` |'), scripts)).toEqual(['the model has no aquire'])
   })
 })
 
-describe('the runs', () => {
-  test('have names of their own, and a run that holds beside each mutation', async () => {
+describe('model runs', () => {
+  test('have unique names, and every mutation has a passing baseline', async () => {
     expect(flawsOf(await allRuns())).toEqual([])
   })
 
-  test('are those in the table of their page', async () => {
+  test('match the table on their page', async () => {
     const runs = await allRuns()
     const pages = filesIn('model', '.md').map(read)
     for (const model of new Set(runs.map((run) => run.model))) {
       const table = pages.flatMap((text) => text.split(`<!-- runs of ${model} -->`)[1]?.split('<!-- end of runs -->')[0] ?? [])
       expect(table, `one page with a table of ${model}`).toHaveLength(1)
-      const names = rowsOf(`${table[0]}`, 'run').map(([name]) => name?.trim())
+      const names = getRows(`${table[0]}`, 'run').map(([name]) => name?.trim())
       expect(names, 'run `node model/check.mjs --write`').toEqual(runs.filter((run) => run.model === model).map(({ name }) => name))
     }
   })
 
-  test('with a mutation that no run without it stands beside are refused', () => {
+  test('are rejected if a mutation has no baseline or a name is duplicated', () => {
     const holds: Run = { model: 'a.pml', name: 'a', defines: { A: 1 }, check: 'safety', expect: 'holds' }
     const mutation: Run = { ...holds, name: 'b', defines: { A: 1, B: 1 }, expect: 'violated', violates: /b/ }
     expect(flawsOf([holds, mutation])).toEqual([])

@@ -7,28 +7,28 @@ import { npm } from '../package/run.js'
 import { deadLinks } from './links.js'
 import { projectFiles, read } from './tree.js'
 
-// What npm test has built, loaded by its name as a program does. Its types are the business of scripts/check-types.mjs.
+// Tests the built package, loaded by name as an application would. scripts/check-types.mjs tests its types.
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const { exports, typesVersions, dependencies, peerDependencies, peerDependenciesMeta, scripts } = JSON.parse(read('package.json'))
-/** What a program gets with the package, by the lock file. */
+/** The packages that are installed for users, according to the lock file. */
 const installed: Record<string, object> = Object.fromEntries(
   Object.entries<{ dev?: boolean; devOptional?: boolean }>(JSON.parse(read('package-lock.json')).packages).filter(
-    // The latter are needed here, and could be used by a dependency if the program has them.
+    // `devOptional` marks development dependencies that are also optional dependencies of another package.
     ([, { dev, devOptional }]) => dev !== true && devOptional !== true,
   ),
 )
 const subpaths = Object.keys(exports).filter((path) => path !== '.' && path !== './package.json')
 const names = ['halocksmith', ...subpaths.map((path) => path.replace(/^\./, 'halocksmith'))]
 
-/** What a plain Node process, which knows nothing of vitest's module loader, makes of an ES module that also has `require`. */
-function inNode(code: string): any {
+/** Runs an ES module, with `require` in scope, in a plain Node process without vitest's loader. Returns its output parsed as JSON. */
+function evalInNode(code: string): any {
   const text = `import { createRequire } from 'node:module'; const require = createRequire(process.cwd() + '/x'); ${code}`
   return JSON.parse(execFileSync(process.execPath, ['--input-type=module', '-e', text], { cwd: root, encoding: 'utf8' }))
 }
 
-/** What each name has by `require` and by `import`. One process tells of all. */
-const loaded: Record<string, { required: string[]; imported: string[]; different: string[] }> = inNode(`
+/** The exports of each entry point through `require` and `import`, collected in one process. */
+const loaded: Record<string, { required: string[]; imported: string[]; different: string[] }> = evalInNode(`
   const loaded = {}
   for (const name of ${JSON.stringify(names)}) {
     const [required, imported] = [require(name), await import(name)]
@@ -38,11 +38,11 @@ const loaded: Record<string, { required: string[]; imported: string[]; different
   console.log(JSON.stringify(loaded))`)
 
 test("require('halocksmith') is the factory, with every export as a property", () => {
-  const seen = inNode(`
+  const result = evalInNode(`
     const halocksmith = require('halocksmith')
     const { default: factory } = await import('halocksmith')
     console.log(JSON.stringify({ type: typeof halocksmith, isDefault: factory === halocksmith }))`)
-  expect(seen).toEqual({ type: 'function', isDefault: true })
+  expect(result).toEqual({ type: 'function', isDefault: true })
   const { imported, different } = loaded.halocksmith!
   expect(different).toEqual([])
   expect(imported).toEqual(expect.arrayContaining(['createLocksmith', 'LockTimeoutError', 'LockLostError', 'default']))
@@ -55,26 +55,26 @@ test.each(names.slice(1))('%s is the same module for require and import', (name)
   expect(different).toEqual([])
 })
 
-test('loading it loads no Redis client and starts nothing', () => {
-  const seen = inNode(`
+test('loading the package loads no Redis client and opens no handles', () => {
+  const result = evalInNode(`
     for (const name of ${JSON.stringify(names.filter((name) => !/nestjs|opentelemetry/.test(name)))}) require(name)
     const files = Object.keys(require.cache).filter(file => file.includes('node_modules'))
     console.log(JSON.stringify({ files, active: process.getActiveResourcesInfo().filter(kind => kind !== 'PipeWrap') }))`)
-  expect(seen).toEqual({ files: [], active: [] })
+  expect(result).toEqual({ files: [], active: [] })
 })
 
-test('compilers that do not read "exports" find the types of every sub-path', () => {
+test('typesVersions covers every subpath, for compilers that ignore "exports"', () => {
   const fromExports = subpaths.map((path) => [path.replace('./', ''), [exports[path].require.types]])
   expect(typesVersions['*']).toEqual(Object.fromEntries(fromExports))
 })
 
-test('there is no runtime dependency', () => {
+test('has no runtime dependencies', () => {
   expect(dependencies).toBeUndefined()
   expect(Object.keys(installed)).toEqual([''])
 })
 
-test('it can be installed beside any version of what is optional', () => {
-  // npm would refuse to install or update it in a program that has another one, and may have no use for that part.
+test('peer dependencies are optional and accept any version', () => {
+  // With a narrower range, npm would refuse to install or update the package next to another version, even if the integration is unused.
   expect(new Set(Object.values(peerDependencies))).toEqual(new Set(['*']))
   expect(
     Object.entries<any>(peerDependenciesMeta)
@@ -83,30 +83,30 @@ test('it can be installed beside any version of what is optional', () => {
   ).toEqual(Object.keys(peerDependencies))
 })
 
-test('installing it runs nothing', () => {
-  // `prepare` is run before it is packed, and by those who install its sources from git.
+test('has no install scripts', () => {
+  // `prepare` only runs before packing and when installing from git.
   const hooks = ['preinstall', 'install', 'postinstall']
   expect(Object.keys(scripts).filter((name) => hooks.includes(name))).toEqual([])
-  // npm also builds what has this file.
+  // npm also runs node-gyp for a package that has this file.
   expect(existsSync(new URL('../../binding.gyp', import.meta.url))).toBe(false)
-  for (const one of Object.values(installed)) expect(one).not.toHaveProperty('hasInstallScript')
+  for (const entry of Object.values(installed)) expect(entry).not.toHaveProperty('hasInstallScript')
 })
 
-describe('in the package', async () => {
+describe('the packed package', async () => {
   const [{ files }] = JSON.parse(await npm(root, 'pack', '--dry-run', '--json', '--ignore-scripts'))
   const packed: string[] = files.map(({ path }: { path: string }) => path)
   const pages = packed.filter((file) => file.endsWith('.md'))
 
-  test('are the pages for users, and the pictures that they show', () => {
+  test('contains the user documentation and its images', () => {
     const manual = projectFiles().filter((file) => /^(README|CHANGELOG|docs\/[^/]+)\.md$/.test(file))
-    const shown = manual.flatMap((page) =>
+    const images = manual.flatMap((page) =>
       Array.from(read(page).matchAll(/!\[[^\]]*\]\(([^)]+)\)/g), ([, path = '']) => posix.join(posix.dirname(page), path)),
     )
-    const others = packed.filter((file) => !file.startsWith('dist/') && !['package.json', 'LICENSE'].includes(file))
-    expect(others.sort()).toEqual([...new Set([...manual, ...shown])].sort())
+    const otherFiles = packed.filter((file) => !file.startsWith('dist/') && !['package.json', 'LICENSE'].includes(file))
+    expect(otherFiles.sort()).toEqual([...new Set([...manual, ...images])].sort())
   })
 
-  test.each(pages)('every link of %s leads to a file that is there', (page) => {
+  test.each(pages)('has no dead links in %s', (page) => {
     expect(deadLinks(page, read(page), (path) => packed.includes(path))).toEqual([])
   })
 })

@@ -7,8 +7,8 @@ import { redisStoreSuite } from '../../conformance/redis-store-suite.js'
 import { TestRedis } from '../../support/servers/redis.js'
 
 /**
- * The conformance suite against several mutants at a time, all in this process: a test is a mutant, and notes by which case it was noticed.
- * Each has a server of its own.
+ * Runs the conformance suite against several mutants concurrently in this process. Each test is one mutant, has its own server, and records
+ * the case that killed the mutant.
  */
 
 type Scripts = Readonly<Record<'batch' | 'markVoter' | 'setnx', string>>
@@ -19,20 +19,20 @@ declare module 'vitest' {
   }
 }
 
-/** Most cases wait most of the time. Not more of them than in the suite's own test file, which a busy machine manages. */
-const CASES_AT_ONCE = 5
+/** Cases mostly wait. This matches the concurrency of the suite's own test file, which a busy machine can sustain. */
+const CONCURRENCY = 5
 
-/** What stores that are made now run. */
-const present = vi.hoisted(() => ({ scripts: { batch: '', markVoter: '', setnx: '' } as Scripts }))
+/** The scripts that newly created stores use. */
+const current = vi.hoisted(() => ({ scripts: { batch: '', markVoter: '', setnx: '' } as Scripts }))
 vi.mock('../../../src/store/redis/scripts.generated.js', () => ({
   get batch() {
-    return present.scripts.batch
+    return current.scripts.batch
   },
   get markVoter() {
-    return present.scripts.markVoter
+    return current.scripts.markVoter
   },
   get setnx() {
-    return present.scripts.setnx
+    return current.scripts.setnx
   },
 }))
 
@@ -40,21 +40,21 @@ const { original, mutants }: { original: Scripts; mutants: { id: string; scripts
   readFileSync(process.env.HALOCKSMITH_MUTANTS as string, 'utf8'),
 )
 
-// Each case has a bound of its own.
+// Each case has its own timeout.
 test.concurrent.for(mutants.map(({ id, scripts }) => [id, scripts] as const))('%s', { timeout: 600_000 }, async ([, scripts], { task }) => {
   const redis = new TestRedis()
   redis.server = await startRedis({ redis: inject('redisProgram') as FoundServer })
   try {
-    // Cases that run beside others can't take the memory from them.
+    // The out-of-memory cases would break other cases that run concurrently on the same server.
     const suite = redisStoreSuite(redis).filter(({ name }) => !name.startsWith('full memory:'))
-    task.meta.noticedBy = await firstNotice(suite, scripts)
+    task.meta.noticedBy = await findKillingCase(suite, scripts)
   } finally {
     await redis.server.kill()
   }
 })
 
-/** The name of the first case that notices; those that are under way then end without their server. */
-function firstNotice(suite: readonly ConformanceCase[], scripts: Scripts): Promise<string | undefined> {
+/** Returns the name of the first case that kills the mutant. Cases still running at that point lose their server. */
+function findKillingCase(suite: readonly ConformanceCase[], scripts: Scripts): Promise<string | undefined> {
   return new Promise((resolve) => {
     let done = false
     const end = (name?: string) => {
@@ -62,34 +62,34 @@ function firstNotice(suite: readonly ConformanceCase[], scripts: Scripts): Promi
       resolve(name)
     }
     const cases = suite.values()
-    const work = async () => {
-      for (const one of cases) {
+    const runWorker = async () => {
+      for (const testCase of cases) {
         if (done) return
-        if (await notices(one, scripts, () => done)) end(one.name)
+        if (await killsMutant(testCase, scripts, () => done)) end(testCase.name)
       }
     }
-    void Promise.all(Array.from({ length: CASES_AT_ONCE }, work)).then(() => end())
+    void Promise.all(Array.from({ length: CONCURRENCY }, runWorker)).then(() => end())
   })
 }
 
-/** What fails may have been the machine's doing: it counts if the case goes on failing, and passes in between with the scripts as they are. */
-async function notices(one: ConformanceCase, scripts: Scripts, isDone: () => boolean): Promise<boolean> {
-  for (const [tried, passes] of [
+/** To rule out flaky failures, the case must fail repeatedly with the mutant and pass in between with the original scripts. */
+async function killsMutant(testCase: ConformanceCase, scripts: Scripts, isDone: () => boolean): Promise<boolean> {
+  for (const [variant, shouldPass] of [
     [scripts, false],
     [original, true],
     [scripts, false],
     [original, true],
     [scripts, false],
   ] as const) {
-    if (isDone() || (await passesWith(one, tried)) !== passes) return false
+    if (isDone() || (await passesWith(testCase, variant)) !== shouldPass) return false
   }
   return true
 }
 
-/** A case makes its stores as soon as it begins, before another's turn. */
-function passesWith(one: ConformanceCase, scripts: Scripts): Promise<boolean> {
-  present.scripts = scripts
-  return one.run().then(
+/** A case creates its stores as soon as it starts, before another case can switch the scripts. */
+function passesWith(testCase: ConformanceCase, scripts: Scripts): Promise<boolean> {
+  current.scripts = scripts
+  return testCase.run().then(
     () => true,
     () => false,
   )

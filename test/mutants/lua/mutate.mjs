@@ -1,15 +1,15 @@
 // @ts-check
-/** Makes the mutants of a Lua file: each operator is one kind of mistake that people make. */
+/** Generates the mutants of a Lua file. Each operator models a common programming mistake. */
 
 import luaparse from 'luaparse'
 import { mutantOf } from '../mutant.mjs'
 
 /** @typedef {import('../mutant.mjs').Mutant} Mutant */
 /** @typedef {{ type: string, range: [number, number], [property: string]: any }} Node */
-/** @typedef {{ mutant: Mutant, text: string }} LuaMutant with its whole file as it is then */
+/** @typedef {{ mutant: Mutant, text: string }} LuaMutant a mutant and the full mutated source */
 /** @typedef {{ start: number, end: number, replacement: string, operator: string }} Change */
 
-/** Each comparison with its edge on the other side, and turned round. */
+/** Replacements for each comparison: the off-by-one variant and the negation. */
 const COMPARISONS = /** @type {Record<string, string[]>} */ ({
   '<': ['<=', '>='],
   '<=': ['<', '>'],
@@ -60,32 +60,37 @@ function visit(node, source, changes) {
 const OPERATORS = {
   BinaryExpression(node, source) {
     const comparisons = COMPARISONS[node.operator]
-    if (comparisons) return comparisons.map((other) => ({ ...signOf(node, source), replacement: other, operator: 'EqualityOperator' }))
-    const other = SWAPPED[node.operator]
-    return other ? [{ ...signOf(node, source), replacement: other, operator: 'ArithmeticOperator' }] : []
+    if (comparisons)
+      return comparisons.map((replacement) => ({
+        ...getOperatorRange(node, source),
+        replacement: replacement,
+        operator: 'EqualityOperator',
+      }))
+    const replacement = SWAPPED[node.operator]
+    return replacement ? [{ ...getOperatorRange(node, source), replacement: replacement, operator: 'ArithmeticOperator' }] : []
   },
   LogicalExpression: (node, source) => [
-    { ...signOf(node, source), replacement: /** @type {string} */ (SWAPPED[node.operator]), operator: 'LogicalOperator' },
+    { ...getOperatorRange(node, source), replacement: /** @type {string} */ (SWAPPED[node.operator]), operator: 'LogicalOperator' },
   ],
   UnaryExpression: (node, source) =>
     node.operator === '#'
       ? []
-      : [whole(node, source.slice(...node.argument.range), node.operator === 'not' ? 'BooleanLiteral' : 'UnaryOperator')],
-  BooleanLiteral: (node) => [whole(node, String(!node.value), 'BooleanLiteral')],
-  IfClause: ({ condition }) => ['true', 'false'].map((value) => whole(condition, value, 'ConditionalExpression')),
-  ElseifClause: ({ condition }) => ['true', 'false'].map((value) => whole(condition, value, 'ConditionalExpression')),
-  // A long time becomes a short one, a small number the next.
-  NumericLiteral: (node) => [whole(node, String(node.value < 100 ? node.value + 1 : Math.floor(node.value / 10)), 'NumericLiteral')],
+      : [replaceNode(node, source.slice(...node.argument.range), node.operator === 'not' ? 'BooleanLiteral' : 'UnaryOperator')],
+  BooleanLiteral: (node) => [replaceNode(node, String(!node.value), 'BooleanLiteral')],
+  IfClause: ({ condition }) => ['true', 'false'].map((value) => replaceNode(condition, value, 'ConditionalExpression')),
+  ElseifClause: ({ condition }) => ['true', 'false'].map((value) => replaceNode(condition, value, 'ConditionalExpression')),
+  // Large numbers (durations) are divided by ten; small numbers are incremented.
+  NumericLiteral: (node) => [replaceNode(node, String(node.value < 100 ? node.value + 1 : Math.floor(node.value / 10)), 'NumericLiteral')],
   MemberExpression({ base, identifier }) {
-    const other = base.name === 'math' && SWAPPED[identifier.name]
-    return other ? [whole(identifier, other, 'MethodExpression')] : []
+    const replacement = base.name === 'math' && SWAPPED[identifier.name]
+    return replacement ? [replaceNode(identifier, replacement, 'MethodExpression')] : []
   },
-  CallStatement: (node) => [whole(node, '', 'StatementRemoval')],
-  AssignmentStatement: (node) => [whole(node, '', 'StatementRemoval')],
+  CallStatement: (node) => [replaceNode(node, '', 'StatementRemoval')],
+  AssignmentStatement: (node) => [replaceNode(node, '', 'StatementRemoval')],
   ReturnStatement({ arguments: [first] }) {
     if (first === undefined || first.type === 'NilLiteral') return []
-    if (first.type !== 'StringLiteral') return [whole(first, 'nil', 'ReturnValue')]
-    return [whole(first, first.raw === "'0'" ? "'1'" : "'0'", 'ReturnValue')]
+    if (first.type !== 'StringLiteral') return [replaceNode(first, 'nil', 'ReturnValue')]
+    return [replaceNode(first, first.raw === "'0'" ? "'1'" : "'0'", 'ReturnValue')]
   },
 }
 
@@ -95,19 +100,19 @@ const OPERATORS = {
  * @param {string} operator
  * @returns {Change}
  */
-function whole({ range: [start, end] }, replacement, operator) {
+function replaceNode({ range: [start, end] }, replacement, operator) {
   return { start, end, replacement, operator }
 }
 
 /**
- * Where the sign of an expression with two sides stands.
+ * Returns the source range of a binary expression's operator.
  *
  * @param {Node} node
  * @param {string} source
  */
-function signOf({ left, right, operator }, source) {
-  // Between the two sides there may be brackets as well.
+function getOperatorRange({ left, right, operator }, source) {
+  // There may also be parentheses between the operands.
   const start = source.indexOf(operator, left.range[1])
-  if (start < 0 || start >= right.range[0]) throw new Error(`no ${operator} behind ${source.slice(...left.range)}`)
+  if (start < 0 || start >= right.range[0]) throw new Error(`no ${operator} after ${source.slice(...left.range)}`)
   return { start, end: start + operator.length }
 }

@@ -1,5 +1,5 @@
 // @ts-check
-/** Runs mutants of the Lua scripts: the tests, with a real Redis, get the module of scripts that the generator makes of a changed source. */
+/** Runs Lua mutants: generates the scripts module from each mutated source and runs the tests with it on a real Redis. */
 
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -33,29 +33,29 @@ export function luaMutants(selection) {
 }
 
 /**
- * First the conformance suite, which notices most of them in a moment; for the others, test files.
+ * Runs the conformance suite first, which kills most mutants quickly, and then test files for the remaining mutants.
  *
  * @param {readonly LuaMutant[]} mutants
- * @param {(result: Result) => void} report called for each as soon as it is done with
- * @param {(mutant: Mutant) => boolean} mayLive whether there is a reason why no test notices it
+ * @param {(result: Result) => void} report called as soon as each result is known
+ * @param {(mutant: Mutant) => boolean} isExpectedSurvivor whether the mutant is an expected survivor
  */
-export async function runLuaMutants(mutants, report, mayLive) {
-  const original = await scriptsWith()
+export async function runLuaMutants(mutants, report, isExpectedSurvivor) {
+  const original = await generateScripts()
   const jobs = await Promise.all(
     mutants.map(async ({ mutant, text }) => {
       const tests = testsOf(mutant.file.slice(LUA.length))
-      return { mutant, id: mutant.id, scripts: await scriptsWith(mutant, text), tests }
+      return { mutant, id: mutant.id, scripts: await generateScripts(mutant, text), tests }
     }),
   )
   const tests = await openTests(original)
   try {
     const inSuite = jobs.filter((job) => job.tests.includes(CONFORMANCE))
-    const noticed = await tests.conformance(inSuite, ({ mutant }, by) => report({ mutant, outcome: 'killed', by }))
-    for (const job of jobs.filter((one) => !noticed.has(one))) {
+    const killed = await tests.conformance(inSuite, ({ mutant }, by) => report({ mutant, outcome: 'killed', by }))
+    for (const job of jobs.filter((candidate) => !killed.has(candidate))) {
       const files = job.tests.filter((file) => file !== CONFORMANCE)
       let by = await tests.firstNotice(files, job.scripts)
-      // On a busy machine a case may miss the moment in which the mutant shows: whoever seems to survive is tried once more.
-      if (by === undefined && inSuite.includes(job) && !mayLive(job.mutant)) {
+      // On a busy machine a timing-sensitive case can miss a mutant, so retry unexpected survivors once.
+      if (by === undefined && inSuite.includes(job) && !isExpectedSurvivor(job.mutant)) {
         await tests.conformance([job], (_, name) => {
           by = name
         })
@@ -68,20 +68,20 @@ export async function runLuaMutants(mutants, report, mayLive) {
 }
 
 /**
- * The scripts as the generator makes them, with one source replaced.
+ * Generates the scripts, optionally with one source file replaced.
  *
  * @param {Mutant} [mutant]
- * @param {string} [text] of its file
+ * @param {string} [text] the mutated source of the mutant's file
  * @returns {Promise<Scripts>}
  */
-async function scriptsWith(mutant, text = '') {
-  const folder = mkdtempSync(join(tmpdir(), 'halocksmith-mutant-'))
+async function generateScripts(mutant, text = '') {
+  const dir = mkdtempSync(join(tmpdir(), 'halocksmith-mutant-'))
   try {
-    cpSync(join(PROJECT, LUA), folder, { recursive: true })
-    if (mutant) writeFileSync(join(folder, mutant.file.slice(LUA.length)), text)
-    const module = generate(folder).replaceAll(': string =', ' =')
+    cpSync(join(PROJECT, LUA), dir, { recursive: true })
+    if (mutant) writeFileSync(join(dir, mutant.file.slice(LUA.length)), text)
+    const module = generate(dir).replaceAll(': string =', ' =')
     return { ...(await import(`data:text/javascript,${encodeURIComponent(module)}`)) }
   } finally {
-    rmSync(folder, { recursive: true })
+    rmSync(dir, { recursive: true })
   }
 }

@@ -1,5 +1,5 @@
 // @ts-check
-/** A plugin of Stryker's: of all mutants that it makes, only those that were chosen are run. */
+/** A Stryker checker plugin that filters out the mutants that are not in the sample. */
 
 import { readFileSync } from 'node:fs'
 import { declareFactoryPlugin, PluginKind } from '@stryker-mutator/api/plugin'
@@ -8,7 +8,7 @@ import { mutantOfStryker } from './translate.mjs'
 
 /** @typedef {import('./translate.mjs').StrykerMutant} StrykerMutant */
 
-/** @param {{ selection: import('../mutant.mjs').Selection }} options Stryker's, with ours among them */
+/** @param {{ selection: import('../mutant.mjs').Selection }} options Stryker's options, extended with `selection` */
 function createChecker({ selection }) {
   /** @type {Map<string, string>} */
   const sources = new Map()

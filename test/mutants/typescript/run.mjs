@@ -1,5 +1,5 @@
 // @ts-check
-/** Has Stryker make mutants of the TypeScript core, and run those that were chosen against the tests that reach them. */
+/** Uses Stryker to mutate the TypeScript core, and runs each sampled mutant against the tests that cover it. */
 
 import { readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { Stryker } from '@stryker-mutator/core'
 import { mutantOfStryker } from './translate.mjs'
 
-/** What decides something: who waits, who holds, for how long. */
+/** The code that decides which claims wait, which hold the lock, and for how long. */
 const CORE = [
   'src/acquire/*.ts',
   'src/lease/*.ts',
@@ -24,44 +24,44 @@ const CORE = [
 
 /** @typedef {import('../mutant.mjs').Mutant} Mutant */
 /** @typedef {import('../mutant.mjs').Result} Result */
-/** @type {Partial<Record<string, import('../mutant.mjs').Outcome>>} what Stryker says of the others: they were not run */
+/** @type {Partial<Record<string, import('../mutant.mjs').Outcome>>} any other Stryker status means that the mutant was not run */
 const OUTCOMES = { Killed: 'killed', Timeout: 'timeout', Survived: 'survived', NoCoverage: 'survived' }
 
 /**
  * @param {import('../mutant.mjs').Selection} selection
- * @param {(result: Result) => void} report called for each, at the end
- * @param {(mutant: Mutant) => boolean} mayLive whether there is a reason why no test notices it
- * @returns {Promise<Mutant[]>} all that there are, chosen or not
- * @throws Error when a test fails without any mutant
+ * @param {(result: Result) => void} report called for each result at the end of the run
+ * @param {(mutant: Mutant) => boolean} isExpectedSurvivor whether the mutant is an expected survivor
+ * @returns {Promise<Mutant[]>} all mutants, including those outside the sample
+ * @throws Error if a test fails on the unmodified code
  */
-export async function runTypeScriptMutants(selection, report, mayLive) {
+export async function runTypeScriptMutants(selection, report, isExpectedSurvivor) {
   const { all, results } = await run(selection, true)
-  // The word that ends a run at its first failure may come so late that it ends the next one instead, whose mutant then seems to survive.
-  const doubtful = results.filter(({ outcome, mutant }) => outcome === 'survived' && !mayLive(mutant))
-  for (const result of results) if (!doubtful.includes(result)) report(result)
-  if (doubtful.length === 0) return all
-  const again = await run({ share: 0, only: doubtful.map(({ mutant }) => mutant.id) }, false)
-  for (const result of again.results) report(result)
+  // The cancellation triggered by `bail` can arrive late and cancel the next run instead, whose mutant then appears to survive.
+  const unexpected = results.filter(({ outcome, mutant }) => outcome === 'survived' && !isExpectedSurvivor(mutant))
+  for (const result of results) if (!unexpected.includes(result)) report(result)
+  if (unexpected.length === 0) return all
+  const retry = await run({ share: 0, only: unexpected.map(({ mutant }) => mutant.id) }, false)
+  for (const result of retry.results) report(result)
   return all
 }
 
 /**
  * @param {import('../mutant.mjs').Selection} selection
- * @param {boolean} bails whether the tests of a mutant end at the first failure
+ * @param {boolean} bail whether to stop testing a mutant at the first failure
  * @returns {Promise<{ all: Mutant[], results: Result[] }>}
  */
-async function run(selection, bails) {
+async function run(selection, bail) {
   const here = (/** @type {string} */ path) => fileURLToPath(new URL(path, import.meta.url))
-  // Fewer files to instrument, and only the tests that load them; where an id lies is not known yet.
-  const paths = selection.only.map((one) => (one.endsWith('.ts') ? one : `${one.replace(/\/$/, '')}/**/*.ts`))
-  const everywhere = paths.length === 0 || !selection.only.every((one) => one.startsWith('src/'))
+  // Path filters reduce the files to instrument and the tests to run. The file of an id is not known yet.
+  const paths = selection.only.map((filter) => (filter.endsWith('.ts') ? filter : `${filter.replace(/\/$/, '')}/**/*.ts`))
+  const mutateAll = paths.length === 0 || !selection.only.every((filter) => filter.startsWith('src/'))
   const stryker = new Stryker({
-    mutate: everywhere ? CORE : paths,
+    mutate: mutateAll ? CORE : paths,
     testRunner: 'vitest',
     vitest: { configFile: here('vitest.config.mts') },
     coverageAnalysis: 'perTest',
-    disableBail: !bails,
-    // What runs while a module loads is not reached by any test alone: it would take all of them.
+    disableBail: !bail,
+    // Code that runs at module load belongs to no single test, so each such mutant would need the whole suite.
     ignoreStatic: true,
     plugins: [fileURLToPath(import.meta.resolve('@stryker-mutator/vitest-runner')), here('chosen.mjs')],
     checkers: ['chosen'],
@@ -70,7 +70,7 @@ async function run(selection, bails) {
     reporters: ['progress-append-only'],
     tempDirName: join(tmpdir(), `halocksmith-stryker-${process.pid}`),
     ignorePatterns: ['bench', 'demo', 'docs'],
-    // Its own type checks need TypeScript's old API; vitest takes the types away by itself.
+    // Stryker's type checks need the old TypeScript API, and vitest strips types by itself.
     tsconfigFile: 'none.json',
     disableTypeChecks: false,
     allowConsoleColors: false,
@@ -79,9 +79,9 @@ async function run(selection, bails) {
   })
   /** @type {Result[]} */
   const results = []
-  const all = (await stryker.runMutationTest()).map(({ status, killedBy, ...found }) => {
-    const location = { start: fromZero(found.location.start), end: fromZero(found.location.end) }
-    const mutant = mutantOfStryker({ ...found, location }, readFileSync(found.fileName, 'utf8'))
+  const all = (await stryker.runMutationTest()).map(({ status, killedBy, ...strykerMutant }) => {
+    const location = { start: toZeroBased(strykerMutant.location.start), end: toZeroBased(strykerMutant.location.end) }
+    const mutant = mutantOfStryker({ ...strykerMutant, location }, readFileSync(strykerMutant.fileName, 'utf8'))
     const outcome = OUTCOMES[status]
     if (outcome !== undefined) results.push({ mutant, outcome, by: killedBy?.[0] })
     return mutant
@@ -90,8 +90,8 @@ async function run(selection, bails) {
 }
 
 /**
- * In results Stryker counts from 1, as editors do; before, from 0.
+ * Stryker's positions are one-based in results, but zero-based in checkers.
  *
  * @param {import('./translate.mjs').Position} position
  */
-const fromZero = ({ line, column }) => ({ line: line - 1, column: column - 1 })
+const toZeroBased = ({ line, column }) => ({ line: line - 1, column: column - 1 })

@@ -2,10 +2,10 @@
 import { relative } from 'node:path'
 import { mutantOf } from '../mutant.mjs'
 
-/** @typedef {{ line: number, column: number }} Position both counted from 0 */
+/** @typedef {{ line: number, column: number }} Position zero-based */
 
 /**
- * What we need of Stryker's mutants.
+ * The fields of a Stryker mutant that are used here.
  *
  * @typedef {object} StrykerMutant
  * @property {string} id
@@ -16,15 +16,15 @@ import { mutantOf } from '../mutant.mjs'
  */
 
 /**
- * What Stryker calls a mutant, as one of ours.
+ * Converts a Stryker mutant to a `Mutant`.
  *
  * @param {StrykerMutant} mutant
- * @param {string} source of its file
+ * @param {string} source the contents of the mutant's file
  */
 export function mutantOfStryker({ fileName, location, replacement, mutatorName }, source) {
   const lines = source.split('\n')
   /** @param {Position} position */
-  const offsetOf = ({ line, column }) => lines.slice(0, line).reduce((sum, text) => sum + text.length + 1, column)
+  const toOffset = ({ line, column }) => lines.slice(0, line).reduce((sum, text) => sum + text.length + 1, column)
   const file = relative(process.cwd(), fileName).replaceAll('\\', '/')
-  return mutantOf(file, source, { start: offsetOf(location.start), end: offsetOf(location.end), replacement, operator: mutatorName })
+  return mutantOf(file, source, { start: toOffset(location.start), end: toOffset(location.end), replacement, operator: mutatorName })
 }

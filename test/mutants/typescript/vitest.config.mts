@@ -2,8 +2,8 @@ import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 import { requireAsImport } from '../../../scripts/require-as-import.mjs'
 
-/** Unit tests first: a mutant is done with at the first failure, and there it comes without a wait. */
-class QuickestFirst extends BaseSequencer {
+/** Runs unit tests first: the first failure kills a mutant, and unit tests fail without waiting. */
+class FastestFirstSequencer extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification) =>
       ['unit', 'conformance', 'integration'].findIndex((kind) => moduleId.includes(`/${kind}/`))
@@ -12,8 +12,8 @@ class QuickestFirst extends BaseSequencer {
 }
 
 /**
- * The tests that reach the core in one process and take milliseconds: with time that they move by hand where it matters, on a real Redis where a whole
- * locksmith is looked at. Of the built package they need nothing but the program of the thread that renews leases.
+ * Fast, single-process tests of the core. They use a fake clock where timing matters, and a real Redis to test a whole locksmith. The only
+ * part of the built package that they need is the renewal worker.
  */
 export default defineConfig({
   plugins: [requireAsImport],
@@ -26,6 +26,6 @@ export default defineConfig({
     ],
     globalSetup: './test/support/global-setup.ts',
     testTimeout: 60_000,
-    sequence: { sequencer: QuickestFirst },
+    sequence: { sequencer: FastestFirstSequencer },
   },
 })

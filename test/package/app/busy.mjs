@@ -1,8 +1,8 @@
-// A program that blocks its event loop for longer than its lease: bundled, with the thread that keeps its lock meanwhile.
+// Blocks the event loop for longer than the lease. Bundled together with the renewal worker, which keeps the lock alive.
 
 import { createLocksmith } from 'halocksmith'
 
-// CommonJS has no `await` outside of functions.
+// CommonJS has no top-level `await`.
 async function main() {
   const locksmith = createLocksmith({ url: process.env.REDIS_URL, ttlMs: 3_000, renewInThread: true })
   const lock = await locksmith.acquire('busy')

@@ -1,4 +1,4 @@
-// A program in CommonJS: run as it stands, and bundled.
+// A CommonJS application, run both directly and bundled.
 
 const assert = require('node:assert/strict')
 const halocksmith = require('halocksmith')

@@ -1,14 +1,14 @@
-// Whatever the package exports is the same for `require` and `import`, and `require('halocksmith')` is the factory itself.
+// Checks that `require` and `import` give the same exports, and that `require('halocksmith')` is the factory itself.
 
 import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 
 const require = createRequire(import.meta.url)
 const { name, exports } = require('halocksmith/package.json')
-// This program has neither NestJS nor OpenTelemetry, each of which is needed for one entry alone.
-const NEEDED = { './nestjs': /'@nestjs\/common'/, './opentelemetry': /'@opentelemetry\/api'/ }
-const entries = Object.keys(exports).filter((entry) => entry !== './package.json' && !(entry in NEEDED))
-for (const [entry, message] of Object.entries(NEEDED)) {
+// NestJS and OpenTelemetry are not installed here. Each is required by only one entry point.
+const MISSING_PEERS = { './nestjs': /'@nestjs\/common'/, './opentelemetry': /'@opentelemetry\/api'/ }
+const entries = Object.keys(exports).filter((entry) => entry !== './package.json' && !(entry in MISSING_PEERS))
+for (const [entry, message] of Object.entries(MISSING_PEERS)) {
   assert.throws(() => require(entry.replace('.', name)), { code: 'MODULE_NOT_FOUND', message })
 }
 assert.ok(entries.length >= 4)

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createLocksmith, onLockEvent } from 'halocksmith'
 
-/** Passes a lock from one locksmith to another. Resolves to `done`, or to the warnings or the error that it met. */
+/** Hands a lock off from one locksmith to another. Resolves with `done`, or with any warnings or error. */
 export async function handOff(options) {
   const [holder, waiter] = [createLocksmith(options), createLocksmith(options)]
   const name = crypto.randomUUID()

@@ -1,4 +1,4 @@
-// A program that is an ES module: run as it stands, and bundled.
+// An ES module application, run both directly and bundled.
 
 import assert from 'node:assert/strict'
 import halocksmith, { createLocksmith, LockTimeoutError } from 'halocksmith'

@@ -1,4 +1,4 @@
-// Locks in PostgreSQL in each way that a bundled program may try, and prints the results as JSON.
+// Tests each way in which a bundled application can connect to PostgreSQL, and prints the results as JSON.
 
 import pg from 'pg'
 import postgres from 'postgres'

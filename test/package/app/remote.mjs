@@ -5,34 +5,34 @@ import { createInterface } from 'node:readline'
 import { setTimeout as delay } from 'node:timers/promises'
 import { createLocksmith } from 'halocksmith'
 
-const given = JSON.parse(process.argv[2])
-const { options, transaction, close } = typeof given === 'string' ? await import(given) : { options: given }
+const config = JSON.parse(process.argv[2])
+const { options, transaction, close } = typeof config === 'string' ? await import(config) : { options: config }
 const locksmith = createLocksmith(options)
 const locks = new Map()
 
-function keep(name, lock) {
+function trackLock(name, lock) {
   locks.set(name, lock)
   return lock?.fencingToken ?? null
 }
 
 const methods = {
   reachUptime: (uptimeMs) => delay(Math.max(0, uptimeMs - performance.now())),
-  acquire: async (name, options) => keep(name, await locksmith.acquire(name, options)),
-  tryAcquire: async (name) => keep(name, await locksmith.tryAcquire(name)),
+  acquire: async (name, options) => trackLock(name, await locksmith.acquire(name, options)),
+  tryAcquire: async (name) => trackLock(name, await locksmith.tryAcquire(name)),
   block: (durationMs) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, durationMs),
-  // extend() asks the store, so the answer does not depend on what this process believes.
+  // extend() queries the store, so the result does not depend on this process's local state.
   async confirm(name) {
     await locks.get(name).extend()
     return locks.get(name).state
   },
   async guard(name) {
     const { guard } = await import('halocksmith/fence')
-    let outcome = 'not run'
+    let result = 'not run'
     await transaction(async (tx) => {
       await guard(locks.get(name), tx)
-      outcome = 'committed'
+      result = 'committed'
     })
-    return outcome
+    return result
   },
   release: (name) => locks.get(name).release(),
 }
