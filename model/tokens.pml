@@ -40,7 +40,7 @@ inline note_token(id) {
 #endif
 }
 
-/* The next claim of the same process has the lock now, under the same id and lease: lease/tenure.ts. */
+/* The next claim of the same process has the lock now, under the same id and lease: lease/shared-grant.ts. */
 inline hand_over(id) {
 #ifdef HAND_OVER_SAME_TOKEN
   skip;

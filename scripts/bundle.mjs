@@ -8,25 +8,25 @@ import { dirname, join, relative, resolve } from 'node:path'
 import { build } from 'rolldown'
 
 /** Modules that are started by their path, as a process or a thread. */
-const PROGRAMS = ['cli/main', 'cli/keeper', 'cli/stand-in', 'lease/halocksmith-thread']
+const PROGRAMS = ['cli/main', 'cli/lock/hold-daemon', 'cli/lock/takeover-process', 'lease/halocksmith-thread']
 /** Bundled separately: a command waits for this thread, and one small file loads faster than the shared chunks. */
-const COMMAND_THREAD = 'cli/command-thread'
+const COMMAND_THREAD = 'cli/process/command-thread'
 
 /**
  * The root modules of each chunk. A chunk also contains their static imports, unless an earlier chunk does. By default rolldown emits many
  * small chunks, which take Node longer to resolve than to run.
  */
 const CHUNKS = {
-  base: ['errors', 'events', 'util/node'],
-  'cli-start': ['cli/compile-cache', 'cli/inherited-files', 'cli/starter'],
-  core: ['locksmith/locksmith', 'util/at-exit'],
+  base: ['errors', 'events', 'util/time/native-timers'],
+  'cli-start': ['cli/compile-cache', 'cli/process/inherited-files', 'cli/process/spawn'],
+  core: ['locksmith/locksmith', 'util/process/at-exit'],
   redis: ['store/redis/open'],
-  nodes: ['store/redis/topology/nodes-store'],
-  documents: ['store/documents/document-store', 'store/documents/engine', 'util/installed'],
+  nodes: ['store/redis/topology/discovering-store'],
+  documents: ['store/documents/document-store', 'store/documents/backend', 'util/process/optional-require'],
   file: ['store/file/open'],
   cli: ['cli/program'],
-  'cli-list': ['cli/list'],
-  'cli-run': ['cli/plan', 'cli/run', 'cli/verbose'],
+  'cli-list': ['cli/commands/list'],
+  'cli-run': ['cli/args/run-args', 'cli/commands/run', 'cli/output/verbose'],
 }
 
 /**

@@ -1,14 +1,14 @@
 /** Checks of arguments and options. Each throws a LockOptionError with the value, the bound and the reason. */
 
-import { HIDDEN, LockOptionError } from './errors.js'
+import { LockOptionError, REDACTED } from './errors.js'
 
 /** A year: the longest lease, and the longest wait that is not Infinity. */
-export const LONGEST_MS = 365 * 24 * 3_600_000
+export const MAX_DURATION_MS = 365 * 24 * 3_600_000
 
 /**
  * Returns what `read` makes of a caller's value. If a getter or proxy in the value throws, that becomes the `cause` of a LockOptionError.
  */
-export function readOf<T>(option: string, value: unknown, read: () => T): T {
+export function readOption<T>(option: string, value: unknown, read: () => T): T {
   try {
     return read()
   } catch (cause) {
@@ -20,7 +20,7 @@ export function readOf<T>(option: string, value: unknown, read: () => T): T {
 export function checkObject(option: string, value: unknown): asserts value is Record<string, unknown> {
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return
   // A text may be an address with a password.
-  throw new LockOptionError(option, typeof value === 'string' ? HIDDEN : value, 'must be an object')
+  throw new LockOptionError(option, typeof value === 'string' ? REDACTED : value, 'must be an object')
 }
 
 /**
@@ -29,7 +29,7 @@ export function checkObject(option: string, value: unknown): asserts value is Re
  * @param of whose options they are, for the message
  * @param meant what to write instead of options that people know from other interfaces
  */
-export function refuseUnknown(
+export function rejectUnknownOptions(
   options: object,
   known: ReadonlySet<string>,
   of: string,
@@ -39,14 +39,14 @@ export function refuseUnknown(
     if (known.has(key)) continue
     const value = (options as Record<string, unknown>)[key]
     // No option has such a name. It may be an address with a password, or a part of one.
-    if (!/^[\w$-]{0,40}$/.test(key)) throw new LockOptionError('options', HIDDEN, `have a member that is not an option of ${of}`)
+    if (!/^[\w$-]{0,40}$/.test(key)) throw new LockOptionError('options', REDACTED, `have a member that is not an option of ${of}`)
     const instead = Object.hasOwn(meant, key) ? `: write ${meant[key]}` : `; known are ${[...known].sort().join(', ')}`
     // It is often an option of the client, such as its password.
-    throw new LockOptionError(key, typeof value === 'string' ? HIDDEN : value, `is not an option of ${of}${instead}`)
+    throw new LockOptionError(key, typeof value === 'string' ? REDACTED : value, `is not an option of ${of}${instead}`)
   }
 }
 
-export function checkWhole(option: string, value: unknown, least: number, most: number, orElse = ''): number {
+export function checkInteger(option: string, value: unknown, least: number, most: number, orElse = ''): number {
   if (typeof value !== 'number' || !Number.isInteger(value) || value < least || value > most) {
     // Environment variables are texts.
     const isText = typeof value === 'string' && /^\s*\d{1,15}\s*$/.test(value)

@@ -30,7 +30,7 @@ export interface LockErrorDetails {
 }
 
 /** Details of an error about a lock that others hold. */
-export interface HoldersDetails extends LockErrorDetails {
+export interface LockTimeoutErrorDetails extends LockErrorDetails {
   /** The holders, as in `query`. Default: they are not known. */
   holders?: readonly object[] | undefined
 }
@@ -63,7 +63,7 @@ export class LockTimeoutError extends LockError {
   /** Always `LOCK_TIMEOUT`. */
   readonly code = 'LOCK_TIMEOUT'
 
-  constructor(message: string, { holders = [], ...details }: HoldersDetails = {}) {
+  constructor(message: string, { holders = [], ...details }: LockTimeoutErrorDetails = {}) {
     super(message, details)
     Object.assign(this, { holders })
   }
@@ -113,9 +113,9 @@ export class LockOnceFailedError extends LockError {
 }
 
 /** Details of an error about claims that wait for each other. */
-export interface DeadlockDetails extends LockErrorDetails {
+export interface LockDeadlockErrorDetails extends LockErrorDetails {
   /** The locks that they hold, as in `query`. */
-  circle?: readonly object[] | undefined
+  cycle?: readonly object[] | undefined
 }
 
 /**
@@ -128,7 +128,7 @@ export class LockDeadlockError extends LockError {
   /** Always `LOCK_DEADLOCK`. */
   readonly code = 'LOCK_DEADLOCK'
 
-  constructor(message: string, { circle = [], ...details }: DeadlockDetails = {}) {
+  constructor(message: string, { cycle: circle = [], ...details }: LockDeadlockErrorDetails = {}) {
     super(message, details)
     Object.assign(this, { circle })
   }
@@ -165,7 +165,7 @@ export function isLockError(value: unknown, code?: LockErrorCode): value is Lock
 }
 
 /** Pass this in place of a value that may contain a password. */
-export const HIDDEN = Symbol('hidden')
+export const REDACTED = Symbol('hidden')
 
 /** How many characters of a caller's text a message shows. */
 const MOST_SHOWN = 80
@@ -197,7 +197,7 @@ function withoutLogin(text: string): string {
 /** A value for a message, short and unambiguous. Must not run the caller's code, such as `toString()`. */
 function show(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(short(withoutLogin(value)))
-  if (value === HIDDEN) return 'a text that is not shown: it may hold a password'
+  if (value === REDACTED) return 'a text that is not shown: it may hold a password'
   if (typeof value === 'bigint') return `${value}n`
   if (typeof value === 'function') return 'a function'
   // Anything else asked of a proxy would run the caller's code, or throw if it was revoked.

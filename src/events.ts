@@ -6,14 +6,14 @@ import { lazy } from './util/lazy.js'
 
 const claimIds = lazy((): typeof import('./util/claim-id.js') => require('./util/claim-id.js'))
 
-interface OfClaim {
+interface ClaimEventFields {
   /** The lock's name. */
   name: string
   /** The claim that waits for the lock, has it or had it. */
   id: string
 }
 
-interface OfLock extends OfClaim {
+interface LockEventFields extends ClaimEventFields {
   /** The lock's fencing token. */
   fencingToken: number
 }
@@ -24,14 +24,14 @@ interface OfLock extends OfClaim {
  */
 export interface LockEvents {
   /** A claim did not get its lock at once, and waits. */
-  'halocksmith:waiting': OfClaim
+  'halocksmith:waiting': ClaimEventFields
   /** A claim got its lock. */
-  'halocksmith:granted': OfLock & {
+  'halocksmith:granted': LockEventFields & {
     /** How long the claim waited, in ms. */
     waitedMs: number
   }
   /** A claim ended without its lock. */
-  'halocksmith:ungranted': OfClaim & {
+  'halocksmith:ungranted': ClaimEventFields & {
     /**
      * `timeout`: the lock was busy for all of `waitMs`. `busy`: it was busy at a single attempt. `result`: `once` got the result of another call.
      * `aborted`: the signal aborted. `failed`: anything else, such as a server that can't be reached.
@@ -43,24 +43,24 @@ export interface LockEvents {
     error: unknown
   }
   /** A lock was released, or its release found that it had been lost. */
-  'halocksmith:released': OfLock & {
+  'halocksmith:released': LockEventFields & {
     /** False: the lock was lost before, or may have been. */
     released: boolean
   }
   /** A renewal failed, or this machine may have been paused. The lock will be lost unless a later renewal succeeds. */
-  'halocksmith:unknown': OfLock & {
+  'halocksmith:unknown': LockEventFields & {
     /** Why the renewal failed, or what the clocks show. */
     error: Error
   }
   /** A renewal succeeded again after `halocksmith:unknown`. */
-  'halocksmith:held': OfLock
+  'halocksmith:held': LockEventFields
   /** A lock was lost while it was held. */
-  'halocksmith:lost': OfLock & {
+  'halocksmith:lost': LockEventFields & {
     /** The {@link LockLostError} that is the reason of the lock's signal. */
     error: Error
   }
   /** A lock was renewed automatically. There is no message when the program extends it. */
-  'halocksmith:renewed': OfLock & {
+  'halocksmith:renewed': LockEventFields & {
     /** How long the server took to answer, in ms. */
     tookMs: number
   }
@@ -68,7 +68,7 @@ export interface LockEvents {
    * This process no longer renews a lock that was neither released nor lost: its release failed, the program forgot it, or it was passed on
    * by `serialize()`. It ends with its lease, unless a new owner renews it.
    */
-  'halocksmith:dropped': OfLock
+  'halocksmith:dropped': LockEventFields
   /** Something that an operator should know. */
   'halocksmith:warning': {
     /** The lock's name; empty if the warning is about no single lock. */
@@ -89,7 +89,7 @@ const channels = Object.fromEntries(EVENTS.map((event) => [`halocksmith:${event}
 }
 
 /** Whether anybody subscribes. If not, a hot path need not make the message. */
-export function isObserved(event: LockEventName): boolean {
+export function hasSubscribers(event: LockEventName): boolean {
   return channels[event].hasSubscribers
 }
 
@@ -100,7 +100,7 @@ export function isObserved(event: LockEventName): boolean {
  */
 export function publish<K extends LockEventName>(event: K, message: LockEvents[K]): void {
   if (!channels[event].hasSubscribers) return
-  channels[event].publish('id' in message ? { ...message, id: claimIds().shownId(message.id) } : message)
+  channels[event].publish('id' in message ? { ...message, id: claimIds().toPublicId(message.id) } : message)
 }
 
 /**

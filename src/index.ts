@@ -5,13 +5,13 @@
  */
 
 // Loaded at once, because it keeps Node's timers as they are now.
-import './util/node.js'
+import './util/time/native-timers.js'
 import type { CloseOptions, Locksmith } from './locksmith/locksmith.js'
 import type { LocksmithOptions } from './options/locksmith.js'
-import type { NodeAddress } from './store/redis/options/servers.js'
+import type { NodeAddress } from './store/redis/options/targets.js'
 import { lazy, preloadInJest } from './util/lazy.js'
 import type { HalocksmithOptions, LockFunction } from './v2/lock-function.js'
-import type { GivenOptions } from './v2/options.js'
+import type { V2OptionsInput } from './v2/options.js'
 
 export {
   isLockError,
@@ -28,17 +28,17 @@ export {
 } from './errors.js'
 export { type LockEventName, type LockEvents, onLockEvent } from './events.js'
 export type { HeldLock, ReleaseOutcome } from './locks/held-lock.js'
+export type { CriticalSection } from './locks/lock-definition.js'
 export type { LockInfo } from './locks/lock-info.js'
 export type { Mutex } from './locks/mutex.js'
 export type { ReadWriteLock } from './locks/read-write-lock.js'
-export type { CriticalSection } from './locks/recipe.js'
 export type { Semaphore, SemaphoreOptions } from './locks/semaphore.js'
+export type { WebLock, WebLockCallback, WebLockInfo, WebLockManager, WebLockMode, WebLockOptions } from './locksmith/features/web-locks.js'
 export type { CloseOptions, Locksmith, QueryFilter } from './locksmith/locksmith.js'
-export type { WebLock, WebLockCallback, WebLockInfo, WebLockManager, WebLockMode, WebLockOptions } from './locksmith/web-locks.js'
 export type { AcquireOptions } from './options/acquire.js'
 export type { LocksmithOptions } from './options/locksmith.js'
 export type { OnceOptions } from './options/once.js'
-export type { NodeAddress } from './store/redis/options/servers.js'
+export type { NodeAddress } from './store/redis/options/targets.js'
 export type { LockStore } from './store/store.js'
 export type { HalocksmithOptions, LockCallback, LockFunction, Release } from './v2/lock-function.js'
 
@@ -62,7 +62,7 @@ export function createLocksmith(options?: LocksmithOptions, second?: unknown): L
  * @throws LockOptionError an option is wrong
  */
 export default function halocksmith(options?: HalocksmithOptions | string | number | readonly NodeAddress[]): LockFunction {
-  return v2().makeLockFunction(options)
+  return v2().createLockFunction(options)
 }
 
 /** The class of halocksmith 2: an object whose `lock` is the lock function. */
@@ -75,8 +75,8 @@ export class HALocksmith {
    *
    * @throws LockOptionError an option is wrong
    */
-  constructor(options?: GivenOptions) {
-    this.lock = v2().makeLockFunction(options)
+  constructor(options?: V2OptionsInput) {
+    this.lock = v2().createLockFunction(options)
   }
 
   /** As `lock.locksmith`. */

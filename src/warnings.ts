@@ -1,11 +1,11 @@
 /** Warnings for whoever runs the program: on stderr, like Node's own, and on the channel `halocksmith:warning`. */
 
 import { publish } from './events.js'
-import { outside } from './util/context.js'
+import { runOutsideContext } from './util/async/context.js'
 
 /** @param code stable, in capitals; on stderr it begins with `HALOCKSMITH_` */
 export function warn(code: string, message: string, name = ''): void {
-  outside(() => {
+  runOutsideContext(() => {
     publish('halocksmith:warning', { name, code, message })
     process.emitWarning(message, { type: 'HalocksmithWarning', code: `HALOCKSMITH_${code}` })
   })

@@ -2,19 +2,19 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isLockError, type Locksmith } from '../index.js'
-import { setImmediate } from '../util/node.js'
-import { hasToken, isFromOurPage, TOKEN_HEADER } from './guard.js'
-import { objectionTo } from './host-names.js'
-import { checkLocksmith, type DashboardOptions, type Settings, settingsOf } from './options.js'
+import { setImmediate } from '../util/time/native-timers.js'
+import { hasToken, passesCsrfCheck, TOKEN_HEADER } from './auth.js'
+import { getHostRejection } from './host-names.js'
+import { checkLocksmith, type DashboardOptions, type DashboardSettings, resolveDashboardOptions } from './options.js'
 import { PAGE } from './page.generated.js'
+import { QueryCache } from './query-cache.js'
 import type { ListReply, NameReply } from './reply.js'
-import { claimsOf, listOf, newestOf } from './views.js'
-import { Watch } from './watch.js'
+import { getLockDetails, getNewestToken, searchLocks } from './summaries.js'
 
 /** Answers requests for the page and its data. It reads no request bodies, so it works behind any body parser. */
 export type DashboardHandler = (request: IncomingMessage, response: ServerResponse) => void
 
-interface Reply {
+interface HttpReply {
   readonly status: number
   readonly headers?: Readonly<Record<string, string>>
   readonly type?: string
@@ -43,10 +43,10 @@ const HEADERS = {
  */
 export function createDashboard(locksmith: Locksmith, options: DashboardOptions = {}): DashboardHandler {
   checkLocksmith(locksmith)
-  const dashboard = new Dashboard(locksmith, settingsOf(options))
+  const dashboard = new Dashboard(locksmith, resolveDashboardOptions(options))
   return (request, response) => {
     void dashboard
-      .answer(request)
+      .handle(request)
       .catch((error: Error) => json(500, { error: error.message }))
       .then(async ({ status, headers, type = 'text/plain; charset=utf-8', body = '' }) => {
         // Hono always answers HEAD by itself, and fails if it is not the first.
@@ -62,21 +62,21 @@ export function createDashboard(locksmith: Locksmith, options: DashboardOptions 
 }
 
 class Dashboard {
-  private readonly watch: Watch
+  private readonly watch: QueryCache
 
   constructor(
     private readonly locksmith: Locksmith,
-    private readonly settings: Settings,
+    private readonly settings: DashboardSettings,
   ) {
-    this.watch = new Watch(locksmith)
+    this.watch = new QueryCache(locksmith)
   }
 
-  async answer(request: IncomingMessage): Promise<Reply> {
+  async handle(request: IncomingMessage): Promise<HttpReply> {
     // Express removes the path at which the handler is mounted from `url`, and keeps the whole in `originalUrl`.
     const { originalUrl = request.url ?? '/' } = request as { originalUrl?: string }
     const [path = '', query = ''] = originalUrl.split(/\?(.*)/s)
     const last = path.slice(path.lastIndexOf('/') + 1)
-    const objection = objectionTo(request, this.settings.hosts)
+    const objection = getHostRejection(request, this.settings.hosts)
     if (objection !== undefined) return text(421, objection)
     if (last === 'release.json') return this.release(request, new URLSearchParams(query))
     if (request.method !== 'GET' && request.method !== 'HEAD') return text(405, 'Only GET.', { allow: 'GET, HEAD' })
@@ -89,23 +89,23 @@ class Dashboard {
     return text(302, 'The page is there.', { location: `./${last}/` })
   }
 
-  private async locks(request: IncomingMessage, query: URLSearchParams): Promise<Reply> {
+  private async locks(request: IncomingMessage, query: URLSearchParams): Promise<HttpReply> {
     if (!hasToken(request, this.settings.token)) return needsToken(request)
-    await this.watch.look()
-    const { views, problem, history, nextInMs } = this.watch
+    await this.watch.refresh()
+    const { summaries: views, lastError: problem, history, nextInMs } = this.watch
     // An empty list would look as if nobody held a lock.
     if (views === undefined) return json(503, { error: problem })
     const common = { allowRelease: this.settings.allowRelease, names: views.length, problem, nextInMs }
     const name = query.get('name')
-    if (name !== null) return json(200, { ...common, ...claimsOf(views, name) } satisfies NameReply)
-    const list = await listOf(views, query.get('search') ?? '', query.get('sort') ?? '')
+    if (name !== null) return json(200, { ...common, ...getLockDetails(views, name) } satisfies NameReply)
+    const list = await searchLocks(views, query.get('search') ?? '', query.get('sort') ?? '')
     return json(200, { ...common, ...list, history } satisfies ListReply)
   }
 
-  private async release(request: IncomingMessage, query: URLSearchParams): Promise<Reply> {
+  private async release(request: IncomingMessage, query: URLSearchParams): Promise<HttpReply> {
     if (!this.settings.allowRelease) return json(403, { error: 'This page only reads: see the option allowRelease.' })
     if (request.method !== 'POST') return text(405, 'Only POST.', { allow: 'POST' })
-    if (!isFromOurPage(request, this.settings)) return json(403, { error: NOT_OF_THE_PAGE })
+    if (!passesCsrfCheck(request, this.settings)) return json(403, { error: NOT_OF_THE_PAGE })
     if (!hasToken(request, this.settings.token)) return needsToken(request)
     const name = query.get('name')
     if (name === null) return json(400, { error: 'Which lock? There is no name.' })
@@ -114,25 +114,25 @@ class Dashboard {
       const one = query.get('holder')
       const holder = held.find(({ fencingToken }) => String(fencingToken) === one)
       // Meanwhile the lock may have gone to another holder, who must not lose it.
-      const isOther = one === null ? String(newestOf(held)) !== query.get('newestToken') : holder === undefined
+      const isOther = one === null ? String(getNewestToken(held)) !== query.get('newestToken') : holder === undefined
       if (isOther) return json(409, { error: 'Its holder has changed meanwhile.' })
       return json(200, { released: await this.locksmith.forceRelease(name, holder) })
     } catch (error) {
       return json(isLockError(error, 'LOCK_OPTION') ? 400 : 503, { error: (error as Error).message })
     } finally {
-      this.watch.expire()
+      this.watch.invalidate()
     }
   }
 }
 
-const text = (status: number, body: string, headers?: Readonly<Record<string, string>>): Reply => {
+const text = (status: number, body: string, headers?: Readonly<Record<string, string>>): HttpReply => {
   return { status, body, ...(headers !== undefined && { headers }) }
 }
 /** JSON has no Infinity, so the end of a lease without one is left out. */
 const finite = (_: string, value: unknown): unknown => (value === Number.POSITIVE_INFINITY ? undefined : value)
-const json = (status: number, body: object): Reply => ({ status, type: 'application/json', body: JSON.stringify(body, finite) })
+const json = (status: number, body: object): HttpReply => ({ status, type: 'application/json', body: JSON.stringify(body, finite) })
 /** The page gets 403, because browsers forget the password for a proxy at a 401. Programs get the usual 401. */
-function needsToken({ headers }: IncomingMessage): Reply {
+function needsToken({ headers }: IncomingMessage): HttpReply {
   const error = 'A token is needed.'
   if (headers[TOKEN_HEADER] !== undefined) return json(403, { error, needsToken: true })
   return { ...json(401, { error }), headers: { 'www-authenticate': 'Bearer' } }

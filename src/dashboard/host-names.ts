@@ -14,10 +14,10 @@ const OF_PROXIES = ['x-forwarded-host', 'x-original-host'] as const
 const SIGNS_OF_PROXIES = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-proto', 'x-forwarded-port', 'x-forwarded-server', 'x-real-ip']
 
 /** Why a request must not be answered: it came by a name that is not in `hosts`. Undefined: it may be answered. */
-export function objectionTo(request: IncomingMessage, hosts: readonly string[] | undefined): string | undefined {
+export function getHostRejection(request: IncomingMessage, hosts: readonly string[] | undefined): string | undefined {
   if (hosts === undefined) return undefined
-  const asked = askedHosts(request).map(nameOf)
-  const forwarded = forwardedHosts(request.headers).map(nameOf)
+  const asked = getRequestHosts(request).map(normalizeHostname)
+  const forwarded = getForwardedHosts(request.headers).map(normalizeHostname)
   const names = [...asked, ...forwarded]
   // A server that listens only on this machine can't be reached by other IP addresses.
   const hasAddresses = !LOOPBACK.test(request.socket.localAddress ?? '')
@@ -42,7 +42,7 @@ function isHidden(headers: IncomingHttpHeaders, forwarded: readonly string[]): b
 }
 
 /** The hosts, with ports, that the request names, in all places where HTTP allows one. */
-export function askedHosts({ headers, rawHeaders = [], url = '' }: IncomingMessage): string[] {
+export function getRequestHosts({ headers, rawHeaders = [], url = '' }: IncomingMessage): string[] {
   const hosts = rawHeaders.filter((_, i) => i % 2 === 1 && rawHeaders[i - 1]?.toLowerCase() === 'host')
   // If there are several, Node keeps the first, but a proxy may have used another.
   const all = hosts.length > 1 ? hosts : [headers.host]
@@ -51,7 +51,7 @@ export function askedHosts({ headers, rawHeaders = [], url = '' }: IncomingMessa
 }
 
 /** The hosts that proxies say the browser asked for. Anybody can send these headers. */
-export function forwardedHosts(headers: IncomingHttpHeaders): string[] {
+export function getForwardedHosts(headers: IncomingHttpHeaders): string[] {
   const lists = OF_PROXIES.flatMap((name) => String(headers[name] ?? '').split(','))
   const pairs = String(headers.forwarded ?? '').matchAll(/(?:^|[;,])\s*host\s*=\s*("[^"]*"|[^;,]*)/gi)
   const hosts = [...lists, ...Array.from(pairs, ([, host = '']) => host.replaceAll('"', ''))].map((host) => host.trim())
@@ -59,7 +59,7 @@ export function forwardedHosts(headers: IncomingHttpHeaders): string[] {
 }
 
 /** The name of a host in the form that browsers use, without port, brackets and final dot. Empty: it is no valid host. */
-export function nameOf(host: string): string {
+export function normalizeHostname(host: string): string {
   const [, name] = /^(\[[\da-f:.]+\]|[^\s:/?#@\\[\]]+)(?::\d*)?$/i.exec(isIPv6(host) ? `[${host}]` : host) ?? []
   if (name === undefined) return ''
   const url = `http://${name}`

@@ -1,8 +1,8 @@
 /** Checks the options of a dashboard. */
 
-import { checkBoolean, checkObject, readOf, refuseUnknown } from '../checks.js'
+import { checkBoolean, checkObject, readOption, rejectUnknownOptions } from '../checks.js'
 import { LockOptionError, type Locksmith } from '../index.js'
-import { nameOf } from './host-names.js'
+import { normalizeHostname } from './host-names.js'
 
 /** Options of `createDashboard`. */
 export interface DashboardOptions {
@@ -18,7 +18,7 @@ export interface DashboardOptions {
 }
 
 /** The checked options, copied so that later changes of the caller's object have no effect. */
-export interface Settings {
+export interface DashboardSettings {
   readonly allowRelease: boolean
   readonly token: string | undefined
   readonly hosts: readonly string[] | undefined
@@ -27,10 +27,10 @@ export interface Settings {
 const KNOWN = new Set(['allowRelease', 'token', 'hosts'])
 const SHORTEST_TOKEN = 16
 
-export function settingsOf(options: DashboardOptions): Settings {
-  return readOf('options', options, () => {
+export function resolveDashboardOptions(options: DashboardOptions): DashboardSettings {
+  return readOption('options', options, () => {
     checkObject('options', options)
-    refuseUnknown(options, KNOWN, 'a dashboard')
+    rejectUnknownOptions(options, KNOWN, 'a dashboard')
     const { allowRelease = false, token, hosts } = options
     return {
       allowRelease: checkBoolean('allowRelease', allowRelease),
@@ -41,7 +41,7 @@ export function settingsOf(options: DashboardOptions): Settings {
 }
 
 export function checkLocksmith(locksmith: Locksmith): void {
-  readOf('locksmith', locksmith, () => {
+  readOption('locksmith', locksmith, () => {
     checkObject('locksmith', locksmith)
     if (typeof locksmith.query === 'function' && typeof locksmith.forceRelease === 'function') return
     throw new LockOptionError('locksmith', locksmith, 'must be what createLocksmith returns')
@@ -61,7 +61,7 @@ function checkToken(token: unknown): string {
 function checkHosts(hosts: unknown): string[] {
   if (!Array.isArray(hosts)) throw new LockOptionError('hosts', hosts, 'must be an array of names')
   return Array.from(hosts, (host: unknown) => {
-    const name = typeof host === 'string' && /^[^\s/:]+$|^\[?[\da-f:.]+\]?$/i.test(host) ? nameOf(host) : ''
+    const name = typeof host === 'string' && /^[^\s/:]+$|^\[?[\da-f:.]+\]?$/i.test(host) ? normalizeHostname(host) : ''
     if (name !== '') return name
     throw new LockOptionError('hosts', host, 'must have names alone, such as locks.example.com, without port or path')
   })

@@ -2,7 +2,7 @@
 
 import type { LockInfo } from '../index.js'
 
-interface Common {
+interface BaseReply {
   readonly allowRelease: boolean
   /** How many names there are in all. */
   readonly names: number
@@ -13,17 +13,17 @@ interface Common {
 }
 
 /** The names that a search has found, or all. */
-export interface ListReply extends Common {
+export interface ListReply extends BaseReply {
   /** How many there are. */
   readonly found: number
   /** The first of them. */
-  readonly rows: readonly Row[]
+  readonly rows: readonly LockListRow[]
   /** How many claims held and waited, the oldest first. There is a gap where the page was not open. */
-  readonly history: readonly Moment[]
+  readonly history: readonly HistoryPoint[]
 }
-export type Moment = readonly [agoMs: number, held: number, waiting: number]
+export type HistoryPoint = readonly [agoMs: number, held: number, waiting: number]
 
-export interface Row {
+export interface LockListRow {
   readonly name: string
   /** The one who has held it longest. */
   readonly holder: LockInfo | undefined
@@ -34,7 +34,7 @@ export interface Row {
 }
 
 /** One name, with its first holders and waiters. */
-export interface NameReply extends Common {
+export interface NameReply extends BaseReply {
   readonly name: string
   readonly holders: number
   readonly waiting: number

@@ -3,10 +3,10 @@
 import { createHash } from 'node:crypto'
 import { LockOptionError, LockUnavailableError } from '../index.js'
 import { ClientError, type RedisClient } from '../store/redis/clients/index.js'
-import { clearTimeout, monotonicMs, setTimeout } from '../util/node.js'
-import { borrow } from './borrowed.js'
-import { fenceKey } from './keys.js'
-import { fenced } from './script.js'
+import { clearTimeout, monotonicMs, setTimeout } from '../util/time/native-timers.js'
+import { withAdapter } from './adapter-cache.js'
+import { getFenceKey } from './keys.js'
+import { wrapWithFence } from './script.js'
 
 /** Whether a script ran, with the server's reply. It did not run if a later holder has used one of its keys. */
 export type FencedReply = { applied: true; reply: unknown } | { applied: false }
@@ -18,7 +18,7 @@ export interface FencedCall {
   readonly args: readonly string[]
   readonly token: number
   /** The script needs no memory, so it also runs when the server's memory is full. Default false. */
-  readonly frees?: boolean
+  readonly allowsOom?: boolean
 }
 
 /** How long to wait for a connection, and then for an answer. */
@@ -29,15 +29,17 @@ const TRY_EVERY_MS = 50
 const prefixing = new WeakMap<object, boolean>()
 
 /** @throws LockUnavailableError the server could not be reached or did not answer; or a ClientError with the server's refusal */
-export function applyFenced(client: object, { script, keys, args, token, frees }: FencedCall): Promise<FencedReply> {
-  return borrow(client, async (port) => {
+export function applyFenced(client: object, { script, keys, args, token, allowsOom: frees }: FencedCall): Promise<FencedReply> {
+  return withAdapter(client, async (port) => {
     await connected(port)
     const { keyPrefix: prefix = '' } = port
     const full = keys.map((key) => prefix + key)
     const [first] = full as [string]
     const isAdded = prefix !== '' && (await addsPrefix(client, port, first))
-    const names = [...full, ...full.map(fenceKey)].map((key) => (isAdded ? key.slice(prefix.length) : key))
-    const reply = await patiently(() => run(port, fenced(script, frees), [String(names.length), ...names, String(token), ...args], first))
+    const names = [...full, ...full.map(getFenceKey)].map((key) => (isAdded ? key.slice(prefix.length) : key))
+    const reply = await patiently(() =>
+      run(port, wrapWithFence(script, frees), [String(names.length), ...names, String(token), ...args], first),
+    )
     if (!Array.isArray(reply)) throw new TypeError('the client did not return the reply of the script')
     return Number(reply[0]) === 1 ? { applied: true, reply: reply[1] ?? null } : { applied: false }
   })
@@ -100,7 +102,7 @@ function connected(port: RedisClient): Promise<void> | undefined {
     port.connect()
     isOver = false
   })
-  return within(up, () => port.problem?.message ?? 'the client is not connected')
+  return within(up, () => port.lastError?.message ?? 'the client is not connected')
     .catch((error) => {
       throw new LockUnavailableError(`nothing was sent: ${(error as Error).message}`, { cause: error })
     })

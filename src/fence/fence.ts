@@ -1,10 +1,10 @@
 /** Writes to Redis that check a fencing token. Each is one script call, in which the server compares the token and writes. */
 
-import { checkWellFormed, checkWhole, readOf } from '../checks.js'
+import { checkInteger, checkWellFormed, readOption } from '../checks.js'
 import { type HeldLock, LockOptionError } from '../index.js'
+import { checkClient } from './adapter-cache.js'
 import { applyFenced, type FencedReply } from './apply.js'
-import { checkClient } from './borrowed.js'
-import { forbidsWrites } from './script.js'
+import { hasNoWritesFlag } from './script.js'
 
 /**
  * Writes that are refused once a later holder has written or raised the same key. A method that resolves to false has changed nothing,
@@ -55,7 +55,7 @@ export function fence(lock: HeldLock | number, client: unknown): Fence {
   checkClient(client)
   const write = async (script: string, given: Readonly<Record<string, unknown>>, frees = false): Promise<boolean> => {
     const [key, ...args] = Object.entries(given).map(([option, value]) => textOf(option, value)) as [string, ...string[]]
-    return (await applyFenced(client, { script, keys: [key], args, token, frees })).applied
+    return (await applyFenced(client, { script, keys: [key], args, token, allowsOom: frees })).applied
   }
   return {
     raise: (key) => write(RAISE, { key }, true),
@@ -65,7 +65,7 @@ export function fence(lock: HeldLock | number, client: unknown): Fence {
     eval: async (script, keys, args) => {
       const call = { script: textOf('script', script), keys: textsOf('keys', keys), args: textsOf('args', args), token }
       if (call.keys.length === 0) throw new LockOptionError('keys', keys, 'must name at least one key: the fence stands beside it')
-      if (forbidsWrites(call.script)) throw new LockOptionError('script', script, NO_WRITES)
+      if (hasNoWritesFlag(call.script)) throw new LockOptionError('script', script, NO_WRITES)
       return applyFenced(client, call)
     },
   }
@@ -73,8 +73,8 @@ export function fence(lock: HeldLock | number, client: unknown): Fence {
 
 function tokenOf(lock: HeldLock | number): number {
   const isObject = typeof lock === 'object' && lock !== null
-  const token = isObject ? readOf('lock', lock, () => lock.fencingToken) : lock
-  return checkWhole(isObject ? 'lock.fencingToken' : 'lock', token, 1, Number.MAX_SAFE_INTEGER, isObject ? '' : ', or a held lock')
+  const token = isObject ? readOption('lock', lock, () => lock.fencingToken) : lock
+  return checkInteger(isObject ? 'lock.fencingToken' : 'lock', token, 1, Number.MAX_SAFE_INTEGER, isObject ? '' : ', or a held lock')
 }
 
 function textOf(option: string, value: unknown): string {

@@ -2,8 +2,8 @@
 
 import { type HeldLock, LockLostError, LockOptionError } from '../index.js'
 import type { GuardRow } from '../store/index.js'
-import { isOutdated } from './outdated.js'
-import { type Statement, toTransaction } from './transactions.js'
+import { isConcurrentUpdateError } from './serialization-failure.js'
+import { type SqlStatement, toTransactionAdapter } from './transactions.js'
 
 /** A held lock has its {@link GuardedName} under this symbol, which all copies of this library share. */
 const GUARDED = Symbol.for('halocksmith.guarded')
@@ -11,12 +11,12 @@ const GUARDED = Symbol.for('halocksmith.guarded')
 type GuardedName = GuardRow & { readonly fencingToken: number; readonly isSealed?: true }
 
 /** The members of a held lock that are used here. */
-interface Part extends HeldLock {
+interface GuardableLock extends HeldLock {
   [GUARDED]?(): GuardedName | undefined
   /** If the lock is on several names: a lock for each. */
-  readonly locks?: readonly Part[]
+  readonly locks?: readonly GuardableLock[]
   /** If the lock is shared with an outer section (`reentrant`): the outer lock. */
-  readonly hold?: Part
+  readonly hold?: GuardableLock
 }
 
 /**
@@ -33,9 +33,9 @@ interface Part extends HeldLock {
  */
 export async function guard(lock: HeldLock, transaction: object): Promise<void> {
   const names = guardedNames(lock)
-  const { run, refusal } = toTransaction(transaction)
+  const { run, createNotInTransactionError: refusal } = toTransactionAdapter(transaction)
   const found = await run(lookAt(names)).catch((error) => {
-    throw isOutdated(error) ? lost(lock, error) : error
+    throw isConcurrentUpdateError(error) ? lost(lock, error) : error
   })
   if (found.length < names.length) throw lost(lock)
   // The database does not see shares. If one ended before the row was locked, the next may have begun.
@@ -59,15 +59,15 @@ function guardedNames(lock: HeldLock): GuardedName[] {
   })
 }
 
-function partsOf(lock: HeldLock): readonly Part[] {
-  return (lock as Part | undefined)?.locks ?? [lock]
+function partsOf(lock: HeldLock): readonly GuardableLock[] {
+  return (lock as GuardableLock | undefined)?.locks ?? [lock]
 }
 
 /**
  * For a lock from an earlier version of this package, which would be handed to a local waiter before the commit. Its `release()` goes to
  * the database unless its `missedMs` is 0.
  */
-function disableHandoff(lock: Part): void {
+function disableHandoff(lock: GuardableLock): void {
   if (!('missedMs' in lock) || Object.hasOwn(lock, 'missedMs')) return
   const inherited = () => Reflect.get(Object.getPrototypeOf(lock), 'missedMs', lock)
   Object.defineProperty(lock, 'missedMs', { get: () => Math.max(inherited(), Number.MIN_VALUE) })
@@ -80,13 +80,13 @@ const ELSEWHERE =
 /** The transaction's number as a text; null until it has written something. */
 const NUMBER = 'xid'
 const SELECT_NUMBER = `SELECT txid_current_if_assigned()::text AS ${NUMBER}`
-const ASK_NUMBER: Statement = { texts: [SELECT_NUMBER], values: [] }
+const ASK_NUMBER: SqlStatement = { fragments: [SELECT_NUMBER], values: [] }
 
 /**
  * Selects the row of each name that has not changed hands, and locks it until the transaction ends. It does so in the order of names, so
  * that two transactions can't wait for each other. Values are sent as texts, because all libraries send those alike.
  */
-function lookAt(names: readonly GuardedName[]): Statement {
+function lookAt(names: readonly GuardedName[]): SqlStatement {
   const [{ table }] = names as [GuardedName]
   const texts = [`${SELECT_NUMBER} FROM ${table} AS held WHERE part = 1 AND (`]
   for (const [i] of names.entries()) {
@@ -94,7 +94,7 @@ function lookAt(names: readonly GuardedName[]): Statement {
     texts.push('::text AND held.number <= ', '::text::bigint')
   }
   texts[texts.length - 1] += ') ORDER BY name FOR SHARE'
-  return { texts, values: names.flatMap(({ key, fencingToken }) => [key, String(fencingToken)]) }
+  return { fragments: texts, values: names.flatMap(({ key, fencingToken }) => [key, String(fencingToken)]) }
 }
 
 function lost({ name }: HeldLock, cause?: unknown): LockLostError {

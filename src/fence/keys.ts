@@ -19,7 +19,7 @@ const BITS_EACH = 3
 const FIRST_LETTER = 'P'.charCodeAt(0)
 
 /** @param key with the client's key prefix, as on the server */
-export function fenceKey(key: string): string {
+export function getFenceKey(key: string): string {
   if (hasTag(key)) return key + MARK
   const plain = `${key}${MARK}:${lettersOf(0)}`
   return plain.slice(0, -LETTERS) + lettersOf(move(slotOf(plain) ^ slotOf(key)))

@@ -42,7 +42,7 @@ const FIRST_LINE = /^#![^\n]*/
 const NO_WRITES = /\bflags=\S*\bno-writes\b/
 
 /** Whether the script has the flag with which the server would refuse the fence's own writes. */
-export function forbidsWrites(script: string): boolean {
+export function hasNoWritesFlag(script: string): boolean {
   return NO_WRITES.test(FIRST_LINE.exec(script)?.[0] ?? '')
 }
 
@@ -51,7 +51,7 @@ export function forbidsWrites(script: string): boolean {
  *
  * @param frees the caller's script needs no memory
  */
-export function fenced(script: string, frees = false): string {
+export function wrapWithFence(script: string, frees = false): string {
   const [firstLine] = FIRST_LINE.exec(script) ?? []
   const begin = firstLine === undefined ? BEFORE + script : `${firstLine}\n${BEFORE}${script.slice(firstLine.length + 1)}`
   return begin + (frees ? BEHIND_FREEING : BEHIND)

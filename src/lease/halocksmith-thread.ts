@@ -4,16 +4,16 @@
  */
 
 import { type MessagePort, workerData } from 'node:worker_threads'
-import type { ThreadSource } from '../options/renew-in-thread.js'
-import { openStore, resolveStoreOptions } from '../store/choose.js'
-import { LIBRARY } from '../store/redis/clients/own/wire.js'
-import { systemClock } from '../util/clock.js'
-import { elapsedSinceMs, type Timestamp } from '../util/node.js'
-import { type Listed, Renewer, type Report } from './renewer.js'
+import type { WorkerStoreConfig } from '../options/renew-in-thread.js'
+import { openStore, resolveStoreOptions } from '../store/factory.js'
+import { LIBRARY } from '../store/redis/clients/builtin/transport.js'
+import { systemClock } from '../util/time/clock.js'
+import { elapsedSinceMs, type Timestamp } from '../util/time/native-timers.js'
+import { type RenewalReport, RenewalWorker, type TrackedLease } from './renewal-worker.js'
 
 /** What the thread is given. */
-export interface ThreadData {
-  readonly source: ThreadSource
+export interface RenewalWorkerData {
+  readonly source: WorkerStoreConfig
   /** The session of the locks' claims. */
   readonly session: string
   readonly port: MessagePort
@@ -24,7 +24,7 @@ export interface ThreadData {
   readonly version: string
 }
 
-const { source, session, port, startedAt, startedAtMs, version } = workerData as ThreadData
+const { source, session, port, startedAt, startedAtMs, version } = workerData as RenewalWorkerData
 // Beside a bundle there may still be the file of an earlier one.
 if (version !== LIBRARY.version) throw new Error(`its program is of version ${LIBRARY.version}, and not of ${version}: bundle it again`)
 const { store } = openStore('servers' in source ? source : resolveStoreOptions(source))
@@ -32,16 +32,16 @@ const { store } = openStore('servers' in source ? source : resolveStoreOptions(s
 /** How far this thread's clock is behind the other's. That stays the same, even if the machine sleeps. */
 const laterMs = startedAtMs + elapsedSinceMs(startedAt) - systemClock.now()
 
-const renewer = new Renewer(store, session, systemClock, (report) => {
+const renewer = new RenewalWorker(store, session, systemClock, (report) => {
   const { renewed } = report
-  const moved: Report = renewed ? { ...report, renewed: { ...renewed, validUntilMs: renewed.validUntilMs + laterMs } } : report
+  const moved: RenewalReport = renewed ? { ...report, renewed: { ...renewed, validUntilMs: renewed.validUntilMs + laterMs } } : report
   port.postMessage(moved)
 })
 
-port.on('message', (message: Listed | readonly string[]) => {
+port.on('message', (message: TrackedLease | readonly string[]) => {
   if ('id' in message) {
-    renewer.list({ ...message, validUntilMs: message.validUntilMs - laterMs, endsMs: message.endsMs - laterMs })
+    renewer.track({ ...message, validUntilMs: message.validUntilMs - laterMs, endsMs: message.endsMs - laterMs })
   } else {
-    for (const id of message) renewer.leave(id)
+    for (const id of message) renewer.untrack(id)
   }
 })

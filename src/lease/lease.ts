@@ -1,15 +1,15 @@
 /** The state of one held lock. Time turns into loss here, and nowhere else: see `checkDeadline`. */
 
 import { LockLostError } from '../errors.js'
-import { isObserved, type LockEvents, publish } from '../events.js'
-import type { Life, Successor } from '../store/store.js'
+import { hasSubscribers, type LockEvents, publish } from '../events.js'
+import type { HolderUpdate, OwnerBinding } from '../store/store.js'
+import { type AsyncContext, captureContext, runInContext, tieContextTo } from '../util/async/context.js'
 import type { ClaimId } from '../util/claim-id.js'
-import { type Clock, missedMs } from '../util/clock.js'
-import { type Context, contextNow, keptBy, within } from '../util/context.js'
-import type { HeapEntry } from '../util/deadline-heap.js'
-import { AbortController } from '../util/node.js'
-import { whatKeptItBusy } from './standstill.js'
-import type { Tenure } from './tenure.js'
+import type { HeapEntry } from '../util/collections/deadline-heap.js'
+import { type Clock, missedMs } from '../util/time/clock.js'
+import { AbortController } from '../util/time/native-timers.js'
+import type { SharedGrant } from './shared-grant.js'
+import { describeStall } from './stall-diagnosis.js'
 
 /** `unknown`: a renewal failed, or this machine may have been paused. The lock is still ours for `remainingMs`, which may be 0. */
 export type LeaseState = 'held' | 'unknown' | 'lost' | 'released'
@@ -34,11 +34,11 @@ export interface LeaseTerms {
 }
 
 /** What the keeper adds to a lease. */
-export interface Support {
+export interface RenewalSupport {
   /** Reads the reports of the renewing thread. Undefined: there is none. */
-  readonly hear: (() => void) | undefined
+  readonly applyWorkerReports: (() => void) | undefined
   /** For errors: how to keep locks while the event loop is blocked. Empty: that is not possible. */
-  readonly remedy: string
+  readonly stallHint: string
 }
 
 type LeaseEvent = `halocksmith:${'held' | 'unknown' | 'lost' | 'released' | 'renewed' | 'dropped'}`
@@ -50,10 +50,10 @@ export class Lease implements HeapEntry {
   dueMs = 0
   heapIndex = -1
   /** The renewal that is under way. */
-  renewing: Promise<void> | undefined
+  pendingRenewal: Promise<void> | undefined
   /** While a renewal was under way, a hint came that the lock was taken away. The renewal's answer may be older than that. */
-  hinted = false
-  support: Support | undefined
+  needsVerification = false
+  renewalSupport: RenewalSupport | undefined
   /**
    * The object that the caller has, and how to watch whether it is collected. Watching costs time, so it begins at the first renewal. Until then this
    * reference keeps the object.
@@ -63,7 +63,7 @@ export class Lease implements HeapEntry {
   /** The common token of several locks that are held as one. */
   private largerToken: number | undefined
   /** The holder that the server should show, if it does not know it yet. */
-  successor: Successor | undefined
+  holderUpdate: HolderUpdate | undefined
   /** Until a renewal succeeds, the lease may be shorter than was asked for. */
   private readonly provisional: boolean
   private current: LeaseState = 'held'
@@ -73,57 +73,57 @@ export class Lease implements HeapEntry {
   /** The reason why the holder was told to stop. */
   private notice: LockLostError | undefined
   /** `serialize()` has passed the lock on. This process does not know any more how it ends. */
-  isPassedOn = false
+  isDetached = false
   private renewalsLeft: number
 
   constructor(
     readonly terms: LeaseTerms,
-    readonly tenure: Tenure,
+    readonly sharedGrant: SharedGrant,
     readonly fencingToken: number,
     private readonly clock: Clock,
     readonly grantedAtMs = clock.now(),
     /** The async context of the acquire. All events about the lock are published in it. */
-    private context: Context = contextNow(),
+    private context: AsyncContext = captureContext(),
   ) {
     const { ttlMs, autoExtend, info } = terms
-    const handedOn = fencingToken !== tenure.firstToken
-    const isWhole = tenure.validUntilMs - this.grantedAtMs >= ttlMs * NEARLY_WHOLE
-    this.provisional = tenure.isProvisional || (handedOn && !(autoExtend && isWhole))
-    if (handedOn || info !== tenure.info) this.successor = { fencingToken, info }
+    const handedOn = fencingToken !== sharedGrant.firstToken
+    const isWhole = sharedGrant.validUntilMs - this.grantedAtMs >= ttlMs * NEARLY_WHOLE
+    this.provisional = sharedGrant.isProvisional || (handedOn && !(autoExtend && isWhole))
+    if (handedOn || info !== sharedGrant.info) this.holderUpdate = { fencingToken, info }
     this.renewalsLeft = autoExtend ? Number.POSITIVE_INFINITY : 0
   }
 
   /** Whether it is renewed before it ends. */
-  get isExtended(): boolean {
+  get willRenew(): boolean {
     return this.renewalsLeft > 0
   }
 
   /** Allows one more renewal, so that a whole lease is left to the process that restores the lock. */
-  passOn(): void {
-    this.isPassedOn = true
+  detach(): void {
+    this.isDetached = true
     this.renewalsLeft = Math.min(1, this.renewalsLeft)
     const { ttlMs } = this.terms
-    this.tenure.endBy(this.clock.now() + ttlMs, ttlMs)
+    this.sharedGrant.capValidity(this.clock.now() + ttlMs, ttlMs)
   }
 
   /** For a store that notices when a process ends: on which one the lock depends. */
-  lifeOf(session: string): Life {
-    if (this.isPassedOn) return { session: undefined }
-    return { session, keepForMs: this.isExtended ? this.withinHoldMs(Number.POSITIVE_INFINITY) : undefined }
+  getOwnerBinding(session: string): OwnerBinding {
+    if (this.isDetached) return { session: undefined }
+    return { session, keepForMs: this.willRenew ? this.clampToMaxHold(Number.POSITIVE_INFINITY) : undefined }
   }
 
   /** The id by which the server knows the lock. */
   get id(): string {
-    return this.tenure.id
+    return this.sharedGrant.id
   }
 
   /** From this moment on, the lock may be somebody else's. */
   get deadlineMs(): number {
-    return this.tenure.deadlineMs
+    return this.sharedGrant.deadlineMs
   }
 
   /** The fencing token that the holder sends along with its writes: its own, or the common one of several locks. */
-  get usedToken(): number {
+  get effectiveToken(): number {
     return this.largerToken ?? this.fencingToken
   }
 
@@ -153,7 +153,7 @@ export class Lease implements HeapEntry {
   }
 
   /** Whether the lease may have ended, because the clock may have missed time since the server was last asked. */
-  get isDoubtful(): boolean {
+  get mayHaveExpired(): boolean {
     return this.isDoubtfulAt(this.clock.now())
   }
 
@@ -162,7 +162,7 @@ export class Lease implements HeapEntry {
   }
 
   private latestMs(nowMs: number): number {
-    return nowMs + missedMs(this.clock, this.tenure.reckonedAtMs)
+    return nowMs + missedMs(this.clock, this.sharedGrant.validFromMs)
   }
 
   /** Why the lock was lost, if it was. */
@@ -182,21 +182,21 @@ export class Lease implements HeapEntry {
 
   /** Since when the lease is provisional. */
   get provisionalSinceMs(): number {
-    return this.tenure.isProvisional ? this.tenure.startedAtMs : this.grantedAtMs
+    return this.sharedGrant.isProvisional ? this.sharedGrant.receivedAtMs : this.grantedAtMs
   }
 
   /** Calls `watch` with the handle at the first renewal. */
-  watchLater(handle: object, watch: (handle: object) => void): void {
+  deferFinalizer(handle: object, watch: (handle: object) => void): void {
     this.handle = handle
     this.watch = watch
   }
 
   /** The lock is held for long. From now on its handle can be collected. */
-  watchNow(): void {
+  registerFinalizer(): void {
     if (this.handle === undefined) return
     this.watch?.(this.handle)
     // The async context may refer to the lock. If this object kept the context, neither would ever be collected.
-    this.context = keptBy(this.handle, this.context)
+    this.context = tieContextTo(this.handle, this.context)
     this.handle = undefined
     this.watch = undefined
   }
@@ -204,15 +204,15 @@ export class Lease implements HeapEntry {
   /** How long a lease the next renewal should ask for. 1 ms only asks whether the lock is still held, because a renewal never shortens a lease. */
   renewalTtlMs(): number {
     const { ttlMs } = this.terms
-    if (this.tenure.validUntilMs === Number.POSITIVE_INFINITY) return 1
-    if (this.isExtended) return this.withinHoldMs(ttlMs)
+    if (this.sharedGrant.validUntilMs === Number.POSITIVE_INFINITY) return 1
+    if (this.willRenew) return this.clampToMaxHold(ttlMs)
     // This does not make the lease longer either, but the answer says how long it lasts.
-    if (this.isDoubtful) return Math.max(1, Math.floor(this.tenure.validUntilMs - this.clock.now()))
+    if (this.mayHaveExpired) return Math.max(1, Math.floor(this.sharedGrant.validUntilMs - this.clock.now()))
     return this.isProvisional ? Math.max(1, Math.floor(ttlMs - (this.clock.now() - this.grantedAtMs))) : 1
   }
 
   /** Cuts a lease to what `maxHoldMs` still allows. At least 1 ms, which does not change the present lease. */
-  withinHoldMs(leaseMs: number): number {
+  clampToMaxHold(leaseMs: number): number {
     return Math.max(1, Math.floor(Math.min(leaseMs, this.grantedAtMs + this.terms.maxHoldMs - this.clock.now())))
   }
 
@@ -220,11 +220,11 @@ export class Lease implements HeapEntry {
    * Sets the common token of several locks. The server learns of it at the next renewal or at the release. If this process dies before, the
    * name stays locked until the lease ends, and by then the server's clock has passed that token.
    */
-  useToken(fencingToken: number): void {
-    if (fencingToken <= this.usedToken) return
+  raiseToken(fencingToken: number): void {
+    if (fencingToken <= this.effectiveToken) return
     this.largerToken = fencingToken
-    this.tenure.exceed(fencingToken)
-    this.successor = { fencingToken, info: this.terms.info }
+    this.sharedGrant.raiseToken(fencingToken)
+    this.holderUpdate = { fencingToken, info: this.terms.info }
   }
 
   /**
@@ -232,20 +232,20 @@ export class Lease implements HeapEntry {
    * lease.
    */
   confirm(validUntilMs: number, leaseMs: number): void {
-    this.tenure.confirm(validUntilMs, leaseMs, (sinceMs) => missedMs(this.clock, sinceMs))
+    this.sharedGrant.confirm(validUntilMs, leaseMs, (sinceMs) => missedMs(this.clock, sinceMs))
     if (!this.isActive) return
     if (leaseMs > 1) {
       this.confirmed = true
       this.renewalsLeft -= 1
     }
-    if (this.current === 'unknown' && !this.isDoubtful) {
+    if (this.current === 'unknown' && !this.mayHaveExpired) {
       this.current = 'held'
-      this.tell('halocksmith:held', {})
+      this.emit('halocksmith:held', {})
     }
   }
 
   /** A renewal failed or was not answered. */
-  doubt(error: Error): void {
+  markUnknown(error: Error): void {
     this.checkDeadline()
     this.setUnknown(error)
   }
@@ -254,20 +254,20 @@ export class Lease implements HeapEntry {
   setUnknown(error: Error): void {
     if (this.current !== 'held') return
     this.current = 'unknown'
-    this.tell('halocksmith:unknown', { error })
+    this.emit('halocksmith:unknown', { error })
   }
 
   /** Aborts the signal, although the lock is still ours: it will be given away soon. */
-  giveNotice(reason: string, cause: unknown): void {
+  requestStop(reason: string, cause: unknown): void {
     if (!this.isActive) return
     const { name } = this.terms
-    const what = this.isPassedOn ? 'was passed on, and is not watched here any more' : 'is about to be released'
+    const what = this.isDetached ? 'was passed on, and is not watched here any more' : 'is about to be released'
     this.notice = new LockLostError(`the lock ${JSON.stringify(name)} ${what}: ${reason}`, { key: name, cause })
-    within(this.context, () => this.controller?.abort(this.notice))
+    runInContext(this.context, () => this.controller?.abort(this.notice))
   }
 
   /** The lock is not ours any more. Aborts the signal. */
-  lose(reason: string, cause?: unknown): void {
+  markLost(reason: string, cause?: unknown): void {
     if (this.current === 'lost' || this.current === 'released') return
     this.setLost(reason, cause)
   }
@@ -278,44 +278,44 @@ export class Lease implements HeapEntry {
   }
 
   /** The release found that the lock had been lost while it was held. */
-  foundLost(reason: string): void {
+  markLostOnRelease(reason: string): void {
     if (this.current !== 'lost') this.setLost(reason)
   }
 
   /** Turns time into loss. Called at each look at the lock, because no timer can fire while the process is stopped or the event loop is blocked. */
   private checkDeadline(nowMs = this.clock.now()): void {
-    this.support?.hear?.()
+    this.renewalSupport?.applyWorkerReports?.()
     if (!this.isDoubtfulAt(nowMs)) return
     if (nowMs < this.deadlineMs) return this.setUnknown(new Error('this machine may have been paused: its wall clock went on'))
-    if (this.isPassedOn) return this.setLost('it was passed on by serialize(), and only who restored it can know whether it is still held')
+    if (this.isDetached) return this.setLost('it was passed on by serialize(), and only who restored it can know whether it is still held')
     const cause = this.current === 'unknown' ? ', and no renewal got through' : this.whyNotRenewed(nowMs)
     this.setLost(`its lease of ${this.terms.ttlMs} ms has ended${cause}`)
   }
 
   private whyNotRenewed(nowMs: number): string {
-    const { grantedAtMs, deadlineMs, support } = this
+    const { grantedAtMs, deadlineMs, renewalSupport: support } = this
     const { ttlMs, maxHoldMs } = this.terms
-    const isAtItsEnd = !this.isExtended || deadlineMs + ttlMs / 3 >= grantedAtMs + maxHoldMs
+    const isAtItsEnd = !this.willRenew || deadlineMs + ttlMs / 3 >= grantedAtMs + maxHoldMs
     if (isAtItsEnd || support === undefined) return ''
-    const ended = { dueMs: Math.min(this.dueMs, deadlineMs), grantedAtMs, ttlMs, remedy: support.remedy }
-    return whatKeptItBusy(ended, nowMs, this.clock)
+    const ended = { dueMs: Math.min(this.dueMs, deadlineMs), grantedAtMs, ttlMs, stallHint: support.stallHint }
+    return describeStall(ended, nowMs, this.clock)
   }
 
   private setLost(reason: string, cause?: unknown): void {
     this.current = 'lost'
     const { name } = this.terms
     this.loss = new LockLostError(`the lock ${JSON.stringify(name)} was lost: ${reason}`, { key: name, cause })
-    within(this.context, () => this.controller?.abort(this.loss))
+    runInContext(this.context, () => this.controller?.abort(this.loss))
     // Another process has the lock, and tells its loss. Most such locks have been released by then.
-    if (this.isPassedOn) this.tell('halocksmith:dropped', {})
-    else this.tell('halocksmith:lost', { error: this.loss })
+    if (this.isDetached) this.emit('halocksmith:dropped', {})
+    else this.emit('halocksmith:lost', { error: this.loss })
   }
 
   /** Publishes an event about the lock. */
-  tell<K extends LeaseEvent>(event: K, more: Omit<LockEvents[K], 'name' | 'id' | 'fencingToken'>): void {
-    if (!isObserved(event)) return
+  emit<K extends LeaseEvent>(event: K, more: Omit<LockEvents[K], 'name' | 'id' | 'fencingToken'>): void {
+    if (!hasSubscribers(event)) return
     const { name, claimId } = this.terms
     const message = { name, id: String(claimId), fencingToken: this.fencingToken, ...more } as LockEvents[K]
-    within(this.context, () => publish(event, message))
+    runInContext(this.context, () => publish(event, message))
   }
 }

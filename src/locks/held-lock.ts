@@ -1,17 +1,17 @@
 /** What a successful acquire returns: the part of a lock that callers use. The lease behind it does the work. */
 
-import { HIDDEN, isLockError, LockOptionError, LockUnavailableError } from '../errors.js'
-import type { Keeper } from '../lease/keeper.js'
+import { isLockError, LockOptionError, LockUnavailableError, REDACTED } from '../errors.js'
 import type { Lease, LeaseState } from '../lease/lease.js'
-import type { Tenure } from '../lease/tenure.js'
+import type { LeaseManager } from '../lease/lease-manager.js'
+import type { SharedGrant } from '../lease/shared-grant.js'
 import { checkTtlMs } from '../options/acquire.js'
-import { letGo } from '../store/let-go.js'
-import { type LockStore, OptionFailure, type SectionOutcome, StoreFailure } from '../store/store.js'
-import { type Clock, missedMs } from '../util/clock.js'
-import { GUARDED, type GuardedName, guardedName, untilUnguarded, waitForWriterCommit } from './guarded.js'
-import { notHeld, otherLimit, text } from './messages.js'
-import { releaseOptions } from './release-options.js'
-import { serializeLock } from './serialized.js'
+import { releaseWithRetry } from '../store/release-with-retry.js'
+import { type CachedResult, type LockStore, OptionFailure, StoreFailure } from '../store/store.js'
+import { type Clock, missedMs } from '../util/time/clock.js'
+import { createDowngradeConflictError, createNotHeldError, describeError } from './held-lock-errors.js'
+import { buildReleaseOptions } from './release-options.js'
+import { serializeLock } from './serialization.js'
+import { GUARDED, type GuardTarget, prepareGuardTarget, waitForWriterCommit, waitUntilUnguarded } from './transaction-guard.js'
 
 /** What came of a release. */
 export interface ReleaseOutcome {
@@ -88,44 +88,44 @@ export interface HeldLock extends AsyncDisposable {
 }
 
 /** A held lock, as the code that runs sections sees it. */
-export interface ClaimedLock extends HeldLock {
+export interface ManagedLock extends HeldLock {
   /** Called when the section or block has ended, or the locksmith is closed: releases the lock, unless `serialize()` has passed it on. */
-  leave(): Promise<ReleaseOutcome>
+  releaseUnlessDetached(): Promise<ReleaseOutcome>
 }
 
 /** How long a caller waits for a release if the server does not answer. */
 const RELEASE_PATIENCE_MS = 5_000
 
 /** What held locks of one locksmith share. */
-export interface Holding {
+export interface LockServices {
   /** Where the locks are. */
   readonly store: LockStore
   /** The clock by which leases end. */
   readonly clock: Clock
   /** Renews them. */
-  readonly keeper: Keeper
+  readonly leaseManager: LeaseManager
   /** Hands the lock off to the next claim of this process. False: there is none that may have it, and the lock goes back to the server. */
-  handOver(name: string, tenure: Tenure, nowMs: number): boolean
+  handOff(name: string, tenure: SharedGrant, nowMs: number): boolean
   /** The locks whose release is under way: `close()` waits for them. */
-  readonly releasing: { add(lock: SingleHeldLock): unknown; delete(lock: SingleHeldLock): unknown }
+  readonly pendingReleases: { add(lock: SingleHeldLock): unknown; delete(lock: SingleHeldLock): unknown }
 }
 
 /** A lock on one name. */
-export class SingleHeldLock implements ClaimedLock {
+export class SingleHeldLock implements ManagedLock {
   // Private, so that printing a lock does not show the client's password.
   readonly #lease: Lease
-  readonly #holding: Holding
+  readonly #holding: LockServices
   private releasing: Promise<ReleaseOutcome> | undefined
   private lostReleased = false
-  private toTell: SectionOutcome | undefined
+  private toTell: CachedResult | undefined
   /** No caller ever got this lock, so `minHoldMs` does not apply. */
   private unused = false
   /** The server did not answer the release, so it is not known whether the lock was held until then. */
-  isUncertain = false
+  isReleaseUnconfirmed = false
   /** How often `guard()` was called with this lock. */
   guardCount = 0
 
-  constructor(lease: Lease, holding: Holding) {
+  constructor(lease: Lease, holding: LockServices) {
     this.#lease = lease
     this.#holding = holding
   }
@@ -139,7 +139,7 @@ export class SingleHeldLock implements ClaimedLock {
   }
 
   get fencingToken(): number {
-    return this.#lease.usedToken
+    return this.#lease.effectiveToken
   }
 
   get signal(): AbortSignal {
@@ -155,50 +155,53 @@ export class SingleHeldLock implements ClaimedLock {
   }
 
   assertHeld(): void {
-    if (this.#lease.remainingMs === 0) throw this.#lease.lossError ?? notHeld(this.name, this.state)
+    if (this.#lease.remainingMs === 0) throw this.#lease.lossError ?? createNotHeldError(this.name, this.state)
   }
 
   async extend(ttlMs: number = this.#lease.terms.ttlMs): Promise<void> {
     checkTtlMs(ttlMs)
     this.assertNotLost()
     const { name, minReplicas } = this.#lease.terms
-    const leaseMs = this.#lease.withinHoldMs(ttlMs)
+    const leaseMs = this.#lease.clampToMaxHold(ttlMs)
     try {
       const reply = await this.#holding.store.renew(name, this.#lease.id, leaseMs, undefined, minReplicas)
-      if (reply.status === 'lost') this.#holding.keeper.foundLost(this.#lease)
-      else this.#holding.keeper.confirm(this.#lease, reply.validUntilMs, leaseMs)
+      if (reply.status === 'lost') this.#holding.leaseManager.handleLost(this.#lease)
+      else this.#holding.leaseManager.confirm(this.#lease, reply.validUntilMs, leaseMs)
     } catch (error) {
       this.assertNotLost()
-      throw new LockUnavailableError(`the lock ${JSON.stringify(name)} could not be extended: ${text(error)}`, { key: name, cause: error })
+      throw new LockUnavailableError(`the lock ${JSON.stringify(name)} could not be extended: ${describeError(error)}`, {
+        key: name,
+        cause: error,
+      })
     }
     this.assertHeld()
   }
 
   async downgrade(): Promise<void> {
     this.assertNotLost()
-    const { tenure, terms } = this.#lease
+    const { sharedGrant: tenure, terms } = this.#lease
     const { name } = terms
-    if (tenure.asked.mode === 'counted') {
-      if (tenure.asked.limit === 0) return
+    if (tenure.request.mode === 'counted') {
+      if (tenure.request.limit === 0) return
       throw new LockOptionError(
         'downgrade',
-        tenure.asked.limit,
+        tenure.request.limit,
         'is for the writer of a read-write lock, and this is a semaphore with a limit',
       )
     }
     const { store, clock } = this.#holding
-    if (store.downgrade === undefined) throw new LockOptionError('store', HIDDEN, 'must have downgrade(): without it, a writer stays one')
+    if (store.downgrade === undefined) throw new LockOptionError('store', REDACTED, 'must have downgrade(): without it, a writer stays one')
     try {
       if (store.guardRow !== undefined) await waitForWriterCommit(store.guardRow(name), clock)
       const reply = await store.downgrade(name, this.#lease.id, tenure.lastToken)
-      if (reply.status === 'conflict') throw otherLimit(name, reply.limit)
-      if (reply.status === 'lost') this.#holding.keeper.foundLost(this.#lease)
+      if (reply.status === 'conflict') throw createDowngradeConflictError(name, reply.limit)
+      if (reply.status === 'lost') this.#holding.leaseManager.handleLost(this.#lease)
       else tenure.downgrade()
     } catch (error) {
       if (isLockError(error)) throw error
       this.assertNotLost()
       if (error instanceof OptionFailure) throw new LockOptionError(error.option, error.value, error.reason)
-      throw new LockUnavailableError(`the lock ${JSON.stringify(name)} could not be downgraded: ${text(error)}`, {
+      throw new LockUnavailableError(`the lock ${JSON.stringify(name)} could not be downgraded: ${describeError(error)}`, {
         key: name,
         cause: error,
       })
@@ -209,15 +212,15 @@ export class SingleHeldLock implements ClaimedLock {
   release(): Promise<ReleaseOutcome> {
     // Calls that come while a release is under way get its answer.
     if (this.releasing !== undefined) return this.releasing
-    const { clock, handOver } = this.#holding
+    const { clock, handOff: handOver } = this.#holding
     // Read the clocks only once: handing off a lock inside a process takes little longer than that.
     const nowMs = clock.now()
     const state = this.#lease.stateAt(nowMs)
     if (state === 'released') return Promise.resolve({ released: false, reason: 'already released' })
     // Only the server knows whether a lock that was passed on is still held.
-    if (state === 'lost' && !this.#lease.isPassedOn) return this.releaseLost()
+    if (state === 'lost' && !this.#lease.isDetached) return this.releaseLost()
     const isCertain = state === 'held' && this.missedMs === 0
-    const { terms, tenure } = this.#lease
+    const { terms, sharedGrant: tenure } = this.#lease
     if (isCertain && this.keepMs === 0 && this.toTell === undefined && handOver(terms.name, tenure, nowMs)) {
       this.giveUp()
       return Promise.resolve(this.outcome(true, 'released'))
@@ -226,18 +229,18 @@ export class SingleHeldLock implements ClaimedLock {
     return this.releasing
   }
 
-  async leave(): Promise<ReleaseOutcome> {
+  async releaseUnlessDetached(): Promise<ReleaseOutcome> {
     const lease = this.#lease
-    if (!lease.isPassedOn || lease.state === 'released') return this.release()
-    await lease.renewing
-    this.#holding.keeper.drop(lease)
-    if (lease.isActive) lease.tell('halocksmith:dropped', {})
+    if (!lease.isDetached || lease.state === 'released') return this.release()
+    await lease.pendingRenewal
+    this.#holding.leaseManager.untrack(lease)
+    if (lease.isActive) lease.emit('halocksmith:dropped', {})
     return { released: false, reason: 'already released' }
   }
 
   /** Whether it is a mutex, or the writer of a read-write lock. */
   get isExclusive(): boolean {
-    return this.#lease.tenure.asked.mode === 'exclusive'
+    return this.#lease.sharedGrant.request.mode === 'exclusive'
   }
 
   /** The id of the claim that holds it. The server may know the lock by another id: see {@link LeaseTerms}. */
@@ -246,51 +249,51 @@ export class SingleHeldLock implements ClaimedLock {
   }
 
   /** Aborts the lock's signal, which tells the holder to stop. The lock is kept until it is released. */
-  giveNotice(reason: string, cause: unknown): void {
-    this.#lease.giveNotice(reason, cause)
+  requestStop(reason: string, cause: unknown): void {
+    this.#lease.requestStop(reason, cause)
   }
 
   /** Releases the lock, and tells the other callers of `once` the outcome. They are not told if the lock was released or lost before. */
-  releaseWith(outcome: SectionOutcome): Promise<ReleaseOutcome> {
+  releaseWithResult(outcome: CachedResult): Promise<ReleaseOutcome> {
     this.toTell = outcome
     return this.release()
   }
 
   /** Called when it is held together with other locks: all of them have this token. */
-  useToken(fencingToken: number): void {
-    this.#lease.useToken(fencingToken)
+  raiseToken(fencingToken: number): void {
+    this.#lease.raiseToken(fencingToken)
   }
 
   /** Releases a lock that no caller got. */
-  giveBack(): Promise<ReleaseOutcome> {
+  releaseUnused(): Promise<ReleaseOutcome> {
     this.unused = true
     return this.release()
   }
 
   serialize(): string {
     this.assertHeld()
-    const { terms, tenure, id, usedToken, grantedAtMs } = this.#lease
+    const { terms, sharedGrant: tenure, id, effectiveToken: usedToken, grantedAtMs } = this.#lease
     // From now on somebody else may use this id too, so no other claim may hold the lock under it.
-    tenure.seal()
-    this.#holding.keeper.passOn(this.#lease)
+    tenure.disableHandoff()
+    this.#holding.leaseManager.detach(this.#lease)
     return serializeLock(terms, id, usedToken, this.#holding.clock.now() - grantedAtMs)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.leave()
+    await this.releaseUnlessDetached()
   }
 
-  /** @throws LockLostError the lock was lost or released; and the errors of {@link guardedName} */
-  [GUARDED](): GuardedName | undefined {
+  /** @throws LockLostError the lock was lost or released; and the errors of {@link prepareGuardTarget} */
+  [GUARDED](): GuardTarget | undefined {
     this.assertNotLost()
     this.guardCount += 1
-    return guardedName(this.#lease, this.#holding.store)
+    return prepareGuardTarget(this.#lease, this.#holding.store)
   }
 
-  /** See {@link untilUnguarded}. */
-  untilUnguarded(shouldWait: () => boolean): Promise<boolean> {
+  /** See {@link waitUntilUnguarded}. */
+  waitUntilUnguarded(shouldWait: () => boolean): Promise<boolean> {
     const { store, clock } = this.#holding
-    return untilUnguarded(store.guardRow?.(this.name), clock, shouldWait)
+    return waitUntilUnguarded(store.guardRow?.(this.name), clock, shouldWait)
   }
 
   /** How much of `minHoldMs` is left: nobody else may have the name for so long. */
@@ -301,12 +304,12 @@ export class SingleHeldLock implements ClaimedLock {
 
   /** How much time the clock may have missed since the server last confirmed the lease. */
   private get missedMs(): number {
-    return missedMs(this.#holding.clock, this.#lease.tenure.reckonedAtMs)
+    return missedMs(this.#holding.clock, this.#lease.sharedGrant.validFromMs)
   }
 
   /** Stops renewing the lease, and ignores its end. */
   private giveUp(): void {
-    this.#holding.keeper.drop(this.#lease)
+    this.#holding.leaseManager.untrack(this.#lease)
     this.#lease.markReleased()
   }
 
@@ -314,20 +317,20 @@ export class SingleHeldLock implements ClaimedLock {
     const lease = this.#lease
     const { keepMs } = this
     const { store, clock } = this.#holding
-    const { terms, tenure } = lease
+    const { terms, sharedGrant: tenure } = lease
     const { name } = terms
     const { id } = tenure
     this.giveUp()
-    this.#holding.releasing.add(this)
-    tenure.isOver = true
-    const options = releaseOptions(keepMs, tenure, this.toTell)
-    const endMs = lease.isPassedOn ? Number.POSITIVE_INFINITY : lease.deadlineMs
-    const releasing = letGo(store, clock, name, id, Math.min(endMs, nowMs + RELEASE_PATIENCE_MS), options, true)
+    this.#holding.pendingReleases.add(this)
+    tenure.isFinished = true
+    const options = buildReleaseOptions(keepMs, tenure, this.toTell)
+    const endMs = lease.isDetached ? Number.POSITIVE_INFINITY : lease.deadlineMs
+    const releasing = releaseWithRetry(store, clock, name, id, Math.min(endMs, nowMs + RELEASE_PATIENCE_MS), options, true)
     this.refuseLateRequest(lease.deadlineMs)
     return releasing.then(
-      ({ status, uncertain }) => {
+      ({ status, isInDoubt: uncertain }) => {
         this.releaseEnded()
-        if (status === 'unanswered') inBackground(letGo(store, clock, name, id, lease.deadlineMs, options))
+        if (status === 'unanswered') inBackground(releaseWithRetry(store, clock, name, id, lease.deadlineMs, options))
         // Absent, although the lock was certainly ours until now: an earlier attempt released it, and its reply was lost.
         return this.outcome(
           status === 'released' || (status === 'absent' && uncertain && clock.now() + this.missedMs < lease.deadlineMs),
@@ -338,8 +341,8 @@ export class SingleHeldLock implements ClaimedLock {
         this.releaseEnded()
         // Other data is in the lock's place, so the lock is gone.
         if (error instanceof StoreFailure && error.kind === 'conflict') return this.outcome(false, 'absent')
-        lease.tell('halocksmith:dropped', {})
-        const message = `the lock ${JSON.stringify(name)} could not be released, it ends with its lease: ${text(error)}`
+        lease.emit('halocksmith:dropped', {})
+        const message = `the lock ${JSON.stringify(name)} could not be released, it ends with its lease: ${describeError(error)}`
         throw new LockUnavailableError(message, { key: name, cause: error })
       },
     )
@@ -351,34 +354,34 @@ export class SingleHeldLock implements ClaimedLock {
    */
   private refuseLateRequest(untilMs: number): void {
     const { store, clock } = this.#holding
-    const { terms, tenure } = this.#lease
-    if (tenure.stray) inBackground(letGo(store, clock, terms.name, tenure.id, untilMs, { withdraw: true }))
+    const { terms, sharedGrant: tenure } = this.#lease
+    if (tenure.inDoubt) inBackground(releaseWithRetry(store, clock, terms.name, tenure.id, untilMs, { withdraw: true }))
   }
 
   private releaseEnded(): void {
     this.releasing = undefined
-    this.#holding.releasing.delete(this)
+    this.#holding.pendingReleases.delete(this)
   }
 
   private outcome(released: boolean, status: string): ReleaseOutcome {
     const lease = this.#lease
-    lease.tell('halocksmith:released', { released })
+    lease.emit('halocksmith:released', { released })
     if (released) return { released }
-    this.isUncertain = status === 'unanswered'
-    lease.foundLost(status === 'absent' ? 'the server no longer had it at its release' : 'the server did not answer at its release')
+    this.isReleaseUnconfirmed = status === 'unanswered'
+    lease.markLostOnRelease(status === 'absent' ? 'the server no longer had it at its release' : 'the server did not answer at its release')
     return { released, reason: 'lost' }
   }
 
   /** The server may keep the lease for the rest of its safety margin. Releases it there, so that others need not wait; nor does the caller. */
   private releaseLost(): Promise<ReleaseOutcome> {
-    const { store, clock, keeper } = this.#holding
-    const { terms, tenure } = this.#lease
-    keeper.drop(this.#lease)
+    const { store, clock, leaseManager: keeper } = this.#holding
+    const { terms, sharedGrant: tenure } = this.#lease
+    keeper.untrack(this.#lease)
     if (!this.lostReleased) {
       this.lostReleased = true
-      tenure.isOver = true
+      tenure.isFinished = true
       const untilMs = clock.now() + RELEASE_PATIENCE_MS
-      inBackground(letGo(store, clock, terms.name, tenure.id, untilMs, releaseOptions(0, tenure)))
+      inBackground(releaseWithRetry(store, clock, terms.name, tenure.id, untilMs, buildReleaseOptions(0, tenure)))
       this.refuseLateRequest(untilMs)
     }
     return Promise.resolve({ released: false, reason: 'lost' })
@@ -387,7 +390,7 @@ export class SingleHeldLock implements ClaimedLock {
   /** Does not throw if the lock may have been lost: then the server has to say. */
   private assertNotLost(): void {
     const { state } = this.#lease
-    if (state === 'lost' || state === 'released') throw this.#lease.lossError ?? notHeld(this.name, this.state)
+    if (state === 'lost' || state === 'released') throw this.#lease.lossError ?? createNotHeldError(this.name, this.state)
   }
 }
 

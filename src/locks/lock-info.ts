@@ -4,7 +4,7 @@
  */
 
 import type { ClaimRecord, HolderRecord, WaiterRecord } from '../store/store.js'
-import { clientIdOf } from '../util/claim-id.js'
+import { getClientId } from '../util/claim-id.js'
 
 /**
  * One holder of a lock, or one waiter for it, as {@link Locksmith.query} lists them. A lock that was released before its `minHoldMs` was over is
@@ -55,12 +55,12 @@ declare module '../errors.js' {
      * The locks of the circle with their holders. The first is the lock that was waited for; the holder of each waits for the next one; the
      * last is held by the section that the claim was made in.
      */
-    readonly circle: readonly LockInfo[]
+    readonly cycle: readonly LockInfo[]
   }
 }
 
 /** The result of `tryUsing` and `tryOnce` when the function was skipped. */
-export interface Skipped {
+export interface SkippedResult {
   /** The function did not run. */
   ran: false
   /** There is no result. */
@@ -72,12 +72,12 @@ export interface Skipped {
   holders?: readonly LockInfo[]
 }
 
-export function skipped(holders: readonly LockInfo[]): Skipped {
-  return Object.defineProperty({ ran: false }, 'holders', { value: holders }) as Skipped
+export function createSkippedResult(holders: readonly LockInfo[]): SkippedResult {
+  return Object.defineProperty({ ran: false }, 'holders', { value: holders }) as SkippedResult
 }
 
 /** What each claim says about its locksmith. */
-export interface Claimant {
+export interface ClientIdentity {
   /** The locksmith's `name` option. */
   readonly label: string | undefined
   /** The name of this machine. */
@@ -90,46 +90,46 @@ export interface Claimant {
  * The text about a claimant: `[host, pid, label, metadata]` as JSON, without missing parts at its end. It is short, because Redis needs half the
  * memory for texts of up to 63 bytes.
  */
-export function claimantInfo({ host, pid, label }: Claimant, metadata?: Readonly<Record<string, string>>): string {
+export function encodeClaimInfo({ host, pid, label }: ClientIdentity, metadata?: Readonly<Record<string, string>>): string {
   if (metadata !== undefined) return JSON.stringify([host, pid, label ?? null, metadata])
   return JSON.stringify(label === undefined ? [host, pid] : [host, pid, label])
 }
 
 /** What a claim tells about itself when it has waited for a while inside a section. Deadlocks are found by it. */
-export interface Wait {
+export interface NestedWait {
   /** When the wait began, in ms since 1970. */
   readonly sinceMs: number
   /** The locks that the sections around the claim hold, with their ids as {@link shownId} shortens them. */
-  readonly holds: readonly { readonly name: string; readonly id: string }[]
+  readonly heldLocks: readonly { readonly name: string; readonly id: string }[]
 }
 
 /** Appends it to a claimant's text. Older versions ignore it. */
-export function withWait(info: string, { sinceMs, holds }: Wait): string {
+export function appendNestedWait(info: string, { sinceMs, heldLocks: holds }: NestedWait): string {
   const [host, pid, label = null, metadata = null] = JSON.parse(info)
   return JSON.stringify([host, pid, label, metadata, [sinceMs, ...holds.flatMap(({ name, id }) => [name, id])]])
 }
 
 /** Appends how many claims wait at one place in the queue. */
-export function withClaims(info: string, claims: number): string {
+export function appendClaimCount(info: string, claims: number): string {
   const [host, pid, label = null, metadata = null, wait = null] = JSON.parse(info)
   return JSON.stringify([host, pid, label, metadata, wait, claims])
 }
 
-export function waitOf(info: string): Wait | undefined {
+export function parseNestedWait(info: string): NestedWait | undefined {
   const wait = partsOf(info)[4]
   if (!Array.isArray(wait)) return undefined
   const [sinceMs, ...texts] = wait as unknown[]
   if (typeof sinceMs !== 'number' || !texts.every((text) => typeof text === 'string')) return undefined
-  return { sinceMs, holds: texts.flatMap((name, i) => (i % 2 === 0 ? [{ name, id: texts[i + 1] ?? '' }] : [])) }
+  return { sinceMs, heldLocks: texts.flatMap((name, i) => (i % 2 === 0 ? [{ name, id: texts[i + 1] ?? '' }] : [])) }
 }
 
 /** What `query` shows of a holder. */
-export function holderInfo(record: HolderRecord): LockInfo {
+export function toHolderInfo(record: HolderRecord): LockInfo {
   return { ...common(record), fencingToken: record.fencingToken, heldMs: record.ageMs, expiresInMs: record.expiresInMs }
 }
 
 /** What `query` shows of a waiter. */
-export function waiterInfo(record: WaiterRecord): LockInfo {
+export function toWaiterInfo(record: WaiterRecord): LockInfo {
   const claims = partsOf(record.info)[5]
   return {
     ...common(record),
@@ -147,7 +147,7 @@ function common(record: ClaimRecord): LockInfo {
     mode: exclusive ? 'exclusive' : 'shared',
     permits: record.permits,
     limit: exclusive ? 1 : record.limit || null,
-    clientId: clientIdOf(record.id),
+    clientId: getClientId(record.id),
     ...parseInfo(record.info),
   }
 }

@@ -4,20 +4,20 @@
  */
 
 import type { LeaseState } from '../lease/lease.js'
-import { AbortController } from '../util/node.js'
-import type { ClaimedLock, ReleaseOutcome } from './held-lock.js'
-import { joinSerialized } from './serialized.js'
+import { AbortController } from '../util/time/native-timers.js'
+import type { ManagedLock, ReleaseOutcome } from './held-lock.js'
+import { mergeSerializedLocks } from './serialization.js'
 
 /** The order in which several names are acquired: by code units, without duplicates. */
 export function acquisitionOrder(names: readonly string[]): string[] {
   return [...new Set(names)].sort()
 }
 
-export class MultiHeldLock implements ClaimedLock {
+export class MultiHeldLock implements ManagedLock {
   readonly signal: AbortSignal
   readonly names: readonly string[]
 
-  constructor(readonly locks: readonly ClaimedLock[]) {
+  constructor(readonly locks: readonly ManagedLock[]) {
     this.names = Object.freeze(locks.map((lock) => lock.name))
     // Not AbortSignal.any(): Node 20 never collects a combined signal that somebody listens to.
     const controller = new AbortController()
@@ -67,11 +67,11 @@ export class MultiHeldLock implements ClaimedLock {
     return this.endEach((lock) => lock.release())
   }
 
-  leave(): Promise<ReleaseOutcome> {
-    return this.endEach((lock) => lock.leave())
+  releaseUnlessDetached(): Promise<ReleaseOutcome> {
+    return this.endEach((lock) => lock.releaseUnlessDetached())
   }
 
-  private async endEach(end: (lock: ClaimedLock) => Promise<ReleaseOutcome>): Promise<ReleaseOutcome> {
+  private async endEach(end: (lock: ManagedLock) => Promise<ReleaseOutcome>): Promise<ReleaseOutcome> {
     const settled = await Promise.allSettled(this.locks.toReversed().map(end))
     for (const one of settled) if (one.status === 'rejected') throw one.reason
     const outcomes = settled.map((one) => (one as PromiseFulfilledResult<ReleaseOutcome>).value)
@@ -79,10 +79,10 @@ export class MultiHeldLock implements ClaimedLock {
   }
 
   serialize(): string {
-    return joinSerialized(this.locks.map((lock) => lock.serialize()))
+    return mergeSerializedLocks(this.locks.map((lock) => lock.serialize()))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.leave()
+    await this.releaseUnlessDetached()
   }
 }

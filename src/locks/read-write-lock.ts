@@ -1,11 +1,11 @@
 /** Many readers or one writer. */
 
 import type { AcquireOptions } from '../options/acquire.js'
-import { type Mutex, makeMutex } from './mutex.js'
-import { type ClaimRunner, makeRecipe, type Shape } from './recipe.js'
+import { type ClaimRunner, createLockDefinition, type LockMode } from './lock-definition.js'
+import { createMutex, type Mutex } from './mutex.js'
 
 /** A reader: one permit, of which there is no limit. */
-export const READER: Shape = Object.freeze({ mode: 'counted', permits: 1, limit: 0 })
+export const READER: LockMode = Object.freeze({ mode: 'counted', permits: 1, limit: 0 })
 
 /** A lock with many readers or one writer at a time. First come, first served: readers who come after a waiting writer wait behind it. */
 export interface ReadWriteLock {
@@ -18,7 +18,7 @@ export interface ReadWriteLock {
 }
 
 /** A pair of recipes on one name: readers have no limit, writers are exclusive. */
-export function makeReadWriteLock(runner: ClaimRunner, name: string, defaults?: AcquireOptions): ReadWriteLock {
-  const read = makeRecipe<AcquireOptions>(runner, name, defaults, (options) => [READER, options])
-  return Object.freeze({ name, read, write: makeMutex(runner, name, defaults) })
+export function createReadWriteLock(runner: ClaimRunner, name: string, defaults?: AcquireOptions): ReadWriteLock {
+  const read = createLockDefinition<AcquireOptions>(runner, name, defaults, (options) => [READER, options])
+  return Object.freeze({ name, read, write: createMutex(runner, name, defaults) })
 }

@@ -1,7 +1,7 @@
 /** Several holders at a time, within a limit. */
 
 import { type AcquireOptions, checkLimit, checkPermits } from '../options/acquire.js'
-import { type ClaimRunner, makeRecipe, type Recipe } from './recipe.js'
+import { type ClaimRunner, createLockDefinition, type LockDefinition } from './lock-definition.js'
 
 /** Options of one acquire of a semaphore. */
 export interface SemaphoreOptions extends AcquireOptions {
@@ -10,15 +10,15 @@ export interface SemaphoreOptions extends AcquireOptions {
 }
 
 /** A lock with several holders at a time, which have at most `limit` permits in all. */
-export interface Semaphore extends Recipe<SemaphoreOptions> {
+export interface Semaphore extends LockDefinition<SemaphoreOptions> {
   /** How many permits there are, in all processes together. */
   readonly limit: number
 }
 
 /** @throws LockOptionError the limit is not a whole number from 1 up */
-export function makeSemaphore(runner: ClaimRunner, name: string, limit: number, defaults?: AcquireOptions): Semaphore {
+export function createSemaphore(runner: ClaimRunner, name: string, limit: number, defaults?: AcquireOptions): Semaphore {
   checkLimit(limit)
-  const recipe = makeRecipe<SemaphoreOptions>(runner, name, defaults, (options) => {
+  const recipe = createLockDefinition<SemaphoreOptions>(runner, name, defaults, (options) => {
     const { permits = 1, ...rest } = options ?? {}
     return [{ mode: 'counted', permits: checkPermits(permits, limit), limit }, rest]
   })

@@ -1,30 +1,30 @@
 /** The locksmith: the object that a program creates once, with all methods that it calls. */
 
 import { hostname } from 'node:os'
-import { checkObject, checkWhole, LONGEST_MS, readOf, refuseUnknown } from '../checks.js'
-import { HIDDEN, LockClosedError, LockConflictError, LockOptionError, LockUnavailableError } from '../errors.js'
+import { checkInteger, checkObject, MAX_DURATION_MS, readOption, rejectUnknownOptions } from '../checks.js'
+import { LockClosedError, LockConflictError, LockOptionError, LockUnavailableError, REDACTED } from '../errors.js'
 import type { HeldLock } from '../locks/held-lock.js'
-import { holderInfo, type LockInfo, waiterInfo } from '../locks/lock-info.js'
-import { EXCLUSIVE, type Mutex, makeMutex } from '../locks/mutex.js'
-import { makeReadWriteLock, type ReadWriteLock } from '../locks/read-write-lock.js'
-import { type ClaimRunner, type CriticalSection, sectionOf, type Tried } from '../locks/recipe.js'
-import { makeSemaphore, type Semaphore } from '../locks/semaphore.js'
+import { type ClaimRunner, type CriticalSection, parseSectionArgs, type TryResult } from '../locks/lock-definition.js'
+import { type LockInfo, toHolderInfo, toWaiterInfo } from '../locks/lock-info.js'
+import { createMutex, EXCLUSIVE, type Mutex } from '../locks/mutex.js'
+import { createReadWriteLock, type ReadWriteLock } from '../locks/read-write-lock.js'
+import { createSemaphore, type Semaphore } from '../locks/semaphore.js'
 import type { AcquireOptions } from '../options/acquire.js'
 import { type LocksmithOptions, type LocksmithSettings, resolveLocksmithOptions } from '../options/locksmith.js'
 import { checkName } from '../options/names.js'
 import type { OnceOptions } from '../options/once.js'
-import { type OpenStore, openStore } from '../store/choose.js'
-import { canForgetOne, canReleaseOne, OptionFailure, StoreFailure } from '../store/store.js'
-import { storeClock } from '../util/clock.js'
+import { type OpenedStore, openStore } from '../store/factory.js'
+import { OptionFailure, StoreFailure, supportsConditionalForget, supportsReleaseByHolder } from '../store/store.js'
+import { mapYielding } from '../util/async/yielding.js'
 import { lazy } from '../util/lazy.js'
-import { isError } from '../util/node.js'
-import { mapInSlices } from '../util/slices.js'
-import { type Abandoned, closeWhenAbandoned } from './abandoned.js'
-import { Claims } from './claims.js'
-import type { WebLockManager } from './web-locks.js'
+import { storeClock } from '../util/time/clock.js'
+import { isError } from '../util/time/native-timers.js'
+import type { WebLockManager } from './features/web-locks.js'
+import { closeWhenCollected, type FinalizerState } from './finalizers.js'
+import { LockManager } from './lock-manager.js'
 
-const thread = lazy((): typeof import('../lease/thread.js') => require('../lease/thread.js'))
-const webLocks = lazy((): typeof import('./web-locks.js') => require('./web-locks.js'))
+const thread = lazy((): typeof import('../lease/renewal-worker-client.js') => require('../lease/renewal-worker-client.js'))
+const webLocks = lazy((): typeof import('./features/web-locks.js') => require('./features/web-locks.js'))
 
 /** Which locks to look at. Default: all under the locksmith's `prefix` option. */
 export interface QueryFilter {
@@ -67,9 +67,9 @@ export interface Locksmith extends AsyncDisposable {
    * Runs `fn` if the lock is free at this moment, and skips it otherwise. Then `holders` says who has the lock. The errors are those of
    * `using`, and `waitMs` has no effect.
    */
-  tryUsing<T>(names: string | readonly string[], fn: CriticalSection<T>): Promise<Tried<T>>
+  tryUsing<T>(names: string | readonly string[], fn: CriticalSection<T>): Promise<TryResult<T>>
   /** The same with options: they stand before the function. */
-  tryUsing<T>(names: string | readonly string[], options: AcquireOptions, fn: CriticalSection<T>): Promise<Tried<T>>
+  tryUsing<T>(names: string | readonly string[], options: AcquireOptions, fn: CriticalSection<T>): Promise<TryResult<T>>
   /**
    * Runs `fn` once for all callers of the same name, in one process, under the lock of that name. Callers that come meanwhile get a copy of
    * the result; with `keepMs` or `everyMs`, so do callers that come later. If `fn` fails, its caller gets the error, and the others get
@@ -87,9 +87,9 @@ export interface Locksmith extends AsyncDisposable {
    * instance whose clock is a little behind runs a job again after its end. If the instance that runs `fn` crashes, no other takes over:
    * use `once` for that.
    */
-  tryOnce<T>(name: string, fn: CriticalSection<T>): Promise<Tried<T>>
+  tryOnce<T>(name: string, fn: CriticalSection<T>): Promise<TryResult<T>>
   /** The same with options: they stand before the function. */
-  tryOnce<T>(name: string, options: OnceOptions, fn: CriticalSection<T>): Promise<Tried<T>>
+  tryOnce<T>(name: string, options: OnceOptions, fn: CriticalSection<T>): Promise<TryResult<T>>
   /**
    * Forgets the result that `once` keeps for a name, so that the next call runs its function. Resolves to whether there was one.
    *
@@ -155,17 +155,17 @@ export function createLocksmith(options?: LocksmithOptions, second?: unknown): L
   return new StoreLocksmith(setUp(options))
 }
 
-interface Setup extends Omit<LocksmithSettings, 'place'>, OpenStore {}
+interface Setup extends Omit<LocksmithSettings, 'storeConfig'>, OpenedStore {}
 
 function setUp(options: LocksmithOptions | undefined): Setup {
-  const { place, ...settings } = resolveLocksmithOptions(options)
+  const { storeConfig: place, ...settings } = resolveLocksmithOptions(options)
   return { ...settings, ...openStore(place) }
 }
 
 /** For the v2 API: keys may have any length, and every held lock counts as that of a running section. */
 export function createV2Locksmith(options: LocksmithOptions): Locksmith {
   const setup = setUp(options)
-  return new StoreLocksmith({ ...setup, defaults: { ...setup.defaults, isSection: true, isOfV2: true } })
+  return new StoreLocksmith({ ...setup, defaults: { ...setup.defaults, isSection: true, isV2Api: true } })
 }
 
 const FILTER_KEYS = new Set(['name', 'prefix'])
@@ -173,13 +173,13 @@ const CLOSE_KEYS = new Set(['drainMs'])
 
 function checkDrainMs(options: CloseOptions): number {
   checkObject('options', options)
-  refuseUnknown(options, CLOSE_KEYS, 'close')
-  return checkWhole('drainMs', options.drainMs ?? 0, 0, LONGEST_MS)
+  rejectUnknownOptions(options, CLOSE_KEYS, 'close')
+  return checkInteger('drainMs', options.drainMs ?? 0, 0, MAX_DURATION_MS)
 }
 
 function checkFilter(filter: QueryFilter): { name?: string; prefix?: string } {
   checkObject('filter', filter)
-  refuseUnknown(filter, FILTER_KEYS, 'a query')
+  rejectUnknownOptions(filter, FILTER_KEYS, 'a query')
   const { name, prefix } = filter
   return {
     ...(name !== undefined && { name: checkName(name) }),
@@ -196,20 +196,20 @@ function tokenOfHolder(name: string, holder: LockInfo): number {
   throw new LockOptionError('holder', holder, 'must be one of those that query() lists as held, with its fencingToken')
 }
 
-async function closeAll(claims: Claims, { ownsStore, store }: Setup, drainMs?: number): Promise<void> {
+async function closeAll(claims: LockManager, { ownsStore, store }: Setup, drainMs?: number): Promise<void> {
   await claims.close(drainMs)
   if (ownsStore) await store.close()
 }
 
 /** Not in the constructor of {@link StoreLocksmith}: a function made there would refer to the locksmith, which would then never be collected. */
-function withoutHandle(claims: Claims, setup: Setup): Abandoned {
+function withoutHandle(claims: LockManager, setup: Setup): FinalizerState {
   return { isIdle: () => claims.isIdle, close: () => closeAll(claims, setup) }
 }
 
 class StoreLocksmith implements Locksmith {
   // Private, so that printing a locksmith does not show the client's password.
   readonly #setup: Setup
-  readonly #claims: Claims
+  readonly #claims: LockManager
   readonly #runner: ClaimRunner
   private closing: Promise<void> | undefined
   #locks: WebLockManager | undefined
@@ -218,16 +218,24 @@ class StoreLocksmith implements Locksmith {
     this.#setup = setup
     const claimant = { label: setup.label, host: hostname(), pid: process.pid }
     const clock = setup.store.clock ?? storeClock
-    const { source, remedy } = setup.renewInThread
-    const makeThread = source && ((session: string) => new (thread().RenewingThread)(source, session, clock))
-    const claims = new Claims(setup.store, clock, setup.defaults, claimant, setup.handOver, { makeThread, remedy }, setup.detectDeadlocks)
+    const { storeConfig: source, stallHint: remedy } = setup.renewInThread
+    const makeThread = source && ((session: string) => new (thread().RenewalWorkerClient)(source, session, clock))
+    const claims = new LockManager(
+      setup.store,
+      clock,
+      setup.defaults,
+      claimant,
+      setup.handoffLimits,
+      { createWorker: makeThread, stallHint: remedy },
+      setup.detectDeadlocks,
+    )
     this.#claims = claims
     // These refer to the locksmith, so that it is not collected while somebody has a mutex of it.
     this.#runner = {
       acquire: ((...claim: Parameters<ClaimRunner['acquire']>) => this.#claims.acquire(...claim)) as ClaimRunner['acquire'],
       run: (...claim) => this.#claims.run(...claim),
     }
-    if (setup.ownsStore) closeWhenAbandoned(this, withoutHandle(claims, setup))
+    if (setup.ownsStore) closeWhenCollected(this, withoutHandle(claims, setup))
   }
 
   acquire(names: string | readonly string[], options?: AcquireOptions): Promise<HeldLock> {
@@ -239,7 +247,7 @@ class StoreLocksmith implements Locksmith {
   }
 
   async using<T>(names: string | readonly string[], first: AcquireOptions | CriticalSection<T>, second?: CriticalSection<T>): Promise<T> {
-    const [options, fn] = sectionOf(first, second)
+    const [options, fn] = parseSectionArgs(first, second)
     return (await this.#claims.run(names, EXCLUSIVE, options, fn)).value as T
   }
 
@@ -247,25 +255,25 @@ class StoreLocksmith implements Locksmith {
     names: string | readonly string[],
     first: AcquireOptions | CriticalSection<T>,
     second?: CriticalSection<T>,
-  ): Promise<Tried<T>> {
-    const [options, fn] = sectionOf(first, second)
+  ): Promise<TryResult<T>> {
+    const [options, fn] = parseSectionArgs(first, second)
     return this.#claims.run(names, EXCLUSIVE, options, fn, true)
   }
 
   async once<T>(name: string, first: OnceOptions | CriticalSection<T>, second?: CriticalSection<T>): Promise<T> {
-    const [options, fn] = sectionOf(first, second)
-    return (await import('./once.js')).once(this.#claims, name, options, fn)
+    const [options, fn] = parseSectionArgs(first, second)
+    return (await import('./once/once.js')).once(this.#claims, name, options, fn)
   }
 
-  async tryOnce<T>(name: string, first: OnceOptions | CriticalSection<T>, second?: CriticalSection<T>): Promise<Tried<T>> {
-    const [options, fn] = sectionOf(first, second)
-    const tried = await (await import('./once.js')).tryOnce(this.#claims, name, options, fn)
-    return tried.ran ? tried : this.#claims.skippedFor(name)
+  async tryOnce<T>(name: string, first: OnceOptions | CriticalSection<T>, second?: CriticalSection<T>): Promise<TryResult<T>> {
+    const [options, fn] = parseSectionArgs(first, second)
+    const tried = await (await import('./once/once.js')).tryOnce(this.#claims, name, options, fn)
+    return tried.ran ? tried : this.#claims.getSkippedResult(name)
   }
 
   async lead(name: string, first: AcquireOptions | CriticalSection<void>, second?: CriticalSection<void>): Promise<void> {
-    const [options, fn] = sectionOf(first, second)
-    return (await import('./lead.js')).lead(this.#claims, name, options, fn)
+    const [options, fn] = parseSectionArgs(first, second)
+    return (await import('./features/lead.js')).lead(this.#claims, name, options, fn)
   }
 
   async forget(name: string, seen?: unknown): Promise<boolean> {
@@ -273,41 +281,42 @@ class StoreLocksmith implements Locksmith {
     const { store } = this.#setup
     if (store.forget === undefined) return false
     if (seen === undefined) return this.answer(async () => store.forget?.(name) ?? false, name)
-    if (!canForgetOne(store)) throw new LockOptionError('seen', HIDDEN, 'needs a store whose forget() takes the text of an outcome, too')
-    const { textOf } = await import('./once.js')
+    if (!supportsConditionalForget(store))
+      throw new LockOptionError('seen', REDACTED, 'needs a store whose forget() takes the text of an outcome, too')
+    const { getEncodedResult: textOf } = await import('./once/once.js')
     return this.answer(async () => store.forget?.(name, textOf(seen)) ?? false, name)
   }
 
   mutex(name: string, options?: AcquireOptions): Mutex {
-    return makeMutex(this.#runner, checkName(name), options)
+    return createMutex(this.#runner, checkName(name), options)
   }
 
   semaphore(name: string, limit: number, options?: AcquireOptions): Semaphore {
-    return makeSemaphore(this.#runner, checkName(name), limit, options)
+    return createSemaphore(this.#runner, checkName(name), limit, options)
   }
 
   readWriteLock(name: string, options?: AcquireOptions): ReadWriteLock {
-    return makeReadWriteLock(this.#runner, checkName(name), options)
+    return createReadWriteLock(this.#runner, checkName(name), options)
   }
 
   get locks(): WebLockManager {
-    this.#locks ??= webLocks().makeWebLocks(this.#claims, () => this.query())
+    this.#locks ??= webLocks().createWebLockManager(this.#claims, () => this.query())
     return this.#locks
   }
 
   async query(filter: QueryFilter = {}): Promise<{ held: LockInfo[]; pending: LockInfo[] }> {
-    const checked = readOf('filter', filter, () => checkFilter(filter))
+    const checked = readOption('filter', filter, () => checkFilter(filter))
     const found = await this.answer(() => this.#claims.query(checked), checked.name)
-    return { held: await mapInSlices(found.held, holderInfo), pending: await mapInSlices(found.pending, waiterInfo) }
+    return { held: await mapYielding(found.held, toHolderInfo), pending: await mapYielding(found.pending, toWaiterInfo) }
   }
 
   async forceRelease(name: string, holder?: LockInfo): Promise<number> {
     checkName(name)
     const { store } = this.#setup
     if (holder === undefined) return this.answer(() => store.forceRelease(name), name)
-    const fencingToken = readOf('holder', holder, () => tokenOfHolder(name, holder))
-    if (!canReleaseOne(store))
-      throw new LockOptionError('holder', HIDDEN, 'needs a store whose forceRelease() takes the id of a holder, too')
+    const fencingToken = readOption('holder', holder, () => tokenOfHolder(name, holder))
+    if (!supportsReleaseByHolder(store))
+      throw new LockOptionError('holder', REDACTED, 'needs a store whose forceRelease() takes the id of a holder, too')
     const { held } = await this.answer(() => this.#claims.query({ name, holdersOnly: true }), name)
     const record = held.find((one) => one.fencingToken === fencingToken)
     return record === undefined ? 0 : this.answer(() => store.forceRelease(name, record.id), name)
@@ -318,7 +327,7 @@ class StoreLocksmith implements Locksmith {
   }
 
   async close(options: CloseOptions = {}): Promise<void> {
-    const drainMs = readOf('options', options, () => checkDrainMs(options))
+    const drainMs = readOption('options', options, () => checkDrainMs(options))
     this.closing ??= closeAll(this.#claims, this.#setup, drainMs)
     return this.closing
   }

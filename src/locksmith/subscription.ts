@@ -1,11 +1,11 @@
 /** Receives the store's messages for a locksmith, and passes them on to its waiting claims and held locks. */
 
-import type { Messages } from '../acquire/gate.js'
-import type { WaitingRoom } from '../acquire/waiting-room.js'
-import type { Keeper } from '../lease/keeper.js'
+import type { AcquireCoordinator } from '../acquire/acquire-coordinator.js'
+import type { NotificationSource } from '../acquire/subscription-gate.js'
+import type { LeaseManager } from '../lease/lease-manager.js'
 import type { LockStore, SessionListener } from '../store/store.js'
-import type { Clock, Timer } from '../util/clock.js'
-import { allOutside, outside } from '../util/context.js'
+import { bindOutsideContext, runOutsideContext } from '../util/async/context.js'
+import type { Clock, Timer } from '../util/time/clock.js'
 import { warn } from '../warnings.js'
 
 /** When a lock is held for this long, its holder subscribes. A process that ends sooner saves the subscription, and the connection for it. */
@@ -13,7 +13,7 @@ const SOON_MS = 100
 /** When to try again after a failure, if a lock is still held. */
 const TRY_AGAIN_MS = 1_000
 
-export class Subscription implements Messages {
+export class Subscription implements NotificationSource {
   private beginning: Promise<void> | undefined
   isReady = false
   private timer: Timer | undefined
@@ -24,21 +24,21 @@ export class Subscription implements Messages {
     private readonly store: LockStore,
     private readonly session: string,
     private readonly clock: Clock,
-    private readonly keeper: Keeper,
-    private readonly room: () => WaitingRoom,
+    private readonly keeper: LeaseManager,
+    private readonly room: () => AcquireCoordinator,
   ) {}
 
   /** Resolves when messages arrive. Undefined: they do already. No promise then, because this is called for each claim. */
   ready(): Promise<void> | undefined {
     if (this.isReady) return undefined
-    this.beginning ??= outside(() => this.begin())
+    this.beginning ??= runOutsideContext(() => this.begin())
     return this.beginning
   }
 
   /** To be called when a lock is held: the holder should hear if somebody takes it away. */
-  soon(withinMs = SOON_MS): void {
+  scheduleSubscribe(withinMs = SOON_MS): void {
     if (this.isReady || this.beginning !== undefined || this.closed) return
-    this.timer ??= outside(() =>
+    this.timer ??= runOutsideContext(() =>
       this.clock.after(withinMs, () => {
         this.timer = undefined
         void this.ready()
@@ -53,7 +53,7 @@ export class Subscription implements Messages {
   }
 
   private begin(): Promise<void> {
-    const isLate = this.store.listensLater === true
+    const isLate = this.store.canAcquireBeforeSubscribe === true
     const beginning = this.store.listen(this.session, this.listener()).then(
       (end) => {
         if (this.closed) return void end().catch(() => undefined)
@@ -67,21 +67,21 @@ export class Subscription implements Messages {
       },
     )
     // Perhaps no claim waits for this promise. Renewals fail too, and say why.
-    if (isLate) beginning.catch(() => this.keeper.isEmpty || this.soon(TRY_AGAIN_MS))
+    if (isLate) beginning.catch(() => this.keeper.isEmpty || this.scheduleSubscribe(TRY_AGAIN_MS))
     return beginning
   }
 
   /** Locks that were granted before messages arrived may have been taken away without a word. */
   private verifyLocks(): void {
     // A lock that was passed on belongs to another process.
-    for (const { id, isPassedOn } of this.keeper.leases) if (!isPassedOn) this.keeper.verify(id)
+    for (const { id, isDetached: isPassedOn } of this.keeper.leases) if (!isPassedOn) this.keeper.verify(id)
   }
 
   private listener(): SessionListener {
     const { keeper } = this
     const room = this.room()
     // Messages may come on a connection that the program made, with the async context of that place.
-    return allOutside({
+    return bindOutsideContext({
       granted: (id, grant) => {
         // Messages may come twice: ignore a grant for a lock that is already held.
         if (!keeper.has(id)) room.onGranted(id, grant)
@@ -89,15 +89,15 @@ export class Subscription implements Messages {
       changed: (id) => {
         if (!room.onChanged(id)) keeper.verify(id)
       },
-      othersWait: (id) => room.onOthersWait(id),
+      othersWait: (id) => room.onContended(id),
       restored: (isFirst = false) => {
-        room.onRestored()
-        keeper.recheck()
+        room.onReconnected()
+        keeper.renewUnknown()
         if (isFirst) this.verifyLocks()
       },
       disconnected: (error, elsewhere) => {
         room.onDisconnected(error)
-        keeper.doubt(error, elsewhere === true)
+        keeper.markUnknown(error, elsewhere === true)
       },
       warning: warn,
     })

@@ -18,6 +18,6 @@ export function currentLock(): HeldLock {
 }
 
 /** Runs `fn` so that {@link currentLock} returns this lock in it. */
-export function withLock<T>(lock: HeldLock, fn: () => T): T {
+export function runWithCurrentLock<T>(lock: HeldLock, fn: () => T): T {
   return locks.run(lock, fn)
 }

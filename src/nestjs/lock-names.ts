@@ -1,6 +1,6 @@
 /** Makes the names of a call's locks from patterns and its arguments. A missing value is an error, so that it never becomes a part of a name. */
 
-import { readOf } from '../checks.js'
+import { readOption } from '../checks.js'
 import { LockOptionError } from '../index.js'
 
 /**
@@ -14,14 +14,14 @@ const PATH = /^\d+(\.[\w$-]+)*$/
 /** What JavaScript writes into a text for a missing value. `null` and `NaN` count only if they are no part of a word or an id. */
 const MISSING = /undefined|\[object \w+\]|(?<![A-Za-z\d])(?:null|NaN)(?![A-Za-z\d])/
 
-type Fill = (args: readonly unknown[]) => string | readonly string[]
+type LockNameResolver = (args: readonly unknown[]) => string | readonly string[]
 
 /** Checks the names that a decorator was given. The function that it returns makes the names for a call. */
-export function lockNames(names: LockNames<never[]>): Fill {
-  return readOf('names', names, () => toFill(names))
+export function compileLockNames(names: LockNames<never[]>): LockNameResolver {
+  return readOption('names', names, () => toFill(names))
 }
 
-function toFill(names: LockNames<never[]>): Fill {
+function toFill(names: LockNames<never[]>): LockNameResolver {
   if (typeof names === 'function') return (args) => checkMade(names(...(args as never[])))
   if (typeof names === 'string') return pattern(names)
   if (!Array.isArray(names) || names.length === 0) {

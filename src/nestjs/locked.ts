@@ -1,9 +1,9 @@
 /** The decorator for methods that run under a lock. */
 
 import { type AcquireOptions, type HeldLock, LockOptionError, type Locksmith } from '../index.js'
-import { withLock } from './current-lock.js'
-import { type LockNames, lockNames } from './lock-names.js'
-import { hiddenKey, injectHidden } from './tokens.js'
+import { runWithCurrentLock } from './current-lock.js'
+import { compileLockNames, type LockNames } from './lock-names.js'
+import { getLocksmithPropertyKey, injectLocksmithProperty } from './tokens.js'
 
 /** Options of `@Locked`, besides those of a claim. */
 export interface LockedOptions extends AcquireOptions {
@@ -35,15 +35,15 @@ export interface LockedDecorator {
  * @throws LockOptionError the names or options are wrong, or this is no method of an object
  */
 export function Locked<Args extends unknown[]>(names: LockNames<Args>, options: LockedOptions = {}): LockedDecorator {
-  const namesOf = lockNames(names as LockNames<never[]>)
+  const namesOf = compileLockNames(names as LockNames<never[]>)
   const { skipIfBusy = false, locksmith, ...acquireOptions } = options
   if (typeof skipIfBusy !== 'boolean') throw new LockOptionError('skipIfBusy', skipIfBusy, 'must be true or false')
-  const key = hiddenKey(locksmith)
+  const key = getLocksmithPropertyKey(locksmith)
 
   const lock = (method: Method): Method =>
     likeOriginal(method, async function (this: object, ...args) {
       const names = namesOf(args)
-      const run = (held: HeldLock) => withLock(held, () => method.apply(this, args))
+      const run = (held: HeldLock) => runWithCurrentLock(held, () => method.apply(this, args))
       const theirs = locksmithOf(this, key)
       if (!skipIfBusy) return theirs.using(names, acquireOptions, run)
       const tried = await theirs.tryUsing(names, acquireOptions, run)
@@ -53,7 +53,7 @@ export function Locked<Args extends unknown[]>(names: LockNames<Args>, options: 
   const decorate = (target: unknown, place: unknown, descriptor?: PropertyDescriptor): unknown => {
     if (isContext(place)) return lock(checkMethod(target, place.kind === 'method' && !place.static))
     const method = checkMethod(descriptor?.value, typeof target !== 'function')
-    injectHidden(target as object, locksmith)
+    injectLocksmithProperty(target as object, locksmith)
     return { ...descriptor, value: lock(method) }
   }
   return decorate as LockedDecorator

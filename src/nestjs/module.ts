@@ -3,10 +3,10 @@
 import { type DynamicModule, Module, type Provider } from '@nestjs/common'
 import { HttpAdapterHost, ModulesContainer } from '@nestjs/core'
 import { createLocksmith, LockOptionError, type Locksmith } from '../index.js'
-import { appLocksmith } from './app-locksmith.js'
-import { Closing, endFirst } from './closing.js'
+import { createLocksmithProxy } from './locksmith-proxy.js'
+import { LocksmithRotation } from './locksmith-rotation.js'
 import type { HalocksmithAsyncOptions, HalocksmithModuleOptions, LocksmithOptionsFactory, LocksmithSource } from './options.js'
-import { Shifts } from './shifts.js'
+import { prioritizeShutdownHooks, ShutdownHooks } from './shutdown-hooks.js'
 import { getLocksmithToken } from './tokens.js'
 
 /** Tokens of internal providers, which are not exported. */
@@ -78,7 +78,7 @@ function makeLocksmith(source: LocksmithSource): Locksmith {
     throw new LockOptionError('drainMs', drainMs, `must be a whole number from 0 to ${LONGEST_DRAIN_MS}`)
   }
   const options = without(source, ['drainMs'])
-  return appLocksmith(new Shifts(() => createLocksmith(options)))
+  return createLocksmithProxy(new LocksmithRotation(() => createLocksmith(options)))
 }
 
 /**
@@ -97,7 +97,7 @@ function without(options: object, names: readonly string[]): object {
   return rest
 }
 
-function makeClosing(locksmith: Locksmith, { drainMs }: LocksmithSource, modules: ModulesContainer, host: HttpAdapterHost): Closing {
-  endFirst(HalocksmithModule, modules)
-  return new Closing(locksmith, drainMs, host)
+function makeClosing(locksmith: Locksmith, { drainMs }: LocksmithSource, modules: ModulesContainer, host: HttpAdapterHost): ShutdownHooks {
+  prioritizeShutdownHooks(HalocksmithModule, modules)
+  return new ShutdownHooks(locksmith, drainMs, host)
 }

@@ -7,7 +7,7 @@ import type { CloseOptions, LocksmithOptions } from '../index.js'
 export interface LocksmithSource extends LocksmithOptions, CloseOptions {}
 
 /** Which locksmith it is, and who can inject it. */
-interface Placement {
+interface RegistrationOptions {
   /** The name of this locksmith, if the application has several: `@InjectLocksmith('reports')`. Default: none. */
   locksmith?: string | undefined
   /** Whether all modules can inject the locksmith. If not, only those that import this module can. Default true. */
@@ -15,7 +15,7 @@ interface Placement {
 }
 
 /** Options of `HalocksmithModule.forRoot`. */
-export interface HalocksmithModuleOptions extends LocksmithSource, Placement {}
+export interface HalocksmithModuleOptions extends LocksmithSource, RegistrationOptions {}
 
 /** A class that makes the options, for `useClass` and `useExisting`. */
 export interface LocksmithOptionsFactory {
@@ -24,7 +24,7 @@ export interface LocksmithOptionsFactory {
 }
 
 /** Options of `HalocksmithModule.forRootAsync`: exactly one of `useFactory`, `useClass` and `useExisting`. */
-export interface HalocksmithAsyncOptions extends Placement {
+export interface HalocksmithAsyncOptions extends RegistrationOptions {
   /** Modules whose providers the factory needs. Default: none. */
   imports?: ModuleMetadata['imports']
   /** The providers that `useFactory` gets as arguments. Default: none. */

@@ -32,19 +32,19 @@ export function InjectLocksmith(locksmith?: string): InjectLocksmithDecorator {
     if (kind !== undefined && kind !== 'class') {
       throw new LockOptionError('@InjectLocksmith()', kind, 'can be on the class only where decorators are standard ones')
     }
-    if (typeof target === 'function' && index === undefined) injectHidden(target.prototype, locksmith)
+    if (typeof target === 'function' && index === undefined) injectLocksmithProperty(target.prototype, locksmith)
     else Inject(token)(target as object, key as string | symbol | undefined, index as number)
   }
 }
 
 /** The property in which locked methods find their locksmith. Nest shows its description if there is no locksmith. */
-export function hiddenKey(locksmith?: string): symbol {
+export function getLocksmithPropertyKey(locksmith?: string): symbol {
   return Symbol.for(`${getLocksmithToken(locksmith)}, provided by HalocksmithModule.forRoot()`)
 }
 
 /** Makes Nest inject the locksmith into each object of a class, so that every application in the process uses its own. */
-export function injectHidden(prototype: object, locksmith?: string): void {
-  const key = hiddenKey(locksmith)
+export function injectLocksmithProperty(prototype: object, locksmith?: string): void {
+  const key = getLocksmithPropertyKey(locksmith)
   if (key in prototype) return
   Inject(getLocksmithToken(locksmith))(prototype, key)
   // Not enumerable, so that it does not appear when the object is printed, compared or copied.

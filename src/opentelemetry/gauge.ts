@@ -1,5 +1,5 @@
 import type { ObservableGauge, ObservableResult } from '@opentelemetry/api'
-import { queueMicrotask } from '../util/node.js'
+import { queueMicrotask } from '../util/time/native-timers.js'
 
 /**
  * Lets an SDK read the values of a gauge until the function that is returned is called, and once more after that. An SDK goes on to show

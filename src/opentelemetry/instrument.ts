@@ -1,6 +1,6 @@
 /** Switches metrics and spans on and off. */
 
-import { join } from './measuring.js'
+import { registerTelemetry } from './lock-telemetry.js'
 import { checkOptions, type InstrumentLocksOptions } from './options.js'
 
 /**
@@ -10,5 +10,5 @@ import { checkOptions, type InstrumentLocksOptions } from './options.js'
  * @throws LockOptionError an option is wrong, or the installed `@opentelemetry/api` is older than 1.3
  */
 export function instrumentLocks(options: InstrumentLocksOptions = {}): () => void {
-  return join(checkOptions(options)).leave
+  return registerTelemetry(checkOptions(options)).leave
 }

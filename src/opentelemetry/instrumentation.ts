@@ -1,9 +1,9 @@
 /** `instrumentLocks` as a class, for programs that have a list of instrumentations. */
 
 import type { MeterProvider, TracerProvider } from '@opentelemetry/api'
-import { type Asker, join, SCOPE, VERSION } from './measuring.js'
+import { INSTRUMENTATION_SCOPE, registerTelemetry, type TelemetryRegistration, VERSION } from './lock-telemetry.js'
 import { checkOptions, type InstrumentLocksOptions } from './options.js'
-import { isGlobal } from './providers.js'
+import { isGlobalProvider } from './providers.js'
 
 /**
  * Does the same as `instrumentLocks`, for `registerInstrumentations` and the `instrumentations` of a `NodeSDK`, which enable it.
@@ -12,11 +12,11 @@ import { isGlobal } from './providers.js'
  */
 export class HalocksmithInstrumentation {
   /** The name of this instrumentation. */
-  readonly instrumentationName = SCOPE
+  readonly instrumentationName = INSTRUMENTATION_SCOPE
   /** The version of halocksmith. */
   readonly instrumentationVersion = VERSION
   private options: InstrumentLocksOptions
-  private asker: Asker | undefined
+  private asker: TelemetryRegistration | undefined
 
   constructor(options: InstrumentLocksOptions = {}) {
     this.options = checkOptions(options)
@@ -24,7 +24,7 @@ export class HalocksmithInstrumentation {
 
   /** Begins to make metrics and spans. */
   enable(): void {
-    this.asker ??= join(this.options)
+    this.asker ??= registerTelemetry(this.options)
   }
 
   /** Stops making metrics and spans. */
@@ -35,12 +35,12 @@ export class HalocksmithInstrumentation {
 
   /** Sends the metrics to this provider. The global one is ignored if another was given, because registrations pass it to all instrumentations. */
   setMeterProvider(meterProvider: MeterProvider): void {
-    if (!isGlobal(meterProvider)) this.change(checkOptions({ meterProvider }))
+    if (!isGlobalProvider(meterProvider)) this.change(checkOptions({ meterProvider }))
   }
 
   /** Sends the spans to this provider, as {@link setMeterProvider} does with metrics. */
   setTracerProvider(tracerProvider: TracerProvider): void {
-    if (!isGlobal(tracerProvider)) this.change(checkOptions({ tracerProvider }))
+    if (!isGlobalProvider(tracerProvider)) this.change(checkOptions({ tracerProvider }))
   }
 
   /** Changes the options that are given. */

@@ -1,7 +1,7 @@
 /** Checks the options of the instrumentation. */
 
 import { type MeterProvider, metrics, type TracerProvider } from '@opentelemetry/api'
-import { checkObject, readOf, refuseUnknown } from '../checks.js'
+import { checkObject, readOption, rejectUnknownOptions } from '../checks.js'
 import { LockOptionError } from '../index.js'
 
 /** Options of `instrumentLocks` and of a `HalocksmithInstrumentation`. */
@@ -30,9 +30,9 @@ export function checkOptions(options: unknown): InstrumentLocksOptions {
   if ((metrics as unknown) === undefined) {
     throw new LockOptionError('@opentelemetry/api', 'one without metrics', 'must be version 1.3 or later: npm install @opentelemetry/api@1')
   }
-  return readOf('options', options, () => {
+  return readOption('options', options, () => {
     checkObject('options', options)
-    refuseUnknown(options, new Set(Object.keys(KNOWN)), 'instrumentLocks')
+    rejectUnknownOptions(options, new Set(Object.keys(KNOWN)), 'instrumentLocks')
     const checked = Object.entries(KNOWN).flatMap(([option, method]) => {
       const value = options[option]
       if (value === undefined) return []

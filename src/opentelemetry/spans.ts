@@ -1,17 +1,17 @@
 /** Spans for waiting and for holding. Events are published in the caller's async context, so the caller's span is the parent of both. */
 
 import { type HrTime, type Span, SpanStatusCode, type Tracer } from '@opentelemetry/api'
-import { wallMs } from '../util/node.js'
-import { type AttributesOf, errorTypeOf, LOCK_LOST, withError } from './attributes.js'
-import type { Part } from './part.js'
+import { wallMs } from '../util/time/native-timers.js'
+import { type AttributeResolver, getErrorType, LOCK_LOST, withErrorType } from './attributes.js'
+import type { TelemetryRecorder } from './recorder.js'
 
 const OUTCOME = 'halocksmith.wait.outcome'
 const FENCING_TOKEN = 'halocksmith.fencing_token'
 
-export function traceLocks(tracer: Tracer, attributesOf: AttributesOf): Part {
+export function createSpanRecorder(tracer: Tracer, attributesOf: AttributeResolver): TelemetryRecorder {
   /** Made only when the wait is over, so that nothing has to be kept for a claim that never ends. */
   const waited = (name: string, waitedMs: number, outcome: string, errorType?: string): void => {
-    const attributes = withError({ ...attributesOf(name), [OUTCOME]: outcome }, errorType)
+    const attributes = withErrorType({ ...attributesOf(name), [OUTCOME]: outcome }, errorType)
     end(tracer.startSpan('wait for lock', { attributes, startTime: timeOf(wallMs() - waitedMs) }), errorType)
   }
   const holding = new Map<string, Span>()
@@ -19,17 +19,17 @@ export function traceLocks(tracer: Tracer, attributesOf: AttributesOf): Part {
     const span = holding.get(id)
     if (span === undefined) return
     holding.delete(id)
-    span.setAttributes(withError({}, errorType))
+    span.setAttributes(withErrorType({}, errorType))
     end(span, errorType)
   }
   return {
-    on: {
+    handlers: {
       'halocksmith:granted': ({ name, id, fencingToken, waitedMs }) => {
         waited(name, waitedMs, 'granted')
         const span = tracer.startSpan('hold lock', { attributes: { ...attributesOf(name), [FENCING_TOKEN]: fencingToken } })
         if (span.isRecording()) holding.set(id, span)
       },
-      'halocksmith:ungranted': (message) => waited(message.name, message.waitedMs, message.reason, errorTypeOf(message)),
+      'halocksmith:ungranted': (message) => waited(message.name, message.waitedMs, message.reason, getErrorType(message)),
       'halocksmith:released': ({ id, released }) => endHold(id, released ? undefined : LOCK_LOST),
       'halocksmith:lost': ({ id }) => endHold(id, LOCK_LOST),
       'halocksmith:dropped': ({ id }) => endHold(id, 'dropped'),

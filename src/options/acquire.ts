@@ -1,9 +1,9 @@
 /** Checks the options of a claim, and fills in defaults. The result is a frozen object; the caller's is never changed. */
 
-import { checkBoolean, checkObject, checkWhole, LONGEST_MS, readOf, refuseUnknown } from '../checks.js'
+import { checkBoolean, checkInteger, checkObject, MAX_DURATION_MS, readOption, rejectUnknownOptions } from '../checks.js'
 import { LockOptionError } from '../errors.js'
-import { safetyMarginMs } from '../util/validity.js'
-import { warnOfShortLease } from './unit-warning.js'
+import { safetyMarginMs } from '../util/time/lease-timing.js'
+import { warnIfShortLease } from './unit-warning.js'
 
 const DEFAULT_TTL_MS = 30_000
 
@@ -61,7 +61,7 @@ export interface ResolvedAcquireOptions {
   /** Not an option: a function runs under the lock, and `close()` waits for its end. */
   readonly isSection?: boolean | undefined
   /** Not an option: the claim is one of the v2 API, which checks its units itself and has keys of any length. */
-  readonly isOfV2?: boolean | undefined
+  readonly isV2Api?: boolean | undefined
 }
 
 export const ACQUIRE_DEFAULTS: ResolvedAcquireOptions = Object.freeze({
@@ -81,29 +81,29 @@ const ACQUIRE_KEYS = new Set(Object.keys(ACQUIRE_DEFAULTS))
 
 /** @param base what applies where an option is not given */
 export function resolveAcquireOptions(options: AcquireOptions | undefined, base: ResolvedAcquireOptions): ResolvedAcquireOptions {
-  return options === undefined ? base : readOf('options', options, () => resolveGiven(options, base))
+  return options === undefined ? base : readOption('options', options, () => resolveGiven(options, base))
 }
 
 function resolveGiven(options: AcquireOptions, base: ResolvedAcquireOptions): ResolvedAcquireOptions {
   checkObject('options', options)
   // A semaphore has taken it out of its options. Anywhere else it would be ignored silently.
   if ('permits' in options) throw new LockOptionError('permits', options.permits, 'is an option of a semaphore only')
-  refuseUnknown(options, ACQUIRE_KEYS, 'an acquire')
-  const { isSection, isOfV2 } = base
+  rejectUnknownOptions(options, ACQUIRE_KEYS, 'an acquire')
+  const { isSection, isV2Api: isOfV2 } = base
   const ttlMs = options.ttlMs === undefined ? base.ttlMs : checkTtlMs(options.ttlMs, 'ttlMs', isOfV2)
   const resolved: ResolvedAcquireOptions = Object.freeze({
     ttlMs,
     waitMs: options.waitMs === undefined ? base.waitMs : checkWaitMs(options.waitMs),
     signal: options.signal === undefined ? base.signal : checkSignal(options.signal),
-    priority: options.priority === undefined ? base.priority : checkWhole('priority', options.priority, -1_000_000, 1_000_000),
+    priority: options.priority === undefined ? base.priority : checkInteger('priority', options.priority, -1_000_000, 1_000_000),
     autoExtend: options.autoExtend === undefined ? base.autoExtend : checkBoolean('autoExtend', options.autoExtend),
     maxHoldMs: options.maxHoldMs === undefined ? base.maxHoldMs : checkMaxHoldMs(options.maxHoldMs),
-    minHoldMs: options.minHoldMs === undefined ? base.minHoldMs : checkWhole('minHoldMs', options.minHoldMs, 0, LONGEST_MS),
+    minHoldMs: options.minHoldMs === undefined ? base.minHoldMs : checkInteger('minHoldMs', options.minHoldMs, 0, MAX_DURATION_MS),
     minReplicas: options.minReplicas === undefined ? base.minReplicas : checkMinReplicas(options.minReplicas),
     reentrant: options.reentrant === undefined ? base.reentrant : checkBoolean('reentrant', options.reentrant),
     metadata: options.metadata === undefined ? base.metadata : checkMetadata(options.metadata),
     isSection,
-    isOfV2,
+    isV2Api: isOfV2,
   })
   if (resolved.minHoldMs > resolved.maxHoldMs) {
     throw new LockOptionError('minHoldMs', resolved.minHoldMs, `must not be larger than maxHoldMs, which is ${resolved.maxHoldMs}`)
@@ -112,11 +112,11 @@ function resolveGiven(options: AcquireOptions, base: ResolvedAcquireOptions): Re
 }
 
 export function checkLimit(limit: unknown): number {
-  return checkWhole('limit', limit, 1, MOST_PERMITS)
+  return checkInteger('limit', limit, 1, MOST_PERMITS)
 }
 
 export function checkPermits(permits: unknown, limit: number): number {
-  const checked = checkWhole('permits', permits, 1, MOST_PERMITS)
+  const checked = checkInteger('permits', permits, 1, MOST_PERMITS)
   if (checked > limit)
     throw new LockOptionError('permits', permits, `must not be larger than the limit of the semaphore, which is ${limit}`)
   return checked
@@ -127,21 +127,21 @@ export function checkTtlMs(value: unknown, option = 'ttlMs', isOfV2 = false): nu
     const margin = safetyMarginMs(value as number).toFixed(1)
     throw new LockOptionError(option, value, `must be at least ${SHORTEST_TTL_MS} ms: ${margin} ms of it are kept back as safety margin`)
   }
-  const ttlMs = checkWhole(option, value, SHORTEST_TTL_MS, LONGEST_MS)
-  if (!isOfV2) warnOfShortLease(option, ttlMs)
+  const ttlMs = checkInteger(option, value, SHORTEST_TTL_MS, MAX_DURATION_MS)
+  if (!isOfV2) warnIfShortLease(option, ttlMs)
   return ttlMs
 }
 
 export function checkWaitMs(value: unknown): number {
-  return value === Number.POSITIVE_INFINITY ? value : checkWhole('waitMs', value, 0, LONGEST_MS, ', or Infinity')
+  return value === Number.POSITIVE_INFINITY ? value : checkInteger('waitMs', value, 0, MAX_DURATION_MS, ', or Infinity')
 }
 
 export function checkMinReplicas(value: unknown): number {
-  return checkWhole('minReplicas', value, 0, MOST_REPLICAS)
+  return checkInteger('minReplicas', value, 0, MOST_REPLICAS)
 }
 
 function checkMaxHoldMs(value: unknown): number {
-  return value === Number.POSITIVE_INFINITY ? value : checkWhole('maxHoldMs', value, SHORTEST_TTL_MS, LONGEST_MS, ', or Infinity')
+  return value === Number.POSITIVE_INFINITY ? value : checkInteger('maxHoldMs', value, SHORTEST_TTL_MS, MAX_DURATION_MS, ', or Infinity')
 }
 
 function checkSignal(value: unknown): AbortSignal {

@@ -1,13 +1,13 @@
 /** Checks the options of a locksmith, and turns them into settings. No other code reads the options. */
 
-import { checkBoolean, checkObject, checkWhole, LONGEST_MS, readOf, refuseUnknown } from '../checks.js'
-import { HIDDEN, LockOptionError } from '../errors.js'
-import { type Place, recognize, resolveStoreOptions, STORE_OPTIONS, type StoreOptions } from '../store/choose.js'
-import { asOptions, inPlace } from '../store/misplaced.js'
+import { checkBoolean, checkInteger, checkObject, MAX_DURATION_MS, readOption, rejectUnknownOptions } from '../checks.js'
+import { LockOptionError, REDACTED } from '../errors.js'
+import { detectClient, resolveStoreOptions, STORE_OPTIONS, type StoreConfig, type StoreOptions } from '../store/factory.js'
+import { relocateMisplacedOptions, toOptionsObject } from '../store/misplaced-options.js'
 import { warn } from '../warnings.js'
 import { ACQUIRE_DEFAULTS, checkMinReplicas, checkTtlMs, checkWaitMs, type ResolvedAcquireOptions } from './acquire.js'
-import { resolveRenewInThread, type ThreadSettings } from './renew-in-thread.js'
-import { warnOfShortWait } from './unit-warning.js'
+import { type RenewalWorkerSettings, resolveRenewInThread } from './renew-in-thread.js'
+import { warnIfShortWait } from './unit-warning.js'
 
 /** Options of `createLocksmith`. At most one of `url`, `nodes`, `sentinels`, `client` and `store` says where locks are kept. */
 export interface LocksmithOptions extends StoreOptions {
@@ -42,11 +42,11 @@ export interface LocksmithOptions extends StoreOptions {
   name?: string | undefined
 }
 
-export const KNOWN = new Set<string>([
+export const LOCKSMITH_OPTION_NAMES = new Set<string>([
   ...STORE_OPTIONS,
   ...['ttlMs', 'waitMs', 'minReplicas', 'name', 'handOverLimit', 'handOverMs', 'detectDeadlocks', 'renewInThread'],
 ])
-const NAMES = { client: 'client', known: KNOWN } as const
+const NAMES = { client: 'client', known: LOCKSMITH_OPTION_NAMES } as const
 const OF_CLIENT = ['host', 'port', 'username', 'password', 'auth_pass', 'db', 'database', 'tls', 'ssl', 'socket']
 /** What to write instead of options of the v2 API and of Redis clients. */
 const ELSEWHERE = {
@@ -65,40 +65,40 @@ const MOST_HAND_OVERS = 1_000_000
 const PLACES = ['url', 'nodes', 'sentinels', 'client', 'store', 'redis'] as const
 
 /** The options `handOverLimit` and `handOverMs`. */
-export interface HandOverLimits {
+export interface HandoffLimits {
   /** 0: never, even if nobody else waits. Each claim then has its own place in the server's queue. */
-  readonly most: number
-  readonly forMs: number
+  readonly maxCount: number
+  readonly maxDurationMs: number
 }
 
 /** The checked options of a locksmith. */
 export interface LocksmithSettings {
   readonly defaults: ResolvedAcquireOptions
   readonly label: string | undefined
-  readonly handOver: HandOverLimits
-  readonly place: Place
+  readonly handoffLimits: HandoffLimits
+  readonly storeConfig: StoreConfig
   readonly detectDeadlocks: boolean
-  readonly renewInThread: ThreadSettings
+  readonly renewInThread: RenewalWorkerSettings
 }
 
 export function resolveLocksmithOptions(options: LocksmithOptions = {}): LocksmithSettings {
-  return readOf('options', options, () => resolveGiven(placed(options)))
+  return readOption('options', options, () => resolveGiven(placed(options)))
 }
 
 /** The options, with a client or store that was passed in the wrong place moved to the right one. */
 function placed(given: LocksmithOptions): LocksmithOptions {
-  if (typeof given === 'string') throw new LockOptionError('options', HIDDEN, 'must be an object: for an address, write { url: … }')
+  if (typeof given === 'string') throw new LockOptionError('options', REDACTED, 'must be an object: for an address, write { url: … }')
   if (typeof given === 'number') throw new LockOptionError('options', given, `must be an object: for a port, write { nodes: [${given}] }`)
   if (typeof given === 'function') throw new LockOptionError('options', given, 'must be an object: for a client, write { client: … }')
   if (Array.isArray(given)) {
     throw new LockOptionError('options', given, 'must be an object: for a client, write { client: … }, and for addresses { nodes: […] }')
   }
   checkObject('options', given)
-  return inPlace(asOptions(given, NAMES, recognize), NAMES, recognize)
+  return relocateMisplacedOptions(toOptionsObject(given, NAMES, detectClient), NAMES, detectClient)
 }
 
 function resolveGiven(options: LocksmithOptions): LocksmithSettings {
-  refuseUnknown(options, KNOWN, 'a locksmith', ELSEWHERE)
+  rejectUnknownOptions(options, LOCKSMITH_OPTION_NAMES, 'a locksmith', ELSEWHERE)
   const { ttlMs, waitMs, minReplicas, name, handOverLimit, handOverMs, detectDeadlocks = true } = options
   if (name !== undefined && (typeof name !== 'string' || name.length > 256)) {
     throw new LockOptionError('name', name, 'must be a string of at most 256 characters')
@@ -109,15 +109,22 @@ function resolveGiven(options: LocksmithOptions): LocksmithSettings {
     ...(waitMs !== undefined && { waitMs: checkWaitMs(waitMs) }),
     ...(minReplicas !== undefined && { minReplicas: checkMinReplicas(minReplicas) }),
   })
-  warnOfShortWait('waitMs', defaults.waitMs)
+  warnIfShortWait('waitMs', defaults.waitMs)
   const handOver = {
-    most: handOverLimit === undefined ? HAND_OVER_LIMIT : checkWhole('handOverLimit', handOverLimit, 0, MOST_HAND_OVERS),
-    forMs: handOverMs === undefined ? HAND_OVER_MS : checkWhole('handOverMs', handOverMs, 1, LONGEST_MS),
+    maxCount: handOverLimit === undefined ? HAND_OVER_LIMIT : checkInteger('handOverLimit', handOverLimit, 0, MOST_HAND_OVERS),
+    maxDurationMs: handOverMs === undefined ? HAND_OVER_MS : checkInteger('handOverMs', handOverMs, 1, MAX_DURATION_MS),
   }
   const place = resolveStoreOptions(options)
   const renewInThread = resolveRenewInThread(options.renewInThread, options, place)
   warnOfUnusedAddress(options)
-  return { defaults, label: name, handOver, place, renewInThread, detectDeadlocks: checkBoolean('detectDeadlocks', detectDeadlocks) }
+  return {
+    defaults,
+    label: name,
+    handoffLimits: handOver,
+    storeConfig: place,
+    renewInThread,
+    detectDeadlocks: checkBoolean('detectDeadlocks', detectDeadlocks),
+  }
 }
 
 /**

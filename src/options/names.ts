@@ -1,7 +1,7 @@
 /** Checks names of locks. */
 
 import { createHash } from 'node:crypto'
-import { checkWellFormed, readOf } from '../checks.js'
+import { checkWellFormed, readOption } from '../checks.js'
 import { LockOptionError } from '../errors.js'
 
 const LONGEST_NAME_BYTES = 512
@@ -27,7 +27,7 @@ export function isLongName(text: string): boolean {
  * The stored name of a Web Lock or of a key of the v2 API, both of which may have any length: a long one is replaced by its beginning, for
  * people who read it, and a digest. Processes of different versions must agree on it, so it can't be changed.
  */
-export function storedName(name: string): string {
+export function toStoredName(name: string): string {
   if (!isLongName(name)) return name
   const beginning = name.slice(0, 80).replace(/[\uD800-\uDBFF]$/, '')
   return `${beginning}…${createHash('sha256').update(name).digest('hex')}`
@@ -35,7 +35,7 @@ export function storedName(name: string): string {
 
 /** Checks one name, or an array of at least one. */
 export function checkNames(names: unknown, isOfV2 = false): string[] {
-  return readOf('names', names, () => {
+  return readOption('names', names, () => {
     if (!Array.isArray(names)) return [checkName(names, 'name', isOfV2)]
     if (names.length === 0) throw new LockOptionError('names', names, 'must name at least one lock')
     // `map` would skip holes in the array.

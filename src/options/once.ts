@@ -1,6 +1,6 @@
 /** Checks the options of `once` and `tryOnce`. */
 
-import { checkObject, checkWhole, LONGEST_MS, readOf } from '../checks.js'
+import { checkInteger, checkObject, MAX_DURATION_MS, readOption } from '../checks.js'
 import { LockOptionError } from '../errors.js'
 import { type AcquireOptions, type ResolvedAcquireOptions, resolveAcquireOptions } from './acquire.js'
 
@@ -23,21 +23,21 @@ const EARLY = 0.1
 
 export interface ResolvedOnceOptions {
   /** For how long a result counts. @param agoMs how long ago `once` was called */
-  keepMs(agoMs: number): number
-  readonly acquire: ResolvedAcquireOptions
+  getKeepMs(agoMs: number): number
+  readonly acquireOptions: ResolvedAcquireOptions
 }
 
 export function resolveOnceOptions(options: OnceOptions | undefined, base: ResolvedAcquireOptions): ResolvedOnceOptions {
-  if (options === undefined) return { keepMs: () => 0, acquire: base }
-  return readOf('options', options, () => {
+  if (options === undefined) return { getKeepMs: () => 0, acquireOptions: base }
+  return readOption('options', options, () => {
     checkObject('options', options)
     const { keepMs, everyMs, ...rest } = options
     const acquire = resolveAcquireOptions(rest, base)
-    const keptMs = checkWhole('keepMs', keepMs === undefined ? 0 : keepMs, 0, LONGEST_MS)
-    if (everyMs === undefined) return { keepMs: () => keptMs, acquire }
+    const keptMs = checkInteger('keepMs', keepMs === undefined ? 0 : keepMs, 0, MAX_DURATION_MS)
+    if (everyMs === undefined) return { getKeepMs: () => keptMs, acquireOptions: acquire }
     if (keepMs !== undefined)
       throw new LockOptionError('keepMs', keepMs, 'must not be given together with everyMs, which says how long a result counts')
-    const countsMs = checkWhole('everyMs', everyMs, 1, LONGEST_MS) * (1 - EARLY)
-    return { keepMs: (agoMs: number) => Math.max(0, Math.ceil(countsMs - agoMs)), acquire }
+    const countsMs = checkInteger('everyMs', everyMs, 1, MAX_DURATION_MS) * (1 - EARLY)
+    return { getKeepMs: (agoMs: number) => Math.max(0, Math.ceil(countsMs - agoMs)), acquireOptions: acquire }
   })
 }

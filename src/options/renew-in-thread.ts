@@ -1,19 +1,19 @@
 /** The option `renewInThread`: checks that a thread can make its own connection, and collects the settings for it. */
 
 import { LockOptionError } from '../errors.js'
-import type { Place, StoreOptions } from '../store/choose.js'
-import { isUrl } from '../store/misplaced.js'
+import type { StoreConfig, StoreOptions } from '../store/factory.js'
+import { isUrl } from '../store/misplaced-options.js'
 import type { RedisSettings } from '../store/redis/options/redis-options.js'
-import type { RedisTarget } from '../store/redis/options/servers.js'
+import type { RedisTarget } from '../store/redis/options/targets.js'
 
 /** Where locks are kept, as data that can be sent to a thread. */
-export type ThreadSource = RedisSettings | Pick<StoreOptions, 'url' | 'postgres' | 'prefix'>
+export type WorkerStoreConfig = RedisSettings | Pick<StoreOptions, 'url' | 'postgres' | 'prefix'>
 
-export interface ThreadSettings {
+export interface RenewalWorkerSettings {
   /** Added to the error of a lock that was lost while the event loop was blocked, if the option would have helped. Otherwise empty. */
-  readonly remedy: string
+  readonly stallHint: string
   /** Undefined: no thread is wanted or needed. */
-  readonly source: ThreadSource | undefined
+  readonly storeConfig: WorkerStoreConfig | undefined
 }
 
 const REMEDY = '; the option renewInThread: true keeps locks meanwhile'
@@ -23,7 +23,7 @@ const NOT_NEEDED = ['reconnectStrategy', 'onread']
 const DEEPEST = 8
 
 /** @throws LockOptionError a thread can't make this connection */
-export function resolveRenewInThread(wanted: unknown, options: StoreOptions, place: Place): ThreadSettings {
+export function resolveRenewInThread(wanted: unknown, options: StoreOptions, place: StoreConfig): RenewalWorkerSettings {
   if (wanted !== undefined && typeof wanted !== 'boolean') {
     throw new LockOptionError('renewInThread', wanted, 'must be true or false')
   }
@@ -33,11 +33,11 @@ export function resolveRenewInThread(wanted: unknown, options: StoreOptions, pla
     throw new LockOptionError('renewInThread', wanted, reason)
   }
   // A lock in a file lasts as long as its process, even if that is busy.
-  if (made !== undefined || 'folder' in place) return { remedy: '', source: undefined }
-  return wanted ? { remedy: '', source: sourceOf(options, place) } : { remedy: REMEDY, source: undefined }
+  if (made !== undefined || 'dir' in place) return { stallHint: '', storeConfig: undefined }
+  return wanted ? { stallHint: '', storeConfig: sourceOf(options, place) } : { stallHint: REMEDY, storeConfig: undefined }
 }
 
-function sourceOf({ url, postgres, prefix }: StoreOptions, place: Place): ThreadSource {
+function sourceOf({ url, postgres, prefix }: StoreOptions, place: StoreConfig): WorkerStoreConfig {
   if (!('servers' in place) || place.servers === undefined) {
     return { url: textOf(url), prefix, postgres: postgres && { ...postgres, listenUrl: textOf(postgres.listenUrl) } }
   }
@@ -50,11 +50,11 @@ function textOf(url: unknown): string | undefined {
   return url === undefined ? undefined : `${isUrl(url) ? url.href : url}`
 }
 
-function sendable({ options, describe }: RedisTarget): RedisTarget {
+function sendable({ options, label: describe }: RedisTarget): RedisTarget {
   const { socket, ...others } = options
   if (others.credentialsProvider !== undefined) refuse('credentialsProvider')
   // Other options that are no data are for client libraries, and have no effect on our own connections.
-  return { options: { ...dataOf(others), socket: dataOf(socket as object, refuse) }, describe }
+  return { options: { ...dataOf(others), socket: dataOf(socket as object, refuse) }, label: describe }
 }
 
 function dataOf(options: object, refuse: (name: string) => void = () => {}): object {

@@ -1,7 +1,8 @@
 /** `halocksmith/store`: the interface that a store of your own implements. The conformance suite in `halocksmith/testing` checks it. */
 
-export type { Clock, Timer } from '../util/clock.js'
+export type { Clock, Timer } from '../util/time/clock.js'
 export type {
+  CachedResult as SectionOutcome,
   ClaimRecord,
   ClaimReply,
   ClaimRequest,
@@ -9,16 +10,15 @@ export type {
   Grant,
   GuardRow,
   HolderRecord,
-  Life,
+  HolderUpdate as Successor,
   LockStore,
+  OwnerBinding as Life,
   ReleaseOptions,
   ReleaseReply,
   RenewReply,
-  SectionOutcome,
   SessionListener,
   StoreFilter,
-  StoreOverview,
-  Successor,
+  StoreSnapshot as StoreOverview,
   WaiterRecord,
 } from './store.js'
 export { OptionFailure, SPARE_TOKENS, StoreFailure, type StoreFailureKind } from './store.js'

@@ -6,7 +6,7 @@
  * the request for it was sent, so `validUntilMs` is never later than its true end.
  */
 
-import type { Clock } from '../util/clock.js'
+import type { Clock } from '../util/time/clock.js'
 
 /** What a claim asks for. It may be sent again: the same `id` gets its own grant or place again, never a second one. */
 export interface ClaimRequest {
@@ -37,14 +37,14 @@ export interface ClaimRequest {
   readonly minReplicas?: number | undefined
   /**
    * For how many ms the holder would go on renewing the lock; Infinity: as long as its process lives. A store that notices when a process ends
-   * ({@link LockStore.knowsDeath}) keeps the lock for that time without renewals. Absent: only for `ttlMs`.
+   * ({@link LockStore.detectsProcessExit}) keeps the lock for that time without renewals. Absent: only for `ttlMs`.
    */
   readonly keepForMs?: number | undefined
   /**
    * Reply with the outcome of an earlier holder, if there is one ({@link ReleaseOptions.outcome}), instead of granting the lock. Only for exclusive
    * claims, and only if the store has {@link LockStore.forget}. Absent: false.
    */
-  readonly orOutcome?: boolean | undefined
+  readonly acceptCachedResult?: boolean | undefined
   /**
    * Take the name from its holders, who hear `changed`, and grant it to this claim before all waiters. Only for exclusive claims that do not queue.
    * A store that can't do it rejects with {@link OptionFailure}. Absent: false.
@@ -65,7 +65,7 @@ export interface Grant {
    * {@link SPARE_TOKENS} with a counted grant; with an exclusive one, one for each microsecond since the grant, by a clock that may be 1 % fast.
    * The release tells the store the last token in use, so that the next grant gets a larger one. Absent: false.
    */
-  readonly canHandOn?: boolean | undefined
+  readonly allowsHandoff?: boolean | undefined
   /** An exclusive grant, too, has only {@link SPARE_TOKENS}: several servers have no common clock to count by. Absent: false. */
   readonly spareTokensOnly?: boolean | undefined
 }
@@ -74,13 +74,13 @@ export interface Grant {
 export const SPARE_TOKENS = 15
 
 /** The reply to a claim. */
-export type ClaimReply = ClaimOutcome & {
+export type ClaimReply = ClaimDecision & {
   /** An earlier request of this claim was not answered, and may still reach the server. Absent: false. */
   readonly isRepeated?: boolean | undefined
 }
 
 /** What the store decided about a claim. */
-export type ClaimOutcome =
+export type ClaimDecision =
   | ({ readonly status: 'granted' } & Grant)
   /**
    * It is in the queue. `nextEndMs`: when the first lease of the present holders ends; ask again then. `waiters`: how many are in the
@@ -93,7 +93,7 @@ export type ClaimOutcome =
       readonly waiters?: number | undefined
       readonly newTicket?: number | undefined
       /** How many times the usual interval may pass until the claim asks again, because others are ahead of it. Absent: 1. */
-      readonly patience?: number | undefined
+      readonly pollMultiplier?: number | undefined
     }
   /** There are too few permits, and `queue` was false. */
   | { readonly status: 'busy' }
@@ -127,14 +127,14 @@ export interface ReleaseOptions {
    * through which the claim was made. On several servers another store would go on asking for it.
    */
   readonly withdraw?: boolean
-  /** The last token in use, if the lock was handed off inside the process: see {@link Grant.canHandOn}. */
+  /** The last token in use, if the lock was handed off inside the process: see {@link Grant.allowsHandoff}. */
   readonly fencingToken?: number
   /** If the id still holds the lock: the reply to claims with `orOutcome`, in place of the lock. */
-  readonly outcome?: SectionOutcome | undefined
+  readonly outcome?: CachedResult | undefined
 }
 
 /** What a holder's function returned or threw, for claims that wanted to run the same. */
-export interface SectionOutcome {
+export interface CachedResult {
   /** Any text. */
   readonly text: string
   /** For how many ms from now new claims get it. 0: only those that already wait. */
@@ -142,7 +142,7 @@ export interface SectionOutcome {
 }
 
 /** The present holder, if the lock was handed off inside the process to which it was granted. */
-export interface Successor {
+export interface HolderUpdate {
   /** The holder's own token. */
   readonly fencingToken: number
   /** As in {@link ClaimRequest.info}. */
@@ -150,7 +150,7 @@ export interface Successor {
 }
 
 /** With which process a lock ends, in a store that notices when a process ends. */
-export interface Life {
+export interface OwnerBinding {
   /** The session that holds it. Undefined: it was passed on, and its lease decides until somebody takes it over. */
   readonly session: string | undefined
   /** As in {@link ClaimRequest.keepForMs}. */
@@ -177,7 +177,7 @@ export interface SessionListener {
   warning(code: string, message: string): void
 }
 
-/** A claim in a {@link StoreOverview}. */
+/** A claim in a {@link StoreSnapshot}. */
 export interface ClaimRecord {
   /** The lock's name. */
   readonly name: string
@@ -222,7 +222,7 @@ export interface StoreFilter {
 }
 
 /** All holders and waiters. */
-export interface StoreOverview {
+export interface StoreSnapshot {
   /** The holders. */
   held: HolderRecord[]
   /** The waiters, in the order of the queue. */
@@ -246,14 +246,14 @@ export interface LockStore {
   /** After how many ms a waiter should ask again although it has heard nothing. */
   readonly checkEveryMs: number
   /** Whether the server has ever answered. */
-  readonly hasAnswered: boolean
+  readonly hasResponded: boolean
   /** Why it can't be reached now, for messages. Undefined: it can, or that is not known. */
-  readonly problem?: StoreFailure | undefined
+  readonly lastError?: StoreFailure | undefined
   /**
    * Whether the store notices when a process ends, and then frees what that held and waited for. It gets {@link ClaimRequest.keepForMs},
-   * and `renew` a {@link Life}. Absent: false.
+   * and `renew` a {@link OwnerBinding}. Absent: false.
    */
-  readonly knowsDeath?: boolean | undefined
+  readonly detectsProcessExit?: boolean | undefined
   /**
    * The row that says who holds the name, for a store in a database. While a transaction has locked it, nobody else is granted the name.
    * Absent: there is none.
@@ -263,7 +263,7 @@ export interface LockStore {
    * Whether claims without a place in the queue may be made before {@link listen} has resolved, so that a free lock need not wait for a
    * subscription. Absent: false.
    */
-  readonly listensLater?: boolean | undefined
+  readonly canAcquireBeforeSubscribe?: boolean | undefined
   /**
    * Loads code that is needed to connect; never rejects. The time of a wait counts from the end of loading. Undefined: there is nothing to
    * load, or no longer.
@@ -281,17 +281,17 @@ export interface LockStore {
    *
    * @param holder whom `query` shows from now on
    * @param minReplicas as in {@link ClaimRequest}; with fewer the store rejects with `unreachable`, because asking again may help
-   * @param life only for a store with {@link knowsDeath}
+   * @param life only for a store with {@link detectsProcessExit}
    */
-  renew(name: string, id: string, ttlMs: number, holder?: Successor, minReplicas?: number, life?: Life): Promise<RenewReply>
+  renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate, minReplicas?: number, life?: OwnerBinding): Promise<RenewReply>
   /** Frees the permits and grants them to the next waiters. The call may be repeated. */
   release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply>
   /** Who holds and who waits now. */
-  query(filter: StoreFilter): Promise<StoreOverview>
+  query(filter: StoreFilter): Promise<StoreSnapshot>
   /**
    * Takes the name from its holders, who hear `changed`. Resolves to how many there were.
    *
-   * @param id take it from this holder alone. Never passed to a store whose method has one parameter: see {@link canReleaseOne}
+   * @param id take it from this holder alone. Never passed to a store whose method has one parameter: see {@link supportsReleaseByHolder}
    */
   forceRelease(name: string, id?: string): Promise<number>
   /**
@@ -305,7 +305,7 @@ export interface LockStore {
    * Forgets the outcome of a name for new claims; those that already wait still get it. Resolves to whether there was one. A store with this method
    * supports outcomes. If it can't with these servers, it rejects claims with `orOutcome` with {@link OptionFailure}.
    *
-   * @param text forget it only if it has this text. Never passed to a store whose method has one parameter: see {@link canForgetOne}
+   * @param text forget it only if it has this text. Never passed to a store whose method has one parameter: see {@link supportsConditionalForget}
    */
   forget?(name: string, text?: string): Promise<boolean>
   /** Closes the connections that the store has opened itself. Every other method rejects from then on. */
@@ -313,12 +313,12 @@ export interface LockStore {
 }
 
 /** Whether `forceRelease` has a second parameter. Without one, it would take the name from all holders. */
-export function canReleaseOne({ forceRelease }: LockStore): boolean {
+export function supportsReleaseByHolder({ forceRelease }: LockStore): boolean {
   return forceRelease.length >= 2
 }
 
 /** Whether `forget` has a second parameter. Without one, it would forget any outcome. */
-export function canForgetOne({ forget }: LockStore): boolean {
+export function supportsConditionalForget({ forget }: LockStore): boolean {
   return forget !== undefined && forget.length >= 2
 }
 

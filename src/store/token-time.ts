@@ -6,7 +6,7 @@ const EARLIEST_US = 1e15
 const LATEST_US = 9e15
 
 /** Microseconds since 1970. Dates outside the limits are wrong: a time within them that runs as fast takes their place, so that tokens grow. */
-export function tokenTimeUs(wallMs: number): number {
+export function toTokenTimeUs(wallMs: number): number {
   const us = Math.floor(wallMs * 1_000)
   if (us >= EARLIEST_US && us < LATEST_US) return us
   return us < EARLIEST_US ? EARLIEST_US + Math.max(0, us) : LATEST_US - EARLIEST_US + (us % EARLIEST_US)

@@ -1,7 +1,7 @@
 /** A clock that stands still until a test moves it. */
 
 import type { Clock, Timer } from '../memory.js'
-import { setImmediate } from '../util/node.js'
+import { setImmediate } from '../util/time/native-timers.js'
 
 interface FakeTimer extends Timer {
   readonly dueMs: number
@@ -38,15 +38,15 @@ export class FakeClock implements Clock {
    */
   async advance(ms: number): Promise<void> {
     const untilMs = this.nowMs + ms
-    await settled()
+    await flushMicrotasks()
     for (let next = this.nextDue(untilMs); next; next = this.nextDue(untilMs)) {
       this.timers.delete(next)
       this.nowMs = Math.max(this.nowMs, next.dueMs)
       next.fire()
-      await settled()
+      await flushMicrotasks()
     }
     this.nowMs = untilMs
-    await settled()
+    await flushMicrotasks()
   }
 
   /** The next timer; if several are due at the same time, the one that was set first. */
@@ -60,6 +60,6 @@ export class FakeClock implements Clock {
 }
 
 /** Resolves after all pending microtasks, and those that they cause. */
-export function settled(): Promise<void> {
+export function flushMicrotasks(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }

@@ -3,8 +3,8 @@
  * and client adapters it has conformance tests.
  */
 
-export type { ConformanceCase } from './case.js'
-export { type ClientHarness, type ClientUnderTest, clientConformance } from './client-conformance.js'
+export type { ConformanceCase } from './conformance/case.js'
+export { type ClientHarness, type ClientUnderTest, clientConformance } from './conformance/client/suite.js'
+export { type StoreHarness, type StoreUnderTest, storeConformance } from './conformance/store/suite.js'
 export { FakeClock } from './fake-clock.js'
-export { type StoreHarness, type StoreUnderTest, storeConformance } from './store-conformance.js'
 export { TestStore } from './test-store.js'

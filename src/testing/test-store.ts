@@ -14,8 +14,8 @@ import {
   type Successor,
   type Timer,
 } from '../memory.js'
-import { clearTimeout, setTimeout } from '../util/node.js'
-import { settled } from './fake-clock.js'
+import { clearTimeout, setTimeout } from '../util/time/native-timers.js'
+import { flushMicrotasks } from './fake-clock.js'
 
 /** How long a release is tried, as on a server. */
 const RELEASE_PATIENCE_MS = 5_000
@@ -48,7 +48,7 @@ export class TestStore extends MemoryStore {
       const names = held.map((holder) => JSON.stringify(holder.name)).join(', ')
       throw new Error(`nobody holds the lock ${JSON.stringify(name)}; held are: ${names || 'none'}`)
     }
-    await settled()
+    await flushMicrotasks()
   }
 
   /**
@@ -59,7 +59,7 @@ export class TestStore extends MemoryStore {
     if (!this.connected) return
     this.connected = false
     for (const session of this.sessions) session.disconnected(unreachable())
-    await settled()
+    await flushMicrotasks()
   }
 
   /**
@@ -71,7 +71,7 @@ export class TestStore extends MemoryStore {
     // Releases go first, so that claims which ask again find these locks free.
     for (const release of [...this.releasing]) release()
     for (const session of this.sessions) session.restored()
-    await settled()
+    await flushMicrotasks()
   }
 
   override async listen(name: string, session: SessionListener): Promise<() => Promise<void>> {

@@ -4,10 +4,10 @@
  */
 
 import { createHash } from 'node:crypto'
-import { RecentMap } from './recent-map.js'
+import { BoundedMap } from './collections/bounded-map.js'
 
 /** Digests by session: a list may have very many claims of a few locksmiths. */
-const clientIds = new RecentMap<string, string>(1_000)
+const clientIds = new BoundedMap<string, string>(1_000)
 
 /** The id of a claim of this process. Its text is made only when it is needed, which it isn't for most claims that wait for a busy name. */
 export class ClaimId {
@@ -22,13 +22,13 @@ export class ClaimId {
 }
 
 /** The session that a claim id belongs to. */
-export function sessionOf(id: string): string {
+export function getSessionId(id: string): string {
   return id.slice(0, id.indexOf('.'))
 }
 
 /** The id of a locksmith as it may be shown. */
-export function clientIdOf(id: string): string {
-  const session = sessionOf(id)
+export function getClientId(id: string): string {
+  const session = getSessionId(id)
   const known = clientIds.get(session)
   if (known !== undefined) return known
   const clientId = createHash('sha256').update(session).digest('base64url').slice(0, 16)
@@ -38,6 +38,6 @@ export function clientIdOf(id: string): string {
 }
 
 /** The id of a claim as it may be shown. */
-export function shownId(id: string): string {
-  return clientIdOf(id) + id.slice(id.indexOf('.'))
+export function toPublicId(id: string): string {
+  return getClientId(id) + id.slice(id.indexOf('.'))
 }

@@ -1,4 +1,4 @@
 /** The smallest majority: ⌊n/2⌋ + 1. Any two majorities have a member in common. */
-export function majorityOf(count: number): number {
+export function majoritySize(count: number): number {
   return Math.floor(count / 2) + 1
 }

@@ -1,13 +1,13 @@
 /** The v2 API: makes lock functions with callbacks. Leases are in seconds and are not renewed, and errors have the texts of halocksmith 2. */
 
-import { readOf } from '../checks.js'
+import { readOption } from '../checks.js'
 import { LockLostError, LockOptionError, LockTimeoutError } from '../errors.js'
 import type { HeldLock } from '../locks/held-lock.js'
 import type { CloseOptions, Locksmith } from '../locksmith/locksmith.js'
 import { checkName } from '../options/names.js'
-import { setImmediate } from '../util/node.js'
-import { aboutKey, namesOf } from './long-keys.js'
-import { type GivenOptions, resolveOptions, type Settings } from './options.js'
+import { setImmediate } from '../util/time/native-timers.js'
+import { getLockNames, setErrorKey } from './long-keys.js'
+import { resolveV2Options, type V2OptionsInput, type V2Settings } from './options.js'
 
 export type { HalocksmithOptions } from './options.js'
 
@@ -59,8 +59,8 @@ export interface LockFunction {
  *
  * @throws LockOptionError an option is wrong
  */
-export function makeLockFunction(options?: GivenOptions): LockFunction {
-  const settings = readOf('options', options, () => resolveOptions(options))
+export function createLockFunction(options?: V2OptionsInput): LockFunction {
+  const settings = readOption('options', options, () => resolveV2Options(options))
   const lock = ((first?: string | LockCallback, second?: LockCallback): unknown => {
     const [key, callback] = typeof first === 'function' ? ['', first] : [first, second]
     if (callback === undefined) return acquire(settings, key)
@@ -77,20 +77,20 @@ export function makeLockFunction(options?: GivenOptions): LockFunction {
   return lock
 }
 
-async function acquire({ locksmith, ttlMs, waitMs, isShared }: Settings, given: unknown): Promise<Release> {
+async function acquire({ locksmith, ttlMs, waitMs, usesSetnxProtocol: isShared }: V2Settings, given: unknown): Promise<Release> {
   // halocksmith 2 accepted other keys than texts too, such as numbers.
   const key = checkName(
-    readOf('key', given, () => String(given ?? '')),
+    readOption('key', given, () => String(given ?? '')),
     'key',
     true,
   )
-  const names = namesOf(key, isShared)
+  const names = getLockNames(key, isShared)
   try {
     const lock = await locksmith.acquire(names, { ttlMs, waitMs, autoExtend: false })
     if (lock.name !== key) await standFor(key, lock, ttlMs)
     return makeRelease(lock, key)
   } catch (error) {
-    if (!(error instanceof LockTimeoutError)) throw aboutKey(error, key)
+    if (!(error instanceof LockTimeoutError)) throw setErrorKey(error, key)
     // The text of halocksmith 2, with its spelling, because programs may look for it.
     throw new LockTimeoutError(`maximum retries hit while aquiring lock for: ${key}`, { key, cause: error, holders: error.holders })
   }
@@ -99,7 +99,7 @@ async function acquire({ locksmith, ttlMs, waitMs, isShared }: Settings, given: 
 /** For a lock whose name is not the key: makes its errors name the key, and its lease last `ttlMs` from now. */
 async function standFor(key: string, lock: HeldLock, ttlMs: number): Promise<void> {
   const { signal } = lock
-  signal.addEventListener('abort', () => aboutKey(signal.reason, key), { once: true })
+  signal.addEventListener('abort', () => setErrorKey(signal.reason, key), { once: true })
   if (lock.names.length === 1) return
   // While the claim waited for the second name, some of the first one's lease has passed.
   await lock.extend(ttlMs).catch(async (error) => {
@@ -132,7 +132,7 @@ function makeRelease(lock: HeldLock, key: string): Release {
 
 async function releaseOnce(lock: HeldLock, key: string): Promise<void> {
   const outcome = await lock.release().catch((error) => {
-    throw aboutKey(error, key)
+    throw setErrorKey(error, key)
   })
   if (outcome.reason !== 'lost') return
   throw new LockLostError(`you released your lock after expiration on key: ${key}`, { key, cause: lock.signal.reason })

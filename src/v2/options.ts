@@ -1,15 +1,15 @@
 /** Checks the options of the v2 API, in all forms that halocksmith 2 accepted, and makes a locksmith of them. */
 
-import { checkWhole, LONGEST_MS } from '../checks.js'
-import { HIDDEN, LockOptionError } from '../errors.js'
+import { checkInteger, MAX_DURATION_MS } from '../checks.js'
+import { LockOptionError, REDACTED } from '../errors.js'
 import { createV2Locksmith, type Locksmith } from '../locksmith/locksmith.js'
 import { checkTtlMs } from '../options/acquire.js'
-import { warnOfLongLease, warnOfShortWait } from '../options/unit-warning.js'
-import { recognize } from '../store/choose.js'
-import { isFolderAddress } from '../store/file/address.js'
-import { asOptions, inPlace, isUrl, withGetters } from '../store/misplaced.js'
-import { isPostgresAddress } from '../store/postgres/address.js'
-import type { NodeAddress } from '../store/redis/options/servers.js'
+import { warnIfLongLease, warnIfShortWait } from '../options/unit-warning.js'
+import { detectClient } from '../store/factory.js'
+import { isFileUrl } from '../store/file/url.js'
+import { copyInheritedOptions, isUrl, relocateMisplacedOptions, toOptionsObject } from '../store/misplaced-options.js'
+import { isPostgresUrl } from '../store/postgres/url.js'
+import type { NodeAddress } from '../store/redis/options/targets.js'
 import type { LockStore } from '../store/store.js'
 
 /** Options of the v2 API, `halocksmith(options)`. All are optional. Numbers may be texts, as environment variables are. */
@@ -51,14 +51,14 @@ export interface HalocksmithOptions {
 }
 
 /** All accepted forms of the options. */
-export type GivenOptions = HalocksmithOptions | string | number | readonly NodeAddress[]
+export type V2OptionsInput = HalocksmithOptions | string | number | readonly NodeAddress[]
 
-export interface Settings {
+export interface V2Settings {
   readonly locksmith: Locksmith
   readonly ttlMs: number
   readonly waitMs: number
   /** Locks are shared with processes of halocksmith 2. */
-  readonly isShared: boolean
+  readonly usesSetnxProtocol: boolean
 }
 
 /** The shortest interval between requests of a waiter, even if `retryTimeout` is shorter. It matters with `setnx`, which has no queue. */
@@ -86,37 +86,35 @@ const NAMES = {
 } as const
 
 /** @throws LockOptionError an option is wrong, or one of the newer API */
-export function resolveOptions(given: GivenOptions | undefined): Settings {
+export function resolveV2Options(given: V2OptionsInput | undefined): V2Settings {
   const normal = normalize(given)
   for (const [option, instead] of Object.entries(OF_LOCKSMITHS)) {
-    if (normal[option] !== undefined) throw new LockOptionError(option, HIDDEN, `is not an option of halocksmith(): write ${instead}`)
+    if (normal[option] !== undefined) throw new LockOptionError(option, REDACTED, `is not an option of halocksmith(): write ${instead}`)
   }
-  const options: HalocksmithOptions = inPlace(normal, NAMES, recognize)
+  const options: HalocksmithOptions = relocateMisplacedOptions(normal, NAMES, detectClient)
   const { timeout = 120, retries = 100, retryTimeout = 1000, redisClient, ...others } = options
   const { nodes, sentinels, sentinelName, failover, failoverAfterMs, protocol, prefix, store, ...redis } = others
   const ttlMs = readTimeout(numberOf(timeout))
-  const attempts = retries === Number.POSITIVE_INFINITY ? retries : checkWhole('retries', numberOf(retries), 0, LONGEST_MS)
-  const betweenMs = checkWhole('retryTimeout', numberOf(retryTimeout), 0, LONGEST_MS)
-  warnOfShortWait('retryTimeout', betweenMs)
+  const attempts = retries === Number.POSITIVE_INFINITY ? retries : checkInteger('retries', numberOf(retries), 0, MAX_DURATION_MS)
+  const betweenMs = checkInteger('retryTimeout', numberOf(retryTimeout), 0, MAX_DURATION_MS)
+  warnIfShortWait('retryTimeout', betweenMs)
   // Infinity × 0 would be NaN.
   const waitMs = betweenMs === 0 ? 0 : attempts * betweenMs
-  const elsewhere = [redis.url, ...(nodes ?? [])].find((address) => isFolderAddress(address) || isPostgresAddress(address)) as
-    | string
-    | undefined
+  const elsewhere = [redis.url, ...(nodes ?? [])].find((address) => isFileUrl(address) || isPostgresUrl(address)) as string | undefined
   const ofServers = elsewhere === undefined ? { nodes, sentinels, sentinelName, failover, failoverAfterMs, redis } : { url: elsewhere }
   const source = redisClient === undefined ? ofServers : { client: redisClient }
   const shared = protocol === 'setnx' && { pollMs: Math.max(SHORTEST_POLL_MS, betweenMs) }
   const servers = { ...source, ...(prefix !== undefined && { prefix }), protocol, ...shared }
   const locksmith = createV2Locksmith(store === undefined ? servers : { store })
   const isShared = store === undefined && protocol === 'setnx'
-  return { locksmith, ttlMs, waitMs: waitMs > LONGEST_MS ? Number.POSITIVE_INFINITY : waitMs, isShared }
+  return { locksmith, ttlMs, waitMs: waitMs > MAX_DURATION_MS ? Number.POSITIVE_INFINITY : waitMs, usesSetnxProtocol: isShared }
 }
 
 /** Checks a lease in seconds; returns milliseconds. */
 function readTimeout(timeout: unknown): number {
   if (typeof timeout !== 'number' || !(timeout > 0)) throw new LockOptionError('timeout', timeout, 'must be a number of seconds above 0')
   const ttlMs = checkTtlMs(Math.round(timeout * 1000), 'timeout × 1000', true)
-  warnOfLongLease('timeout', timeout)
+  warnIfLongLease('timeout', timeout)
   return ttlMs
 }
 
@@ -126,13 +124,13 @@ function numberOf(value: unknown): unknown {
 }
 
 /** Turns all accepted forms of the options into one: a new object with `nodes`. */
-function normalize(given: GivenOptions | undefined): HalocksmithOptions {
+function normalize(given: V2OptionsInput | undefined): HalocksmithOptions {
   if (given === undefined || given === null) return {}
   if (typeof given === 'string' || typeof given === 'number') return { nodes: [given] }
   if (isUrl(given)) return { nodes: [given.href] }
   if (Array.isArray(given)) return { nodes: given }
   if (typeof given !== 'object') throw new LockOptionError('options', given, "must be an object, 'host:port', a port or an array of nodes")
-  const whole = withGetters(asOptions(given, NAMES, recognize), NAMES.known)
+  const whole = copyInheritedOptions(toOptionsObject(given, NAMES, detectClient), NAMES.known)
   const { nodes, host, port, ...rest } = whole as HalocksmithOptions & { host?: string; port?: number }
   const numbered = Object.keys(rest).filter((key) => /^\d+$/.test(key))
   const options: HalocksmithOptions = Object.fromEntries(Object.entries(rest).filter(([key]) => !/^\d+$/.test(key)))

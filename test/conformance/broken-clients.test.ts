@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest'
 import type { RedisClient } from '../../src/store/redis/clients/client.js'
-import { type ClientHarness, type ClientUnderTest, clientConformance } from '../../src/testing/client-conformance.js'
-import { byName, type ConnectedClient, LIBRARIES } from '../support/clients/libraries.js'
-import { type Selecting, waysToSelect } from '../support/clients/selecting.js'
+import { type ClientHarness, type ClientUnderTest, clientConformance } from '../../src/testing/conformance/client/suite.js'
+import { type ConnectedClient, getLibrary, LIBRARIES } from '../support/clients/libraries.js'
+import { getSelectMethods, type SelectDatabase } from '../support/clients/select-database.js'
 import { useRedis } from '../support/servers/redis.js'
 
 /** The published suite detects adapters that violate the contract, and skips a rule for adapters that predate it. */
 
 const redis = useRedis()
-const library = byName(LIBRARIES, 'ioredis 6')
+const library = getLibrary(LIBRARIES, 'ioredis 6')
 const CASE_NAME = 'what locks need stays in one database, whatever its owner selects'
 
 /** Returns the adapter members to override. `second` is another adapter for the same client. */
@@ -17,7 +17,7 @@ type Override = (client: RedisClient, second: RedisClient) => Partial<RedisClien
 function findCase(override: Override, rest: Partial<ClientHarness> = {}) {
   const createClient = async (): Promise<ClientUnderTest> => {
     const connected = await library.connect(redis.port)
-    const overrides = override(connected.client, connected.another())
+    const overrides = override(connected.client, connected.createAdapter())
     const client = new Proxy(connected.client, {
       get(target, name) {
         if (name in overrides) return overrides[name as keyof RedisClient]
@@ -28,14 +28,14 @@ function findCase(override: Override, rest: Partial<ClientHarness> = {}) {
     return { ...connected, client }
   }
   const select = (connected: ClientUnderTest, database: number) =>
-    (waysToSelect(library.name)['its method'] as Selecting)((connected as ConnectedClient).raw, database)
+    (getSelectMethods(library.name)['its method'] as SelectDatabase)((connected as ConnectedClient).raw, database)
   const harness = { make: createClient, command: (...args: string[]) => redis.command(...args), resends: true, select, ...rest }
   return clientConformance(harness, 'publish').find(({ name }) => name === CASE_NAME)
 }
 
 test.each<[string, Override, RegExp]>([
-  ['follows the database that the application selects', () => ({ keepDatabase: () => {} }), /went along with its owner/],
-  ['cannot pin the database', () => ({ keepDatabase: undefined }), /has no keepDatabase/],
+  ['follows the database that the application selects', () => ({ pinDatabase: () => {} }), /went along with its owner/],
+  ['cannot pin the database', () => ({ pinDatabase: undefined }), /has no keepDatabase/],
   [
     'runs scripts in the pinned database, but scans the selected one',
     (client, second) => ({ command: (args, key) => (args[0] === 'SCAN' ? second : client).command(args, key) }),

@@ -1,11 +1,11 @@
 /** Downgrade faults: a gap between the write lock and the read lock, a lost lease or token, or downgrading the wrong holder. */
 
 import type { DowngradeReply, RenewReply } from '../../src/memory.js'
-import { type BrokenStore, FaithfulStore } from './faithful-store.js'
+import { type BrokenStore, DelegatingStore } from './delegating-store.js'
 
 const READER = { mode: 'counted', permits: 1, limit: 0, priority: 0, ticket: 0, queue: false, info: '' } as const
 
-class DowngradeIsNoOp extends FaithfulStore {
+class DowngradeIsNoOp extends DelegatingStore {
   override async downgrade(name: string, id: string): Promise<DowngradeReply> {
     const { status } = await this.inner.renew(name, id, 1)
     return { status }
@@ -13,7 +13,7 @@ class DowngradeIsNoOp extends FaithfulStore {
 }
 
 /** Downgrades in two steps, between which another writer can acquire the lock. */
-class DowngradeIsNotAtomic extends FaithfulStore {
+class DowngradeIsNotAtomic extends DelegatingStore {
   override async downgrade(name: string, id: string): Promise<DowngradeReply> {
     await this.inner.release(name, id)
     const reply = await this.inner.acquire({ ...READER, name, id, ttlMs: 60_000 })
@@ -21,14 +21,14 @@ class DowngradeIsNotAtomic extends FaithfulStore {
   }
 }
 
-class DowngradeRestartsLease extends FaithfulStore {
+class DowngradeRestartsLease extends DelegatingStore {
   override async downgrade(name: string, id: string, fencingToken: number): Promise<DowngradeReply> {
     await this.inner.renew(name, id, 60_000)
     return super.downgrade(name, id, fencingToken)
   }
 }
 
-class DowngradedLockCannotRenew extends FaithfulStore {
+class DowngradedLockCannotRenew extends DelegatingStore {
   private readonly readers = new Set<string>()
 
   override downgrade(name: string, id: string, fencingToken: number): Promise<DowngradeReply> {
@@ -41,13 +41,13 @@ class DowngradedLockCannotRenew extends FaithfulStore {
   }
 }
 
-class DowngradeIgnoresToken extends FaithfulStore {
+class DowngradeIgnoresToken extends DelegatingStore {
   override downgrade(name: string, id: string): Promise<DowngradeReply> {
     return super.downgrade(name, id, 0)
   }
 }
 
-class DowngradeOfReaderReportsLost extends FaithfulStore {
+class DowngradeOfReaderReportsLost extends DelegatingStore {
   override async downgrade(name: string, id: string, fencingToken: number): Promise<DowngradeReply> {
     const { held } = await this.inner.query({ name })
     const isWriter = held.some((holder) => holder.id === id && holder.mode === 'exclusive')
@@ -55,14 +55,14 @@ class DowngradeOfReaderReportsLost extends FaithfulStore {
   }
 }
 
-class NonHolderMayDowngrade extends FaithfulStore {
+class NonHolderMayDowngrade extends DelegatingStore {
   override async downgrade(name: string, id: string, fencingToken: number): Promise<DowngradeReply> {
     const { held } = await this.inner.query({ name })
     return super.downgrade(name, held[0]?.id ?? id, fencingToken)
   }
 }
 
-class DowngradeIgnoresLimitConflict extends FaithfulStore {
+class DowngradeIgnoresLimitConflict extends DelegatingStore {
   override async downgrade(name: string, id: string, fencingToken: number): Promise<DowngradeReply> {
     const reply = await super.downgrade(name, id, fencingToken)
     return reply.status === 'conflict' ? { status: 'held' } : reply

@@ -1,9 +1,9 @@
 /** Faults in holding and releasing: leases, tokens, releases and retried requests. */
 
 import type { ClaimReply, ClaimRequest, ReleaseOptions, ReleaseReply, RenewReply } from '../../src/memory.js'
-import { type BrokenStore, FaithfulStore } from './faithful-store.js'
+import { type BrokenStore, DelegatingStore } from './delegating-store.js'
 
-class ExpiryCountedFromTheReply extends FaithfulStore {
+class ExpiryCountedFromTheReply extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await super.acquire(request)
     if (request.queue) await this.clock.advance(20)
@@ -11,7 +11,7 @@ class ExpiryCountedFromTheReply extends FaithfulStore {
   }
 }
 
-class RenewalCountedFromTheReply extends FaithfulStore {
+class RenewalCountedFromTheReply extends DelegatingStore {
   override async renew(name: string, id: string, ttlMs: number): Promise<RenewReply> {
     const reply = await super.renew(name, id, ttlMs)
     await this.clock.advance(20)
@@ -19,19 +19,19 @@ class RenewalCountedFromTheReply extends FaithfulStore {
   }
 }
 
-class LeaseTooShort extends FaithfulStore {
+class LeaseTooShort extends DelegatingStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
     return super.acquire({ ...request, ttlMs: Math.ceil(0.8 * request.ttlMs) })
   }
 }
 
-class RenewalTooShort extends FaithfulStore {
+class RenewalTooShort extends DelegatingStore {
   override renew(name: string, id: string, ttlMs: number): Promise<RenewReply> {
     return super.renew(name, id, Math.ceil(0.8 * ttlMs))
   }
 }
 
-class RenewRecreates extends FaithfulStore {
+class RenewRecreates extends DelegatingStore {
   override async renew(name: string, id: string, ttlMs: number): Promise<RenewReply> {
     const reply = await super.renew(name, id, ttlMs)
     if (reply.status === 'held') return reply
@@ -41,14 +41,14 @@ class RenewRecreates extends FaithfulStore {
   }
 }
 
-class RenewAlwaysReportsHeld extends FaithfulStore {
+class RenewAlwaysReportsHeld extends DelegatingStore {
   override async renew(name: string, id: string, ttlMs: number): Promise<RenewReply> {
     await super.renew(name, id, ttlMs)
     return { status: 'held', validUntilMs: this.clock.now() + ttlMs }
   }
 }
 
-class RenewShortens extends FaithfulStore {
+class RenewShortens extends DelegatingStore {
   override async renew(name: string, id: string, ttlMs: number): Promise<RenewReply> {
     const reply = await super.renew(name, id, 1)
     if (reply.status === 'lost') return reply
@@ -57,7 +57,7 @@ class RenewShortens extends FaithfulStore {
   }
 }
 
-class TokenDoesNotGrow extends FaithfulStore {
+class TokenDoesNotGrow extends DelegatingStore {
   private firstToken: number | undefined
 
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
@@ -66,14 +66,14 @@ class TokenDoesNotGrow extends FaithfulStore {
   }
 }
 
-class TokenHasOneSecondResolution extends FaithfulStore {
+class TokenHasOneSecondResolution extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await super.acquire(request)
     return reply.status === 'granted' ? { ...reply, fencingToken: Math.floor(reply.fencingToken / 1e6) * 1e6 } : reply
   }
 }
 
-class TokenResetsAfterForceRelease extends FaithfulStore {
+class TokenResetsAfterForceRelease extends DelegatingStore {
   private tokenOffset = 0
 
   override async forceRelease(name: string): Promise<number> {
@@ -87,7 +87,7 @@ class TokenResetsAfterForceRelease extends FaithfulStore {
   }
 }
 
-class StaleOwnerMayRelease extends FaithfulStore {
+class StaleOwnerMayRelease extends DelegatingStore {
   override async release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const reply = await super.release(name, id, options)
     if (reply.status === 'absent' && !options?.withdraw) await this.inner.forceRelease(name)
@@ -95,7 +95,7 @@ class StaleOwnerMayRelease extends FaithfulStore {
   }
 }
 
-class AnyIdOfASessionMayRelease extends FaithfulStore {
+class AnyIdOfASessionMayRelease extends DelegatingStore {
   override async release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const { held } = await this.inner.query({ name })
     const session = id.split('.')[0]
@@ -104,7 +104,7 @@ class AnyIdOfASessionMayRelease extends FaithfulStore {
   }
 }
 
-class ReleaseDoesNotGrant extends FaithfulStore {
+class ReleaseDoesNotGrant extends DelegatingStore {
   override async release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const { held } = await this.inner.query({ name })
     const holder = held.find((entry) => entry.id === id)
@@ -114,7 +114,7 @@ class ReleaseDoesNotGrant extends FaithfulStore {
   }
 }
 
-class PermitLeak extends FaithfulStore {
+class PermitLeak extends DelegatingStore {
   override async release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const { held } = await this.inner.query({ name })
     const holder = held.find((entry) => entry.id === id)
@@ -127,7 +127,7 @@ class PermitLeak extends FaithfulStore {
   }
 }
 
-class AbortLosesAGrant extends FaithfulStore {
+class AbortLosesAGrant extends DelegatingStore {
   override async release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const { held } = await this.inner.query({ name })
     if (options?.withdraw && held.some((entry) => entry.id === id)) return { status: 'absent' }
@@ -135,7 +135,7 @@ class AbortLosesAGrant extends FaithfulStore {
   }
 }
 
-class CancelLeavesWaiterQueued extends FaithfulStore {
+class CancelLeavesWaiterQueued extends DelegatingStore {
   override async release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const { pending } = await this.inner.query({ name })
     if (pending.some((entry) => entry.id === id)) return { status: 'absent' }
@@ -143,7 +143,7 @@ class CancelLeavesWaiterQueued extends FaithfulStore {
   }
 }
 
-class LateRequestIsGranted extends FaithfulStore {
+class LateRequestIsGranted extends DelegatingStore {
   override async release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const { held, pending } = await this.inner.query({ name })
     if (![...held, ...pending].some((entry) => entry.id === id)) return { status: 'absent' }
@@ -151,26 +151,26 @@ class LateRequestIsGranted extends FaithfulStore {
   }
 }
 
-class AbsentReleaseLeavesTombstone extends FaithfulStore {
+class AbsentReleaseLeavesTombstone extends DelegatingStore {
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     return super.release(name, id, { ...options, withdraw: true })
   }
 }
 
-class KeepMsIgnored extends FaithfulStore {
+class KeepMsIgnored extends DelegatingStore {
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     return super.release(name, id, { ...options, keepMs: 0 })
   }
 }
 
-class KeepsForTheWholeLease extends FaithfulStore {
+class KeepsForTheWholeLease extends DelegatingStore {
   override async release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     if (!options?.keepMs) return super.release(name, id, options)
     return { status: (await super.renew(name, id, 1)).status === 'held' ? 'released' : 'absent' }
   }
 }
 
-class IdNotIdempotent extends FaithfulStore {
+class IdNotIdempotent extends DelegatingStore {
   private readonly attemptsById = new Map<string, number>()
 
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
@@ -180,7 +180,7 @@ class IdNotIdempotent extends FaithfulStore {
   }
 }
 
-class IdOfAWaiterNotIdempotent extends FaithfulStore {
+class IdOfAWaiterNotIdempotent extends DelegatingStore {
   private count = 0
 
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
@@ -191,7 +191,7 @@ class IdOfAWaiterNotIdempotent extends FaithfulStore {
   }
 }
 
-class HoldersRequestCountsTwice extends FaithfulStore {
+class HoldersRequestCountsTwice extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const { held } = await this.inner.query({ name: request.name })
     const isRetry = held.some((entry) => entry.id === request.id)
@@ -200,7 +200,7 @@ class HoldersRequestCountsTwice extends FaithfulStore {
   }
 }
 
-class RetryDoesNotExtendLease extends FaithfulStore {
+class RetryDoesNotExtendLease extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const { held } = await this.inner.query({ name: request.name })
     const isRetry = held.some((entry) => entry.id === request.id)
@@ -208,13 +208,13 @@ class RetryDoesNotExtendLease extends FaithfulStore {
   }
 }
 
-class ReplicasIgnored extends FaithfulStore {
+class ReplicasIgnored extends DelegatingStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
     return super.acquire({ ...request, minReplicas: 0 })
   }
 }
 
-class ReplicasOfRenewalsIgnored extends FaithfulStore {
+class ReplicasOfRenewalsIgnored extends DelegatingStore {
   override renew(name: string, id: string, ttlMs: number): Promise<RenewReply> {
     return super.renew(name, id, ttlMs)
   }

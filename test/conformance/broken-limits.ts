@@ -4,10 +4,10 @@
  */
 
 import type { ClaimReply, ClaimRequest, ReleaseOptions, ReleaseReply } from '../../src/memory.js'
-import { type BrokenStore, FaithfulStore } from './faithful-store.js'
+import { type BrokenStore, DelegatingStore } from './delegating-store.js'
 
 /** Valid behavior for a store that does not declare `canChangeLimit`. */
-export class FirstLimitIsTheOnlyOne extends FaithfulStore {
+export class SingleLimitStore extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const { held } = await this.inner.query({ name: request.name })
     const other = held.find(({ mode, limit }) => mode === 'counted' && limit !== request.limit)
@@ -15,7 +15,7 @@ export class FirstLimitIsTheOnlyOne extends FaithfulStore {
   }
 }
 
-class LargestLimitAppliesToAll extends FaithfulStore {
+class LargestLimitAppliesToAll extends DelegatingStore {
   private largest = 0
 
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
@@ -25,13 +25,13 @@ class LargestLimitAppliesToAll extends FaithfulStore {
 }
 
 /** Orders the queue by limit, so a claim with a larger limit overtakes earlier waiters. */
-class SmallerLimitIsOvertaken extends FaithfulStore {
+class SmallerLimitIsOvertaken extends DelegatingStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
     return super.acquire({ ...request, priority: request.priority + request.limit })
   }
 }
 
-class CanceledWaiterBlocksQueue extends FaithfulStore {
+class CanceledWaiterBlocksQueue extends DelegatingStore {
   override async release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const { pending } = await this.inner.query({ name })
     const isFirst = pending.length > 1 && pending[0]?.id === id
@@ -40,7 +40,7 @@ class CanceledWaiterBlocksQueue extends FaithfulStore {
 }
 
 export const BROKEN_LIMITS: readonly BrokenStore[] = [
-  [FirstLimitIsTheOnlyOne, 'limits: a larger one lets more in'],
+  [SingleLimitStore, 'limits: a larger one lets more in'],
   [LargestLimitAppliesToAll, 'limits: a claim of the smaller one waits'],
   [SmallerLimitIsOvertaken, 'limits: they wait in one queue'],
   [CanceledWaiterBlocksQueue, 'limits: whoever gives up'],

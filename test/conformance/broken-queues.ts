@@ -1,36 +1,36 @@
 /** Faults in queueing and granting: order, queue positions, limits and wake-ups. */
 
 import type { ClaimReply, ClaimRequest, Grant, SessionListener } from '../../src/memory.js'
-import { type BrokenStore, bound, FaithfulStore } from './faithful-store.js'
+import { type BrokenStore, bindListener, DelegatingStore } from './delegating-store.js'
 
-class LostWakeUp extends FaithfulStore {
+class LostWakeUp extends DelegatingStore {
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
-    return super.listen(session, { ...bound(listener), granted: () => undefined })
+    return super.listen(session, { ...bindListener(listener), granted: () => undefined })
   }
 }
 
-class WakesAllSessions extends FaithfulStore {
+class WakesAllSessions extends DelegatingStore {
   private readonly listeners = new Set<SessionListener>()
 
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     this.listeners.add(listener)
     const granted = (id: string, grant: Grant) => this.listeners.forEach((target) => target.granted(id, grant))
-    return super.listen(session, { ...bound(listener), granted })
+    return super.listen(session, { ...bindListener(listener), granted })
   }
 }
 
-class UnsubscribedWaitersAreGranted extends FaithfulStore {
+class UnsubscribedWaitersAreGranted extends DelegatingStore {
   override async listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     let isUnsubscribed = false
     const granted = (id: string, grant: Grant) => (isUnsubscribed ? undefined : listener.granted(id, grant))
-    await super.listen(session, { ...bound(listener), granted })
+    await super.listen(session, { ...bindListener(listener), granted })
     return async () => {
       isUnsubscribed = true
     }
   }
 }
 
-class PushedGrantHasFullLease extends FaithfulStore {
+class PushedGrantHasFullLease extends DelegatingStore {
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     const granted = async (id: string, grant: Grant) => {
       const { held } = await this.inner.query({})
@@ -38,18 +38,18 @@ class PushedGrantHasFullLease extends FaithfulStore {
       if (holder) await this.inner.renew(holder.name, id, 60_000)
       listener.granted(id, grant)
     }
-    return super.listen(session, { ...bound(listener), granted })
+    return super.listen(session, { ...bindListener(listener), granted })
   }
 }
 
-class PushedGrantOverstatesValidity extends FaithfulStore {
+class PushedGrantOverstatesValidity extends DelegatingStore {
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     const granted = (id: string, grant: Grant) => listener.granted(id, { ...grant, validUntilMs: grant.validUntilMs + 30 })
-    return super.listen(session, { ...bound(listener), granted })
+    return super.listen(session, { ...bindListener(listener), granted })
   }
 }
 
-class LastComeFirstServed extends FaithfulStore {
+class LastComeFirstServed extends DelegatingStore {
   private count = 0
 
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
@@ -58,13 +58,13 @@ class LastComeFirstServed extends FaithfulStore {
   }
 }
 
-class PriorityIgnored extends FaithfulStore {
+class PriorityIgnored extends DelegatingStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
     return super.acquire({ ...request, priority: 0 })
   }
 }
 
-class PriorityComparedAsString extends FaithfulStore {
+class PriorityComparedAsString extends DelegatingStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
     const text = String(request.priority).padEnd(8, ' ')
     const priority = [...text].reduce((sum, letter) => sum * 128 + letter.charCodeAt(0), 0)
@@ -72,53 +72,53 @@ class PriorityComparedAsString extends FaithfulStore {
   }
 }
 
-class Barging extends FaithfulStore {
+class Barging extends DelegatingStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
     return super.acquire({ ...request, priority: request.mode === 'counted' ? 1_000 - request.permits : request.priority })
   }
 }
 
-class ReadersFirst extends FaithfulStore {
+class ReadersFirst extends DelegatingStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reader = request.mode === 'counted' && request.limit === 0
     return super.acquire({ ...request, priority: reader ? 10 : request.priority })
   }
 }
 
-class WritersFirst extends FaithfulStore {
+class WritersFirst extends DelegatingStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
     return super.acquire({ ...request, priority: request.mode === 'exclusive' ? 10 : request.priority })
   }
 }
 
-class TicketIgnored extends FaithfulStore {
+class TicketIgnored extends DelegatingStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
     return super.acquire({ ...request, ticket: 0 })
   }
 }
 
-class BusyAttemptWaits extends FaithfulStore {
+class BusyAttemptWaits extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await super.acquire({ ...request, queue: true })
     return reply.status === 'waiting' && !request.queue ? { status: 'busy' } : reply
   }
 }
 
-class NextExpiryIsTooLate extends FaithfulStore {
+class NextExpiryIsTooLate extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await super.acquire(request)
     return reply.status === 'waiting' ? { ...reply, nextEndMs: reply.nextEndMs + 3_600_000 } : reply
   }
 }
 
-class LimitConflictIgnored extends FaithfulStore {
+class LimitConflictIgnored extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await super.acquire(request)
     return reply.status === 'conflict' ? super.acquire({ ...request, limit: reply.limit }) : reply
   }
 }
 
-class ConflictWithWritersToo extends FaithfulStore {
+class ConflictWithWritersToo extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const { held } = await this.inner.query({ name: request.name })
     const counted = held.find((entry) => entry.mode === 'counted' && entry.limit > 1)

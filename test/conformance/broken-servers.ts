@@ -10,39 +10,39 @@ import {
   StoreFailure,
   type Successor,
 } from '../../src/memory.js'
-import { type BrokenStore, FaithfulStore } from './faithful-store.js'
+import { type BrokenStore, DelegatingStore } from './delegating-store.js'
 
 const YEAR_MS = 365 * 24 * 3_600_000
 
-class LeasesExpireByWallClock extends FaithfulStore {
+class LeasesExpireByWallClock extends DelegatingStore {
   override async setClock(aheadMs: number): Promise<void> {
-    const rollbackMs = this.aheadMs - aheadMs
+    const rollbackMs = this.clockOffsetMs - aheadMs
     await super.setClock(aheadMs)
     const { held } = await this.query({})
     for (const { name, id, expiresInMs } of held) if (rollbackMs > 0) await this.inner.renew(name, id, expiresInMs + rollbackMs)
   }
 }
 
-class TokensFollowWallClock extends FaithfulStore {
+class TokensFollowWallClock extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await super.acquire(request)
-    return reply.status === 'granted' ? { ...reply, fencingToken: reply.fencingToken + this.aheadMs * 1_000 } : reply
+    return reply.status === 'granted' ? { ...reply, fencingToken: reply.fencingToken + this.clockOffsetMs * 1_000 } : reply
   }
 }
 
-class LargeClockSkewIsAConflict extends FaithfulStore {
+class LargeClockSkewIsAConflict extends DelegatingStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
-    if (Math.abs(this.aheadMs) > 3 * YEAR_MS) return Promise.reject(new StoreFailure('conflict', 'a hash that is not ours'))
+    if (Math.abs(this.clockOffsetMs) > 3 * YEAR_MS) return Promise.reject(new StoreFailure('conflict', 'a hash that is not ours'))
     return super.acquire(request)
   }
 }
 
 /** Caches results itself, and expires them by the wall clock. */
-class ResultsExpireByWallClock extends FaithfulStore {
+class ResultsExpireByWallClock extends DelegatingStore {
   private last: { readonly outcome: string; readonly untilMs: number } | undefined
 
   private get wallClockMs(): number {
-    return this.clock.now() + this.aheadMs
+    return this.clock.now() + this.clockOffsetMs
   }
 
   override async release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
@@ -54,12 +54,12 @@ class ResultsExpireByWallClock extends FaithfulStore {
 
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const { last } = this
-    const isCached = request.orOutcome === true && request.ticket === 0 && last !== undefined && this.wallClockMs < last.untilMs
+    const isCached = request.acceptCachedResult === true && request.ticket === 0 && last !== undefined && this.wallClockMs < last.untilMs
     return isCached && last.untilMs - this.wallClockMs > 1_000 ? { status: 'known', outcome: last.outcome } : super.acquire(request)
   }
 }
 
-class TicketsFollowWallClock extends FaithfulStore {
+class TicketsFollowWallClock extends DelegatingStore {
   private last: string | undefined
 
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
@@ -68,7 +68,7 @@ class TicketsFollowWallClock extends FaithfulStore {
   }
 
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
-    const seemsEarlier = request.orOutcome === true && request.ticket > 0 && this.aheadMs < 0
+    const seemsEarlier = request.acceptCachedResult === true && request.ticket > 0 && this.clockOffsetMs < 0
     return seemsEarlier && this.last !== undefined ? { status: 'known', outcome: this.last } : super.acquire(request)
   }
 }
@@ -76,39 +76,39 @@ class TicketsFollowWallClock extends FaithfulStore {
 /** Rejects with the error that Redis returns when it has reached `maxmemory`. */
 const rejectOutOfMemory = () => Promise.reject(new StoreFailure('refused', "OOM command not allowed when used memory > 'maxmemory'."))
 
-class HolderUpdatesNeedMemory extends FaithfulStore {
+class HolderUpdatesNeedMemory extends DelegatingStore {
   override renew(name: string, id: string, ttlMs: number, holder?: Successor): Promise<RenewReply> {
-    return this.isFull && holder !== undefined ? rejectOutOfMemory() : super.renew(name, id, ttlMs, holder)
+    return this.isOutOfMemory && holder !== undefined ? rejectOutOfMemory() : super.renew(name, id, ttlMs, holder)
   }
 }
 
-class ReleasesNeedMemory extends FaithfulStore {
+class ReleasesNeedMemory extends DelegatingStore {
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
-    return this.isFull && options?.fencingToken !== undefined ? rejectOutOfMemory() : super.release(name, id, options)
+    return this.isOutOfMemory && options?.fencingToken !== undefined ? rejectOutOfMemory() : super.release(name, id, options)
   }
 }
 
-class WaitersNeedMemory extends FaithfulStore {
+class WaitersNeedMemory extends DelegatingStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
-    return this.isFull && request.ticket > 0 ? rejectOutOfMemory() : super.acquire(request)
+    return this.isOutOfMemory && request.ticket > 0 ? rejectOutOfMemory() : super.acquire(request)
   }
 }
 
-class CancellationsNeedMemory extends FaithfulStore {
+class CancellationsNeedMemory extends DelegatingStore {
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
-    return this.isFull && options?.withdraw ? Promise.resolve({ status: 'absent' }) : super.release(name, id, options)
+    return this.isOutOfMemory && options?.withdraw ? Promise.resolve({ status: 'absent' }) : super.release(name, id, options)
   }
 }
 
-class DowngradesNeedMemory extends FaithfulStore {
+class DowngradesNeedMemory extends DelegatingStore {
   override downgrade(name: string, id: string, fencingToken: number): Promise<DowngradeReply> {
-    return this.isFull ? rejectOutOfMemory() : super.downgrade(name, id, fencingToken)
+    return this.isOutOfMemory ? rejectOutOfMemory() : super.downgrade(name, id, fencingToken)
   }
 }
 
-class ResultsNeedMemory extends FaithfulStore {
+class ResultsNeedMemory extends DelegatingStore {
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
-    return this.isFull && options?.outcome !== undefined ? rejectOutOfMemory() : super.release(name, id, options)
+    return this.isOutOfMemory && options?.outcome !== undefined ? rejectOutOfMemory() : super.release(name, id, options)
   }
 }
 

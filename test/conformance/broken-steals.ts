@@ -1,29 +1,29 @@
 /** Faults in stealing: the steal is incomplete, is not atomic, or is applied twice. */
 
 import type { ClaimReply, ClaimRequest, SessionListener } from '../../src/memory.js'
-import { type BrokenStore, bound, FaithfulStore } from './faithful-store.js'
+import { type BrokenStore, bindListener, DelegatingStore } from './delegating-store.js'
 
-class StealIgnored extends FaithfulStore {
+class StealIgnored extends DelegatingStore {
   override acquire(request: ClaimRequest): Promise<ClaimReply> {
     return super.acquire({ ...request, steal: false })
   }
 }
 
-class StealDoesNotNotifyHolders extends FaithfulStore {
+class StealDoesNotNotifyHolders extends DelegatingStore {
   override listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
-    return super.listen(session, { ...bound(listener), changed: () => undefined })
+    return super.listen(session, { ...bindListener(listener), changed: () => undefined })
   }
 }
 
 /** Steals in two steps, between which a waiter is granted the lock. */
-class StealIsNotAtomic extends FaithfulStore {
+class StealIsNotAtomic extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     if (request.steal) await this.inner.forceRelease(request.name)
     return super.acquire({ ...request, steal: false })
   }
 }
 
-class StealEmptiesQueue extends FaithfulStore {
+class StealEmptiesQueue extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const { pending } = await this.inner.query({ name: request.name })
     if (request.steal) for (const { id } of pending) await this.inner.release(request.name, id, { withdraw: true })
@@ -31,21 +31,21 @@ class StealEmptiesQueue extends FaithfulStore {
   }
 }
 
-class StealOfFreeLockFails extends FaithfulStore {
+class StealOfFreeLockFails extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const { held } = await this.inner.query({ name: request.name })
     return request.steal && held.length === 0 ? { status: 'busy' } : super.acquire(request)
   }
 }
 
-class StealIsNotIdempotent extends FaithfulStore {
+class StealIsNotIdempotent extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     if (request.steal) await this.inner.forceRelease(request.name)
     return super.acquire(request)
   }
 }
 
-class RetryDoesNotSteal extends FaithfulStore {
+class RetryDoesNotSteal extends DelegatingStore {
   private readonly seenIds = new Set<string>()
 
   override acquire(request: ClaimRequest): Promise<ClaimReply> {

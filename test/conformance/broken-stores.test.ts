@@ -1,30 +1,30 @@
 import { AssertionError } from 'node:assert'
 import { describe, expect, test } from 'vitest'
 import { type ClaimReply, type ClaimRequest, MemoryStore, type ReleaseOptions, type ReleaseReply } from '../../src/memory.js'
-import type { ConformanceCase } from '../../src/testing/case.js'
+import type { ConformanceCase } from '../../src/testing/conformance/case.js'
+import { storeConformance } from '../../src/testing/conformance/store/suite.js'
 import { FakeClock } from '../../src/testing/fake-clock.js'
-import { storeConformance } from '../../src/testing/store-conformance.js'
-import { ALL_PARTS } from '../support/store/store-cases.js'
-import { FirstLimitIsTheOnlyOne } from './broken-limits.js'
+import { ALL_CAPABILITIES } from '../support/store/store-cases.js'
+import { SingleLimitStore } from './broken-limits.js'
 import { BROKEN_STORES } from './broken-stores.js'
-import { FaithfulStore, type StoreClass } from './faithful-store.js'
+import { DelegatingStore, type StoreClass } from './delegating-store.js'
 
 const TIMES = { claimWindowMs: 400, checkEveryMs: 100, waiterLifeMs: 1_500 }
 
 /** @param isOlder Declares no optional capability, like a store written for the first version of the interface. */
 function createSuite(StoreUnderTest: StoreClass, isOlder = false) {
-  let store: FaithfulStore
+  let store: DelegatingStore
   const server = {
     setClock: (aheadMs: number) => store.setClock(aheadMs),
     async fillMemory() {
-      store.isFull = true
-      return async () => void (store.isFull = false)
+      store.isOutOfMemory = true
+      return async () => void (store.isOutOfMemory = false)
     },
   }
   return storeConformance({
     ...TIMES,
-    ...(isOlder ? {} : { ...ALL_PARTS, ...server }),
-    seesWhoIsGone: true,
+    ...(isOlder ? {} : { ...ALL_CAPABILITIES, ...server }),
+    detectsDeadWaiters: true,
     async open() {
       const clock = new FakeClock()
       store = new StoreUnderTest(new MemoryStore({ ...TIMES, clock }), clock)
@@ -34,15 +34,15 @@ function createSuite(StoreUnderTest: StoreClass, isOlder = false) {
 }
 
 test('passes a store without faults', async () => {
-  for (const testCase of createSuite(FaithfulStore)) if (testCase.skip === undefined) await testCase.run()
+  for (const testCase of createSuite(DelegatingStore)) if (testCase.skip === undefined) await testCase.run()
 })
 
 test('passes a store that implements no optional capability', async () => {
-  class OlderStore extends FirstLimitIsTheOnlyOne {
+  class OlderStore extends SingleLimitStore {
     override readonly forget = undefined as never
     override readonly downgrade = undefined as never
 
-    override acquire({ orOutcome: _, steal: __, ...request }: ClaimRequest): Promise<ClaimReply> {
+    override acquire({ acceptCachedResult: _, steal: __, ...request }: ClaimRequest): Promise<ClaimReply> {
       return super.acquire(request)
     }
 
@@ -60,7 +60,7 @@ test('passes a store that implements no optional capability', async () => {
 
 describe('with a slow store', () => {
   const createSlowStore = (latencyMs: number) =>
-    class extends FaithfulStore {
+    class extends DelegatingStore {
       override async acquire(request: ClaimRequest): Promise<ClaimReply> {
         await this.clock.advance(latencyMs)
         return super.acquire(request)

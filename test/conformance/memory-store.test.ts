@@ -1,7 +1,7 @@
 import { describe, test } from 'vitest'
 import { MemoryStore } from '../../src/memory.js'
 import { FakeClock, storeConformance, TestStore } from '../../src/testing/index.js'
-import { expectOptionalParts } from './optional-parts.js'
+import { expectOptionalFields } from './optional-fields.js'
 
 const TIMES = { claimWindowMs: 400, checkEveryMs: 100, waiterLifeMs: 1_500 }
 
@@ -9,8 +9,8 @@ const TIMES = { claimWindowMs: 400, checkEveryMs: 100, waiterLifeMs: 1_500 }
 describe.each([MemoryStore, TestStore])('$name', (Store) => {
   const suite = storeConformance({
     ...TIMES,
-    seesWhoIsGone: true,
-    knowsOutcomes: true,
+    detectsDeadWaiters: true,
+    cachesResults: true,
     canReleaseOne: true,
     canSteal: true,
     canDowngrade: true,
@@ -24,5 +24,5 @@ describe.each([MemoryStore, TestStore])('$name', (Store) => {
 
   for (const { name, run } of suite.filter(({ skip }) => skip === undefined)) test(name, run)
 
-  test('returns the optional reply fields', () => expectOptionalParts(new Store()))
+  test('returns the optional reply fields', () => expectOptionalFields(new Store()))
 })

@@ -1,17 +1,17 @@
-import { createOwnedClient } from '../../src/store/redis/clients/own/client.js'
+import { createBuiltinClient } from '../../src/store/redis/clients/builtin/client.js'
 import { QuorumStore } from '../../src/store/redis/quorum/quorum-store.js'
-import type { ConformanceCase } from '../../src/testing/case.js'
-import { type StoreHarness, storeConformance } from '../../src/testing/store-conformance.js'
+import type { ConformanceCase } from '../../src/testing/conformance/case.js'
+import { type StoreHarness, storeConformance } from '../../src/testing/conformance/store/suite.js'
 import type { TestRedis } from '../support/servers/redis.js'
-import { openPair, TIMES } from '../support/store/store-cases.js'
+import { openPair, TEST_TIMINGS } from '../support/store/store-cases.js'
 import { fillMemory } from './redis-store-suite.js'
 
 /** The store conformance suite on independent servers. Each case gets its own prefix and two stores, which simulate two processes. */
 export function quorumSuite(servers: readonly TestRedis[], overrides?: Partial<StoreHarness>): ConformanceCase[] {
   return storeConformance({
-    ...TIMES,
-    seesWhoIsGone: true,
-    asksRegularly: true,
+    ...TEST_TIMINGS,
+    detectsDeadWaiters: true,
+    polls: true,
     refusesLimits: 'several independent servers would grant more permits than there are',
     fillMemory: () => fillMemory(...servers),
     async open() {
@@ -27,7 +27,7 @@ export function quorumSuite(servers: readonly TestRedis[], overrides?: Partial<S
 export function openQuorumStore(servers: readonly TestRedis[], prefix: string): QuorumStore {
   const nodes = servers.map(({ host, port }) => {
     const describe = `${host}:${port}`
-    return { client: createOwnedClient({ options: { socket: { host, port } }, describe }), describe }
+    return { client: createBuiltinClient({ options: { socket: { host, port } }, label: describe }), label: describe }
   })
-  return new QuorumStore({ nodes, prefix, ...TIMES })
+  return new QuorumStore({ nodes, prefix, ...TEST_TIMINGS })
 }

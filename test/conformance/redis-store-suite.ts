@@ -1,22 +1,22 @@
-import { createOwnedClient } from '../../src/store/redis/clients/own/client.js'
+import { createBuiltinClient } from '../../src/store/redis/clients/builtin/client.js'
 import { RedisStore } from '../../src/store/redis/redis-store.js'
-import type { ConformanceCase } from '../../src/testing/case.js'
-import { type StoreHarness, storeConformance } from '../../src/testing/store-conformance.js'
-import { MODE } from '../support/mode.mjs'
+import type { ConformanceCase } from '../../src/testing/conformance/case.js'
+import { type StoreHarness, storeConformance } from '../../src/testing/conformance/store/suite.js'
+import { MODE_OPTIONS } from '../support/mode.mjs'
 import type { TestRedis } from '../support/servers/redis.js'
-import { ALL_PARTS, isTrace, openPair, TIMES } from '../support/store/store-cases.js'
+import { ALL_CAPABILITIES, isExpectedResidue, openPair, TEST_TIMINGS } from '../support/store/store-cases.js'
 
 /** The store conformance suite on a real server. Each case gets its own prefix and two stores, which simulate two processes. */
 export function redisStoreSuite(redis: TestRedis, batchLimit?: number, overrides?: Partial<StoreHarness>): ConformanceCase[] {
   return storeConformance({
-    ...TIMES,
-    ...ALL_PARTS,
-    seesWhoIsGone: true,
+    ...TEST_TIMINGS,
+    ...ALL_CAPABILITIES,
+    detectsDeadWaiters: true,
     fillMemory: () => fillMemory(redis),
     open: async () =>
       openPair(
         (prefix) => openRedisStore(redis, prefix, batchLimit),
-        (prefix) => redis.expectEmpty(prefix, isTrace),
+        (prefix) => redis.expectEmpty(prefix, isExpectedResidue),
       ),
     ...overrides,
   })
@@ -29,7 +29,7 @@ export async function fillMemory(...servers: TestRedis[]): Promise<() => Promise
   return async () => void (await setMaxMemory(0))
 }
 
-export function openRedisStore(redis: TestRedis, prefix: string, batchLimit = MODE.batchLimit as number | undefined): RedisStore {
-  const client = createOwnedClient({ options: { socket: { host: redis.host, port: redis.port } }, describe: redis.url })
-  return new RedisStore({ client, prefix, batchLimit, ...TIMES })
+export function openRedisStore(redis: TestRedis, prefix: string, batchLimit = MODE_OPTIONS.batchLimit as number | undefined): RedisStore {
+  const client = createBuiltinClient({ options: { socket: { host: redis.host, port: redis.port } }, label: redis.url })
+  return new RedisStore({ client, prefix, batchLimit, ...TEST_TIMINGS })
 }

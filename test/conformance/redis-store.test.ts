@@ -1,7 +1,7 @@
 import { test } from 'vitest'
 import { isLastToken, useRedis } from '../support/servers/redis.js'
 import { testCases } from '../support/store/store-cases.js'
-import { expectOptionalParts } from './optional-parts.js'
+import { expectOptionalFields } from './optional-fields.js'
 import { openRedisStore, redisStoreSuite } from './redis-store-suite.js'
 
 const redis = useRedis({ shared: true })
@@ -10,7 +10,7 @@ testCases('RedisStore with batching', redisStoreSuite(redis))
 
 test('returns the optional reply fields', async () => {
   const store = openRedisStore(redis, 'parts:')
-  await expectOptionalParts(store)
+  await expectOptionalFields(store)
   await store.close()
   await redis.expectEmpty('parts:', isLastToken)
 })

@@ -5,7 +5,7 @@ import { expect, inject, test } from 'vitest'
 import { freePort } from '../../scripts/redis-server.mjs'
 import { useLocksmiths } from '../support/locksmiths.js'
 import { usePrograms } from '../support/processes/programs.js'
-import { programOf } from '../support/recipes.js'
+import { getRecipeCode } from '../support/recipes.js'
 import { until } from '../support/util/until.js'
 import { createProject } from './project.js'
 import { requireRedis } from './required-servers.js'
@@ -25,7 +25,7 @@ test.each([
   const port = await freePort()
   // Longer than close() waits for a held lock.
   const slow = '() => new Promise((resolve) => setTimeout(resolve, 3_000, `report ${params.id}`))'
-  const program = programOf(title, { '() => `report ${params.id}`': slow, 3000: `${port}` })
+  const program = getRecipeCode(title, { '() => `report ${params.id}`': slow, 3000: `${port}` })
   await writeFile(join(project, `${title}.mjs`), program)
   const server = startProgram(process.execPath, [`${title}.mjs`], { cwd: project, env: { REDIS_URL: redis.url } })
   const post = async () => {
@@ -35,12 +35,12 @@ test.each([
 
   const locksmith = newLocksmith()
   const lock = await locksmith.acquire('report:7')
-  const busy = await until(() => post().catch(() => null), { what: 'the server responds', timeoutMs: 30_000 })
+  const busy = await until(() => post().catch(() => null), { description: 'the server responds', timeoutMs: 30_000 })
   expect(busy).toEqual([409, 'It is being made.'])
   await lock.release()
 
   const pendingResponse = post()
-  await until(async () => (await locksmith.query({ name: 'report:7' })).held.length === 1, { what: 'the request holds the lock' })
+  await until(async () => (await locksmith.query({ name: 'report:7' })).held.length === 1, { description: 'the request holds the lock' })
   // Signal twice, because a program started by npm receives Ctrl-C twice.
   server.signal('SIGTERM')
   await setTimeout(100)

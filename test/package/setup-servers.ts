@@ -7,7 +7,7 @@ import { HOST } from '../../scripts/postgres-server.mjs'
 import { freePort, startRedis } from '../../scripts/redis-server.mjs'
 import { installConda } from '../support/install.js'
 import { useCluster } from '../support/servers/cluster.js'
-import { startBouncer } from '../support/servers/postgres-bouncer.js'
+import { startPgBouncer } from '../support/servers/pgbouncer.js'
 import { PASSWORD, type PostgresServer } from '../support/servers/postgres-server.js'
 import { useReplicaSet } from '../support/servers/replicas.js'
 import { tlsFile } from '../support/servers/tls.js'
@@ -64,7 +64,7 @@ export function useSetupServers(): Addresses {
 
   beforeAll(async () => {
     await requireTls(postgres.server)
-    const bouncer = await startBouncer(postgres.server)
+    const bouncer = await startPgBouncer(postgres.server)
     stops.push(() => bouncer.close())
 
     const redisTlsPort = await freePort()

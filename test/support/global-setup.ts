@@ -38,9 +38,9 @@ export default async function setup(project: TestProject): Promise<() => Promise
   process.env.HALOCKSMITH_RUN_FOLDER = runDir
   return async () => {
     delete process.env.HALOCKSMITH_RUN_FOLDER
-    const leftovers = await until(async () => processesOf(runDir).length === 0, { timeoutMs: EXIT_TIMEOUT_MS }).then(
+    const leftovers = await until(async () => findRunningProcesses(runDir).length === 0, { timeoutMs: EXIT_TIMEOUT_MS }).then(
       () => [],
-      () => processesOf(runDir),
+      () => findRunningProcesses(runDir),
     )
     for (const { pid } of leftovers) process.kill(pid, 'SIGKILL')
     rmSync(runDir, { recursive: true, force: true })
@@ -65,7 +65,7 @@ export async function provideRedis(cacheDir: string): Promise<FoundServer | NoSe
 }
 
 /** Returns the running processes that have a PID file in `dir` or in one of its direct subdirectories. */
-export function processesOf(dir: string): { pid: number; file: string }[] {
+export function findRunningProcesses(dir: string): { pid: number; file: string }[] {
   const files = listDir(dir).flatMap((name) => [name, ...listDir(join(dir, name)).map((file) => join(name, file))])
   const pidFiles = files.filter((file) => file.endsWith('.pid'))
   return pidFiles.flatMap((file) => {

@@ -8,7 +8,7 @@ import {
   type Locksmith,
   type LocksmithOptions,
 } from '../../src/index.js'
-import { inMode } from './mode.mjs'
+import { withModeOptions } from './mode.mjs'
 import { eventually } from './util/until.js'
 
 /** Returns a function that creates locksmiths on a server. They are closed after each test. */
@@ -19,14 +19,14 @@ export function useLocksmiths(redis: { readonly url: string }): (options?: Locks
   })
   return (options = {}) => {
     const hasOwnStore = options.client !== undefined || options.nodes !== undefined || options.store !== undefined
-    const locksmith = createLocksmith(inMode(hasOwnStore ? options : { url: redis.url, ...options }))
+    const locksmith = createLocksmith(withModeOptions(hasOwnStore ? options : { url: redis.url, ...options }))
     locksmiths.push(locksmith)
     return locksmith
   }
 }
 
 /** Resolves to the waiters of a lock as soon as there are exactly `count`. */
-export async function waitersOf(locksmith: Locksmith, name: string, count = 1): Promise<LockInfo[]> {
+export async function waitForWaiters(locksmith: Locksmith, name: string, count = 1): Promise<LockInfo[]> {
   // Retries queries that time out on a slow server.
   return eventually(
     async () => {
@@ -34,23 +34,23 @@ export async function waitersOf(locksmith: Locksmith, name: string, count = 1): 
       if (pending.length !== count) throw new Error(`found ${pending.length}`)
       return pending
     },
-    { what: `${count} waiters for ${JSON.stringify(name)}` },
+    { description: `${count} waiters for ${JSON.stringify(name)}` },
   )
 }
 
 /** Resolves as soon as a lock has no holders and no waiters. */
-export async function free(locksmith: Locksmith, name: string, timeoutMs = 5_000): Promise<void> {
+export async function waitUntilFree(locksmith: Locksmith, name: string, timeoutMs = 5_000): Promise<void> {
   await eventually(
     async () => {
       const { held, pending } = await locksmith.query({ name })
       if (held.length + pending.length > 0) throw new Error(`${held.length} holders, ${pending.length} waiters`)
     },
-    { what: `${JSON.stringify(name)} is free`, timeoutMs },
+    { description: `${JSON.stringify(name)} is free`, timeoutMs },
   )
 }
 
 /** Collects the messages published for an event while `work` runs. */
-export async function eventsOf<K extends LockEventName>(event: K, work: () => Promise<unknown>): Promise<LockEvents[K][]> {
+export async function collectEvents<K extends LockEventName>(event: K, work: () => Promise<unknown>): Promise<LockEvents[K][]> {
   const messages: LockEvents[K][] = []
   const listener = (message: unknown) => void messages.push(message as LockEvents[K])
   subscribe(event, listener)
@@ -63,7 +63,7 @@ export async function eventsOf<K extends LockEventName>(event: K, work: () => Pr
 }
 
 /** Resolves to the error that `promise` rejects with. @throws Error if the promise resolves */
-export async function errorOf(promise: Promise<unknown>): Promise<any> {
+export async function getRejection(promise: Promise<unknown>): Promise<any> {
   const result = await promise.then(
     () => ({ resolved: true }),
     (error) => ({ resolved: false, error }),

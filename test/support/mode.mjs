@@ -5,15 +5,15 @@
  */
 
 /** @type {Readonly<Record<string, unknown>>} */
-export const MODE = Object.freeze(JSON.parse(process.env.HALOCKSMITH_TEST_OPTIONS ?? '{}'))
+export const MODE_OPTIONS = Object.freeze(JSON.parse(process.env.HALOCKSMITH_TEST_OPTIONS ?? '{}'))
 
 /**
  * @template {object} Options
  * @param {Options} options locksmith options, which take precedence over the defaults
  * @returns {Options}
  */
-export function inMode(options) {
-  const { batchLimit, ...others } = MODE
+export function withModeOptions(options) {
+  const { batchLimit, ...others } = MODE_OPTIONS
   // An existing store has its own batch limit.
   const mode = batchLimit === undefined || 'store' in options ? others : { ...others, batchLimit }
   return { ...mode, ...options }
@@ -23,10 +23,10 @@ export function inMode(options) {
  * Disables local handoff, so that each claim has its own entry in the server's queue and FIFO order also holds between processes. For
  * tests of that queue that use several claims of one locksmith.
  */
-export const IN_ORDER = Object.freeze({ handOverLimit: 0 })
+export const NO_HANDOFF = Object.freeze({ handOverLimit: 0 })
 
 /** The default handoff options, for tests of handoff that must not depend on the test mode. */
-export const HANDING_ON = Object.freeze({ handOverLimit: 16, handOverMs: 50 })
+export const DEFAULT_HANDOFF = Object.freeze({ handOverLimit: 16, handOverMs: 50 })
 
 /**
  * Returns the number of waiters that the server sees when each of `processes` has `claims` claims waiting for one lock.
@@ -34,4 +34,4 @@ export const HANDING_ON = Object.freeze({ handOverLimit: 16, handOverMs: 50 })
  * @param {number} processes
  * @param {number} claims
  */
-export const serverWaiters = (processes, claims) => (MODE.handOverLimit === 0 ? processes * claims : processes)
+export const expectedServerWaiters = (processes, claims) => (MODE_OPTIONS.handOverLimit === 0 ? processes * claims : processes)

@@ -3,7 +3,7 @@ import { createLocksmith, type LockInfo, type Locksmith } from '../../src/index.
 import { eventually, type UntilOptions, until } from './util/until.js'
 
 /** The location of a store. The URL is not read until the first query. */
-export interface Place {
+export interface StoreLocation {
   readonly url: string
 }
 
@@ -16,7 +16,7 @@ interface LockSnapshot {
 export class Observer {
   #locksmith: Locksmith | undefined
 
-  constructor(private readonly location: Place) {}
+  constructor(private readonly location: StoreLocation) {}
 
   private get locksmith(): Locksmith {
     this.#locksmith ??= createLocksmith({ url: this.location.url, name: 'observer' })
@@ -24,28 +24,31 @@ export class Observer {
   }
 
   /** Returns a lock's holders, sorted by fencing token, and its waiters, in queue order. */
-  async look(name: string): Promise<LockSnapshot> {
+  async query(name: string): Promise<LockSnapshot> {
     const { held, pending } = await this.locksmith.query({ name })
     return { held: held.sort((a, b) => (a.fencingToken ?? 0) - (b.fencingToken ?? 0)), pending }
   }
 
   /** Returns the PIDs of a lock's holders. */
-  async holders(name: string): Promise<number[]> {
-    const { held } = await this.look(name)
+  async getHolderPids(name: string): Promise<number[]> {
+    const { held } = await this.query(name)
     return held.map(({ pid }) => pid ?? 0)
   }
 
   /** Resolves to the PIDs of a lock's waiters, in queue order, when there are exactly `count`. */
-  async queued(name: string, count: number, timeoutMs = 10_000): Promise<number[]> {
+  async waitForWaiters(name: string, count: number, timeoutMs = 10_000): Promise<number[]> {
     const what = `${count} claims wait for '${name}'`
-    const pending = await this.waitFor(name, (snapshot) => snapshot.pending.length === count && snapshot.pending, { what, timeoutMs })
+    const pending = await this.waitFor(name, (snapshot) => snapshot.pending.length === count && snapshot.pending, {
+      description: what,
+      timeoutMs,
+    })
     return pending.map(({ pid }) => pid ?? 0)
   }
 
   /** Polls a lock until `find` returns a result for its holders and waiters. Retries queries that time out on a slow server. */
   private async waitFor<T>(name: string, find: (snapshot: LockSnapshot) => T | undefined | false, options: UntilOptions): Promise<T> {
     return eventually(async () => {
-      const snapshot = await this.look(name)
+      const snapshot = await this.query(name)
       const result = find(snapshot)
       if (result === undefined || result === false) throw new Error(`found ${JSON.stringify(snapshot)}`)
       return result
@@ -53,22 +56,22 @@ export class Observer {
   }
 
   /** Resolves when the process holds the lock. */
-  async heldBy(name: string, pid: number, timeoutMs = 10_000): Promise<LockInfo> {
+  async waitUntilHeldBy(name: string, pid: number, timeoutMs = 10_000): Promise<LockInfo> {
     return this.waitFor(name, ({ held }) => held.find((holder) => holder.pid === pid), {
-      what: `process ${pid} holds '${name}'`,
+      description: `process ${pid} holds '${name}'`,
       timeoutMs,
     })
   }
 
   /** Resolves when exactly these processes hold the lock, each once. */
-  async heldByOnly(name: string, pids: readonly number[]): Promise<void> {
+  async waitUntilHeldOnlyBy(name: string, pids: readonly number[]): Promise<void> {
     const expected = [...pids].sort().join()
     const matches = ({ held }: LockSnapshot) =>
       held
         .map(({ pid }) => pid)
         .sort()
         .join() === expected
-    await this.waitFor(name, matches, { what: `only ${expected} hold '${name}'` })
+    await this.waitFor(name, matches, { description: `only ${expected} hold '${name}'` })
   }
 
   /**
@@ -76,38 +79,41 @@ export class Observer {
    *
    * @throws Error if the process does not hold the lock
    */
-  async leaseEnd(name: string, pid: number): Promise<{ notBeforeNs: bigint; notAfterNs: bigint; expiresInMs: number }> {
+  async getLeaseExpiry(name: string, pid: number): Promise<{ notBeforeNs: bigint; notAfterNs: bigint; expiresInMs: number }> {
     const sentNs = process.hrtime.bigint()
-    const { held } = await this.look(name)
+    const { held } = await this.query(name)
     const receivedNs = process.hrtime.bigint()
     const expiresInMs = held.find((holder) => holder.pid === pid)?.expiresInMs
     if (expiresInMs === undefined) throw new Error(`process ${pid} does not hold '${name}'`)
     // The server reports its time and the expiry in whole milliseconds.
-    return { notBeforeNs: sentNs + ms(expiresInMs - 1), notAfterNs: receivedNs + ms(expiresInMs + 1), expiresInMs }
+    return { notBeforeNs: sentNs + msToNs(expiresInMs - 1), notAfterNs: receivedNs + msToNs(expiresInMs + 1), expiresInMs }
   }
 
   /** Resolves when the lock has no holders. */
-  async free(name: string, timeoutMs = 10_000): Promise<void> {
-    await this.waitFor(name, ({ held }) => held.length === 0, { what: `'${name}' has no holders`, timeoutMs })
+  async waitUntilFree(name: string, timeoutMs = 10_000): Promise<void> {
+    await this.waitFor(name, ({ held }) => held.length === 0, { description: `'${name}' has no holders`, timeoutMs })
   }
 
   /** Resolves when the lock has no holders and no waiters. */
-  async unused(name: string): Promise<void> {
-    await this.waitFor(name, ({ held, pending }) => held.length + pending.length === 0, { what: `'${name}' is unused`, timeoutMs: 10_000 })
+  async waitUntilUnused(name: string): Promise<void> {
+    await this.waitFor(name, ({ held, pending }) => held.length + pending.length === 0, {
+      description: `'${name}' is unused`,
+      timeoutMs: 10_000,
+    })
   }
 
   /** Resolves when at most `remainingMs` remain of a lease that the process does not renew. */
-  async expiringWithin(name: string, pid: number, remainingMs: number): Promise<void> {
-    await until(async () => (await this.leaseEnd(name, pid)).expiresInMs <= remainingMs, {
-      what: `the lease of process ${pid} on '${name}' expires within ${remainingMs} ms`,
+  async waitUntilExpiringWithin(name: string, pid: number, remainingMs: number): Promise<void> {
+    await until(async () => (await this.getLeaseExpiry(name, pid)).expiresInMs <= remainingMs, {
+      description: `the lease of process ${pid} on '${name}' expires within ${remainingMs} ms`,
       timeoutMs: 10_000,
     })
   }
 
   /** Resolves when the process has renewed its lease, so that more than `remainingMs` remain. */
-  async renewed(name: string, pid: number, remainingMs: number): Promise<void> {
-    await until(async () => (await this.leaseEnd(name, pid)).expiresInMs > remainingMs, {
-      what: `the lease of process ${pid} on '${name}' lasts for more than ${remainingMs} ms`,
+  async waitUntilRenewed(name: string, pid: number, remainingMs: number): Promise<void> {
+    await until(async () => (await this.getLeaseExpiry(name, pid)).expiresInMs > remainingMs, {
+      description: `the lease of process ${pid} on '${name}' lasts for more than ${remainingMs} ms`,
     })
   }
 
@@ -118,13 +124,13 @@ export class Observer {
 }
 
 /** Creates an observer for the tests of a file. Call it at the top of the file, after `useRedis`. */
-export function useObserver(location: Place): Observer {
+export function useObserver(location: StoreLocation): Observer {
   const observer = new Observer(location)
   afterAll(() => observer.close())
   return observer
 }
 
 /** Converts milliseconds to nanoseconds. */
-export function ms(count: number): bigint {
+export function msToNs(count: number): bigint {
   return BigInt(Math.round(count * 1_000_000))
 }

@@ -1,9 +1,9 @@
 /** For tests on real servers, which cannot use a `FakeClock`: the test decides when a lease or a wait in this process expires. */
 
 import { beforeEach, onTestFinished, vi } from 'vitest'
-import { Deadlines } from '../../src/acquire/deadlines.js'
+import { WaitTimeouts } from '../../src/acquire/wait-timeouts.js'
 import type { HeldLock } from '../../src/index.js'
-import { type Clock, memoryClock, systemClock } from '../../src/util/clock.js'
+import { type Clock, memoryClock, systemClock } from '../../src/util/time/clock.js'
 import { until } from './util/until.js'
 
 /** A lease that expires only if a test skips ahead. */
@@ -34,7 +34,7 @@ export async function skipToRenewal(lock: HeldLock): Promise<void> {
     lock.assertHeld()
     return lock.remainingMs > LEASE_MS - RENEWAL_DUE_MS
   }
-  await until(isRenewed, { what: `"${lock.name}" is renewed` })
+  await until(isRenewed, { description: `"${lock.name}" is renewed` })
 }
 
 /** Resolves when more than {@link LEASE_MS} has passed, and the lock is still held. @throws LockLostError */
@@ -48,18 +48,18 @@ export async function outlastLease(lock: HeldLock): Promise<void> {
  *
  * @returns the `waitMs` values that the current test has used
  */
-export function useAnsweredWaits(): Set<number> {
-  const { arm } = Deadlines.prototype
+export function useWaitsAfterReply(): Set<number> {
+  const { arm } = WaitTimeouts.prototype
   const waitsMs = new Set<number>()
   beforeEach(() => {
     waitsMs.clear()
-    const spy = vi.spyOn(Deadlines.prototype, 'arm').mockImplementation(function (this: Deadlines, pending, delayMs, isLast) {
-      waitsMs.add(pending.patience.waitMs)
+    const spy = vi.spyOn(WaitTimeouts.prototype, 'arm').mockImplementation(function (this: WaitTimeouts, pending, delayMs, isLast) {
+      waitsMs.add(pending.waitOptions.waitMs)
       const armAfterReply = (): void => {
-        if (pending.queue?.answered === true || pending.queue?.problem !== undefined) arm.call(this, pending, 0, isLast)
-        else pending.deadline = systemClock.after(1, armAfterReply)
+        if (pending.queue?.hasResponded === true || pending.queue?.lastError !== undefined) arm.call(this, pending, 0, isLast)
+        else pending.timeoutTimer = systemClock.after(1, armAfterReply)
       }
-      pending.deadline = systemClock.after(delayMs, armAfterReply)
+      pending.timeoutTimer = systemClock.after(delayMs, armAfterReply)
     })
     onTestFinished(() => spy.mockRestore())
   })

@@ -5,7 +5,7 @@ const recipes = new Map(
 )
 
 /** Returns the code of a recipe in docs/recipes.md, with replacements. @throws Error if the recipe or a string to replace is missing */
-export function programOf(title: string, replacements: Readonly<Record<string, string>> = {}): string {
+export function getRecipeCode(title: string, replacements: Readonly<Record<string, string>> = {}): string {
   const program = recipes.get(title)
   if (program === undefined) throw new Error(`there is no recipe "${title}"`)
   return Object.entries(replacements).reduce((code, [from, to]) => {

@@ -5,7 +5,7 @@ import { unpack } from '../released/package.mjs'
 import type { Programs } from '../released/programs.mjs'
 
 /** The fixtures of one version in `test/released`. */
-export interface Released {
+export interface ReleasedVersion {
   readonly commit: string
   readonly operations: Readonly<Record<string, readonly Step[]>>
   readonly programs: Programs
@@ -16,19 +16,19 @@ export interface Released {
 
 const file = (name: string): Buffer => readFileSync(new URL(`../released/${name}`, import.meta.url))
 
-const load = (commit: string): Released => ({ commit, ...JSON.parse(file(`${commit}.json`).toString()) })
+const load = (commit: string): ReleasedVersion => ({ commit, ...JSON.parse(file(`${commit}.json`).toString()) })
 
 /** Introduced format 1 of the Redis state and of serialized locks. */
-export const FIRST = load('da99270')
+export const FIRST_RELEASE = load('da99270')
 /** Added `once` results and fences. */
 const SECOND = load('b351d6e')
 /** Added the SQLite and PostgreSQL stores, and typed `once` results. */
 const THIRD = load('28a67e6')
 
 /** The versions whose processes may share locks with the current version. */
-export const RELEASES: readonly Released[] = [FIRST, SECOND, THIRD]
+export const RELEASES: readonly ReleasedVersion[] = [FIRST_RELEASE, SECOND, THIRD]
 /** The versions that reject a semaphore request while other processes use a different limit. */
-export const WITH_FIXED_LIMITS = [FIRST, SECOND]
+export const WITH_FIXED_LIMITS = [FIRST_RELEASE, SECOND]
 /** The versions whose `once` reads results as plain JSON. */
 export const WITH_PLAIN_RESULTS = [SECOND]
 /** The versions that have the SQLite and PostgreSQL stores. */
@@ -37,7 +37,7 @@ export const ON_ALL_STORES = [THIRD]
 const unpacked = new Map<string, string>()
 
 /** Unpacks a version's package and returns its path, for a lock worker's `module`. It is removed with the test run's other files. */
-export function moduleOf({ commit }: Released): string {
+export function unpackRelease({ commit }: ReleasedVersion): string {
   const module = unpacked.get(commit) ?? unpack(file(`${commit}.package.br`), process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir())
   unpacked.set(commit, module)
   return module

@@ -22,7 +22,7 @@ afterAll(async () => {
   vi.unstubAllGlobals()
   vi.unstubAllEnvs()
   // A locksmith that was left open must not publish events or warnings while a later file listens.
-  const { machineClock, memoryClock, storeClock, systemClock } = await import('../../src/util/clock.js')
+  const { hrtimeClock: machineClock, memoryClock, storeClock, systemClock } = await import('../../src/util/time/clock.js')
   for (const clock of [machineClock, memoryClock, storeClock, systemClock]) {
     for (const timer of [...(clock as typeof systemClock).pending.values()]) timer.cancel()
   }

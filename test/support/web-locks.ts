@@ -12,7 +12,7 @@ import { useLocksmiths } from './locksmiths.js'
 import { useRedis } from './servers/redis.js'
 
 /** Runs the same tests on Redis and in memory. Each locksmith acts as a separate process. */
-export function onEachStore(
+export function describeEachStore(
   title: string,
   tests: (create: (options?: LocksmithOptions) => Locksmith, uniqueName: () => string) => void,
 ): void {
@@ -28,7 +28,7 @@ export function onEachStore(
 }
 
 /** A request whose callback runs until `end()` is called. */
-export interface Request {
+export interface PendingWebLock {
   /** Resolves to the callback's argument when the callback starts. */
   readonly granted: Promise<WebLock | null>
   /** Ends the callback. */
@@ -37,8 +37,8 @@ export interface Request {
   readonly done: Promise<unknown>
 }
 
-export function request(locks: WebLockManager, name: string, options: WebLockOptions = {}): Request {
-  let end: Request['end'] = () => {}
+export function startRequest(locks: WebLockManager, name: string, options: WebLockOptions = {}): PendingWebLock {
+  let end: PendingWebLock['end'] = () => {}
   const ended = new Promise<unknown>((resolve) => {
     end = resolve
   })
@@ -54,7 +54,7 @@ export function request(locks: WebLockManager, name: string, options: WebLockOpt
 }
 
 /** Returns the modes of a lock's holders and waiters. */
-export async function modesOf(locks: WebLockManager, name: string): Promise<{ held: string[]; pending: string[] }> {
+export async function getModes(locks: WebLockManager, name: string): Promise<{ held: string[]; pending: string[] }> {
   const { held, pending } = await locks.query()
   const modes = (entries: typeof held) => entries.filter((entry) => entry.name === name).map(({ mode }) => mode)
   return { held: modes(held), pending: modes(pending) }

@@ -7,7 +7,7 @@ import * as memory from '../../src/memory.js'
 import * as nestjs from '../../src/nestjs/index.js'
 import * as opentelemetry from '../../src/opentelemetry/index.js'
 import { ACQUIRE_DEFAULTS } from '../../src/options/acquire.js'
-import { KNOWN as LOCKSMITH_OPTIONS } from '../../src/options/locksmith.js'
+import { LOCKSMITH_OPTION_NAMES as LOCKSMITH_OPTIONS } from '../../src/options/locksmith.js'
 import * as store from '../../src/store/index.js'
 import * as clients from '../../src/store/redis/clients/index.js'
 import * as testing from '../../src/testing/index.js'
@@ -94,7 +94,7 @@ const defaults = Object.entries(ACQUIRE_DEFAULTS).map(([option, value]) => `${op
 
 const DEFINITIONS_HEADING = 'Mutex, semaphore, read-write lock'
 const definitionMembers = [
-  ['recipe', 'Recipe'],
+  ['lock-definition', 'Recipe'],
   ['semaphore', 'Semaphore'],
   ['semaphore', 'SemaphoreOptions'],
   ['read-write-lock', 'ReadWriteLock'],

@@ -19,8 +19,8 @@ test.each([
   ['server', LIBRARIES],
   ['sentinel', SENTINEL_LIBRARIES],
   ['cluster', CLUSTER_LIBRARIES],
-] as [Topology, readonly { readonly of?: string }[]][])('every supported client is tested: %s', (topology, libraries) => {
+] as [Topology, readonly { readonly clientId?: string }[]][])('every supported client is tested: %s', (topology, libraries) => {
   const supported = CLIENTS.filter(({ on }) => typeof on[topology] !== 'string').map(({ id }) => id)
-  const tested = new Set(libraries.flatMap(({ of }) => of ?? []))
+  const tested = new Set(libraries.flatMap(({ clientId }) => clientId ?? []))
   expect([...tested].sort()).toEqual(supported.sort())
 })

@@ -5,7 +5,7 @@ import { projectFiles, read } from './tree.js'
 const FORBIDDEN: Record<string, RegExp> = {
   'a marker for unfinished work': /\b(?:T[O]DO|F[I]XME|X[X]X)\b/,
   'a machine-specific path': /(?<![\w.~-])\/(?:[t]mp|[r]oot|[h]ome|[w]ork)\//,
-  'a path outside the project': /\.\.\/[s]hared\b/,
+  'a path outside the project': /\.\.\/[s]hared\b(?!\/[\w/-]+\.js')/,
 }
 
 /** Returns a message for each line of `text` that matches a forbidden pattern. */

@@ -20,7 +20,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['lease/'],
   ['options/'],
   // Selects the store from the options.
-  ['store/choose.ts'],
+  ['store/factory.ts'],
   // Redis: store and client selection, topology discovery and primary tracking.
   ['store/redis/open.ts'],
   ['store/redis/topology/'],
@@ -45,7 +45,7 @@ const OUTER_RING = ['dashboard/', 'fence/', 'nestjs/', 'opentelemetry/', 'testin
 const CLI_EXCEPTIONS = ['dashboard/index.ts']
 const PUBLIC_API = ['index.ts', 'memory.ts', 'store/index.ts', 'store/redis/clients/index.ts']
 /** Internals that the outer ring may also import: native timers, event loop yielding, and validation (for consistent error messages). */
-const SHARED_INTERNALS = ['util/node.ts', 'util/slices.ts', 'checks.ts']
+const SHARED_INTERNALS = ['util/time/native-timers.ts', 'util/async/yielding.ts', 'checks.ts']
 
 /** Files that only one directory may import. */
 const PRIVATE: Record<string, string> = {
@@ -150,11 +150,11 @@ describe('the check detects', () => {
     'locks/mutex.ts': [],
     'testing/index.ts': [],
     'dashboard/index.ts': [],
-    'dashboard/watch.ts': [],
+    'dashboard/query-cache.ts': [],
     'cli/main.ts': [],
     'nestjs/index.ts': [],
     'errors.ts': [],
-    'util/clock.ts': [],
+    'util/time/clock.ts': [],
     'new.ts': [],
   }
 
@@ -164,10 +164,10 @@ describe('the check detects', () => {
     ['errors.ts', 'store/store.ts'],
     ['locksmith/locksmith.ts', 'store/redis/scripts.generated.ts'],
     ['testing/index.ts', 'locksmith/locksmith.ts'],
-    ['testing/index.ts', 'util/clock.ts'],
+    ['testing/index.ts', 'util/time/clock.ts'],
     ['index.ts', 'testing/index.ts'],
     ['testing/index.ts', 'nestjs/index.ts'],
-    ['cli/main.ts', 'dashboard/watch.ts'],
+    ['cli/main.ts', 'dashboard/query-cache.ts'],
     ['cli/main.ts', 'nestjs/index.ts'],
     ['locks/mutex.ts', 'new.ts'],
     ['locksmith/locksmith.ts', '@redis/client'],

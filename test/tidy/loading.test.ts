@@ -8,14 +8,14 @@ import { expect, test } from 'vitest'
 const root = dirname(fileURLToPath(new URL('..', import.meta.url)))
 
 /** Modules that a locksmith with a Redis URL loads before its first lock. */
-const REDIS_MODULES = ['/clients/own/', '/options/addresses/', '/topology/']
+const REDIS_MODULES = ['/clients/builtin/', '/options/addresses/', '/topology/']
 /** Modules that every locksmith loads. */
 const CORE_MODULES = ['/acquire/', '/lease/', '/locks/', '/options/', '/store/', 'choose.ts', 'claims.ts']
 /** Modules that only some applications need. */
 const LAZY_MODULES = [
   ...['@redis/client', '/dashboard/', '/fence/', '/nestjs/', '/opentelemetry/', '@opentelemetry', '/cli/', '/testing/'],
   ...['/clients/glide/', '/clients/ioredis/', '/clients/legacy/', 'cluster.ts', 'sentinel.ts', '/redis/quorum/'],
-  ...['promoter.ts', 'setnx-store.ts', 'file-engine.ts', 'postgres-engine.ts', 'lease/thread.ts'],
+  ...['promoter.ts', 'setnx-store.ts', 'file-backend.ts', 'postgres-backend.ts', 'lease/renewal-worker-client.ts'],
   ...['once.ts', 'lead.ts', 'reentrant.ts', 'web-locks.ts'],
 ]
 /** Node's modules that are slow to load. */
@@ -48,8 +48,8 @@ test('creating a locksmith loads only the modules for its store', () => {
 })
 
 test.each([
-  ['file:unused', 'file-engine.ts'],
-  ['postgres://127.0.0.1/unused', 'postgres-engine.ts'],
+  ['file:unused', 'file-backend.ts'],
+  ['postgres://127.0.0.1/unused', 'postgres-backend.ts'],
 ])('a locksmith for %s loads no other store', (url, engine) => {
   expect(findLoaded(loadedAfter(`main.createLocksmith({ url: '${url}' })`), [...LAZY_MODULES, '/clients/', '/topology/'])).toEqual([engine])
 })
@@ -70,6 +70,6 @@ test('an external client loads only its adapter', () => {
 })
 
 test('loads everything eagerly under Jest, which may reset modules later', () => {
-  const expected = [...CORE_MODULES, ...REDIS_MODULES, 'file-engine.ts', 'postgres-engine.ts', '/clients/ioredis/']
+  const expected = [...CORE_MODULES, ...REDIS_MODULES, 'file-backend.ts', 'postgres-backend.ts', '/clients/ioredis/']
   expect(findLoaded(loadedAfter('', { JEST_WORKER_ID: '1' }), expected)).toEqual(expected)
 })

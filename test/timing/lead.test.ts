@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { ENDINGS, Leaders, type Succession } from '../support/processes/leaders.js'
+import { LeaderCandidates, type LeaderChange, STOP_METHODS } from '../support/processes/leaders.js'
 import { useWorkers } from '../support/processes/processes.js'
 import { useRedis } from '../support/servers/redis.js'
-import { Random, seedFrom } from '../support/util/random.mjs'
+import { parseSeed, Random } from '../support/util/random.mjs'
 
 /**
  * Five processes compete for leadership. They are paused, terminated in every supported way and replaced at random.
@@ -25,26 +25,28 @@ const COMMANDS_PER_PROCESS = 10
 test(
   'never has two leaders, elects a successor promptly, and sends no unnecessary requests',
   async () => {
-    const seed = seedFrom(process.env.HALOCKSMITH_FUZZ_SEED)
+    const seed = parseSeed(process.env.HALOCKSMITH_FUZZ_SEED)
     const random = new Random(seed)
-    const leaders = new Leaders(redis, { ttlMs: TTL_MS })
-    const successions: Succession[] = []
+    const leaders = new LeaderCandidates(redis, { ttlMs: TTL_MS })
+    const successions: LeaderChange[] = []
     let replaced = PROCESSES
     const startMs = performance.now()
     const { calls } = await redis.countCommands(async () => {
       await Promise.all(Array.from({ length: PROCESSES }, () => leaders.start()))
       while (performance.now() - startMs < DURATION_MS) {
-        if (random.next() < 0.1) await leaders.pause()
-        const ending = random.pick(ENDINGS)
-        if (random.next() < 0.7) successions.push(await leaders.succeed(ending))
-        else await leaders.end(random.pick(leaders.labels), ending)
+        if (random.next() < 0.1) await leaders.pauseLeader()
+        const ending = random.pick(STOP_METHODS)
+        if (random.next() < 0.7) successions.push(await leaders.replaceLeader(ending))
+        else await leaders.stop(random.pick(leaders.labels), ending)
         await leaders.start()
         replaced++
       }
     })
     const seconds = (performance.now() - startMs) / 1_000
     expect(await leaders.close(), `seed ${seed}`).toEqual([])
-    const late = successions.filter(({ ending, tookMs, standstillMs }) => tookMs > MAX_SUCCESSION_MS[ending] + standstillMs)
+    const late = successions.filter(
+      ({ method: ending, tookMs, stallMs: standstillMs }) => tookMs > MAX_SUCCESSION_MS[ending] + standstillMs,
+    )
     expect(late, `seed ${seed}`).toEqual([])
     expect(calls.evalsha, `seed ${seed}`).toBeLessThan((PROCESSES + RENEWALS_PER_SECOND) * seconds + COMMANDS_PER_PROCESS * replaced)
   },

@@ -11,8 +11,18 @@ import * as opentelemetry from '../../src/opentelemetry/index.js'
 import * as store from '../../src/store/index.js'
 import * as clients from '../../src/store/redis/clients/index.js'
 import * as testing from '../../src/testing/index.js'
-import { inMode } from '../support/mode.mjs'
-import { anything, expectNoPollution, isWorking, made, optionsOf, runs, SECRET, text, whole } from '../support/util/fuzz.js'
+import { withModeOptions } from '../support/mode.mjs'
+import {
+  anyNaturalNumber,
+  anyOptions,
+  anyString,
+  anyValue,
+  expectNoPollution,
+  fuzzParams,
+  isAccepted,
+  materialize,
+  SECRET,
+} from '../support/util/fuzz.js'
 
 /**
  * Calls every export of the package with arbitrary arguments. Each call must succeed, or fail with LOCK_OPTION before any request is sent.
@@ -23,38 +33,53 @@ const { createLocksmith } = main
 
 const address = fc.oneof(
   fc.constantFrom<unknown>('h', 'h:1', '::1', '[::1]:1', 1, '1', 'redis://me:open%20sesame@h:1', 'rediss://h'),
-  optionsOf({ host: fc.domain(), port: fc.integer({ min: 1, max: 65_535 }), password: fc.constant(SECRET), db: whole }),
+  anyOptions({ host: fc.domain(), port: fc.integer({ min: 1, max: 65_535 }), password: fc.constant(SECRET), db: anyNaturalNumber }),
 )
 const addresses = fc.array(address, { minLength: 1, maxLength: 3 })
-const redis = optionsOf({
-  username: text,
+const redis = anyOptions({
+  username: anyString,
   password: fc.constant(SECRET),
-  database: whole,
-  socket: optionsOf({ connectTimeout: whole, tls: fc.boolean(), host: fc.domain() }),
+  database: anyNaturalNumber,
+  socket: anyOptions({ connectTimeout: anyNaturalNumber, tls: fc.boolean(), host: fc.domain() }),
 })
-const common = { prefix: text, ttlMs: whole, waitMs: whole, minReplicas: whole, handOverLimit: whole, handOverMs: whole, name: text }
+const common = {
+  prefix: anyString,
+  ttlMs: anyNaturalNumber,
+  waitMs: anyNaturalNumber,
+  minReplicas: anyNaturalNumber,
+  handOverLimit: anyNaturalNumber,
+  handOverMs: anyNaturalNumber,
+  name: anyString,
+}
 
 const locksmithOptions = fc.oneof(
-  anything,
-  optionsOf({ ...common, url: fc.constantFrom('redis://me:open%20sesame@h:1/2', 'rediss://h'), redis, batchLimit: whole }),
-  optionsOf({ ...common, nodes: addresses, redis, failover: fc.constantFrom('none', 'promote'), failoverAfterMs: whole }),
-  optionsOf({ ...common, sentinels: addresses, sentinelName: text, redis }),
-  optionsOf({ ...common, protocol: fc.constantFrom('queue', 'setnx'), pollMs: whole, redis }),
-  optionsOf({ ...common, client: anything }),
-  optionsOf({ ttlMs: whole, store: fc.constant(new memory.MemoryStore()) }),
+  anyValue,
+  anyOptions({ ...common, url: fc.constantFrom('redis://me:open%20sesame@h:1/2', 'rediss://h'), redis, batchLimit: anyNaturalNumber }),
+  anyOptions({ ...common, nodes: addresses, redis, failover: fc.constantFrom('none', 'promote'), failoverAfterMs: anyNaturalNumber }),
+  anyOptions({ ...common, sentinels: addresses, sentinelName: anyString, redis }),
+  anyOptions({ ...common, protocol: fc.constantFrom('queue', 'setnx'), pollMs: anyNaturalNumber, redis }),
+  anyOptions({ ...common, client: anyValue }),
+  anyOptions({ ttlMs: anyNaturalNumber, store: fc.constant(new memory.MemoryStore()) }),
 )
 const v2Options = fc.oneof(
-  anything,
+  anyValue,
   address,
   addresses,
-  optionsOf({ 0: address, 1: address, timeout: whole, retries: whole, retryTimeout: whole, prefix: text }),
-  optionsOf({ host: fc.domain(), port: whole, auth_pass: fc.constant(SECRET), db: whole }),
-  optionsOf({ nodes: addresses, redisClient: anything }),
+  anyOptions({
+    0: address,
+    1: address,
+    timeout: anyNaturalNumber,
+    retries: anyNaturalNumber,
+    retryTimeout: anyNaturalNumber,
+    prefix: anyString,
+  }),
+  anyOptions({ host: fc.domain(), port: anyNaturalNumber, auth_pass: fc.constant(SECRET), db: anyNaturalNumber }),
+  anyOptions({ nodes: addresses, redisClient: anyValue }),
 )
 
 const instrumentOptions = fc.oneof(
-  anything,
-  optionsOf({
+  anyValue,
+  anyOptions({
     nameOf: fc.constant(() => 'a'),
     meterProvider: fc.constant(metrics.getMeterProvider()),
     tracerProvider: fc.constant(trace.getTracerProvider()),
@@ -77,14 +102,14 @@ const EXPORTS: Record<string, Record<string, Entry>> = {
     default: { args: [v2Options], call: (options) => main.default(options).close() },
     HALocksmith: { args: [v2Options], call: (options) => new main.HALocksmith(options).close() },
     createLocksmith: { args: [locksmithOptions], call: (options) => createLocksmith(options).close() },
-    isLockError: { args: [anything, anything], call: (value, code) => main.isLockError(value, code) },
+    isLockError: { args: [anyValue, anyValue], call: (value, code) => main.isLockError(value, code) },
     LockError: undefined,
     LockClosedError: undefined,
     LockConflictError: undefined,
     LockDeadlockError: undefined,
     LockLostError: undefined,
     LockOnceFailedError: undefined,
-    LockOptionError: { args: [text, anything], call: (option, value) => new main.LockOptionError(option, value, 'is wrong') },
+    LockOptionError: { args: [anyString, anyValue], call: (option, value) => new main.LockOptionError(option, value, 'is wrong') },
     LockTimeoutError: undefined,
     LockUnavailableError: undefined,
     onLockEvent: {
@@ -93,18 +118,18 @@ const EXPORTS: Record<string, Record<string, Entry>> = {
     },
   },
   'halocksmith/clients': {
-    toRedisClient: { args: [anything], call: (client) => void clients.toRedisClient(client) },
+    toRedisClient: { args: [anyValue], call: (client) => void clients.toRedisClient(client) },
     ClientError: undefined,
-    replyError: { args: [text], call: (message) => clients.replyError(message) },
-    slotOf: { args: [text], call: (key) => clients.slotOf(key) },
+    replyError: { args: [anyString], call: (message) => clients.replyError(message) },
+    slotOf: { args: [anyString], call: (key) => clients.slotOf(key) },
   },
   'halocksmith/dashboard': {
     createDashboard: {
       args: [
-        fc.oneof(anything, fc.constant(locksmithStub)),
+        fc.oneof(anyValue, fc.constant(locksmithStub)),
         fc.oneof(
-          anything,
-          optionsOf({ allowRelease: fc.boolean(), token: fc.constantFrom(SECRET, 'x'.repeat(16)), hosts: fc.array(fc.domain()) }),
+          anyValue,
+          anyOptions({ allowRelease: fc.boolean(), token: fc.constantFrom(SECRET, 'x'.repeat(16)), hosts: fc.array(fc.domain()) }),
         ),
       ],
       call: (locksmith, options) => void dashboards.createDashboard(locksmith, options),
@@ -112,15 +137,18 @@ const EXPORTS: Record<string, Record<string, Entry>> = {
   },
   'halocksmith/fence': {
     fence: {
-      args: [fc.oneof(anything, whole, optionsOf({ fencingToken: whole })), fc.oneof(anything, fc.constant(clientStub))],
+      args: [
+        fc.oneof(anyValue, anyNaturalNumber, anyOptions({ fencingToken: anyNaturalNumber })),
+        fc.oneof(anyValue, fc.constant(clientStub)),
+      ],
       call: (lock, client) => void fencing.fence(lock, client),
     },
     // No arbitrary value is a transaction. The tests of `guard` cover the likely mistakes.
     guard: undefined,
   },
   'halocksmith/nestjs': {
-    getLocksmithToken: { args: [fc.oneof(anything, text)], call: (locksmith) => nestjs.getLocksmithToken(locksmith) },
-    Locked: { args: [fc.oneof(anything, text)], call: (names) => nestjs.Locked(names) },
+    getLocksmithToken: { args: [fc.oneof(anyValue, anyString)], call: (locksmith) => nestjs.getLocksmithToken(locksmith) },
+    Locked: { args: [fc.oneof(anyValue, anyString)], call: (names) => nestjs.Locked(names) },
     HalocksmithModule: undefined,
     InjectLocksmith: undefined,
     currentLock: undefined,
@@ -138,7 +166,9 @@ const EXPORTS: Record<string, Record<string, Entry>> = {
   },
   'halocksmith/memory': {
     MemoryStore: {
-      args: [fc.oneof(anything, optionsOf({ claimWindowMs: whole, checkEveryMs: whole, waiterLifeMs: whole }))],
+      args: [
+        fc.oneof(anyValue, anyOptions({ claimWindowMs: anyNaturalNumber, checkEveryMs: anyNaturalNumber, waiterLifeMs: anyNaturalNumber })),
+      ],
       call: (options) => new memory.MemoryStore(options),
     },
     OptionFailure: undefined,
@@ -147,7 +177,7 @@ const EXPORTS: Record<string, Record<string, Entry>> = {
   },
   'halocksmith/store': { OptionFailure: undefined, StoreFailure: undefined, SPARE_TOKENS: undefined },
   'halocksmith/testing': {
-    TestStore: { args: [anything], call: (options) => new testing.TestStore(options) },
+    TestStore: { args: [anyValue], call: (options) => new testing.TestStore(options) },
     FakeClock: undefined,
     // Test suites for authors of stores and client adapters.
     clientConformance: undefined,
@@ -186,37 +216,37 @@ describe.each(Object.keys(EXPORTS))('%s', (path) => {
     test(`${entry} handles arbitrary arguments`, async () => {
       let successCount = 0
       const property = fc.asyncProperty(fc.tuple(...spec.args), async (values) => {
-        if (await isWorking(() => spec.call(...(values.map(made) as never[])))) successCount += 1
+        if (await isAccepted(() => spec.call(...(values.map(materialize) as never[])))) successCount += 1
       })
-      await fc.assert(property, runs(100))
+      await fc.assert(property, fuzzParams(100))
       if (entry !== 'toRedisClient') expect(successCount).toBeGreaterThan(0)
     })
   }
 })
 
 const acquireMembers = {
-  ttlMs: whole,
+  ttlMs: anyNaturalNumber,
   waitMs: fc.constantFrom(0, 10),
   signal: fc.constant(new AbortController().signal),
   priority: fc.integer({ min: -10, max: 10 }),
   autoExtend: fc.boolean(),
-  maxHoldMs: whole,
+  maxHoldMs: anyNaturalNumber,
   minReplicas: fc.constant(0),
-  metadata: fc.dictionary(text, text),
+  metadata: fc.dictionary(anyString, anyString),
 }
 /** Excludes a positive `minHoldMs`, which keeps the name locked after the release. The test expects every lock to be free then. */
 const noMinHold = {
   minHoldMs: fc.oneof(
     fc.constant(0),
-    anything.filter((value) => !(typeof value === 'number' && value > 0)),
+    anyValue.filter((value) => !(typeof value === 'number' && value > 0)),
   ),
 }
-const orAnything = (valid: fc.Arbitrary<unknown>) => fc.oneof({ weight: 3, arbitrary: valid }, { weight: 1, arbitrary: anything })
-const name = orAnything(text)
-const names = orAnything(fc.oneof(text, fc.array(text, { minLength: 1, maxLength: 3 })))
-const options = orAnything(fc.option(optionsOf(acquireMembers, noMinHold), { nil: undefined }))
-const onceOptions = orAnything(optionsOf({ ...acquireMembers, keepMs: whole, everyMs: whole }, noMinHold))
-const permits = orAnything(optionsOf({ ...acquireMembers, permits: fc.integer({ min: 0, max: 5 }) }, noMinHold))
+const orAnything = (valid: fc.Arbitrary<unknown>) => fc.oneof({ weight: 3, arbitrary: valid }, { weight: 1, arbitrary: anyValue })
+const name = orAnything(anyString)
+const names = orAnything(fc.oneof(anyString, fc.array(anyString, { minLength: 1, maxLength: 3 })))
+const options = orAnything(fc.option(anyOptions(acquireMembers, noMinHold), { nil: undefined }))
+const onceOptions = orAnything(anyOptions({ ...acquireMembers, keepMs: anyNaturalNumber, everyMs: anyNaturalNumber }, noMinHold))
+const permits = orAnything(anyOptions({ ...acquireMembers, permits: fc.integer({ min: 0, max: 5 }) }, noMinHold))
 const done = () => 'done'
 const section = orAnything(fc.constant(done))
 /** Replaces generated functions with null: errors thrown by user callbacks are out of scope. */
@@ -225,11 +255,11 @@ const dropForeignFunction = (value: never, allowed?: unknown): never =>
 const serialized = orAnything(
   fc
     .record({
-      name: text,
+      name: anyString,
       id: fc.constantFrom(`${'x'.repeat(22)}.1`, 'x.1', ''),
-      ttlMs: whole,
+      ttlMs: anyNaturalNumber,
       autoExtend: fc.constantFrom(true, 1),
-      fencingToken: fc.oneof(whole, fc.double()),
+      fencingToken: fc.oneof(anyNaturalNumber, fc.double()),
     })
     .map((lock) => JSON.stringify({ version: 1, locks: [lock] })),
 )
@@ -258,7 +288,7 @@ const METHODS: Record<Exclude<keyof main.Locksmith, symbol>, MethodSpec> = {
     call: (locksmith, lockName, first, fn) =>
       locksmith.readWriteLock(lockName).read.using(dropForeignFunction(first), dropForeignFunction(fn, done)),
   },
-  query: { args: [orAnything(optionsOf({ name: text, prefix: text }))], call: (locksmith, filter) => locksmith.query(filter) },
+  query: { args: [orAnything(anyOptions({ name: anyString, prefix: anyString }))], call: (locksmith, filter) => locksmith.query(filter) },
   forceRelease: { args: [name], call: (locksmith, lockName) => locksmith.forceRelease(lockName) },
   tryUsing: {
     args: [names, options, section],
@@ -279,7 +309,7 @@ const METHODS: Record<Exclude<keyof main.Locksmith, symbol>, MethodSpec> = {
   forget: { args: [name], call: (locksmith, lockName) => locksmith.forget(lockName) },
   locks: { args: [], call: (locksmith) => locksmith.locks.query() },
   restore: { args: [serialized], call: (locksmith, lock) => locksmith.restore(lock), allowedCode: 'LOCK_LOST' },
-  close: { args: [anything], call: (locksmith, ...args: []) => locksmith.close(...args) },
+  close: { args: [anyValue], call: (locksmith, ...args: []) => locksmith.close(...args) },
 }
 
 /** Creates a store that counts its requests. */
@@ -306,14 +336,14 @@ describe('a locksmith', () => {
     const counts = { succeeded: 0, rejected: 0 }
     const property = fc.asyncProperty(fc.tuple(...args), async (values) => {
       const store = createCountingStore()
-      const locksmith = createLocksmith(inMode({ store }))
-      const succeeded = await isWorking(() => call(locksmith, ...(values.map(made) as never[])), allowedCode)
+      const locksmith = createLocksmith(withModeOptions({ store }))
+      const succeeded = await isAccepted(() => call(locksmith, ...(values.map(materialize) as never[])), allowedCode)
       counts[succeeded ? 'succeeded' : 'rejected'] += 1
       if (!succeeded) expect(store.requestCount).toBe(0)
       await locksmith.close()
       expect(await store.query({})).toEqual({ held: [], pending: [] })
     })
-    await fc.assert(property, runs(100))
+    await fc.assert(property, fuzzParams(100))
     expect(counts.succeeded).toBeGreaterThan(0)
     if (call.length > 1) expect(counts.rejected).toBeGreaterThan(0)
   })
@@ -321,13 +351,13 @@ describe('a locksmith', () => {
 
 test('extend() accepts any valid duration, rejects other values without a request, and keeps the lock held', async () => {
   const store = createCountingStore()
-  const locksmith = createLocksmith(inMode({ store }))
+  const locksmith = createLocksmith(withModeOptions({ store }))
   const lock: main.HeldLock = await locksmith.acquire('a')
-  const property = fc.asyncProperty(orAnything(whole), async (ttlMs) => {
+  const property = fc.asyncProperty(orAnything(anyNaturalNumber), async (ttlMs) => {
     const { requestCount } = store
-    if (!(await isWorking(() => lock.extend(made(ttlMs) as number)))) expect(store.requestCount).toBe(requestCount)
+    if (!(await isAccepted(() => lock.extend(materialize(ttlMs) as number)))) expect(store.requestCount).toBe(requestCount)
     lock.assertHeld()
   })
-  await fc.assert(property, runs(100))
+  await fc.assert(property, fuzzParams(100))
   await locksmith.close()
 })

@@ -10,7 +10,7 @@ const WIDTH = 600
 const HEIGHT = 72
 const SVG = 'http://www.w3.org/2000/svg'
 
-/** @param {readonly import('../reply.js').Moment[]} history */
+/** @param {readonly import('../reply.js').HistoryPoint[]} history */
 export function drawChart(history) {
   const most = Math.max(1, ...history.map(([, held, waiting]) => Math.max(held, waiting)))
   // As many whole minutes as there is data for.
@@ -33,7 +33,7 @@ export function drawChart(history) {
 }
 
 /**
- * @param {readonly import('../reply.js').Moment[]} history
+ * @param {readonly import('../reply.js').HistoryPoint[]} history
  * @param {1 | 2} column
  * @param {number} most
  * @param {number} spanMs

@@ -27,7 +27,7 @@ export function showList({ rows, found, names, history }, search) {
 /**
  * Updates the rows, and keeps those that stay, so that the focus stays too.
  *
- * @param {readonly import('../reply.js').Row[]} rows
+ * @param {readonly import('../reply.js').LockListRow[]} rows
  */
 function arrange(rows) {
   const focused = document.activeElement
@@ -57,7 +57,7 @@ const textOf = (metadata) =>
 /** @param {string} name */
 export const focusName = (name) => lines.get(name)?.querySelector('a')?.focus()
 
-/** @param {import('../reply.js').Row} row */
+/** @param {import('../reply.js').LockListRow} row */
 function lineOf({ name, holder, holders, waiting, waitedMs }) {
   const link = element('a', '', element('bdi', '', plain(name) || '(empty name)'))
   link.setAttribute('href', linkTo(name))

@@ -2,11 +2,11 @@
 
 import type { Grant } from '../store.js'
 
-export type News =
-  | { readonly is: 'granted'; readonly id: string; readonly grant: Grant }
-  | { readonly is: 'changed' | 'others wait'; readonly id: string }
+export type SessionNotification =
+  | { readonly type: 'granted'; readonly id: string; readonly grant: Grant }
+  | { readonly type: 'changed' | 'others wait'; readonly id: string }
   /** To the next waiter: these sessions hold the lock, so it has to notice when their processes exit. */
-  | { readonly is: 'holders'; readonly id: string; readonly sessions: readonly string[] }
+  | { readonly type: 'holders'; readonly id: string; readonly sessions: readonly string[] }
 
 /** The transmitted form. Its field names and values must not change. */
 type StoredNotification =
@@ -21,39 +21,44 @@ interface StoredGrant {
   readonly canHandOn: boolean | undefined
 }
 
-export function encodeNotification(notification: News): string {
+export function encodeNotification(notification: SessionNotification): string {
   return JSON.stringify(toStoredNotification(notification))
 }
 
 /** Returns undefined for an unknown type of notification, which a later version may send. */
-export function decodeNotification(payload: string): News | undefined {
+export function decodeNotification(payload: string): SessionNotification | undefined {
   const stored = JSON.parse(payload) as StoredNotification
   switch (stored.is) {
     case 'granted':
-      return { is: 'granted', id: stored.id, grant: fromStoredGrant(stored.grant) }
+      return { type: 'granted', id: stored.id, grant: fromStoredGrant(stored.grant) }
     case 'changed':
     case 'others wait':
-      return { is: stored.is, id: stored.id }
+      return { type: stored.is, id: stored.id }
     case 'holders':
-      return { is: 'holders', id: stored.id, sessions: stored.sessions }
+      return { type: 'holders', id: stored.id, sessions: stored.sessions }
     default:
       return undefined
   }
 }
 
-function toStoredNotification(notification: News): StoredNotification {
-  switch (notification.is) {
+function toStoredNotification(notification: SessionNotification): StoredNotification {
+  switch (notification.type) {
     case 'granted':
       return { is: 'granted', id: notification.id, grant: toStoredGrant(notification.grant) }
     case 'holders':
       return { is: 'holders', id: notification.id, sessions: notification.sessions }
     default:
-      return { is: notification.is, id: notification.id }
+      return { is: notification.type, id: notification.id }
   }
 }
 
 function toStoredGrant(grant: Grant): StoredGrant {
-  return { fencingToken: grant.fencingToken, validUntilMs: grant.validUntilMs, othersWait: grant.othersWait, canHandOn: grant.canHandOn }
+  return {
+    fencingToken: grant.fencingToken,
+    validUntilMs: grant.validUntilMs,
+    othersWait: grant.othersWait,
+    canHandOn: grant.allowsHandoff,
+  }
 }
 
 function fromStoredGrant(stored: StoredGrant): Grant {
@@ -61,6 +66,6 @@ function fromStoredGrant(stored: StoredGrant): Grant {
     fencingToken: stored.fencingToken,
     validUntilMs: stored.validUntilMs,
     othersWait: stored.othersWait,
-    canHandOn: stored.canHandOn,
+    allowsHandoff: stored.canHandOn,
   }
 }

@@ -1,6 +1,6 @@
 /** Encodes a message as one line for the socket of another process, which may run another version. */
 
-import type { Message } from '../documents/engine.js'
+import type { SessionMessage } from '../documents/backend.js'
 
 /** The transmitted form. Its field names must not change. */
 interface StoredMessage {
@@ -8,16 +8,16 @@ interface StoredMessage {
   readonly text: string
 }
 
-export function encodeMessage(message: Message): string {
-  const stored: StoredMessage = { session: message.session, text: message.text }
+export function encodeMessage(message: SessionMessage): string {
+  const stored: StoredMessage = { session: message.session, text: message.payload }
   return JSON.stringify(stored)
 }
 
 /** Returns undefined if the line is not JSON: it is incomplete, or another program wrote it. */
-export function decodeMessage(line: string): Message | undefined {
+export function decodeMessage(line: string): SessionMessage | undefined {
   try {
     const stored = JSON.parse(line) as StoredMessage
-    return { session: stored.session, text: stored.text }
+    return { session: stored.session, payload: stored.text }
   } catch {
     return undefined
   }

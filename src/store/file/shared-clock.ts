@@ -9,23 +9,23 @@
  * The time says nothing about which processes are alive: `lives.ts` does.
  */
 
-import { type ClockReading, readClocks } from '../../util/machine-time.js'
-import { machineMs, uptimeMs, wallMs } from '../../util/node.js'
-import type { BootIdentity } from './boot.js'
+import { hrtimeMs, uptimeMs, wallMs } from '../../util/time/native-timers.js'
+import { type ClockReading, readClocks } from '../../util/time/suspend-aware-time.js'
+import type { BootIdentity } from './boot-identity.js'
 import {
-  exactOlderOffsetMs,
-  isOlderProcess,
+  getExactLegacyOffsetMs,
+  isLegacyProcess,
+  LEGACY_RESERVATION_GRACE_MS,
+  LEGACY_SCHEMA,
   type MachineRow,
-  machineRowFor,
-  OLDER_LATENESS_MS,
-  OLDER_SCHEMA,
-  RESERVE_MS,
-} from './older-version.js'
-import type { Database, Statement } from './sqlite.js'
+  RESERVATION_MS,
+  toMachineRowValues,
+} from './legacy-compat.js'
+import type { SqliteDatabase, SqliteStatement } from './sqlite.js'
 
 /** Clocks that differ by no more than this agree: the system clock is read in whole milliseconds. Less than the safety margin of a lease. */
 const TOLERANCE_MS = 5
-/** How often an open store records its time. Less than {@link RESERVE_MS}, so that no token is further ahead of the record than that. */
+/** How often an open store records its time. Less than {@link RESERVATION_MS}, so that no token is further ahead of the record than that. */
 const CHECKPOINT_MS = 9_000
 /** A system clock that was this far behind had not been set at all, so that its offset is useless after a reboot. */
 const UNSET_CLOCK_MS = 365 * 86_400_000
@@ -35,7 +35,7 @@ CREATE TABLE clock (
   time_ms REAL NOT NULL, checkpoint_ms REAL NOT NULL, min_token_ms REAL NOT NULL, wall_offset_ms REAL NOT NULL,
   uptime_offset_ms REAL, uptime_resolution_ms REAL NOT NULL, uptime_origin TEXT NOT NULL, has_older INTEGER NOT NULL);
 INSERT INTO clock VALUES (0, 0, 0, 0, NULL, 0, '', 1);
-${OLDER_SCHEMA}`
+${LEGACY_SCHEMA}`
 
 interface UptimeRecord {
   /** The store's time minus the uptime. Null: the uptime could not be read. */
@@ -58,7 +58,7 @@ interface ClockRow extends MachineRow, UptimeRecord {
   readonly has_older: number
 }
 
-export interface ClockContext {
+export interface SharedClockContext {
   readonly boot: BootIdentity
   /** Whether another operating system may use the directory too. */
   readonly isShared: boolean
@@ -72,18 +72,18 @@ export class SharedClock {
    * may have been issued up to the end of the last reservation.
    */
   minTokenMs = 0
-  /** The store's time minus {@link machineMs}. */
+  /** The store's time minus {@link hrtimeMs}. */
   private offsetMs = Number.NEGATIVE_INFINITY
   /** The store's time minus the system clock, as this process last saw it recorded. */
   private wallOffsetMs = 0
   /** What this process last recorded. Unlike another process's record, it is certain to have this process's origin. */
   private uptime: UptimeRecord | undefined
-  private readonly sql: Readonly<Record<'read' | 'record' | 'checkpoint' | 'machine', Statement>>
+  private readonly sql: Readonly<Record<'read' | 'record' | 'checkpoint' | 'machine', SqliteStatement>>
 
   /** Call it in a write transaction, before this process counts as alive. */
   constructor(
-    db: Database,
-    private readonly context: ClockContext,
+    db: SqliteDatabase,
+    private readonly context: SharedClockContext,
   ) {
     if (db.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'clock'").get() === undefined) db.exec(SCHEMA)
     this.sql = {
@@ -106,12 +106,12 @@ export class SharedClock {
 
   /** Whether {@link now} has nothing to write. Needs no transaction. */
   get isCurrent(): boolean {
-    return !needsCheckpoint(this.read(), machineMs() + this.offsetMs)
+    return !needsCheckpoint(this.read(), hrtimeMs() + this.offsetMs)
   }
 
   /** Whether the system clock has jumped ahead since the last call of {@link now}, so that {@link toLocalMs} may be wrong. */
-  get hasMissedTime(): boolean {
-    return wallMs() + this.wallOffsetMs - machineMs() - this.offsetMs > TOLERANCE_MS
+  get hasClockJumped(): boolean {
+    return wallMs() + this.wallOffsetMs - hrtimeMs() - this.offsetMs > TOLERANCE_MS
   }
 
   /** Makes sure that no process reads an earlier time from now on. Call it when a state is deleted, and with it its last fencing token. */
@@ -119,7 +119,7 @@ export class SharedClock {
     this.sql.record.run(nowMs)
   }
 
-  /** Converts a time of the store to a time of {@link machineMs}. */
+  /** Converts a time of the store to a time of {@link hrtimeMs}. */
   toLocalMs(timeMs: number): number {
     return timeMs - this.offsetMs
   }
@@ -130,30 +130,30 @@ export class SharedClock {
 
   /** Moves this process's time forward to what other processes have recorded, and returns it. */
   private catchUp(row: ClockRow): number {
-    const olderOffsetMs = row.has_older === 1 ? exactOlderOffsetMs(row, this.context.boot) : undefined
+    const olderOffsetMs = row.has_older === 1 ? getExactLegacyOffsetMs(row, this.context.boot) : undefined
     const isExact = olderOffsetMs !== undefined && olderOffsetMs > this.offsetMs - TOLERANCE_MS
     if (isExact) this.offsetMs = olderOffsetMs
     // The older version records no time when it deletes a state. Without its exact time, only its reservation bounds its tokens.
     this.minTokenMs = Math.max(this.minTokenMs, row.min_token_ms, row.has_older === 1 && !isExact ? row.reserved_ms : 0)
-    const localMs = machineMs()
-    this.offsetMs = Math.max(this.offsetMs, row.time_ms - localMs, row.reserved_ms - RESERVE_MS - localMs)
+    const localMs = hrtimeMs()
+    this.offsetMs = Math.max(this.offsetMs, row.time_ms - localMs, row.reserved_ms - RESERVATION_MS - localMs)
     return Math.max(localMs + this.offsetMs, row.time_ms)
   }
 
   /** Derives this process's offset from the recorded ones, and writes a checkpoint. Returns the store's time. */
   private synchronize(row: ClockRow): number {
     const { boot, isShared } = this.context
-    const hasOlder = this.context.isAnyAlive(isOlderProcess)
-    const clocks = readClocks({ monotonicMs: machineMs, wallMs, uptimeMs })
+    const hasOlder = this.context.isAnyAlive(isLegacyProcess)
+    const clocks = readClocks({ monotonicMs: hrtimeMs, wallMs, uptimeMs })
     this.offsetMs = Math.max(this.offsetMs, this.deriveOffsetMs(row, clocks, hasOlder))
     const nowMs = this.catchUp(hasOlder ? { ...row, has_older: 1 } : row)
     // Rounded down, and kept while it is right: otherwise the rounding errors of many processes would add up.
-    const measuredMs = this.offsetMs - clocks.aheadMs - 1
+    const measuredMs = this.offsetMs - clocks.wallOffsetMs - 1
     this.wallOffsetMs = Math.abs(measuredMs - row.wall_offset_ms) < TOLERANCE_MS - 1 ? row.wall_offset_ms : measuredMs
-    const uptimeOffsetMs = Number.isNaN(clocks.asleepMs) ? null : this.offsetMs - clocks.asleepMs
+    const uptimeOffsetMs = Number.isNaN(clocks.uptimeOffsetMs) ? null : this.offsetMs - clocks.uptimeOffsetMs
     this.uptime = { uptime_offset_ms: uptimeOffsetMs, uptime_resolution_ms: clocks.resolutionMs, uptime_origin: boot.uptimeOrigin }
     this.sql.checkpoint.run(nowMs, nowMs, this.minTokenMs, this.wallOffsetMs, ...Object.values(this.uptime), hasOlder ? 1 : 0)
-    if (!hasOlder) this.sql.machine.run(...machineRowFor(nowMs, this.offsetMs, boot, isShared))
+    if (!hasOlder) this.sql.machine.run(...toMachineRowValues(nowMs, this.offsetMs, boot, isShared))
     return nowMs
   }
 
@@ -161,15 +161,15 @@ export class SharedClock {
   private deriveOffsetMs(row: ClockRow, clocks: ClockReading, hasOlder: boolean): number {
     const { boot, isAnyAlive } = this.context
     const isOpening = this.uptime === undefined
-    const olderOffsetMs = exactOlderOffsetMs(row, boot)
+    const olderOffsetMs = getExactLegacyOffsetMs(row, boot)
     // The older version cannot skip the time of a sleep. While it is in use its clock applies, or its leases would expire early.
     if (hasOlder && !isOpening) return this.offsetMs
     if (isOpening && (hasOlder || row.has_older === 1) && olderOffsetMs !== undefined) return olderOffsetMs
 
     const { timeMs, errorMs } = estimate({ ...row, ...this.uptime }, clocks, boot.uptimeOrigin, () => !isOpening || isAnyAlive())
-    if (isOpening && errorMs > 0) this.minTokenMs = row.checkpoint_ms + RESERVE_MS
-    const isAheadOfOlder = hasOlder && timeMs > row.reserved_ms + OLDER_LATENESS_MS
-    const offsetMs = (isAheadOfOlder ? row.reserved_ms - RESERVE_MS : timeMs) - clocks.monotonicMs
+    if (isOpening && errorMs > 0) this.minTokenMs = row.checkpoint_ms + RESERVATION_MS
+    const isAheadOfOlder = hasOlder && timeMs > row.reserved_ms + LEGACY_RESERVATION_GRACE_MS
+    const offsetMs = (isAheadOfOlder ? row.reserved_ms - RESERVATION_MS : timeMs) - clocks.monotonicMs
     // Processes that have the same monotonic clock get exactly the same time.
     if (olderOffsetMs !== undefined && Math.abs(olderOffsetMs - offsetMs) <= Math.max(TOLERANCE_MS, errorMs)) return olderOffsetMs
     // A running process already has a precise time, and skips only what has certainly passed.
@@ -190,8 +190,8 @@ function needsCheckpoint(row: ClockRow, nowMs: number): boolean {
  */
 function estimate(row: ClockRow, clocks: ClockReading, uptimeOrigin: string, isInUse: () => boolean): { timeMs: number; errorMs: number } {
   const errorMs = row.uptime_resolution_ms + clocks.resolutionMs
-  const byUptimeMs = clocks.monotonicMs + clocks.asleepMs + (row.uptime_offset_ms ?? Number.NaN)
-  const dateMs = clocks.monotonicMs + clocks.aheadMs
+  const byUptimeMs = clocks.monotonicMs + clocks.uptimeOffsetMs + (row.uptime_offset_ms ?? Number.NaN)
+  const dateMs = clocks.monotonicMs + clocks.wallOffsetMs
   const byWallMs = dateMs + row.wall_offset_ms
   if (Math.abs(byWallMs - byUptimeMs) <= errorMs) return { timeMs: byWallMs, errorMs: 0 }
 

@@ -1,52 +1,52 @@
 /** Loads a SQLite driver: `node:sqlite` where the runtime has it, otherwise an installed package. The methods used here are the same in all. */
 
 import { runInThisContext } from 'node:vm'
-import { requireInstalled } from '../../util/installed.js'
+import { optionalRequire } from '../../util/process/optional-require.js'
 import { StoreFailure } from '../store.js'
 
-export interface Statement {
+export interface SqliteStatement {
   run(...values: unknown[]): { readonly changes: number | bigint }
   get(...values: unknown[]): unknown
   all(...values: unknown[]): unknown[]
 }
 
-export interface Database {
+export interface SqliteDatabase {
   exec(sql: string): unknown
-  prepare(sql: string): Statement
+  prepare(sql: string): SqliteStatement
   close(): void
 }
 
-type DatabaseClass = new (file: string) => Database
+type DatabaseClass = new (file: string) => SqliteDatabase
 
-interface Driver {
+interface SqliteDriver {
   readonly name: string
-  readonly Database: DatabaseClass
+  readonly SqliteDatabase: DatabaseClass
 }
 
 /** Has the API of `node:sqlite`, and prebuilt binaries inside its package. Version 2 needs Node.js 22. */
 const PREBUILT = '@photostructure/sqlite'
 const BETTER = 'better-sqlite3'
 
-let driver: Driver | undefined
+let driver: SqliteDriver | undefined
 
 /** @throws StoreFailure no driver is available */
-export function sqliteDriver(): Driver {
+export function getSqliteDriver(): SqliteDriver {
   driver ??= builtinDriver() ?? installedDriver()
   return driver
 }
 
 /** @throws StoreFailure no driver is available */
-export function openDatabase(file: string): Database {
-  return new (sqliteDriver().Database)(file)
+export function openDatabase(file: string): SqliteDatabase {
+  return new (getSqliteDriver().SqliteDatabase)(file)
 }
 
 /** Whether an error means that another process or thread has locked the database. */
-export function isBusy(error: unknown): boolean {
+export function isBusyError(error: unknown): boolean {
   const { errcode, code, message } = error as { errcode?: number; code?: string; message?: string }
   return errcode === 5 || errcode === 6 || /^SQLITE_(BUSY|LOCKED)/.test(code ?? '') || /database( table)? is locked/.test(message ?? '')
 }
 
-function builtinDriver(): Driver | undefined {
+function builtinDriver(): SqliteDriver | undefined {
   // In Jest, the global `process` is a copy of the one that Node's own code uses.
   const realProcess = runInThisContext('process') as NodeJS.Process
   const { emitWarning } = realProcess
@@ -54,7 +54,7 @@ function builtinDriver(): Driver | undefined {
   realProcess.emitWarning = () => {}
   try {
     const { DatabaseSync } = process.getBuiltinModule('node:sqlite') as unknown as { DatabaseSync: DatabaseClass }
-    return { name: 'node:sqlite', Database: DatabaseSync }
+    return { name: 'node:sqlite', SqliteDatabase: DatabaseSync }
   } catch {
     return undefined
   } finally {
@@ -62,13 +62,13 @@ function builtinDriver(): Driver | undefined {
   }
 }
 
-function installedDriver(): Driver {
-  const prebuilt = requireInstalled<{ DatabaseSync: DatabaseClass }>(PREBUILT)
-  if (prebuilt.found !== undefined) return { name: PREBUILT, Database: prebuilt.found.DatabaseSync }
-  const better = requireInstalled<DatabaseClass>(BETTER)
-  if (better.found !== undefined) return { name: BETTER, Database: better.found }
+function installedDriver(): SqliteDriver {
+  const prebuilt = optionalRequire<{ DatabaseSync: DatabaseClass }>(PREBUILT)
+  if (prebuilt.loaded !== undefined) return { name: PREBUILT, SqliteDatabase: prebuilt.loaded.DatabaseSync }
+  const better = optionalRequire<DatabaseClass>(BETTER)
+  if (better.loaded !== undefined) return { name: BETTER, SqliteDatabase: better.loaded }
   const remedy = `Run "npm install ${PREBUILT}@1", or use Node.js 22.13 or later. A bundle also needs the package installed where it runs`
   // If a package is installed and failed to load, its error is the useful cause.
-  const cause = (prebuilt.problem as { code?: string }).code === 'MODULE_NOT_FOUND' ? better.problem : prebuilt.problem
+  const cause = (prebuilt.error as { code?: string }).code === 'MODULE_NOT_FOUND' ? better.error : prebuilt.error
   throw new StoreFailure('refused', `the SQLite store needs a driver, and Node.js ${process.versions.node} has none. ${remedy}`, cause)
 }

@@ -1,20 +1,21 @@
 /** Locks in the memory of one process. The rules are in `../rules/`; this file adds the clock, the map of names and the listeners. */
 
-import { checkObject, checkWhole, LONGEST_MS, readOf, refuseUnknown } from '../../checks.js'
+import { checkInteger, checkObject, MAX_DURATION_MS, readOption, rejectUnknownOptions } from '../../checks.js'
 import { LockOptionError } from '../../errors.js'
-import { sessionOf } from '../../util/claim-id.js'
-import { type Clock, memoryClock } from '../../util/clock.js'
-import { wallMs } from '../../util/node.js'
-import { SharedTurn } from '../../util/slices.js'
-import { NameRules } from '../rules/name-rules.js'
-import { unusedName } from '../rules/name-state.js'
-import type { Surroundings } from '../rules/surroundings.js'
+import { TickBudget } from '../../util/async/yielding.js'
+import { getSessionId } from '../../util/claim-id.js'
+import { type Clock, memoryClock } from '../../util/time/clock.js'
+import { wallMs } from '../../util/time/native-timers.js'
+import { createLockState } from '../rules/lock-state.js'
+import { LockStateMachine } from '../rules/lock-state-machine.js'
+import type { RulesContext } from '../rules/rules-context.js'
 import {
   type ClaimReply,
   type ClaimRequest,
   closedFailure,
   type DowngradeReply,
   type HolderRecord,
+  type HolderUpdate,
   type LockStore,
   OptionFailure,
   type ReleaseOptions,
@@ -22,11 +23,10 @@ import {
   type RenewReply,
   type SessionListener,
   type StoreFilter,
-  type StoreOverview,
-  type Successor,
+  type StoreSnapshot,
   type WaiterRecord,
 } from '../store.js'
-import { tokenTimeUs } from '../token-time.js'
+import { toTokenTimeUs } from '../token-time.js'
 
 /** Options of a {@link MemoryStore}. Times are in ms. */
 export interface MemoryStoreOptions {
@@ -57,33 +57,33 @@ export class MemoryStore implements LockStore {
   readonly clock: Clock
   readonly claimWindowMs: number
   readonly checkEveryMs: number
-  readonly hasAnswered = true
-  private readonly surroundings: Surroundings
-  private readonly names = new Map<string, NameRules>()
+  readonly hasResponded = true
+  private readonly surroundings: RulesContext
+  private readonly names = new Map<string, LockStateMachine>()
   private readonly listeners = new Map<string, SessionListener>()
-  private readonly turn = new SharedTurn()
+  private readonly turn = new TickBudget()
   private forgetAtMs: number
   private closed = false
 
   constructor(given: MemoryStoreOptions = {}) {
-    const options = readOf('options', given, () => checkOptions(given))
+    const options = readOption('options', given, () => checkOptions(given))
     this.clock = options.clock ?? memoryClock
     this.claimWindowMs = milliseconds('claimWindowMs', options.claimWindowMs, 5_000)
     this.checkEveryMs = milliseconds('checkEveryMs', options.checkEveryMs, 2_000)
     const waiterLifeMs = milliseconds('waiterLifeMs', options.waiterLifeMs, 10_000)
     const startMs = this.clock.now()
     // Tokens begin at the date, so that they go on growing after a restart. Setting the date later has no effect.
-    const startUs = tokenTimeUs(wallMs())
+    const startUs = toTokenTimeUs(wallMs())
     this.forgetAtMs = startMs + FORGET_EVERY_MS
     this.surroundings = {
       claimWindowMs: this.claimWindowMs,
-      waiterLifeMs,
-      microseconds: (nowMs) => startUs + Math.floor((nowMs - startMs) * 1_000),
-      sessionOf,
-      isListening: (id) => this.listeners.has(sessionOf(id)),
-      tellGranted: (id, grant) => this.tell(id, (listener) => listener.granted(id, grant)),
-      tellChanged: (id) => this.tell(id, (listener) => listener.changed(id)),
-      tellOthersWait: (id) => this.tell(id, (listener) => listener.othersWait(id)),
+      waiterTtlMs: waiterLifeMs,
+      toEpochUs: (nowMs) => startUs + Math.floor((nowMs - startMs) * 1_000),
+      getSession: getSessionId,
+      isListening: (id) => this.listeners.has(getSessionId(id)),
+      notifyGranted: (id, grant) => this.tell(id, (listener) => listener.granted(id, grant)),
+      notifyChanged: (id) => this.tell(id, (listener) => listener.changed(id)),
+      notifyOthersWait: (id) => this.tell(id, (listener) => listener.othersWait(id)),
     }
   }
 
@@ -106,16 +106,16 @@ export class MemoryStore implements LockStore {
     refuseReplicas(request.minReplicas)
     let state = this.names.get(request.name)
     if (!state) {
-      state = new NameRules(request.name, unusedName(), this.surroundings)
+      state = new LockStateMachine(request.name, createLockState(), this.surroundings)
       this.names.set(request.name, state)
     }
     const reply = state.acquire(request, nowMs)
-    const turnOver = this.turn.over()
+    const turnOver = this.turn.yieldIfExhausted()
     if (turnOver !== undefined) await turnOver
     return reply
   }
 
-  async renew(name: string, id: string, ttlMs: number, holder?: Successor, minReplicas?: number): Promise<RenewReply> {
+  async renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate, minReplicas?: number): Promise<RenewReply> {
     const nowMs = this.begin()
     refuseReplicas(minReplicas)
     return this.names.get(name)?.renew(id, ttlMs, nowMs, holder) ?? { status: 'lost' }
@@ -125,7 +125,7 @@ export class MemoryStore implements LockStore {
     const nowMs = this.begin()
     let state = this.names.get(name)
     if (!state && options.withdraw) {
-      state = new NameRules(name, unusedName(), this.surroundings)
+      state = new LockStateMachine(name, createLockState(), this.surroundings)
       this.names.set(name, state)
     }
     return state?.release(id, options, nowMs) ?? { status: 'absent' }
@@ -146,7 +146,7 @@ export class MemoryStore implements LockStore {
     return this.names.get(name)?.forget(nowMs, text) ?? false
   }
 
-  async query(filter: StoreFilter): Promise<StoreOverview> {
+  async query(filter: StoreFilter): Promise<StoreSnapshot> {
     const nowMs = this.begin()
     const held: HolderRecord[] = []
     const pending: WaiterRecord[] = []
@@ -172,7 +172,7 @@ export class MemoryStore implements LockStore {
     const nowMs = this.clock.now()
     if (nowMs >= this.forgetAtMs) {
       this.forgetAtMs = nowMs + FORGET_EVERY_MS
-      for (const [name, state] of this.names) if (state.isForgettable(nowMs)) this.names.delete(name)
+      for (const [name, state] of this.names) if (state.isEvictable(nowMs)) this.names.delete(name)
     }
     return nowMs
   }
@@ -185,7 +185,7 @@ export class MemoryStore implements LockStore {
   private tell(id: string, message: (listener: SessionListener) => void): void {
     // Not by queueMicrotask: Jest's fake timers stop it, and waiters would never be woken.
     void Promise.resolve().then(() => {
-      const listener = this.listeners.get(sessionOf(id))
+      const listener = this.listeners.get(getSessionId(id))
       if (listener) message(listener)
     })
   }
@@ -197,7 +197,7 @@ function refuseReplicas(minReplicas = 0): void {
 
 function checkOptions(options: MemoryStoreOptions): MemoryStoreOptions {
   checkObject('options', options)
-  refuseUnknown(options, OPTIONS, 'MemoryStore')
+  rejectUnknownOptions(options, OPTIONS, 'MemoryStore')
   const { clock } = options
   if (clock !== undefined && !isClock(clock)) {
     throw new LockOptionError('clock', clock, 'must be a Clock: it needs now() and after()')
@@ -210,5 +210,5 @@ function isClock(value: Partial<Clock> | null): boolean {
 }
 
 function milliseconds(option: string, value: number | undefined, orElse: number): number {
-  return value === undefined ? orElse : checkWhole(option, value, 1, LONGEST_MS)
+  return value === undefined ? orElse : checkInteger(option, value, 1, MAX_DURATION_MS)
 }

@@ -1,19 +1,19 @@
 /** Connects to PostgreSQL by `pg` or postgres.js. Of a caller's pool only the settings are used; its connections are left to the caller. */
 
 import { connect as connectSocket, isIPv6 } from 'node:net'
-import { requireInstalled } from '../../util/installed.js'
+import { optionalRequire } from '../../util/process/optional-require.js'
 import { StoreFailure } from '../store.js'
-import { clientFailure } from './failures.js'
-import type { Driver, Row, Session, SessionEvents } from './session.js'
-import { type SharedSql, sharedSession } from './shared-sql.js'
+import type { DriverConnection, DriverConnectionEvents, PostgresDriver, PostgresRow } from './driver-connection.js'
+import { toLoginFailure } from './failures.js'
+import { createSharedConnection, type PostgresJsClient } from './shared-connection.js'
 
-export const CONNECT_MS = 5_000
+export const CONNECT_TIMEOUT_MS = 5_000
 
 interface PgClient {
   readonly host?: string
   readonly port?: number
   connect(callback: (error?: Error | null) => void): void
-  query(query: { text: string; values: unknown[]; name?: string }): Promise<{ rows: Row[] }>
+  query(query: { text: string; values: unknown[]; name?: string }): Promise<{ rows: PostgresRow[] }>
   on(event: string, listener: (value: never) => void): unknown
   /** Absent in old versions of `pg`. */
   unref?(): void
@@ -31,19 +31,19 @@ export interface PgPool {
   readonly Client: PgClientClass
 }
 
-interface PostgresJs extends SharedSql {
+interface PostgresJs extends PostgresJsClient {
   end(options?: object): Promise<void>
 }
 
 /** How to connect with the settings of a caller's client. Undefined: it is of neither library. */
-export function driverOf(client: unknown): Driver | undefined {
+export function createDriverForClient(client: unknown): PostgresDriver | undefined {
   const given = client as Partial<PostgresJs> | null
   const isPostgresJs = typeof client === 'function' && typeof given?.unsafe === 'function' && typeof given.options === 'object'
   if (isPostgresJs) {
     let turn = 0
-    const { host, port } = (given as PostgresJs).options as unknown as Address
+    const { host, port } = (given as PostgresJs).options as unknown as PostgresJsAddress
     const where = host.map((one, i) => `${one}:${port[i]}`).join()
-    return { connect: (events) => connectPostgresJs(given as PostgresJs, where, turn++, events), where }
+    return { connect: (events) => connectPostgresJs(given as PostgresJs, where, turn++, events), address: where }
   }
   return isPgPool(client) ? pgDriver(() => client) : undefined
 }
@@ -58,11 +58,11 @@ const MISSING_PG = {
  *
  * @param client the caller's client. If it is a Pool, it provides `pg`, so that a bundle need not look for the package
  */
-export function driverFor(url: string, option: keyof typeof MISSING_PG = 'url', client?: unknown): Driver {
+export function createDriverForUrl(url: string, option: keyof typeof MISSING_PG = 'url', client?: unknown): PostgresDriver {
   return pgDriver(() => {
     const options = { connectionString: url }
     if (isPgPool(client)) return { Client: client.Client, options }
-    const { found, problem } = requireInstalled<{ Client: PgClientClass }>('pg')
+    const { loaded: found, error: problem } = optionalRequire<{ Client: PgClientClass }>('pg')
     if (found === undefined) throw new StoreFailure('refused', MISSING_PG[option], problem)
     return { Client: found.Client, options }
   })
@@ -74,14 +74,14 @@ function isPgPool(client: unknown): client is PgPool {
 }
 
 /** @param getPool called for each connection, because programs rotate passwords by changing the pool's options */
-function pgDriver(getPool: () => PgPool): Driver {
+function pgDriver(getPool: () => PgPool): PostgresDriver {
   const driver = {
     // Known once `pg` has resolved it from the options, the URL and the environment.
-    where: 'its server',
-    connect: async (events: SessionEvents) => {
-      const client = newPgClient(getPool(), driver.where)
-      if (client.host !== undefined) driver.where = `${isIPv6(client.host) ? `[${client.host}]` : client.host}:${client.port}`
-      return connectPg(client, driver.where, events)
+    address: 'its server',
+    connect: async (events: DriverConnectionEvents) => {
+      const client = newPgClient(getPool(), driver.address)
+      if (client.host !== undefined) driver.address = `${isIPv6(client.host) ? `[${client.host}]` : client.host}:${client.port}`
+      return connectPg(client, driver.address, events)
     },
   }
   return driver
@@ -95,13 +95,13 @@ function newPgClient({ Client, options }: PgPool, where: string): PgClient {
     {
       ...descriptorsOf({ application_name: 'halocksmith' }),
       ...descriptorsOf(options),
-      ...descriptorsOf({ connectionTimeoutMillis: CONNECT_MS, keepAlive: true }),
+      ...descriptorsOf({ connectionTimeoutMillis: CONNECT_TIMEOUT_MS, keepAlive: true }),
     },
   )
   try {
     return new Client(settings)
   } catch (error) {
-    throw clientFailure(error, where)
+    throw toLoginFailure(error, where)
   }
 }
 
@@ -111,17 +111,17 @@ function logIn(client: PgClient, where: string): Promise<void> {
     const fail = (error: Error) => {
       // Errors of the server have a severity, and network errors destroy the socket. Any other error arose in the client.
       const isClientSide = !('severity' in Object(error)) && client.connection?.stream?.destroyed === false
-      reject(isClientSide ? clientFailure(error, where) : error)
+      reject(isClientSide ? toLoginFailure(error, where) : error)
     }
     client.on('error', fail)
     client.connect((error) => (error ? fail(error) : resolve()))
   })
 }
 
-async function connectPg(client: PgClient, where: string, events: SessionEvents): Promise<Session> {
-  client.on('error', events.ended)
-  client.on('end', () => events.ended(new Error('the connection was closed')))
-  client.on('notification', ({ channel, payload = '' }: { channel: string; payload?: string }) => events.notified(channel, payload))
+async function connectPg(client: PgClient, where: string, events: DriverConnectionEvents): Promise<DriverConnection> {
+  client.on('error', events.onClosed)
+  client.on('end', () => events.onClosed(new Error('the connection was closed')))
+  client.on('notification', ({ channel, payload = '' }: { channel: string; payload?: string }) => events.onNotification(channel, payload))
   const close = () => {
     client.end().catch(() => undefined)
     client.connection?.stream?.destroy()
@@ -152,7 +152,7 @@ async function connectPg(client: PgClient, where: string, events: SessionEvents)
   return {
     isDirect,
     // One after the other, because pg deprecates sending a statement before the last one is answered.
-    ask: (text, parameter) => {
+    query: (text, parameter) => {
       const asked = last.then(() => query(text, parameter))
       last = asked.catch(() => undefined)
       return asked
@@ -165,18 +165,23 @@ async function connectPg(client: PgClient, where: string, events: SessionEvents)
 const LOGIN_ERRORS = /^(SASL_|AUTH_|AUTHENTICATION_|CHANNEL_BINDING_)/
 
 function loginFailure(error: NodeJS.ErrnoException | undefined, where: string): unknown {
-  return LOGIN_ERRORS.test(error?.code ?? '') ? clientFailure(error, where) : error
+  return LOGIN_ERRORS.test(error?.code ?? '') ? toLoginFailure(error, where) : error
 }
 
 /**
  * Makes a new instance with the settings of the caller's, so that the connection is ours alone. That takes the package, which an instance
  * does not lead to. Where it can't be found, as in a bundle, the caller's instance is shared.
  */
-async function connectPostgresJs(client: PostgresJs, where: string, turn: number, events: SessionEvents): Promise<Session> {
-  const { found } = requireInstalled<(settings: object) => PostgresJs>('postgres')
+async function connectPostgresJs(
+  client: PostgresJs,
+  where: string,
+  turn: number,
+  events: DriverConnectionEvents,
+): Promise<DriverConnection> {
+  const { loaded: found } = optionalRequire<(settings: object) => PostgresJs>('postgres')
   if (found === undefined) {
-    const shared = sharedSession(client, events)
-    await shared.ask('SELECT 1', '').catch((error) => {
+    const shared = createSharedConnection(client, events)
+    await shared.query('SELECT 1', '').catch((error) => {
       throw loginFailure(error, where)
     })
     return shared
@@ -191,27 +196,34 @@ async function connectPostgresJs(client: PostgresJs, where: string, turn: number
   const reportingErrors = (credential: unknown) => {
     if (typeof credential !== 'function') return credential
     return () =>
-      new Promise((resolve) => void (async () => credential())().then(resolve, (error) => failLogin(clientFailure(error, where))))
+      new Promise((resolve) => void (async () => credential())().then(resolve, (error) => failLogin(toLoginFailure(error, where))))
   }
   const sql = found({
     ...options,
     user: reportingErrors(options.user),
     pass: reportingErrors(options.pass),
-    ...{ max: 1, idle_timeout: null, max_lifetime: null, fetch_types: false, connect_timeout: CONNECT_MS / 1_000, onnotice: () => {} },
-    transform: { undefined: undefined, column: {}, value: {}, row: {} },
-    socket: options.socket ?? ((settings: Address) => openSocket(settings, turn)),
-    onnotify: events.notified,
-    onclose: () => isOpen && events.ended(new Error('the connection was closed')),
+    ...{
+      max: 1,
+      idle_timeout: null,
+      max_lifetime: null,
+      fetch_types: false,
+      connect_timeout: CONNECT_TIMEOUT_MS / 1_000,
+      onnotice: () => {},
+    },
+    transform: { undefined, column: {}, value: {}, row: {} },
+    socket: options.socket ?? ((settings: PostgresJsAddress) => openSocket(settings, turn)),
+    onnotify: events.onNotification,
+    onclose: () => isOpen && events.onClosed(new Error('the connection was closed')),
   })
-  const session: Session = {
+  const session: DriverConnection = {
     isDirect: false,
-    ask: (text, parameter) => sql.unsafe(text, text.includes('$1') ? [parameter] : [], { prepare: options.prepare === true }),
+    query: (text, parameter) => sql.unsafe(text, text.includes('$1') ? [parameter] : [], { prepare: options.prepare === true }),
     close: () => {
       isOpen = false
       sql.end({ timeout: 0 }).catch(() => undefined)
     },
   }
-  await Promise.race([session.ask('SELECT 1', ''), loginFailed]).catch((error) => {
+  await Promise.race([session.query('SELECT 1', ''), loginFailed]).catch((error) => {
     session.close()
     throw loginFailure(error, where)
   })
@@ -219,14 +231,14 @@ async function connectPostgresJs(client: PostgresJs, where: string, turn: number
   return session
 }
 
-interface Address {
+interface PostgresJsAddress {
   readonly host: readonly string[]
   readonly port: readonly number[]
   readonly path?: string
 }
 
 /** Connects like the library, but with a socket that does not keep the process alive. Several hosts are tried in turn. */
-function openSocket({ host, port, path }: Address, turn: number): Promise<unknown> {
+function openSocket({ host, port, path }: PostgresJsAddress, turn: number): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const socket = path
       ? connectSocket(path)

@@ -1,7 +1,7 @@
 /** Makes errors of PostgreSQL and of the connection say what is wrong and what to do. */
 
 import { StoreFailure, type StoreFailureKind } from '../store.js'
-import type { Table } from './table.js'
+import type { LockTable } from './lock-table.js'
 
 /** SQLSTATE of a write on a replica. */
 const READ_ONLY = '25006'
@@ -30,7 +30,7 @@ const NETWORK_ERRORS: ReadonlySet<unknown> = new Set([
 ])
 
 /** For an error that the driver or a password function raised while connecting, such as a missing password. */
-export function clientFailure(error: unknown, where: string): StoreFailure {
+export function toLoginFailure(error: unknown, where: string): StoreFailure {
   const { code, cause, message = String(error) } = Object(error) as { code?: unknown; cause?: { code?: unknown }; message?: string }
   const kind = NETWORK_ERRORS.has(code) || NETWORK_ERRORS.has(cause?.code) ? 'unreachable' : 'refused'
   const remedy = 'Check the password or the function that returns it, and the TLS settings (sslmode, certificates)'
@@ -38,13 +38,17 @@ export function clientFailure(error: unknown, where: string): StoreFailure {
 }
 
 /** Whether others were faster (serialization failure, deadlock), so that the same change may now succeed. */
-export function isConflict(error: unknown): boolean {
+export function isTransactionConflict(error: unknown): boolean {
   const { replyCode } = error as Partial<StoreFailure>
   return replyCode === '40001' || replyCode === '40P01'
 }
 
 /** @param where the server's address for the message, without a password */
-export function explain(error: unknown, where: string, { path, sqlWithRights }: Table): StoreFailure {
+export function translatePostgresError(
+  error: unknown,
+  where: string,
+  { qualifiedName: path, createAndGrantSql: sqlWithRights }: LockTable,
+): StoreFailure {
   if (error instanceof StoreFailure) return error
   const { code = '', message = String(error) } = error as { code?: string; message?: string }
   if (SETTLED.test(`${code} ${message}`)) {

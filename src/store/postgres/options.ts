@@ -1,12 +1,12 @@
 /** Options of locks in PostgreSQL. */
 
-import { checkObject, refuseUnknown } from '../../checks.js'
+import { checkObject, rejectUnknownOptions } from '../../checks.js'
 import { LockOptionError } from '../../errors.js'
-import { addressOf } from './address.js'
-import { driverFor, driverOf } from './drivers.js'
-import type { PostgresSettings } from './postgres-engine.js'
-import type { Driver } from './session.js'
-import { Table } from './table.js'
+import type { PostgresDriver } from './driver-connection.js'
+import { createDriverForClient, createDriverForUrl } from './drivers.js'
+import { LockTable } from './lock-table.js'
+import type { PostgresSettings } from './postgres-backend.js'
+import { normalizePostgresUrl } from './url.js'
 
 /** How locks are kept in PostgreSQL. */
 export interface PostgresOptions {
@@ -28,22 +28,28 @@ const LONGEST_NAME_BYTES = 63
 
 /** Whether it is a client of `pg` or postgres.js. */
 export function isPostgresClient(client: unknown): boolean {
-  return driverOf(client) !== undefined
+  return createDriverForClient(client) !== undefined
 }
 
 /** @throws LockOptionError an option is unknown or wrong */
-export function resolvePostgres(
+export function resolvePostgresOptions(
   source: { readonly url?: unknown; readonly client?: unknown },
   options: PostgresOptions = {},
   prefix: string,
 ): PostgresSettings {
   checkObject('postgres', options)
-  refuseUnknown(options, NAMES, 'postgres')
+  rejectUnknownOptions(options, NAMES, 'postgres')
   const { table = DEFAULT_TABLE, create = true, listenUrl } = options
   if (typeof create !== 'boolean') throw new LockOptionError('postgres.create', create, 'must be true or false')
-  const driver = source.url === undefined ? (driverOf(source.client) as Driver) : driverFor(addressOf('url', source.url))
-  const listen = listenUrl === undefined ? undefined : driverFor(addressOf('postgres.listenUrl', listenUrl), 'listenUrl', source.client)
-  return { driver, listen, table: new Table(checkTable(table)), create, prefix }
+  const driver =
+    source.url === undefined
+      ? (createDriverForClient(source.client) as PostgresDriver)
+      : createDriverForUrl(normalizePostgresUrl('url', source.url))
+  const listen =
+    listenUrl === undefined
+      ? undefined
+      : createDriverForUrl(normalizePostgresUrl('postgres.listenUrl', listenUrl), 'listenUrl', source.client)
+  return { driver, listenDriver: listen, table: new LockTable(checkTable(table)), create, prefix }
 }
 
 function checkTable(table: unknown): string {

@@ -3,21 +3,21 @@
 import { LockOptionError } from '../../errors.js'
 import { lazy } from '../../util/lazy.js'
 import type { LockStore } from '../store.js'
-import { createOwnedClient } from './clients/own/client.js'
+import { createBuiltinClient } from './clients/builtin/client.js'
 import type { RedisSettings } from './options/redis-options.js'
-import type { RedisTarget } from './options/servers.js'
+import type { RedisTarget } from './options/targets.js'
 import { RedisStore } from './redis-store.js'
 
 const detect = lazy((): typeof import('./clients/detect.js') => require('./clients/detect.js'))
 const setnx = lazy((): typeof import('./setnx-store.js') => require('./setnx-store.js'))
-const nodes = lazy((): typeof import('./topology/nodes-store.js') => require('./topology/nodes-store.js'))
+const nodes = lazy((): typeof import('./topology/discovering-store.js') => require('./topology/discovering-store.js'))
 
-export function openRedis({ protocol, pollMs, servers, client, sentinelName, promoteAfterMs, ...common }: RedisSettings): LockStore {
+export function openRedisStore({ protocol, pollMs, servers, client, sentinelName, promoteAfterMs, ...common }: RedisSettings): LockStore {
   if (protocol === 'setnx') {
-    const only = servers === undefined ? detect().toRedisClient(client) : createOwnedClient(servers.nodes[0] as RedisTarget)
+    const only = servers === undefined ? detect().toRedisClient(client) : createBuiltinClient(servers.nodes[0] as RedisTarget)
     if (only.isCluster) throw new LockOptionError('protocol', 'setnx', 'works on one server, and the client is of a Cluster')
     return new (setnx().SetnxStore)({ ...common, client: only, pollMs })
   }
   if (servers === undefined) return new RedisStore({ ...common, client: detect().toRedisClient(client) })
-  return new (nodes().NodesStore)({ ...common, ...servers, sentinelName, promoteAfterMs })
+  return new (nodes().DiscoveringStore)({ ...common, ...servers, sentinelName, promoteAfterMs })
 }

@@ -4,12 +4,13 @@
  * `keys.ts` makes the names of keys and channels, `exchange.ts` sends requests, `replies.ts` reads the answers, and `inbox.ts` receives messages.
  */
 
-import { sessionOf } from '../../util/claim-id.js'
-import { type Clock, systemClock } from '../../util/clock.js'
+import { getSessionId } from '../../util/claim-id.js'
+import { type Clock, systemClock } from '../../util/time/clock.js'
 import {
   type ClaimReply,
   type ClaimRequest,
   type DowngradeReply,
+  type HolderUpdate,
   type LockStore,
   type ReleaseOptions,
   type ReleaseReply,
@@ -17,17 +18,16 @@ import {
   type SessionListener,
   StoreFailure,
   type StoreFilter,
-  type StoreOverview,
-  type Successor,
+  type StoreSnapshot,
 } from '../store.js'
 import type { NodeCommand, RedisClient } from './clients/client.js'
-import { type Confirmation, checkConfirmed, confirmationOf } from './confirmation.js'
-import { Exchange } from './exchange.js'
-import { Inbox } from './inbox.js'
-import { Keyspace, typesOf } from './keys.js'
-import * as replies from './replies.js'
-import { type Protocol, scriptFor } from './script.js'
-import { markWanted } from './wanted-outcome.js'
+import { checkReplicaAck, getReplicaAck, type ReplicaAck } from './pipeline/replica-ack-queue.js'
+import { ScriptPipeline } from './pipeline/script-pipeline.js'
+import { getKeyTypes, Keyspace } from './protocol/keys.js'
+import { addOnceMarker } from './protocol/once-marker.js'
+import * as replies from './protocol/replies.js'
+import { Subscriber } from './pubsub/subscriber.js'
+import { type LockProtocol, scriptFor } from './script.js'
 
 export interface RedisStoreOptions {
   client: RedisClient
@@ -43,9 +43,9 @@ export interface RedisStoreOptions {
   /** How many operations travel in one call, at most. Default 128. */
   batchLimit?: number | undefined
   /** For a server of a quorum: the key in which it notes whether it may vote, and the time in µs that is proposed to all servers. */
-  voter?: { readonly key: string; propose(): number } | undefined
+  voter?: { readonly key: string; getProposedUs(): number } | undefined
   /** Default `queue`. */
-  protocol?: Protocol
+  protocol?: LockProtocol
 }
 
 /** How many names a query asks for at a time. With very many at once, the last answers would come too late, and other requests would have to wait. */
@@ -60,8 +60,8 @@ export class RedisStore implements LockStore {
   readonly checkEveryMs: number
   private readonly client: RedisClient
   private readonly keys: Keyspace
-  private readonly exchange: Exchange
-  private readonly inbox: Inbox
+  private readonly exchange: ScriptPipeline
+  private readonly inbox: Subscriber
   private readonly voter: RedisStoreOptions['voter']
   private readonly warnings = new Map<string, string>()
   private readonly unwatch: () => void
@@ -84,28 +84,30 @@ export class RedisStore implements LockStore {
       protocol,
       voterKey: options.voter?.key,
     })
-    this.client.keepDatabase?.(script.source)
+    this.client.pinDatabase?.(script.source)
     this.voter = options.voter
-    this.exchange = new Exchange(this.client, this.clock, script, options.batchLimit, (key, failure) => this.explainConflict(key, failure))
-    this.inbox = new Inbox(this.client, this.clock, this.keys, this.exchange, pushes, (code, message) => this.warn(code, message))
+    this.exchange = new ScriptPipeline(this.client, this.clock, script, options.batchLimit, (key, failure) =>
+      this.explainConflict(key, failure),
+    )
+    this.inbox = new Subscriber(this.client, this.clock, this.keys, this.exchange, pushes, (code, message) => this.warn(code, message))
     this.unwatch = this.client.watch({
       up: () => this.inbox.listeners.forEach((listener) => listener.restored()),
-      down: (error) => this.inbox.listeners.forEach((listener) => listener.disconnected(error, this.client.follows === true)),
+      down: (error) => this.inbox.listeners.forEach((listener) => listener.disconnected(error, this.client.followsPrimary === true)),
     })
   }
 
   /** Not on one of several independent servers: a claim has to be the same on all of them, and says whether it can be woken. */
-  get listensLater(): boolean {
-    return this.voter === undefined && this.client.speaksLastBesideMessages !== true
+  get canAcquireBeforeSubscribe(): boolean {
+    return this.voter === undefined && this.client.exitUsesSubscriber !== true
   }
 
-  get hasAnswered(): boolean {
-    return this.exchange.hasAnswered
+  get hasResponded(): boolean {
+    return this.exchange.hasResponded
   }
 
-  get problem(): StoreFailure | undefined {
-    const { problem } = this.client
-    return problem === undefined ? undefined : replies.failureOf(problem)
+  get lastError(): StoreFailure | undefined {
+    const { lastError: problem } = this.client
+    return problem === undefined ? undefined : replies.toStoreFailure(problem)
   }
 
   load(): Promise<void> | undefined {
@@ -116,7 +118,7 @@ export class RedisStore implements LockStore {
     for (const { code, message } of this.client.warnings) this.warn(code, message)
     // Later warnings reach this listener too. Tell it those that are known already.
     const known = [...this.warnings]
-    const leave = await this.inbox.open(session, listener)
+    const leave = await this.inbox.addSession(session, listener)
     for (const [code, message] of known) listener.warning(code, message)
     void this.inspectServer()
     return leave
@@ -127,37 +129,37 @@ export class RedisStore implements LockStore {
   }
 
   /** The same as `acquire` with a place in the queue. But first it gives back a grant with a token up to this one, to the first in the queue. */
-  yield(request: ClaimRequest, fencingToken: number): Promise<ClaimReply> {
+  yieldGrant(request: ClaimRequest, fencingToken: number): Promise<ClaimReply> {
     return this.claim(request, `2:${fencingToken}`)
   }
 
   /** Gives back a grant with a token up to this one, and asks for nothing. */
-  leave(request: ClaimRequest, fencingToken: number): Promise<ClaimReply> {
+  releaseGrant(request: ClaimRequest, fencingToken: number): Promise<ClaimReply> {
     return this.claim(request, `3:${fencingToken}`)
   }
 
   private claim(request: ClaimRequest, queue: string): Promise<ClaimReply> {
     const { id, permits, limit, ttlMs, priority, ticket } = request
-    const info = request.orOutcome === true ? markWanted(request.info) : request.info
+    const info = request.acceptCachedResult === true ? addOnceMarker(request.info) : request.info
     const mode = request.mode === 'exclusive' ? 'x' : 'c'
-    const session = sessionOf(id)
-    const wake = this.inbox.wakeOf(session, request.name)
-    const letter = request.steal === true ? 'S' : request.orOutcome === true ? 'O' : 'A'
+    const session = getSessionId(id)
+    const wake = this.inbox.getWakeCode(session, request.name)
+    const letter = request.steal === true ? 'S' : request.acceptCachedResult === true ? 'O' : 'A'
     const text = `${letter} ${id} ${mode} ${permits} ${limit} ${ttlMs} ${priority} ${ticket} ${queue} ${wake} ${info}`
-    const confirmation = confirmationOf(request.minReplicas, ttlMs)
-    const read = confirmation === undefined ? replies.claimReply : confirmedClaim(confirmation)
+    const confirmation = getReplicaAck(request.minReplicas, ttlMs)
+    const read = confirmation === undefined ? replies.parseClaimReply : confirmedClaim(confirmation)
     const reply = this.send(request.name, text, read, confirmation)
-    if (wake === 'p' && ticket > 0) this.inbox.greet(session, request.name)
-    if (wake === 'c' && this.client.isCluster === true) void this.inbox.hearNearby(request, reply)
+    if (wake === 'p' && ticket > 0) this.inbox.requestHeartbeat(session, request.name)
+    if (wake === 'c' && this.client.isCluster === true) void this.inbox.subscribeShardedIfWaiting(request, reply)
     return reply
   }
 
-  renew(name: string, id: string, ttlMs: number, holder?: Successor, minReplicas?: number): Promise<RenewReply> {
+  renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate, minReplicas?: number): Promise<RenewReply> {
     const text = holder === undefined ? `R ${id} ${ttlMs}` : `R ${id} ${ttlMs} ${holder.fencingToken} ${holder.info}`
-    const confirmation = confirmationOf(minReplicas, ttlMs)
-    const read = (answer: replies.Answer) => {
-      const reply = replies.renewReply(answer, ttlMs)
-      if (reply.status === 'held' && confirmation !== undefined) checkConfirmed(confirmation, answer.replicas, 'renewal')
+    const confirmation = getReplicaAck(minReplicas, ttlMs)
+    const read = (answer: replies.OperationReply) => {
+      const reply = replies.parseRenewReply(answer, ttlMs)
+      if (reply.status === 'held' && confirmation !== undefined) checkReplicaAck(confirmation, answer.ackedReplicas, 'renewal')
       return reply
     }
     return this.send(name, text, read, confirmation)
@@ -166,31 +168,31 @@ export class RedisStore implements LockStore {
   release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const fields = `${id} ${options?.keepMs ?? 0} ${options?.withdraw === true ? 1 : 0} ${options?.fencingToken ?? 0}`
     const outcome = options?.outcome
-    if (outcome === undefined) return this.send(name, `L ${fields}`, replies.releaseReply)
+    if (outcome === undefined) return this.send(name, `L ${fields}`, replies.parseReleaseReply)
     const text = `D ${outcome.keepMs} ${fields.length} ${fields}${outcome.text}`
-    return this.send(name, text, replies.releaseReply).catch((error) => Promise.reject(withoutRoom(error)))
+    return this.send(name, text, replies.parseReleaseReply).catch((error) => Promise.reject(withoutRoom(error)))
   }
 
   forceRelease(name: string, id?: string): Promise<number> {
-    return this.send(name, id === undefined ? 'F' : `F ${id}`, replies.count)
+    return this.send(name, id === undefined ? 'F' : `F ${id}`, replies.parseCountReply)
   }
 
   downgrade(name: string, id: string, fencingToken: number): Promise<DowngradeReply> {
-    return this.send(name, `W ${id} ${fencingToken}`, replies.downgradeReply)
+    return this.send(name, `W ${id} ${fencingToken}`, replies.parseDowngradeReply)
   }
 
   async forget(name: string, text?: string): Promise<boolean> {
-    return (await this.send(name, text === undefined ? 'G' : `G =${text}`, replies.count)) === 1
+    return (await this.send(name, text === undefined ? 'G' : `G =${text}`, replies.parseCountReply)) === 1
   }
 
-  async query(filter: StoreFilter): Promise<StoreOverview> {
-    const found: StoreOverview = { held: [], pending: [] }
+  async query(filter: StoreFilter): Promise<StoreSnapshot> {
+    const found: StoreSnapshot = { held: [], pending: [] }
     // SCAN may return a name twice.
     const seen = new Set<string>()
     const look = async (names: readonly string[]) => {
       const all = await Promise.all(names.map(async (name) => ({ name, one: await this.inspect(name, filter) })))
       for (const { name, one } of all) {
-        if (one === replies.NOBODY || seen.has(name)) continue
+        if (one === replies.EMPTY_SNAPSHOT || seen.has(name)) continue
         seen.add(name)
         for (const holder of one.held) found.held.push(holder)
         for (const waiter of one.pending) found.pending.push(waiter)
@@ -210,49 +212,49 @@ export class RedisStore implements LockStore {
 
   /** Sends a plain command, with the time limit of all requests. */
   command(args: readonly string[]): Promise<unknown> {
-    return this.exchange.requests.command(args)
+    return this.exchange.commands.command(args)
   }
 
-  private send<T>(name: string, text: string, read: (answer: replies.Answer) => T, confirmation?: Confirmation): Promise<T> {
-    const proposed = this.voter === undefined ? text : `${this.voter.propose()} ${text}`
+  private send<T>(name: string, text: string, read: (answer: replies.OperationReply) => T, confirmation?: ReplicaAck): Promise<T> {
+    const proposed = this.voter === undefined ? text : `${this.voter.getProposedUs()} ${text}`
     return this.exchange.send(this.keys.stateKey(name), proposed, read, confirmation)
   }
 
   /** Finds out which of a name's keys has data of another type, because the server does not say it. */
   private async explainConflict(stateKey: string, failure: StoreFailure): Promise<StoreFailure> {
-    for (const [key, needed] of typesOf(stateKey)) {
+    for (const [key, needed] of getKeyTypes(stateKey)) {
       // If the user may not ask, keep the server's own error.
-      const type = replies.textOf(await this.exchange.requests.command(['TYPE', key], key).catch(() => 'none'))
+      const type = replies.replyToString(await this.exchange.commands.command(['TYPE', key], key).catch(() => 'none'))
       if (type === 'none' || type === needed) continue
       return new StoreFailure('conflict', `${key} holds a ${type} that is not ours; a lock needs a ${needed} there`, failure)
     }
     return failure
   }
 
-  private async inspect(name: string, filter: StoreFilter): Promise<StoreOverview> {
+  private async inspect(name: string, filter: StoreFilter): Promise<StoreSnapshot> {
     try {
-      return await this.send(name, filter.holdersOnly === true ? 'Q h' : 'Q', (answer) => replies.inspection(name, answer))
+      return await this.send(name, filter.holdersOnly === true ? 'Q h' : 'Q', (answer) => replies.parseInspectReply(name, answer))
     } catch (error) {
       // If there is other data in the place of one name, go on with the other names.
-      if (filter.name === undefined && isConflict(error)) return replies.NOBODY
+      if (filter.name === undefined && isConflict(error)) return replies.EMPTY_SNAPSHOT
       throw error
     }
   }
 
   /** Finds all names by SCAN, and passes them to `look` in groups, so that not all have to be in memory. */
   private async eachNames(namePrefix: string, look: (names: readonly string[]) => Promise<void>): Promise<void> {
-    const nodes = await this.exchange.requests.nodes()
+    const nodes = await this.exchange.commands.getNodeSenders()
     await Promise.all(nodes.map((send) => this.scan(send, namePrefix, look)))
   }
 
   private async scan(send: NodeCommand, namePrefix: string, look: (names: readonly string[]) => Promise<void>): Promise<void> {
-    const pattern = this.keys.pattern(namePrefix)
+    const pattern = this.keys.scanPattern(namePrefix)
     const names = new Set<string>()
     let cursor = '0'
     for (let round = 0; round < SCAN_ROUNDS; round++) {
-      const { cursor: next, keys } = replies.scanned(await send(['SCAN', cursor, 'MATCH', pattern, 'COUNT', String(SCAN_KEYS)]))
+      const { cursor: next, keys } = replies.parseScanReply(await send(['SCAN', cursor, 'MATCH', pattern, 'COUNT', String(SCAN_KEYS)]))
       for (const key of keys) {
-        const name = this.keys.nameOf(key)
+        const name = this.keys.parseStateKey(key)
         if (name?.startsWith(namePrefix)) names.add(name)
       }
       cursor = next
@@ -271,8 +273,8 @@ export class RedisStore implements LockStore {
     if (this.inspected) return
     this.inspected = true
     try {
-      for (const send of await this.exchange.requests.nodes()) {
-        const memory = replies.textOf(await send(['INFO', 'memory']))
+      for (const send of await this.exchange.commands.getNodeSenders()) {
+        const memory = replies.replyToString(await send(['INFO', 'memory']))
         const policy = /^maxmemory_policy:(\S+)/m.exec(memory)?.[1] ?? 'noeviction'
         const limited = !/^maxmemory:0\s*$/m.test(memory)
         if (!limited || policy === 'noeviction') continue
@@ -291,10 +293,10 @@ export class RedisStore implements LockStore {
 }
 
 /** Reads the reply to a claim with `minReplicas`. @throws StoreFailure too few replicas have the grant */
-function confirmedClaim(confirmation: Confirmation): (answer: replies.Answer) => ClaimReply {
+function confirmedClaim(confirmation: ReplicaAck): (answer: replies.OperationReply) => ClaimReply {
   return (answer) => {
-    const reply = replies.claimReply(answer)
-    if (reply.status === 'granted') checkConfirmed(confirmation, answer.replicas, 'grant')
+    const reply = replies.parseClaimReply(answer)
+    if (reply.status === 'granted') checkReplicaAck(confirmation, answer.ackedReplicas, 'grant')
     return reply
   }
 }

@@ -1,10 +1,10 @@
 /** Writes a store's settings into the text of the script. As arguments, they would have to be sent with every call. */
 
-import { sha1 } from './message.js'
+import { sha1 } from './protocol/messages.js'
 import { batch, setnx } from './scripts.generated.js'
 
 /** The script's text, and the SHA-1 by which the server knows it after the first call. */
-export interface Script {
+export interface LuaScript {
   readonly source: string
   readonly sha1: string
   /** A key that it uses in addition to those of names. */
@@ -24,16 +24,16 @@ export interface ScriptSettings {
    * The prefix of halocksmith 2, whose keys are the prefix and the name. The script looks for its locks too. Undefined: it does not.
    */
   readonly oldPrefix: string | undefined
-  readonly protocol: Protocol
+  readonly protocol: LockProtocol
 }
 
 /** `setnx`: the script also writes the locks of halocksmith 2, and there is no queue. */
-export type Protocol = 'queue' | 'setnx'
+export type LockProtocol = 'queue' | 'setnx'
 
 /** Makes the script for these settings. The same settings give the same script. */
-export function scriptFor({ inboxPrefix, claimWindowMs, waiterLifeMs, oldPrefix, protocol, voterKey }: ScriptSettings): Script {
+export function scriptFor({ inboxPrefix, claimWindowMs, waiterLifeMs, oldPrefix, protocol, voterKey }: ScriptSettings): LuaScript {
   const values = [luaString(inboxPrefix), claimWindowMs, waiterLifeMs, luaStringOrFalse(oldPrefix), luaStringOrFalse(voterKey)]
-  const source = `local INBOX, CLAIM_WINDOW, WAITER_LIFE, OLD_PREFIX, VOTER = ${values.join(', ')}\n${protocol === 'setnx' ? setnx : batch}`
+  const source = `local INBOX, CLAIM_WINDOW, WAITER_TTL, V2_PREFIX, VOTER = ${values.join(', ')}\n${protocol === 'setnx' ? setnx : batch}`
   return { source, sha1: sha1(source), voterKey }
 }
 

@@ -7,8 +7,8 @@
  * the first that finds the lock free gets it. docs/upgrading.md says what processes of halocksmith 2 can still do wrong.
  */
 
-import type { Clock } from '../../util/clock.js'
-import { RecentMap } from '../../util/recent-map.js'
+import { BoundedMap } from '../../util/collections/bounded-map.js'
+import type { Clock } from '../../util/time/clock.js'
 import { type ClaimReply, type ClaimRequest, OptionFailure, type ReleaseOptions, type ReleaseReply } from '../store.js'
 import type { RedisClient } from './clients/client.js'
 import { RedisStore } from './redis-store.js'
@@ -30,7 +30,7 @@ const REMEMBERED = 1_000
 
 export class SetnxStore extends RedisStore {
   /** The ids of failed requests, which may still reach the server. */
-  private readonly unanswered = new RecentMap<string, true>(REMEMBERED)
+  private readonly unanswered = new BoundedMap<string, true>(REMEMBERED)
 
   constructor({ pollMs = POLL_MS, ...options }: SetnxStoreOptions) {
     super({ ...options, checkEveryMs: pollMs, protocol: 'setnx' })
@@ -38,7 +38,7 @@ export class SetnxStore extends RedisStore {
 
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     if (request.mode !== 'exclusive') throw refusal('has exclusive locks only: halocksmith 2 has neither readers nor permits')
-    if (request.orOutcome) throw refusal('has no results of `once` to share: halocksmith 2 knows none')
+    if (request.acceptCachedResult) throw refusal('has no results of `once` to share: halocksmith 2 knows none')
     if (request.steal) throw refusal('lets nobody steal: processes of halocksmith 2 would not hear of it')
     if (request.priority !== 0) throw refusal('knows no priority: there is no queue')
     try {

@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { fileSuite, openAs } from '../../support/file/file-suite.js'
-import { tempFolder } from '../../support/file/sqlite.js'
+import { fileSuite, openStoreAs } from '../../support/file/file-suite.js'
+import { createTempDir } from '../../support/file/temp-dir.js'
 import { testCases } from '../../support/store/store-cases.js'
 
 // Directories that a container or virtual machine shares with its host: processes cannot share memory by mapping files there.
@@ -17,7 +17,7 @@ db.prepare('UPDATE machine SET boot = ?, reserved_ms = ?').run('another', Number
 db.close()`
 
 test('rejects a second system that uses the directory at the same time, and gives the reason', async () => {
-  const dir = tempFolder()
+  const dir = createTempDir()
   const request = {
     name: 'a',
     id: 's.1',
@@ -31,7 +31,7 @@ test('rejects a second system that uses the directory at the same time, and give
     info: '',
   } as const
   const acquire = async () => {
-    const store = openAs('shared', dir)
+    const store = openStoreAs('shared', dir)
     return store.acquire(request).finally(() => store.close())
   }
   await acquire()

@@ -1,9 +1,9 @@
+import { createBuiltinClusterClient } from '../../../src/store/redis/clients/builtin/cluster.js'
 import type { RedisClient } from '../../../src/store/redis/clients/client.js'
-import { createOwnedClusterClient } from '../../../src/store/redis/clients/own/cluster.js'
 import { RedisStore } from '../../../src/store/redis/redis-store.js'
-import { storeConformance } from '../../../src/testing/store-conformance.js'
+import { storeConformance } from '../../../src/testing/conformance/store/suite.js'
 import { useCluster } from '../../support/servers/cluster.js'
-import { ALL_PARTS, isTrace, openPair, TIMES, testCases } from '../../support/store/store-cases.js'
+import { ALL_CAPABILITIES, isExpectedResidue, openPair, TEST_TIMINGS, testCases } from '../../support/store/store-cases.js'
 
 /** The store conformance suite on a Redis Cluster, with and without support for sharded Pub/Sub in the client. */
 
@@ -11,18 +11,18 @@ const cluster = useCluster({ shared: true })
 
 function createSuite(createClient: () => RedisClient) {
   return storeConformance({
-    ...TIMES,
-    ...ALL_PARTS,
+    ...TEST_TIMINGS,
+    ...ALL_CAPABILITIES,
     hintsOnly: true,
     open: async () =>
       openPair(
-        (prefix) => new RedisStore({ client: createClient(), prefix, ...TIMES }),
-        (prefix) => cluster.expectEmpty(prefix, isTrace),
+        (prefix) => new RedisStore({ client: createClient(), prefix, ...TEST_TIMINGS }),
+        (prefix) => cluster.expectEmpty(prefix, isExpectedResidue),
       ),
   })
 }
 
-const createBuiltinClient = () => createOwnedClusterClient({ seeds: cluster.seeds, options: {}, describe: 'the cluster' })
+const createBuiltinClient = () => createBuiltinClusterClient({ seeds: cluster.seeds, options: {}, label: 'the cluster' })
 
 /** A client without sharded Pub/Sub, which some libraries lack. */
 function createUnshardedClient(): RedisClient {

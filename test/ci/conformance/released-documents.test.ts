@@ -3,8 +3,9 @@ import { dirname, join } from 'node:path'
 import { describe } from 'vitest'
 import { DocumentStore } from '../../../src/store/documents/document-store.js'
 import type { LockStore } from '../../../src/store/store.js'
-import { moduleOf, ON_ALL_STORES } from '../../support/released.js'
+import { ON_ALL_STORES, unpackRelease } from '../../support/released.js'
 import { documentSuite } from '../../support/store/document-suite.js'
+import { openReleasedStore, type ReleasedDocumentStoreClass } from '../../support/store/released-document-store.js'
 import { testCases } from '../../support/store/store-cases.js'
 
 /**
@@ -24,7 +25,7 @@ function alternate(older: LockStore, newer: LockStore): LockStore {
   const get = (_: LockStore, member: string): unknown => {
     if (member === 'listen') return listen
     if (member === 'close') return close
-    if (member === 'hasAnswered') return older.hasAnswered || newer.hasAnswered
+    if (member === 'hasResponded') return older.hasResponded || newer.hasResponded
     const value = Reflect.get(newer, member)
     if (typeof value !== 'function') return value
     return (...args: unknown[]) => {
@@ -36,10 +37,12 @@ function alternate(older: LockStore, newer: LockStore): LockStore {
 }
 
 describe.each(ON_ALL_STORES)('$commit alternating with the current version', (release) => {
-  const module = join(dirname(moduleOf(release)), 'store/documents/document-store.js')
-  const { DocumentStore: Older } = createRequire(import.meta.url)(module) as { DocumentStore: typeof DocumentStore }
+  const module = join(dirname(unpackRelease(release)), 'store/documents/document-store.js')
+  const { DocumentStore: Older } = createRequire(import.meta.url)(module) as { DocumentStore: ReleasedDocumentStoreClass }
 
-  const cases = documentSuite((open, clock, times) => alternate(new Older(open, clock, times), new DocumentStore(open, clock, times)))
+  const cases = documentSuite((open, clock, times) =>
+    alternate(openReleasedStore(Older, open, clock, times), new DocumentStore(open, clock, times)),
+  )
   // This case checks an error's class, and each version has its own error classes.
   const isExcluded = (name: string) => name.startsWith('claims: more replicas than there are')
   testCases(

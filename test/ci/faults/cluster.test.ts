@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from 'vitest'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
-import { SOME_CLUSTER_LIBRARIES } from '../../support/clients/libraries.js'
-import { errorOf } from '../../support/locksmiths.js'
+import { REPRESENTATIVE_CLUSTER_LIBRARIES } from '../../support/clients/libraries.js'
+import { getRejection } from '../../support/locksmiths.js'
 import { useCluster } from '../../support/servers/cluster.js'
 import { isLastToken, type Leftover } from '../../support/servers/redis.js'
 import { settles } from '../../support/util/settles.js'
@@ -23,7 +23,7 @@ const FAILOVER_MS = 15_000
 const isExpectedLeftover = (leftover: Leftover): boolean =>
   isLastToken(leftover) || (leftover.type === 'hash' && leftover.ttlMs > 0 && leftover.fields.includes('gone'))
 
-describe.each(SOME_CLUSTER_LIBRARIES.filter(({ name }) => !name.includes(',')))('$name', (library) => {
+describe.each(REPRESENTATIVE_CLUSTER_LIBRARIES.filter(({ name }) => !name.includes(',')))('$name', (library) => {
   const connect = async (options: LocksmithOptions = {}): Promise<Locksmith> => {
     const { raw, dispose } = await library.connect(cluster.seeds)
     cleanups.push(dispose)
@@ -33,7 +33,9 @@ describe.each(SOME_CLUSTER_LIBRARIES.filter(({ name }) => !name.includes(',')))(
   }
 
   const waitForWaiters = (locksmith: Locksmith, name: string, count: number) =>
-    until(async () => (await locksmith.query({ name })).pending.length === count, { what: `${count} waiters are queued for ${name}` })
+    until(async () => (await locksmith.query({ name })).pending.length === count, {
+      description: `${count} waiters are queued for ${name}`,
+    })
 
   /** Raises the node timeout for the rest of the test, so that a one-second stall on a busy machine causes no failover. */
   const disableFailover = async () => {
@@ -45,7 +47,7 @@ describe.each(SOME_CLUSTER_LIBRARIES.filter(({ name }) => !name.includes(',')))(
 
   /** Waits until all waiters of a name are notified by SPUBLISH. */
   const waitForShardedSubscriptions = async (name: string) => {
-    const redis = cluster.on(await cluster.ownerOf(name))
+    const redis = cluster.on(await cluster.getOwner(name))
     await eventually(async () => {
       const waiters: string[] = await redis.command('HVALS', `__halocksmith:{${name}}:waiters`)
       for (const waiter of waiters) expect(waiter).toMatch(/ s\w+ /)
@@ -53,21 +55,24 @@ describe.each(SOME_CLUSTER_LIBRARIES.filter(({ name }) => !name.includes(',')))(
   }
 
   test('keeps holders and waiters when a primary is killed and its replica is promoted', { timeout: 60_000 }, async () => {
-    const [name = '', other = ''] = await cluster.namesApart('killed')
+    const [name = '', other = ''] = await cluster.getNamePerPrimary('killed')
     const [holder, waiter] = [await connect({ ttlMs: 40_000 }), await connect({ ttlMs: 40_000 })]
     const lock = await holder.acquire(name)
     const otherLock = await holder.acquire(other)
     const next = waiter.acquire(name)
     await waitForWaiters(waiter, name, 1)
-    const victim = await cluster.ownerOf(name)
+    const victim = await cluster.getOwner(name)
     // A failover loses unreplicated writes. Fencing tokens cover that case.
     await cluster.on(victim).command('WAIT', 1, 2_000)
     await victim.kill()
     // Slots on the other primaries are served throughout.
     await otherLock.extend()
     await (await waiter.acquire(`{${other}}`)).release()
-    await until(async () => (await cluster.ownerOf(name).catch(() => victim)) !== victim, { what: 'a promotion', timeoutMs: FAILOVER_MS })
-    await eventually(() => lock.extend(), { timeoutMs: 8_000, what: 'the lock can be extended' })
+    await until(async () => (await cluster.getOwner(name).catch(() => victim)) !== victim, {
+      description: 'a promotion',
+      timeoutMs: FAILOVER_MS,
+    })
+    await eventually(() => lock.extend(), { timeoutMs: 8_000, description: 'the lock can be extended' })
     expect([lock.state, otherLock.state]).toEqual(['held', 'held'])
     await lock.release()
     const granted = await next
@@ -87,7 +92,7 @@ describe.each(SOME_CLUSTER_LIBRARIES.filter(({ name }) => !name.includes(',')))(
     const lock = await holder.acquire(name)
     const next = waiter.acquire(name)
     await waitForWaiters(waiter, name, 1)
-    const from = await cluster.ownerOf(name)
+    const from = await cluster.getOwner(name)
     const to = (await cluster.servers.primaries()).find((node) => node !== from) as typeof from
     let last: ReturnType<Locksmith['acquire']> | undefined
     const log: string[] = []
@@ -106,7 +111,7 @@ describe.each(SOME_CLUSTER_LIBRARIES.filter(({ name }) => !name.includes(',')))(
       },
     })
     expect(log).toEqual(['before', 'after'])
-    expect(await cluster.ownerOf(name)).toBe(to)
+    expect(await cluster.getOwner(name)).toBe(to)
     await lock.extend()
     await lock.release()
     const second = await next
@@ -125,7 +130,7 @@ describe.each(SOME_CLUSTER_LIBRARIES.filter(({ name }) => !name.includes(',')))(
     const next = waiter.acquire(name)
     await waitForWaiters(waiter, name, 1)
     await waitForShardedSubscriptions(name)
-    const from = await cluster.ownerOf(name)
+    const from = await cluster.getOwner(name)
     const to = (await cluster.servers.primaries()).find((node) => node !== from) as typeof from
     const waiters = `__halocksmith:{${name}}:waiters`
     const [id = ''] = (await cluster.on(from).command('HKEYS', waiters)) as string[]
@@ -139,7 +144,7 @@ describe.each(SOME_CLUSTER_LIBRARIES.filter(({ name }) => !name.includes(',')))(
       afterKeys: async () => {
         const before = await readRecordOnTarget()
         await cluster.on(from).command('PUBLISH', `__halocksmith:inbox:${id.split('.')[0]}`, `c ${id}`)
-        await until(async () => (await readRecordOnTarget()) !== before, { what: 'the waiter has polled again' })
+        await until(async () => (await readRecordOnTarget()) !== before, { description: 'the waiter has polled again' })
         last = late.acquire(name)
         await waitForWaiters(late, name, 2)
         await lock.release()
@@ -155,7 +160,7 @@ describe.each(SOME_CLUSTER_LIBRARIES.filter(({ name }) => !name.includes(',')))(
   test('acquires a free lock in a migrating slot once the migration completes', async () => {
     const name = 'on-its-way'
     const locksmith = await connect()
-    const from = await cluster.ownerOf(name)
+    const from = await cluster.getOwner(name)
     const to = (await cluster.servers.primaries()).find((node) => node !== from) as typeof from
     let lock: ReturnType<Locksmith['acquire']> | undefined
     await cluster.servers.migrateSlot(`__halocksmith:{${name}}`, to, {
@@ -171,20 +176,20 @@ describe.each(SOME_CLUSTER_LIBRARIES.filter(({ name }) => !name.includes(',')))(
 
   test('reports or waits out CLUSTERDOWN, and keeps held locks', async () => {
     await disableFailover()
-    const [name = ''] = await cluster.namesApart('down')
+    const [name = ''] = await cluster.getNamePerPrimary('down')
     const locksmith = await connect({ ttlMs: 6_000 })
     const lock = await locksmith.acquire(name)
-    const owner = await cluster.ownerOf(name)
+    const owner = await cluster.getOwner(name)
     const redis = cluster.on(owner)
     let sameNodeName = 'near'
-    while ((await cluster.ownerOf(sameNodeName)) !== owner) sameNodeName += '.'
+    while ((await cluster.getOwner(sameNodeName)) !== owner) sameNodeName += '.'
     // A node serves no slots while any slot is unassigned.
     const slots: [number, number, [string, number]][] = await redis.command('CLUSTER', 'SLOTS')
     const slot = slots.find(([, , [, port]]) => port === owner.port)?.[0] as number
     await redis.command('CLUSTER', 'DELSLOTS', slot)
-    const extended = errorOf(lock.extend())
+    const extended = getRejection(lock.extend())
     const pending = locksmith.acquire(sameNodeName, { waitMs: 15_000 })
-    const error = await errorOf(locksmith.acquire(sameNodeName, { waitMs: 500 }))
+    const error = await getRejection(locksmith.acquire(sameNodeName, { waitMs: 500 }))
     await redis.command('CLUSTER', 'ADDSLOTS', slot)
     for (const failure of [error, await extended]) {
       expect(failure).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('CLUSTERDOWN') })
@@ -195,18 +200,18 @@ describe.each(SOME_CLUSTER_LIBRARIES.filter(({ name }) => !name.includes(',')))(
   })
 
   test('is unaffected by SCRIPT FLUSH on one node', async () => {
-    const names = await cluster.namesApart('flushed')
+    const names = await cluster.getNamePerPrimary('flushed')
     const locksmith = await connect()
     for (const name of names) await locksmith.using(name, () => {})
-    await cluster.on(await cluster.ownerOf(names[1] as string)).command('SCRIPT', 'FLUSH')
+    await cluster.on(await cluster.getOwner(names[1] as string)).command('SCRIPT', 'FLUSH')
     for (const name of names) await locksmith.using(name, () => {})
   })
 
   test('serves names on other nodes while a primary hangs, and its own names after the promotion', { timeout: 60_000 }, async () => {
-    const [name = '', ...others] = await cluster.namesApart('hung')
+    const [name = '', ...others] = await cluster.getNamePerPrimary('hung')
     const locksmith = await connect()
     for (const lockName of [name, ...others]) await locksmith.using(lockName, () => {})
-    const victim = await cluster.ownerOf(name)
+    const victim = await cluster.getOwner(name)
     await victim.pause()
     const stuck = locksmith.acquire(name)
     const acquiredNames: string[] = []
@@ -215,10 +220,10 @@ describe.each(SOME_CLUSTER_LIBRARIES.filter(({ name }) => !name.includes(',')))(
     }
     expect(acquiredNames).toHaveLength(40)
     const lock = await stuck
-    expect(victim.alive && (await cluster.ownerOf(name)) !== victim).toBe(true)
+    expect(victim.alive && (await cluster.getOwner(name)) !== victim).toBe(true)
     await lock.release()
     victim.resume()
-    await cluster.servers.whenOk()
+    await cluster.servers.waitUntilHealthy()
     await cluster.expectEmpty('', isExpectedLeftover)
   })
 
@@ -239,7 +244,7 @@ describe.each(SOME_CLUSTER_LIBRARIES.filter(({ name }) => !name.includes(',')))(
     // Simulate a process exit: the connections close, but the queue slot remains.
     await deadConnection.client.close()
     await deadConnection.dispose()
-    const redis = cluster.on(await cluster.ownerOf(name))
+    const redis = cluster.on(await cluster.getOwner(name))
     await until(async () => (await redis.command('PUBSUB', 'SHARDCHANNELS', '__halocksmith:{gone}*')).length === 1)
     await lock.release()
     const { held } = await holder.query({ name })

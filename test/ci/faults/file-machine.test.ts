@@ -2,9 +2,9 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, test } from 'vitest'
-import { spawnCrew, useFolders } from '../../support/file/locks.js'
-import { tempFolder } from '../../support/file/sqlite.js'
-import { errorOf, waitersOf } from '../../support/locksmiths.js'
+import { spawnLockWorkers, useFileLocksmiths } from '../../support/file/locks.js'
+import { createTempDir } from '../../support/file/temp-dir.js'
+import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
 import { LockWorker, spawnLockWorker } from '../../support/processes/lock-worker.js'
 import { useMachineClocks } from '../../support/processes/machine-clocks.js'
 import { stopPolling } from '../../support/processes/polling.js'
@@ -13,7 +13,7 @@ import { settles } from '../../support/util/settles.js'
 
 /** The SQLite store under system suspend, wall-clock changes, reboots and containers. */
 
-const createLocksmith = useFolders()
+const createLocksmith = useFileLocksmiths()
 const spawnWorker = useWorkers()
 const clocks = useMachineClocks()
 
@@ -30,13 +30,13 @@ describe('holders keep their locks and waiters keep waiting when', () => {
   }
 
   test.each(Object.entries(EVENTS))('%s', async (_, state) => {
-    const locksmith = { url: `file:${tempFolder()}` }
+    const locksmith = { url: `file:${createTempDir()}` }
     const workers = await Promise.all([1, 2].map(() => spawnLockWorker({ locksmith }, { env: clocks.env })))
     const [holder, other] = workers as [LockWorker, LockWorker]
     const { fencingToken } = await holder.acquire({ name: 'k', handle: 'mine', options: { ttlMs: TTL_MS } })
     clocks.set(state)
-    expect(await errorOf(other.acquire({ name: 'k', options: { waitMs: 2 * TTL_MS } }))).toMatchObject({ code: 'LOCK_TIMEOUT' })
-    expect(await holder.look('mine')).toMatchObject({ state: 'held', held: true, aborted: false })
+    expect(await getRejection(other.acquire({ name: 'k', options: { waitMs: 2 * TTL_MS } }))).toMatchObject({ code: 'LOCK_TIMEOUT' })
+    expect(await holder.getState('mine')).toMatchObject({ state: 'held', held: true, aborted: false })
     const next = other.acquire({ name: 'k' })
     expect(await holder.release('mine')).toMatchObject({ released: true })
     expect((await next).fencingToken).toBeGreaterThan(fencingToken)
@@ -59,7 +59,7 @@ describe('in separate namespaces', () => {
   }
 
   test('processes that share a directory exclude and notify each other, and detect process exit', async () => {
-    const parent = tempFolder()
+    const parent = createTempDir()
     const [dir, mountPoint] = [join(parent, 'locks'), join(parent, 'volume')]
     for (const path of [dir, mountPoint]) mkdirSync(path)
     const locksmith = createLocksmith(dir)
@@ -69,25 +69,25 @@ describe('in separate namespaces', () => {
     await workerA.acquire({ name: 'k', handle: 'mine', options: { ttlMs: 600_000 } })
     expect(await workerB.tryAcquire({ name: 'k' })).toBeNull()
     const next = workerB.acquire({ name: 'k', options: { ttlMs: 600_000 } })
-    await waitersOf(locksmith, 'k')
+    await waitForWaiters(locksmith, 'k')
     await settles(Promise.all([next, workerA.release('mine')]))
     const reacquired = workerA.acquire({ name: 'k', options: { ttlMs: 600_000 } })
-    await waitersOf(locksmith, 'k')
+    await waitForWaiters(locksmith, 'k')
     await settles(Promise.all([reacquired, workerB.process.kill()]))
     const last = locksmith.acquire('k')
-    await waitersOf(locksmith, 'k')
+    await waitForWaiters(locksmith, 'k')
     await settles(Promise.all([last, workerA.process.kill()]))
   })
 
   test('only transferred locks survive a reboot, and tokens keep increasing despite a wrong wall clock', async () => {
-    const dir = tempFolder()
-    const [before] = (await spawnCrew(dir, 1)) as [LockWorker]
+    const dir = createTempDir()
+    const [before] = (await spawnLockWorkers(dir, 1)) as [LockWorker]
     const { fencingToken } = await before.acquire({ name: 'k', options: { ttlMs: 600_000 } })
     await before.acquire({ name: 'passed on', handle: 'mine', options: { ttlMs: 600_000 } })
     await before.serialize('mine')
     await before.process.kill()
 
-    const bootId = join(tempFolder('boot'), 'id')
+    const bootId = join(createTempDir('boot'), 'id')
     writeFileSync(bootId, '00000000-0000-4000-8000-000000000000\n')
     clocks.set({ wall: -DAY_MS })
     const after = await spawnContainer(dir, [[bootId, '/proc/sys/kernel/random/boot_id']], { env: clocks.env })

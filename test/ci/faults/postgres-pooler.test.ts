@@ -1,26 +1,26 @@
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
-import { waitersOf } from '../../support/locksmiths.js'
+import { waitForWaiters } from '../../support/locksmiths.js'
 import { useWorkers } from '../../support/processes/processes.js'
+import { findPgBouncer, NO_PGBOUNCER, type PgBouncer, startPgBouncer } from '../../support/servers/pgbouncer.js'
 import { usePostgres } from '../../support/servers/postgres.js'
-import { type Bouncer, findBouncer, NO_BOUNCER, startBouncer } from '../../support/servers/postgres-bouncer.js'
-import { Contenders, useLocksInPostgres } from '../../support/servers/postgres-locks.js'
+import { Contenders, usePostgresLocksmiths } from '../../support/servers/postgres-locks.js'
 import { settles } from '../../support/util/settles.js'
 
 /** Applications that connect through PgBouncer in transaction mode without being configured for it. */
 
 const postgres = usePostgres()
-const createLocksmith = useLocksInPostgres()
+const createLocksmith = usePostgresLocksmiths()
 useWorkers()
 
-let bouncer: Bouncer
+let bouncer: PgBouncer
 beforeEach(async ({ skip }) => {
-  skip(findBouncer() === undefined, NO_BOUNCER)
-  bouncer = await startBouncer(postgres.server, { poolSize: 2 })
+  skip(findPgBouncer() === undefined, NO_PGBOUNCER)
+  bouncer = await startPgBouncer(postgres.server, { poolSize: 2 })
   onTestFinished(() => bouncer.close())
 })
 
 test('grants a lock to a short-lived application immediately', async () => {
-  const database = await postgres.database()
+  const database = await postgres.createDatabase()
   await createLocksmith({ url: database.url() }).using('k', () => {})
   const locksmith = createLocksmith({ url: database.url({ port: bouncer.port }) })
   await settles(locksmith.using('k', () => {}))
@@ -31,34 +31,34 @@ test('grants locks to waiters without notifications, and suggests listenUrl in a
   const onWarning = (warning: Error) => void warnings.push(warning.message)
   process.on('warning', onWarning)
   onTestFinished(() => void process.off('warning', onWarning))
-  const database = await postgres.database()
+  const database = await postgres.createDatabase()
   const [a, b] = [0, 1].map(() => createLocksmith({ url: database.url({ port: bouncer.port }) })) as [
     ReturnType<typeof createLocksmith>,
     any,
   ]
   const lock = await a.acquire('k')
   const waiting = b.acquire('k')
-  await waitersOf(a, 'k')
+  await waitForWaiters(a, 'k')
   await settles(Promise.all([lock.release(), waiting]))
   expect(warnings.filter((message) => message.includes('listenUrl')).length).toBeGreaterThan(0)
 })
 
 test.each([true, false])('preserves mutual exclusion among five processes (listenUrl: %j)', async (direct) => {
-  const database = await postgres.database()
+  const database = await postgres.createDatabase()
   const url = database.url({ port: bouncer.port })
   const contenders = await Contenders.start(url, direct ? { postgres: { listenUrl: database.url() } } : {})
-  for (let holds = 0; holds < 50; holds++) await contenders.entered()
-  expect(await contenders.end()).toMatchObject({ violations: [], failures: [] })
+  for (let holds = 0; holds < 50; holds++) await contenders.measureNextAcquire()
+  expect(await contenders.stop()).toMatchObject({ violations: [], failures: [] })
 })
 
 test('is unaffected by a restart of the pooler', async () => {
-  const database = await postgres.database()
+  const database = await postgres.createDatabase()
   const url = database.url({ port: bouncer.port })
   const contenders = await Contenders.start(url, { postgres: { listenUrl: database.url() }, ttlMs: 600_000 }, 3)
   for (let round = 0; round < 3; round++) {
     await bouncer.close()
-    bouncer = await startBouncer(postgres.server, { poolSize: 2, port: bouncer.port })
-    await contenders.entered()
+    bouncer = await startPgBouncer(postgres.server, { poolSize: 2, port: bouncer.port })
+    await contenders.measureNextAcquire()
   }
-  expect(await contenders.end()).toMatchObject({ violations: [], failures: [] })
+  expect(await contenders.stop()).toMatchObject({ violations: [], failures: [] })
 })

@@ -2,24 +2,24 @@ import pg from 'pg'
 import postgresJs from 'postgres'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
-import { errorOf, waitersOf } from '../../support/locksmiths.js'
+import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'
-import { useLocksInPostgres } from '../../support/servers/postgres-locks.js'
+import { usePostgresLocksmiths } from '../../support/servers/postgres-locks.js'
 import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
 /** Transactions of the caller and of other sessions that run concurrently with locks. */
 
 const postgres = usePostgres()
-const createLocksmith = useLocksInPostgres()
+const createLocksmith = usePostgresLocksmiths()
 useWorkers()
 
 const TTL_MS = 2_000
 
 describe('a single-connection pool that the callback occupies for longer than a lease', () => {
   test('keeps the lock with pg', async () => {
-    const database = await postgres.database()
+    const database = await postgres.createDatabase()
     const pool = new pg.Pool({ connectionString: database.url(), max: 1 })
     onTestFinished(() => pool.end())
     const locksmith = createLocksmith({ client: pool, ttlMs: TTL_MS })
@@ -36,7 +36,7 @@ describe('a single-connection pool that the callback occupies for longer than a 
   })
 
   test('keeps the lock with postgres.js', async () => {
-    const database = await postgres.database()
+    const database = await postgres.createDatabase()
     const sql = postgresJs(database.url(), { max: 1 })
     onTestFinished(() => sql.end())
     const locksmith = createLocksmith({ client: sql, ttlMs: TTL_MS })
@@ -52,7 +52,7 @@ describe('a single-connection pool that the callback occupies for longer than a 
   })
 
   test('stays open after the locksmith closes, with no extra listeners', async () => {
-    const database = await postgres.database()
+    const database = await postgres.createDatabase()
     const pool = new pg.Pool({ connectionString: database.url(), max: 1 })
     onTestFinished(() => pool.end())
     const before = pool.eventNames().map((event) => [event, pool.listenerCount(event)])
@@ -86,7 +86,7 @@ describe('a guarded transaction that hangs before it commits', () => {
   }
 
   test('blocks grants of its name, but not other locks', async () => {
-    const database = await postgres.database()
+    const database = await postgres.createDatabase()
     const [locksmith, another] = [createLocksmith({ url: database.url() }), createLocksmith({ url: database.url() })]
     const lock = await locksmith.acquire('hangs')
     const commit = await beginGuardedTransaction(database, 'hangs')
@@ -98,10 +98,12 @@ describe('a guarded transaction that hangs before it commits', () => {
         granted += 1
       }),
     )
-    await waitersOf(another, 'hangs', 2)
+    await waitForWaiters(another, 'hangs', 2)
     // These calls would hang forever if they had to wait for that commit.
     for (const instance of [locksmith, another]) await cycleOtherLocks(instance)
-    expect(await errorOf(another.acquire('hangs', { waitMs: 300 }))).toMatchObject({ code: expect.stringMatching(/TIMEOUT|UNAVAILABLE/) })
+    expect(await getRejection(another.acquire('hangs', { waitMs: 300 }))).toMatchObject({
+      code: expect.stringMatching(/TIMEOUT|UNAVAILABLE/),
+    })
     expect(granted).toBe(0)
 
     await commit()
@@ -109,13 +111,13 @@ describe('a guarded transaction that hangs before it commits', () => {
   })
 
   test('does not stop the holder from renewing the lock', async () => {
-    const database = await postgres.database()
+    const database = await postgres.createDatabase()
     const locksmith = createLocksmith({ url: database.url(), ttlMs: TTL_MS })
     const lock = await locksmith.acquire('hangs')
     const commit = await beginGuardedTransaction(database, 'hangs')
     for (let renewal = 0; renewal < 5; renewal++) await lock.extend()
     const heldMs = async () => (await locksmith.query({ name: 'hangs' })).held[0]?.heldMs ?? 0
-    await until(async () => (await heldMs()) > 2 * TTL_MS, { what: 'the lock has been renewed automatically', timeoutMs: 15_000 })
+    await until(async () => (await heldMs()) > 2 * TTL_MS, { description: 'the lock has been renewed automatically', timeoutMs: 15_000 })
     lock.assertHeld()
     await commit()
   })

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { IN_ORDER } from '../../support/mode.mjs'
+import { NO_HANDOFF } from '../../support/mode.mjs'
 import { useObserver } from '../../support/observer.js'
-import { expectHeir, queueUp, spawnCrew } from '../../support/processes/contention.js'
+import { enqueueInOrder, expectAcquiredAfterExpiry, spawnLockWorkers } from '../../support/processes/contention.js'
 import type { LockWorker, RemoteLock } from '../../support/processes/lock-worker.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
@@ -31,7 +31,7 @@ async function acquireIn(testCase: Case, worker: LockWorker, other: LockWorker):
   const options = { ttlMs: testCase.ttlMs }
   if (testCase.how === 'direct') return worker.acquire({ name, options })
   const first = await other.acquire({ name })
-  const [lock] = await queueUp(observer, name, [{ worker, options }])
+  const [lock] = await enqueueInOrder(observer, name, [{ worker, options }])
   await other.release(first.handle)
   return lock!
 }
@@ -39,11 +39,15 @@ async function acquireIn(testCase: Case, worker: LockWorker, other: LockWorker):
 /** Kills the holder, asserts that `next` acquires the lock in time, and returns that lock. */
 async function killAndExpectTakeover(name: string, holder: LockWorker, token: number, next: Promise<RemoteLock>): Promise<RemoteLock> {
   await holder.process.kill()
-  return expectHeir(observer, { name, pid: holder.process.pid, token }, next)
+  return expectAcquiredAfterExpiry(observer, { name, pid: holder.process.pid, token }, next)
 }
 
 test('grants the lock to waiters from several processes in order', async () => {
-  const [waiterA, waiterB, ...holders] = (await spawnCrew(redis, 2 + CASES.length, IN_ORDER)) as [LockWorker, LockWorker, ...LockWorker[]]
+  const [waiterA, waiterB, ...holders] = (await spawnLockWorkers(redis, 2 + CASES.length, NO_HANDOFF)) as [
+    LockWorker,
+    LockWorker,
+    ...LockWorker[],
+  ]
   const run = async (testCase: Case, holder: LockWorker) => {
     const name = getLockName(testCase)
     const { fencingToken } = await acquireIn(testCase, holder, waiterA)
@@ -52,7 +56,7 @@ test('grants the lock to waiters from several processes in order', async () => {
       handle: `${name} ${i}`,
       options: { ttlMs: testCase.ttlMs },
     }))
-    const locks = await queueUp(observer, name, waiters)
+    const locks = await enqueueInOrder(observer, name, waiters)
     let last = await killAndExpectTakeover(name, holder, fencingToken, locks[0]!)
     for (const [i, lock] of locks.entries()) {
       if (i > 0) {
@@ -68,29 +72,29 @@ test('grants the lock to waiters from several processes in order', async () => {
 })
 
 test('grants the lock just as soon to a waiter that requests a longer lease', async () => {
-  const [waiter, ...holders] = (await spawnCrew(redis, 1 + CASES.length)) as [LockWorker, ...LockWorker[]]
+  const [waiter, ...holders] = (await spawnLockWorkers(redis, 1 + CASES.length)) as [LockWorker, ...LockWorker[]]
   const run = async (testCase: Case, holder: LockWorker) => {
     const { fencingToken } = await acquireIn(testCase, holder, waiter)
-    const [lock] = await queueUp(observer, getLockName(testCase), [{ worker: waiter, options: { ttlMs: 30_000 } }])
+    const [lock] = await enqueueInOrder(observer, getLockName(testCase), [{ worker: waiter, options: { ttlMs: 30_000 } }])
     await killAndExpectTakeover(getLockName(testCase), holder, fencingToken, lock!)
   }
   await Promise.all(CASES.map((testCase, i) => run(testCase, holders[i]!)))
 })
 
 test('grants the lock to the next waiter each time a holder is killed', async () => {
-  const workers = await spawnCrew(redis, 5)
+  const workers = await spawnLockWorkers(redis, 5)
   const waiters = workers.slice(1).map((worker, i) => ({ worker, options: { ttlMs: [2_000, 2_500, 2_000, 2_000][i]! } }))
   // The lease must last until the other workers have queued.
   let { fencingToken } = await workers[0]!.acquire({ name: 'n', options: { ttlMs: 2_500 } })
-  const locks = await queueUp(observer, 'n', waiters)
+  const locks = await enqueueInOrder(observer, 'n', waiters)
   for (const [i, lock] of locks.entries()) ({ fencingToken } = await killAndExpectTakeover('n', workers[i]!, fencingToken, lock))
 })
 
 test('grants the lock in time when a holder with a short lease is killed ahead of a waiter with a long lease', async () => {
-  const [first, short, long] = (await spawnCrew(redis, 3)) as [LockWorker, LockWorker, LockWorker]
+  const [first, short, long] = (await spawnLockWorkers(redis, 3)) as [LockWorker, LockWorker, LockWorker]
   const { handle } = await first.acquire({ name: 'n' })
   // The short lease expires before the other waiter's next poll.
-  const [shortLock, longLock] = await queueUp(observer, 'n', [{ worker: short, options: { ttlMs: 1_000 } }, { worker: long }])
+  const [shortLock, longLock] = await enqueueInOrder(observer, 'n', [{ worker: short, options: { ttlMs: 1_000 } }, { worker: long }])
   await first.release(handle)
   const { fencingToken } = await shortLock!
   await killAndExpectTakeover('n', short, fencingToken, longLock!)

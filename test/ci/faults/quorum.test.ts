@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
 import type { RedisServer } from '../../../scripts/redis-server.mjs'
 import type { HeldLock, Locksmith } from '../../../src/index.js'
+import { abortedBefore, getServerExpiryMs } from '../../support/faults/event-log.js'
 import { stepClockBack } from '../../support/faults/stepped-clock.js'
-import { abortedBefore, endOf } from '../../support/faults/watch.js'
-import { errorOf, waitersOf } from '../../support/locksmiths.js'
+import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
 import { stopPolling } from '../../support/processes/polling.js'
-import { startIndependents } from '../../support/servers/independents.js'
+import { startQuorumServers } from '../../support/servers/quorum.js'
 import { settles } from '../../support/util/settles.js'
 import { eventually, until } from '../../support/util/until.js'
 
@@ -33,7 +33,7 @@ async function takeTurns(locksmiths: readonly Locksmith[], name: string, rounds:
 }
 
 test('keeps locking with two of five servers down, and stops with three down until one returns', async ({ skip }) => {
-  const { servers, make } = await startIndependents(5, skip)
+  const { servers, createLocksmith: make } = await startQuorumServers(5, skip)
   const [locksmithA, locksmithB] = [make(), make()]
   await takeTurns([locksmithA, locksmithB], 'before', 3)
   await at(servers, 0).kill()
@@ -43,12 +43,12 @@ test('keeps locking with two of five servers down, and stops with three down unt
   const held = await locksmithA.acquire('held', { ttlMs: 3_000 })
   await at(servers, 2).kill()
   // Unresponsive servers are detected within a second.
-  const error = await settles(errorOf(locksmithB.acquire('none', { waitMs: 2_000 })))
+  const error = await settles(getRejection(locksmithB.acquire('none', { waitMs: 2_000 })))
   expect(error.code).toBe('LOCK_UNAVAILABLE')
   // The message lists every failed server with its own reason.
   for (const index of [0, 2]) expect(error.message).toContain(`${at(servers, index).host}:${at(servers, index).port}: `)
   // No renewal has succeeded since the third server failed.
-  const lost = abortedBefore(held.signal, endOf(performance.now() + held.remainingMs, 3_000))
+  const lost = abortedBefore(held.signal, getServerExpiryMs(performance.now() + held.remainingMs, 3_000))
   await expect(locksmithB.tryAcquire('held')).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   expect(await lost).toMatchObject({ code: 'LOCK_LOST' })
 
@@ -58,7 +58,7 @@ test('keeps locking with two of five servers down, and stops with three down unt
 })
 
 test('requires more than half of an even number of servers', async ({ skip }) => {
-  const { servers, make } = await startIndependents(4, skip)
+  const { servers, createLocksmith: make } = await startQuorumServers(4, skip)
   const [locksmithA, locksmithB] = [make(), make()]
   await takeTurns([locksmithA, locksmithB], 'four of four', 1)
   await at(servers, 3).kill()
@@ -68,23 +68,23 @@ test('requires more than half of an even number of servers', async ({ skip }) =>
 })
 
 test('recovers a grant by polling when notifications are lost', async ({ skip }) => {
-  const group = await startIndependents(3, skip)
-  const { proxies, nodes } = await group.proxied()
-  const [locksmithA, locksmithB] = [group.make(), group.make({ nodes })]
+  const group = await startQuorumServers(3, skip)
+  const { proxies, nodes } = await group.startProxies()
+  const [locksmithA, locksmithB] = [group.createLocksmith(), group.createLocksmith({ nodes })]
   const held = await locksmithA.acquire('deaf')
   const waiting = locksmithB.acquire('deaf', { waitMs: 15_000 })
-  await waitersOf(locksmithA, 'deaf')
+  await waitForWaiters(locksmithA, 'deaf')
   for (const proxy of proxies) proxy.dropPushes()
   await held.release()
   expect((await waiting).fencingToken).toBeGreaterThan(held.fencingToken)
 })
 
 test.for([2, 3])('resolves a vote that is split %d ways by releasing minority grants', async (count, { skip }) => {
-  const group = await startIndependents(count, skip)
+  const group = await startQuorumServers(count, skip)
   const locksmiths: Locksmith[] = []
   for (const near of group.servers.keys()) {
-    const { proxies, nodes } = await group.proxied()
-    const locksmith = group.make({ nodes })
+    const { proxies, nodes } = await group.startProxies()
+    const locksmith = group.createLocksmith({ nodes })
     await takeTurns([locksmith], 'warm', 1)
     // Each locksmith reaches a different server first.
     for (const [index, proxy] of proxies.entries()) if (index !== near) proxy.delay({ toServerMs: 30 })
@@ -94,9 +94,9 @@ test.for([2, 3])('resolves a vote that is split %d ways by releasing minority gr
 })
 
 test('does not wait for one of three servers that is slow, flapping or unresponsive', async ({ skip }) => {
-  const group = await startIndependents(3, skip)
-  const { proxies, nodes } = await group.proxied()
-  const locksmith = group.make({ nodes })
+  const group = await startQuorumServers(3, skip)
+  const { proxies, nodes } = await group.startProxies()
+  const locksmith = group.createLocksmith({ nodes })
   await locksmith.using('on', () => {})
   const third = proxies[2] as (typeof proxies)[number]
   const lockTimes = async (times: number) => {
@@ -107,7 +107,7 @@ test('does not wait for one of three servers that is slow, flapping or unrespons
   await settles(lockTimes(20))
   third.delay(0)
   for (let i = 0; i < 5; i++) {
-    third.cut()
+    third.resetConnections()
     await lockTimes(10)
   }
   third.blackHole()
@@ -115,12 +115,12 @@ test('does not wait for one of three servers that is slow, flapping or unrespons
 })
 
 test('keeps lease durations and increasing tokens when server clocks are seconds apart', async ({ skip }) => {
-  const { servers, make } = await startIndependents(3, skip)
+  const { servers, createLocksmith: make } = await startQuorumServers(3, skip)
   const [locksmithA, locksmithB] = [make(), make()]
   const ttlMs = 20_000
   const held = await locksmithA.acquire('apart', { ttlMs })
   const waiting = locksmithB.acquire('apart', { ttlMs, waitMs: 15_000 })
-  await waitersOf(locksmithA, 'apart')
+  await waitForWaiters(locksmithA, 'apart')
   const skewClocks = () =>
     Promise.all([-5_000, 0, 5_000].map((byMs, i) => stepClockBack(at(servers, i), '__halocksmith:{apart}', byMs, true)))
   await skewClocks()
@@ -139,19 +139,19 @@ test('keeps lease durations and increasing tokens when server clocks are seconds
 })
 
 test('acquires the lock without polling when it is released on two of three servers', async ({ skip }) => {
-  const { nodes, make } = await startIndependents(3, skip)
+  const { nodes, createLocksmith: make } = await startQuorumServers(3, skip)
   const waiter = make()
   await (await waiter.acquire('warm')).release()
   await stopPolling()
   const holders = await Promise.all(nodes.map((node) => make({ nodes: [node] }).acquire('ghost')))
   const waiting = waiter.acquire('ghost')
-  await waitersOf(waiter, 'ghost')
+  await waitForWaiters(waiter, 'ghost')
   await Promise.all(holders.slice(0, 2).map((held) => held.release()))
   expect((await settles(waiting)).state).toBe('held')
 })
 
 test('acquires the lock without polling when its lease expires on two of three servers', async ({ skip }) => {
-  const { nodes, make } = await startIndependents(3, skip)
+  const { nodes, createLocksmith: make } = await startQuorumServers(3, skip)
   const waiter = make()
   await (await waiter.acquire('warm')).release()
   await stopPolling()
@@ -161,7 +161,7 @@ test('acquires the lock without polling when its lease expires on two of three s
 })
 
 test('quarantines a server that restarts empty until its longest possible lease has expired', async ({ skip }) => {
-  const { servers, make } = await startIndependents(3, skip)
+  const { servers, createLocksmith: make } = await startQuorumServers(3, skip)
   const [locksmithA, locksmithB] = [make(), make()]
   await takeTurns([locksmithA, locksmithB], 'warm', 1)
   await at(servers, 2).pause()
@@ -188,7 +188,7 @@ test('quarantines a server that restarts empty until its longest possible lease 
 })
 
 test('quarantines a server whose data was deleted', async ({ skip }) => {
-  const { servers, make } = await startIndependents(3, skip)
+  const { servers, createLocksmith: make } = await startQuorumServers(3, skip)
   const [locksmithA, locksmithB] = [make(), make()]
   await takeTurns([locksmithA, locksmithB], 'warm', 1)
   await at(servers, 2).pause()
@@ -201,7 +201,7 @@ test('quarantines a server whose data was deleted', async ({ skip }) => {
 })
 
 test('keeps a long-held lock across a rolling restart', async ({ skip }) => {
-  const { servers, nodes, make } = await startIndependents(3, skip)
+  const { servers, nodes, createLocksmith: make } = await startQuorumServers(3, skip)
   const locksmith = make()
   const held = await locksmith.acquire('long')
   const { fencingToken } = held
@@ -217,7 +217,7 @@ test('keeps a long-held lock across a rolling restart', async ({ skip }) => {
       await held.extend()
       expect(await server.command('HEXISTS', '__halocksmith:{long}', 'used')).toBe(1)
     }
-    await eventually(expectLockOnServer, { what: `the lock is on ${nodes[index]}` })
+    await eventually(expectLockOnServer, { description: `the lock is on ${nodes[index]}` })
   }
   expect([held.state, held.fencingToken]).toEqual(['held', fencingToken])
   expect(await make().tryAcquire('long')).toBeNull()
@@ -226,7 +226,7 @@ test('keeps a long-held lock across a rolling restart', async ({ skip }) => {
 })
 
 test('releases what a hung server grants to an aborted claim', async ({ skip }) => {
-  const { servers, make } = await startIndependents(3, skip)
+  const { servers, createLocksmith: make } = await startQuorumServers(3, skip)
   const locksmith = make()
   await takeTurns([locksmith], 'late', 1)
   const hung = at(servers, 2)
@@ -243,24 +243,24 @@ test('releases what a hung server grants to an aborted claim', async ({ skip }) 
     async () =>
       !((await hung.command('HGETALL', '__halocksmith:{late}')) as string[]).some((field) => field === 'used' || field === 'ticket'),
     {
-      what: 'the hung server has no holders or waiters',
+      description: 'the hung server has no holders or waiters',
     },
   )
 })
 
 test('does not return a grant that took longer than its lease', async ({ skip }) => {
-  const group = await startIndependents(3, skip)
-  const { proxies, nodes } = await group.proxied()
-  const slow = group.make({ nodes })
+  const group = await startQuorumServers(3, skip)
+  const { proxies, nodes } = await group.startProxies()
+  const slow = group.createLocksmith({ nodes })
   await (await slow.acquire('warm')).release()
   for (const proxy of proxies) proxy.delay(60)
   await expect(slow.acquire('slow', { ttlMs: 100, waitMs: 800 })).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   for (const proxy of proxies) proxy.delay(0)
-  await (await group.make().acquire('slow', { waitMs: 2_000 })).release()
+  await (await group.createLocksmith().acquire('slow', { waitMs: 2_000 })).release()
 })
 
 test('allows concurrent readers and an exclusive writer', async ({ skip }) => {
-  const { make } = await startIndependents(3, skip)
+  const { createLocksmith: make } = await startQuorumServers(3, skip)
   const [locksmithA, locksmithB] = [make().readWriteLock('book'), make().readWriteLock('book')]
   const readers = await Promise.all([locksmithA.read.acquire(), locksmithB.read.acquire()])
   expect(await locksmithB.write.tryAcquire()).toBeNull()
@@ -273,9 +273,9 @@ test('allows concurrent readers and an exclusive writer', async ({ skip }) => {
 })
 
 test('rejects minReplicas and semaphores with several permits, and gives the reason', async ({ skip }) => {
-  const { make } = await startIndependents(3, skip)
+  const { createLocksmith: make } = await startQuorumServers(3, skip)
   const locksmith = make()
-  const error = await errorOf(locksmith.semaphore('many', 2).acquire())
+  const error = await getRejection(locksmith.semaphore('many', 2).acquire())
   expect(error).toMatchObject({ code: 'LOCK_OPTION', option: 'limit' })
   expect(error.message).toMatch(/must be 1 on several independent servers: .*; got 2/)
   await (await locksmith.semaphore('one', 1).acquire()).release()
@@ -283,7 +283,7 @@ test('rejects minReplicas and semaphores with several permits, and gives the rea
 })
 
 test('grants the lock to the claims of several locksmiths in FIFO order', async ({ skip }) => {
-  const { make } = await startIndependents(3, skip)
+  const { createLocksmith: make } = await startQuorumServers(3, skip)
   const locksmiths = [make({ handOverLimit: 0 }), make({ handOverLimit: 0 }), make({ handOverLimit: 0 })]
   const held = await (locksmiths[0] as Locksmith).acquire('order')
   const order: number[] = []
@@ -294,7 +294,7 @@ test('grants the lock to the claims of several locksmiths in FIFO order', async 
       await lock.release()
     })
     claims.push(claim)
-    await waitersOf(locksmiths[0] as Locksmith, 'order', i + 1)
+    await waitForWaiters(locksmiths[0] as Locksmith, 'order', i + 1)
   }
   await held.release()
   await Promise.all(claims)

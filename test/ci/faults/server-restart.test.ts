@@ -1,17 +1,17 @@
 import { expect, test } from 'vitest'
-import { failure, KEEPS_DATA, useLabs, VIAS } from '../../support/faults/lab.js'
-import { HARMLESS, RESTART_WITHOUT } from '../../support/faults/outages.js'
+import { CLIENT_KINDS, expectRejection, PERSISTENCE_ARGS, useFaultFixtures } from '../../support/faults/fixture.js'
+import { LOSSLESS_DISRUPTIONS, RESTART_WITH_DATA_LOSS } from '../../support/faults/outages.js'
 
 /** S1, S2, C4: the server loses its data or its scripts, or closes connections, while a lock is free or held. */
 
-const openFixture = useLabs()
+const openFixture = useFaultFixtures()
 
-for (const { what, happens } of [...HARMLESS, RESTART_WITHOUT]) {
-  test.concurrent.for(VIAS)(
+for (const { label: what, inject: happens } of [...LOSSLESS_DISRUPTIONS, RESTART_WITH_DATA_LOSS]) {
+  test.concurrent.for(CLIENT_KINDS)(
     `${what}, %s, while the lock is free: has no visible effect, and tokens keep increasing`,
     async (via, context) => {
-      const fixture = await openFixture(context, { args: KEEPS_DATA })
-      const locksmith = await fixture.locksmith({ via })
+      const fixture = await openFixture(context, { args: PERSISTENCE_ARGS })
+      const locksmith = await fixture.createLocksmith({ via })
       const tokens: number[] = []
       for (const before of [async () => {}, happens]) {
         await before(fixture)
@@ -24,10 +24,10 @@ for (const { what, happens } of [...HARMLESS, RESTART_WITHOUT]) {
   )
 }
 
-for (const { what, happens } of HARMLESS) {
-  test.concurrent.for(VIAS)(`${what}, %s, while the lock is held: the lock stays held`, async (via, context) => {
-    const fixture = await openFixture(context, { args: KEEPS_DATA })
-    const locksmith = await fixture.locksmith({ via, ttlMs: 8_000 })
+for (const { label: what, inject: happens } of LOSSLESS_DISRUPTIONS) {
+  test.concurrent.for(CLIENT_KINDS)(`${what}, %s, while the lock is held: the lock stays held`, async (via, context) => {
+    const fixture = await openFixture(context, { args: PERSISTENCE_ARGS })
+    const locksmith = await fixture.createLocksmith({ via, ttlMs: 8_000 })
     const lock = await locksmith.acquire(fixture.name)
     const { signal } = lock
     const before = await fixture.state()
@@ -40,20 +40,20 @@ for (const { what, happens } of HARMLESS) {
   })
 }
 
-test.concurrent.for(VIAS)(
+test.concurrent.for(CLIENT_KINDS)(
   'a restart with data loss, %s, while the lock is held: the next renewal reports the loss',
   async (via, context) => {
     const fixture = await openFixture(context, {})
     const ttlMs = 6_000
-    const locksmith = await fixture.locksmith({ via, ttlMs })
+    const locksmith = await fixture.createLocksmith({ via, ttlMs })
     const lock = await locksmith.acquire(fixture.name)
     const { signal } = lock
-    await RESTART_WITHOUT.happens(fixture)
-    await fixture.diary.seen('lost')
+    await RESTART_WITH_DATA_LOSS.inject(fixture)
+    await fixture.events.waitFor('lost')
     expect(signal.reason.message).toContain('the server no longer has it')
     expect(signal.reason).toMatchObject({ code: 'LOCK_LOST', key: fixture.name })
     expect(await fixture.redis.keys()).toEqual([])
-    expect(await failure(lock.extend())).toBe(signal.reason)
+    expect(await expectRejection(lock.extend())).toBe(signal.reason)
     expect(await lock.release()).toEqual({ released: false, reason: 'lost' })
     expect(await fixture.redis.keys()).toEqual([])
     const next = await locksmith.acquire(fixture.name)

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import type { ClientError } from '../../../src/store/redis/clients/client.js'
-import { slotOf } from '../../../src/store/redis/clients/common/cluster-map.js'
-import { SOME_CLUSTER_LIBRARIES } from '../../support/clients/libraries.js'
+import { slotOf } from '../../../src/store/redis/clients/shared/cluster/cluster-map.js'
+import { REPRESENTATIVE_CLUSTER_LIBRARIES } from '../../support/clients/libraries.js'
 import { useCluster } from '../../support/servers/cluster.js'
 import { until } from '../../support/util/until.js'
 
@@ -10,10 +10,10 @@ import { until } from '../../support/util/until.js'
 // No node fails in these tests. The long timeout keeps a busy machine from triggering a failover.
 const cluster = useCluster({ nodeTimeoutMs: 60_000 })
 
-describe.each(SOME_CLUSTER_LIBRARIES)('$name', (library) => {
+describe.each(REPRESENTATIVE_CLUSTER_LIBRARIES)('$name', (library) => {
   const open = async () => {
     const connection = await library.connect(cluster.seeds)
-    await until(() => connection.client.isUp, { what: 'the client is up' })
+    await until(() => connection.client.isUp, { description: 'the client is up' })
     return connection
   }
 
@@ -45,12 +45,12 @@ describe.each(SOME_CLUSTER_LIBRARIES)('$name', (library) => {
     const unsubscribe = await client.subscribeSharded?.(channel, listener)
     expect(await client.command(['SPUBLISH', channel, '1'], channel)).toBe(1)
     await until(() => received.length === 1)
-    const from = await cluster.servers.ownerOf('{moves}')
+    const from = await cluster.servers.getOwner('{moves}')
     const to = (await cluster.servers.primaries()).find((node) => node !== from) as typeof from
     await cluster.servers.migrateSlot('{moves}', to)
     // Sending a command to the slot makes the client discover the new owner.
     await client.command(['GET', '{moves}'], '{moves}')
-    await until(() => received.includes('restored'), { what: 'the subscription is restored' })
+    await until(() => received.includes('restored'), { description: 'the subscription is restored' })
     expect(await cluster.on(to).command('SPUBLISH', channel, '2')).toBe(1)
     await until(() => received.includes('2'))
     expect(received).toEqual(['1', 'restored', '2'])

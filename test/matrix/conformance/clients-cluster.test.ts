@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { ClientUnderTest } from '../../../src/testing/client-conformance.js'
+import type { ClientUnderTest } from '../../../src/testing/conformance/client/suite.js'
 import { testClients } from '../../support/clients/client-cases.js'
 import { CLUSTER_LIBRARIES } from '../../support/clients/libraries.js'
 import { useCluster } from '../../support/servers/cluster.js'
@@ -10,7 +10,7 @@ import { until } from '../../support/util/until.js'
 // No node fails before the last tests. The long timeout keeps a busy machine from triggering a failover.
 const cluster = useCluster({ nodeTimeoutMs: 60_000 })
 
-testClients(CLUSTER_LIBRARIES, { where: () => cluster.seeds, command, isCluster: true })
+testClients(CLUSTER_LIBRARIES, { getAddress: () => cluster.seeds, command, isCluster: true })
 
 /** Runs a command for the conformance suite, on the node or nodes that it applies to. */
 async function command(...args: string[]): Promise<unknown> {
@@ -19,7 +19,7 @@ async function command(...args: string[]): Promise<unknown> {
   if (name === 'FLUSHALL') return Promise.all(primaries.map((redis) => redis.command(...args)))
   const all = cluster.servers.nodes.map((node) => cluster.on(node))
   if (name === 'CLIENT') return (await Promise.all(all.map((redis) => redis.command(...args)))).join('\n')
-  if (name !== 'PUBLISH') return cluster.on(await cluster.servers.ownerOf(first)).command(...args)
+  if (name !== 'PUBLISH') return cluster.on(await cluster.servers.getOwner(first)).command(...args)
   const counts: number[] = await Promise.all(all.map(async (redis) => (await redis.command('PUBSUB', 'NUMSUB', first))[1]))
   // Publish only if there are subscribers, and on their node. Through another node the message could arrive late, and reach a later
   // subscriber.
@@ -60,15 +60,15 @@ async function withAllClients(key: string, body: (clients: readonly Connection[]
 async function expectAllRecovered(key: string, clients: readonly Connection[]): Promise<void> {
   const waitForRecovery = async ({ name, client, received }: Connection) => {
     const set = () => client.command(['SET', key, 'x'], key).then(Boolean, () => false)
-    await until(set, { what: `${name} can write`, timeoutMs: 15_000 })
-    await until(() => received.includes('restored'), { what: `${name} has resubscribed`, timeoutMs: 20_000 })
+    await until(set, { description: `${name} can write`, timeoutMs: 15_000 })
+    await until(() => received.includes('restored'), { description: `${name} has resubscribed`, timeoutMs: 20_000 })
   }
   await Promise.all(clients.map(waitForRecovery))
-  const owner = cluster.on(await cluster.servers.ownerOf(key))
+  const owner = cluster.on(await cluster.servers.getOwner(key))
   // The restored subscription may have been the regular channel.
   const count = async () => (await owner.command('PUBSUB', 'SHARDNUMSUB', `${key}sharded`))[1]
   await until(async () => (await count()) === clients.length, {
-    what: 'all clients are subscribed to the sharded channel',
+    description: 'all clients are subscribed to the sharded channel',
     timeoutMs: 20_000,
   })
   await owner.command('SPUBLISH', `${key}sharded`, 'sharded')
@@ -81,7 +81,7 @@ test('commands and subscriptions of all libraries survive the loss of a primary'
   const key = '{k}'
   await withAllClients(key, async (clients) => {
     await Promise.all(cluster.servers.nodes.map((node) => node.command('CONFIG', 'SET', 'cluster-node-timeout', 1_000)))
-    await (await cluster.servers.ownerOf(key)).kill()
+    await (await cluster.servers.getOwner(key)).kill()
     await expectAllRecovered(key, clients)
   })
 })
@@ -89,7 +89,7 @@ test('commands and subscriptions of all libraries survive the loss of a primary'
 test('commands and subscriptions of all libraries follow a slot migration', async () => {
   const key = '{k}'
   await withAllClients(key, async (clients) => {
-    const owner = await cluster.servers.ownerOf(key)
+    const owner = await cluster.servers.getOwner(key)
     const other = (await cluster.servers.primaries()).find((node) => node !== owner)
     if (other) await cluster.servers.migrateSlot(key, other)
     await expectAllRecovered(key, clients)

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { freePort } from '../../../scripts/redis-server.mjs'
-import { createOwnedClient } from '../../../src/store/redis/clients/own/client.js'
+import { createBuiltinClient } from '../../../src/store/redis/clients/builtin/client.js'
 import { LIBRARIES } from '../../support/clients/libraries.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { tlsFile } from '../../support/servers/tls.js'
@@ -43,7 +43,7 @@ function getKeepAliveTimers(port: number): (number | undefined)[] {
 
 const waitForKeepAlive = (port: number, count: number) =>
   until(() => getKeepAliveTimers(port).filter((seconds) => seconds !== undefined && seconds <= 30).length === count, {
-    what: `${count} connections use keep-alive`,
+    description: `${count} connections use keep-alive`,
   })
 
 describe('the subscriber connection uses keep-alive', () => {
@@ -64,9 +64,9 @@ describe('the subscriber connection uses keep-alive', () => {
 test('the built-in client uses keep-alive over TLS, but not with keepAlive: false', async () => {
   const ca = readFileSync(tlsFile('authority.pem'), 'utf8')
   const open = async (socket: object) => {
-    const client = createOwnedClient({ options: { socket: { host: '127.0.0.1', ...socket } }, describe: 'redis' })
+    const client = createBuiltinClient({ options: { socket: { host: '127.0.0.1', ...socket } }, label: 'redis' })
     cleanups.push(() => client.close())
-    await client.opened()
+    await client.whenOpen()
   }
   await open({ port: tlsPort, tls: true, ca })
   await waitForKeepAlive(tlsPort, 1)

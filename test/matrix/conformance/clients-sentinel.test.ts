@@ -9,7 +9,7 @@ import { until } from '../../support/util/until.js'
 // No server fails before the last test.
 const replicas = useReplicaSet({ replicas: 1, sentinels: 3, shared: true })
 
-testClients(SENTINEL_LIBRARIES, { where: () => replicas.set, command })
+testClients(SENTINEL_LIBRARIES, { getAddress: () => replicas.set, command })
 
 /** Runs a command on the primary. CLIENT KILL skips the sentinels' connections, because losing them would trigger a failover. */
 async function command(...args: string[]): Promise<unknown> {
@@ -29,7 +29,7 @@ test('commands and subscriptions of all libraries follow a failover', async () =
     for (const { client, received } of connections) {
       await until(() => client.isUp)
       // This flag makes held locks `unknown` as soon as the connection is lost.
-      expect(client.follows).toBe(true)
+      expect(client.followsPrimary).toBe(true)
       await client.subscribe('c', { message: (text) => received.push(text), restored: () => received.push('restored') })
     }
     const primary = await replicas.set.failover()
@@ -41,9 +41,9 @@ test('commands and subscriptions of all libraries follow a failover', async () =
             async () => (await primary.command('GET', name)) === 'x',
             () => false,
           ),
-        { what, timeoutMs: 10_000 },
+        { description: what, timeoutMs: 10_000 },
       )
-      await until(() => received.includes('restored'), { what })
+      await until(() => received.includes('restored'), { description: what })
     }
     await Promise.all(connections.map(waitForFailover))
     expect(await primary.command('PUBLISH', 'c', 'moved')).toBe(connections.length)

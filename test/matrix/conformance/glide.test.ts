@@ -3,7 +3,7 @@ import { afterEach, beforeAll, describe, expect, inject, test } from 'vitest'
 import { type RedisServer, startRedis } from '../../../scripts/redis-server.mjs'
 import type { ClientError, RedisClient } from '../../../src/store/redis/clients/client.js'
 import { toRedisClient } from '../../../src/store/redis/clients/detect.js'
-import type { Raw } from '../../support/clients/libraries.js'
+import type { RawClient } from '../../support/clients/libraries.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { eventually, until } from '../../support/util/until.js'
@@ -22,7 +22,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup()
 })
 
-async function connectGlide(options: object = {}): Promise<{ raw: Raw; client: RedisClient; received: string[] }> {
+async function connectGlide(options: object = {}): Promise<{ raw: RawClient; client: RedisClient; received: string[] }> {
   const connectionBackoff = { numberOfRetries: 3, factor: 20, exponentBase: 2 }
   const addresses = [{ host: '127.0.0.1', port: redis.port }]
   // GLIDE's default of 250 ms can be too short on a busy machine.

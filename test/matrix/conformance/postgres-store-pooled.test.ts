@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, beforeEach } from 'vitest'
+import { findPgBouncer, NO_PGBOUNCER, type PgBouncer, startPgBouncer } from '../../support/servers/pgbouncer.js'
 import { usePostgres } from '../../support/servers/postgres.js'
-import { type Bouncer, findBouncer, NO_BOUNCER, startBouncer } from '../../support/servers/postgres-bouncer.js'
 import { postgresSuite } from '../../support/servers/postgres-suite.js'
 import { testCases } from '../../support/store/store-cases.js'
 
@@ -10,11 +10,11 @@ import { testCases } from '../../support/store/store-cases.js'
  */
 
 const postgres = usePostgres()
-let bouncer: Bouncer | undefined
+let bouncer: PgBouncer | undefined
 beforeAll(async () => {
-  if (findBouncer() !== undefined && postgres.port !== 0) bouncer = await startBouncer(postgres.server, { poolSize: 3 })
+  if (findPgBouncer() !== undefined && postgres.port !== 0) bouncer = await startPgBouncer(postgres.server, { poolSize: 3 })
 })
-beforeEach(({ skip }) => skip(bouncer === undefined, NO_BOUNCER))
+beforeEach(({ skip }) => skip(bouncer === undefined, NO_PGBOUNCER))
 afterAll(() => bouncer?.close())
 const url = () => postgres.server.url({ port: bouncer?.port ?? 0 })
 
@@ -36,7 +36,7 @@ const NOTIFICATION_CASES = [
   'outcomes: what is forgotten is told',
   'steals: whoever steals a name',
 ]
-const pooledCases = postgresSuite(postgres, () => ({ url: url() }), { asksRegularly: true })
+const pooledCases = postgresSuite(postgres, () => ({ url: url() }), { polls: true })
 testCases(
   'PgBouncer without listenUrl',
   pooledCases.map((testCase) =>

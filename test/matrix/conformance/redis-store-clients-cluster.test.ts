@@ -1,4 +1,4 @@
-import { byName, CLUSTER_LIBRARIES } from '../../support/clients/libraries.js'
+import { CLUSTER_LIBRARIES, getLibrary } from '../../support/clients/libraries.js'
 import { useCluster } from '../../support/servers/cluster.js'
 import { testStores } from '../../support/store/store-cases.js'
 
@@ -8,7 +8,7 @@ const cluster = useCluster({ shared: true })
 const libraryNames = ['ioredis 6', 'GLIDE']
 
 testStores(
-  libraryNames.map((name) => byName(CLUSTER_LIBRARIES, name)),
+  libraryNames.map((name) => getLibrary(CLUSTER_LIBRARIES, name)),
   () => cluster.seeds,
   true,
 )

@@ -1,4 +1,4 @@
-import { byName, SENTINEL_LIBRARIES } from '../../support/clients/libraries.js'
+import { getLibrary, SENTINEL_LIBRARIES } from '../../support/clients/libraries.js'
 import { useReplicaSet } from '../../support/servers/replicas.js'
 import { testStores } from '../../support/store/store-cases.js'
 
@@ -6,4 +6,4 @@ import { testStores } from '../../support/store/store-cases.js'
 
 const replicas = useReplicaSet({ replicas: 1, sentinels: 3, shared: true })
 
-testStores([byName(SENTINEL_LIBRARIES, 'redis 6')], () => replicas.set)
+testStores([getLibrary(SENTINEL_LIBRARIES, 'redis 6')], () => replicas.set)

@@ -1,4 +1,4 @@
-import { byName, LIBRARIES } from '../../support/clients/libraries.js'
+import { getLibrary, LIBRARIES } from '../../support/clients/libraries.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { testStores } from '../../support/store/store-cases.js'
 
@@ -8,6 +8,6 @@ const redis = useRedis({ shared: true })
 const libraryNames = ['ioredis 6', 'GLIDE', 'redis 3']
 
 testStores(
-  libraryNames.map((name) => byName(LIBRARIES, name)),
+  libraryNames.map((name) => getLibrary(LIBRARIES, name)),
   () => redis.port,
 )

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { useCli } from '../../support/processes/cli.js'
 import { useCluster } from '../../support/servers/cluster.js'
-import { startIndependents } from '../../support/servers/independents.js'
+import { startQuorumServers } from '../../support/servers/quorum.js'
 import { useReplicaSet } from '../../support/servers/replicas.js'
 import { until } from '../../support/util/until.js'
 
@@ -15,7 +15,7 @@ interface Finding {
 }
 
 async function doctor(...args: string[]): Promise<{ code: number | null; findings: string[] }> {
-  const { code, out, err } = await start(['doctor', '--json', ...args], { env: { HALOCKSMITH_URL: '' } }).ended
+  const { code, out, err } = await start(['doctor', '--json', ...args], { env: { HALOCKSMITH_URL: '' } }).exited
   expect(err).toBe('')
   const findings: Finding[] = JSON.parse(out)
   // Test servers run without persistence.
@@ -26,7 +26,7 @@ const containsLine = (text: string | RegExp) => expect.arrayContaining([expect.s
 const LOCKED = 'note: a lock was taken and released'
 
 test('independent servers: locks with a majority, and reports an unreachable server', async ({ skip }) => {
-  const { servers, nodes } = await startIndependents(3, skip)
+  const { servers, nodes } = await startQuorumServers(3, skip)
   const list = nodes.join(',')
   expect((await doctor('--nodes', list)).findings).toEqual(
     expect.arrayContaining([`note: independent servers, of which a majority decides: ${nodes.join(', ')}`, LOCKED]),
@@ -99,7 +99,7 @@ describe('a Cluster', () => {
     const [node] = cluster.servers.nodes
     // Each slot range lists its primary and its replica.
     const areReplicasKnown = async () => (await node!.command('CLUSTER', 'SLOTS')).every((range: unknown[]) => range.length === 4)
-    await until(areReplicasKnown, { what: 'the replicas are known', timeoutMs: 20_000 })
+    await until(areReplicasKnown, { description: 'the replicas are known', timeoutMs: 20_000 })
     const { findings } = await doctor('--url', `redis://127.0.0.1:${node!.port}`)
     expect(findings).toEqual(expect.arrayContaining([`note: a Cluster: 127.0.0.1:${node!.port}`, LOCKED]))
     expect(findings.filter((line) => / is (Redis|Valkey) \d/.test(line))).toHaveLength(cluster.servers.nodes.length)

@@ -4,15 +4,15 @@ import { join } from 'node:path'
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { processState } from '../../../scripts/processes.mjs'
 import { hasTerminal, Terminal } from '../../../scripts/terminal.mjs'
-import { tempFolder } from '../../support/file/sqlite.js'
-import { type CliCall, MAIN, useCli } from '../../support/processes/cli.js'
+import { createTempDir } from '../../support/file/temp-dir.js'
+import { CLI_MAIN, type CliProcess, useCli } from '../../support/processes/cli.js'
 import { until } from '../../support/util/until.js'
 
 /** Killing `halocksmith run` on the SQLite store: the lock is held until the command has exited, and no longer. */
 
 const store = { url: '' }
 beforeEach(() => {
-  store.url = `file:${join(tempFolder(), 'locks')}`
+  store.url = `file:${join(createTempDir(), 'locks')}`
 })
 const { start, call, shell } = useCli(store)
 
@@ -22,21 +22,21 @@ const GRACE_MS = 2_000
 /** Longer than the test timeout, so the next invocation cannot have waited for the lease to expire. */
 const LONG_TTL = '--ttl=10m'
 
-async function readPid(running: CliCall): Promise<number> {
-  return Number(await running.prints(/works (\d+)/))
+async function readPid(running: CliProcess): Promise<number> {
+  return Number(await running.waitForOutput(/works (\d+)/))
 }
 
 /** Kills the invocation, and expects the next one to acquire the lock only after the command has exited. */
 async function expectOrder(commandPid: number, kill: () => void): Promise<void> {
   const next = start(['run', 'x', '--', 'sh', '-c', 'echo enters; sleep 1'])
   await until(async () => JSON.parse((await call('ls', '--json')).out).pending.length === 1, {
-    what: 'the next invocation is waiting',
+    description: 'the next invocation is waiting',
     timeoutMs: 20_000,
   })
   kill()
-  await next.prints(/enters/)
+  await next.waitForOutput(/enters/)
   expect(processState(commandPid)).toBe('gone')
-  expect(await next.ended).toMatchObject({ code: 0, err: '' })
+  expect(await next.exited).toMatchObject({ code: 0, err: '' })
   expect((await call('ls')).out).toBe('no locks\n')
 }
 
@@ -64,7 +64,7 @@ test('a waiting invocation acquires the lock immediately when the holder is kill
   await once(holder.stdout, 'data')
   const next = start(['run', 'x', '--', ...IGNORES_SIGTERM])
   await until(async () => JSON.parse((await call('ls', '--json')).out).pending.length === 1, {
-    what: 'the next invocation is waiting',
+    description: 'the next invocation is waiting',
     timeoutMs: 20_000,
   })
   holder.kill('SIGKILL')
@@ -82,7 +82,7 @@ describe('SIGKILL', () => {
 
   test('to the whole process group, when the command is in another group', async () => {
     const command = `setsid sh -c '${IGNORES_SIGTERM[2]}'`
-    const running = shell(`exec setsid '${process.execPath}' '${MAIN}' run ${LONG_TTL} --grace ${GRACE_MS}ms x -- ${command}`)
+    const running = shell(`exec setsid '${process.execPath}' '${CLI_MAIN}' run ${LONG_TTL} --grace ${GRACE_MS}ms x -- ${command}`)
     const commandPid = await readPid(running)
     await expectOrder(commandPid, () => void process.kill(-running.pid, 'SIGKILL'))
   })
@@ -92,7 +92,7 @@ describe('SIGKILL', () => {
     const withoutKill = 'setpriv --bounding-set=-kill --inh-caps=-kill'
     const asOtherUser = 'setpriv --reuid=65534 --regid=65534 --clear-groups'
     const running = shell(
-      `exec ${withoutKill} '${process.execPath}' '${MAIN}' run --ttl 1s --grace 0 x -- ${asOtherUser} sh -c 'echo works $$; exec sleep 60'`,
+      `exec ${withoutKill} '${process.execPath}' '${CLI_MAIN}' run --ttl 1s --grace 0 x -- ${asOtherUser} sh -c 'echo works $$; exec sleep 60'`,
     )
     const commandPid = await readPid(running)
     running.child.kill('SIGKILL')

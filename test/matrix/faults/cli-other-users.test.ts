@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { processState } from '../../../scripts/processes.mjs'
-import { type CliCall, MAIN, useCli } from '../../support/processes/cli.js'
+import { CLI_MAIN, type CliProcess, useCli } from '../../support/processes/cli.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
@@ -14,7 +14,7 @@ const { call, shell } = useCli(redis)
 
 /** Only root can start processes as another user. It drops CAP_KILL here, as in many containers, so that it cannot signal them. */
 beforeEach(({ skip }) => skip(process.getuid?.() !== 0, 'not applicable: needs root'))
-const WITHOUT_KILL = `exec setpriv --bounding-set=-kill --inh-caps=-kill '${process.execPath}' '${MAIN}'`
+const WITHOUT_KILL = `exec setpriv --bounding-set=-kill --inh-caps=-kill '${process.execPath}' '${CLI_MAIN}'`
 const RUN = `${WITHOUT_KILL} run`
 const AS_OTHER = 'setpriv --reuid=65534 --regid=65534 --clear-groups'
 
@@ -36,8 +36,8 @@ afterEach(() => {
 const work = () => `sh -c 'echo "works $$"; until [ -e ${stopFile} ]; do sleep 0.1; done; exit 7'`
 
 const isBusy = async () => (await call('run', '--no-wait', 'x', '--', 'true')).code === 1
-async function readPid(running: CliCall): Promise<number> {
-  const pid = Number(await running.prints(/works (\d+)/))
+async function readPid(running: CliProcess): Promise<number> {
+  const pid = Number(await running.waitForOutput(/works (\d+)/))
   commandPids.add(pid)
   return pid
 }
@@ -49,11 +49,11 @@ test.each(['SIGTERM', 'SIGINT'] as const)(
     const running = shell(`${RUN} x -- ${AS_OTHER} ${work()}`)
     await readPid(running)
     running.child.kill(signal)
-    await running.prints(CANNOT_SIGNAL)
+    await running.waitForOutput(CANNOT_SIGNAL)
     running.child.kill(signal)
     expect(await isBusy()).toBe(true)
     writeFileSync(stopFile, '')
-    const { code, err } = await running.ended
+    const { code, err } = await running.exited
     expect({ code, warnings: err.match(CANNOT_SIGNAL)?.length }).toEqual({ code: 7, warnings: 1 })
     expect(await isBusy()).toBe(false)
   },
@@ -63,21 +63,21 @@ test('after SIGTERM to the process group, holds the lock for the surviving comma
   const running = shell(`exec setsid ${RUN.slice('exec '.length)} x -- ${AS_OTHER} ${work()}`)
   await readPid(running)
   // The sender does not have CAP_KILL either.
-  await shell(`exec setpriv --bounding-set=-kill --inh-caps=-kill /bin/kill -TERM -- -${running.pid}`).ended
-  await running.prints(CANNOT_SIGNAL)
+  await shell(`exec setpriv --bounding-set=-kill --inh-caps=-kill /bin/kill -TERM -- -${running.pid}`).exited
+  await running.waitForOutput(CANNOT_SIGNAL)
   expect(await isBusy()).toBe(true)
   writeFileSync(stopFile, '')
-  expect(await running.ended).toMatchObject({ code: 7 })
+  expect(await running.exited).toMatchObject({ code: 7 })
 })
 
 test('when SIGTERM kills a script, holds the lock until its children of another user have exited', async () => {
   const running = shell(`${RUN} x -- sh -c "$SCRIPT"`, { env: { SCRIPT: `${AS_OTHER} ${work()}; echo never` } })
   const pid = await readPid(running)
   running.child.kill('SIGTERM')
-  await running.prints(CANNOT_SIGNAL)
+  await running.waitForOutput(CANNOT_SIGNAL)
   expect({ isBusy: await isBusy(), state: processState(pid) }).toEqual({ isBusy: true, state: 'running' })
   writeFileSync(stopFile, '')
-  expect(await running.ended).toMatchObject({ signal: 'SIGTERM', out: expect.not.stringContaining('never') })
+  expect(await running.exited).toMatchObject({ signal: 'SIGTERM', out: expect.not.stringContaining('never') })
 })
 
 describe('when the lock is lost', () => {
@@ -85,34 +85,34 @@ describe('when the lock is lost', () => {
     const running = shell(`${RUN} --grace 0 x -- ${AS_OTHER} ${work()}`)
     const pid = await readPid(running)
     await call('release', '--yes', 'x')
-    await running.prints(/belongs to another user, and can't be sent signals: it runs on, and others may enter beside it/)
+    await running.waitForOutput(/belongs to another user, and can't be sent signals: it runs on, and others may enter beside it/)
     // The SIGKILL that follows has no effect either.
     await new Promise((resolve) => setTimeout(resolve, 1_000))
     expect({ code: running.child.exitCode, state: processState(pid) }).toEqual({ code: null, state: 'running' })
     writeFileSync(stopFile, '')
-    expect(await running.ended).toMatchObject({ code: 75 })
+    expect(await running.exited).toMatchObject({ code: 75 })
   })
 
   test('with --lead, does not restart the command while the previous one is still running', async () => {
     const running = shell(`${RUN} --lead --grace 0 x -- ${AS_OTHER} ${work()}`)
     const pid = await readPid(running)
     await call('release', '--yes', 'x')
-    await running.prints(/others may enter/)
+    await running.waitForOutput(/others may enter/)
     expect(await isBusy()).toBe(false)
     writeFileSync(stopFile, '')
-    await until(() => running.out.match(/works/g)?.length === 2, { what: 'the command has restarted', timeoutMs: 20_000 })
+    await until(() => running.out.match(/works/g)?.length === 2, { description: 'the command has restarted', timeoutMs: 20_000 })
     expect(processState(pid)).toBe('gone')
-    expect(await running.ended).toMatchObject({ code: 7 })
+    expect(await running.exited).toMatchObject({ code: 7 })
   })
 })
 
 test('hold warns that it cannot kill another user’s script, and holds the lock until the script exits', async () => {
   const script = shell(`exec ${AS_OTHER} ${work()}`)
   const pid = await readPid(script)
-  const { code, err } = await shell(`${WITHOUT_KILL} hold x --pid ${pid}`).ended
+  const { code, err } = await shell(`${WITHOUT_KILL} hold x --pid ${pid}`).exited
   expect(code).toBe(0)
   expect(err).toContain(`process ${pid} belongs to another user, and can't be ended`)
   expect(await isBusy()).toBe(true)
   writeFileSync(stopFile, '')
-  await until(async () => !(await isBusy()), { what: 'the lock is released' })
+  await until(async () => !(await isBusy()), { description: 'the lock is released' })
 })

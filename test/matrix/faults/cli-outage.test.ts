@@ -28,56 +28,62 @@ describe('during a network partition, the command exits before the next one star
     const first = start(['run', ...mode, '--ttl', '2s', '--grace', '3s', 'x', '--', ...SLOW_TO_EXIT], {
       env: { HALOCKSMITH_URL: proxy.url },
     })
-    await first.prints(/ready/)
+    await first.waitForOutput(/ready/)
     const next = start(['run', ...nextMode, 'x', '--', 'sh', '-c', NOW])
-    await until(async () => (await redis.keys('*:queue')).length === 1, { what: 'the next invocation is waiting', timeoutMs: 20_000 })
+    await until(async () => (await redis.keys('*:queue')).length === 1, {
+      description: 'the next invocation is waiting',
+      timeoutMs: 20_000,
+    })
     proxy.blackHole()
-    const { code, out } = await next.ended
+    const { code, out } = await next.exited
     expect(code).toBe(0)
-    await first.prints(/\d{16}/)
+    await first.waitForOutput(/\d{16}/)
     expect(lastLine(first.out)).toBeLessThan(lastLine(out))
     expect(first.err).toContain(`ending the command: the lock "x" can't be renewed`)
     // With --lead, the invocation keeps waiting for the server in order to lead again.
-    if (mode[0] !== '--lead') expect(await first.ended).toMatchObject({ code: 75 })
+    if (mode[0] !== '--lead') expect(await first.exited).toMatchObject({ code: 75 })
   })
 
   test('with a command that ignores SIGTERM', async () => {
     const proxy = await startProxy(redis.server)
     const first = start(['run', '--ttl', '2s', '--grace', '1s', 'x', '--', ...IGNORES_SIGTERM], { env: { HALOCKSMITH_URL: proxy.url } })
-    const pid = await first.prints(/ready (\d+)/)
+    const pid = await first.waitForOutput(/ready (\d+)/)
     const next = start(['run', 'x', '--', 'sh', '-c', 'kill -0 "$0" || echo gone', pid])
-    await until(async () => (await redis.keys('*:queue')).length === 1, { what: 'the next invocation is waiting', timeoutMs: 20_000 })
+    await until(async () => (await redis.keys('*:queue')).length === 1, {
+      description: 'the next invocation is waiting',
+      timeoutMs: 20_000,
+    })
     proxy.blackHole()
-    expect(await next.ended).toMatchObject({ code: 0, out: 'gone\n' })
+    expect(await next.exited).toMatchObject({ code: 0, out: 'gone\n' })
   })
 })
 
 test('when the invocation is killed, its command exits before the next one starts', async () => {
   const first = start(['run', '--ttl', '1s', '--grace', '4s', 'x', '--', ...IGNORES_SIGTERM])
-  const pid = await first.prints(/ready (\d+)/)
+  const pid = await first.waitForOutput(/ready (\d+)/)
   const next = start(['run', 'x', '--', 'sh', '-c', 'kill -0 "$0" || echo gone', pid])
-  await until(async () => (await redis.keys('*:queue')).length === 1, { what: 'the next invocation is waiting', timeoutMs: 20_000 })
+  await until(async () => (await redis.keys('*:queue')).length === 1, { description: 'the next invocation is waiting', timeoutMs: 20_000 })
   first.child.kill('SIGKILL')
-  expect(await next.ended).toMatchObject({ code: 0, out: 'gone\n' })
+  expect(await next.exited).toMatchObject({ code: 0, out: 'gone\n' })
 })
 
 test('a leader whose command was terminated in time leads again when the server is reachable', async () => {
   const proxy = await startProxy(redis.server)
   const env = { HALOCKSMITH_URL: proxy.url }
   const leader = start(['run', '--lead', '--ttl', '1s', '--grace', '1m', 'x', '--', 'sh', '-c', 'echo "leads $$"; exec sleep 60'], { env })
-  await leader.prints(/leads/)
+  await leader.waitForOutput(/leads/)
   proxy.refuse()
-  proxy.cut()
-  await leader.prints(/ending the command/)
-  await proxy.pass()
-  await until(() => leader.out.match(/leads/g)?.length === 2, { what: 'the leader leads again', timeoutMs: 90_000 })
+  proxy.resetConnections()
+  await leader.waitForOutput(/ending the command/)
+  await proxy.clearFaults()
+  await until(() => leader.out.match(/leads/g)?.length === 2, { description: 'the leader leads again', timeoutMs: 90_000 })
 })
 
 test('a command that waited for its lock starts with a full lease', async () => {
   const first = start(['run', 'x', '--', 'sh', '-c', 'echo ready; sleep 1'])
-  await first.prints(/ready/)
+  await first.waitForOutput(/ready/)
   const next = start(['run', 'x', '--', 'sh', '-c', 'echo begun; exec sleep 60'])
-  await next.prints(/begun/)
+  await next.waitForOutput(/begun/)
   const [held] = (JSON.parse((await call('show', '--json', 'x')).out) as { held: { expiresInMs: number }[] }).held
   expect(held!.expiresInMs).toBeGreaterThan(35_000)
 })

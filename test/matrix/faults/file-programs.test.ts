@@ -1,44 +1,44 @@
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { OtherDatabase } from '../../support/file/databases.js'
-import { useFolders } from '../../support/file/locks.js'
-import { tempFolder } from '../../support/file/sqlite.js'
-import { checkIntervals, type HistoryRecord, inOrder, readEvents } from '../../support/histories/history.js'
-import { waitersOf } from '../../support/locksmiths.js'
-import { tempFile } from '../../support/processes/contention.js'
+import { useFileLocksmiths } from '../../support/file/locks.js'
+import { RemoteDatabase } from '../../support/file/remote-database.js'
+import { createTempDir } from '../../support/file/temp-dir.js'
+import { checkIntervals, type HoldRecord, readEvents, sortByTime } from '../../support/histories/history.js'
+import { waitForWaiters } from '../../support/locksmiths.js'
+import { createTempFile } from '../../support/processes/contention.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { settles } from '../../support/util/settles.js'
 
 /** The SQLite store in realistic process setups. */
 
-const createTestLocksmith = useFolders()
+const createTestLocksmith = useFileLocksmiths()
 const spawnWorker = useWorkers()
 
 const CLUSTER = new URL('../../support/file/cluster.mjs', import.meta.url)
 const SCRIPT = new URL('../../support/file/short-script.mjs', import.meta.url)
 
 test('a killed cluster worker loses its locks although the cluster primary is still running', async () => {
-  const dir = tempFolder()
+  const dir = createTempDir()
   const locksmith = createTestLocksmith(dir)
   const program = spawnWorker(CLUSTER, { url: `file:${dir}`, workers: 3 })
   for (let remaining = 3; remaining > 0; remaining--) await program.next('started')
   program.send({ type: 'ask' })
   const { pid } = await program.next('has it')
   program.send({ type: 'ask' })
-  await waitersOf(locksmith, 'k')
+  await waitForWaiters(locksmith, 'k')
   program.send({ type: 'kill', pid })
   const nextWaiter = await settles(program.next('has it'))
 
   // A waiter outside the cluster acquires the lock too.
   const next = locksmith.acquire('k')
-  await waitersOf(locksmith, 'k')
+  await waitForWaiters(locksmith, 'k')
   program.send({ type: 'kill', pid: nextWaiter.pid })
   await settles(next)
 })
 
 test('a burst of short scripts runs one at a time, and none waits for a lease to expire', async () => {
-  const url = `file:${tempFolder()}`
-  const witnessFile = tempFile('history')
+  const url = `file:${createTempDir()}`
+  const witnessFile = createTempFile('history')
   const scripts = { left: 24, concurrency: 8 }
   const run = async () => {
     while (scripts.left-- > 0) {
@@ -49,16 +49,17 @@ test('a burst of short scripts runs one at a time, and none waits for a lease to
   // The scripts' leases last ten minutes.
   await Promise.all(Array.from({ length: scripts.concurrency }, run))
 
-  const events = inOrder(readEvents(witnessFile))
-  const records = events.filter((event): event is HistoryRecord => event.kind === 'in' || event.kind === 'out')
-  expect(checkIntervals(records, 1)).toEqual({ entries: 24, maxInside: 1, violations: [] })
+  const events = sortByTime(readEvents(witnessFile))
+  const records = events.filter((event): event is HoldRecord => event.kind === 'in' || event.kind === 'out')
+  expect(checkIntervals(records, 1)).toEqual({ entries: 24, maxPermitsInUse: 1, violations: [] })
 })
 
 describe('an otherwise idle process', () => {
-  const run = (dir: string, scenario: string) => spawnWorker('leaving.cjs', {}, { env: { REDIS_URL: `file:${dir}`, SCENARIO: scenario } })
+  const run = (dir: string, scenario: string) =>
+    spawnWorker('exit-scenarios.cjs', {}, { env: { REDIS_URL: `file:${dir}`, SCENARIO: scenario } })
 
   test.each(['holds', 'acquires and releases'])('exits on its own when it %s', async (scenario) => {
-    const dir = tempFolder()
+    const dir = createTempDir()
     const program = run(dir, scenario)
     expect(await program.exited).toEqual({ code: 0, signal: null })
     expect(program.output).toBe('')
@@ -66,7 +67,7 @@ describe('an otherwise idle process', () => {
   })
 
   test.each(['waits for a busy lock', 'waits in a worker thread'])('stays alive while it %s', async (scenario) => {
-    const dir = tempFolder()
+    const dir = createTempDir()
     const lock = await createTestLocksmith(dir).acquire('taken')
     const program = run(dir, scenario)
     await program.next('ready')
@@ -79,9 +80,9 @@ describe('an otherwise idle process', () => {
   })
 
   test('stays alive until a write that another transaction blocks has completed', async () => {
-    const dir = tempFolder()
+    const dir = createTempDir()
     await createTestLocksmith(dir).acquire('another')
-    const other = new OtherDatabase(join(dir, 'locks.db'))
+    const other = new RemoteDatabase(join(dir, 'locks.db'))
     await other.run('BEGIN IMMEDIATE')
     const program = run(dir, 'acquires and releases')
     // The program runs into the open transaction: this wait is longer than its startup and shorter than its timeout.

@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'
-import { TimeLimit } from '../../../src/store/redis/time-limit.js'
-import { CLUSTER_LIBRARIES, type Library, OUR_CLUSTER, type Seed } from '../../support/clients/libraries.js'
+import { AdaptiveTimeout } from '../../../src/store/redis/pipeline/adaptive-timeout.js'
+import { BUILTIN_CLUSTER_LIBRARY, CLUSTER_LIBRARIES, type Library, type Seed } from '../../support/clients/libraries.js'
 import { useCluster } from '../../support/servers/cluster.js'
-import { type Link, type RedisProxy, startProxy } from '../../support/servers/proxy.js'
+import { type ProxyConnection, type RedisProxy, startProxy } from '../../support/servers/proxy.js'
 import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 import { representsAdapter } from '../adapters.js'
@@ -13,7 +13,7 @@ import { representsAdapter } from '../adapters.js'
 const cluster = useCluster({ replicas: 0, nodeTimeoutMs: 60_000 })
 // A single attempt times out after two seconds, and detecting the dead connection takes one of them. A busy machine may need more than the
 // other.
-vi.spyOn(TimeLimit.prototype, 'ms', 'get').mockReturnValue(15_000)
+vi.spyOn(AdaptiveTimeout.prototype, 'timeoutMs', 'get').mockReturnValue(15_000)
 /** Enough names to cover all nodes. */
 const names = Array.from({ length: 12 }, (_, i) => `lock ${i}`)
 const cleanups: (() => Promise<unknown>)[] = []
@@ -42,11 +42,13 @@ async function announce(ports: readonly number[]): Promise<void> {
       )
       return announced.every((nodePorts) => JSON.stringify([...new Set(nodePorts)].sort()) === JSON.stringify(expected))
     },
-    { what: 'all nodes announce the new ports' },
+    { description: 'all nodes announce the new ports' },
   )
 }
 
-const LIBRARIES = [OUR_CLUSTER, ...CLUSTER_LIBRARIES.filter(representsAdapter)].map((library) => [library.name, library] as const)
+const LIBRARIES = [BUILTIN_CLUSTER_LIBRARY, ...CLUSTER_LIBRARIES.filter(representsAdapter)].map(
+  (library) => [library.name, library] as const,
+)
 
 async function createClusterLocksmith({ connect }: Library<readonly Seed[]>): Promise<Locksmith> {
   const { client, dispose } = await connect(proxies.map(({ host, port }) => ({ host, port })))
@@ -56,7 +58,8 @@ async function createClusterLocksmith({ connect }: Library<readonly Seed[]>): Pr
 }
 
 /** The subscriber connections. */
-const getSubscriberLinks = (): Link[] => proxies.flatMap(({ links }) => [...links].filter(({ subscribed }) => subscribed))
+const getSubscriberLinks = (): ProxyConnection[] =>
+  proxies.flatMap(({ connections: links }) => [...links].filter(({ subscribed }) => subscribed))
 
 test.each(LIBRARIES)('%s: acquires locks on all nodes over new connections', async (_, library) => {
   const [locksmith, other] = [await createClusterLocksmith(library), await createClusterLocksmith(library)]
@@ -74,10 +77,10 @@ test.each(LIBRARIES)('%s: a waiter resubscribes after all its subscriber connect
   const holderLinks = new Set(getSubscriberLinks())
   const waiting = (await createClusterLocksmith(library)).acquire('lock')
   const getWaiterLinks = () => getSubscriberLinks().filter((link) => !holderLinks.has(link))
-  await until(() => getWaiterLinks().length > 0, { what: 'the waiter has subscribed' })
+  await until(() => getWaiterLinks().length > 0, { description: 'the waiter has subscribed' })
   const dropped = new Set(getWaiterLinks())
   for (const proxy of proxies) proxy.blackHole((link) => dropped.has(link))
-  await until(() => getWaiterLinks().some((link) => !dropped.has(link)), { what: 'the waiter has resubscribed', timeoutMs: 15_000 })
+  await until(() => getWaiterLinks().some((link) => !dropped.has(link)), { description: 'the waiter has resubscribed', timeoutMs: 15_000 })
   await held.release()
   await (await settles(waiting)).release()
 })

@@ -1,27 +1,35 @@
 import { expect, test } from 'vitest'
-import { safetyMarginMs } from '../../../src/util/validity.js'
-import { abortedBefore, type Entry, endOf, failure, type Lab, useLabs, VIAS } from '../../support/faults/lab.js'
+import { safetyMarginMs } from '../../../src/util/time/lease-timing.js'
+import {
+  abortedBefore,
+  CLIENT_KINDS,
+  expectRejection,
+  type FaultFixture,
+  getServerExpiryMs,
+  type LoggedEvent,
+  useFaultFixtures,
+} from '../../support/faults/fixture.js'
 
 /** C6, S10: high latency. Locking stays correct, and the client never overestimates a lease. */
 
-const openFixture = useLabs()
+const openFixture = useFaultFixtures()
 
 /** The current remaining lease according to the server. */
-async function getServerRemainingMs(fixture: Lab): Promise<number> {
+async function getServerRemainingMs(fixture: FaultFixture): Promise<number> {
   const [[seconds, micros], { ends }] = await Promise.all([fixture.redis.command('TIME'), fixture.state()])
   return Number(ends) - (Number(seconds) * 1_000 + Math.floor(Number(micros) / 1_000))
 }
 
 /** The lock's events, except for renewals that timed out after two seconds: a busy machine can stall that long. */
-function getEventKinds({ diary }: Lab): string[] {
-  const isTimeout = ({ kind, message }: Entry) => kind === 'unknown' && String(message.error).includes('no answer within 2000 ms')
+function getEventKinds({ events: diary }: FaultFixture): string[] {
+  const isTimeout = ({ kind, message }: LoggedEvent) => kind === 'unknown' && String(message.error).includes('no answer within 2000 ms')
   return diary.entries.filter((entry) => entry.kind !== 'held' && !isTimeout(entry)).map(({ kind }) => kind)
 }
 
 test.concurrent('300 ms each way: the remaining lease is reduced by the round trip of the grant', async (context) => {
   const delayMs = 300
   const fixture = await openFixture(context)
-  const locksmith = await fixture.locksmith()
+  const locksmith = await fixture.createLocksmith()
   await fixture.warmUp(locksmith)
   fixture.proxy.delay(delayMs)
   const ttlMs = 10_000
@@ -38,23 +46,23 @@ test.concurrent('300 ms each way: the remaining lease is reduced by the round tr
   expect(await lock.release()).toEqual({ released: true })
 })
 
-test.concurrent.for(VIAS)('%s, 500 ms each way from the first connection: acquires and releases', async (via, context) => {
+test.concurrent.for(CLIENT_KINDS)('%s, 500 ms each way from the first connection: acquires and releases', async (via, context) => {
   const fixture = await openFixture(context)
   fixture.proxy.delay(500)
-  const locksmith = await fixture.locksmith({ via, ttlMs: 10_000 })
+  const locksmith = await fixture.createLocksmith({ via, ttlMs: 10_000 })
   const lock = await locksmith.acquire(fixture.name, { waitMs: 30_000 })
   expect(await lock.release()).toEqual({ released: true })
 })
 
 test.concurrent('500 ms each way: a waiter acquires the lock and keeps a six-second lease', async (context) => {
   const fixture = await openFixture(context)
-  const [locksmith, other] = [await fixture.locksmith({ ttlMs: 6_000 }), await fixture.locksmith({ direct: true })]
+  const [locksmith, other] = [await fixture.createLocksmith({ ttlMs: 6_000 }), await fixture.createLocksmith({ direct: true })]
   await fixture.warmUp(locksmith)
   const first = await other.acquire(fixture.name)
   const waiting = locksmith.acquire(fixture.name)
-  await fixture.diary.seen('waiting')
+  await fixture.events.waitFor('waiting')
   fixture.proxy.delay(500)
-  const renewals = fixture.proxy.onCommand(fixture.carries('R'), 'pass')
+  const renewals = fixture.proxy.onCommand(fixture.matchOperation('R'), 'pass')
   await first.release()
   const lock = await waiting
   const { signal } = lock
@@ -67,44 +75,44 @@ test.concurrent('500 ms each way: a waiter acquires the lock and keeps a six-sec
 
 test.concurrent('never grants a lease that is shorter than the round trip', async (context) => {
   const fixture = await openFixture(context)
-  const locksmith = await fixture.locksmith()
+  const locksmith = await fixture.createLocksmith()
   await fixture.warmUp(locksmith)
   fixture.proxy.delay(200)
-  const error = await failure(locksmith.acquire(fixture.name, { ttlMs: 300, waitMs: 2_500 }))
+  const error = await expectRejection(locksmith.acquire(fixture.name, { ttlMs: 300, waitMs: 2_500 }))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: fixture.name })
   expect(error.message).toContain('its lease of 300 ms')
-  expect(await failure(locksmith.tryAcquire(fixture.name, { ttlMs: 300 }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+  expect(await expectRejection(locksmith.tryAcquire(fixture.name, { ttlMs: 300 }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   await fixture.eventually(async () => expect(await fixture.holders()).toEqual([]))
-  expect(fixture.diary.all('granted')).toEqual([])
+  expect(fixture.events.all('granted')).toEqual([])
 })
 
 test.concurrent('never grants a lease when the round trip grows beyond it during the wait', async (context) => {
   const fixture = await openFixture(context)
-  const [locksmith, other] = [await fixture.locksmith({ ttlMs: 100 }), await fixture.locksmith({ direct: true })]
+  const [locksmith, other] = [await fixture.createLocksmith({ ttlMs: 100 }), await fixture.createLocksmith({ direct: true })]
   await fixture.warmUp(locksmith)
   const held = await other.acquire(fixture.name)
-  const waiting = failure(locksmith.acquire(fixture.name, { waitMs: 2_500 }))
-  await fixture.diary.seen('waiting')
+  const waiting = expectRejection(locksmith.acquire(fixture.name, { waitMs: 2_500 }))
+  await fixture.events.waitFor('waiting')
   fixture.proxy.delay(150)
   await held.release()
   expect(await waiting).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-  expect(fixture.diary.all('granted')).toHaveLength(1)
+  expect(fixture.events.all('granted')).toHaveLength(1)
 })
 
 test.concurrent('reports a lease slightly longer than the round trip as lost before it expires on the server', async (context) => {
   const fixture = await openFixture(context)
-  const locksmith = await fixture.locksmith()
+  const locksmith = await fixture.createLocksmith()
   await fixture.warmUp(locksmith)
   fixture.proxy.delay(300)
   const ttlMs = 900
   const lock = await locksmith.acquire(fixture.name, { ttlMs, autoExtend: false })
   expect(lock.remainingMs).toBeLessThanOrEqual(ttlMs - 600 - safetyMarginMs(ttlMs))
-  await abortedBefore(lock.signal, endOf(performance.now() + lock.remainingMs, ttlMs))
+  await abortedBefore(lock.signal, getServerExpiryMs(performance.now() + lock.remainingMs, ttlMs))
 })
 
 test.concurrent('low bandwidth: twelve claims acquire the lock in turn', async (context) => {
   const fixture = await openFixture(context)
-  const locksmith = await fixture.locksmith({ ttlMs: 10_000 })
+  const locksmith = await fixture.createLocksmith({ ttlMs: 10_000 })
   await fixture.warmUp(locksmith)
   fixture.proxy.throttle(4_000)
   let holders = 0
@@ -123,12 +131,12 @@ test.concurrent('low bandwidth: twelve claims acquire the lock in turn', async (
 
 test.concurrent('replies delayed by 100 ms: short leases are renewed in time', async (context) => {
   const fixture = await openFixture(context)
-  const locksmith = await fixture.locksmith({ ttlMs: 3_000 })
+  const locksmith = await fixture.createLocksmith({ ttlMs: 3_000 })
   await fixture.warmUp(locksmith)
   fixture.proxy.delay({ toClientMs: 100 })
   const lock = await locksmith.acquire(fixture.name)
   const { signal } = lock
-  const renewals = fixture.proxy.onCommand(fixture.carries('R'), 'pass')
+  const renewals = fixture.proxy.onCommand(fixture.matchOperation('R'), 'pass')
   await renewals.hit(4)
   expect(signal.aborted).toBe(false)
   expect(await lock.release()).toEqual({ released: true })
@@ -137,7 +145,10 @@ test.concurrent('replies delayed by 100 ms: short leases are renewed in time', a
 
 test.concurrent('a server blocked by other clients for 100 ms at a time: locks are held and handed off', async (context) => {
   const fixture = await openFixture(context, { args: ['--enable-debug-command', 'local'] })
-  const [locksmith, other] = [await fixture.locksmith({ ttlMs: 3_000 }), await fixture.locksmith({ ttlMs: 3_000, direct: true })]
+  const [locksmith, other] = [
+    await fixture.createLocksmith({ ttlMs: 3_000 }),
+    await fixture.createLocksmith({ ttlMs: 3_000, direct: true }),
+  ]
   await fixture.warmUp(locksmith, other)
   const otherClient = await fixture.redis.connect()
   let isBusy = true
@@ -145,7 +156,7 @@ test.concurrent('a server blocked by other clients for 100 ms at a time: locks a
     while (isBusy) await otherClient.command('DEBUG', 'SLEEP', '0.1')
   }
   const busy = keepBusy()
-  const renewals = fixture.proxy.onCommand(fixture.carries('R'), 'pass')
+  const renewals = fixture.proxy.onCommand(fixture.matchOperation('R'), 'pass')
   const lock = await locksmith.acquire(fixture.name)
   const { signal } = lock
   const waiting = other.acquire(fixture.name)
@@ -158,5 +169,5 @@ test.concurrent('a server blocked by other clients for 100 ms at a time: locks a
   expect(await next.release()).toEqual({ released: true })
   isBusy = false
   await busy
-  expect(fixture.diary.all('lost')).toEqual([])
+  expect(fixture.events.all('lost')).toEqual([])
 })

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import { errorOf, waitersOf } from '../../support/locksmiths.js'
+import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
 import { stopPolling } from '../../support/processes/polling.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'
-import { expectNoSecret, useLocksInPostgres } from '../../support/servers/postgres-locks.js'
+import { expectNoSecret, usePostgresLocksmiths } from '../../support/servers/postgres-locks.js'
 import type { Login } from '../../support/servers/postgres-server.js'
 import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
@@ -11,15 +11,15 @@ import { until } from '../../support/util/until.js'
 /** Server settings that cancel statements, terminate sessions or limit connections. */
 
 const postgres = usePostgres({ settings: { max_connections: 20, superuser_reserved_connections: 5 } })
-const createTestLocksmith = useLocksInPostgres()
+const createTestLocksmith = usePostgresLocksmiths()
 useWorkers()
 
 const CREATE_PRIVILEGES = ['CREATE ON SCHEMA public']
 
 /** Creates a database and a role with these settings. They do not apply to the test's own statements, which may be slow. */
 async function createRole(...settings: string[]): Promise<{ database: TestDatabase; app: Login }> {
-  const database = await postgres.database()
-  const app = await database.user(CREATE_PRIVILEGES)
+  const database = await postgres.createDatabase()
+  const app = await database.createUser(CREATE_PRIVILEGES)
   for (const setting of settings) await database.query(`ALTER ROLE "${app.user}" SET ${setting}`)
   return { database, app }
 }
@@ -37,7 +37,7 @@ test('idle_session_timeout: waiters are still woken, and sessions do not accumul
   const [a, b] = [createTestLocksmith({ url: database.url(app) }), createTestLocksmith({ url: database.url(app) })]
   const lock = await a.acquire('k')
   const waiting = b.acquire('k')
-  await waitersOf(a, 'k')
+  await waitForWaiters(a, 'k')
   const before = await countSessions(database)
   // Each time an idle session of the test times out, a session of the locksmiths could time out too.
   for (let round = 0; round < 10; round++) {
@@ -58,8 +58,8 @@ test('statement_timeout and lock_timeout: a claim blocked by another transaction
   await other.query('BEGIN; SELECT FROM halocksmith FOR UPDATE')
   const waiting = locksmith.acquire('k')
   const countBlocked = async () => (await database.query("SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock'")).length
-  await until(countBlocked, { what: 'the statement is blocked' })
-  await until(async () => (await countBlocked()) === 0, { what: 'the statement is canceled' })
+  await until(countBlocked, { description: 'the statement is blocked' })
+  await until(async () => (await countBlocked()) === 0, { description: 'the statement is canceled' })
   await other.query('COMMIT')
   await other.end()
   await settles(waiting)
@@ -83,7 +83,7 @@ describe('when max_connections is reached', () => {
     const clients = await exhaustConnections(database, app)
     const locksmith = createTestLocksmith({ url: database.url(app) })
     const waiting = locksmith.acquire('k')
-    const error = await errorOf(locksmith.acquire('other', { waitMs: 1_000 }))
+    const error = await getRejection(locksmith.acquire('other', { waitMs: 1_000 }))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringMatching(/connection/) })
     expect(error.message).toMatch(/max_connections|too many|reserved/)
     expectNoSecret(error, app.password)
@@ -106,12 +106,12 @@ describe('when max_connections is reached', () => {
 })
 
 test('a locksmith uses two connections, regardless of the number of locks and waiters', async () => {
-  const database = await postgres.database()
+  const database = await postgres.createDatabase()
   const [a, b] = [createTestLocksmith({ url: database.url() }), createTestLocksmith({ url: database.url() })]
   const names = Array.from({ length: 200 }, (_, i) => `${i}`)
   const locks = await Promise.all(names.map((name) => a.acquire(name)))
   const waiting = names.map((name) => b.acquire(name))
-  await until(async () => (await a.query()).pending.length === names.length, { what: 'all claims are waiting', timeoutMs: 20_000 })
+  await until(async () => (await a.query()).pending.length === names.length, { description: 'all claims are waiting', timeoutMs: 20_000 })
   expect((await countSessions(database)).now).toBeLessThanOrEqual(4)
   await Promise.all(locks.map((lock) => lock.release()))
   await Promise.all(waiting)

@@ -1,19 +1,19 @@
 import { afterEach, expect, test, vi } from 'vitest'
-import { type Lab, useLabs } from '../../support/faults/lab.js'
-import { startIndependents } from '../../support/servers/independents.js'
+import { type FaultFixture, useFaultFixtures } from '../../support/faults/fixture.js'
+import { startQuorumServers } from '../../support/servers/quorum.js'
 import { settles } from '../../support/util/settles.js'
 
 /** S9: the wall clock of a process is stepped. Not concurrent, because the whole process shares the clock. */
 
-const openFixture = useLabs()
+const openFixture = useFaultFixtures()
 const DAY_MS = 24 * 3_600_000
 /** Two thirds of the lease remain when a renewal is due, so the process can stall for that long. */
 const TTL_MS = 3_000
 const STEPS = { 'a day ahead': DAY_MS, 'a day back': -DAY_MS }
 
 const wall = vi.hoisted(() => ({ steppedMs: 0 }))
-vi.mock('../../../src/util/node.js', async (original) => {
-  const node = await original<typeof import('../../../src/util/node.js')>()
+vi.mock('../../../src/util/time/native-timers.js', async (original) => {
+  const node = await original<typeof import('../../../src/util/time/native-timers.js')>()
   return { ...node, wallMs: () => node.wallMs() + wall.steppedMs }
 })
 afterEach(() => stepWallClock(0))
@@ -22,12 +22,12 @@ function stepWallClock(byMs: number): void {
   wall.steppedMs = byMs
 }
 
-async function holdAndWait(fixture: Lab) {
-  const [locksmith, other] = [await fixture.locksmith({ ttlMs: TTL_MS }), await fixture.locksmith()]
+async function holdAndWait(fixture: FaultFixture) {
+  const [locksmith, other] = [await fixture.createLocksmith({ ttlMs: TTL_MS }), await fixture.createLocksmith()]
   await fixture.warmUp(locksmith, other)
   const lock = await locksmith.acquire(fixture.name)
   const waiting = other.acquire(fixture.name, { waitMs: 60_000 })
-  await fixture.diary.seen('waiting')
+  await fixture.events.waitFor('waiting')
   return { lock, waiting, other }
 }
 
@@ -37,7 +37,7 @@ test.for(Object.entries(STEPS))('%s: locks are renewed, waiters are granted, and
   const { signal } = lock
   stepWallClock(byMs)
   // The second renewal is scheduled after the clock step.
-  await fixture.proxy.onCommand(fixture.carries('R'), 'pass').hit(2)
+  await fixture.proxy.onCommand(fixture.matchOperation('R'), 'pass').hit(2)
   expect([lock.state, signal.aborted]).toEqual(['held', false])
   expect(lock.remainingMs).toBeLessThanOrEqual(TTL_MS)
   await expect(settles(other.acquire(fixture.name, { waitMs: 100 }))).rejects.toMatchObject({ code: 'LOCK_TIMEOUT' })
@@ -56,7 +56,7 @@ const DATES = {
   'in 2300': 1e13,
 }
 test.for(Object.entries(DATES))('%s: fencing tokens that the process proposes to a quorum still increase', async ([, byMs], { skip }) => {
-  const { make } = await startIndependents(3, skip)
+  const { createLocksmith: make } = await startQuorumServers(3, skip)
   const [before, other] = [make(), make()]
   const { fencingToken } = await before.using('k', async (lock) => lock)
   const tokens = [fencingToken]

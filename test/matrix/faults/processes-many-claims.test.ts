@@ -2,12 +2,12 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
-import { useLabs } from '../../support/faults/lab.js'
-import { HANDING_ON } from '../../support/mode.mjs'
+import { useFaultFixtures } from '../../support/faults/fixture.js'
+import { DEFAULT_HANDOFF } from '../../support/mode.mjs'
 
 /** P9: one process makes 100,000 claims on one name. */
 
-const openFixture = useLabs()
+const openFixture = useFaultFixtures()
 const CLAIMS = 100_000
 const isAborted = (i: number): boolean => i % 3 === 1
 
@@ -23,7 +23,7 @@ test('the claims are a single waiter in Redis, and those not aborted acquire the
   timeout: 180_000,
 }, async (context) => {
   const fixture = await openFixture(context)
-  const [holder, locksmith] = [await fixture.locksmith(), await fixture.locksmith(HANDING_ON)]
+  const [holder, locksmith] = [await fixture.createLocksmith(), await fixture.createLocksmith(DEFAULT_HANDOFF)]
   await fixture.warmUp(holder, locksmith)
   const held = await holder.acquire(fixture.name)
   const controller = new AbortController()
@@ -41,7 +41,7 @@ test('the claims are a single waiter in Redis, and those not aborted acquire the
   const heap = [heapBytes()]
   for (const half of [1, 2]) {
     while (claims.length < (CLAIMS / 2) * half) claims.push(claim(claims.length))
-    await fixture.waitersAre(1)
+    await fixture.waitForWaiters(1)
     heap.push(heapBytes())
   }
   const [before = 0, middle = 0, after = 0] = heap

@@ -1,9 +1,9 @@
 import { describe, expect, inject, onTestFinished, test } from 'vitest'
 import { type RedisServer, startRedis } from '../../../scripts/redis-server.mjs'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'
-import { errorOf } from '../../support/locksmiths.js'
-import { inMode } from '../../support/mode.mjs'
-import { onOwnPort } from '../../support/servers/ports.js'
+import { getRejection } from '../../support/locksmiths.js'
+import { withModeOptions } from '../../support/mode.mjs'
+import { withReservedPort } from '../../support/servers/ports.js'
 import { startProxy } from '../../support/servers/proxy.js'
 import { eventually, until } from '../../support/util/until.js'
 
@@ -17,11 +17,11 @@ async function startQuorum(middleArgs: readonly string[]): Promise<{ servers: Re
   const redis = inject('redisProgram')
   if (redis.path === null) throw new Error(redis.reason)
   const servers = await Promise.all(
-    [KEEPS_DATA, middleArgs, KEEPS_DATA].map((args) => onOwnPort((port) => startRedis({ port, args, redis }))),
+    [KEEPS_DATA, middleArgs, KEEPS_DATA].map((args) => withReservedPort((port) => startRedis({ port, args, redis }))),
   )
   onTestFinished(async () => void (await Promise.all(servers.map((server) => server.stop()))))
   const nodes = servers.map(({ port }) => port)
-  const [holder, other] = [createLocksmith(inMode({ nodes })), createLocksmith(inMode({ nodes }))]
+  const [holder, other] = [createLocksmith(withModeOptions({ nodes })), createLocksmith(withModeOptions({ nodes }))]
   onTestFinished(async () => void (await Promise.all([holder, other].map((locksmith) => locksmith.close()))))
   for (const locksmith of [holder, other]) await (await locksmith.acquire('before')).release()
   return { servers, holder, other }
@@ -43,11 +43,11 @@ async function acquireThenRestart(middleArgs: readonly string[]) {
 describe.skipIf(inject('redisProgram').path === null)('a server that restarts', () => {
   test('from an old snapshot does not vote for a lock whose grant it has lost', async () => {
     const { lock, other } = await acquireThenRestart([])
-    const error = await errorOf(other.acquire('k', { waitMs: 2_000 }))
+    const error = await getRejection(other.acquire('k', { waitMs: 2_000 }))
     expect(lock.state).toBe('held')
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     // On a slow machine the servers may have restarted too late for the first error to include NOVOTE.
-    await eventually(async () => expect((await errorOf(other.tryAcquire('k'))).message).toContain('NOVOTE'))
+    await eventually(async () => expect((await getRejection(other.tryAcquire('k'))).message).toContain('NOVOTE'))
   })
 
   test('from an old snapshot is quarantined for the longest lease, which it learns from its peers', async () => {
@@ -57,20 +57,20 @@ describe.skipIf(inject('redisProgram').path === null)('a server that restarts', 
     // The holder never reaches the third server.
     const proxy = await startProxy(third)
     proxy.refuse()
-    const holder = createLocksmith(inMode({ nodes: [first.port, second.port, proxy.port] }))
+    const holder = createLocksmith(withModeOptions({ nodes: [first.port, second.port, proxy.port] }))
     onTestFinished(() => holder.close())
     const lock = await holder.acquire('k', { ttlMs: 60_000, autoExtend: false })
     await second.kill()
     await second.start()
     await first.pause()
-    expect(await errorOf(other.acquire('k', { waitMs: 1_500 }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+    expect(await getRejection(other.acquire('k', { waitMs: 1_500 }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     first.resume()
     await until(
       async () => {
         expect(await other.tryAcquire('k').catch(() => null)).toBeNull()
         return (await second.command('HGET', '__halocksmith:voter', 'longest')) === '60000'
       },
-      { what: 'the restarted server has learned of the 60 s lease', timeoutMs: 10_000 },
+      { description: 'the restarted server has learned of the 60 s lease', timeoutMs: 10_000 },
     )
     const [mayVoteAt, [seconds]] = (await Promise.all([
       second.command('HGET', '__halocksmith:voter', 'until'),

@@ -1,31 +1,31 @@
 import { expect, test } from 'vitest'
 import type { HeldLock } from '../../../src/locks/held-lock.js'
-import { type Lab, useLabs } from '../../support/faults/lab.js'
+import { type FaultFixture, useFaultFixtures } from '../../support/faults/fixture.js'
 import { stepClockBack } from '../../support/faults/stepped-clock.js'
-import { IN_ORDER } from '../../support/mode.mjs'
+import { NO_HANDOFF } from '../../support/mode.mjs'
 import { settles } from '../../support/util/settles.js'
 
 /** S8: the server's clock is stepped, so that its stored timestamps are an hour ahead or an hour behind. */
 
-const openFixture = useLabs()
+const openFixture = useFaultFixtures()
 const HOUR_MS = 3_600_000
 const TTL_MS = 2_500
 
-const stepBack = ({ redis, keys, name }: Lab, byMs = HOUR_MS) => stepClockBack(redis, keys.stateKey(name), byMs)
-const stepForward = (fixture: Lab) => stepBack(fixture, -HOUR_MS)
+const stepBack = ({ redis, keys, name }: FaultFixture, byMs = HOUR_MS) => stepClockBack(redis, keys.stateKey(name), byMs)
+const stepForward = (fixture: FaultFixture) => stepBack(fixture, -HOUR_MS)
 
 /** Options for a lock that is never renewed or released, as if its process had crashed. */
 const abandoned = { ttlMs: TTL_MS, autoExtend: false }
 
-type AcquireLocks = (fixture: Lab) => Promise<HeldLock[]>
+type AcquireLocks = (fixture: FaultFixture) => Promise<HeldLock[]>
 const HOLDERS: Record<string, AcquireLocks> = {
-  'a mutex': async (fixture) => [await (await fixture.locksmith()).acquire(fixture.name, abandoned)],
+  'a mutex': async (fixture) => [await (await fixture.createLocksmith()).acquire(fixture.name, abandoned)],
   'all permits of a semaphore': async (fixture) => {
-    const semaphore = (await fixture.locksmith()).semaphore(fixture.name, 2)
+    const semaphore = (await fixture.createLocksmith()).semaphore(fixture.name, 2)
     return [await semaphore.acquire(abandoned), await semaphore.acquire(abandoned)]
   },
   'a shared read lock': async (fixture) => {
-    const { read } = (await fixture.locksmith()).readWriteLock(fixture.name)
+    const { read } = (await fixture.createLocksmith()).readWriteLock(fixture.name)
     return [await read.acquire(abandoned), await read.acquire(abandoned)]
   },
 }
@@ -33,7 +33,7 @@ const HOLDERS: Record<string, AcquireLocks> = {
 for (const [what, acquireLocks] of Object.entries(HOLDERS)) {
   test.concurrent(`back an hour: without renewals, ${what} can be acquired again after the lease, and tokens increase`, async (context) => {
     const fixture = await openFixture(context)
-    const [locks, next] = [await acquireLocks(fixture), await fixture.locksmith()]
+    const [locks, next] = [await acquireLocks(fixture), await fixture.createLocksmith()]
     await fixture.warmUp(next)
     await stepBack(fixture)
     const lastToken = Number((await fixture.state()).token)
@@ -48,12 +48,12 @@ for (const [what, acquireLocks] of Object.entries(HOLDERS)) {
 
   test.concurrent(`back an hour while a claim waits for ${what}: the claim is granted after the lease`, async (context) => {
     const fixture = await openFixture(context)
-    const next = await fixture.locksmith()
+    const next = await fixture.createLocksmith()
     // Connect before the leases start, because they must not expire before the clock step.
     await fixture.warmUp(next)
     const locks = await acquireLocks(fixture)
     const waiting = next.acquire(fixture.name, { ttlMs: TTL_MS })
-    await fixture.diary.seen('waiting')
+    await fixture.events.waitFor('waiting')
     await stepBack(fixture)
     // The first request detects the clock step. Its reply says that the lock is busy, with an upper bound for the leases.
     expect(await next.tryAcquire(fixture.name)).toBeNull()
@@ -65,16 +65,19 @@ for (const [what, acquireLocks] of Object.entries(HOLDERS)) {
   })
 }
 
-for (const [what, step] of Object.entries({ 'back an hour': stepBack, 'back a second': (fixture: Lab) => stepBack(fixture, 1_000) })) {
+for (const [what, step] of Object.entries({
+  'back an hour': stepBack,
+  'back a second': (fixture: FaultFixture) => stepBack(fixture, 1_000),
+})) {
   test.concurrent(`${what}: a renewed lock stays held, and its release grants the next waiter`, async (context) => {
     const fixture = await openFixture(context)
-    const locksmith = await fixture.locksmith({ ttlMs: 4_000 })
+    const locksmith = await fixture.createLocksmith({ ttlMs: 4_000 })
     const semaphore = locksmith.semaphore(fixture.name, 2)
     const locks = [await semaphore.acquire(), await semaphore.acquire()]
     const waiting = semaphore.acquire({ ttlMs: 30_000 })
-    await fixture.diary.seen('waiting')
+    await fixture.events.waitFor('waiting')
     await step(fixture)
-    await fixture.proxy.onCommand(fixture.carries('R'), 'pass').hit(4)
+    await fixture.proxy.onCommand(fixture.matchOperation('R'), 'pass').hit(4)
     for (const lock of locks) expect(lock.state).toBe('held')
     expect(await locks[0]?.release()).toEqual({ released: true })
     const next = await settles(waiting)
@@ -85,15 +88,15 @@ for (const [what, step] of Object.entries({ 'back an hour': stepBack, 'back a se
 
 test.concurrent('back an hour: the queue keeps its order, and a later claim goes last', async (context) => {
   const fixture = await openFixture(context)
-  const [locksmith, later] = [await fixture.locksmith(IN_ORDER), await fixture.locksmith()]
+  const [locksmith, later] = [await fixture.createLocksmith(NO_HANDOFF), await fixture.createLocksmith()]
   const held = await locksmith.acquire(fixture.name)
   const order: string[] = []
   const record = (label: string) => async () => void order.push(label)
   const claims = [locksmith.using(fixture.name, record('first')), locksmith.using(fixture.name, record('second'))]
-  await fixture.diary.seen('waiting', 2)
+  await fixture.events.waitFor('waiting', 2)
   await stepBack(fixture)
   claims.push(later.using(fixture.name, record('third')))
-  await fixture.diary.seen('waiting', 3)
+  await fixture.events.waitFor('waiting', 3)
   expect(await held.release()).toEqual({ released: true })
   await Promise.all(claims)
   expect(order).toEqual(['first', 'second', 'third'])
@@ -101,7 +104,7 @@ test.concurrent('back an hour: the queue keeps its order, and a later claim goes
 
 test.concurrent('back an hour: a once() result is cached for no longer than keepMs', async (context) => {
   const fixture = await openFixture(context)
-  const [locksmith, other] = [await fixture.locksmith(), await fixture.locksmith()]
+  const [locksmith, other] = [await fixture.createLocksmith(), await fixture.createLocksmith()]
   await fixture.warmUp(other)
   const keepMs = TTL_MS
   expect(await locksmith.tryOnce(fixture.name, { keepMs }, () => 1)).toEqual({ ran: true, value: 1 })
@@ -114,10 +117,10 @@ test.concurrent('back an hour: a once() result is cached for no longer than keep
 for (const years of [10, 60]) {
   test.concurrent(`back ${years} years: held and awaited locks keep working, and tokens increase`, async (context) => {
     const fixture = await openFixture(context)
-    const [locksmith, other] = [await fixture.locksmith(IN_ORDER), await fixture.locksmith()]
+    const [locksmith, other] = [await fixture.createLocksmith(NO_HANDOFF), await fixture.createLocksmith()]
     const lock = await locksmith.acquire(fixture.name)
     const waiting = other.acquire(fixture.name)
-    await fixture.diary.seen('waiting')
+    await fixture.events.waitFor('waiting')
     await stepBack(fixture, years * 365 * 24 * HOUR_MS)
     const lastToken = Number((await fixture.state()).token)
     await lock.extend()
@@ -136,13 +139,13 @@ for (const years of [10, 60]) {
 
 test.concurrent('forward an hour: the lease expires, and the holder detects the loss at the next renewal', async (context) => {
   const fixture = await openFixture(context)
-  const [locksmith, other] = [await fixture.locksmith({ ttlMs: 6_000 }), await fixture.locksmith()]
+  const [locksmith, other] = [await fixture.createLocksmith({ ttlMs: 6_000 }), await fixture.createLocksmith()]
   const lock = await locksmith.acquire(fixture.name)
   const { signal } = lock
   await stepForward(fixture)
   const next = await other.tryAcquire(fixture.name)
   expect(next?.fencingToken).toBeGreaterThan(lock.fencingToken)
-  await fixture.diary.seen('lost')
+  await fixture.events.waitFor('lost')
   expect(signal.reason).toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('no longer has it') })
   expect(await lock.release()).toEqual({ released: false, reason: 'lost' })
   expect(await next?.release()).toEqual({ released: true })

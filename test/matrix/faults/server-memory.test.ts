@@ -1,42 +1,42 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { expect, onTestFinished, test } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
-import { failure, type Lab, useLabs, VIAS } from '../../support/faults/lab.js'
-import { HANDING_ON } from '../../support/mode.mjs'
-import { startIndependents } from '../../support/servers/independents.js'
+import { CLIENT_KINDS, expectRejection, type FaultFixture, useFaultFixtures } from '../../support/faults/fixture.js'
+import { DEFAULT_HANDOFF } from '../../support/mode.mjs'
+import { startQuorumServers } from '../../support/servers/quorum.js'
 import { settles } from '../../support/util/settles.js'
 
 /** S4, S5: the server is out of memory, and rejects writes or evicts keys. */
 
-const openFixture = useLabs()
+const openFixture = useFaultFixtures()
 
-const exhaustMemory = (fixture: Lab) => fixture.redis.command('CONFIG', 'SET', 'maxmemory', 1)
-const restoreMemory = (fixture: Lab) => fixture.redis.command('CONFIG', 'SET', 'maxmemory', 0)
+const exhaustMemory = (fixture: FaultFixture) => fixture.redis.command('CONFIG', 'SET', 'maxmemory', 1)
+const restoreMemory = (fixture: FaultFixture) => fixture.redis.command('CONFIG', 'SET', 'maxmemory', 0)
 
-test.concurrent.for(VIAS)('out of memory, %s: acquire waits, and rejects with the server’s OOM message', async (via, context) => {
+test.concurrent.for(CLIENT_KINDS)('out of memory, %s: acquire waits, and rejects with the server’s OOM message', async (via, context) => {
   const fixture = await openFixture(context, {})
-  const locksmith = await fixture.locksmith({ via })
+  const locksmith = await fixture.createLocksmith({ via })
   await fixture.warmUp(locksmith)
   await exhaustMemory(fixture)
   for (const options of [{ waitMs: 0 }, { waitMs: 500 }]) {
-    const error = await settles(failure(locksmith.acquire(fixture.name, options)))
+    const error = await settles(expectRejection(locksmith.acquire(fixture.name, options)))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: fixture.name })
     expect(error.message).toContain("OOM command not allowed when used memory > 'maxmemory'")
   }
   const longWait = locksmith.acquire(fixture.name)
-  const waiting = fixture.proxy.onCommand(fixture.carries('A', fixture.name), 'pass')
+  const waiting = fixture.proxy.onCommand(fixture.matchOperation('A', fixture.name), 'pass')
   await waiting.hit(2)
   await restoreMemory(fixture)
   expect(await (await longWait).release()).toEqual({ released: true })
 })
 
-test.concurrent.for(VIAS)('out of memory, %s: release succeeds and grants the next waiter', async (via, context) => {
+test.concurrent.for(CLIENT_KINDS)('out of memory, %s: release succeeds and grants the next waiter', async (via, context) => {
   const fixture = await openFixture(context, {})
-  const [locksmith, other] = [await fixture.locksmith({ via }), await fixture.locksmith()]
+  const [locksmith, other] = [await fixture.createLocksmith({ via }), await fixture.createLocksmith()]
   const lock = await locksmith.acquire(fixture.name)
   const uncontended = await locksmith.acquire(`alone ${fixture.name}`)
   const waiting = other.acquire(fixture.name)
-  await fixture.diary.seen('waiting')
+  await fixture.events.waitFor('waiting')
   await exhaustMemory(fixture)
   expect(await uncontended.release()).toEqual({ released: true })
   expect(await lock.release()).toEqual({ released: true })
@@ -48,27 +48,27 @@ test.concurrent.for(VIAS)('out of memory, %s: release succeeds and grants the ne
 
 test.concurrent('out of memory: an aborted claim leaves the queue', async (context) => {
   const fixture = await openFixture(context, {})
-  const [locksmith, other] = [await fixture.locksmith(), await fixture.locksmith()]
+  const [locksmith, other] = [await fixture.createLocksmith(), await fixture.createLocksmith()]
   const lock = await locksmith.acquire(fixture.name)
   const controller = new AbortController()
-  const waiting = failure(other.acquire(fixture.name, { signal: controller.signal }))
-  await fixture.diary.seen('waiting')
+  const waiting = expectRejection(other.acquire(fixture.name, { signal: controller.signal }))
+  await fixture.events.waitFor('waiting')
   await exhaustMemory(fixture)
   controller.abort(new Error('no longer needed'))
   expect(await waiting).toBe(controller.signal.reason)
-  await fixture.waitersAre(0)
+  await fixture.waitForWaiters(0)
   expect(await lock.release()).toEqual({ released: true })
   await restoreMemory(fixture)
 })
 
-test.concurrent.for(VIAS)('out of memory, %s: held locks are renewed', async (via, context) => {
+test.concurrent.for(CLIENT_KINDS)('out of memory, %s: held locks are renewed', async (via, context) => {
   const fixture = await openFixture(context, {})
-  const locksmith = await fixture.locksmith({ via, ttlMs: 4_000 })
+  const locksmith = await fixture.createLocksmith({ via, ttlMs: 4_000 })
   const shared = `shared ${fixture.name}`
   const semaphore = locksmith.semaphore(shared, 2)
   const locks = [await locksmith.acquire(fixture.name), await semaphore.acquire(), await semaphore.acquire({ ttlMs: 5_000 })]
   await exhaustMemory(fixture)
-  const renewals = [fixture.name, shared].map((name) => fixture.proxy.onCommand(fixture.carries('R', name), 'pass'))
+  const renewals = [fixture.name, shared].map((name) => fixture.proxy.onCommand(fixture.matchOperation('R', name), 'pass'))
   await Promise.all([renewals[0]?.hit(1), renewals[1]?.hit(2)])
   // The replies to the renewals arrive before this one.
   await locksmith.query({ name: fixture.name })
@@ -79,15 +79,15 @@ test.concurrent.for(VIAS)('out of memory, %s: held locks are renewed', async (vi
 
 test.concurrent('out of memory: a multi-name lock and a locally handed-off lock are renewed', async (context) => {
   const fixture = await openFixture(context, {})
-  const locksmith = await fixture.locksmith({ ttlMs: 4_000, ...HANDING_ON })
+  const locksmith = await fixture.createLocksmith({ ttlMs: 4_000, ...DEFAULT_HANDOFF })
   const first = await locksmith.acquire(fixture.name)
   const next = locksmith.acquire(fixture.name)
   const multiLock = await locksmith.acquire(['a', 'b', 'c'])
-  await fixture.diary.seen('waiting')
+  await fixture.events.waitFor('waiting')
   await exhaustMemory(fixture)
   expect(await first.release()).toEqual({ released: true })
   const second = await next
-  await Promise.all([fixture.name, 'a', 'b', 'c'].map((name) => fixture.proxy.onCommand(fixture.carries('R', name), 'pass').hit(2)))
+  await Promise.all([fixture.name, 'a', 'b', 'c'].map((name) => fixture.proxy.onCommand(fixture.matchOperation('R', name), 'pass').hit(2)))
   const { held } = await locksmith.query({ name: fixture.name })
   expect(held).toMatchObject([{ fencingToken: second.fencingToken }])
   for (const lock of [second, multiLock]) {
@@ -99,7 +99,7 @@ test.concurrent('out of memory: a multi-name lock and a locally handed-off lock 
 
 test.concurrent('out of memory: extend, restore, downgrade and forceRelease succeed', async (context) => {
   const fixture = await openFixture(context, {})
-  const [locksmith, other] = [await fixture.locksmith(), await fixture.locksmith()]
+  const [locksmith, other] = [await fixture.createLocksmith(), await fixture.createLocksmith()]
   await fixture.warmUp(other)
   const transferred = await locksmith.acquire(fixture.name, { ttlMs: 20_000 })
   const writer = await locksmith.readWriteLock(`shared ${fixture.name}`).write.acquire()
@@ -119,13 +119,13 @@ test.concurrent('out of memory: extend, restore, downgrade and forceRelease succ
 
 test.concurrent('out of memory: a waiter receives the once() result, and a large result is cached', async (context) => {
   const fixture = await openFixture(context, {})
-  const [locksmith, other] = [await fixture.locksmith(), await fixture.locksmith()]
+  const [locksmith, other] = [await fixture.createLocksmith(), await fixture.createLocksmith()]
   const result = 'x'.repeat(1_000_000)
   let finish = () => {}
   const running = locksmith.once(fixture.name, { keepMs: 60_000 }, () => new Promise<string>((resolve) => (finish = () => resolve(result))))
-  await fixture.diary.seen('granted')
+  await fixture.events.waitFor('granted')
   const waiting = other.once(fixture.name, () => 'never')
-  await fixture.diary.seen('waiting')
+  await fixture.events.waitFor('waiting')
   await exhaustMemory(fixture)
   finish()
   expect(await running).toBe(result)
@@ -138,17 +138,17 @@ test.concurrent('out of memory: a waiter receives the once() result, and a large
 
 test.concurrent('out of memory: waiters keep their queue positions and acquire the lock in order', async (context) => {
   const fixture = await openFixture(context, {})
-  const [locksmith, first, second] = [await fixture.locksmith(), await fixture.locksmith(), await fixture.locksmith()]
+  const [locksmith, first, second] = [await fixture.createLocksmith(), await fixture.createLocksmith(), await fixture.createLocksmith()]
   const lock = await locksmith.acquire(fixture.name)
   const order: string[] = []
   const claims = []
   for (const [label, waiter] of Object.entries({ first, second })) {
     claims.push(waiter.using(fixture.name, async () => void order.push(label)))
-    await fixture.waitersAre(claims.length)
+    await fixture.waitForWaiters(claims.length)
   }
   await exhaustMemory(fixture)
   // Both waiters poll again and stay queued.
-  await fixture.proxy.onCommand(fixture.carries('A'), 'pass').hit(4)
+  await fixture.proxy.onCommand(fixture.matchOperation('A'), 'pass').hit(4)
   expect(await fixture.waiters()).toHaveLength(2)
   expect(await lock.release()).toEqual({ released: true })
   await Promise.all(claims)
@@ -157,7 +157,7 @@ test.concurrent('out of memory: waiters keep their queue positions and acquire t
 })
 
 test.concurrent('out of memory on all servers of a quorum: a held lock is extended and granted to the next waiter', async ({ skip }) => {
-  const { servers, make } = await startIndependents(3, skip)
+  const { servers, createLocksmith: make } = await startQuorumServers(3, skip)
   const [locksmith, other] = [make(), make()]
   const lock = await locksmith.acquire('k')
   const waiting = other.acquire('k')
@@ -194,7 +194,7 @@ function collectWarnings() {
 test.for(['allkeys-lru', 'allkeys-random', 'volatile-lru', 'volatile-ttl'])('%s: warns once', async (policy, context) => {
   const fixture = await openFixture(context, { args: ['--maxmemory', '64mb', '--maxmemory-policy', policy] })
   const { published, emitted } = collectWarnings()
-  const locksmith = await fixture.locksmith()
+  const locksmith = await fixture.createLocksmith()
   await fixture.warmUp(locksmith)
   await fixture.eventually(async () => expect(emitted).toHaveLength(1))
   expect(emitted[0]?.code).toBe('HALOCKSMITH_EVICTION')
@@ -210,7 +210,7 @@ const HARMLESS = ['--maxmemory 64mb --maxmemory-policy noeviction', '--maxmemory
 test.for(HARMLESS)('%s: no warning', async (settings, context) => {
   const fixture = await openFixture(context, { args: settings.split(' ') })
   const { published, emitted } = collectWarnings()
-  const locksmith = await fixture.locksmith()
+  const locksmith = await fixture.createLocksmith()
   const { calls } = await fixture.redis.countCommands(async () => {
     await fixture.warmUp(locksmith)
     await locksmith.query()
@@ -222,13 +222,13 @@ test.for(HARMLESS)('%s: no warning', async (settings, context) => {
 
 test('an evicted lock is reported as lost at the next renewal', async (context) => {
   const fixture = await openFixture(context, { args: ['--maxmemory-policy', 'allkeys-lru'] })
-  const locksmith = await fixture.locksmith({ ttlMs: 4_000 })
+  const locksmith = await fixture.createLocksmith({ ttlMs: 4_000 })
   const lock = await locksmith.acquire(fixture.name)
   const { signal } = lock
   await exhaustMemory(fixture)
   expect(await fixture.redis.keys()).toEqual([])
   await restoreMemory(fixture)
-  await fixture.diary.seen('lost')
+  await fixture.events.waitFor('lost')
   expect(signal.reason).toMatchObject({ code: 'LOCK_LOST' })
   expect(await lock.release()).toEqual({ released: false, reason: 'lost' })
 })

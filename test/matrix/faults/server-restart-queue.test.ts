@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
-import { shownId } from '../../../src/util/claim-id.js'
-import { KEEPS_DATA, type Lab, useLabs, VIAS } from '../../support/faults/lab.js'
-import { HARMLESS, RESTART_WITHOUT } from '../../support/faults/outages.js'
-import { IN_ORDER } from '../../support/mode.mjs'
+import { toPublicId } from '../../../src/util/claim-id.js'
+import { CLIENT_KINDS, type FaultFixture, PERSISTENCE_ARGS, useFaultFixtures } from '../../support/faults/fixture.js'
+import { LOSSLESS_DISRUPTIONS, RESTART_WITH_DATA_LOSS } from '../../support/faults/outages.js'
+import { NO_HANDOFF } from '../../support/mode.mjs'
 
 /** S1, S2, C4 with 100 queued claims on three kinds of client: all are granted, one at a time. */
 
-const openFixture = useLabs()
+const openFixture = useFaultFixtures()
 /** 100 claims can take a while on a busy machine. */
 const SLOW = { timeout: 60_000 }
 const CLAIMS = 100
@@ -24,9 +24,9 @@ interface Queue {
 }
 
 /** Acquires a lock, and queues claims for it through every kind of client. */
-async function createQueue(fixture: Lab): Promise<Queue> {
-  const holder = await fixture.locksmith()
-  const locksmiths = await Promise.all(VIAS.map((via) => fixture.locksmith({ via, ...IN_ORDER })))
+async function createQueue(fixture: FaultFixture): Promise<Queue> {
+  const holder = await fixture.createLocksmith()
+  const locksmiths = await Promise.all(CLIENT_KINDS.map((via) => fixture.createLocksmith({ via, ...NO_HANDOFF })))
   await fixture.warmUp(...locksmiths)
   const lock = await holder.acquire(fixture.name)
   const tokens: number[] = [lock.fencingToken]
@@ -34,14 +34,14 @@ async function createQueue(fixture: Lab): Promise<Queue> {
   const gate = new Promise<void>((resolve) => (open = resolve))
   let holders = 0
   const claims = Array.from({ length: CLAIMS }, (_, i) =>
-    locksmiths[i % VIAS.length]!.using(fixture.name, async ({ fencingToken }) => {
+    locksmiths[i % CLIENT_KINDS.length]!.using(fixture.name, async ({ fencingToken }) => {
       expect(++holders).toBe(1)
       tokens.push(fencingToken)
       await gate
       holders--
     }),
   )
-  await fixture.diary.seen('waiting', CLAIMS, SLOW.timeout)
+  await fixture.events.waitFor('waiting', CLAIMS, SLOW.timeout)
   const ids = await fixture.waiters()
   expect(ids).toHaveLength(CLAIMS)
   return {
@@ -51,18 +51,18 @@ async function createQueue(fixture: Lab): Promise<Queue> {
     async done() {
       await Promise.all(claims)
       expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b))
-      const [, ...granted] = fixture.diary.all('granted')
-      return granted.map(({ message }) => ids.find((id) => shownId(id) === message.id) as string)
+      const [, ...granted] = fixture.events.all('granted')
+      return granted.map(({ message }) => ids.find((id) => toPublicId(id) === message.id) as string)
     },
     release: () => lock.release(),
   }
 }
 
 /** Waits until all four locksmiths have resubscribed, so that a release can notify them. */
-const waitForResubscribe = (fixture: Lab) => fixture.inboxesAre(VIAS.length + 1, SLOW.timeout)
+const waitForResubscribe = (fixture: FaultFixture) => fixture.waitForSubscribers(CLIENT_KINDS.length + 1, SLOW.timeout)
 
-test.concurrent.for(HARMLESS)('$what: the queue keeps its order', SLOW, async ({ happens }, context) => {
-  const fixture = await openFixture(context, { args: KEEPS_DATA })
+test.concurrent.for(LOSSLESS_DISRUPTIONS)('$label: the queue keeps its order', SLOW, async ({ inject: happens }, context) => {
+  const fixture = await openFixture(context, { args: PERSISTENCE_ARGS })
   const { ids, open, done, release } = await createQueue(fixture)
   await happens(fixture)
   await waitForResubscribe(fixture)
@@ -78,8 +78,8 @@ test.concurrent(
   async (context) => {
     const fixture = await openFixture(context, {})
     const { ids, open, done, release } = await createQueue(fixture)
-    await RESTART_WITHOUT.happens(fixture)
-    await fixture.waitersAre(CLAIMS - 1, SLOW.timeout)
+    await RESTART_WITH_DATA_LOSS.inject(fixture)
+    await fixture.waitForWaiters(CLAIMS - 1, SLOW.timeout)
     const [first] = await fixture.holders()
     expect(await fixture.waiters()).toEqual(ids.filter((id) => id !== first))
     expect(await release()).toEqual({ released: false, reason: 'lost' })
@@ -95,10 +95,10 @@ test.concurrent('repeated CLIENT KILL while the queue drains: every claim acquir
   open()
   expect(await release()).toEqual({ released: true })
   for (let granted = 10; granted < CLAIMS; granted += 15) {
-    await fixture.diary.seen('granted', granted, SLOW.timeout)
+    await fixture.events.waitFor('granted', granted, SLOW.timeout)
     await fixture.redis.killClients()
   }
   expect((await done()).sort()).toEqual([...ids].sort())
-  expect(fixture.diary.all('released').map(({ message }) => message.released)).toEqual(Array(CLAIMS + 1).fill(true))
-  expect(fixture.diary.all('lost')).toEqual([])
+  expect(fixture.events.all('released').map(({ message }) => message.released)).toEqual(Array(CLAIMS + 1).fill(true))
+  expect(fixture.events.all('lost')).toEqual([])
 })

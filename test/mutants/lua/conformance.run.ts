@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { inject, test, vi } from 'vitest'
 import type { FoundServer } from '../../../scripts/find-redis.mjs'
 import { startRedis } from '../../../scripts/redis-server.mjs'
-import type { ConformanceCase } from '../../../src/testing/case.js'
+import type { ConformanceCase } from '../../../src/testing/conformance/case.js'
 import { redisStoreSuite } from '../../conformance/redis-store-suite.js'
 import { TestRedis } from '../../support/servers/redis.js'
 

@@ -63,11 +63,11 @@ const OPERATORS = {
     if (comparisons)
       return comparisons.map((replacement) => ({
         ...getOperatorRange(node, source),
-        replacement: replacement,
+        replacement,
         operator: 'EqualityOperator',
       }))
     const replacement = SWAPPED[node.operator]
-    return replacement ? [{ ...getOperatorRange(node, source), replacement: replacement, operator: 'ArithmeticOperator' }] : []
+    return replacement ? [{ ...getOperatorRange(node, source), replacement, operator: 'ArithmeticOperator' }] : []
   },
   LogicalExpression: (node, source) => [
     { ...getOperatorRange(node, source), replacement: /** @type {string} */ (SWAPPED[node.operator]), operator: 'LogicalOperator' },

@@ -13,13 +13,13 @@ const CORE = [
   'src/acquire/*.ts',
   'src/lease/*.ts',
   'src/locks/*.ts',
-  'src/locksmith/*.ts',
+  'src/locksmith/**/*.ts',
   'src/store/documents/*.ts',
   'src/store/memory/*.ts',
-  'src/store/redis/quorum/ballot.ts',
-  'src/store/redis/replies.ts',
+  'src/store/redis/quorum/vote-tally.ts',
+  'src/store/redis/protocol/replies.ts',
   'src/store/rules/*.ts',
-  'src/util/*.ts',
+  'src/util/**/*.ts',
 ]
 
 /** @typedef {import('../mutant.mjs').Mutant} Mutant */

@@ -1,21 +1,24 @@
 import { describe, test } from 'vitest'
-import { type ClientUnderTest, clientConformance } from '../../../src/testing/client-conformance.js'
+import { type ClientUnderTest, clientConformance } from '../../../src/testing/conformance/client/suite.js'
 import type { ConnectedClient, Library } from './libraries.js'
-import { type Selecting, waysToSelect } from './selecting.js'
+import { getSelectMethods, type SelectDatabase } from './select-database.js'
 
 /** The server or cluster that the client conformance cases run against. */
-export interface Place<Address> {
+export interface ClientTarget<Address> {
   /** Called only when a case runs: the address is not known earlier. */
-  where(): Address
+  getAddress(): Address
   command(...args: string[]): Promise<unknown>
   readonly isCluster?: boolean
 }
 
 /** Runs the client adapter conformance suite on each library. */
-export function testClients<Address>(libraries: readonly Library<Address>[], { where, command, isCluster }: Place<Address>): void {
-  describe.each(libraries)('$name', ({ name, of, connect, resends, silent, unordered, wake, skip }) => {
+export function testClients<Address>(
+  libraries: readonly Library<Address>[],
+  { getAddress: where, command, isCluster }: ClientTarget<Address>,
+): void {
+  describe.each(libraries)('$name', ({ name, clientId: of, connect, resends, silent, unordered, wake, skip }) => {
     const create = () => connect(where())
-    const selectByMethod = waysToSelect(name)['its method'] as Selecting
+    const selectByMethod = getSelectMethods(name)['its method'] as SelectDatabase
     const select =
       of === undefined || isCluster
         ? undefined

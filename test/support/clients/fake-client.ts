@@ -1,9 +1,9 @@
 import type { ChannelListener, ClientWarning, ConnectionListener, RedisClient, WakeKind } from '../../../src/store/redis/clients/client.js'
 import { ClientError } from '../../../src/store/redis/clients/client.js'
-import { turn } from '../store/fake-store.js'
+import { flushPromises } from '../store/fake-store.js'
 
 /** A command that the client received and that the test must reply to. */
-export interface Sent {
+export interface PendingCommand {
   readonly args: readonly string[]
   /** Resolves after the microtasks triggered by the reply have run. */
   reply(reply: unknown): Promise<void>
@@ -16,51 +16,51 @@ export class FakeClient implements RedisClient {
   wake: WakeKind = 'publish'
   warnings: ClientWarning[] = []
   isUp = true
-  looksForMessage = false
-  connects = 0
-  reconnects = 0
+  wantsHeartbeat = false
+  connectCount = 0
+  reconnectCount = 0
   /** Number of topology refreshes requested. */
-  looks = 0
-  closed = 0
+  refreshCount = 0
+  closeCount = 0
   /** The last argument of {@link keepProcessAlive}; undefined before the first call. */
   keepsAlive: boolean | undefined
   readonly channels = new Map<string, ChannelListener>()
   /** If set, {@link subscribe} rejects with this error. */
   subscribeError: unknown
   readonly watchers = new Set<ConnectionListener>()
-  private readonly sent: Sent[] = []
+  private readonly sent: PendingCommand[] = []
 
   /** Names of the commands that the test has not taken yet. */
-  get open(): string[] {
+  get pending(): string[] {
     return this.sent.map(({ args }) => args[0] ?? '')
   }
 
   /** Removes and returns the oldest pending command, which must have this name. */
-  take(name: string): Sent {
+  take(name: string): PendingCommand {
     const next = this.sent.shift()
     if (next?.args[0] !== name) throw new Error(`expected ${name}, got ${next?.args[0] ?? 'no command'}`)
     return next
   }
 
   connect(): void {
-    this.connects += 1
+    this.connectCount += 1
   }
 
   reconnect(): void {
-    this.reconnects += 1
+    this.reconnectCount += 1
   }
 
   redirect(): void {}
 
-  lookAgain(): void {
-    this.looks += 1
+  refreshTopology(): void {
+    this.refreshCount += 1
   }
 
   command(args: readonly string[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const settle = (resolveOrReject: () => void) => {
         resolveOrReject()
-        return turn()
+        return flushPromises()
       }
       // Copied because the caller reuses the array with different contents.
       this.sent.push({ args: [...args], reply: (reply) => settle(() => resolve(reply)), fail: (error) => settle(() => reject(error)) })
@@ -85,20 +85,20 @@ export class FakeClient implements RedisClient {
   }
 
   async close(): Promise<void> {
-    this.closed += 1
+    this.closeCount += 1
   }
 
   /** Reports that the connection is established. */
   up(): Promise<void> {
     this.isUp = true
     for (const watcher of this.watchers) watcher.up()
-    return turn()
+    return flushPromises()
   }
 
   /** Reports a lost connection or a failed connection attempt. */
   down(message = 'connection lost'): Promise<void> {
     this.isUp = false
     for (const watcher of this.watchers) watcher.down(new ClientError('CONNECTION', message))
-    return turn()
+    return flushPromises()
   }
 }

@@ -7,23 +7,23 @@ import type { EventEmitter } from 'node:events'
 import { createRequire } from 'node:module'
 import { inspect } from 'node:util'
 import { CLIENTS, type Support, type Topology } from '../../../scripts/client-matrix.mjs'
+import { createBuiltinClient } from '../../../src/store/redis/clients/builtin/client.js'
+import { createBuiltinClusterClient } from '../../../src/store/redis/clients/builtin/cluster.js'
 import type { RedisClient } from '../../../src/store/redis/clients/client.js'
 import { toRedisClient } from '../../../src/store/redis/clients/detect.js'
-import type { NodeRedisOptions } from '../../../src/store/redis/clients/node-redis/wire.js'
-import { createOwnedClient } from '../../../src/store/redis/clients/own/client.js'
-import { createOwnedClusterClient } from '../../../src/store/redis/clients/own/cluster.js'
-import type { ClientUnderTest } from '../../../src/testing/client-conformance.js'
+import type { NodeRedisOptions } from '../../../src/store/redis/clients/node-redis/transport.js'
+import type { ClientUnderTest } from '../../../src/testing/conformance/client/suite.js'
 import type { ReplicaSet } from '../servers/redis-replicas.mjs'
-import { modern } from './selecting.js'
+import { getPromiseApi } from './select-database.js'
 
 /** A library's client object. Untyped because the libraries' typings, where they exist, differ between versions. */
-export type Raw = any
+export type RawClient = any
 
 /** A library on one topology. `Address` is the type of the address that it connects to. */
 export interface Library<Address> extends Support {
   readonly name: string
   /** The client's id in `scripts/client-matrix.mjs`; undefined for the built-in client. */
-  readonly of?: string
+  readonly clientId?: string
   /** The reason why the library cannot run in this environment, if any. */
   readonly skip: string | undefined
   connect(address: Address): Promise<ConnectedClient>
@@ -33,7 +33,7 @@ export interface ConnectedClient extends ClientUnderTest {
   /** The library's client object, as an application would pass it. */
   readonly raw: unknown
   /** Creates another adapter for the same client. */
-  another(): RedisClient
+  createAdapter(): RedisClient
 }
 
 export interface Seed {
@@ -58,7 +58,7 @@ type Connectors = {
 }
 
 /** Wraps an external client, with the operations that its owner would use. */
-function wrapExternal(raw: Raw, ping: () => Promise<unknown>, close: () => unknown): ConnectedClient {
+function wrapExternal(raw: RawClient, ping: () => Promise<unknown>, close: () => unknown): ConnectedClient {
   const emitter = raw as EventEmitter
   // node-redis 5 and later keep one listener on an unnamed event, so count only named events.
   const events = (): string[] => emitter.eventNames().filter((name) => typeof name === 'string')
@@ -67,7 +67,7 @@ function wrapExternal(raw: Raw, ping: () => Promise<unknown>, close: () => unkno
   return {
     raw,
     client: toRedisClient(raw),
-    another: () => toRedisClient(raw),
+    createAdapter: () => toRedisClient(raw),
     ownerPing: ping,
     countListeners: () => count() - before,
     dispose: async () => void (await close()),
@@ -75,17 +75,17 @@ function wrapExternal(raw: Raw, ping: () => Promise<unknown>, close: () => unkno
 }
 
 /** Connects a node-redis client of version 4 or later. */
-export async function nodeRedis(module: string, options: object): Promise<Raw> {
+export async function connectNodeRedis(module: string, options: object): Promise<RawClient> {
   return connectClient(require(module).createClient(options))
 }
 
-async function connectClient(raw: Raw): Promise<Raw> {
+async function connectClient(raw: RawClient): Promise<RawClient> {
   raw.on('error', () => {})
   await raw.connect()
   return raw
 }
 
-async function waitUntilReady(raw: Raw): Promise<Raw> {
+async function waitUntilReady(raw: RawClient): Promise<RawClient> {
   raw.on('error', () => {})
   await new Promise((resolve) => raw.once('ready', resolve))
   return raw
@@ -93,9 +93,9 @@ async function waitUntilReady(raw: Raw): Promise<Raw> {
 
 const NODE_REDIS: Connectors = {
   async server(module, port, options) {
-    const raw = await nodeRedis(module, { socket: { host, port }, ...options })
+    const raw = await connectNodeRedis(module, { socket: { host, port }, ...options })
     const close = () => raw.disconnect()
-    return wrapExternal(raw, () => modern(raw).ping(), close)
+    return wrapExternal(raw, () => getPromiseApi(raw).ping(), close)
   },
   async sentinel(module, { name, sentinels }) {
     const raw = await connectClient(require(module).createSentinel({ name, sentinelRootNodes: sentinels.map(toAddress) }))
@@ -136,7 +136,7 @@ async function glide(path: string, kind: 'GlideClient' | 'GlideClusterClient', o
   // The default request timeout of 250 ms is too short for a busy machine.
   const raw = await module[kind].createClient({ connectionBackoff, requestTimeout: 2_000, ...options })
   const [createAdapter, ownerPing] = [() => toRedisClient(raw), () => raw.ping({ decoder: module.Decoder.String })]
-  return { raw, client: createAdapter(), another: createAdapter, ownerPing, dispose: async () => raw.close() }
+  return { raw, client: createAdapter(), createAdapter, ownerPing, dispose: async () => raw.close() }
 }
 
 const LEGACY: Connectors = {
@@ -153,9 +153,9 @@ const LEGACY: Connectors = {
  * redis 0.7, which haredis is built on, removes all listeners from its sockets in `end()`, even from a socket that is still connecting.
  * If that connection attempt then fails, the error becomes an uncaught exception.
  */
-function closeLegacy(raw: Raw): void {
+function closeLegacy(raw: RawClient): void {
   raw.end(false)
-  for (const client of [raw, ...(raw.nodes ?? []).flatMap((node: Raw) => node.clients)]) client.stream?.on('error', () => {})
+  for (const client of [raw, ...(raw.nodes ?? []).flatMap((node: RawClient) => node.clients)]) client.stream?.on('error', () => {})
 }
 
 /** Keyed by the ids in `scripts/client-matrix.mjs`. */
@@ -216,24 +216,24 @@ function createLibrary<T extends Topology>(
   const [firstUnsupportedMajor, reason] = support.notOnNode?.split(': ') ?? []
   const skip = firstUnsupportedMajor !== undefined && nodeMajor >= Number(firstUnsupportedMajor) ? reason : undefined
   const module = getModuleName(id)
-  return { ...support, name: id + (variant && `, ${variant}`), of: id, skip, connect: (address) => connect(module, address, options) }
+  return { ...support, name: id + (variant && `, ${variant}`), clientId: id, skip, connect: (address) => connect(module, address, options) }
 }
 
 const getModuleName = (id: string): string => (id === 'GLIDE' ? '@valkey/valkey-glide' : id.replace(' ', '-').replace('.', ''))
 
 /** Preloads libraries, for tests with request timeouts: loading one blocks the event loop, for seconds on a busy machine. */
-export function load(libraries: readonly Library<never>[]): void {
-  for (const { of, skip } of libraries) if (of !== undefined && skip === undefined) require(getModuleName(of))
+export function preloadLibraries(libraries: readonly Library<never>[]): void {
+  for (const { clientId: of, skip } of libraries) if (of !== undefined && skip === undefined) require(getModuleName(of))
 }
 
 function builtinServerClient(variant = '', options: object = {}): Library<number> {
-  const create = (port: number) => createOwnedClient({ options: { socket: { host, port }, ...options }, describe: `${host}:${port}` })
+  const create = (port: number) => createBuiltinClient({ options: { socket: { host, port }, ...options }, label: `${host}:${port}` })
   return builtinLibrary(`our own connection${variant}`, 'publish', create)
 }
 
 function builtinClusterClient(variant = '', options: NodeRedisOptions = {}): Library<readonly Seed[]> {
   return builtinLibrary(`our own connections${variant}`, 'spublish', (seeds) =>
-    createOwnedClusterClient({ seeds, options, describe: 'the cluster' }),
+    createBuiltinClusterClient({ seeds, options, label: 'the cluster' }),
   )
 }
 
@@ -241,7 +241,7 @@ function builtinLibrary<Address>(name: string, wake: Support['wake'], create: (a
   const connect = async (address: Address): Promise<ConnectedClient> => {
     const client = create(address)
     client.connect()
-    return { raw: client, client, another: () => create(address), dispose: async () => {} }
+    return { raw: client, client, createAdapter: () => create(address), dispose: async () => {} }
   }
   return { name, wake, skip: undefined, connect }
 }
@@ -256,10 +256,12 @@ export const LIBRARIES: readonly Library<number>[] = [
 ]
 
 /** External clients that can be duplicated, so that a fallback connection can replace theirs. */
-export const REPLACEABLE = LIBRARIES.filter(({ of, skip, wake }) => of !== undefined && skip === undefined && wake !== 'none')
+export const FALLBACK_LIBRARIES = LIBRARIES.filter(
+  ({ clientId: of, skip, wake }) => of !== undefined && skip === undefined && wake !== 'none',
+)
 
 /** Whether `npm test` already covers this library. The cases of the other libraries take a minute. */
-export const isCommon = ({ name }: Library<number>): boolean => ['our own connection', 'redis 6', 'ioredis 6'].includes(name)
+export const isInDefaultSuite = ({ name }: Library<number>): boolean => ['our own connection', 'redis 6', 'ioredis 6'].includes(name)
 
 export const SENTINEL_LIBRARIES: readonly Library<ReplicaSet>[] = librariesOn('sentinel')
 
@@ -267,23 +269,23 @@ export const SENTINEL_LIBRARIES: readonly Library<ReplicaSet>[] = librariesOn('s
 export const CLUSTER_LIBRARIES: readonly Library<readonly Seed[]>[] = librariesOn('cluster')
 
 /** The built-in cluster client. */
-export const OUR_CLUSTER = builtinClusterClient()
+export const BUILTIN_CLUSTER_LIBRARY = builtinClusterClient()
 
 /** For behavior that does not depend on the library: the built-in client and node-redis. */
-export const SOME_CLUSTER_LIBRARIES: readonly Library<readonly Seed[]>[] = [
-  OUR_CLUSTER,
+export const REPRESENTATIVE_CLUSTER_LIBRARIES: readonly Library<readonly Seed[]>[] = [
+  BUILTIN_CLUSTER_LIBRARY,
   builtinClusterClient(', RESP2', { RESP: 2 }),
   ...librariesOn('cluster', {
     'redis 6': { RESP2: { RESP: 2 }, minimizeConnections: { minimizeConnections: true } },
-  }).filter(({ of }) => of?.startsWith('redis')),
+  }).filter(({ clientId: of }) => of?.startsWith('redis')),
 ]
 
 /** Finds a library by name in one of these lists. */
-export function byName<Where>(libraries: readonly Library<Where>[], name: string): Library<Where> {
+export function getLibrary<Where>(libraries: readonly Library<Where>[], name: string): Library<Where> {
   const library = libraries.find((candidate) => candidate.name === name)
   if (!library) throw new Error(`no library ${name}`)
   return library
 }
 
 /** Formats an error with everything that a console or a log could show. */
-export const everythingIn = (error: unknown): string => inspect(error, { depth: 9, showHidden: true })
+export const inspectDeep = (error: unknown): string => inspect(error, { depth: 9, showHidden: true })

@@ -53,7 +53,7 @@ export function useBrowser(): (url: string, options?: BrowserContextOptions) => 
 }
 
 /** Returns the visible text whose contrast ratio is below the WCAG minimum of 4.5. */
-export function faintTexts(page: Page): Promise<string[]> {
+export function findLowContrastText(page: Page): Promise<string[]> {
   return page.evaluate(`(() => {
     const channels = (color) => color.match(/[\\d.]+/g).map(Number)
     const luminance = (color) => {

@@ -1,6 +1,6 @@
 /** Sample data of a busy system, for the dashboard screenshot in the documentation. */
 
-import type { ListReply, Row } from '../../../src/dashboard/reply.js'
+import type { ListReply, LockListRow } from '../../../src/dashboard/reply.js'
 import type { LockInfo } from '../../../src/index.js'
 
 const SECOND_MS = 1_000
@@ -9,7 +9,7 @@ const MINUTE_MS = 60 * SECOND_MS
 const POLL_COUNT = 60
 
 /** Invented values in the real format. */
-const ROWS: readonly Row[] = [
+const ROWS: readonly LockListRow[] = [
   row('invoice:8841', 'billing', 'web-3', 4127, 108, { customer: '1042', step: 'pdf' }, { waiting: 9, waitedMs: 31 * SECOND_MS }),
   row('encoders', 'media', 'worker-2', 977, 216, undefined, { holders: 2, waiting: 2, waitedMs: 22 * SECOND_MS }),
   row('cron:nightly-report', 'cron', 'worker-2', 350, 420, { date: '2026-05-04' }),
@@ -25,8 +25,8 @@ function row(
   pid: number,
   heldSeconds: number,
   metadata?: LockInfo['metadata'],
-  overrides: Partial<Row> = {},
-): Row {
+  overrides: Partial<LockListRow> = {},
+): LockListRow {
   const holder = { name, label, host, pid, metadata, heldMs: heldSeconds * SECOND_MS } as LockInfo
   return { name, holder, holders: 1, waiting: 0, waitedMs: 0, ...overrides }
 }

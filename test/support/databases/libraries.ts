@@ -9,22 +9,22 @@ import type { TestPostgres } from '../servers/postgres.js'
 const LIBRARIES_DIR = fileURLToPath(new URL('.', import.meta.url))
 
 /** Receives the library's transaction object and a function that runs a statement in that transaction. */
-export type Work = (transaction: any, run: (statement: string) => Promise<unknown>) => Promise<void>
+export type TransactionCallback = (transaction: any, run: (statement: string) => Promise<unknown>) => Promise<void>
 
 /** A library that is connected to a server. */
-export interface OpenLibrary {
+export interface DatabaseLibrary {
   /** Runs `work` in a transaction and commits. If `work` rejects, rolls back and rejects. */
-  transact(work: Work): Promise<void>
+  transact(work: TransactionCallback): Promise<void>
   /** The connection pool, and other objects that users may mistake for a transaction. */
   readonly pools: readonly object[]
   close(): Promise<unknown>
 }
 
-export type Open = (load: (name: string) => any, url: string) => OpenLibrary | Promise<OpenLibrary>
+export type LibraryOpener = (load: (name: string) => any, url: string) => DatabaseLibrary | Promise<DatabaseLibrary>
 
-const openPg: Open = (load, url) => {
+const openPg: LibraryOpener = (load, url) => {
   const pool = new (load('pg').Pool)({ connectionString: url })
-  const transact = async (work: Work): Promise<void> => {
+  const transact = async (work: TransactionCallback): Promise<void> => {
     const client = await pool.connect()
     try {
       await client.query('BEGIN')
@@ -40,12 +40,12 @@ const openPg: Open = (load, url) => {
   return { transact, pools: [pool], close: () => pool.end() }
 }
 
-const openPostgres: Open = (load, url) => {
+const openPostgres: LibraryOpener = (load, url) => {
   const sql = load('postgres').default(url)
   return { transact: (work) => sql.begin((tx: any) => work(tx, (statement) => tx.unsafe(statement))), pools: [sql], close: () => sql.end() }
 }
 
-const openKnex: Open = (load, url) => {
+const openKnex: LibraryOpener = (load, url) => {
   const knex = load('knex')({ client: 'pg', connection: url })
   return {
     transact: (work) => knex.transaction((trx: any) => work(trx, async (statement) => trx.raw(statement))),
@@ -55,18 +55,18 @@ const openKnex: Open = (load, url) => {
 }
 
 /** @param db a Drizzle instance on any driver */
-const wrapDrizzle = (db: any, close: () => Promise<unknown>): OpenLibrary => ({
+const wrapDrizzle = (db: any, close: () => Promise<unknown>): DatabaseLibrary => ({
   transact: (work) => db.transaction((tx: any) => work(tx, async (statement) => tx.execute(statement))),
   pools: [db],
   close,
 })
 
-const openDrizzleOnPg: Open = (load, url) => {
+const openDrizzleOnPg: LibraryOpener = (load, url) => {
   const pool = new (load('pg').Pool)({ connectionString: url })
   return wrapDrizzle(load('drizzle-orm/node-postgres').drizzle(pool), () => pool.end())
 }
 
-const openDrizzleOnPostgres: Open = (load, url) => {
+const openDrizzleOnPostgres: LibraryOpener = (load, url) => {
   const sql = load('postgres').default(url)
   return wrapDrizzle(load('drizzle-orm/postgres-js').drizzle(sql), () => sql.end())
 }
@@ -77,7 +77,7 @@ async function openTypeOrm(load: (name: string) => any, url: string): Promise<{ 
   return { source, close: () => source.destroy() }
 }
 
-const openManager: Open = async (load, url) => {
+const openManager: LibraryOpener = async (load, url) => {
   const { source, close } = await openTypeOrm(load, url)
   return {
     transact: (work) => source.transaction((manager: any) => work(manager, (statement) => manager.query(statement))),
@@ -86,10 +86,10 @@ const openManager: Open = async (load, url) => {
   }
 }
 
-const openQueryRunner: Open = async (load, url) => {
+const openQueryRunner: LibraryOpener = async (load, url) => {
   const { source, close } = await openTypeOrm(load, url)
   const idle = source.createQueryRunner()
-  const transact = async (work: Work): Promise<void> => {
+  const transact = async (work: TransactionCallback): Promise<void> => {
     const runner = source.createQueryRunner()
     await runner.startTransaction()
     try {
@@ -106,7 +106,7 @@ const openQueryRunner: Open = async (load, url) => {
 }
 
 /** Keyed by the name that each library's users know. */
-export const LIBRARIES: Record<string, Open> = {
+export const LIBRARIES: Record<string, LibraryOpener> = {
   pg: openPg,
   'postgres.js': openPostgres,
   Knex: openKnex,
@@ -117,12 +117,12 @@ export const LIBRARIES: Record<string, Open> = {
 }
 
 /** Creates the role that the libraries log in as, with privileges such as `ALL ON stock`. */
-export async function addUser(postgres: TestPostgres, ...privileges: readonly string[]): Promise<void> {
+export async function createAppRole(postgres: TestPostgres, ...privileges: readonly string[]): Promise<void> {
   await postgres.run("CREATE ROLE shop LOGIN PASSWORD 'shop'", ...privileges.map((privilege) => `GRANT ${privilege} TO shop`))
 }
 
-/** Returns the connection string for the role created by {@link addUser}. */
-export function urlOf({ port }: TestPostgres): string {
+/** Returns the connection string for the role created by {@link createAppRole}. */
+export function getAppUrl({ port }: TestPostgres): string {
   return `postgres://shop:shop@127.0.0.1:${port}/postgres`
 }
 
@@ -134,11 +134,11 @@ const INSTALL_TIMEOUT_MS = 300_000
  *
  * @param install resolves to the `node_modules` directory that contains the library
  */
-export function useLibrary(postgres: TestPostgres, open: Open, install = () => installPinned(LIBRARIES_DIR)): OpenLibrary {
-  const library = {} as OpenLibrary
+export function useLibrary(postgres: TestPostgres, open: LibraryOpener, install = () => installPinned(LIBRARIES_DIR)): DatabaseLibrary {
+  const library = {} as DatabaseLibrary
   beforeAll(async () => {
     if (postgres.port === 0) return
-    Object.assign(library, await open(createRequire(await install()), urlOf(postgres)))
+    Object.assign(library, await open(createRequire(await install()), getAppUrl(postgres)))
   }, INSTALL_TIMEOUT_MS)
   afterAll(() => library.close?.())
   return library

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { runWithEnv } from '../../package/run.js'
 import { installPinned } from '../install.js'
-import type { Open } from './libraries.js'
+import type { LibraryOpener } from './libraries.js'
 
 /** Prisma is installed separately: it is five times the size of the other libraries together, and its client is generated from a schema. */
 
@@ -20,7 +20,7 @@ export async function installPrisma(): Promise<string> {
   return modules
 }
 
-export const openPrisma: Open = async (load, url) => {
+export const openPrisma: LibraryOpener = async (load, url) => {
   const { PrismaClient } = load('@prisma/client')
   const { PrismaPg } = load('@prisma/adapter-pg')
   const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url }) })

@@ -1,69 +1,69 @@
 /** Server and network failures that the fault tests apply to holders and waiters. */
 
-import { KEEPS_DATA, type Lab, type OwnServer } from './lab.js'
+import { type DedicatedServerOptions, type FaultFixture, PERSISTENCE_ARGS } from './fixture.js'
 
 /** A failure that keeps the server unreachable from `begin` until `end`. */
 export interface Outage {
-  readonly what: string
+  readonly label: string
   /** No connection error is reported: the outage is detected only by requests that time out after two seconds. */
   readonly silent: boolean
   /** Options of the dedicated server, if the server itself fails. Undefined if the network fails. */
-  readonly own?: OwnServer
-  begin(fixture: Lab): Promise<void> | void
-  end(fixture: Lab): Promise<void> | void
+  readonly dedicatedServer?: DedicatedServerOptions
+  begin(fixture: FaultFixture): Promise<void> | void
+  end(fixture: FaultFixture): Promise<void> | void
 }
 
-export const KILLED: Outage = {
-  what: 'a killed server',
+export const SERVER_KILLED: Outage = {
+  label: 'a killed server',
   silent: false,
-  own: { args: KEEPS_DATA },
+  dedicatedServer: { args: PERSISTENCE_ARGS },
   begin: ({ server }) => server.kill(),
   end: ({ server }) => server.start(),
 }
 
-export const PAUSED: Outage = {
-  what: 'a paused server',
+export const SERVER_PAUSED: Outage = {
+  label: 'a paused server',
   silent: true,
-  own: {},
+  dedicatedServer: {},
   begin: ({ server }) => server.pause(),
   end: ({ server }) => server.resume(),
 }
 
-export const CUT: Outage = {
-  what: 'a connection reset',
+export const CONNECTION_RESET: Outage = {
+  label: 'a connection reset',
   silent: false,
   begin({ proxy }) {
     proxy.refuse()
-    proxy.cut()
+    proxy.resetConnections()
   },
   end: ({ proxy }) => proxy.accept(),
 }
 
 export const BLACK_HOLE: Outage = {
-  what: 'a black hole',
+  label: 'a black hole',
   silent: true,
   begin: ({ proxy }) => proxy.blackHole(),
   end: ({ proxy }) => proxy.heal(),
 }
 
 /** A disruption after which the server is available again immediately. */
-export interface Disturbance {
-  readonly what: string
-  happens(fixture: Lab): Promise<unknown>
+export interface Disruption {
+  readonly label: string
+  inject(fixture: FaultFixture): Promise<unknown>
 }
 
 /** Disruptions that preserve all lock data. */
-export const HARMLESS: readonly Disturbance[] = [
+export const LOSSLESS_DISRUPTIONS: readonly Disruption[] = [
   {
-    what: 'a restart with persistence',
-    async happens({ server }) {
+    label: 'a restart with persistence',
+    async inject({ server }) {
       await server.kill()
       await server.start()
     },
   },
-  { what: 'SCRIPT FLUSH', happens: ({ redis }) => redis.command('SCRIPT', 'FLUSH') },
-  { what: 'CLIENT KILL of subscribers', happens: ({ redis }) => redis.killClients(({ sub }) => sub > 0) },
-  { what: 'CLIENT KILL of all clients', happens: ({ redis }) => redis.killClients() },
+  { label: 'SCRIPT FLUSH', inject: ({ redis }) => redis.command('SCRIPT', 'FLUSH') },
+  { label: 'CLIENT KILL of subscribers', inject: ({ redis }) => redis.killClients(({ sub }) => sub > 0) },
+  { label: 'CLIENT KILL of all clients', inject: ({ redis }) => redis.killClients() },
 ]
 
-export const RESTART_WITHOUT: Disturbance = { what: 'a restart with data loss', happens: ({ server }) => server.restart() }
+export const RESTART_WITH_DATA_LOSS: Disruption = { label: 'a restart with data loss', inject: ({ server }) => server.restart() }

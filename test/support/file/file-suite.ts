@@ -2,33 +2,33 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { DocumentStore } from '../../../src/store/documents/document-store.js'
-import { FileEngine } from '../../../src/store/file/file-engine.js'
-import { type FolderKind, prepareFolder } from '../../../src/store/file/folder.js'
+import { type DirectoryKind, prepareDirectory } from '../../../src/store/file/directory.js'
+import { FileBackend } from '../../../src/store/file/file-backend.js'
 import { storeConformance } from '../../../src/testing/index.js'
-import { machineClock } from '../../../src/util/clock.js'
-import { TIMES } from '../store/documents.js'
-import { ALL_PARTS } from '../store/store-cases.js'
+import { hrtimeClock } from '../../../src/util/time/clock.js'
+import { TEST_TIMINGS } from '../store/documents.js'
+import { ALL_CAPABILITIES } from '../store/store-cases.js'
 
 /** Opens a store in a directory that is treated as being of this kind. */
-export function openAs(kind: FolderKind, dir: string, times = TIMES): DocumentStore {
+export function openStoreAs(kind: DirectoryKind, dir: string, times = TEST_TIMINGS): DocumentStore {
   const prepare = () => {
-    prepareFolder(dir)
+    prepareDirectory(dir)
     return kind
   }
-  return new DocumentStore((onSessionsEnded) => new FileEngine(dir, '', onSessionsEnded, prepare), machineClock, times)
+  return new DocumentStore((onSessionsEnded) => new FileBackend(dir, '', onSessionsEnded, prepare), hrtimeClock, times)
 }
 
 /** The conformance suite for a directory of this kind. Omits the clock-skew and out-of-memory cases, which need a server. */
-export function fileSuite(kind: FolderKind) {
-  const suiteWith = (times: typeof TIMES) =>
+export function fileSuite(kind: DirectoryKind) {
+  const suiteWith = (times: typeof TEST_TIMINGS) =>
     storeConformance({
       waiterLifeMs: times.waiterLifeMs,
-      ...ALL_PARTS,
-      seesWhoIsGone: true,
-      knowsDeath: true,
+      ...ALL_CAPABILITIES,
+      detectsDeadWaiters: true,
+      detectsProcessExit: true,
       async open() {
         const dir = mkdtempSync(join(tmpdir(), 'halocksmith-'))
-        const [store, peer] = [openAs(kind, dir, times), openAs(kind, dir, times)]
+        const [store, peer] = [openStoreAs(kind, dir, times), openStoreAs(kind, dir, times)]
         return {
           store,
           peer,
@@ -40,10 +40,10 @@ export function fileSuite(kind: FolderKind) {
       },
     })
   // Skipping 1,200 dead waiters can take longer than the short claim window.
-  const longWindowCases = suiteWith({ ...TIMES, claimWindowMs: 60_000 }).filter(({ name }) =>
+  const longWindowCases = suiteWith({ ...TEST_TIMINGS, claimWindowMs: 60_000 }).filter(({ name }) =>
     name.includes('however many waiters are gone'),
   )
-  return suiteWith(TIMES)
+  return suiteWith(TEST_TIMINGS)
     .map((testCase) => longWindowCases.find(({ name }) => name === testCase.name) ?? testCase)
     .filter(({ skip }) => skip === undefined)
 }

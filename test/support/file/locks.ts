@@ -1,12 +1,12 @@
 import { afterEach } from 'vitest'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
-import { MODE } from '../mode.mjs'
+import { MODE_OPTIONS } from '../mode.mjs'
 import { type LockWorker, spawnLockWorker } from '../processes/lock-worker.js'
 
 /** Returns a function that creates locksmiths on the SQLite store in a directory. They are closed after each test. */
-export function useFolders(): (dir: string, options?: LocksmithOptions) => Locksmith {
+export function useFileLocksmiths(): (dir: string, options?: LocksmithOptions) => Locksmith {
   // The SQLite store does not batch and rejects `batchLimit`. Child processes inherit the variable.
-  const { batchLimit: _, ...mode } = MODE
+  const { batchLimit: _, ...mode } = MODE_OPTIONS
   process.env.HALOCKSMITH_TEST_OPTIONS = JSON.stringify(mode)
   const locksmiths: Locksmith[] = []
   afterEach(async () => {
@@ -20,6 +20,6 @@ export function useFolders(): (dir: string, options?: LocksmithOptions) => Locks
 }
 
 /** Starts lock workers that share one lock directory. */
-export function spawnCrew(dir: string, count: number, options: LocksmithOptions = {}): Promise<LockWorker[]> {
+export function spawnLockWorkers(dir: string, count: number, options: LocksmithOptions = {}): Promise<LockWorker[]> {
   return Promise.all(Array.from({ length: count }, () => spawnLockWorker({ locksmith: { url: `file:${dir}`, ...options } })))
 }

@@ -3,11 +3,11 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { createLocksmith } from 'halocksmith'
 import { args } from '../processes/workers/channel.mjs'
-import { Witness } from '../processes/workers/witness.mjs'
+import { HistoryWriter } from '../processes/workers/history-writer.mjs'
 
-const history = new Witness(args.witnessFile)
+const history = new HistoryWriter(args.witnessFile)
 const hold = { name: 'k', holder: `${process.pid}.0`, permits: 1, exclusive: true }
-history.note('ask', { ...hold, call: 'acquire', names: ['k'], boundMs: 60_000 })
+history.record('ask', { ...hold, call: 'acquire', names: ['k'], boundMs: 60_000 })
 const lock = await createLocksmith({ url: args.url }).acquire('k', { ttlMs: 600_000 })
 history.enter({ ...hold, fencingToken: lock.fencingToken })
 await delay(args.workMs)

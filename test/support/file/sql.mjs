@@ -1,7 +1,7 @@
 // @ts-check
 /** Opens a database from another process. `{ type: 'run', sql }` executes statements, and `{ type: 'read', sql }` replies with the rows. */
 import { isBuiltin } from 'node:module'
-import { args, describeError, onMessage, send } from '../processes/workers/channel.mjs'
+import { args, onMessage, send, serializeError } from '../processes/workers/channel.mjs'
 
 process.removeAllListeners('warning')
 const name = isBuiltin('node:sqlite') ? 'node:sqlite' : '@photostructure/sqlite'
@@ -14,6 +14,6 @@ onMessage(({ type, sql }) => {
     if (type === 'run') send({ type: 'ran', changes: db.exec(sql) === undefined })
     if (type === 'read') send({ type: 'rows', rows: db.prepare(sql).all() })
   } catch (error) {
-    send({ type: 'failed', error: describeError(error) })
+    send({ type: 'failed', error: serializeError(error) })
   }
 })

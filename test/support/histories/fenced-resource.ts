@@ -8,13 +8,13 @@ import type { HistoryFile } from './history-file.js'
 export class FencedResource {
   readonly #maxTokens = new Map<string, number>()
 
-  constructor(private readonly history: Pick<HistoryFile, 'note'>) {}
+  constructor(private readonly history: Pick<HistoryFile, 'record'>) {}
 
   /** Returns whether the write was accepted. */
   write({ name, holder, fencingToken }: Pick<WriteRecord, 'name' | 'holder' | 'fencingToken'>): boolean {
     const accepted = fencingToken >= (this.#maxTokens.get(name) ?? 0)
     if (accepted) this.#maxTokens.set(name, fencingToken)
-    this.history.note('write', { name, holder, fencingToken, accepted })
+    this.history.record('write', { name, holder, fencingToken, accepted })
     return accepted
   }
 }

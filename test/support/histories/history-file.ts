@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Witness } from '../processes/workers/witness.mjs'
+import { HistoryWriter } from '../processes/workers/history-writer.mjs'
 import type { HistoryEvent } from './history.js'
 
 /** The fields of a record of kind `K`, without the kind and the timestamp. */
@@ -16,11 +16,11 @@ type FieldsOf<K> = HistoryEvent extends infer E
 /** The log to which all processes of a run append their operations, and the test process its injected faults. Long runs rotate it. */
 export class HistoryFile {
   readonly #dir = mkdtempSync(join(tmpdir(), 'halocksmith-history-'))
-  readonly #writer: Witness
+  readonly #writer: HistoryWriter
   #rotations = 0
 
   constructor() {
-    this.#writer = new Witness(this.path)
+    this.#writer = new HistoryWriter(this.path)
   }
 
   /** The current file, which several processes append to. */
@@ -28,19 +28,19 @@ export class HistoryFile {
     return this.#getPath(this.#rotations)
   }
 
-  note<K extends HistoryEvent['kind']>(kind: K, fields: FieldsOf<K>): void {
-    this.#writer.note(kind, fields)
+  record<K extends HistoryEvent['kind']>(kind: K, fields: FieldsOf<K>): void {
+    this.#writer.record(kind, fields)
   }
 
   /**
    * Starts a new file and deletes all older ones except the previous file. Returns the path of the previous file, which is complete once
    * every process has switched.
    */
-  turn(): string {
+  rotate(): string {
     const previous = this.path
     rmSync(this.#getPath(this.#rotations - 1), { force: true })
     this.#rotations++
-    this.#writer.turnTo(this.path)
+    this.#writer.switchTo(this.path)
     return previous
   }
 

@@ -4,7 +4,7 @@
  */
 
 import { readFileSync } from 'node:fs'
-import { Holds } from './rules/holds.js'
+import { ExclusionRule } from './rules/exclusion.js'
 
 interface Timestamped {
   readonly atNs: bigint
@@ -16,7 +16,7 @@ interface HolderEvent extends Timestamped {
 }
 
 /** A holder entered or left the critical section. */
-export interface HistoryRecord extends HolderEvent {
+export interface HoldRecord extends HolderEvent {
   readonly kind: 'in' | 'out'
   readonly name: string
   readonly fencingToken: number
@@ -29,28 +29,28 @@ export interface HistoryRecord extends HolderEvent {
 }
 
 /** A holder checked its lease: the lock is guaranteed to be held until `untilNs`. */
-export interface LookRecord extends HolderEvent {
+export interface LeaseCheckRecord extends HolderEvent {
   readonly kind: 'look'
   readonly name: string
   readonly untilNs: bigint
 }
 
-export type Call = 'acquire' | 'attempt' | 'extend' | 'release'
+export type CallKind = 'acquire' | 'attempt' | 'extend' | 'release'
 
 /** A call was invoked. */
-export interface AskRecord extends HolderEvent {
+export interface InvocationRecord extends HolderEvent {
   readonly kind: 'ask'
-  readonly call: Call
+  readonly call: CallKind
   readonly names: readonly string[]
   /** The time within which the call must settle. */
   readonly boundMs: number
   readonly priority?: number
-  /** See {@link HistoryRecord.limit}. */
+  /** See {@link HoldRecord.limit}. */
   readonly limit?: number
 }
 
 /** The holder's pending call settled. */
-export interface ToldRecord extends HolderEvent {
+export interface CompletionRecord extends HolderEvent {
   readonly kind: 'told'
   /** `granted`, `busy`, …: see `rules/calls.ts`. */
   readonly answer: string
@@ -90,7 +90,7 @@ export interface FaultRecord extends Timestamped {
 }
 
 /** The current fault ended. */
-export interface CalmRecord extends Timestamped {
+export interface FaultEndRecord extends Timestamped {
   readonly kind: 'calm'
 }
 
@@ -109,7 +109,7 @@ export interface SignalRecord extends Timestamped {
 }
 
 /** A process exited after the test requested a shutdown. */
-export interface EndedRecord extends Timestamped {
+export interface ExitRecord extends Timestamped {
   readonly kind: 'ended'
   readonly process: string
   /** Null if the process did not exit on its own. */
@@ -119,24 +119,24 @@ export interface EndedRecord extends Timestamped {
 }
 
 export type HistoryEvent =
-  | HistoryRecord
-  | LookRecord
-  | AskRecord
-  | ToldRecord
+  | HoldRecord
+  | LeaseCheckRecord
+  | InvocationRecord
+  | CompletionRecord
   | QueuedRecord
   | WriteRecord
   | RunRecord
   | FaultRecord
-  | CalmRecord
+  | FaultEndRecord
   | HealedRecord
   | SignalRecord
-  | EndedRecord
+  | ExitRecord
 
 export interface HistoryReport {
   /** Number of entries into a critical section. */
   readonly entries: number
   /** The maximum number of permits of one lock that were in use at the same time. */
-  readonly maxInside: number
+  readonly maxPermitsInUse: number
   /** Descriptions of the invariant violations; empty if there are none. */
   readonly violations: readonly string[]
 }
@@ -148,10 +148,10 @@ export function readEvents(file: string): HistoryEvent[] {
 }
 
 /** {@link readEvents} for a file that contains only `in` and `out` records. */
-export const readHistory = readEvents as (file: string) => HistoryRecord[]
+export const readHoldRecords = readEvents as (file: string) => HoldRecord[]
 
 /** Sorts events by time. Within the same nanosecond, `out` records come first. */
-export function inOrder<E extends HistoryEvent>(events: readonly E[]): E[] {
+export function sortByTime<E extends HistoryEvent>(events: readonly E[]): E[] {
   const rank = ({ kind }: HistoryEvent) => (kind === 'out' ? 0 : 1)
   return [...events].sort((a, b) => (a.atNs === b.atNs ? rank(a) - rank(b) : a.atNs < b.atNs ? -1 : 1))
 }
@@ -163,14 +163,14 @@ export function inOrder<E extends HistoryEvent>(events: readonly E[]): E[] {
  * @param endedAtNs the kill time of each holder that never left; its hold ends at that time
  */
 export function checkIntervals(
-  records: readonly HistoryRecord[],
+  records: readonly HoldRecord[],
   limit: number,
   endedAtNs: ReadonlyMap<string, bigint> = new Map(),
 ): HistoryReport {
-  const rule = new Holds(true)
-  const violations = inOrder(records).flatMap((record) => {
+  const rule = new ExclusionRule(true)
+  const violations = sortByTime(records).flatMap((record) => {
     const untilNs = endedAtNs.get(record.holder)
-    return rule.see({ ...record, limit, ...(untilNs !== undefined && { untilNs }) })
+    return rule.check({ ...record, limit, ...(untilNs !== undefined && { untilNs }) })
   })
-  return { entries: rule.entries, maxInside: rule.maxInside, violations }
+  return { entries: rule.entries, maxPermitsInUse: rule.maxPermitsInUse, violations }
 }

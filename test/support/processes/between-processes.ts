@@ -2,8 +2,8 @@
 
 import { beforeEach, expect, test } from 'vitest'
 import halocksmith, { type LockFunction, type Locksmith, type Release } from '../../../src/index.js'
-import { waitersOf } from '../locksmiths.js'
-import type { Place } from '../observer.js'
+import { waitForWaiters } from '../locksmiths.js'
+import type { StoreLocation } from '../observer.js'
 import { settles } from '../util/settles.js'
 import { until } from '../util/until.js'
 import { type LockWorker, spawnLockWorker } from './lock-worker.js'
@@ -18,7 +18,7 @@ const TTL_MS = 2_000
  * @param create creates a locksmith on that store, which is closed after the test
  * @param detectsProcessExit whether the store detects that a process has exited; otherwise its lease has to expire
  */
-export function testBetweenProcesses(location: Place, create: () => Locksmith, detectsProcessExit: boolean): void {
+export function testBetweenProcesses(location: StoreLocation, create: () => Locksmith, detectsProcessExit: boolean): void {
   const spawnWorker = useWorkers('file')
   let locksmith: Locksmith
   let other: LockWorker
@@ -33,11 +33,11 @@ export function testBetweenProcesses(location: Place, create: () => Locksmith, d
     const lock = await locksmith.acquire('m')
     expect(await other.tryAcquire({ name: 'm' })).toBeNull()
     const waiting = other.acquire({ name: 'm', handle: 'mine' })
-    await waitersOf(locksmith, 'm')
+    await waitForWaiters(locksmith, 'm')
     const [next] = await settles(Promise.all([waiting, lock.release()]))
     expect(next.fencingToken).toBeGreaterThan(lock.fencingToken)
     const reacquiring = locksmith.acquire('m')
-    await waitersOf(locksmith, 'm')
+    await waitForWaiters(locksmith, 'm')
     await settles(Promise.all([reacquiring, other.release('mine')]))
   })
 
@@ -48,7 +48,7 @@ export function testBetweenProcesses(location: Place, create: () => Locksmith, d
     const lock = await locksmith.semaphore('s', 3).acquire({ permits: 2 })
     expect(await other.tryAcquire({ name: 's', recipe })).toBeNull()
     const waiting = other.acquire({ name: 's', recipe })
-    await waitersOf(locksmith, 's')
+    await waitForWaiters(locksmith, 's')
     await settles(Promise.all([waiting, lock.release()]))
   })
 
@@ -59,7 +59,7 @@ export function testBetweenProcesses(location: Place, create: () => Locksmith, d
     expect(await write.tryAcquire()).toBeNull()
     await reader.release()
     const writing = write.acquire()
-    await waitersOf(locksmith, 'rw')
+    await waitForWaiters(locksmith, 'rw')
     await other.release('reads')
     await writing
     expect(await other.tryAcquire({ name: 'rw', recipe: { kind: 'read' } })).toBeNull()
@@ -70,7 +70,7 @@ export function testBetweenProcesses(location: Place, create: () => Locksmith, d
     expect(await locksmith.tryAcquire(['b', 'c'])).toBeNull()
     expect(await locksmith.tryAcquire('c')).not.toBeNull()
     const waiting = locksmith.acquire(['b', 'a'])
-    await waitersOf(locksmith, 'a')
+    await waitForWaiters(locksmith, 'a')
     await other.release('both')
     expect((await waiting).names).toEqual(['a', 'b'])
   })
@@ -79,7 +79,7 @@ export function testBetweenProcesses(location: Place, create: () => Locksmith, d
     const name = "it's 100 % odd \\ \u0000 \u{1f512}"
     await other.acquire({ name, handle: 'odd', options: { metadata: { job: 'one' } } })
     const waiting = locksmith.acquire(name)
-    await waitersOf(locksmith, name)
+    await waitForWaiters(locksmith, name)
     const { held, pending } = await locksmith.query({ name })
     expect(held).toEqual([expect.objectContaining({ name, pid: other.process.pid, metadata: { job: 'one' } })])
     expect(pending).toEqual([expect.objectContaining({ name, pid: process.pid })])
@@ -90,7 +90,7 @@ export function testBetweenProcesses(location: Place, create: () => Locksmith, d
   test("forceRelease() releases another process's lock and aborts its signal", async () => {
     await other.acquire({ name: 'taken', handle: 'taken' })
     expect(await locksmith.forceRelease('taken')).toBe(1)
-    expect((await other.lost('taken')).error.code).toBe('LOCK_LOST')
+    expect((await other.waitForLoss('taken')).error.code).toBe('LOCK_LOST')
     expect(await locksmith.tryAcquire('taken')).not.toBeNull()
   })
 
@@ -113,17 +113,17 @@ export function testBetweenProcesses(location: Place, create: () => Locksmith, d
     await sectionWorker.process.next('ready')
     let finish = (_: string) => {}
     const running = locksmith.once('result', () => new Promise<string>((resolve) => (finish = resolve)))
-    await until(async () => (await locksmith.query({ name: 'result' })).held.length === 1, { what: 'the callback runs' })
-    const remoteCall = sectionWorker.ask({ method: 'once', name: 'result' })
-    await waitersOf(locksmith, 'result')
+    await until(async () => (await locksmith.query({ name: 'result' })).held.length === 1, { description: 'the callback runs' })
+    const remoteCall = sectionWorker.call({ method: 'once', name: 'result' })
+    await waitForWaiters(locksmith, 'result')
     finish('first result')
     expect(await running).toBe('first result')
-    expect((await remoteCall.answered).answers).toEqual([{ value: 'first result', times: 1 }])
+    expect((await remoteCall.settled).answers).toEqual([{ value: 'first result', times: 1 }])
 
-    await sectionWorker.ask({ method: 'lead', name: 'leader' }).begins()
+    await sectionWorker.call({ method: 'lead', name: 'leader' }).waitForStart()
     if (detectsProcessExit) await stopPolling()
     const leading = locksmith.lead('leader', () => {})
-    await waitersOf(locksmith, 'leader')
+    await waitForWaiters(locksmith, 'leader')
     await settles(Promise.all([leading, sectionWorker.process.kill()]))
   })
 }

@@ -8,9 +8,9 @@ import { afterEach } from 'vitest'
 import { HALOCKSMITH } from '../../../scripts/terminal.mjs'
 import { until } from '../util/until.js'
 
-export const MAIN = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
+export const CLI_MAIN = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
 
-export interface CliEnd {
+export interface CliResult {
   readonly code: number | null
   readonly signal: NodeJS.Signals | null
   readonly out: string
@@ -32,10 +32,10 @@ function createEnv(env: CliOptions['env']): NodeJS.ProcessEnv {
 }
 
 /** One invocation of a program. */
-export class CliCall {
+export class CliProcess {
   out = ''
   err = ''
-  readonly ended: Promise<CliEnd>
+  readonly exited: Promise<CliResult>
   readonly child: ChildProcess
 
   constructor(command: string, args: readonly string[], { env, input }: CliOptions) {
@@ -47,7 +47,7 @@ export class CliCall {
     const dir = process.env.HALOCKSMITH_RUN_FOLDER
     const pidFile = dir && join(dir, `cli-${child.pid}.pid`)
     if (pidFile) writeFileSync(pidFile, `${child.pid}`)
-    this.ended = new Promise((resolve) => {
+    this.exited = new Promise((resolve) => {
       child.once('close', (code, signal) => {
         if (pidFile) rmSync(pidFile, { force: true })
         resolve({ code, signal, out: this.out, err: this.err })
@@ -60,8 +60,8 @@ export class CliCall {
   }
 
   /** Resolves when the output matches `pattern`, to the first capture group or else the whole match. */
-  async prints(pattern: RegExp): Promise<string> {
-    const match = await until(() => pattern.exec(this.out + this.err), { what: `the output matches ${pattern}`, timeoutMs: 20_000 })
+  async waitForOutput(pattern: RegExp): Promise<string> {
+    const match = await until(() => pattern.exec(this.out + this.err), { description: `the output matches ${pattern}`, timeoutMs: 20_000 })
     return match[1] ?? match[0]
   }
 }
@@ -69,27 +69,27 @@ export class CliCall {
 /** Returns functions that run the CLI against a server. Processes that are still running after a test are killed. */
 export function useCli(redis: { readonly url: string }): {
   /** Starts the CLI without waiting for it. */
-  start(args: readonly string[], options?: CliOptions): CliCall
+  start(args: readonly string[], options?: CliOptions): CliProcess
   /** Runs the CLI and resolves when it exits. */
-  call(...args: string[]): Promise<CliEnd>
+  call(...args: string[]): Promise<CliResult>
   /** Runs a shell command line in which `halocksmith` invokes the CLI. */
-  shell(line: string, options?: CliOptions): CliCall
+  shell(line: string, options?: CliOptions): CliProcess
 } {
-  const running = new Set<CliCall>()
+  const running = new Set<CliProcess>()
   const launch = (command: string, args: readonly string[], { env, ...options }: CliOptions) => {
-    const call = new CliCall(command, args, { ...options, env: { HALOCKSMITH_URL: redis.url, ...env } })
+    const call = new CliProcess(command, args, { ...options, env: { HALOCKSMITH_URL: redis.url, ...env } })
     running.add(call)
-    void call.ended.then(() => running.delete(call))
+    void call.exited.then(() => running.delete(call))
     return call
   }
   afterEach(async () => {
     for (const { child } of running) child.kill('SIGKILL')
-    await Promise.all([...running].map(({ ended }) => ended))
+    await Promise.all([...running].map(({ exited: ended }) => ended))
   })
-  const start = (args: readonly string[], options: CliOptions = {}) => launch(process.execPath, [MAIN, ...args], options)
+  const start = (args: readonly string[], options: CliOptions = {}) => launch(process.execPath, [CLI_MAIN, ...args], options)
   return {
     start,
-    call: (...args) => start(args).ended,
+    call: (...args) => start(args).exited,
     shell: (line, options = {}) => launch('bash', ['-c', `${HALOCKSMITH}\n${line}`], options),
   }
 }

@@ -4,17 +4,17 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { FencedResource } from '../histories/fenced-resource.js'
 import type { HistoryFile } from '../histories/history-file.js'
 import { spawnWorker, type Worker } from './processes.js'
-import type { Recipe } from './workers/recipes.mjs'
+import type { LockSpec } from './workers/lock-specs.mjs'
 
 /** How a process connects to the store. Must be structured-cloneable. */
-export interface Source {
+export interface ConnectionSpec {
   /** The options of the process's locksmith. */
   readonly options: Readonly<Record<string, unknown>>
   /** An external client for the process to create. Default: the built-in client. */
-  readonly client?: CallersClient
+  readonly client?: ExternalClientSpec
 }
 
-export interface CallersClient {
+export interface ExternalClientSpec {
   readonly module: string
   /** The name of a factory function or class that the module exports. */
   readonly make: string
@@ -22,11 +22,11 @@ export interface CallersClient {
 }
 
 /** A lock that the processes contend for. */
-export interface Contended {
+export interface ContendedLock {
   /** Multiple names are acquired as one lock. */
   readonly names: readonly string[]
   /** Default: `locksmith.acquire()`. */
-  readonly recipe?: Recipe
+  readonly recipe?: LockSpec
   /** The range of hold times. */
   readonly holdMs: readonly [min: number, max: number]
   /** How often this lock is chosen, relative to the others. */
@@ -34,12 +34,12 @@ export interface Contended {
 }
 
 export interface ContenderArgs {
-  readonly source: Source
+  readonly source: ConnectionSpec
   /** Identifies the process in the history. */
   readonly label: string
   /** Seeds the random behavior of the process's claims. */
   readonly seed: number
-  readonly contended: readonly Contended[]
+  readonly contended: readonly ContendedLock[]
   /** Number of concurrent claims. */
   readonly claims: number
   readonly ttlMs: number
@@ -78,12 +78,12 @@ export class Contender {
   }
 
   /** Starts contending. */
-  go(): void {
+  startContending(): void {
     this.process.send({ type: 'go' })
   }
 
   /** Switches the process to the current history file. */
-  async turn(): Promise<void> {
+  async rotateHistory(): Promise<void> {
     this.process.send({ type: 'turn', file: this.history.path })
     await this.process.next('turned')
   }
@@ -95,25 +95,25 @@ export class Contender {
 
   /** Sends SIGKILL, even if the process holds locks. */
   async kill(): Promise<void> {
-    this.history.note('killed', { process: this.label })
+    this.history.record('killed', { process: this.label })
     await this.process.kill()
   }
 
   /** Sends SIGSTOP. */
-  async stop(): Promise<void> {
-    this.history.note('stopped', { process: this.label })
+  async pause(): Promise<void> {
+    this.history.record('stopped', { process: this.label })
     await this.process.pause()
   }
 
   /** Sends SIGCONT. */
-  goOn(): void {
+  resume(): void {
     // Record this first, so that the process's next events have later timestamps.
-    this.history.note('continued', { process: this.label })
+    this.history.record('continued', { process: this.label })
     this.process.resume()
   }
 
   /** Stops contending, acquires each lock once more with `waitMs`, closes and exits. The process is killed if this exceeds `withinMs`. */
-  async settle(waitMs: number, withinMs: number): Promise<void> {
+  async shutDown(waitMs: number, withinMs: number): Promise<void> {
     const { process, label } = this
     process.send({ type: 'settle', waitMs })
     const cancelTimeout = new AbortController()
@@ -121,6 +121,6 @@ export class Contender {
     const exit = await Promise.race([process.exited, timeout])
     cancelTimeout.abort()
     if (exit === null) await process.kill()
-    this.history.note('ended', { process: label, code: exit?.code ?? null, output: process.output })
+    this.history.record('ended', { process: label, code: exit?.code ?? null, output: process.output })
   }
 }

@@ -1,10 +1,10 @@
 import { until } from '../util/until.js'
 import { type Message, type SpawnOptions, spawnWorker, type Worker } from './processes.js'
 import type { CycleJob, CycleReport } from './workers/cycles.mjs'
-import type { Recipe } from './workers/recipes.mjs'
+import type { LockSpec } from './workers/lock-specs.mjs'
 
 export type { CycleJob, CycleReport } from './workers/cycles.mjs'
-export type { Recipe } from './workers/recipes.mjs'
+export type { LockSpec } from './workers/lock-specs.mjs'
 
 /** An acquire request for another process. */
 export interface RemoteRequest {
@@ -12,7 +12,7 @@ export interface RemoteRequest {
   /** Identifies the lock in later calls. Default: generated, and returned in the reply. */
   handle?: string
   /** Default: `locksmith.acquire()`. */
-  recipe?: Recipe
+  recipe?: LockSpec
   /** The options of `acquire()`, except for `signal`: see {@link LockWorker.abort}. */
   options?: Readonly<Record<string, unknown>>
 }
@@ -114,16 +114,16 @@ export class LockWorker {
   }
 
   /** Reads the state, the signal and `assertHeld()` in one synchronous step. */
-  look(handle: string): Promise<RemoteState> {
+  getState(handle: string): Promise<RemoteState> {
     return this.call('look', { handle })
   }
 
   /** Resolves when the lock's signal has aborted, with the time of the abort. */
-  async lost(handle: string, timeoutMs = 5_000): Promise<{ fencingToken: number; atNs: bigint; error: RemoteErrorInfo }> {
+  async waitForLoss(handle: string, timeoutMs = 5_000): Promise<{ fencingToken: number; atNs: bigint; error: RemoteErrorInfo }> {
     const { messages } = this.process
     const report = await until(() => messages.find((message) => message.type === 'lost' && message.handle === handle), {
       timeoutMs,
-      what: `process ${this.process.pid} reports that '${handle}' is lost`,
+      description: `process ${this.process.pid} reports that '${handle}' is lost`,
     })
     return report as unknown as { fencingToken: number; atNs: bigint; error: RemoteErrorInfo }
   }
@@ -150,7 +150,7 @@ export class LockWorker {
   }
 
   /** Drops the reference to the lock without releasing it, so that it can be garbage-collected. */
-  forget(handle: string): Promise<void> {
+  dropReference(handle: string): Promise<void> {
     return this.call('forget', { handle })
   }
 
@@ -160,7 +160,7 @@ export class LockWorker {
   }
 
   /** Closes the IPC channel, so that only the process's own work keeps it alive. Await `process.exited`. */
-  leave(): void {
+  disconnect(): void {
     this.call('leave').catch(() => {})
   }
 
@@ -178,17 +178,21 @@ export class LockWorker {
    * Acquires a lock, immediately blocks the event loop for `ms`, and reads the lock's state before anything else can run. With `computes`
    * the process spins instead of sleeping. `file` is written when the blocking starts.
    */
-  occupy(request: RemoteRequest, ms: number, options: { readonly computes?: boolean; readonly file?: string } = {}): Promise<RemoteState> {
+  acquireAndBlock(
+    request: RemoteRequest,
+    ms: number,
+    options: { readonly computes?: boolean; readonly file?: string } = {},
+  ): Promise<RemoteState> {
     return this.call('occupy', { request, ms, ...options })
   }
 
   /** Starts sampling a lock's state every `everyMs` (default 1), like an application that calls `assertHeld()` before each write. */
-  startProbe(handle: string, everyMs?: number): Promise<void> {
-    return this.call('startProbe', { handle, everyMs })
+  startSampling(handle: string, everyMs?: number): Promise<void> {
+    return this.call('startSampling', { handle, everyMs })
   }
 
-  stopProbe(handle: string): Promise<RemoteState[]> {
-    return this.call('stopProbe', { handle })
+  stopSampling(handle: string): Promise<RemoteState[]> {
+    return this.call('stopSampling', { handle })
   }
 
   /** Writes to a key that rejects tokens lower than one it has seen. Resolves to whether the write was accepted. */
@@ -197,7 +201,7 @@ export class LockWorker {
   }
 
   /** Acquires and releases in a loop, until the job's limits are reached or {@link stopCycles} is called. */
-  cycle(job: CycleJob): Promise<CycleReport> {
+  runCycles(job: CycleJob): Promise<CycleReport> {
     return this.call('cycle', job)
   }
 

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, beforeEach } from 'vitest'
 
 /** The clock offsets of a process, in ms. */
-export interface ClockState {
+export interface ClockOffsets {
   /** Time spent suspended, which the monotonic clock does not count. */
   readonly slept?: number
   /** Time for which a virtual machine was paused. Only the wall clock, corrected afterward, reflects it. */
@@ -18,11 +18,11 @@ export interface ClockState {
 const SOURCE = fileURLToPath(new URL('machine-clocks.c', import.meta.url))
 
 /** Lets tests stop or step the clocks of child processes. The file's tests are skipped without Linux and gcc. */
-export function useMachineClocks(): { readonly env: Record<string, string>; set(state: ClockState): void } {
+export function useMachineClocks(): { readonly env: Record<string, string>; set(state: ClockOffsets): void } {
   const clocks = { env: {}, set }
   let dir = ''
   let skipReason: string | undefined
-  function set({ slept = 0, paused = 0, wall = 0 }: ClockState): void {
+  function set({ slept = 0, paused = 0, wall = 0 }: ClockOffsets): void {
     writeFileSync(join(dir, 'clocks'), new BigInt64Array([slept, paused, wall].map(BigInt)), { flag: 'r+' })
   }
   beforeAll(() => {

@@ -1,7 +1,7 @@
 /** Proves that a waiter is notified, without measuring time: a waiter that does not poll has no other way to acquire the lock. */
 
 import { onTestFinished, vi } from 'vitest'
-import { CheckTimer } from '../../../src/acquire/check-timer.js'
+import { PollTimer } from '../../../src/acquire/poll-timer.js'
 import type { LockWorker } from './lock-worker.js'
 
 /**
@@ -10,7 +10,7 @@ import type { LockWorker } from './lock-worker.js'
  * `settles()`. The workers do not renew leases meanwhile. Not for concurrent tests.
  */
 export async function stopPolling(...workers: readonly LockWorker[]): Promise<void> {
-  const spy = vi.spyOn(CheckTimer.prototype, 'checkRegularly').mockImplementation(() => {})
+  const spy = vi.spyOn(PollTimer.prototype, 'pollPeriodically').mockImplementation(() => {})
   onTestFinished(async () => {
     spy.mockRestore()
     // The call rejects for a worker that has exited.

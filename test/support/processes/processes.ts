@@ -97,7 +97,7 @@ export class Worker {
     return this.#child.pid ?? 0
   }
 
-  get ended(): boolean {
+  get hasExited(): boolean {
     return this.#ended
   }
 
@@ -155,7 +155,8 @@ export class Worker {
   /** Sends SIGSTOP, and resolves when the process has stopped. */
   async pause(): Promise<void> {
     this.signal('SIGSTOP')
-    if (process.platform === 'linux') await until(() => processState(this.pid) !== 'running', { everyMs: 1, what: 'the process stops' })
+    if (process.platform === 'linux')
+      await until(() => processState(this.pid) !== 'running', { intervalMs: 1, description: 'the process stops' })
   }
 
   /** Sends SIGCONT. */

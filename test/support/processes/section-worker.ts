@@ -7,37 +7,37 @@ import { type Message, spawnWorker, type Worker } from './processes.js'
 export interface SectionRequest {
   readonly method: 'once' | 'tryOnce' | 'lead'
   readonly name: string
-  /** All options except `signal`: see {@link Asked.abort}. */
+  /** All options except `signal`: see {@link RemoteCalls.abort}. */
   readonly options?: OnceOptions
   /** Number of concurrent calls. Default: 1. */
   readonly callers?: number
-  /** The callback returns after this time. Default: when {@link SectionWorker.end} is called. */
+  /** The callback returns after this time. Default: when {@link SectionWorker.endCallbacks} is called. */
   readonly workMs?: number
 }
 
 /** A result shared by one or more calls. The callback resolves to its PID and its end time. */
-export interface Answer {
+export interface CallResult {
   readonly value?: any
   readonly error?: RemoteErrorInfo
   readonly times: number
 }
 
 /** The start of a callback or the abort of its signal, timed by the machine-wide monotonic clock. */
-export interface Moment {
+export interface CallbackEvent {
   readonly fencingToken: number
   readonly atNs: bigint
 }
 
 /** A group of calls made in another process. */
-export interface Asked {
+export interface RemoteCalls {
   /** Resolves when all calls have settled. */
-  readonly answered: Promise<{ readonly answers: readonly Answer[]; readonly atNs: bigint }>
+  readonly settled: Promise<{ readonly answers: readonly CallResult[]; readonly atNs: bigint }>
   /** The callbacks that have started, in order. */
-  began(): Moment[]
+  started(): CallbackEvent[]
   /** Resolves when the callback with this index, by default the first, has started. */
-  begins(index?: number): Promise<Moment>
+  waitForStart(index?: number): Promise<CallbackEvent>
   /** The callbacks whose signal has aborted. */
-  told(): Moment[]
+  aborted(): CallbackEvent[]
   /** Aborts the signal passed to the calls. */
   abort(): void
 }
@@ -60,24 +60,31 @@ export class SectionWorker {
   /** @param process for killing the process */
   constructor(readonly process: Worker) {}
 
-  ask(request: SectionRequest): Asked {
+  call(request: SectionRequest): RemoteCalls {
     const id = ++this.#lastId
     const { process } = this
     const messagesOfType = (type: string) =>
-      process.messages.filter((message) => message.type === type && message.id === id) as unknown as Moment[]
+      process.messages.filter((message) => message.type === type && message.id === id) as unknown as CallbackEvent[]
     process.send({ type: 'ask', id, callers: 1, ...request })
     return {
-      answered: until(() => messagesOfType('answered')[0], { what: `process ${process.pid} replies`, timeoutMs: 30_000 }) as Promise<any>,
-      began: () => messagesOfType('began'),
-      begins: (index = 0) =>
-        until(() => messagesOfType('began')[index], { what: `process ${process.pid} runs the callback`, timeoutMs: 15_000, everyMs: 1 }),
-      told: () => messagesOfType('told'),
+      settled: until(() => messagesOfType('answered')[0], {
+        description: `process ${process.pid} replies`,
+        timeoutMs: 30_000,
+      }) as Promise<any>,
+      started: () => messagesOfType('began'),
+      waitForStart: (index = 0) =>
+        until(() => messagesOfType('began')[index], {
+          description: `process ${process.pid} runs the callback`,
+          timeoutMs: 15_000,
+          intervalMs: 1,
+        }),
+      aborted: () => messagesOfType('told'),
       abort: () => process.send({ type: 'abort', id }),
     }
   }
 
   /** Ends the running callbacks. If `failure` is given, they throw an error with that message. */
-  end(failure?: string): void {
+  endCallbacks(failure?: string): void {
     this.process.send({ type: 'end', failure })
   }
 

@@ -12,7 +12,7 @@ export interface Series {
   readonly values: string
 }
 
-export interface Trial {
+export interface RuleQuery {
   /** The contents of a rules file. */
   readonly rules: string
   readonly series: readonly Series[]
@@ -34,13 +34,13 @@ export function usePromtool(): void {
 }
 
 /** Validates a rules file. Returns promtool's error output, or an empty string if the file is valid. */
-export function problemOf(file: string): string {
+export function checkRules(file: string): string {
   const { status, stdout, stderr } = promtool('check', 'rules', file)
   return status === 0 ? '' : stdout + stderr
 }
 
 /** Returns the label set of each query result, as `{a="b"}`. */
-export function find({ rules, series, everyS, query, atS }: Trial): string[] {
+export function evaluateQuery({ rules, series, everyS, query, atS }: RuleQuery): string[] {
   const dir = mkdtempSync(join(tmpdir(), 'halocksmith-alerts-'))
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }))
   writeFileSync(join(dir, 'rules.yml'), rules)

@@ -25,7 +25,7 @@ export function useCluster({ shared = false, ...options }: UseOptions = {}): Tes
     cluster.use(await startCluster({ ...(shared && { nodeTimeoutMs: 60_000 }), ...options, redis: program }))
   })
   if (!shared) {
-    beforeEach(() => cluster.mend(), 30_000)
+    beforeEach(() => cluster.reset(), 30_000)
     afterEach(() => cluster.disconnect())
   }
   afterAll(async () => {
@@ -65,16 +65,16 @@ export class TestCluster {
   }
 
   /** Returns the node that owns a lock's keys. */
-  ownerOf(name: string, prefix = '__halocksmith:'): Promise<RedisServer> {
-    return this.servers.ownerOf(`${prefix}{${name}}`)
+  getOwner(name: string, prefix = '__halocksmith:'): Promise<RedisServer> {
+    return this.servers.getOwner(`${prefix}{${name}}`)
   }
 
   /** Returns one lock name for each primary. */
-  async namesApart(stem = 'lock'): Promise<string[]> {
+  async getNamePerPrimary(stem = 'lock'): Promise<string[]> {
     const namesByOwner = new Map<RedisServer, string>()
     const count = (await this.servers.primaries()).length
     for (let i = 0; namesByOwner.size < count; i++) {
-      const owner = await this.ownerOf(`${stem}${i}`)
+      const owner = await this.getOwner(`${stem}${i}`)
       if (!namesByOwner.has(owner)) namesByOwner.set(owner, `${stem}${i}`)
     }
     return [...namesByOwner.values()]
@@ -85,12 +85,12 @@ export class TestCluster {
   }
 
   /** Restores the cluster to health and deletes all keys. */
-  async mend(): Promise<void> {
+  async reset(): Promise<void> {
     for (const node of this.servers.nodes) {
       if (node.alive) node.resume()
       else await node.start()
     }
-    await this.servers.whenOk()
+    await this.servers.waitUntilHealthy()
     await Promise.all((await this.primaries()).map((redis) => redis.flush()))
   }
 

@@ -1,10 +1,10 @@
 import { createServer, type Socket } from 'node:net'
 import { RespParser } from '../../../scripts/resp.mjs'
 
-/** Returns the reply to a command: either a value to encode, or {@link Bytes} to send unchanged. */
+/** Returns the reply to a command: either a value to encode, or {@link RawReply} to send unchanged. */
 export type FakeReply = (command: string, args: readonly string[]) => unknown
 
-export class Bytes {
+export class RawReply {
   constructor(readonly text: string) {}
 }
 
@@ -39,7 +39,7 @@ function replyTo(command: string, args: readonly string[], reply: FakeReply): st
 
 /** Encodes a value as RESP3. */
 function encode(value: unknown): string {
-  if (value instanceof Bytes) return value.text
+  if (value instanceof RawReply) return value.text
   if (value === null || value === undefined) return '_\r\n'
   if (typeof value === 'boolean') return `#${value ? 't' : 'f'}\r\n`
   if (typeof value === 'bigint') return `(${value}\r\n`

@@ -61,7 +61,7 @@ export function useNginx(): (blocks: string, options?: NginxOptions) => Promise<
       watchdog.kill('SIGKILL')
       await rm(dir, { recursive: true, force: true })
     })
-    await until(() => child.exitCode !== null || isListening(port), { what: 'nginx listens', timeoutMs: 20_000 })
+    await until(() => child.exitCode !== null || isListening(port), { description: 'nginx listens', timeoutMs: 20_000 })
     if (child.exitCode !== null) throw new Error(`nginx exited: ${stderr}`)
     return port
   }

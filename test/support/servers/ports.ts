@@ -9,7 +9,7 @@ const PORTS_PER_WORKER = 250
 const firstPort = FIRST_PORT + (Number(process.env.VITEST_POOL_ID ?? 0) % 8) * PORTS_PER_WORKER
 let nextOffset = Math.floor(Math.random() * PORTS_PER_WORKER)
 
-export async function onOwnPort<T>(use: (port: number) => Promise<T>): Promise<T> {
+export async function withReservedPort<T>(use: (port: number) => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await use(firstPort + (nextOffset++ % PORTS_PER_WORKER))

@@ -3,13 +3,13 @@
 import { inspect } from 'node:util'
 import { afterEach, expect, onTestFinished } from 'vitest'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
-import { Tail } from '../file/tail.js'
 import { checkIntervals, type HistoryReport } from '../histories/history.js'
-import { errorOf } from '../locksmiths.js'
-import { MODE } from '../mode.mjs'
-import { cycle, tempFile } from '../processes/contention.js'
+import { HistoryTail } from '../histories/history-tail.js'
+import { getRejection } from '../locksmiths.js'
+import { MODE_OPTIONS } from '../mode.mjs'
+import { createTempFile, startCycles } from '../processes/contention.js'
 import { type CycleReport, type LockWorker, spawnLockWorker } from '../processes/lock-worker.js'
-import { withStandstill } from '../processes/standstill.js'
+import { measureStall } from '../processes/stall.js'
 import { settles } from '../util/settles.js'
 import { until } from '../util/until.js'
 import { PASSWORD } from './postgres-server.js'
@@ -17,9 +17,9 @@ import { PASSWORD } from './postgres-server.js'
 const NS_PER_MS = 1e6
 
 /** Returns a function that creates locksmiths, which are closed after each test. */
-export function useLocksInPostgres(): (options: LocksmithOptions) => Locksmith {
+export function usePostgresLocksmiths(): (options: LocksmithOptions) => Locksmith {
   // The PostgreSQL store has no batch size and rejects `batchLimit`. Child processes inherit the variable.
-  const { batchLimit: _, ...mode } = MODE
+  const { batchLimit: _, ...mode } = MODE_OPTIONS
   process.env.HALOCKSMITH_TEST_OPTIONS = JSON.stringify(mode)
   const locksmiths: Locksmith[] = []
   afterEach(async () => {
@@ -33,13 +33,13 @@ export function useLocksInPostgres(): (options: LocksmithOptions) => Locksmith {
 }
 
 /** Starts lock workers that share one database. */
-export function spawnCrew(url: string, count: number, options: LocksmithOptions = {}): Promise<LockWorker[]> {
+export function spawnLockWorkers(url: string, count: number, options: LocksmithOptions = {}): Promise<LockWorker[]> {
   return Promise.all(Array.from({ length: count }, () => spawnLockWorker({ locksmith: { url, ...options } })))
 }
 
 /** Asserts that `work` rejects instead of waiting, that the message matches `patterns` (cause and fix), and that no password leaks. */
-export async function expectRefusal(work: () => Promise<unknown>, ...patterns: readonly RegExp[]): Promise<void> {
-  const error = await settles(errorOf(Promise.resolve().then(work)))
+export async function expectPermanentError(work: () => Promise<unknown>, ...patterns: readonly RegExp[]): Promise<void> {
+  const error = await settles(getRejection(Promise.resolve().then(work)))
   expect(['LOCK_UNAVAILABLE', 'LOCK_OPTION'], inspect(error)).toContain(error.code)
   for (const pattern of patterns) expect(error.message).toMatch(pattern)
   expectNoSecret(error)
@@ -53,34 +53,32 @@ export function expectNoSecret(value: unknown, password = PASSWORD): void {
 
 /** Processes that acquire one lock as often as they can, each with one claim, and record their holds. */
 export class Contenders {
-  readonly #historyFile = tempFile('history')
-  readonly #tail = new Tail(this.#historyFile)
+  readonly #historyFile = createTempFile('history')
+  readonly #tail = new HistoryTail(this.#historyFile)
   readonly #cycles: Promise<CycleReport[]>
 
   private constructor(private readonly workers: readonly LockWorker[]) {
     onTestFinished(() => this.#tail.close())
-    const job = { names: ['k'], forMs: 600_000, workMs: 4, witnessFile: this.#historyFile }
-    this.#cycles = cycle(workers, () => job)
+    const job = { names: ['k'], maxDurationMs: 600_000, workMs: 4, witnessFile: this.#historyFile }
+    this.#cycles = startCycles(workers, () => job)
   }
 
   /** Resolves when all processes have started and one has acquired the lock. */
   static async start(url: string, options: LocksmithOptions = {}, count = 5): Promise<Contenders> {
-    const contenders = new Contenders(await spawnCrew(url, count, options))
-    await contenders.entered(0n)
+    const contenders = new Contenders(await spawnLockWorkers(url, count, options))
+    await contenders.measureNextAcquire(0n)
     return contenders
   }
 
   /** Resolves to the time from `sinceNs` until the next acquisition, excluding machine stalls. */
-  async entered(sinceNs = process.hrtime.bigint()): Promise<number> {
+  async measureNextAcquire(sinceNs = process.hrtime.bigint()): Promise<number> {
     const find = () => this.#tail.read().find(({ kind, atNs }) => kind === 'in' && atNs > sinceNs)
-    const { result, standstillMs: stallMs } = await withStandstill(() =>
-      until(find, { what: 'a process acquires the lock', timeoutMs: 30_000 }),
-    )
+    const { result, stallMs } = await measureStall(() => until(find, { description: 'a process acquires the lock', timeoutMs: 30_000 }))
     return Math.max(0, Number(result.atNs - sinceNs) / NS_PER_MS - stallMs)
   }
 
   /** Stops the contention. Resolves to the history's report and the errors that the processes saw. */
-  async end(): Promise<HistoryReport & { failures: CycleReport['failures'] }> {
+  async stop(): Promise<HistoryReport & { failures: CycleReport['failures'] }> {
     await Promise.all(this.workers.map((worker) => worker.stopCycles()))
     const reports = await this.#cycles
     this.#tail.read()

@@ -1,13 +1,13 @@
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { onTestFinished } from 'vitest'
 import { HOST } from '../../../scripts/postgres-server.mjs'
-import { Lane } from './lane.js'
-import { onOwnPort } from './ports.js'
+import { withReservedPort } from './ports.js'
+import { ProxyPipe } from './proxy-pipe.js'
 
 /** A proxied connection. */
 interface ProxyConnection {
-  readonly toServer: Lane
-  readonly toClient: Lane
+  readonly toServer: ProxyPipe
+  readonly toClient: ProxyPipe
   cut(): void
 }
 
@@ -20,7 +20,7 @@ export class PostgresProxy {
   #repliesToLose = 0
   #delayMs = 0
   /** Total number of connections accepted. */
-  connections = 0
+  acceptedCount = 0
 
   private constructor(
     private target: number,
@@ -29,7 +29,7 @@ export class PostgresProxy {
 
   /** Starts a proxy that is closed when the test ends. Outside a test, call `close()`. */
   static async start(target: number): Promise<PostgresProxy> {
-    const proxy = await onOwnPort(async (port) => {
+    const proxy = await withReservedPort(async (port) => {
       const candidate = new PostgresProxy(target, port)
       await candidate.accept()
       return candidate
@@ -43,17 +43,17 @@ export class PostgresProxy {
   }
 
   /** Number of open connections. */
-  get open(): number {
+  get openCount(): number {
     return this.#openConnections.size
   }
 
   /** Routes new connections to another server, as after a failover. */
-  leadTo(port: number): void {
+  routeTo(port: number): void {
     this.target = port
   }
 
   /** Resets all connections. Clients can reconnect immediately, unless {@link refuse} was called. */
-  cut(): void {
+  resetConnections(): void {
     for (const connection of [...this.#openConnections, ...this.#abandoned]) connection.cut()
     this.#abandoned.clear()
   }
@@ -72,7 +72,7 @@ export class PostgresProxy {
   }
 
   /** Holds all traffic without notifying either side. New connections are accepted, and their traffic is also held. */
-  silence(): void {
+  blackHole(): void {
     this.#silent = true
     for (const { toServer, toClient } of this.#openConnections) for (const pipe of [toServer, toClient]) pipe.hold()
   }
@@ -84,7 +84,7 @@ export class PostgresProxy {
   }
 
   /** Black-holes the open connections for good, like a firewall that has dropped their state, and returns their count. New ones work. */
-  forget(): number {
+  abandonConnections(): number {
     const abandoned = [...this.#openConnections]
     for (const connection of abandoned) {
       for (const pipe of [connection.toServer, connection.toClient]) pipe.hold()
@@ -95,11 +95,11 @@ export class PostgresProxy {
   }
 
   /** Drops the next `count` replies and resets their connections, after the server has executed the requests. */
-  loseReplies(count = 1): void {
+  dropReplies(count = 1): void {
     this.#repliesToLose = count
   }
 
-  get repliesToLose(): number {
+  get repliesToDrop(): number {
     return this.#repliesToLose
   }
 
@@ -110,13 +110,13 @@ export class PostgresProxy {
 
   close(): void {
     this.refuse()
-    this.cut()
+    this.resetConnections()
   }
 
   private handleConnection(client: Socket): void {
-    this.connections += 1
+    this.acceptedCount += 1
     const server = connect({ port: this.target, host: HOST, allowHalfOpen: true })
-    const [toServer, toClient] = [new Lane((bytes) => server.write(bytes)), new Lane((bytes) => client.write(bytes))]
+    const [toServer, toClient] = [new ProxyPipe((bytes) => server.write(bytes)), new ProxyPipe((bytes) => client.write(bytes))]
     for (const pipe of [toServer, toClient]) pipe.delayMs = this.#delayMs
     const connection: ProxyConnection = {
       toServer,
@@ -139,7 +139,7 @@ export class PostgresProxy {
     this.forwardClose(server, toClient, client, connection)
   }
 
-  private forwardClose(socket: Socket, pipe: Lane, other: Socket, connection: ProxyConnection): void {
+  private forwardClose(socket: Socket, pipe: ProxyPipe, other: Socket, connection: ProxyConnection): void {
     socket.setNoDelay(true)
     // A 'close' event always follows.
     socket.on('error', () => {})

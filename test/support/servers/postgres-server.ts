@@ -3,10 +3,10 @@ import { copyFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { HOST, own, Postgres, runProgram, START_MS } from '../../../scripts/postgres-server.mjs'
 import { isFree } from '../../../scripts/redis-server.mjs'
-import { descendantsOf } from '../../../src/cli/guardian.js'
-import { isAlive } from '../../../src/cli/processes.js'
+import { isAlive } from '../../../src/cli/process/proc.js'
+import { getDescendants } from '../../../src/cli/process/watchdog.js'
 import { until } from '../util/until.js'
-import { onOwnPort } from './ports.js'
+import { withReservedPort } from './ports.js'
 import { tlsFile } from './tls.js'
 
 export const PASSWORD = 'of a test'
@@ -32,12 +32,12 @@ export interface Login {
 /** A PostgreSQL server that can be killed and then restarted with its data on the same port. */
 export class PostgresServer extends Postgres {
   /** Initializes and starts an empty server. @throws Error if PostgreSQL is not installed */
-  static make(options: ServerOptions = {}): Promise<PostgresServer> {
+  static startNew(options: ServerOptions = {}): Promise<PostgresServer> {
     return PostgresServer.launch(options, (server) => server.initialize())
   }
 
   /** Starts a streaming replica of this server. If `synchronous`, every later commit also reaches the replica. */
-  async replica({ synchronous = false, ...options }: ServerOptions & { synchronous?: boolean } = {}): Promise<PostgresServer> {
+  async startReplica({ synchronous = false, ...options }: ServerOptions & { synchronous?: boolean } = {}): Promise<PostgresServer> {
     const replica = await PostgresServer.launch(options, async ({ folder: dir, data }) => {
       const connectionArgs = ['-h', HOST, '-p', `${this.port}`, '-U', 'postgres']
       await runProgram('pg_basebackup', ['-D', data, ...connectionArgs, '-R', '-c', 'fast', '--no-sync'], dir, {
@@ -48,7 +48,7 @@ export class PostgresServer extends Postgres {
     if (synchronous) await this.query('SELECT pg_reload_conf()')
     const expectedState = synchronous ? 'sync' : 'async'
     await until(async () => (await this.query('SELECT sync_state FROM pg_stat_replication'))[0]?.sync_state === expectedState, {
-      what: `the replica is streaming (${expectedState})`,
+      description: `the replica is streaming (${expectedState})`,
       timeoutMs: START_MS,
     })
     // Commits wait for the replica only once the checkpointer has read the new setting.
@@ -62,7 +62,7 @@ export class PostgresServer extends Postgres {
     return server.create(async () => {
       await populate(server)
       if (tls) server.settings = { ...(await tlsSettings(server.folder)), ...server.settings }
-      server.port = await onOwnPort(async (port) => {
+      server.port = await withReservedPort(async (port) => {
         if (await isFree(port)) return port
         throw Object.assign(new Error(`port ${port} is taken`), { code: 'EADDRINUSE' })
       })
@@ -77,9 +77,9 @@ export class PostgresServer extends Postgres {
   override async stop(signal: 'SIGQUIT' | 'SIGKILL' = 'SIGQUIT'): Promise<void> {
     const { pid } = this
     // After SIGQUIT, the postmaster waits for its children. After SIGKILL, they keep responding until they notice that it has died.
-    const orphans = signal === 'SIGKILL' && pid !== undefined ? descendantsOf(pid) : []
+    const orphans = signal === 'SIGKILL' && pid !== undefined ? getDescendants(pid) : []
     await super.stop(signal)
-    await until(() => !orphans.some(isAlive), { what: 'all PostgreSQL processes have exited', timeoutMs: START_MS })
+    await until(() => !orphans.some(isAlive), { description: 'all PostgreSQL processes have exited', timeoutMs: START_MS })
   }
 
   /** Promotes a replica whose primary is down, so that it accepts writes. */

@@ -1,25 +1,29 @@
 import { expect } from 'vitest'
 import type { LockStore } from '../../../src/memory.js'
-import { openPostgres } from '../../../src/store/postgres/open.js'
-import { resolvePostgres } from '../../../src/store/postgres/options.js'
-import type { ConformanceCase } from '../../../src/testing/case.js'
+import { openPostgresStore } from '../../../src/store/postgres/open.js'
+import { resolvePostgresOptions } from '../../../src/store/postgres/options.js'
+import type { ConformanceCase } from '../../../src/testing/conformance/case.js'
+import type { StoreHarness } from '../../../src/testing/conformance/store/harness.js'
 import { storeConformance } from '../../../src/testing/index.js'
-import type { StoreHarness } from '../../../src/testing/store/harness.js'
-import { ALL_PARTS, openPair, TIMES } from '../store/store-cases.js'
+import { ALL_CAPABILITIES, openPair, TEST_TIMINGS } from '../store/store-cases.js'
 import type { TestPostgres } from './postgres.js'
 
 /** Returns a store's connection options, which are not known until a case runs. */
-export type Way = () => { readonly url?: string; readonly client?: unknown; readonly listenUrl?: string }
+export type GetConnectionOptions = () => { readonly url?: string; readonly client?: unknown; readonly listenUrl?: string }
 
 /** The conformance suite for one way of connecting to a server. */
-export function postgresSuite(postgres: TestPostgres, getConnection: Way, overrides: Partial<StoreHarness> = {}): ConformanceCase[] {
+export function postgresSuite(
+  postgres: TestPostgres,
+  getConnection: GetConnectionOptions,
+  overrides: Partial<StoreHarness> = {},
+): ConformanceCase[] {
   const open = (prefix: string): LockStore => {
     const { listenUrl, ...source } = getConnection()
-    return openPostgres(resolvePostgres(source, { listenUrl }, prefix), TIMES)
+    return openPostgresStore(resolvePostgresOptions(source, { listenUrl }, prefix), TEST_TIMINGS)
   }
   return storeConformance({
-    ...TIMES,
-    ...ALL_PARTS,
+    ...TEST_TIMINGS,
+    ...ALL_CAPABILITIES,
     ...overrides,
     open: async () => openPair(open, (prefix) => expectNothingHeld(postgres, prefix)),
   })

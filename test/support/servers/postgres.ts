@@ -39,7 +39,7 @@ export class TestPostgres {
   }
 
   /** Creates a new database, to isolate a test from the data of other tests. */
-  async database(): Promise<TestDatabase> {
+  async createDatabase(): Promise<TestDatabase> {
     this.#databaseCount += 1
     const name = `of test ${this.#databaseCount}`
     await this.server.query(`CREATE DATABASE "${name}"`)
@@ -58,7 +58,7 @@ export class TestDatabase {
   }
 
   /** Creates a user for this database with only the given privileges. @param grants such as `CREATE ON SCHEMA public` */
-  async user(grants: readonly string[] = [], password = 'a secret of app'): Promise<Required<Pick<Login, 'user' | 'password'>>> {
+  async createUser(grants: readonly string[] = [], password = 'a secret of app'): Promise<Required<Pick<Login, 'user' | 'password'>>> {
     const user = `app ${this.name}`
     // This is the default since PostgreSQL 15.
     await this.query('REVOKE CREATE ON SCHEMA public FROM PUBLIC')
@@ -90,7 +90,7 @@ export function usePostgres(options: ServerOptions = {}): TestPostgres {
   }
   let server: PostgresServer | undefined
   beforeAll(async () => {
-    server = await PostgresServer.make(options)
+    server = await PostgresServer.startNew(options)
     postgres.server = server
   })
   // A failed test may have left the server stopped.

@@ -1,23 +1,23 @@
 import { createServer, type Server } from 'node:net'
 import { onTestFinished } from 'vitest'
 import { freePort } from '../../../scripts/redis-server.mjs'
-import { type Fate, type Healing, Link, type SeenCommand, type Traffic } from './proxy-link.js'
+import { type CommandAction, type HealMode, type ProxiedCommand, ProxyConnection, type ProxyHooks } from './proxy-connection.js'
 
-export type { Fate, Healing, Link, SeenCommand } from './proxy-link.js'
+export type { CommandAction, HealMode, ProxiedCommand, ProxyConnection } from './proxy-connection.js'
 
 /** Matches commands by name, by a pattern on the space-separated command (`/^EVALSHA \w+ 3 /`), or by a predicate. */
-export type CommandMatch = string | RegExp | ((command: SeenCommand) => boolean)
+export type CommandMatch = string | RegExp | ((command: ProxiedCommand) => boolean)
 
 /** A rule created by {@link RedisProxy.onCommand}. */
 export interface CommandRule {
   /** Number of commands that the rule was applied to. */
   readonly hits: number
   /** Resolves to the `count`th matching command, by default the first. Resolves immediately if it has already been seen. */
-  hit(count?: number): Promise<SeenCommand>
+  hit(count?: number): Promise<ProxiedCommand>
   off(): void
 }
 
-type ConnectionFilter = (connection: Link) => boolean
+type ConnectionFilter = (connection: ProxyConnection) => boolean
 
 /**
  * Starts a proxy in front of a server that speaks RESP2 or RESP3 without TLS. Inside a test it is closed when the test ends; elsewhere
@@ -35,10 +35,10 @@ export async function startProxy(target: { host?: string; port: number }): Promi
 }
 
 /** A proxy between clients and a Redis server, for injecting network faults. */
-export class RedisProxy implements Traffic {
+export class RedisProxy implements ProxyHooks {
   readonly host = '127.0.0.1'
   /** The open connections, oldest first. */
-  readonly links = new Set<Link>()
+  readonly connections = new Set<ProxyConnection>()
   /** Number of commands seen, by uppercase name. */
   commands: Record<string, number> = {}
   repliesHeld = false
@@ -65,16 +65,16 @@ export class RedisProxy implements Traffic {
   }
 
   /** Routes new connections to another server, as after a DNS or load balancer failover. Open connections are not affected. */
-  leadTo(target: { host: string; port: number }): void {
+  routeTo(target: { host: string; port: number }): void {
     this.target = target
   }
 
   /** Resets all connections, or those matching `filter`. Clients can reconnect immediately, unless {@link refuse} was called. */
-  cut(filter: ConnectionFilter = () => true): void {
-    for (const connection of this.matching(filter)) connection.cut()
+  resetConnections(filter: ConnectionFilter = () => true): void {
+    for (const connection of this.matching(filter)) connection.reset()
   }
 
-  /** Refuses new connections, like a host with no server running. Open connections are not affected: see {@link cut}. */
+  /** Refuses new connections, like a host with no server running. Open connections are not affected: see {@link resetConnections}. */
   refuse(): void {
     this.#listener?.close()
     this.#listener = undefined
@@ -84,10 +84,10 @@ export class RedisProxy implements Traffic {
   async accept(): Promise<void> {
     if (this.#listener) return
     const listener = createServer({ allowHalfOpen: true }, (client) => {
-      const connection = new Link(++this.#lastConnectionId, client, this.target, this)
-      this.links.add(connection)
-      connection.slowDown(...this.#shaping)
-      if (this.#isBlackHole) connection.goSilent()
+      const connection = new ProxyConnection(++this.#lastConnectionId, client, this.target, this)
+      this.connections.add(connection)
+      connection.setShaping(...this.#shaping)
+      if (this.#isBlackHole) connection.blackHole()
     })
     this.#listener = listener
     await new Promise<void>((resolve, reject) => listener.once('error', reject).listen(this.port, this.host, resolve))
@@ -99,16 +99,16 @@ export class RedisProxy implements Traffic {
    */
   blackHole(filter?: ConnectionFilter): void {
     if (!filter) this.#isBlackHole = true
-    for (const connection of this.matching(filter ?? (() => true))) connection.goSilent()
+    for (const connection of this.matching(filter ?? (() => true))) connection.blackHole()
   }
 
   /**
    * Ends a black hole caused by {@link blackHole} or a `hole` rule. The held data arrives `late` (the default, like a TCP retransmission),
    * or it is `lost` and the connection continues with new data, or the connection is `reset`.
    */
-  heal(mode: Healing = 'late'): void {
+  heal(mode: HealMode = 'late'): void {
     this.#isBlackHole = false
-    for (const connection of [...this.links]) connection.heal(mode)
+    for (const connection of [...this.connections]) connection.heal(mode)
   }
 
   /** Buffers replies, in order, until {@link releaseReplies}. Pub/Sub messages are still forwarded. */
@@ -118,7 +118,7 @@ export class RedisProxy implements Traffic {
 
   releaseReplies(): void {
     this.repliesHeld = false
-    for (const connection of this.links) connection.releaseReplies()
+    for (const connection of this.connections) connection.releaseReplies()
   }
 
   /**
@@ -130,14 +130,14 @@ export class RedisProxy implements Traffic {
   }
 
   /**
-   * Adds a rule for matching commands: either a fixed {@link Fate} or a function that is called for each command. The function may be
+   * Adds a rule for matching commands: either a fixed {@link CommandAction} or a function that is called for each command. The function may be
    * asynchronous, for example to stop a process or kill the server, and the command waits for it. The oldest matching rule applies.
    *
    * @param options `times`: the number of commands to apply the rule to; default: all, until `off()` is called
    */
   onCommand(
     match: CommandMatch,
-    action: Fate | ((command: SeenCommand) => Fate | Promise<Fate>),
+    action: CommandAction | ((command: ProxiedCommand) => CommandAction | Promise<CommandAction>),
     options: { times?: number } = {},
   ): CommandRule {
     const rule = new Rule(match, action, options.times ?? Number.POSITIVE_INFINITY, () => {
@@ -190,7 +190,7 @@ export class RedisProxy implements Traffic {
   }
 
   /** Removes all rules and faults, delivers everything that was held, and accepts connections again. */
-  async pass(): Promise<void> {
+  async clearFaults(): Promise<void> {
     this.#rules = []
     this.setShaping(0, 0, Number.POSITIVE_INFINITY)
     this.dropPushes(0)
@@ -205,10 +205,10 @@ export class RedisProxy implements Traffic {
   /** Closes the proxy and resets all connections. */
   close(): void {
     this.refuse()
-    this.cut()
+    this.resetConnections()
   }
 
-  fateOf(command: SeenCommand): Fate | Promise<Fate> {
+  getAction(command: ProxiedCommand): CommandAction | Promise<CommandAction> {
     this.commands[command.name] = (this.commands[command.name] ?? 0) + 1
     return this.#rules.find((rule) => rule.matches(command))?.apply(command) ?? 'pass'
   }
@@ -227,28 +227,28 @@ export class RedisProxy implements Traffic {
     }
   }
 
-  onClosed(connection: Link): void {
-    this.links.delete(connection)
+  onClosed(connection: ProxyConnection): void {
+    this.connections.delete(connection)
   }
 
   private setShaping(...shaping: [number, number, number]): void {
     this.#shaping = shaping
-    for (const connection of this.links) connection.slowDown(...shaping)
+    for (const connection of this.connections) connection.setShaping(...shaping)
   }
 
   /** Returns a copy, because acting on a connection may remove it from the set. */
-  private matching(filter: ConnectionFilter): Link[] {
-    return [...this.links].filter(filter)
+  private matching(filter: ConnectionFilter): ProxyConnection[] {
+    return [...this.connections].filter(filter)
   }
 }
 
 class Rule implements CommandRule {
-  readonly #seen: SeenCommand[] = []
-  #waiting: { count: number; resolve: (command: SeenCommand) => void }[] = []
+  readonly #seen: ProxiedCommand[] = []
+  #waiting: { count: number; resolve: (command: ProxiedCommand) => void }[] = []
 
   constructor(
     private readonly match: CommandMatch,
-    private readonly action: Fate | ((command: SeenCommand) => Fate | Promise<Fate>),
+    private readonly action: CommandAction | ((command: ProxiedCommand) => CommandAction | Promise<CommandAction>),
     private readonly times: number,
     readonly off: () => void,
   ) {}
@@ -257,18 +257,18 @@ class Rule implements CommandRule {
     return this.#seen.length
   }
 
-  hit(count = 1): Promise<SeenCommand> {
+  hit(count = 1): Promise<ProxiedCommand> {
     const seen = this.#seen[count - 1]
     return seen ? Promise.resolve(seen) : new Promise((resolve) => this.#waiting.push({ count, resolve }))
   }
 
-  matches(command: SeenCommand): boolean {
+  matches(command: ProxiedCommand): boolean {
     if (typeof this.match === 'function') return this.match(command)
     if (typeof this.match === 'string') return this.match.toUpperCase() === command.name
     return this.match.test([command.name, ...command.args].join(' '))
   }
 
-  apply(command: SeenCommand): Fate | Promise<Fate> {
+  apply(command: ProxiedCommand): CommandAction | Promise<CommandAction> {
     this.#seen.push(command)
     if (this.hits >= this.times) this.off()
     for (const { resolve } of this.#waiting.filter(({ count }) => count === this.hits)) resolve(command)

@@ -92,11 +92,11 @@ export class RedisCluster {
     const ids = await Promise.all(this.nodes.map((node) => node.command('CLUSTER', 'MYID')))
     const replicate = (/** @type {RedisServer} */ node, /** @type {number} */ i) => node.command('CLUSTER', 'REPLICATE', ids[i % PRIMARIES])
     await Promise.all(this.nodes.slice(PRIMARIES).map((node, i) => poll('a replica knows its primary', () => replicate(node, i))))
-    await this.whenOk()
+    await this.waitUntilHealthy()
   }
 
   /** Resolves when every running node sees all slots served, and every running replica is linked to its primary. */
-  async whenOk() {
+  async waitUntilHealthy() {
     await poll('the cluster is healthy', async () => {
       const results = await Promise.all(this.#running.map((node) => isHealthy(node, this.nodes.length)))
       return results.every(Boolean)
@@ -109,8 +109,8 @@ export class RedisCluster {
    * @param {string | number} keyOrSlot
    * @returns {Promise<RedisServer>}
    */
-  async ownerOf(keyOrSlot) {
-    const slot = await this.slotOf(keyOrSlot)
+  async getOwner(keyOrSlot) {
+    const slot = await this.getSlot(keyOrSlot)
     for (const node of this.#running) {
       const owner = (await getClusterNodes(node)).find((info) => info.isPrimary && !info.failed && ownsSlot(info, slot))
       const server = this.nodes.find(({ port }) => port === owner?.port)
@@ -123,7 +123,7 @@ export class RedisCluster {
    * @param {string | number} keyOrSlot
    * @returns {Promise<number>}
    */
-  async slotOf(keyOrSlot) {
+  async getSlot(keyOrSlot) {
     return typeof keyOrSlot === 'number' ? keyOrSlot : this.#anyNode.command('CLUSTER', 'KEYSLOT', keyOrSlot)
   }
 
@@ -146,7 +146,7 @@ export class RedisCluster {
   async migrateSlot(keyOrSlot, to, hooks = {}) {
     await this.#setNodeTimeout(MIGRATION_TIMEOUT_MS)
     try {
-      await this.#migrateSlot(await this.slotOf(keyOrSlot), to, hooks)
+      await this.#migrateSlot(await this.getSlot(keyOrSlot), to, hooks)
     } finally {
       await this.#setNodeTimeout(this.#nodeTimeoutMs)
     }
@@ -158,7 +158,7 @@ export class RedisCluster {
    * @param {{ beforeKeys?: () => unknown, afterKeys?: () => unknown }} between
    */
   async #migrateSlot(slot, to, { beforeKeys, afterKeys }) {
-    const from = await this.ownerOf(slot)
+    const from = await this.getOwner(slot)
     const [fromId, toId] = [await from.command('CLUSTER', 'MYID'), await to.command('CLUSTER', 'MYID')]
     await to.command('CLUSTER', 'SETSLOT', slot, 'IMPORTING', fromId)
     await from.command('CLUSTER', 'SETSLOT', slot, 'MIGRATING', toId)

@@ -180,7 +180,7 @@ export class ReplicaSet {
   }
 
   /** Resolves when all sentinels agree on the primary, know each other and all replicas, and consider no server down. */
-  async whenWatched() {
+  async whenMonitored() {
     await poll('the sentinels agree', () => this.#isMonitored())
   }
 
@@ -252,7 +252,7 @@ export class ReplicaSet {
       await Promise.all(this.sentinels.splice(0).map((sentinel) => sentinel.stop()))
       return this.#startSentinels(primary, attempt + 1)
     }
-    await Promise.all(this.sentinels.map(hurry))
+    await Promise.all(this.sentinels.map(speedUpSentinel))
     const findExited = () => this.sentinels.find(({ alive }) => !alive)
     await poll('the sentinels agree', async () => findExited() !== undefined || this.#isMonitored())
     const exited = findExited()
@@ -291,7 +291,7 @@ export class ReplicaSet {
  *
  * @param {RedisServer} sentinel
  */
-export async function hurry(sentinel) {
+export async function speedUpSentinel(sentinel) {
   await sentinel.command('SENTINEL', 'DEBUG', 'INFO-PERIOD', 500, 'TILT-PERIOD', 1_000).catch(() => {})
 }
 

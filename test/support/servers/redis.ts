@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, inject } from 'vitest'
 import { BareRedis, type Reply } from '../../../scripts/bare-redis.mjs'
 import { type RedisServer, type StartOptions, startRedis } from '../../../scripts/redis-server.mjs'
-import { type Counts, moreThan } from '../util/leaks.js'
+import { type Counts, getIncreases } from '../util/leaks.js'
 import { eventually } from '../util/until.js'
 
 const NO_SERVER = 'no Redis server is running: move setup that needs one into beforeEach, which is skipped without a server'
@@ -125,7 +125,7 @@ export class TestRedis {
   async countCommands<T>(work: () => Promise<T> | T): Promise<{ result: T; calls: Counts; total: number }> {
     const before = await this.commandStats()
     const result = await work()
-    const calls = moreThan(before, await this.commandStats())
+    const calls = getIncreases(before, await this.commandStats())
     return { result, calls, total: Object.values(calls).reduce((sum, count) => sum + count, 0) }
   }
 
@@ -162,7 +162,7 @@ export class TestRedis {
         const unexpected = (await this.leftovers(prefix)).filter((leftover) => !isAllowed(leftover))
         if (unexpected.length > 0) throw new Error(`left in Redis: ${unexpected.map((leftover) => JSON.stringify(leftover)).join(', ')}`)
       },
-      { what: 'nothing left in Redis', timeoutMs: withinMs },
+      { description: 'nothing left in Redis', timeoutMs: withinMs },
     )
   }
 
@@ -214,7 +214,7 @@ export function isLastToken({ type, fields, ttlMs, aheadMs }: Leftover): boolean
 }
 
 /** Whether a key is the expected residue of a free lock: its last token, and tombstones that last half a minute. */
-export function isTrace(leftover: Leftover): boolean {
+export function isExpectedResidue(leftover: Leftover): boolean {
   if (isLastToken(leftover)) return true
   const others = leftover.fields.filter((field) => field !== 'token' && field !== 'gone')
   return (

@@ -1,11 +1,11 @@
-import type { Ended } from '../../../src/store/documents/engine.js'
+import type { SessionExitHandler } from '../../../src/store/documents/backend.js'
 import type { LockStore } from '../../../src/store/store.js'
-import type { ConformanceCase } from '../../../src/testing/case.js'
+import type { ConformanceCase } from '../../../src/testing/conformance/case.js'
+import { storeConformance } from '../../../src/testing/conformance/store/suite.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
-import { storeConformance } from '../../../src/testing/store-conformance.js'
-import { TIMES } from './documents.js'
-import { MemoryEngine } from './memory-engine.js'
-import { ALL_PARTS } from './store-cases.js'
+import { TEST_TIMINGS } from './documents.js'
+import { MemoryBackend } from './memory-backend.js'
+import { ALL_CAPABILITIES } from './store-cases.js'
 
 /**
  * The conformance suite for a document store on an in-memory backend and a fake clock. Omits the out-of-memory cases, which do not apply.
@@ -13,24 +13,24 @@ import { ALL_PARTS } from './store-cases.js'
  * @param createStore creates the store of each case; all callers of `open` share one backend
  */
 export function documentSuite(
-  createStore: (open: (onSessionsEnded: Ended) => MemoryEngine, clock: FakeClock, times: typeof TIMES) => LockStore,
+  createStore: (open: (onSessionsEnded: SessionExitHandler) => MemoryBackend, clock: FakeClock, times: typeof TEST_TIMINGS) => LockStore,
 ): ConformanceCase[] {
-  let backend: MemoryEngine
+  let backend: MemoryBackend
   const cases = storeConformance({
-    ...TIMES,
-    ...ALL_PARTS,
-    seesWhoIsGone: true,
-    knowsDeath: true,
+    ...TEST_TIMINGS,
+    ...ALL_CAPABILITIES,
+    detectsDeadWaiters: true,
+    detectsProcessExit: true,
     setClock: async (aheadMs) => void (backend.aheadMs = aheadMs),
     async open() {
       const clock = new FakeClock()
-      const listeners: Ended[] = []
-      backend = new MemoryEngine(clock, async (...args) => void (await Promise.all(listeners.map((listener) => listener(...args)))))
-      const open = (onSessionsEnded: Ended) => {
+      const listeners: SessionExitHandler[] = []
+      backend = new MemoryBackend(clock, async (...args) => void (await Promise.all(listeners.map((listener) => listener(...args)))))
+      const open = (onSessionsEnded: SessionExitHandler) => {
         listeners.push(onSessionsEnded)
         return backend
       }
-      const store = createStore(open, clock, TIMES)
+      const store = createStore(open, clock, TEST_TIMINGS)
       return { store, advance: (ms) => clock.advance(ms), close: () => store.close() }
     },
   })

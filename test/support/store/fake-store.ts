@@ -2,12 +2,12 @@ import type {
   ClaimReply,
   ClaimRequest,
   HolderRecord,
+  HolderUpdate,
   LockStore,
   ReleaseOptions,
   ReleaseReply,
   RenewReply,
   SessionListener,
-  Successor,
   WaiterRecord,
 } from '../../../src/store/store.js'
 import { StoreFailure } from '../../../src/store/store.js'
@@ -15,14 +15,14 @@ import { StoreFailure } from '../../../src/store/store.js'
 /** The operations that a test replies to, with their argument and reply types. */
 interface Operations {
   acquire: { args: [request: ClaimRequest]; reply: ClaimReply }
-  renew: { args: [name: string, id: string, ttlMs: number, holder?: Successor]; reply: RenewReply }
+  renew: { args: [name: string, id: string, ttlMs: number, holder?: HolderUpdate]; reply: RenewReply }
   release: { args: [name: string, id: string, options?: ReleaseOptions]; reply: ReleaseReply }
 }
 
 type Method = keyof Operations
 
 /** A request that the store received. The test decides when and how to reply. */
-export interface Asked<M extends Method = Method> {
+export interface PendingRequest<M extends Method = Method> {
   readonly method: M
   readonly args: Operations[M]['args']
   /** Resolves after the microtasks triggered by the reply have run. */
@@ -30,32 +30,32 @@ export interface Asked<M extends Method = Method> {
   fail(error: unknown): Promise<void>
 }
 
-/** A store whose replies the test supplies manually, unless {@link FakeStore.answer} sets an automatic reply. */
+/** A store whose replies the test supplies manually, unless {@link FakeStore.autoReply} sets an automatic reply. */
 export class FakeStore implements LockStore {
   claimWindowMs = 5_000
   checkEveryMs = 2_000
-  hasAnswered = true
+  hasResponded = true
   listener: SessionListener | undefined
   session: string | undefined
-  left = 0
-  closed = 0
-  private readonly requests: Asked[] = []
+  unsubscribeCount = 0
+  closeCount = 0
+  private readonly requests: PendingRequest[] = []
   private readonly autoReplies: { [M in Method]?: (...args: Operations[M]['args']) => Operations[M]['reply'] } = {}
 
   /** The methods of the requests that the test has not taken yet. */
-  get open(): readonly Method[] {
+  get pending(): readonly Method[] {
     return this.requests.map(({ method }) => method)
   }
 
   /** Removes and returns the oldest pending request, which must be a call of this method. */
-  take<M extends Method>(method: M): Asked<M> {
+  take<M extends Method>(method: M): PendingRequest<M> {
     const next = this.requests.shift()
     if (next?.method !== method) throw new Error(`expected a call of ${method}(), got ${next ? `${next.method}()` : 'none'}`)
-    return next as unknown as Asked<M>
+    return next as unknown as PendingRequest<M>
   }
 
   /** Replies immediately to all further requests of this method, which then cannot be taken. */
-  answer<M extends Method>(method: M, reply: (...args: Operations[M]['args']) => Operations[M]['reply']): void {
+  autoReply<M extends Method>(method: M, reply: (...args: Operations[M]['args']) => Operations[M]['reply']): void {
     Object.assign(this.autoReplies, { [method]: reply })
   }
 
@@ -63,7 +63,7 @@ export class FakeStore implements LockStore {
     this.session = session
     this.listener = listener
     return async () => {
-      this.left += 1
+      this.unsubscribeCount += 1
     }
   }
 
@@ -88,33 +88,33 @@ export class FakeStore implements LockStore {
   }
 
   async close(): Promise<void> {
-    this.closed += 1
+    this.closeCount += 1
   }
 
   private async enqueue<M extends Method>(method: M, args: Operations[M]['args']): Promise<Operations[M]['reply']> {
     const autoReply = this.autoReplies[method] as ((...args: Operations[M]['args']) => Operations[M]['reply']) | undefined
     if (autoReply !== undefined) return autoReply(...args)
     return new Promise((resolve, reject) => {
-      const request: Asked<M> = {
+      const request: PendingRequest<M> = {
         method,
         args,
         reply: (reply) => settle(() => resolve(reply)),
         fail: (error) => settle(() => reject(error)),
       }
-      this.requests.push(request as unknown as Asked)
+      this.requests.push(request as unknown as PendingRequest)
     })
   }
 }
 
-export const unreachable = (message = 'no connection'): StoreFailure => new StoreFailure('unreachable', message)
-export const refused = (message = 'NOPERM no rights'): StoreFailure => new StoreFailure('refused', message)
+export const unreachableFailure = (message = 'no connection'): StoreFailure => new StoreFailure('unreachable', message)
+export const refusedFailure = (message = 'NOPERM no rights'): StoreFailure => new StoreFailure('refused', message)
 
 function settle(resolveOrReject: () => void): Promise<void> {
   resolveOrReject()
-  return turn()
+  return flushPromises()
 }
 
 /** Resolves in the next turn of the event loop, after all pending microtasks have run. */
-export function turn(): Promise<void> {
+export function flushPromises(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }

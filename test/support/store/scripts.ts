@@ -1,13 +1,16 @@
 import { type ScriptSettings, scriptFor } from '../../../src/store/redis/script.js'
 import type { TestRedis } from '../servers/redis.js'
 
-export const STATE = 'p:{k}'
+export const STATE_KEY = 'p:{k}'
 
 /**
  * Returns a function that runs raw operations on one lock in a single script call, in the format that `lua/ops/` documents, and resolves
  * to their replies. For requests that a store cannot be made to send, and replies that the library never sees.
  */
-export function scriptsOn(redis: TestRedis, settings: Partial<ScriptSettings> = {}): (...operations: string[]) => Promise<unknown[]> {
+export function createScriptRunner(
+  redis: TestRedis,
+  settings: Partial<ScriptSettings> = {},
+): (...operations: string[]) => Promise<unknown[]> {
   const { source } = scriptFor({
     inboxPrefix: 'p:inbox:',
     claimWindowMs: 5_000,
@@ -17,7 +20,7 @@ export function scriptsOn(redis: TestRedis, settings: Partial<ScriptSettings> = 
     ...settings,
   })
   return async (...operations) => {
-    const keys = operations.map(() => STATE)
+    const keys = operations.map(() => STATE_KEY)
     const reply: unknown = await redis.command('EVAL', source, keys.length, ...keys, ...operations)
     return (typeof reply === 'string' ? reply.split('\n') : (reply as unknown[])).slice(1)
   }
@@ -35,7 +38,7 @@ interface AcquireFields {
 }
 
 /** Encodes an acquire operation. The default is an exclusive claim that queues and cannot be notified. */
-export function acquire(id: string, fields: AcquireFields = {}): string {
+export function acquireOperation(id: string, fields: AcquireFields = {}): string {
   const { mode = 'x', permits = 1, limit = 0, ttlMs = 60_000, ticket = 0, queue = '1', wake = '-' } = fields
   return `A ${id} ${mode} ${permits} ${limit} ${ttlMs} 0 ${ticket} ${queue} ${wake} info`
 }

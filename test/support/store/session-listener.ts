@@ -1,10 +1,10 @@
 import { vi } from 'vitest'
-import { sha1 } from '../../../src/store/redis/message.js'
+import { sha1 } from '../../../src/store/redis/protocol/messages.js'
 import type { SessionListener } from '../../../src/store/store.js'
-import { sessionOf } from '../../../src/util/claim-id.js'
+import { getSessionId } from '../../../src/util/claim-id.js'
 
 /** Creates a listener whose methods are spies. */
-export function makeListener() {
+export function createSpyListener() {
   return {
     granted: vi.fn<SessionListener['granted']>(),
     changed: vi.fn<SessionListener['changed']>(),
@@ -16,7 +16,7 @@ export function makeListener() {
 }
 
 /** Builds a notification for a session as the scripts do: a payload such as `c 1`, followed by its signature. */
-export const sealed = (session: string, payload: string): string => `${payload} ${sha1(payload + session)}`
+export const signMessage = (session: string, payload: string): string => `${payload} ${sha1(payload + session)}`
 
 /** Builds the notification with which the scripts prompt a claim to retry. */
-export const hintAbout = (id: string): string => sealed(sessionOf(id), `c ${id.slice(id.indexOf('.') + 1)}`)
+export const retryHintFor = (id: string): string => signMessage(getSessionId(id), `c ${id.slice(id.indexOf('.') + 1)}`)

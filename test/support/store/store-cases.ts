@@ -1,13 +1,13 @@
 import { afterAll, describe, test } from 'vitest'
 import type { LockStore } from '../../../src/memory.js'
 import { RedisStore } from '../../../src/store/redis/redis-store.js'
-import type { ConformanceCase } from '../../../src/testing/case.js'
-import { type StoreUnderTest, storeConformance } from '../../../src/testing/store-conformance.js'
+import type { ConformanceCase } from '../../../src/testing/conformance/case.js'
+import { type StoreUnderTest, storeConformance } from '../../../src/testing/conformance/store/suite.js'
 import type { ConnectedClient, Library } from '../clients/libraries.js'
 import { isLastToken, type Leftover } from '../servers/redis.js'
 
 /** Short, because the cases wait for them, but a waiter still survives a machine stall of two seconds. */
-export const TIMES = { claimWindowMs: 400, checkEveryMs: 100, waiterLifeMs: 2_500 }
+export const TEST_TIMINGS = { claimWindowMs: 400, checkEveryMs: 100, waiterLifeMs: 2_500 }
 
 /** Registers store conformance cases. They run sequentially, because their short leases would expire if one process ran several at once. */
 export function testCases(name: string, cases: readonly ConformanceCase[]): void {
@@ -18,10 +18,16 @@ export function testCases(name: string, cases: readonly ConformanceCase[]): void
 }
 
 /** The optional store capabilities, all of which the server-backed stores support. */
-export const ALL_PARTS = { knowsOutcomes: true, canReleaseOne: true, canSteal: true, canDowngrade: true, canChangeLimit: true } as const
+export const ALL_CAPABILITIES = {
+  cachesResults: true,
+  canReleaseOne: true,
+  canSteal: true,
+  canDowngrade: true,
+  canChangeLimit: true,
+} as const
 
 /** Whether a key is the expected residue of a free lock: its last token, expiring tombstones, or an expiring cached result. */
-export function isTrace(leftover: Leftover): boolean {
+export function isExpectedResidue(leftover: Leftover): boolean {
   if (leftover.key.endsWith('}:outcome')) return leftover.ttlMs > 0
   const hasOnlyKnownFields = leftover.fields.every((field) => ['token', 'gone', 'ends', 'span'].includes(field) || /^\w+\.\d+$/.test(field))
   return isLastToken(leftover) || (leftover.type === 'hash' && leftover.ttlMs > 0 && leftover.fields.includes('gone') && hasOnlyKnownFields)
@@ -65,8 +71,13 @@ export function testStores<Address>(libraries: readonly Library<Address>[], getA
     const open = async () => {
       connected ??= Promise.all([connect(getAddress()), connect(getAddress())])
       const clients = await connected
-      return openPair((prefix, index) => new RedisStore({ client: (clients[index] as ConnectedClient).another(), prefix, ...TIMES }))
+      return openPair(
+        (prefix, index) => new RedisStore({ client: (clients[index] as ConnectedClient).createAdapter(), prefix, ...TEST_TIMINGS }),
+      )
     }
-    testCases(name, storeConformance({ ...TIMES, ...ALL_PARTS, ...(isCluster ? { hintsOnly: true } : { seesWhoIsGone: true }), open }))
+    testCases(
+      name,
+      storeConformance({ ...TEST_TIMINGS, ...ALL_CAPABILITIES, ...(isCluster ? { hintsOnly: true } : { detectsDeadWaiters: true }), open }),
+    )
   }
 }

@@ -18,7 +18,7 @@ const STEP_DIVISOR = 4
  * @param noise the absolute growth to ignore, keyed by the last word of a measurement's name
  * @returns undefined if there are too few samples
  */
-export function growthIn(samples: readonly Sample[], noise: Readonly<Record<string, number>>): string[] | undefined {
+export function findGrowth(samples: readonly Sample[], noise: Readonly<Record<string, number>>): string[] | undefined {
   const warm = samples.slice(Math.ceil(samples.length * WARM_UP))
   if (warm.length < MIN_SAMPLES) return undefined
   const third = warm.length / 3

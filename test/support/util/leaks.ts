@@ -9,7 +9,7 @@ export function activeResources(): Counts {
 }
 
 /** Returns the counts that have increased since `before`, with the increase; empty if nothing leaked. */
-export function moreThan(before: Counts, now: Counts): Counts {
+export function getIncreases(before: Counts, now: Counts): Counts {
   const increases = Object.entries(now).map(([kind, count]) => [kind, count - (before[kind] ?? 0)] as const)
   return Object.fromEntries(increases.filter(([, count]) => count > 0))
 }
@@ -18,9 +18,9 @@ export function moreThan(before: Counts, now: Counts): Counts {
 export async function expectNoMoreResources(before: Counts, withinMs = 1_000): Promise<void> {
   await eventually(
     () => {
-      const increases = moreThan(before, activeResources())
+      const increases = getIncreases(before, activeResources())
       if (Object.keys(increases).length > 0) throw new Error(`left behind: ${JSON.stringify(increases)}`)
     },
-    { what: 'no leaked resources', timeoutMs: withinMs },
+    { description: 'no leaked resources', timeoutMs: withinMs },
   )
 }

@@ -1,5 +1,5 @@
 import type { Timer } from '../../../src/memory.js'
-import { FakeClock, settled } from '../../../src/testing/fake-clock.js'
+import { FakeClock, flushMicrotasks } from '../../../src/testing/fake-clock.js'
 
 /** A fake clock for a virtual machine that may have been paused or had its wall clock set. The two cases are indistinguishable. */
 export class PausableClock extends FakeClock {
@@ -18,20 +18,20 @@ export class PausableClock extends FakeClock {
     return { cancel: () => void (this.early.delete(entry) && entry.timer.cancel()) }
   }
 
-  /** Records that `byMs` may have passed unnoticed. Early timers do not fire until {@link notice} is called. */
-  async miss(byMs: number): Promise<void> {
+  /** Records that `byMs` may have passed unnoticed. Early timers do not fire until {@link detectGap} is called. */
+  async addGap(byMs: number): Promise<void> {
     await this.advance(1)
     this.gaps.push({ atMs: this.now(), byMs })
   }
 
   /** Simulates a read of the clock that detects the gap, which fires all early timers. */
-  async notice(): Promise<void> {
+  async detectGap(): Promise<void> {
     await this.advance(1)
     for (const entry of [...this.early]) {
       this.early.delete(entry)
       entry.timer.cancel()
       entry.fire()
     }
-    await settled()
+    await flushMicrotasks()
   }
 }

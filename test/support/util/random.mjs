@@ -7,7 +7,7 @@
  * @param {string} [text]
  * @throws Error if the string is not a non-negative integer
  */
-export function seedFrom(text = `${Math.floor(Math.random() * 2 ** 32)}`) {
+export function parseSeed(text = `${Math.floor(Math.random() * 2 ** 32)}`) {
   if (!/^\d+$/.test(text)) throw new Error(`the seed must be a non-negative integer, got ${text}`)
   return Number(text)
 }
@@ -33,7 +33,7 @@ export class Random {
    *
    * @param {readonly [min: number, max: number]} range
    */
-  within([min, max]) {
+  intInRange([min, max]) {
     return min + Math.floor(this.next() * (max - min + 1))
   }
 

@@ -2,11 +2,11 @@ import { setTimeout as delay } from 'node:timers/promises'
 
 export interface UntilOptions {
   /** Describes the condition in the error message, such as 'the lock is free'. */
-  what?: string
+  description?: string
   /** Default: 5,000. On a slow or stalled machine the timeout is extended, by a factor of at most {@link MAX_SLOWDOWN}. */
   timeoutMs?: number
   /** The polling interval. Default: 5. */
-  everyMs?: number
+  intervalMs?: number
 }
 
 /** Timeouts assume a machine that runs at normal speed. This is the maximum slowdown that they tolerate. */
@@ -23,7 +23,7 @@ type Truthy<T> = Exclude<T, false | 0 | '' | null | undefined>
  * @throws Error after `timeoutMs`, with the description and the last value; errors from the condition are rethrown immediately
  */
 export async function until<T>(condition: () => T | Promise<T>, options: UntilOptions = {}): Promise<Truthy<T>> {
-  const { what = `${condition}`, timeoutMs = 5_000, everyMs = 5 } = options
+  const { description: what = `${condition}`, timeoutMs = 5_000, intervalMs: everyMs = 5 } = options
   const startedMs = performance.now()
   let lastMs = startedMs
   let countedMs = 0
@@ -56,7 +56,7 @@ export async function eventually<T>(assertion: () => T | Promise<T>, options: Un
         return null
       }
     },
-    { what: 'no error', ...options },
+    { description: 'no error', ...options },
   ).catch((timeout: Error) => {
     throw new Error(`${timeout.message.split('; it was')[0]}; at last: ${lastError instanceof Error ? lastError.message : lastError}`, {
       cause: lastError,

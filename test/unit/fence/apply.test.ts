@@ -2,12 +2,12 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { type Fence, fence } from '../../../src/fence/index.js'
 import { ClientError, replyError } from '../../../src/store/redis/clients/index.js'
 import { FakeClient } from '../../support/clients/fake-client.js'
-import { turn } from '../../support/store/fake-store.js'
+import { flushPromises } from '../../support/store/fake-store.js'
 
 /** How a fenced write handles replies, errors and timeouts. */
 
 // The library uses the native timers from this module so that fake timers cannot stall it. These tests need the fake timers to apply.
-vi.mock('../../../src/util/node.js', async (original) => ({
+vi.mock('../../../src/util/time/native-timers.js', async (original) => ({
   ...(await original<object>()),
   setTimeout: (...args: Parameters<typeof setTimeout>) => globalThis.setTimeout(...args),
   clearTimeout: (timer: NodeJS.Timeout) => globalThis.clearTimeout(timer),
@@ -25,7 +25,7 @@ test.each([
   ['does not support EVALSHA', "ERR unknown command 'EVALSHA'"],
 ])('falls back to EVAL if the server %s', async (_, errorReply) => {
   const written = fenced.set('a', 'b')
-  await turn()
+  await flushPromises()
   const sent = client.take('EVALSHA')
   const [, hash, ...args] = sent.args
   await sent.fail(replyError(errorReply))
@@ -38,22 +38,22 @@ test.each([
 
 test('does not retry a write that may have been applied', async () => {
   const written = fenced.set('a', 'b').catch((reason) => reason)
-  await turn()
+  await flushPromises()
   await client.take('EVALSHA').fail(new ClientError('CONNECTION', 'the socket was closed'))
   expect(await written).toMatchObject({
     code: 'LOCK_UNAVAILABLE',
     message: expect.stringContaining('may have been made: the socket was closed'),
   })
-  expect(client.open).toEqual([])
+  expect(client.pending).toEqual([])
 })
 
 test('does not close an external client', async () => {
   const written = fenced.del('a')
-  await turn()
+  await flushPromises()
   await client.take('EVALSHA').reply([0])
   expect(await written).toBe(false)
-  await turn()
-  expect([client.closed, client.watchers.size]).toEqual([0, 0])
+  await flushPromises()
+  expect([client.closeCount, client.watchers.size]).toEqual([0, 0])
 })
 
 describe('the 10-second timeout', () => {
@@ -83,9 +83,9 @@ describe('the 10-second timeout', () => {
       code: 'LOCK_UNAVAILABLE',
       message: expect.stringMatching(/^nothing was sent: /),
     })
-    expect([client.connects, client.watchers.size]).toEqual([1, 0])
+    expect([client.connectCount, client.watchers.size]).toEqual([1, 0])
     client.isUp = true
     await vi.advanceTimersByTimeAsync(1_000)
-    expect(client.open).toEqual([])
+    expect(client.pending).toEqual([])
   })
 })

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { fenceKey } from '../../../src/fence/keys.js'
+import { getFenceKey } from '../../../src/fence/keys.js'
 import { slotOf } from '../../../src/store/redis/clients/index.js'
-import { runs } from '../../support/util/fuzz.js'
+import { fuzzParams } from '../../support/util/fuzz.js'
 
 /** Arbitrary keys, including keys that consist of the characters of Redis Cluster hash tags. */
 const anyKey = fc.oneof(
@@ -14,28 +14,28 @@ const anyKey = fc.oneof(
 test('a fence key is in the same hash slot as its data key', () => {
   fc.assert(
     fc.property(anyKey, (key) => {
-      expect(slotOf(fenceKey(key))).toBe(slotOf(key))
+      expect(slotOf(getFenceKey(key))).toBe(slotOf(key))
     }),
-    runs(2_000),
+    fuzzParams(2_000),
   )
 })
 
 test('fence keys are unique and differ from their data keys', () => {
   fc.assert(
     fc.property(anyKey, anyKey, (a, b) => {
-      expect(fenceKey(a) === fenceKey(b)).toBe(a === b)
-      expect(fenceKey(a)).not.toBe(a)
+      expect(getFenceKey(a) === getFenceKey(b)).toBe(a === b)
+      expect(getFenceKey(a)).not.toBe(a)
     }),
-    runs(1_000),
+    fuzzParams(1_000),
   )
 })
 
 test('a fence key starts with its data key, so that key prefixes still match', () => {
   fc.assert(
     fc.property(anyKey, (key) => {
-      expect(fenceKey(key).startsWith(key)).toBe(true)
+      expect(getFenceKey(key).startsWith(key)).toBe(true)
     }),
-    runs(500),
+    fuzzParams(500),
   )
 })
 
@@ -47,6 +47,6 @@ describe('fence keys are stable across versions', () => {
     ['{}{a}', '{}{a}:halocksmith-fence:UWPVUW'],
     ['{open', '{open:halocksmith-fence:RVTSSW'],
   ])('%j', (key, name) => {
-    expect(fenceKey(key)).toBe(name)
+    expect(getFenceKey(key)).toBe(name)
   })
 })

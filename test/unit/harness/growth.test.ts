@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { growthIn, type Sample } from '../../support/util/growth.js'
+import { findGrowth, type Sample } from '../../support/util/growth.js'
 
 const NOISE = { heapMb: 2, timers: 3 }
 
@@ -12,7 +12,7 @@ describe('detects growth', () => {
     ['of a leaking heap', samples((i) => 10 + i * 0.2), /^p1 heapMb grows: at least 12, then 15, then 19$/],
     ['of timers that are never cleared', samples((i) => 20 + Math.floor(i / 4), 'p2 timers'), /^p2 timers grows/],
   ])('%s', (_, series, expected) => {
-    expect(growthIn(series, NOISE)).toEqual([expect.stringMatching(expected)])
+    expect(findGrowth(series, NOISE)).toEqual([expect.stringMatching(expected)])
   })
 })
 
@@ -25,10 +25,10 @@ describe('reports no growth for', () => {
     ['an increase below the noise threshold', samples((i) => 10 + i * 0.03)],
     ['an increase below 10 percent', samples((i) => 1_000 + i, 'server timers')],
   ])('%s', (_, series) => {
-    expect(growthIn(series, NOISE)).toEqual([])
+    expect(findGrowth(series, NOISE)).toEqual([])
   })
 })
 
 test('returns undefined for too few samples', () => {
-  expect(growthIn(samples((i) => i).slice(0, 9), NOISE)).toBeUndefined()
+  expect(findGrowth(samples((i) => i).slice(0, 9), NOISE)).toBeUndefined()
 })

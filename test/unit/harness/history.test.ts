@@ -2,14 +2,14 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { checkIntervals, type HistoryRecord, readHistory } from '../../support/histories/history.js'
+import { checkIntervals, type HoldRecord, readHoldRecords } from '../../support/histories/history.js'
 import { jainIndex, percentile } from '../../support/histories/statistics.js'
-import { Witness } from '../../support/processes/workers/witness.mjs'
+import { HistoryWriter } from '../../support/processes/workers/history-writer.mjs'
 
-type Hold = Partial<Pick<HistoryRecord, 'name' | 'holder' | 'permits' | 'exclusive'>> & { from: number; to?: number; token: number }
+type Hold = Partial<Pick<HoldRecord, 'name' | 'holder' | 'permits' | 'exclusive'>> & { from: number; to?: number; token: number }
 
 /** Creates the enter and exit records of the holds, deliberately out of order. */
-function history(...holds: Hold[]): HistoryRecord[] {
+function history(...holds: Hold[]): HoldRecord[] {
   const records = holds.flatMap(({ from, to, token, ...rest }, index) => {
     const hold = { name: 'n', holder: `h${index}`, fencingToken: token, permits: 1, exclusive: true, ...rest }
     const enter = { ...hold, kind: 'in' as const, atNs: BigInt(from) }
@@ -21,7 +21,7 @@ function history(...holds: Hold[]): HistoryRecord[] {
 const shared = { exclusive: false }
 
 describe('the history check accepts', () => {
-  test.each<[string, HistoryRecord[], number, number]>([
+  test.each<[string, HoldRecord[], number, number]>([
     ['an empty history', [], 1, 0],
     ['consecutive holds, even within the same nanosecond', history({ from: 1, to: 2, token: 1 }, { from: 2, to: 4, token: 2 }), 1, 1],
     ['concurrent holds of different names', history({ from: 1, to: 9, token: 5 }, { from: 2, to: 4, token: 2, name: 'm' }), 1, 1],
@@ -45,7 +45,7 @@ describe('the history check accepts', () => {
   ])('%s', (_, records, limit, maxInside) => {
     expect(checkIntervals(records, limit)).toEqual({
       entries: records.filter(({ kind }) => kind === 'in').length,
-      maxInside,
+      maxPermitsInUse: maxInside,
       violations: [],
     })
   })
@@ -58,7 +58,7 @@ describe('the history check accepts', () => {
 })
 
 describe('the history check rejects', () => {
-  test.each<[string, HistoryRecord[], number, RegExp]>([
+  test.each<[string, HoldRecord[], number, RegExp]>([
     ['overlapping exclusive holds', history({ from: 1, to: 3, token: 1 }, { from: 2, to: 4, token: 2 }), 1, /^entered beside h0/],
     ['a hold after one that never ended', history({ from: 1, token: 1 }, { from: 2, to: 4, token: 2 }), 1, /^entered beside h0/],
     [
@@ -104,12 +104,12 @@ test('reads back the records that two writers appended to one file', () => {
   onTestFinished(() => rmSync(dir, { recursive: true }))
   const file = join(dir, 'witness')
   const hold = { name: 'a "name"\n\u{1f512}', holder: '1.2', fencingToken: 1769000000000001, permits: 2, exclusive: false }
-  const [first, second] = [new Witness(file), new Witness(file)]
+  const [first, second] = [new HistoryWriter(file), new HistoryWriter(file)]
   first.enter(hold)
   second.enter({ ...hold, holder: '1.3' })
   first.leave(hold, 7n)
   for (const writer of [first, second]) writer.close()
-  const records = readHistory(file)
+  const records = readHoldRecords(file)
   expect(records.map(({ kind, holder }) => [kind, holder])).toEqual([
     ['in', '1.2'],
     ['in', '1.3'],

@@ -3,22 +3,22 @@ import { expect, test } from 'vitest'
 import {
   activeResources,
   expectNoMoreResources,
+  getIncreases,
   heapUsedAfterGc,
   listenerCounts,
-  moreThan,
   trackResources,
 } from '../../support/util/leaks.js'
 import { until } from '../../support/util/until.js'
 
 test('reports only the counts that increased', () => {
-  expect(moreThan({ a: 2, b: 1 }, { a: 3, b: 1, c: 2 })).toEqual({ a: 1, c: 2 })
-  expect(moreThan({ a: 2 }, { a: 1 })).toEqual({})
+  expect(getIncreases({ a: 2, b: 1 }, { a: 3, b: 1, c: 2 })).toEqual({ a: 1, c: 2 })
+  expect(getIncreases({ a: 2 }, { a: 1 })).toEqual({})
 })
 
 test('detects a leaked timer', async () => {
   const before = activeResources()
   const timer = setInterval(() => {}, 60_000)
-  expect(moreThan(before, activeResources())).toEqual({ Timeout: 1 })
+  expect(getIncreases(before, activeResources())).toEqual({ Timeout: 1 })
   // Not compared with `before`: a timer of the test runner may have fired since, which would offset the leaked one.
   await expect(expectNoMoreResources({}, 5)).rejects.toThrow(/left behind: .*"Timeout":\d/)
   clearInterval(timer)

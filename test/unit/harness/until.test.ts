@@ -3,7 +3,7 @@ import { eventually, until } from '../../support/util/until.js'
 
 test('resolves to the value as soon as it is truthy', async () => {
   let calls = 0
-  await expect(until(() => ++calls > 3 && calls, { everyMs: 1 })).resolves.toBe(4)
+  await expect(until(() => ++calls > 3 && calls, { intervalMs: 1 })).resolves.toBe(4)
 })
 
 test('accepts an async condition', async () => {
@@ -11,7 +11,7 @@ test('accepts an async condition', async () => {
 })
 
 test('reports the description and the last value on timeout', async () => {
-  const timingOut = until(() => 0, { timeoutMs: 5, everyMs: 1, what: 'a waiter' })
+  const timingOut = until(() => 0, { timeoutMs: 5, intervalMs: 1, description: 'a waiter' })
   await expect(timingOut).rejects.toThrow('not within 5 ms: a waiter; it was 0 at last')
 })
 
@@ -25,11 +25,11 @@ test('eventually() resolves to the return value of the assertion', async () => {
     if (++tries < 3) throw new Error('not yet')
     return tries
   }
-  await expect(eventually(assertion, { everyMs: 1 })).resolves.toBe(3)
+  await expect(eventually(assertion, { intervalMs: 1 })).resolves.toBe(3)
 })
 
 test('eventually() rejects with the last error on timeout', async () => {
   const lastError = new Error('one waiter, not two')
-  const failing = eventually(() => Promise.reject(lastError), { timeoutMs: 5, everyMs: 1, what: 'two waiters' })
+  const failing = eventually(() => Promise.reject(lastError), { timeoutMs: 5, intervalMs: 1, description: 'two waiters' })
   await expect(failing).rejects.toMatchObject({ message: 'not within 5 ms: two waiters; at last: one waiter, not two', cause: lastError })
 })

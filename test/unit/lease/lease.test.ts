@@ -3,8 +3,8 @@ import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { LockLostError } from '../../../src/errors.js'
 import { Lease, type LeaseTerms } from '../../../src/lease/lease.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
-import { shownId } from '../../../src/util/claim-id.js'
-import { makeTenure } from '../../support/lease/tenures.js'
+import { toPublicId } from '../../../src/util/claim-id.js'
+import { createSharedGrant } from '../../support/lease/shared-grants.js'
 
 const TTL_MS = 1_000
 /** The safety margin of a 1-second lease. */
@@ -29,7 +29,7 @@ function createLease(terms: Partial<LeaseTerms> = {}, pushed = false, validForMs
   const leaseTerms = { ...defaults, ...terms }
   return new Lease(
     leaseTerms,
-    makeTenure(clock.now(), { ttlMs: leaseTerms.ttlMs, validUntilMs: clock.now() + validForMs, pushed }),
+    createSharedGrant(clock.now(), { ttlMs: leaseTerms.ttlMs, validUntilMs: clock.now() + validForMs, pushed }),
     7,
     clock,
   )
@@ -81,7 +81,7 @@ describe('a confirmed renewal', () => {
 
   test('changes the state from unknown to held', () => {
     const lease = createLease()
-    lease.doubt(new Error('no answer'))
+    lease.markUnknown(new Error('no answer'))
     expect(lease.state).toBe('unknown')
     lease.confirm(clock.now() + TTL_MS, TTL_MS)
     expect(lease.state).toBe('held')
@@ -89,7 +89,7 @@ describe('a confirmed renewal', () => {
 
   test.each(['lost', 'released'])('is ignored if the lease is %s', (state) => {
     const lease = createLease()
-    if (state === 'lost') lease.lose('gone')
+    if (state === 'lost') lease.markLost('gone')
     else lease.markReleased()
     lease.confirm(clock.now() + 10 * TTL_MS, TTL_MS)
     expect(lease.state).toBe(state)
@@ -100,7 +100,7 @@ describe('a confirmed renewal', () => {
 describe('the unknown state', () => {
   test('keeps the lease active until the deadline', async () => {
     const lease = createLease()
-    lease.doubt(new Error('no answer'))
+    lease.markUnknown(new Error('no answer'))
     expect(lease.isActive).toBe(true)
     expect(lease.remainingMs).toBe(TTL_MS - MARGIN_MS)
     expect(lease.signal.aborted).toBe(false)
@@ -112,7 +112,7 @@ describe('the unknown state', () => {
   test('is skipped after the deadline: the lease is lost', () => {
     const lease = createLease()
     vi.spyOn(clock, 'now').mockReturnValue(lease.deadlineMs)
-    lease.doubt(new Error('no answer'))
+    lease.markUnknown(new Error('no answer'))
     expect(lease.state).toBe('lost')
   })
 })
@@ -121,7 +121,7 @@ describe('losing a lease', () => {
   test('aborts the signal with a LockLostError that names the lock and the reason', () => {
     const lease = createLease()
     const { signal } = lease
-    lease.lose('the server no longer has it', new Error('the cause'))
+    lease.markLost('the server no longer has it', new Error('the cause'))
     expect(signal.aborted).toBe(true)
     expect(signal.reason).toBeInstanceOf(LockLostError)
     expect(signal.reason).toMatchObject({ code: 'LOCK_LOST', key: 'a', message: 'the lock "a" was lost: the server no longer has it' })
@@ -130,7 +130,7 @@ describe('losing a lease', () => {
 
   test('aborts a signal that is first accessed afterwards', () => {
     const lease = createLease()
-    lease.lose('gone')
+    lease.markLost('gone')
     expect(lease.signal.aborted).toBe(true)
     expect(lease.signal.reason).toBe(lease.lossError)
     expect(lease.signal).toBe(lease.signal)
@@ -140,9 +140,9 @@ describe('losing a lease', () => {
     const lease = createLease()
     let aborts = 0
     lease.signal.addEventListener('abort', () => (aborts += 1))
-    lease.lose('first')
-    lease.lose('second')
-    lease.foundLost('third')
+    lease.markLost('first')
+    lease.markLost('second')
+    lease.markLostOnRelease('third')
     expect(aborts).toBe(1)
     expect(lease.lossError?.message).toContain('first')
   })
@@ -150,9 +150,9 @@ describe('losing a lease', () => {
   test('is ignored after a release, unless the release itself detected the loss', () => {
     const lease = createLease()
     lease.markReleased()
-    lease.lose('gone')
+    lease.markLost('gone')
     expect(lease.state).toBe('released')
-    lease.foundLost('the server no longer had it')
+    lease.markLostOnRelease('the server no longer had it')
     expect(lease.state).toBe('lost')
     expect(lease.signal.aborted).toBe(true)
   })
@@ -198,11 +198,11 @@ describe('a lease after a handoff', () => {
   }
 
   test('has the id and deadline of the shared grant, but its own token and start time', async () => {
-    const sharedGrant = makeTenure(clock.now(), { id: 's.1', ttlMs: TTL_MS })
+    const sharedGrant = createSharedGrant(clock.now(), { id: 's.1', ttlMs: TTL_MS })
     await clock.advance(300)
     const lease = new Lease(terms, sharedGrant, 8, clock)
     expect(lease).toMatchObject({ id: 's.1', fencingToken: 8, grantedAtMs: 50_300, deadlineMs: 50_000 + TTL_MS - MARGIN_MS })
-    expect(lease.successor).toEqual({ fencingToken: 8, info: 'next' })
+    expect(lease.holderUpdate).toEqual({ fencingToken: 8, info: 'next' })
   })
 
   test.each([
@@ -210,28 +210,28 @@ describe('a lease after a handoff', () => {
     [101, true, true],
     [0, false, true],
   ])('%d ms into the grant, with autoExtend: %s, is provisional: %s', async (agoMs, autoExtend, provisional) => {
-    const sharedGrant = makeTenure(clock.now(), { id: 's.1', ttlMs: TTL_MS })
+    const sharedGrant = createSharedGrant(clock.now(), { id: 's.1', ttlMs: TTL_MS })
     await clock.advance(agoMs)
     const lease = new Lease({ ...terms, autoExtend }, sharedGrant, 8, clock)
     expect([lease.isProvisional, lease.provisionalSinceMs]).toEqual([provisional, clock.now()])
   })
 
   test('is provisional from the time of a grant notification, which is valid only for the claim window', async () => {
-    const sharedGrant = makeTenure(clock.now(), { id: 's.1', ttlMs: TTL_MS, pushed: true })
+    const sharedGrant = createSharedGrant(clock.now(), { id: 's.1', ttlMs: TTL_MS, pushed: true })
     await clock.advance(30)
     const lease = new Lease(terms, sharedGrant, 8, clock)
     expect([lease.isProvisional, lease.provisionalSinceMs]).toEqual([true, 50_000])
   })
 
   test('extends the shared grant for later holders when it is renewed', () => {
-    const sharedGrant = makeTenure(clock.now(), { id: 's.1', ttlMs: TTL_MS })
+    const sharedGrant = createSharedGrant(clock.now(), { id: 's.1', ttlMs: TTL_MS })
     new Lease(terms, sharedGrant, 8, clock).confirm(70_000, TTL_MS)
     expect(new Lease(terms, sharedGrant, 9, clock).deadlineMs).toBe(70_000 - MARGIN_MS)
   })
 })
 
 test('has a holder update if the grant was requested for another local claim', () => {
-  const sharedGrant = makeTenure(clock.now(), { ttlMs: TTL_MS, info: 'before' })
+  const sharedGrant = createSharedGrant(clock.now(), { ttlMs: TTL_MS, info: 'before' })
   const terms = {
     name: 'a',
     claimId: 's.2',
@@ -241,8 +241,8 @@ test('has a holder update if the grant was requested for another local claim', (
     maxHoldMs: Number.POSITIVE_INFINITY,
     minHoldMs: 0,
   }
-  expect(new Lease(terms, sharedGrant, 7, clock).successor).toEqual({ fencingToken: 7, info: 'now' })
-  expect(createLease().successor).toBeUndefined()
+  expect(new Lease(terms, sharedGrant, 7, clock).holderUpdate).toEqual({ fencingToken: 7, info: 'now' })
+  expect(createLease().holderUpdate).toBeUndefined()
 })
 
 describe('events', () => {
@@ -258,10 +258,10 @@ describe('events', () => {
   test('emits unknown, held and lost once per transition', () => {
     const lease = createLease()
     const error = new Error('no answer')
-    const base = { name: 'a', id: shownId('s.1'), fencingToken: 7 }
+    const base = { name: 'a', id: toPublicId('s.1'), fencingToken: 7 }
     const markUnknownTwice = () => {
-      lease.doubt(error)
-      lease.doubt(error)
+      lease.markUnknown(error)
+      lease.markUnknown(error)
     }
     expect(recordEvents('halocksmith:unknown', markUnknownTwice)).toEqual([{ ...base, error }])
     const confirmTwice = () => {
@@ -270,8 +270,8 @@ describe('events', () => {
     }
     expect(recordEvents('halocksmith:held', confirmTwice)).toEqual([base])
     const loseTwice = () => {
-      lease.lose('gone')
-      lease.lose('gone')
+      lease.markLost('gone')
+      lease.markLost('gone')
     }
     expect(recordEvents('halocksmith:lost', loseTwice)).toEqual([{ ...base, error: lease.lossError }])
   })

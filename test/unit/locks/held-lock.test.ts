@@ -1,38 +1,38 @@
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { LockLostError, LockOptionError, LockUnavailableError } from '../../../src/errors.js'
-import { Keeper } from '../../../src/lease/keeper.js'
 import { Lease, type LeaseTerms } from '../../../src/lease/lease.js'
-import { type Holding, SingleHeldLock } from '../../../src/locks/held-lock.js'
-import { parseSerialized } from '../../../src/locks/serialized.js'
+import { LeaseManager } from '../../../src/lease/lease-manager.js'
+import { type LockServices, SingleHeldLock } from '../../../src/locks/held-lock.js'
+import { parseSerializedLocks } from '../../../src/locks/serialization.js'
 import { StoreFailure } from '../../../src/store/store.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
-import { makeTenure } from '../../support/lease/tenures.js'
+import { createSharedGrant } from '../../support/lease/shared-grants.js'
 import { expectNoTimer } from '../../support/lease/timers.js'
-import { eventsOf } from '../../support/locksmiths.js'
-import { FakeStore, refused, unreachable } from '../../support/store/fake-store.js'
+import { collectEvents } from '../../support/locksmiths.js'
+import { FakeStore, refusedFailure, unreachableFailure } from '../../support/store/fake-store.js'
 
 const TTL_MS = 30_000
 const ID = 'AAAAAAAAAAAAAAAAAAAAAA.1'
 
 let clock: FakeClock
 let store: FakeStore
-let keeper: Keeper
+let keeper: LeaseManager
 let lease: Lease
-let handOver: Holding['handOver']
+let handOver: LockServices['handOff']
 
 beforeEach(() => {
   clock = new FakeClock()
   store = new FakeStore()
-  keeper = new Keeper(store, clock)
+  keeper = new LeaseManager(store, clock)
   handOver = () => false
 })
 
 function hold(terms: Partial<LeaseTerms> = {}, { stray = false } = {}): SingleHeldLock {
   const defaults = { name: 'a', claimId: ID, info: '', ttlMs: TTL_MS, autoExtend: false, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
   const leaseTerms = { ...defaults, ...terms }
-  lease = new Lease(leaseTerms, makeTenure(clock.now(), { id: ID, ttlMs: leaseTerms.ttlMs, stray }), 7, clock)
-  keeper.keep(lease)
-  return new SingleHeldLock(lease, { store, clock, keeper, handOver, releasing: new Set() })
+  lease = new Lease(leaseTerms, createSharedGrant(clock.now(), { id: ID, ttlMs: leaseTerms.ttlMs, inDoubt: stray }), 7, clock)
+  keeper.track(lease)
+  return new SingleHeldLock(lease, { store, clock, leaseManager: keeper, handOff: handOver, pendingReleases: new Set() })
 }
 
 test('exposes its name, token, state and remaining time', () => {
@@ -61,12 +61,12 @@ describe('release()', () => {
     const releases = [lock.release(), lock.release()]
     await store.take('release').reply({ status: 'released' })
     expect(await Promise.all(releases)).toEqual([{ released: true }, { released: true }])
-    expect(store.open).toEqual([])
+    expect(store.pending).toEqual([])
   })
 
   test('reports "already released" on a second call', async () => {
     const lock = hold()
-    store.answer('release', () => ({ status: 'released' }))
+    store.autoReply('release', () => ({ status: 'released' }))
     await lock.release()
     await expect(lock.release()).resolves.toEqual({ released: false, reason: 'already released' })
     await expect(lock[Symbol.asyncDispose]()).resolves.toBeUndefined()
@@ -89,7 +89,7 @@ describe('release()', () => {
     await store.take('release').fail(new StoreFailure('conflict', 'a list that is not ours'))
     await expect(releasing).resolves.toEqual({ released: false, reason: 'lost' })
     expect(lock.signal.reason.message).toContain('the server no longer had it')
-    expect(lock.isUncertain).toBe(false)
+    expect(lock.isReleaseUnconfirmed).toBe(false)
   })
 
   test('reports a known loss immediately and still releases in the background', async () => {
@@ -97,7 +97,7 @@ describe('release()', () => {
     await clock.advance(TTL_MS)
     await expect(lock.release()).resolves.toEqual({ released: false, reason: 'lost' })
     await expect(lock.release()).resolves.toEqual({ released: false, reason: 'lost' })
-    expect(store.open).toEqual(['release'])
+    expect(store.pending).toEqual(['release'])
     await store.take('release').reply({ status: 'absent' })
     await expectNoTimer(clock)
   })
@@ -105,7 +105,7 @@ describe('release()', () => {
   test('retries until it gets a reply, and treats "absent" after a retry as success', async () => {
     const lock = hold()
     const releasing = lock.release()
-    await store.take('release').fail(unreachable())
+    await store.take('release').fail(unreachableFailure())
     await clock.advance(1_500)
     await store.take('release').reply({ status: 'absent' })
     await expect(releasing).resolves.toEqual({ released: true })
@@ -115,7 +115,7 @@ describe('release()', () => {
   test('reports a loss if the reply to a retry arrives after the lease has expired', async () => {
     const lock = hold({ ttlMs: 1_000 })
     const releasing = lock.release()
-    await store.take('release').fail(unreachable())
+    await store.take('release').fail(unreachableFailure())
     await clock.advance(200)
     const second = store.take('release')
     await clock.advance(1_000)
@@ -128,8 +128,8 @@ describe('release()', () => {
     const { signal } = lock
     const settled = vi.fn()
     void lock.release().then(settled)
-    const attempts = vi.spyOn(store, 'release').mockRejectedValue(unreachable())
-    await store.take('release').fail(unreachable())
+    const attempts = vi.spyOn(store, 'release').mockRejectedValue(unreachableFailure())
+    await store.take('release').fail(unreachableFailure())
     await clock.advance(4_999)
     expect(settled).not.toHaveBeenCalled()
     // Covers the delay after the last attempt that starts before the timeout.
@@ -151,8 +151,8 @@ describe('release()', () => {
       message: 'the lock "a" could not be released, it ends with its lease: NOPERM no rights',
       cause: { kind: 'refused' },
     })
-    const dropped = await eventsOf('halocksmith:dropped', async () => {
-      await store.take('release').fail(refused())
+    const dropped = await collectEvents('halocksmith:dropped', async () => {
+      await store.take('release').fail(refusedFailure())
       await rejected
     })
     expect(dropped).toMatchObject([{ name: 'a', fencingToken: 7 }])
@@ -200,19 +200,19 @@ describe('release() with handoff', () => {
     const calls: unknown[] = []
     handOver = (name, sharedGrant) => calls.push([name, sharedGrant.id]) > 0
     const lock = hold()
-    const remove = vi.spyOn(keeper, 'drop')
+    const remove = vi.spyOn(keeper, 'untrack')
     await expect(lock.release()).resolves.toEqual({ released: true })
     expect(calls).toEqual([['a', ID]])
     expect(remove).toHaveBeenCalledWith(lease)
-    expect([store.open, lock.state, lock.signal.aborted]).toEqual([[], 'released', false])
+    expect([store.pending, lock.state, lock.signal.aborted]).toEqual([[], 'released', false])
     await expect(lock.release()).resolves.toEqual({ released: false, reason: 'already released' })
     expect(calls).toHaveLength(1)
   })
 
   test.each<[string, Partial<LeaseTerms>, (lock: SingleHeldLock) => void]>([
     ['before minHoldMs has elapsed', { minHoldMs: 1_000 }, () => undefined],
-    ['while the state is unknown', {}, () => lease.doubt(new Error('no answer'))],
-    ['if the lock is lost', {}, () => lease.lose('gone')],
+    ['while the state is unknown', {}, () => lease.markUnknown(new Error('no answer'))],
+    ['if the lock is lost', {}, () => lease.markLost('gone')],
   ])('does not try a handoff %s', async (_, terms, prepare) => {
     const handOffSpy = vi.fn(() => true)
     handOver = handOffSpy
@@ -220,16 +220,16 @@ describe('release() with handoff', () => {
     prepare(lock)
     void lock.release()
     expect(handOffSpy).not.toHaveBeenCalled()
-    expect(store.open).toEqual(['release'])
+    expect(store.pending).toEqual(['release'])
   })
 
   test('finds the shared grant sealed after serialize()', () => {
     hold()
-    const sharedGrant = makeTenure(clock.now(), { canHandOn: true })
-    expect(sharedGrant.handOff(clock.now() + 1, 0, Number.POSITIVE_INFINITY, { most: 1, forMs: 1 }, 5_000)).toBeDefined()
+    const sharedGrant = createSharedGrant(clock.now(), { allowsHandoff: true })
+    expect(sharedGrant.handOff(clock.now() + 1, 0, Number.POSITIVE_INFINITY, { maxCount: 1, maxDurationMs: 1 }, 5_000)).toBeDefined()
     lease = new Lease(lease.terms, sharedGrant, sharedGrant.lastToken, clock)
-    new SingleHeldLock(lease, { store, clock, keeper, handOver, releasing: new Set() }).serialize()
-    expect(sharedGrant.handOff(clock.now() + 2, 0, Number.POSITIVE_INFINITY, { most: 1, forMs: 1 }, 5_000)).toBeUndefined()
+    new SingleHeldLock(lease, { store, clock, leaseManager: keeper, handOff: handOver, pendingReleases: new Set() }).serialize()
+    expect(sharedGrant.handOff(clock.now() + 2, 0, Number.POSITIVE_INFINITY, { maxCount: 1, maxDurationMs: 1 }, 5_000)).toBeUndefined()
   })
 })
 
@@ -279,9 +279,9 @@ describe('extend()', () => {
   test.each(['released', 'lost'])('rejects without a request if the lock is %s', async (state) => {
     const lock = hold()
     if (state === 'released') void lock.release()
-    else lease.lose('gone')
+    else lease.markLost('gone')
     await expect(lock.extend()).rejects.toMatchObject({ code: 'LOCK_LOST', key: 'a' })
-    expect(store.open).not.toContain('renew')
+    expect(store.pending).not.toContain('renew')
   })
 
   test('does not revive a lock that is released while the request is in flight', async () => {
@@ -301,7 +301,7 @@ describe('extend()', () => {
       code: 'LOCK_UNAVAILABLE',
       message: 'the lock "a" could not be extended: no connection',
     })
-    await store.take('renew').fail(unreachable())
+    await store.take('renew').fail(unreachableFailure())
     await extending
     expect(lock.state).toBe('held')
   })
@@ -310,7 +310,7 @@ describe('extend()', () => {
     const lock = hold()
     const extending = expect(lock.extend()).rejects.toBeInstanceOf(LockLostError)
     await clock.advance(TTL_MS)
-    await store.take('renew').fail(unreachable())
+    await store.take('renew').fail(unreachableFailure())
     await extending
   })
 
@@ -324,7 +324,7 @@ describe('extend()', () => {
   test.each([0, -1, 1.5, Number.NaN, '500', 2 ** 53])('rejects %j without a request', async (ttlMs) => {
     const lock = hold()
     await expect(lock.extend(ttlMs as number)).rejects.toBeInstanceOf(LockOptionError)
-    expect(store.open).toEqual([])
+    expect(store.pending).toEqual([])
   })
 })
 
@@ -340,7 +340,7 @@ describe('assertHeld()', () => {
 
   test('throws the reason after a loss, as does serialize()', () => {
     const lock = hold()
-    lease.lose('force-released')
+    lease.markLost('force-released')
     expect(() => lock.assertHeld()).toThrow('the lock "a" was lost: force-released')
     expect(() => lock.serialize()).toThrow(lease.lossError)
     expect(lock.remainingMs).toBe(0)
@@ -355,7 +355,7 @@ describe('assertHeld()', () => {
 
   test('does not throw while the state is unknown', () => {
     const lock = hold()
-    lease.doubt(new Error('no answer'))
+    lease.markUnknown(new Error('no answer'))
     expect(lock.state).toBe('unknown')
     expect(() => lock.assertHeld()).not.toThrow()
     expect(lock.remainingMs).toBeGreaterThan(0)
@@ -364,5 +364,5 @@ describe('assertHeld()', () => {
 
 test('serialize() includes the fields needed to restore the lock', () => {
   const lock = hold({ autoExtend: true })
-  expect(parseSerialized(lock.serialize())).toEqual([{ name: 'a', id: ID, ttlMs: TTL_MS, autoExtend: true, fencingToken: 7 }])
+  expect(parseSerializedLocks(lock.serialize())).toEqual([{ name: 'a', id: ID, ttlMs: TTL_MS, autoExtend: true, fencingToken: 7 }])
 })

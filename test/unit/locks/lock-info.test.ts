@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import { claimantInfo, holderInfo, waiterInfo } from '../../../src/locks/lock-info.js'
+import { encodeClaimInfo, toHolderInfo, toWaiterInfo } from '../../../src/locks/lock-info.js'
 import type { HolderRecord, WaiterRecord } from '../../../src/store/store.js'
-import { clientIdOf } from '../../../src/util/claim-id.js'
+import { getClientId } from '../../../src/util/claim-id.js'
 
 const SESSION = 'c2VjcmV0LXNlc3Npb24tMQ'
 const claimant = { label: 'worker', host: 'h1', pid: 42 }
@@ -12,11 +12,11 @@ const record = {
   mode: 'exclusive' as const,
   permits: 1,
   limit: 1,
-  info: claimantInfo(claimant, { job: 'import' }),
+  info: encodeClaimInfo(claimant, { job: 'import' }),
   ageMs: 250,
 }
-const holder = (overrides: Partial<HolderRecord> = {}) => holderInfo({ ...record, fencingToken: 99, expiresInMs: 750, ...overrides })
-const waiter = (overrides: Partial<WaiterRecord> = {}) => waiterInfo({ ...record, priority: 3, position: 2, ...overrides })
+const holder = (overrides: Partial<HolderRecord> = {}) => toHolderInfo({ ...record, fencingToken: 99, expiresInMs: 750, ...overrides })
+const waiter = (overrides: Partial<WaiterRecord> = {}) => toWaiterInfo({ ...record, priority: 3, position: 2, ...overrides })
 
 describe('holder info', () => {
   test('includes all fields of the record', () => {
@@ -25,7 +25,7 @@ describe('holder info', () => {
       mode: 'exclusive',
       permits: 1,
       limit: 1,
-      clientId: clientIdOf(record.id),
+      clientId: getClientId(record.id),
       label: 'worker',
       host: 'h1',
       pid: 42,
@@ -51,18 +51,18 @@ test('waiter info includes the queue position and no holder fields', () => {
 
 describe('the client id', () => {
   test('is the same for all claims of a locksmith and differs between locksmiths', () => {
-    expect(clientIdOf(`${SESSION}.1`)).toBe(clientIdOf(`${SESSION}.zz`))
-    expect(clientIdOf(`${SESSION}x.1`)).not.toBe(clientIdOf(`${SESSION}.1`))
+    expect(getClientId(`${SESSION}.1`)).toBe(getClientId(`${SESSION}.zz`))
+    expect(getClientId(`${SESSION}x.1`)).not.toBe(getClientId(`${SESSION}.1`))
   })
 
   test('does not reveal the session id, which would allow impersonating its claims', () => {
     expect(JSON.stringify([holder(), waiter()])).not.toContain(SESSION)
-    expect(clientIdOf(record.id)).toMatch(/^[\w-]{16}$/)
+    expect(getClientId(record.id)).toMatch(/^[\w-]{16}$/)
   })
 })
 
 describe('untrusted claimant info from the store', () => {
-  const plain = { name: 'orders', mode: 'exclusive', permits: 1, limit: 1, clientId: clientIdOf(record.id) }
+  const plain = { name: 'orders', mode: 'exclusive', permits: 1, limit: 1, clientId: getClientId(record.id) }
 
   test.each(['', 'x', 'null', '5', '"x"', '{}', '[', '[5,"x",7,"y"]', '[null,null,null,null]', '{"label":"a"}'])(
     'is ignored if malformed: %j',
@@ -95,13 +95,13 @@ describe('encoded claimant info', () => {
     ['worker', { a: 'b' }],
     ['', {}],
   ])('round-trips: label %j, metadata %j', (label, metadata) => {
-    const info = claimantInfo({ label, host: 'h', pid: 1 }, metadata)
+    const info = encodeClaimInfo({ label, host: 'h', pid: 1 }, metadata)
     expect(info).not.toContain('\n')
     const { label: decodedLabel, host, pid, metadata: decodedMetadata } = holder({ info })
     expect({ label: decodedLabel, host, pid, metadata: decodedMetadata }).toEqual({ label, host: 'h', pid: 1, metadata })
   })
 
   test('omits an absent label and metadata', () => {
-    expect(claimantInfo({ label: undefined, host: 'h', pid: 1 })).toBe('["h",1]')
+    expect(encodeClaimInfo({ label: undefined, host: 'h', pid: 1 })).toBe('["h",1]')
   })
 })

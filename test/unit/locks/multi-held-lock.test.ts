@@ -2,11 +2,11 @@ import fc from 'fast-check'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { LockLostError, LockUnavailableError } from '../../../src/errors.js'
 import type { LeaseState } from '../../../src/lease/lease.js'
-import type { ClaimedLock, ReleaseOutcome } from '../../../src/locks/held-lock.js'
+import type { ManagedLock, ReleaseOutcome } from '../../../src/locks/held-lock.js'
 import { acquisitionOrder, MultiHeldLock } from '../../../src/locks/multi-held-lock.js'
-import { parseSerialized } from '../../../src/locks/serialized.js'
+import { parseSerializedLocks } from '../../../src/locks/serialization.js'
 
-class FakeLock implements ClaimedLock {
+class FakeLock implements ManagedLock {
   readonly controller = new AbortController()
   readonly names: readonly string[]
   state: LeaseState = 'held'
@@ -39,7 +39,7 @@ class FakeLock implements ClaimedLock {
     this.assertHeld()
   }
 
-  leave(): Promise<ReleaseOutcome> {
+  releaseUnlessDetached(): Promise<ReleaseOutcome> {
     return this.release()
   }
 
@@ -176,7 +176,7 @@ describe('release()', () => {
 })
 
 test('serialize() includes every lock', () => {
-  expect(parseSerialized(lock.serialize()).map(({ name, fencingToken }) => [name, fencingToken])).toEqual([
+  expect(parseSerializedLocks(lock.serialize()).map(({ name, fencingToken }) => [name, fencingToken])).toEqual([
     ['a', 5],
     ['b', 9],
   ])

@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import halocksmith, { createLocksmith, type Locksmith } from '../../../src/index.js'
 import { FakeClock, TestStore } from '../../../src/testing/index.js'
-import { pause } from '../../../src/util/bounded.js'
-import { errorOf } from '../../support/locksmiths.js'
+import { sleep } from '../../../src/util/async/timeout.js'
+import { getRejection } from '../../support/locksmiths.js'
 
 /** Closing a locksmith while callbacks run: a holder's signal aborts before another process can acquire the lock. */
 
@@ -20,10 +20,10 @@ beforeEach(() => {
 
 /** Creates a callback that runs until `finish()` is called and exposes the signal of its lock. */
 function createJob() {
-  const state = { signal: undefined as AbortSignal | undefined, finish: () => {} }
+  const state = { signal: undefined as AbortSignal | undefined, drain: () => {} }
   const run = async (lock: { signal: AbortSignal }) => {
     state.signal = lock.signal
-    await new Promise<void>((resolve) => Object.assign(state, { finish: resolve }))
+    await new Promise<void>((resolve) => Object.assign(state, { drain: resolve }))
     return 'done'
   }
   return Object.assign(state, { run })
@@ -31,9 +31,9 @@ function createJob() {
 
 /** Queues another locksmith for the lock, and records whether the previous holder's signal had aborted when it entered. */
 function queueNextHolder(name: string, { signal }: { signal: AbortSignal | undefined }) {
-  const state = { entered: false, signalHadFired: false }
+  const state = { hasAcquired: false, signalHadFired: false }
   void another.using(name, () => {
-    Object.assign(state, { entered: true, signalHadFired: signal?.aborted })
+    Object.assign(state, { hasAcquired: true, signalHadFired: signal?.aborted })
   })
   return state
 }
@@ -60,10 +60,10 @@ test.each<[string, (run: (lock: any) => Promise<unknown>) => [Promise<unknown>, 
   const closed = close()
   await clock.advance(1_500)
   expect(job.signal).toMatchObject({ aborted: true, reason: { code: 'LOCK_LOST', cause: { code: 'LOCK_CLOSED' } } })
-  expect(nextHolder.entered).toBe(false)
-  job.finish()
+  expect(nextHolder.hasAcquired).toBe(false)
+  job.drain()
   await clock.advance(10)
-  expect(nextHolder).toEqual({ entered: true, signalHadFired: true })
+  expect(nextHolder).toEqual({ hasAcquired: true, signalHadFired: true })
   expect(await result).toBe('done')
   await closed
 })
@@ -75,11 +75,11 @@ test('releases the lock of a running callback after two seconds, and still retur
   const nextHolder = queueNextHolder('a', job)
   const closed = locksmith.close()
   await clock.advance(1_990)
-  expect(nextHolder.entered).toBe(false)
+  expect(nextHolder.hasAcquired).toBe(false)
   await clock.advance(20)
-  expect(nextHolder).toEqual({ entered: true, signalHadFired: true })
+  expect(nextHolder).toEqual({ hasAcquired: true, signalHadFired: true })
   await closed
-  job.finish()
+  job.drain()
   expect(await result).toBe('done')
 })
 
@@ -87,7 +87,7 @@ test('aborts the signal of a lock from acquire(), then releases the lock immedia
   const lock = await locksmith.acquire('a')
   const nextHolder = queueNextHolder('a', lock)
   await Promise.all([locksmith.close(), clock.advance(1)])
-  expect(nextHolder).toEqual({ entered: true, signalHadFired: true })
+  expect(nextHolder).toEqual({ hasAcquired: true, signalHadFired: true })
   expect(lock.state).toBe('released')
 })
 
@@ -96,7 +96,7 @@ test('waits for all releases as long as they keep making progress', async () => 
   const release = slow.release.bind(slow)
   let count = 0
   vi.spyOn(slow, 'release').mockImplementation(async (...args) => {
-    await pause(clock, 1_000 * ++count)
+    await sleep(clock, 1_000 * ++count)
     return release(...args)
   })
   locksmith = createLocksmith({ store: slow })
@@ -117,13 +117,13 @@ describe('drainMs', () => {
     const job = createJob()
     const result = locksmith.using('a', { ttlMs: 3_000 }, job.run)
     await clock.advance(1)
-    const waiting = errorOf(locksmith.acquire('a'))
+    const waiting = getRejection(locksmith.acquire('a'))
     const closed = locksmith.close({ drainMs: 60_000 })
     expect(await waiting).toMatchObject({ code: 'LOCK_CLOSED' })
-    expect(await errorOf(locksmith.acquire('b'))).toMatchObject({ code: 'LOCK_CLOSED' })
+    expect(await getRejection(locksmith.acquire('b'))).toMatchObject({ code: 'LOCK_CLOSED' })
     await clock.advance(50_000)
     expect(job.signal?.aborted).toBe(false)
-    job.finish()
+    job.drain()
     await closed
     expect(await result).toBe('done')
     expect((await another.query()).held).toEqual([])
@@ -138,7 +138,7 @@ describe('drainMs', () => {
     expect(job.signal?.aborted).toBe(false)
     await clock.advance(20)
     expect(job.signal?.aborted).toBe(true)
-    job.finish()
+    job.drain()
     await closed
   })
 
@@ -148,7 +148,7 @@ describe('drainMs', () => {
     [{ drain: 5 }, 'drain'],
     [5, 'options'],
   ])('rejects %o and leaves the locksmith open', async (options, option) => {
-    expect(await errorOf(locksmith.close(options as object))).toMatchObject({ code: 'LOCK_OPTION', option })
+    expect(await getRejection(locksmith.close(options as object))).toMatchObject({ code: 'LOCK_OPTION', option })
     await locksmith.using('a', () => {})
   })
 })

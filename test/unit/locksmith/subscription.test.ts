@@ -1,19 +1,19 @@
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
-import { errorOf } from '../../support/locksmiths.js'
-import { FakeStore, turn, unreachable } from '../../support/store/fake-store.js'
+import { getRejection } from '../../support/locksmiths.js'
+import { FakeStore, flushPromises, unreachableFailure } from '../../support/store/fake-store.js'
 import { eventually } from '../../support/util/until.js'
 
 /** Lazy subscription, on a store that accepts acquire requests before the session has subscribed. */
 
 let clock: FakeClock
-let store: FakeStore & { listensLater?: boolean }
+let store: FakeStore & { canAcquireBeforeSubscribe?: boolean }
 let locksmith: Locksmith
 
 beforeEach(() => {
   clock = new FakeClock()
-  store = Object.assign(new FakeStore(), { clock, listensLater: true })
+  store = Object.assign(new FakeStore(), { clock, canAcquireBeforeSubscribe: true })
   locksmith = createLocksmith({ store })
 })
 
@@ -21,7 +21,7 @@ const granted = () => ({ status: 'granted' as const, fencingToken: 1, validUntil
 
 async function acquire() {
   const acquiring = locksmith.acquire('k')
-  await turn()
+  await flushPromises()
   await store.take('acquire').reply(granted())
   return acquiring
 }
@@ -53,7 +53,7 @@ test('verifies the lock again if the server confirms the subscription late', asy
   await store.take('renew').reply(held)
   // After a plain reconnect, only leases in the unknown state are renewed immediately.
   store.listener?.restored()
-  expect(store.open).toEqual([])
+  expect(store.pending).toEqual([])
   store.listener?.restored(true)
   await store.take('renew').reply({ status: 'lost' })
   expect(lock.state).toBe('lost')
@@ -62,14 +62,14 @@ test('verifies the lock again if the server confirms the subscription late', asy
 test('verifies a lock in the unknown state with a full renewal', async () => {
   const lock = await acquire()
   await clock.advance(100)
-  await store.take('renew').fail(unreachable())
+  await store.take('renew').fail(unreachableFailure())
   expect(lock.state).toBe('unknown')
   store.listener?.changed(`${store.session}.1`)
   expect(store.take('renew').args[2]).toBe(30_000)
 })
 
 test('retries a failed subscription while a lock is held', async () => {
-  const listen = vi.spyOn(store, 'listen').mockRejectedValueOnce(unreachable())
+  const listen = vi.spyOn(store, 'listen').mockRejectedValueOnce(unreachableFailure())
   await acquire()
   await clock.advance(1_099)
   expect(listen).toHaveBeenCalledTimes(1)
@@ -84,13 +84,13 @@ describe('the first claim', () => {
     vi.spyOn(store, 'listen').mockReturnValue(new Promise((resolve) => (confirm = resolve)))
     return () => {
       confirm(async () => {})
-      return turn()
+      return flushPromises()
     }
   }
 
   /** Takes the pending requests and formats each as its name, its claim number and whether it joins the queue. */
   const takeRequests = () =>
-    store.open
+    store.pending
       .map(() => store.take('acquire').args[0])
       .map(({ name, id, queue }) => `${name} ${id.split('.')[1]} ${queue ? 'place' : 'attempt'}`)
 
@@ -101,7 +101,7 @@ describe('the first claim', () => {
     expect(first.args[0].queue).toBe(false)
     expect(store.listen).not.toHaveBeenCalled()
     await first.reply({ status: 'busy' })
-    expect(store.open).toEqual([])
+    expect(store.pending).toEqual([])
     await confirm()
     const second = store.take('acquire')
     expect(second.args[0]).toEqual({ ...first.args[0], queue: true })
@@ -113,7 +113,7 @@ describe('the first claim', () => {
     locksmith = createLocksmith({ store, handOverLimit: 0 })
     for (const name of ['k', 'k', 'other']) void locksmith.acquire(name)
     const first = store.take('acquire')
-    await turn()
+    await flushPromises()
     expect(takeRequests()).toEqual(['other 3 attempt'])
     await first.reply({ status: 'busy' })
     expect(takeRequests()).toEqual(['k 1 place', 'k 2 place'])
@@ -124,9 +124,9 @@ describe('the first claim', () => {
     for (const name of ['k', 'k', 'other']) void locksmith.acquire(name)
     const [first, other] = [store.take('acquire'), store.take('acquire')]
     const confirm = delaySubscription()
-    await Promise.all([first.fail(unreachable()), other.fail(unreachable())])
+    await Promise.all([first.fail(unreachableFailure()), other.fail(unreachableFailure())])
     await clock.advance(100)
-    expect(store.open).toEqual([])
+    expect(store.pending).toEqual([])
     await confirm()
     expect(takeRequests()).toEqual(['k 2 place', 'k 1 place', 'other 3 place'])
   })
@@ -139,7 +139,7 @@ describe('the first claim', () => {
     const confirm = delaySubscription()
     void claim()
     await eventually(() => expect(store.listen).toHaveBeenCalled())
-    expect(store.open).toEqual([])
+    expect(store.pending).toEqual([])
     await confirm()
     expect(takeRequests()).toEqual(['k 1 place'])
   })
@@ -159,7 +159,7 @@ describe('the first claim', () => {
   })
 
   test('does not block a query if the store has never replied', async () => {
-    store.hasAnswered = false
+    store.hasResponded = false
     void locksmith.acquire('k')
     expect(await locksmith.query()).toEqual({ held: [], pending: [] })
   })
@@ -168,17 +168,17 @@ describe('the first claim', () => {
     const trying = locksmith.tryAcquire('k')
     await store.take('acquire').reply({ status: 'busy' })
     expect(await trying).toBeNull()
-    expect([store.listener, store.open]).toEqual([undefined, []])
+    expect([store.listener, store.pending]).toEqual([undefined, []])
   })
 
   test('rejects with LOCK_TIMEOUT and cancels nothing if waitMs elapses while subscribing', async () => {
     const confirm = delaySubscription()
-    const failing = errorOf(locksmith.acquire('k', { waitMs: 20 }))
+    const failing = getRejection(locksmith.acquire('k', { waitMs: 20 }))
     await store.take('acquire').reply({ status: 'busy' })
     await clock.advance(20)
     expect(await failing).toMatchObject({ code: 'LOCK_TIMEOUT' })
     await confirm()
-    expect(store.open).toEqual([])
+    expect(store.pending).toEqual([])
   })
 
   test.each([
@@ -186,13 +186,13 @@ describe('the first claim', () => {
     ['granted', granted, ['release']],
   ])('leaves no state if it is aborted before the reply "%s"', async (_, reply, expectedRequests) => {
     const controller = new AbortController()
-    const failing = errorOf(locksmith.acquire('k', { signal: controller.signal }))
+    const failing = getRejection(locksmith.acquire('k', { signal: controller.signal }))
     const first = store.take('acquire')
     controller.abort()
     await failing
-    expect(store.open).toEqual([])
+    expect(store.pending).toEqual([])
     await first.reply(reply())
-    expect(store.open).toEqual(expectedRequests)
+    expect(store.pending).toEqual(expectedRequests)
   })
 
   test('is not canceled before it joins the queue, even if its probe was sent twice', async () => {
@@ -208,10 +208,10 @@ test('unsubscribes if the subscription is confirmed after close()', async () => 
   vi.spyOn(store, 'listen').mockReturnValue(new Promise((resolve) => (confirm = resolve)))
   const lock = await acquire()
   await clock.advance(100)
-  store.answer('release', () => ({ status: 'released' }))
+  store.autoReply('release', () => ({ status: 'released' }))
   await lock.release()
   await locksmith.close()
   confirm(unsubscribe)
-  await turn()
+  await flushPromises()
   expect(unsubscribe).toHaveBeenCalledOnce()
 })

@@ -1,19 +1,19 @@
 import { describe, expect, test } from 'vitest'
-import { LONGEST_MS } from '../../../src/checks.js'
+import { MAX_DURATION_MS } from '../../../src/checks.js'
 import { ACQUIRE_DEFAULTS, checkLimit, checkPermits, resolveAcquireOptions } from '../../../src/options/acquire.js'
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
 import { checkNames } from '../../../src/options/names.js'
-import { refusal } from '../../support/refusal.js'
+import { expectOptionError } from '../../support/option-error.js'
 
 const resolve = (options: object) => resolveAcquireOptions(options, ACQUIRE_DEFAULTS)
-const YEAR = String(LONGEST_MS)
+const YEAR = String(MAX_DURATION_MS)
 const INVALID_NUMBERS = [-1, Number.NaN, 1.5, '100', 2 ** 53, Number.NEGATIVE_INFINITY, null, true, [], 10n, Symbol('s')]
 
 describe('numeric acquire options', () => {
   test.each(['ttlMs', 'waitMs', 'maxHoldMs', 'minHoldMs'].flatMap((option) => INVALID_NUMBERS.map((value) => [option, value] as const)))(
     'rejects %s: %s, and reports the option, the value and the bounds',
     (option, value) => {
-      const error = refusal(() => resolve({ [option]: value }))
+      const error = expectOptionError(() => resolve({ [option]: value }))
       expect(error.option).toBe(option)
       expect(error.message.startsWith(`${option} must be a whole number from `)).toBe(true)
       expect(error.message).toContain(` to ${YEAR}`)
@@ -23,33 +23,33 @@ describe('numeric acquire options', () => {
   )
 
   test('suggests Number() for a numeric string, such as an environment variable', () => {
-    expect(refusal(() => resolve({ ttlMs: '30000' })).message).toContain('and not a text: write Number("30000"); got "30000"')
-    expect(refusal(() => resolveLocksmithOptions({ waitMs: '5' as never })).message).toContain('Number("5")')
-    const { message } = refusal(() => resolve({ ttlMs: '30s' }))
+    expect(expectOptionError(() => resolve({ ttlMs: '30000' })).message).toContain('and not a text: write Number("30000"); got "30000"')
+    expect(expectOptionError(() => resolveLocksmithOptions({ waitMs: '5' as never })).message).toContain('Number("5")')
+    const { message } = expectOptionError(() => resolve({ ttlMs: '30s' }))
     expect(message).toContain('ttlMs must be a whole number from 20 to')
     expect(message).not.toContain('Number(')
   })
 
   test.each([-1_000_001, 1_000_001, 0.5, Number.NaN, Number.POSITIVE_INFINITY, '1', null])('rejects priority: %j', (priority) => {
-    const error = refusal(() => resolve({ priority }))
+    const error = expectOptionError(() => resolve({ priority }))
     expect(error.message).toContain('priority must be a whole number from -1000000 to 1000000')
   })
 
   test.each([
     ['ttlMs', Number.POSITIVE_INFINITY],
     ['minHoldMs', Number.POSITIVE_INFINITY],
-    ['ttlMs', LONGEST_MS + 1],
-    ['waitMs', LONGEST_MS + 1],
-    ['maxHoldMs', LONGEST_MS + 1],
-    ['minHoldMs', LONGEST_MS + 1],
+    ['ttlMs', MAX_DURATION_MS + 1],
+    ['waitMs', MAX_DURATION_MS + 1],
+    ['maxHoldMs', MAX_DURATION_MS + 1],
+    ['minHoldMs', MAX_DURATION_MS + 1],
     ['maxHoldMs', 19],
     ['ttlMs', 0],
   ])('rejects %s: %d as out of range', (option, value) => {
-    expect(refusal(() => resolve({ [option]: value })).message).toContain(`got ${value}`)
+    expect(expectOptionError(() => resolve({ [option]: value })).message).toContain(`got ${value}`)
   })
 
   test('reports the minimum and the safety margin if ttlMs is too short', () => {
-    const { message } = refusal(() => resolve({ ttlMs: 19 }))
+    const { message } = expectOptionError(() => resolve({ ttlMs: 19 }))
     expect(message).toContain('at least 20 ms')
     expect(message).toContain('10.2 ms of it are kept back as safety margin')
     expect(message).toContain('got 19')
@@ -57,23 +57,23 @@ describe('numeric acquire options', () => {
 
   test.each([
     { ttlMs: 20 },
-    { ttlMs: LONGEST_MS },
+    { ttlMs: MAX_DURATION_MS },
     { ttlMs: 2 ** 31 },
     { waitMs: 0 },
     { waitMs: Number.POSITIVE_INFINITY },
-    { waitMs: LONGEST_MS },
+    { waitMs: MAX_DURATION_MS },
     { priority: -1_000_000 },
     { priority: 1_000_000 },
     { maxHoldMs: 20 },
     { maxHoldMs: Number.POSITIVE_INFINITY },
     { minHoldMs: 0 },
-    { minHoldMs: LONGEST_MS },
+    { minHoldMs: MAX_DURATION_MS },
   ])('accepts %j', (options) => {
     expect(resolve(options)).toMatchObject(options)
   })
 
   test('rejects minHoldMs greater than maxHoldMs and reports both', () => {
-    const { message } = refusal(() => resolve({ minHoldMs: 501, maxHoldMs: 500 }))
+    const { message } = expectOptionError(() => resolve({ minHoldMs: 501, maxHoldMs: 500 }))
     expect(message).toContain('minHoldMs must not be larger than maxHoldMs, which is 500')
     expect(message).toContain('got 501')
     expect(resolve({ minHoldMs: 500, maxHoldMs: 500 })).toMatchObject({ minHoldMs: 500 })
@@ -100,31 +100,31 @@ describe('other acquire options', () => {
     ['metadata', null, 'must be an object'],
     ['metadata', { a: 1 }, 'metadata.a must be a string'],
   ])('rejects %s: %j', (option, value, reason) => {
-    expect(refusal(() => resolve({ [option]: value })).message).toContain(reason)
+    expect(expectOptionError(() => resolve({ [option]: value })).message).toContain(reason)
   })
 
   test('rejects an unknown option and lists the known ones', () => {
-    const error = refusal(() => resolve({ tllMs: 5 }))
+    const error = expectOptionError(() => resolve({ tllMs: 5 }))
     expect(error.option).toBe('tllMs')
     expect(error.message).toContain('tllMs is not an option of an acquire; known are autoExtend, maxHoldMs, metadata')
     expect(error.message).toContain('got 5')
   })
 
   test('rejects permits outside a semaphore instead of ignoring it silently', () => {
-    expect(refusal(() => resolve({ permits: 2 })).option).toBe('permits')
+    expect(expectOptionError(() => resolve({ permits: 2 })).option).toBe('permits')
   })
 
   test.each([null, 5, 'x', [], true])('rejects %j as the options object', (options) => {
-    expect(refusal(() => resolveAcquireOptions(options as never, ACQUIRE_DEFAULTS)).option).toBe('options')
+    expect(expectOptionError(() => resolveAcquireOptions(options as never, ACQUIRE_DEFAULTS)).option).toBe('options')
   })
 
   test('limits metadata to 4,096 bytes of JSON', () => {
     const empty = Buffer.byteLength(JSON.stringify({ a: '' }))
     expect(resolve({ metadata: { a: 'x'.repeat(4_096 - empty) } }).metadata?.a).toHaveLength(4_096 - empty)
-    expect(refusal(() => resolve({ metadata: { a: 'x'.repeat(4_097 - empty) } })).message).toContain(
+    expect(expectOptionError(() => resolve({ metadata: { a: 'x'.repeat(4_097 - empty) } })).message).toContain(
       'at most 4096 bytes as JSON, this has 4097',
     )
-    expect(refusal(() => resolve({ metadata: { a: '\u{1F512}'.repeat(1_030) } })).message).toContain('at most 4096 bytes')
+    expect(expectOptionError(() => resolve({ metadata: { a: '\u{1F512}'.repeat(1_030) } })).message).toContain('at most 4096 bytes')
   })
 
   test('preserves every metadata key, including __proto__', () => {
@@ -166,7 +166,7 @@ describe('resolveAcquireOptions()', () => {
 
   test('wraps an error from a getter or proxy as the cause of LOCK_OPTION', () => {
     const cause = new Error('not today')
-    const error = refusal(() =>
+    const error = expectOptionError(() =>
       resolve({
         get ttlMs() {
           throw cause
@@ -176,9 +176,9 @@ describe('resolveAcquireOptions()', () => {
     expect(error).toMatchObject({ option: 'options', message: "options can't be read: see the cause; got an object", cause })
     const { proxy, revoke } = Proxy.revocable([], {})
     revoke()
-    expect(refusal(() => resolve(proxy)).cause).toBeInstanceOf(TypeError)
-    expect(refusal(() => checkNames(proxy)).option).toBe('names')
-    expect(refusal(() => resolveLocksmithOptions(proxy as object)).option).toBe('options')
+    expect(expectOptionError(() => resolve(proxy)).cause).toBeInstanceOf(TypeError)
+    expect(expectOptionError(() => checkNames(proxy)).option).toBe('names')
+    expect(expectOptionError(() => resolveLocksmithOptions(proxy as object)).option).toBe('options')
   })
 
   test('accepts frozen options and does not mutate them', () => {
@@ -195,16 +195,16 @@ describe('resolveAcquireOptions()', () => {
 
 describe('semaphore options', () => {
   test.each([0, -1, 1.5, '2', Number.NaN, Number.POSITIVE_INFINITY, 2 ** 31, undefined])('rejects limit: %j', (limit) => {
-    expect(refusal(() => checkLimit(limit)).message).toContain('limit must be a whole number from 1 to 2147483647')
+    expect(expectOptionError(() => checkLimit(limit)).message).toContain('limit must be a whole number from 1 to 2147483647')
   })
 
   test.each([0, -1, 1.5, '2', Number.NaN, Number.POSITIVE_INFINITY, 2 ** 31])('rejects permits: %j', (permits) => {
-    expect(refusal(() => checkPermits(permits, 5)).message).toContain('permits must be a whole number from 1 to 2147483647')
+    expect(expectOptionError(() => checkPermits(permits, 5)).message).toContain('permits must be a whole number from 1 to 2147483647')
   })
 
   test('rejects permits greater than the limit and reports both', () => {
     expect(checkPermits(5, 5)).toBe(5)
-    const { message } = refusal(() => checkPermits(6, 5))
+    const { message } = expectOptionError(() => checkPermits(6, 5))
     expect(message).toContain('the limit of the semaphore, which is 5')
     expect(message).toContain('got 6')
   })

@@ -1,14 +1,14 @@
 import { describe, expect, test } from 'vitest'
 import { ACQUIRE_DEFAULTS } from '../../../src/options/acquire.js'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../../../src/options/locksmith.js'
-import { openStore } from '../../../src/store/choose.js'
-import { NodesStore } from '../../../src/store/redis/topology/nodes-store.js'
-import { refusal } from '../../support/refusal.js'
+import { openStore } from '../../../src/store/factory.js'
+import { DiscoveringStore } from '../../../src/store/redis/topology/discovering-store.js'
+import { expectOptionError } from '../../support/option-error.js'
 import { FakeStore } from '../../support/store/fake-store.js'
 
 /** Resolves the options and opens the store, as `createLocksmith()` does. */
 function setUp(options: LocksmithOptions) {
-  const { place, ...settings } = resolveLocksmithOptions(options)
+  const { storeConfig: place, ...settings } = resolveLocksmithOptions(options)
   return { ...settings, ...openStore(place) }
 }
 
@@ -22,9 +22,9 @@ describe('locksmith options', () => {
       ownsStore: false,
       defaults: ACQUIRE_DEFAULTS,
       label: undefined,
-      handOver: { most: 16, forMs: 50 },
+      handoffLimits: { maxCount: 16, maxDurationMs: 50 },
       detectDeadlocks: true,
-      renewInThread: { remedy: '', source: undefined },
+      renewInThread: { stallHint: '', storeConfig: undefined },
     })
     expect(Object.isFrozen(setup.defaults)).toBe(true)
   })
@@ -37,8 +37,8 @@ describe('locksmith options', () => {
   })
 
   test('set the handoff count and time limits', () => {
-    expect(setUp({ store, handOverLimit: 0, handOverMs: 1 }).handOver).toEqual({ most: 0, forMs: 1 })
-    expect(setUp({ store, handOverLimit: 1_000_000 }).handOver).toEqual({ most: 1_000_000, forMs: 50 })
+    expect(setUp({ store, handOverLimit: 0, handOverMs: 1 }).handoffLimits).toEqual({ maxCount: 0, maxDurationMs: 1 })
+    expect(setUp({ store, handOverLimit: 1_000_000 }).handoffLimits).toEqual({ maxCount: 1_000_000, maxDurationMs: 50 })
   })
 
   test.each([
@@ -99,7 +99,7 @@ describe('locksmith options', () => {
     [{ client: {}, store }, 'store'],
     [{ url: 'redis://x', client: {} }, 'client'],
   ])('are rejected: %j, because of %s', (options, option) => {
-    expect(refusal(() => setUp(options as object)).option).toBe(option)
+    expect(expectOptionError(() => setUp(options as object)).option).toBe(option)
   })
 
   test.each([
@@ -109,7 +109,7 @@ describe('locksmith options', () => {
     [{ host: 'h' }, 'as a member of redis: { host }'],
     [{ password: 'secret' }, 'as a member of redis: { password }'],
   ])('are rejected with the correct option name as a hint: %j', (options, hint) => {
-    const { message } = refusal(() => setUp(options as object))
+    const { message } = expectOptionError(() => setUp(options as object))
     expect(message).toContain(hint)
     expect(message).not.toContain('secret')
   })
@@ -119,21 +119,21 @@ describe('locksmith options', () => {
     (text) => {
       for (const option of ['options', 'nodes', 'sentinels', 'redis', 'client', 'store']) {
         const options = option === 'options' ? text : { [option]: text }
-        const error = refusal(() => setUp(options as object))
+        const error = expectOptionError(() => setUp(options as object))
         expect(error.option).toBe(option)
         expect(error.message).not.toContain('secret')
       }
-      const { option, message } = refusal(() => setUp({ [text]: true } as object))
+      const { option, message } = expectOptionError(() => setUp({ [text]: true } as object))
       expect(`${option}: ${message}`).not.toContain('secret')
     },
   )
 
   test.each([null, 5, 'redis://x', []])('must be an object, not %j', (options) => {
-    expect(refusal(() => setUp(options as never)).option).toBe('options')
+    expect(expectOptionError(() => setUp(options as never)).option).toBe('options')
   })
 
   test.each(['redis://x', 'file:locks'])('are rejected with a hint to use url if they are the connection string %s', (address) => {
-    expect(refusal(() => setUp(address as never)).message).toContain('for an address, write { url: … }')
+    expect(expectOptionError(() => setUp(address as never)).message).toContain('for an address, write { url: … }')
   })
 
   test('may be frozen and reused', () => {
@@ -144,18 +144,18 @@ describe('locksmith options', () => {
 
   test('treat a URL with several hosts as a list of nodes', () => {
     for (const options of [{ url: 'a:1,b:2,c:3' }, { redis: { url: 'redis://a:1,b:2,c:3' } }, { nodes: ['a:1', 'b:2', 'c:3'] }]) {
-      expect(setUp({ ...options, failover: 'promote' }).store).toBeInstanceOf(NodesStore)
+      expect(setUp({ ...options, failover: 'promote' }).store).toBeInstanceOf(DiscoveringStore)
     }
   })
 
   test('accept sentinelName with nodes, which may turn out to be sentinels', () => {
     for (const options of [{ nodes: ['a:1'] }, { url: 'a:1,b:2' }, { sentinels: ['a:1'] }]) {
-      expect(setUp({ ...options, sentinelName: 'mymaster' }).store).toBeInstanceOf(NodesStore)
+      expect(setUp({ ...options, sentinelName: 'mymaster' }).store).toBeInstanceOf(DiscoveringStore)
     }
   })
 
   test('are rejected with the name of the missing method if the store is incomplete', () => {
-    const { message } = refusal(() => setUp({ store: { listen() {} } as never }))
+    const { message } = expectOptionError(() => setUp({ store: { listen() {} } as never }))
     expect(message).toContain('it has no acquire()')
   })
 })

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { checkName, checkNames } from '../../../src/options/names.js'
 import { checkPrefix } from '../../../src/store/redis/options/redis-options.js'
-import { refusal } from '../../support/refusal.js'
+import { expectOptionError } from '../../support/option-error.js'
 
 describe('lock names', () => {
   test.each(['', ' ', '{}', 'a\nb', 'a\0b', '\u{1F512}', '__proto__', 'x'.repeat(512), 'ä'.repeat(256), '\u{1F512}'.repeat(128)])(
@@ -12,29 +12,29 @@ describe('lock names', () => {
   )
 
   test.each([undefined, null, 5, Symbol('s'), {}, ['a'], () => 'a', 10n])('rejects %s, which is not a string', (name) => {
-    const error = refusal(() => checkName(name))
+    const error = expectOptionError(() => checkName(name))
     expect(error.option).toBe('name')
     expect(error.message).toContain('must be a string')
   })
 
   test.each([['x'.repeat(513)], ['ä'.repeat(257)], ['\u{1F512}'.repeat(129)]])('rejects a name longer than 512 bytes: %s', (name) => {
-    const { message } = refusal(() => checkName(name))
+    const { message } = expectOptionError(() => checkName(name))
     expect(message).toContain(`at most 512 bytes in UTF-8, this one has ${Buffer.byteLength(name)}`)
     expect(message.length).toBeLessThan(250)
   })
 
   test.each(['\ud800', 'a\udc00b', '\udc00\ud800'])('rejects a lone surrogate: %j', (name) => {
-    expect(refusal(() => checkName(name)).message).toContain('half of a surrogate pair')
+    expect(expectOptionError(() => checkName(name)).message).toContain('half of a surrogate pair')
   })
 
   test('accepts one name or a non-empty array of names', () => {
     expect(checkNames('a')).toEqual(['a'])
     expect(checkNames(['b', 'a'])).toEqual(['b', 'a'])
-    expect(refusal(() => checkNames([])).message).toContain('must name at least one lock')
-    expect(refusal(() => checkNames(['a', 1])).option).toBe('name')
-    expect(refusal(() => checkNames({ 0: 'a' })).option).toBe('name')
+    expect(expectOptionError(() => checkNames([])).message).toContain('must name at least one lock')
+    expect(expectOptionError(() => checkNames(['a', 1])).option).toBe('name')
+    expect(expectOptionError(() => checkNames({ 0: 'a' })).option).toBe('name')
     // A sparse array: `map` skips holes.
-    expect(refusal(() => checkNames(new Array(2).fill('a', 1))).message).toContain('name must be a string; got undefined')
+    expect(expectOptionError(() => checkNames(new Array(2).fill('a', 1))).message).toContain('name must be a string; got undefined')
   })
 })
 
@@ -44,6 +44,6 @@ describe('key prefixes', () => {
   })
 
   test.each([5, null, '{}', 'a{}b', 'x'.repeat(513), 'a\ud800'])('rejects %j', (prefix) => {
-    expect(refusal(() => checkPrefix(prefix)).option).toBe('prefix')
+    expect(expectOptionError(() => checkPrefix(prefix)).option).toBe('prefix')
   })
 })

@@ -2,11 +2,11 @@ import { createServer } from 'node:net'
 import { URL } from 'node:url'
 import { expect, test } from 'vitest'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../../../src/options/locksmith.js'
-import { refusal } from '../../support/refusal.js'
+import { expectOptionError } from '../../support/option-error.js'
 import { FakeStore } from '../../support/store/fake-store.js'
 
 const resolve = (options: LocksmithOptions) => resolveLocksmithOptions(options).renewInThread
-const source = (options: LocksmithOptions) => resolve({ ...options, renewInThread: true }).source
+const source = (options: LocksmithOptions) => resolve({ ...options, renewInThread: true }).storeConfig
 
 test.each([
   ['Redis', { url: 'redis://app:secret@cache:6380/2' }],
@@ -26,14 +26,14 @@ function revive(_key: string, value: unknown): unknown {
 }
 
 test('has no effect and is not suggested for the SQLite store', () => {
-  expect(resolve({ url: 'file:locks', renewInThread: true })).toEqual({ remedy: '', source: undefined })
-  expect(resolve({ url: 'file:locks' }).remedy).toBe('')
+  expect(resolve({ url: 'file:locks', renewInThread: true })).toEqual({ stallHint: '', storeConfig: undefined })
+  expect(resolve({ url: 'file:locks' }).stallHint).toBe('')
 })
 
 test('is suggested only where it would help', () => {
-  expect(resolve({ url: 'redis://cache' }).remedy).toContain('renewInThread: true')
-  expect(resolve({ url: 'redis://cache', renewInThread: true }).remedy).toBe('')
-  expect(resolve({ store: new FakeStore() }).remedy).toBe('')
+  expect(resolve({ url: 'redis://cache' }).stallHint).toContain('renewInThread: true')
+  expect(resolve({ url: 'redis://cache', renewInThread: true }).stallHint).toBe('')
+  expect(resolve({ store: new FakeStore() }).stallHint).toBe('')
 })
 
 test.each([
@@ -43,7 +43,7 @@ test.each([
   [{ redis: { tls: { checkServerIdentity: () => undefined } } }, "can't be given together with checkServerIdentity"],
   [{ redis: { tls: { secureContext: createServer() } } }, "can't be given together with secureContext"],
 ])('rejects options that cannot be sent to the worker, with the reason: %#', (options, reason) => {
-  const error = refusal(() => resolveLocksmithOptions({ ...(options as LocksmithOptions), renewInThread: true }))
+  const error = expectOptionError(() => resolveLocksmithOptions({ ...(options as LocksmithOptions), renewInThread: true }))
   expect(error.option).toBe('renewInThread')
   expect(error.message).toContain(reason)
   expect(() => resolveLocksmithOptions({ ...(options as LocksmithOptions), renewInThread: false })).not.toThrow()
@@ -55,5 +55,5 @@ test('drops function options that do not affect the connection', () => {
 })
 
 test.each(['true', 1, null])('rejects %o, which is not a boolean', (value) => {
-  expect(refusal(() => resolveLocksmithOptions({ renewInThread: value as never })).message).toContain('must be true or false')
+  expect(expectOptionError(() => resolveLocksmithOptions({ renewInThread: value as never })).message).toContain('must be true or false')
 })

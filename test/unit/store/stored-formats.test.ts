@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
-import type { Listener } from '../../../src/store/documents/engine.js'
+import type { BackendListener } from '../../../src/store/documents/backend.js'
 import { decodeNotification } from '../../../src/store/documents/notification-codec.js'
-import { readState, writeState } from '../../../src/store/documents/state-text.js'
+import { decodeState, encodeState } from '../../../src/store/documents/state-codec.js'
 import { decodeMessage, encodeMessage } from '../../../src/store/file/message-codec.js'
 import type { ClaimRequest } from '../../../src/store/store.js'
-import { openDocuments } from '../../support/store/documents.js'
-import { MemoryEngine } from '../../support/store/memory-engine.js'
-import { makeListener } from '../../support/store/session-listener.js'
+import { openDocumentStore } from '../../support/store/documents.js'
+import { MemoryBackend } from '../../support/store/memory-backend.js'
+import { createSpyListener } from '../../support/store/session-listener.js'
 
 /** The JSON that the SQLite and PostgreSQL stores write. Released versions read and write the same strings, so they must not change. */
 
@@ -41,27 +41,27 @@ function createRequest(id: string, overrides: Partial<ClaimRequest> = {}): Claim
 /** Produces a document with every optional part, and a notification of every type. */
 async function runScenario() {
   const payloads: string[] = []
-  class RecordingEngine extends MemoryEngine {
-    override listen(session: string, listener: Listener): Promise<() => Promise<void>> {
+  class RecordingEngine extends MemoryBackend {
+    override listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
       return super.listen(session, {
         ...listener,
-        heard: (payload) => {
+        onMessage: (payload) => {
           payloads.push(payload)
-          listener.heard(payload)
+          listener.onMessage(payload)
         },
       })
     }
   }
-  const { store, engine, clock } = openDocuments(RecordingEngine)
-  const listener = makeListener()
+  const { store, backend: engine, clock } = openDocumentStore(RecordingEngine)
+  const listener = createSpyListener()
   for (const session of ['a', 'b', 'c']) await store.listen(session, listener)
   await store.acquire(createRequest('a.1'))
   await store.acquire(createRequest('b.1'))
-  await store.acquire(createRequest('c.1', { info: 'label', keepForMs: 90_000, orOutcome: true }))
+  await store.acquire(createRequest('c.1', { info: 'label', keepForMs: 90_000, acceptCachedResult: true }))
   await store.release('k', 'c.9', { withdraw: true })
   await store.release('k', 'a.1', { outcome: { text: 'result', keepMs: 700 } })
   await clock.advance(0)
-  return { document: engine.texts.get('k'), payloads, listener }
+  return { document: engine.documents.get('k'), payloads, listener }
 }
 
 test('stores the state of a lock in the released format', async () => {
@@ -70,7 +70,7 @@ test('stores the state of a lock in the released format', async () => {
 
 test('decodes every field of a stored state', () => {
   const nowMs = 1_700_001_000_000
-  expect(writeState(readState(DOCUMENT, nowMs), nowMs)).toBe(DOCUMENT)
+  expect(encodeState(decodeState(DOCUMENT, nowMs), nowMs)).toBe(DOCUMENT)
 })
 
 test('sends and receives notifications in the released format', async () => {
@@ -79,7 +79,7 @@ test('sends and receives notifications in the released format', async () => {
   expect(listener.othersWait.mock.calls).toEqual([['b.1']])
   expect(listener.changed.mock.calls).toEqual([['c.1']])
   expect(listener.granted.mock.calls).toEqual([
-    ['b.1', { fencingToken: 1_700_001_000_000_001, validUntilMs: 1_000_400, othersWait: true, canHandOn: false }],
+    ['b.1', { fencingToken: 1_700_001_000_000_001, validUntilMs: 1_000_400, othersWait: true, allowsHandoff: false }],
   ])
 })
 
@@ -90,8 +90,8 @@ test('ignores a notification of an unknown type', () => {
 test('encodes and decodes a socket message in the released format', () => {
   const line = String.raw`{"session":"c","text":"{\"is\":\"changed\",\"id\":\"c.1\"}"}`
   const payload = '{"is":"changed","id":"c.1"}'
-  expect(encodeMessage({ session: 'c', text: payload })).toBe(line)
+  expect(encodeMessage({ session: 'c', payload })).toBe(line)
   expect(decodeMessage(line)?.session).toBe('c')
-  expect(decodeMessage(line)?.text).toBe(payload)
+  expect(decodeMessage(line)?.payload).toBe(payload)
   expect(decodeMessage(line.slice(0, -1))).toBeUndefined()
 })

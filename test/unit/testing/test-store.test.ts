@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import halocksmith, { createLocksmith, type HeldLock, type LocksmithOptions } from '../../../src/index.js'
 import { FakeClock, TestStore } from '../../../src/testing/index.js'
-import { errorOf, eventsOf } from '../../support/locksmiths.js'
+import { collectEvents, getRejection } from '../../support/locksmiths.js'
 
 /** Creates a TestStore with two locksmiths: the application under test and another process. */
 function createFixture(options: LocksmithOptions = {}) {
@@ -25,7 +25,7 @@ describe('loseLock()', () => {
     const lock = await locksmith.acquire('a')
     const unaffected = await locksmith.acquire('b')
     const { signal } = lock
-    const events = await eventsOf('halocksmith:lost', () => store.loseLock('a'))
+    const events = await collectEvents('halocksmith:lost', () => store.loseLock('a'))
     expect(signal.reason).toMatchObject({ ...CODE.lost, key: 'a' })
     expect(lock.state).toBe('lost')
     expect(() => lock.assertHeld()).toThrow(signal.reason)
@@ -83,7 +83,7 @@ describe('a disconnected store', () => {
       () => locksmith.forceRelease('held'),
       () => lock.extend(),
     ]) {
-      expect(await errorOf(call())).toMatchObject(CODE.unavailable)
+      expect(await getRejection(call())).toMatchObject(CODE.unavailable)
     }
     await store.reconnect()
     expect(lock.state).toBe('held')
@@ -95,7 +95,7 @@ describe('a disconnected store', () => {
     const { clock, store, locksmith } = createFixture()
     await store.disconnect()
     const withoutTimeout = locksmith.acquire('a')
-    const withTimeout = errorOf(locksmith.acquire('a', { waitMs: 5_000 }))
+    const withTimeout = getRejection(locksmith.acquire('a', { waitMs: 5_000 }))
     await clock.advance(5_000)
     expect(await withTimeout).toMatchObject(CODE.unavailable)
     await store.reconnect()
@@ -148,7 +148,7 @@ describe('a disconnected store', () => {
     const { store, locksmith } = createFixture()
     const lock = await locksmith.acquire('a')
     await locksmith.close()
-    const events = await eventsOf('halocksmith:unknown', async () => {
+    const events = await collectEvents('halocksmith:unknown', async () => {
       await store.disconnect()
       await store.reconnect()
     })
@@ -159,10 +159,13 @@ describe('a disconnected store', () => {
 describe('close() after an outage, without advancing the clock', () => {
   /** Work that an application may have outstanding during an outage. */
   const scenarios: [string, (fixture: Fixture) => Promise<unknown>][] = [
-    ['a claim that timed out', ({ clock, locksmith }) => advanceAndAwait(clock, 5_000, errorOf(locksmith.acquire('a', { waitMs: 5_000 })))],
+    [
+      'a claim that timed out',
+      ({ clock, locksmith }) => advanceAndAwait(clock, 5_000, getRejection(locksmith.acquire('a', { waitMs: 5_000 }))),
+    ],
     [
       'a claim that timed out long ago',
-      ({ clock, locksmith }) => advanceAndAwait(clock, 90_000, errorOf(locksmith.acquire('a', { waitMs: 5_000 }))),
+      ({ clock, locksmith }) => advanceAndAwait(clock, 90_000, getRejection(locksmith.acquire('a', { waitMs: 5_000 }))),
     ],
     ['a waiting claim', async ({ locksmith }) => void locksmith.acquire('a').catch(() => {})],
     ['a held lock', async () => {}],
@@ -199,7 +202,10 @@ describe('close() after an outage, without advancing the clock', () => {
     await store.reconnect()
     const c = await locksmith.acquire('c')
     await store.disconnect()
-    expect(await errorOf(c.release())).toMatchObject({ ...CODE.unavailable, message: expect.stringContaining('its clock stands still') })
+    expect(await getRejection(c.release())).toMatchObject({
+      ...CODE.unavailable,
+      message: expect.stringContaining('its clock stands still'),
+    })
   })
 })
 
@@ -207,7 +213,7 @@ test('a second locksmith acts as another process: busy, timed out, then granted'
   const { clock, locksmith, other } = createFixture()
   const otherLock = await other.acquire('a')
   expect(await locksmith.tryAcquire('a')).toBeNull()
-  const timingOut = errorOf(locksmith.acquire('a', { waitMs: 5_000 }))
+  const timingOut = getRejection(locksmith.acquire('a', { waitMs: 5_000 }))
   await clock.advance(5_000)
   expect(await timingOut).toMatchObject({
     ...CODE.timeout,
@@ -229,7 +235,7 @@ describe('the lock function of halocksmith 2', () => {
     expect(await other.tryAcquire('a')).toBeNull()
     await store.loseLock('a')
     expect(release.signal.aborted).toBe(true)
-    expect(await errorOf(release())).toMatchObject({ message: 'you released your lock after expiration on key: a' })
+    expect(await getRejection(release())).toMatchObject({ message: 'you released your lock after expiration on key: a' })
 
     await other.acquire('b')
     const timingOut = new Promise((resolve) => lock('b', resolve))
@@ -251,7 +257,7 @@ describe("with a test runner's fake timers", () => {
     const store = new TestStore()
     const locksmith = createLocksmith({ store, ttlMs: 30_000 })
     const lock = await locksmith.acquire('a')
-    const timingOut = errorOf(createLocksmith({ store }).acquire('a', { waitMs: 60_000 }))
+    const timingOut = getRejection(createLocksmith({ store }).acquire('a', { waitMs: 60_000 }))
     await vi.advanceTimersByTimeAsync(60_000)
     expect([lock.state, await timingOut]).toMatchObject(['held', CODE.timeout])
     await store.disconnect()
@@ -275,7 +281,7 @@ describe("with a test runner's fake timers", () => {
     const { clock, locksmith, other } = createFixture()
     await other.acquire('a')
     const outcome = { error: undefined }
-    void errorOf(locksmith.acquire('a', { waitMs: 5_000 })).then((error) => (outcome.error = error))
+    void getRejection(locksmith.acquire('a', { waitMs: 5_000 })).then((error) => (outcome.error = error))
     await vi.advanceTimersByTimeAsync(60_000)
     expect(outcome.error).toBeUndefined()
     await clock.advance(5_000)

@@ -1,14 +1,14 @@
 import { beforeEach, describe, expect, test, vi } from 'vitest'
-import type { OwnedClientOptions } from '../../../src/store/redis/clients/own/client.js'
-import { type HalocksmithOptions, makeLockFunction } from '../../../src/v2/lock-function.js'
+import type { BuiltinClientOptions } from '../../../src/store/redis/clients/builtin/client.js'
+import { createLockFunction, type HalocksmithOptions } from '../../../src/v2/lock-function.js'
 import { FakeClient } from '../../support/clients/fake-client.js'
 
 /** How each form of the halocksmith 2 options maps to client options. No server is used. */
 
-const createdClients: OwnedClientOptions[] = []
+const createdClients: BuiltinClientOptions[] = []
 
-vi.mock('../../../src/store/redis/clients/own/client.js', () => ({
-  createOwnedClient: (options: OwnedClientOptions) => {
+vi.mock('../../../src/store/redis/clients/builtin/client.js', () => ({
+  createBuiltinClient: (options: BuiltinClientOptions) => {
     createdClients.push(options)
     return new FakeClient()
   },
@@ -19,8 +19,8 @@ beforeEach(() => {
 })
 
 /** Returns the options with which the built-in client is created. */
-function getClientOptions(options?: unknown): OwnedClientOptions {
-  makeLockFunction(options as HalocksmithOptions)
+function getClientOptions(options?: unknown): BuiltinClientOptions {
+  createLockFunction(options as HalocksmithOptions)
   expect(createdClients).toHaveLength(1)
   return createdClients[0]!
 }
@@ -30,13 +30,13 @@ const getSocket = (options: unknown) => getClientOptions(options).options.socket
 describe('the address', () => {
   const NONE = { nodes: undefined, url: undefined, host: undefined, port: undefined }
   test.each([undefined, null, {}, NONE, { timeout: 5, prefix: 'p:' }, { host: '127.0.0.1' }])('of %j is 127.0.0.1:6379', (options) => {
-    expect(getClientOptions(options)).toMatchObject({ options: { socket: { host: '127.0.0.1', port: 6379 } }, describe: '127.0.0.1:6379' })
+    expect(getClientOptions(options)).toMatchObject({ options: { socket: { host: '127.0.0.1', port: 6379 } }, label: '127.0.0.1:6379' })
   })
 
   test.each(['', [''], [undefined], { nodes: '' }, { nodes: [{}] }, { nodes: [{ host: undefined }] }, { host: '' }, { url: '' }])(
     'of %j is rejected, because an environment variable may be unset',
     (options) => {
-      expect(() => makeLockFunction(options as HalocksmithOptions)).toThrow('an environment variable is not set')
+      expect(() => createLockFunction(options as HalocksmithOptions)).toThrow('an environment variable is not set')
     },
   )
 
@@ -66,7 +66,7 @@ describe('the address', () => {
     const parts = { username: 'me', password: 'secret', database: 2, socket: { host: 'h', port: 7000 } }
     for (const options of [url, [url], { url }, { nodes: [url] }, { 0: url }]) {
       createdClients.length = 0
-      const { options: client, describe: description } = getClientOptions(options)
+      const { options: client, label: description } = getClientOptions(options)
       expect([client, description]).toEqual([parts, 'h:7000'])
     }
   })
@@ -88,7 +88,7 @@ test('forwards unknown options to the client, and omits the lock options', () =>
 })
 
 test('creates no client if an external client is given', () => {
-  const lock = makeLockFunction({ redisClient: new FakeClient(), nodes: ['h:1'] })
+  const lock = createLockFunction({ redisClient: new FakeClient(), nodes: ['h:1'] })
   expect(createdClients).toEqual([])
   expect(typeof lock).toBe('function')
 })
@@ -103,9 +103,9 @@ describe('createLocksmith() options', () => {
     [{ minReplicas: 1 }, 'minReplicas', 'createLocksmith()'],
     [{ autoExtend: true }, 'autoExtend', 'createLocksmith()'],
   ])('are rejected with the v2 equivalent as a hint: %o', (options, option, hint) => {
-    expect(() => makeLockFunction(options)).toThrow(`${option} is not an option of halocksmith(): `)
-    expect(() => makeLockFunction(options)).toThrow(hint)
-    expect(makeLockFunction({ [option]: undefined })).toBeTypeOf('function')
+    expect(() => createLockFunction(options)).toThrow(`${option} is not an option of halocksmith(): `)
+    expect(() => createLockFunction(options)).toThrow(hint)
+    expect(createLockFunction({ [option]: undefined })).toBeTypeOf('function')
   })
 
   test('are forwarded if the client has an option of the same name', () => {

@@ -52,9 +52,9 @@ export interface RedisClient {
    * Whether there is a proxy that may spread names over several servers, by the first key of a call, and does not say so. Known when the
    * client is up. Absent: false.
    */
-  readonly hidesServers?: boolean
+  readonly isShardingProxy?: boolean
   /** Whether the next connection may lead to another server, because the client follows the primary. Absent: false. */
-  readonly follows?: boolean
+  readonly followsPrimary?: boolean
   /**
    * The prefix that the library puts before each key of the caller's commands, if such an option is set. Some libraries do that in
    * `command` too. Absent: none.
@@ -64,13 +64,13 @@ export interface RedisClient {
    * Whether the adapter will check its connection for messages after the next command. If a message arrives at once, that is enough, and
    * saves a question to the server. So the command may publish one. Absent: false.
    */
-  readonly looksForMessage?: boolean
+  readonly wantsHeartbeat?: boolean
   /** Warnings about the client. Known when the adapter is made, and usually empty. */
   readonly warnings: readonly ClientWarning[]
   /** Whether a command would be sent at once. False while connecting and while the connection is lost. */
   readonly isUp: boolean
   /** Why the client is not up, with the address if that is known. Undefined: it is up. */
-  readonly problem?: ClientError | undefined
+  readonly lastError?: ClientError | undefined
   /** Loads the client library. Resolves when that is done, and never rejects. Undefined: there is nothing to load. */
   load?(): Promise<void> | undefined
   /**
@@ -92,7 +92,7 @@ export interface RedisClient {
    * @param replyCode the server's error: `READONLY`, `MASTERDOWN`, `NOREPLICAS` or `LOADING`. Absent: not known
    * @param key the hash that the server has refused to change, if there was one
    */
-  lookAgain?(replyCode?: string, key?: string): void
+  refreshTopology?(replyCode?: string, key?: string): void
   /**
    * From now on, carries out scripts, `SCAN` and `TYPE` in one database: that of the caller's connection at the first command. It stays the
    * same if the caller selects another one later, and after a lost connection. Absent: the adapter has its own connection, or the caller
@@ -100,7 +100,7 @@ export interface RedisClient {
    *
    * @param script the text of the script that will be called by its hash. An adapter that changes scripts can tell the new hash from it
    */
-  keepDatabase?(script?: string): void
+  pinDatabase?(script?: string): void
   /**
    * Sends a command and resolves to the raw reply: a text, `null`, a number, or a list of these. Numbers may be texts, if the caller has
    * configured the library so. A list may contain lists, but no deeper ones, because redis 0.7 can't read them.
@@ -113,9 +113,9 @@ export interface RedisClient {
    */
   command(args: readonly string[], key?: string): Promise<unknown>
   /** Sends a command at once, because the process ends. Nobody waits for the answer. Absent: `command` is fast enough. */
-  commandLast?(args: readonly string[], key?: string): void
+  sendOnExit?(args: readonly string[], key?: string): void
   /** Whether `commandLast` uses the connection for messages, which must then be open before a lock is held. Absent: false. */
-  readonly speaksLastBesideMessages?: boolean
+  readonly exitUsesSubscriber?: boolean
   /** On a Cluster: a function for each primary that sends it commands, to look at all keys. */
   primaries?(): readonly NodeCommand[] | Promise<readonly NodeCommand[]>
   /**

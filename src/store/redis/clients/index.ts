@@ -7,7 +7,7 @@ import { preloadInJest } from '../../../util/lazy.js'
 
 export type { ChannelListener, ClientErrorCode, ClientWarning, ConnectionListener, RedisClient, WakeKind } from './client.js'
 export { ClientError, replyError } from './client.js'
-export { slotOf } from './common/cluster-map.js'
 export { toRedisClient } from './detect.js'
+export { slotOf } from './shared/cluster/cluster-map.js'
 
 preloadInJest()

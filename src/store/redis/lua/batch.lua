@@ -1,5 +1,5 @@
 -- Runs a batch of lock operations. A failed operation does not affect the others. script.ts prepends a line that declares the store's
--- settings: INBOX, CLAIM_WINDOW, WAITER_LIFE, OLD_PREFIX, VOTER.
+-- settings: INBOX, CLAIM_WINDOW, WAITER_TTL, V2_PREFIX, VOTER.
 --
 -- KEYS[i]   the state key of operation i. Its queue is KEYS[i]:queue and its waiters are in KEYS[i]:waiters, in the same slot. On a Cluster
 --           these two keys are also declared, after the state keys of all operations, so that during a slot migration a call either finds

@@ -1,5 +1,5 @@
 -- Runs a batch of operations on locks that are shared with halocksmith 2 processes. It uses the same state as batch.lua, so that the two
--- protocols exclude each other, and also writes the halocksmith 2 lock key. script.ts prepends the same settings; OLD_PREFIX is always set.
+-- protocols exclude each other, and also writes the halocksmith 2 lock key. script.ts prepends the same settings; V2_PREFIX is always set.
 --
 -- KEYS[i]   the state key of operation i
 -- ARGV[i]   operation i, as in batch.lua

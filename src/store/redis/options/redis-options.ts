@@ -1,21 +1,21 @@
 /** The options for Redis: checks them, alone and together, and fills in defaults. */
 
-import { checkObject, checkWellFormed, checkWhole, LONGEST_MS } from '../../../checks.js'
-import { HIDDEN, LockOptionError } from '../../../errors.js'
-import { connectionOptions, hasMethods, isUrl, type Recognize } from '../../misplaced.js'
+import { checkInteger, checkObject, checkWellFormed, MAX_DURATION_MS } from '../../../checks.js'
+import { LockOptionError, REDACTED } from '../../../errors.js'
+import { type ClientDetector, checkConnectionOptions, hasMethods, isUrl } from '../../misplaced-options.js'
 import {
-  hostAndPort,
+  getPrimaryTarget,
   type NodeAddress,
+  parseHostPort,
   type RedisTarget,
-  targetOfPrimary,
-  targetsOfNodes,
-  targetsOfOptions,
-  targetsOfSentinels,
-  targetsOfUrl,
-} from './servers.js'
+  targetsFromNodes,
+  targetsFromOptions,
+  targetsFromSentinels,
+  targetsFromUrl,
+} from './targets.js'
 
 /** Any options, because the client checks them. But no promises and no pools. */
-export interface ConnectionOptions {
+export interface RedisClientOptions {
   // biome-ignore lint/suspicious/noExplicitAny: objects of any type can be given, also those of classes and interfaces
   [option: string]: any
   then?: undefined
@@ -66,7 +66,7 @@ export interface RedisOptions {
    * Options for the connection, with the names of node-redis' `createClient`: `username`, `password`, `database`, `socket` and so on. Names
    * of other clients work too: `host`, `port`, `path`, `db`, and `tls` (true, or an object with `ca`, `servername`, …). Default: none.
    */
-  redis?: ConnectionOptions | undefined
+  redis?: RedisClientOptions | undefined
   /** How many requests of one turn of the event loop travel in one call, at most. Default 128. 1: each by itself. */
   batchLimit?: number | undefined
   /**
@@ -105,14 +105,14 @@ export interface RedisSettings {
   readonly protocol: 'queue' | 'setnx'
   readonly pollMs: number | undefined
   /** Undefined: there is a client of the caller. */
-  readonly servers: Servers | undefined
+  readonly servers: RedisServers | undefined
   readonly client: unknown
   readonly sentinelName: string | undefined
   readonly promoteAfterMs: number | undefined
 }
 
 /** The servers, and the option that names them. */
-export interface Servers {
+export interface RedisServers {
   readonly option: 'url' | 'nodes' | 'sentinels'
   readonly nodes: readonly RedisTarget[]
   /** The options for a primary that sentinels name. Its address is not known yet. */
@@ -120,9 +120,9 @@ export interface Servers {
 }
 
 /** @param recognize recognizes clients, to refuse those that were passed as another option */
-export function resolveRedisOptions(options: RedisOptions, recognize: Recognize): RedisSettings {
+export function resolveRedisOptions(options: RedisOptions, recognize: ClientDetector): RedisSettings {
   const prefix = checkPrefix(options.prefix ?? DEFAULT_PREFIX)
-  const batchLimit = options.batchLimit === undefined ? undefined : checkWhole('batchLimit', options.batchLimit, 1, LARGEST_BATCH)
+  const batchLimit = options.batchLimit === undefined ? undefined : checkInteger('batchLimit', options.batchLimit, 1, LARGEST_BATCH)
   const pollMs = checkProtocol(options)
   const { client, protocol = 'queue', sentinelName } = options
   if (sentinelName !== undefined && (typeof sentinelName !== 'string' || sentinelName === '')) {
@@ -141,23 +141,23 @@ export function resolveRedisOptions(options: RedisOptions, recognize: Recognize)
   return { prefix, batchLimit, protocol, pollMs, servers, client, sentinelName, promoteAfterMs }
 }
 
-function findServers({ url, nodes, sentinels, redis: given = {} }: RedisOptions, recognize: Recognize): Servers {
-  if (typeof given === 'string') throw new LockOptionError('redis', HIDDEN, 'must be an object: an address is the option url')
+function findServers({ url, nodes, sentinels, redis: given = {} }: RedisOptions, recognize: ClientDetector): RedisServers {
+  if (typeof given === 'string') throw new LockOptionError('redis', REDACTED, 'must be an object: an address is the option url')
   checkObject('redis', given)
-  const redis = connectionOptions(given, (url ?? nodes ?? sentinels) !== undefined, recognize)
-  const named = (option: Servers['option'], targets: RedisTarget[]) => ({
+  const redis = checkConnectionOptions(given, (url ?? nodes ?? sentinels) !== undefined, recognize)
+  const named = (option: RedisServers['option'], targets: RedisTarget[]) => ({
     option,
     nodes: targets,
-    primary: targetOfPrimary(redis, targets),
+    primary: getPrimaryTarget(redis, targets),
   })
-  if (nodes !== undefined) return named('nodes', targetsOfNodes(nodes, 'nodes', redis))
-  if (sentinels !== undefined) return named('sentinels', targetsOfSentinels(sentinels, redis))
-  return named('url', url === undefined ? targetsOfOptions(redis) : targetsOfUrl(url, redis))
+  if (nodes !== undefined) return named('nodes', targetsFromNodes(nodes, 'nodes', redis))
+  if (sentinels !== undefined) return named('sentinels', targetsFromSentinels(sentinels, redis))
+  return named('url', url === undefined ? targetsFromOptions(redis) : targetsFromUrl(url, redis))
 }
 
 function checkClient({ client, redis }: RedisOptions): void {
   if (typeof client === 'string' || isUrl(client))
-    throw new LockOptionError('client', HIDDEN, 'must be a client: an address is the option url')
+    throw new LockOptionError('client', REDACTED, 'must be a client: an address is the option url')
   if (typeof client === 'object' && client !== null && !hasMethods(client) && ADDRESSES.some((name) => name in client)) {
     throw new LockOptionError('client', client, 'must be a client that was made, and not the options for it')
   }
@@ -165,7 +165,7 @@ function checkClient({ client, redis }: RedisOptions): void {
 }
 
 /** How long a primary must have been away before a replica is promoted, in ms. Undefined: never by this process. */
-function checkFailover({ failover = 'none', failoverAfterMs }: RedisOptions, servers: Servers | undefined): number | undefined {
+function checkFailover({ failover = 'none', failoverAfterMs }: RedisOptions, servers: RedisServers | undefined): number | undefined {
   if (failover !== 'none' && failover !== 'promote') throw new LockOptionError('failover', failover, "must be 'none' or 'promote'")
   if (failover === 'none') {
     if (failoverAfterMs === undefined) return undefined
@@ -174,12 +174,12 @@ function checkFailover({ failover = 'none', failoverAfterMs }: RedisOptions, ser
   if (servers === undefined || servers.option === 'sentinels' || servers.nodes.length < LEAST_FOR_PROMOTION) {
     throw new LockOptionError('failover', failover, 'needs at least three nodes: a majority must be left when one of them is gone')
   }
-  const unnamed = servers.nodes.find(({ describe }) => hostAndPort(describe) === undefined)
+  const unnamed = servers.nodes.find(({ label: describe }) => parseHostPort(describe) === undefined)
   if (unnamed !== undefined) {
-    throw new LockOptionError('failover', failover, `needs addresses that the nodes can reach each other at, and has ${unnamed.describe}`)
+    throw new LockOptionError('failover', failover, `needs addresses that the nodes can reach each other at, and has ${unnamed.label}`)
   }
   if (failoverAfterMs === undefined) return FAILOVER_AFTER_MS
-  return checkWhole('failoverAfterMs', failoverAfterMs, SHORTEST_FAILOVER_MS, LONGEST_MS)
+  return checkInteger('failoverAfterMs', failoverAfterMs, SHORTEST_FAILOVER_MS, MAX_DURATION_MS)
 }
 
 /** Checks `protocol` and `pollMs`, and returns the latter. */
@@ -194,7 +194,7 @@ function checkProtocol(options: RedisOptions): number | undefined {
   }
   if (pollMs === undefined) return undefined
   if (protocol !== 'setnx') throw new LockOptionError('pollMs', pollMs, "has no effect but with protocol: 'setnx': waiters are woken")
-  return checkWhole('pollMs', pollMs, SHORTEST_POLL_MS, LONGEST_MS)
+  return checkInteger('pollMs', pollMs, SHORTEST_POLL_MS, MAX_DURATION_MS)
 }
 
 export function checkPrefix(value: unknown): string {

@@ -4,8 +4,8 @@
  * 2014).
  */
 
-import { monotonicMs, wallMs } from '../../../util/node.js'
-import { tokenTimeUs } from '../../token-time.js'
+import { monotonicMs, wallMs } from '../../../util/time/native-timers.js'
+import { toTokenTimeUs } from '../../token-time.js'
 
 export class HybridClock {
   private last = 0
@@ -13,12 +13,12 @@ export class HybridClock {
   constructor(private readonly wallMs: () => number = fineWallMs) {}
 
   next(): number {
-    this.last = Math.max(this.last + 1, tokenTimeUs(this.wallMs()))
+    this.last = Math.max(this.last + 1, toTokenTimeUs(this.wallMs()))
     return this.last
   }
 
   /** From now on, all times are larger than this one. */
-  see(us: number): void {
+  observe(us: number): void {
     this.last = Math.max(this.last, us)
   }
 }

@@ -1,47 +1,47 @@
 /** Asks all servers of a quorum the same question, and decides by a majority of the answers. */
 
-import type { Clock, Timer } from '../../../util/clock.js'
-import { majorityOf } from '../../../util/majority.js'
+import { majoritySize } from '../../../util/majority.js'
+import type { Clock, Timer } from '../../../util/time/clock.js'
 import { StoreFailure } from '../../store.js'
 
 /** The answers and failures so far, in the order of the servers. */
-export class Returns<T> {
+export class QuorumReplies<T> {
   readonly values: (T | undefined)[]
   readonly failures: (StoreFailure | undefined)[]
-  open: number
+  pendingCount: number
 
-  constructor(readonly count: number) {
-    this.values = new Array(count)
-    this.failures = new Array(count)
-    this.open = count
+  constructor(readonly nodeCount: number) {
+    this.values = new Array(nodeCount)
+    this.failures = new Array(nodeCount)
+    this.pendingCount = nodeCount
   }
 
-  answer(index: number, value: T): void {
+  recordReply(index: number, value: T): void {
     this.values[index] = value
-    this.open -= 1
+    this.pendingCount -= 1
   }
 
-  fail(index: number, failure: StoreFailure): void {
+  recordFailure(index: number, failure: StoreFailure): void {
     this.failures[index] = failure
-    this.open -= 1
+    this.pendingCount -= 1
   }
 
   /** How many answers fulfil a condition. Default: all answers. */
-  number(matters: (value: T) => boolean = () => true): number {
+  countReplies(matters: (value: T) => boolean = () => true): number {
     return this.values.filter((value) => value !== undefined && matters(value)).length
   }
 
-  get answered(): number {
-    return this.count - this.open - this.failed
+  get replyCount(): number {
+    return this.nodeCount - this.pendingCount - this.failureCount
   }
 
-  get failed(): number {
+  get failureCount(): number {
     return this.failures.filter((failure) => failure !== undefined).length
   }
 }
 
 /** How long to wait for the other servers after the decision. */
-export interface Grace {
+export interface GracePeriod {
   readonly clock: Clock
   readonly graceMs: number
 }
@@ -52,35 +52,36 @@ export interface Grace {
  * @param grace gives the others some time to answer too. Default: none
  * @throws StoreFailure no majority has answered, or there was no result. It names every server that has failed
  */
-export function poll<V extends { readonly describe: string }, T, R>(
+export function pollQuorum<V extends { readonly label: string }, T, R>(
   voters: readonly V[],
   ask: (voter: V, index: number) => Promise<T>,
-  decide: (returns: Returns<T>) => R | undefined,
-  grace?: Grace,
+  decide: (returns: QuorumReplies<T>) => R | undefined,
+  grace?: GracePeriod,
 ): Promise<R> {
   return new Promise((resolve, reject) => {
-    const returns = new Returns<T>(voters.length)
+    const returns = new QuorumReplies<T>(voters.length)
     let timer: Timer | undefined
     const look = () => {
       const result = decide(returns)
       if (result !== undefined) {
-        if (grace === undefined || returns.open === 0) {
+        if (grace === undefined || returns.pendingCount === 0) {
           timer?.cancel()
           return resolve(result)
         }
         timer ??= grace.clock.after(grace.graceMs, () => resolve(decide(returns) ?? result))
         return
       }
-      if (returns.open === 0 || voters.length - returns.failed < majorityOf(voters.length)) reject(noMajority(voters, returns))
+      if (returns.pendingCount === 0 || voters.length - returns.failureCount < majoritySize(voters.length))
+        reject(noMajorityFailure(voters, returns))
     }
     for (const [index, voter] of voters.entries()) {
       ask(voter, index).then(
         (value) => {
-          returns.answer(index, value)
+          returns.recordReply(index, value)
           look()
         },
         (error) => {
-          returns.fail(index, toFailure(error))
+          returns.recordFailure(index, asStoreFailure(error))
           look()
         },
       )
@@ -89,13 +90,13 @@ export function poll<V extends { readonly describe: string }, T, R>(
 }
 
 /** The failure if no majority has answered, with the reason of each server. */
-export function noMajority(voters: readonly { readonly describe: string }[], returns: Returns<unknown>): StoreFailure {
-  const reasons = voters.flatMap(({ describe }, index) => {
+export function noMajorityFailure(voters: readonly { readonly label: string }[], returns: QuorumReplies<unknown>): StoreFailure {
+  const reasons = voters.flatMap(({ label: describe }, index) => {
     if (returns.values[index] !== undefined) return []
     const text = returns.failures[index]?.message ?? 'no answer'
     return [text.startsWith(`${describe}: `) ? text : `${describe}: ${text}`]
   })
-  const needed = majorityOf(voters.length)
+  const needed = majoritySize(voters.length)
   const failures = returns.failures.filter((failure) => failure !== undefined)
   // Asking again does not help if so many servers refuse for good that the rest is no majority.
   const kinds = (['conflict', 'refused'] as const).filter(
@@ -105,6 +106,6 @@ export function noMajority(voters: readonly { readonly describe: string }[], ret
   return new StoreFailure(kinds[0] ?? 'unreachable', message, failures[0])
 }
 
-export function toFailure(error: unknown): StoreFailure {
+export function asStoreFailure(error: unknown): StoreFailure {
   return error instanceof StoreFailure ? error : new StoreFailure('unreachable', String(error), error)
 }

@@ -9,14 +9,15 @@
  * - `voter.ts` talks to one server, and `poll.ts` asks all of them one question
  */
 
-import { sessionOf } from '../../../util/claim-id.js'
-import { type Clock, systemClock } from '../../../util/clock.js'
-import { majorityOf } from '../../../util/majority.js'
-import { letGo } from '../../let-go.js'
+import { getSessionId } from '../../../util/claim-id.js'
+import { majoritySize } from '../../../util/majority.js'
+import { type Clock, systemClock } from '../../../util/time/clock.js'
+import { releaseWithRetry } from '../../release-with-retry.js'
 import {
   type ClaimReply,
   type ClaimRequest,
   closedFailure,
+  type HolderUpdate,
   type LockStore,
   OptionFailure,
   type ReleaseOptions,
@@ -24,21 +25,20 @@ import {
   type RenewReply,
   type SessionListener,
   type StoreFilter,
-  type StoreOverview,
-  type Successor,
+  type StoreSnapshot,
 } from '../../store.js'
 import type { RedisClient } from '../clients/client.js'
-import { voterKey } from '../keys.js'
-import { Election } from './election.js'
-import { Electorate } from './electorate.js'
+import { voterKey } from '../protocol/keys.js'
 import { HybridClock } from './hybrid-clock.js'
-import { merge } from './overview.js'
-import { poll } from './poll.js'
-import { Voter, type VoterOptions } from './voter.js'
+import { pollQuorum } from './poll.js'
+import { mergeSnapshots } from './query.js'
+import { QuorumAcquirer } from './quorum-acquirer.js'
+import { QuorumNode, type QuorumNodeOptions } from './quorum-node.js'
+import { VoterAdmission } from './voter-admission.js'
 
-export interface QuorumStoreOptions extends Omit<VoterOptions, 'client' | 'describe' | 'memoryKey' | 'clock'> {
+export interface QuorumStoreOptions extends Omit<QuorumNodeOptions, 'client' | 'label' | 'voterKey' | 'clock'> {
   /** The servers: at least two, three or more if one is to be allowed to fail. */
-  readonly nodes: readonly { readonly client: RedisClient; readonly describe: string }[]
+  readonly nodes: readonly { readonly client: RedisClient; readonly label: string }[]
   readonly clock?: Clock
 }
 
@@ -48,21 +48,21 @@ const LISTEN_GRACE_MS = 100
 /** When a majority has released a lock, the other servers still have this time. */
 const RELEASE_GRACE_MS = 20
 
-interface Renewal {
+interface QuorumRenewal {
   readonly name: string
   readonly id: string
   readonly ttlMs: number
-  readonly holder: Successor | undefined
+  readonly holder: HolderUpdate | undefined
 }
 
 export class QuorumStore implements LockStore {
   readonly clock: Clock
   readonly claimWindowMs: number
   readonly checkEveryMs: number
-  private readonly voters: readonly Voter[]
+  private readonly voters: readonly QuorumNode[]
   private readonly majority: number
-  private readonly electorate: Electorate
-  private readonly election: Election
+  private readonly electorate: VoterAdmission
+  private readonly election: QuorumAcquirer
   private readonly proposals = new HybridClock()
   private readonly listeners = new Map<string, SessionListener>()
   private readonly unwatch: (() => void)[]
@@ -72,15 +72,15 @@ export class QuorumStore implements LockStore {
     const { nodes, clock = systemClock, prefix } = options
     const memoryKey = voterKey(prefix)
     this.clock = clock
-    this.electorate = new Electorate(memoryKey, clock, () => this.election.isHolding)
-    const admit = (voter: Voter) => this.electorate.admit(voter)
-    this.voters = nodes.map((node) => new Voter({ ...options, ...node, clock, memoryKey }, admit))
+    this.electorate = new VoterAdmission(memoryKey, clock, () => this.election.isHolding)
+    const admit = (voter: QuorumNode) => this.electorate.admit(voter)
+    this.voters = nodes.map((node) => new QuorumNode({ ...options, ...node, clock, voterKey: memoryKey }, admit))
     this.electorate.voters = this.voters
-    this.majority = majorityOf(nodes.length)
-    const [{ store }] = this.voters as [Voter]
+    this.majority = majoritySize(nodes.length)
+    const [{ store }] = this.voters as [QuorumNode]
     this.claimWindowMs = store.claimWindowMs
     this.checkEveryMs = store.checkEveryMs
-    this.election = new Election(
+    this.election = new QuorumAcquirer(
       this.voters,
       clock,
       this.proposals,
@@ -91,22 +91,22 @@ export class QuorumStore implements LockStore {
     this.unwatch = nodes.map(({ client }) => client.watch({ up: () => this.onUp(), down: (error) => this.onDown(error) }))
   }
 
-  get hasAnswered(): boolean {
-    return this.voters.filter(({ store }) => store.hasAnswered).length >= this.majority
+  get hasResponded(): boolean {
+    return this.voters.filter(({ store }) => store.hasResponded).length >= this.majority
   }
 
   async listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     this.listeners.set(session, listener)
     // Wait a little for the others too, or a claim would miss their grants.
-    await poll(
+    await pollQuorum(
       this.voters,
       (voter, index) => voter.listen(session, this.ear(index, voter, listener)).then(() => true),
-      (returns) => returns.answered >= this.majority || undefined,
+      (returns) => returns.replyCount >= this.majority || undefined,
       { clock: this.clock, graceMs: LISTEN_GRACE_MS },
     )
     return async () => {
       this.listeners.delete(session)
-      await Promise.allSettled(this.voters.map((voter) => voter.leave(session)))
+      await Promise.allSettled(this.voters.map((voter) => voter.unsubscribe(session)))
     }
   }
 
@@ -116,36 +116,36 @@ export class QuorumStore implements LockStore {
       throw new OptionFailure('limit', request.limit, reason)
     }
     refuseReplicas(request.minReplicas)
-    if (request.orOutcome) throw new OptionFailure('name', request.name, NO_OUTCOMES)
+    if (request.acceptCachedResult) throw new OptionFailure('name', request.name, NO_OUTCOMES)
     if (request.steal) throw new OptionFailure('steal', true, 'is not possible on several independent servers: use forceRelease')
-    const announced = this.electorate.announce(request.ttlMs)
+    const announced = this.electorate.announceLease(request.ttlMs)
     if (announced !== undefined) await announced
-    return this.election.stand(request)
+    return this.election.acquire(request)
   }
 
-  async renew(name: string, id: string, ttlMs: number, holder?: Successor, minReplicas?: number): Promise<RenewReply> {
+  async renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate, minReplicas?: number): Promise<RenewReply> {
     refuseReplicas(minReplicas)
-    await this.electorate.announce(ttlMs)
+    await this.electorate.announceLease(ttlMs)
     const proposedUs = this.proposals.next()
     const replies: (RenewReply['status'] | undefined)[] = []
     let verdict: RenewReply['status'] | undefined
     const candidacy = this.election.get(id)
     candidacy?.hints.clear()
-    const reply = await poll<Voter, RenewReply, RenewReply>(
+    const reply = await pollQuorum<QuorumNode, RenewReply, RenewReply>(
       this.voters,
       async (voter, index) => {
-        const reply = await voter.ask(proposedUs, (store) => {
-          const token = candidacy?.ballot.givenBack(index) ?? 0
+        const reply = await voter.request(proposedUs, (store) => {
+          const token = candidacy?.tally.getYieldedToken(index) ?? 0
           // First, in the same call, give back a grant that the claim does not count. Otherwise it would be renewed.
-          if (candidacy !== undefined && token > 0) store.leave(candidacy.ballot.request, token).catch(() => undefined)
+          if (candidacy !== undefined && token > 0) store.releaseGrant(candidacy.tally.request, token).catch(() => undefined)
           return store.renew(name, id, ttlMs, holder)
         })
         replies[index] = reply.status
         if (reply.status === 'held') {
-          candidacy?.ballot.renew(index, holder?.fencingToken ?? 0, reply.validUntilMs)
-          candidacy?.missing.delete(index)
+          candidacy?.tally.recordRenewal(index, holder?.fencingToken ?? 0, reply.validUntilMs)
+          candidacy?.missingNodes.delete(index)
         } else {
-          candidacy?.ballot.fail(index)
+          candidacy?.tally.clearVote(index)
         }
         if (verdict !== undefined) this.reconcile(index, verdict, reply.status, { name, id, ttlMs, holder })
         return reply
@@ -153,7 +153,7 @@ export class QuorumStore implements LockStore {
       (returns) => {
         const held = returns.values.filter((one) => one?.status === 'held')
         if (held.length >= this.majority) return { status: 'held', validUntilMs: until(held, this.majority) }
-        const lost = returns.number(({ status }) => status === 'lost')
+        const lost = returns.countReplies(({ status }) => status === 'lost')
         return this.voters.length - lost < this.majority ? { status: 'lost' } : undefined
       },
     )
@@ -168,11 +168,11 @@ export class QuorumStore implements LockStore {
     if (this.closed) throw closedFailure()
     // The claim only waits, and holds nothing.
     const candidacy = this.election.get(id)
-    if (candidacy !== undefined && candidacy.told === undefined && options.withdraw !== true) return { status: 'absent' }
-    const ballot = this.election.end(id)?.ballot
+    if (candidacy !== undefined && candidacy.reportedGrant === undefined && options.withdraw !== true) return { status: 'absent' }
+    const ballot = this.election.end(id)?.tally
     const proposedUs = this.proposals.next()
     const ttlMs = ballot?.request.ttlMs ?? this.claimWindowMs
-    const reply = await poll<Voter, ReleaseReply, ReleaseReply>(
+    const reply = await pollQuorum<QuorumNode, ReleaseReply, ReleaseReply>(
       this.voters,
       async (voter, index) => {
         if (ballot !== undefined && !ballot.sent[index]) return { status: 'absent' }
@@ -180,22 +180,22 @@ export class QuorumStore implements LockStore {
         const withdraw = options.withdraw === true || (ballot !== undefined && !ballot.isGrantedBy(index))
         const each = { ...options, withdraw }
         try {
-          return await voter.ask(proposedUs, (store) => store.release(name, id, each))
+          return await voter.request(proposedUs, (store) => store.release(name, id, each))
         } catch (error) {
           // An earlier request may still reach the server. So withdraw again: a withdrawal that finds nothing makes the server refuse it.
           void this.giveBack(index, name, id, ttlMs, { ...each, withdraw: true })
           throw error
         } finally {
           // The release has removed the grant. The withdrawal finds nothing, and makes the server refuse a late request.
-          if (ballot?.stray[index]) void this.giveBack(index, name, id, ttlMs, { withdraw: true })
+          if (ballot?.inDoubt[index]) void this.giveBack(index, name, id, ttlMs, { withdraw: true })
         }
       },
       (returns) => {
-        const released = returns.number(({ status }) => status === 'released')
+        const released = returns.countReplies(({ status }) => status === 'released')
         if (released >= this.majority) return { status: 'released' }
-        if (returns.open > 0 || returns.number() < this.majority) return undefined
+        if (returns.pendingCount > 0 || returns.countReplies() < this.majority) return undefined
         // The lock was held if a majority had it. Servers that have failed may belong to it.
-        return { status: released > 0 && released + returns.failed >= this.majority ? 'released' : 'absent' }
+        return { status: released > 0 && released + returns.failureCount >= this.majority ? 'released' : 'absent' }
       },
       // So that the next claim does not find the lock taken on a slow server.
       { clock: this.clock, graceMs: RELEASE_GRACE_MS },
@@ -211,18 +211,18 @@ export class QuorumStore implements LockStore {
     return reply
   }
 
-  query(filter: StoreFilter): Promise<StoreOverview> {
+  query(filter: StoreFilter): Promise<StoreSnapshot> {
     const proposedUs = this.proposals.next()
     return this.whole(
-      (voter) => voter.ask(proposedUs, (store) => store.query(filter)),
-      (views) => merge(views, this.majority),
+      (voter) => voter.request(proposedUs, (store) => store.query(filter)),
+      (views) => mergeSnapshots(views, this.majority),
     )
   }
 
   forceRelease(name: string, id?: string): Promise<number> {
     const proposedUs = this.proposals.next()
     return this.whole(
-      (voter) => voter.ask(proposedUs, (store) => store.forceRelease(name, id)),
+      (voter) => voter.request(proposedUs, (store) => store.forceRelease(name, id)),
       // Only locks on a majority count.
       (removed) => removed.sort((a, b) => b - a)[this.majority - 1] as number,
     )
@@ -236,24 +236,24 @@ export class QuorumStore implements LockStore {
   }
 
   /** For operators, who want the whole picture: waits for all servers that may still answer. */
-  private whole<T, R>(ask: (voter: Voter) => Promise<T>, meaning: (values: T[]) => R): Promise<R> {
-    return poll(this.voters, ask, (returns) => {
-      if (returns.open > 0 || returns.number() < this.majority) return undefined
+  private whole<T, R>(ask: (voter: QuorumNode) => Promise<T>, meaning: (values: T[]) => R): Promise<R> {
+    return pollQuorum(this.voters, ask, (returns) => {
+      if (returns.pendingCount > 0 || returns.countReplies() < this.majority) return undefined
       return meaning(returns.values.filter((value) => value !== undefined))
     })
   }
 
   /** After a renewal: if one server disagrees with the majority, gives it the lock, or takes the lock from it. */
-  private reconcile(index: number, verdict: RenewReply['status'], status: RenewReply['status'] | undefined, renewal: Renewal): void {
+  private reconcile(index: number, verdict: RenewReply['status'], status: RenewReply['status'] | undefined, renewal: QuorumRenewal): void {
     if (status === undefined || status === verdict) return
     const { name, id, ttlMs, holder } = renewal
     if (verdict === 'lost') return void this.giveBack(index, name, id, ttlMs, {})
     const candidacy = this.election.get(id)
     // Only after a real renewal: one for 1 ms only asks.
-    if (candidacy?.told === undefined || ttlMs === 1) return
+    if (candidacy?.reportedGrant === undefined || ttlMs === 1) return
     // Only after two renewals in a row: another process may have restored the lock, and may be releasing it at this moment.
-    if (!candidacy.missing.has(index)) return void candidacy.missing.add(index)
-    const { request, ticket } = candidacy.ballot
+    if (!candidacy.missingNodes.has(index)) return void candidacy.missingNodes.add(index)
+    const { request, ticket } = candidacy.tally
     this.join(index, { ...request, ttlMs, ticket, queue: false, info: holder?.info ?? request.info })
   }
 
@@ -261,14 +261,14 @@ export class QuorumStore implements LockStore {
   private join(index: number, request: ClaimRequest): void {
     const { id, name, ttlMs } = request
     const takeBack = (isKnown: boolean) => void this.giveBack(index, name, id, ttlMs, { withdraw: !isKnown })
-    ;(this.voters[index] as Voter)
-      .ask(this.proposals.next(), (store) => store.acquire(request))
+    ;(this.voters[index] as QuorumNode)
+      .request(this.proposals.next(), (store) => store.acquire(request))
       .then(
         (reply) => {
           if (reply.status !== 'granted') return
           const candidacy = this.election.get(id)
           if (candidacy === undefined) takeBack(true)
-          else candidacy.ballot.answer(index, reply, 0)
+          else candidacy.tally.recordReply(index, reply, 0)
         },
         () => {
           if (this.election.get(id) === undefined) takeBack(false)
@@ -279,23 +279,23 @@ export class QuorumStore implements LockStore {
   /** Releases or withdraws a claim on one server, in the background. Tries until the server answers or the lease is over. */
   private async giveBack(index: number, name: string, id: string, ttlMs: number, options: ReleaseOptions): Promise<void> {
     if (this.closed) return
-    const voter = this.voters[index] as Voter
+    const voter = this.voters[index] as QuorumNode
     const asked = {
       release: () => {
         if (this.closed) return Promise.reject(closedFailure())
-        return voter.ask(this.proposals.next(), (store) => store.release(name, id, options))
+        return voter.request(this.proposals.next(), (store) => store.release(name, id, options))
       },
     }
     const untilMs = this.clock.now() + Math.max(ttlMs, this.claimWindowMs)
     // If the server refuses, the claim ends by itself there.
-    await letGo(asked, this.clock, name, id, untilMs).catch(() => undefined)
+    await releaseWithRetry(asked, this.clock, name, id, untilMs).catch(() => undefined)
   }
 
   /** Receives the messages of one server for a session. */
-  private ear(index: number, { describe }: Voter, listener: SessionListener): SessionListener {
+  private ear(index: number, { label: describe }: QuorumNode, listener: SessionListener): SessionListener {
     return {
       granted: (id, grant) => {
-        if (!this.election.push(index, id, grant)) listener.granted(id, grant)
+        if (!this.election.onPushedGrant(index, id, grant)) listener.granted(id, grant)
       },
       changed: (id) => {
         if (this.isNews(index, id, 'changed')) listener.changed(id)
@@ -303,7 +303,7 @@ export class QuorumStore implements LockStore {
       othersWait: (id) => {
         if (this.isNews(index, id, 'others wait')) listener.othersWait(id)
       },
-      restored: () => this.election.revisit(index),
+      restored: () => this.election.resendWaitingClaims(index),
       // `onDown` reports this for all servers together.
       disconnected: () => {},
       warning: (code, message) => listener.warning(code, `${describe}: ${message}`),
@@ -314,7 +314,7 @@ export class QuorumStore implements LockStore {
   private isNews(index: number, id: string, hint: string): boolean {
     const candidacy = this.election.get(id)
     if (candidacy === undefined) return true
-    const { hints, told } = candidacy
+    const { hints, reportedGrant: told } = candidacy
     const key = `${index} ${hint}`
     if (hints.has(key)) return false
     hints.add(key)
@@ -323,7 +323,7 @@ export class QuorumStore implements LockStore {
   }
 
   private listenerOf(id: string): SessionListener | undefined {
-    return this.listeners.get(sessionOf(id))
+    return this.listeners.get(getSessionId(id))
   }
 
   private get up(): number {

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../../src/index.js'
 import { currentLock, getLocksmithToken, HalocksmithModule, InjectLocksmith, Locked } from '../../../../src/nestjs/index.js'
 import { TestStore } from '../../../../src/testing/index.js'
-import { errorOf } from '../../../support/locksmiths.js'
+import { getRejection } from '../../../support/locksmiths.js'
 import { until } from '../../../support/util/until.js'
 
 // How locks behave in each hook of an application's shutdown.
@@ -48,7 +48,8 @@ test('aborts a leader before other providers close, and starts no new leader', a
   const events: string[] = []
   const steps: Steps = {
     onModuleDestroy: async () => void events.push('others close'),
-    beforeApplicationShutdown: async () => void events.push(await errorOf(locksmith.lead('leader', () => {})).then(({ code }) => code)),
+    beforeApplicationShutdown: async () =>
+      void events.push(await getRejection(locksmith.lead('leader', () => {})).then(({ code }) => code)),
   }
   const { app, locksmith } = await start(steps, HalocksmithModule.forRoot({ store }))
   const leading = locksmith.lead('leader', async ({ signal }) => {
@@ -56,7 +57,7 @@ test('aborts a leader before other providers close, and starts no new leader', a
     await new Promise((resolve) => signal.addEventListener('abort', resolve))
     events.push('aborted')
   })
-  await until(() => events.length === 1, { what: 'the leader has started' })
+  await until(() => events.length === 1, { description: 'the leader has started' })
   const standby = locksmith.lead('leader', () => void events.push('leads, too'))
   await app.close()
   await Promise.all([leading, standby])
@@ -90,7 +91,7 @@ test('a method that is running at shutdown can acquire more locks and reenter it
   const orders = app.get(Orders)
   const { resume } = orders
   const shipped = orders.ship()
-  await until(() => orders.resume !== resume, { what: 'the method is running' })
+  await until(() => orders.resume !== resume, { description: 'the method is running' })
   const closed = app.close()
   orders.resume()
   expect(await shipped).toEqual(['order', 'bill'])
@@ -109,7 +110,7 @@ test('a waiter keeps waiting during shutdown until the locksmith is closed', asy
   }
   const { app, locksmith } = await start(steps, HalocksmithModule.forRoot({ store }))
   const granted = locksmith.using('first', () => 'granted')
-  const rejected = errorOf(locksmith.using('second', () => {}))
+  const rejected = getRejection(locksmith.using('second', () => {}))
   await app.close()
   expect(await rejected).toMatchObject({ code: 'LOCK_CLOSED' })
   await second.release()
@@ -123,7 +124,7 @@ test('a locksmith that a provider closes stays closed', async () => {
   }
   const { app, locksmith } = await start({}, HalocksmithModule.forRoot({ store: new TestStore() }), [ClosingProvider])
   await app.get(ClosingProvider).locksmith.close()
-  expect(await errorOf(locksmith.acquire('a'))).toMatchObject({ code: 'LOCK_CLOSED' })
+  expect(await getRejection(locksmith.acquire('a'))).toMatchObject({ code: 'LOCK_CLOSED' })
   await app.close()
-  expect(await errorOf(locksmith.acquire('a'))).toMatchObject({ code: 'LOCK_CLOSED' })
+  expect(await getRejection(locksmith.acquire('a'))).toMatchObject({ code: 'LOCK_CLOSED' })
 })

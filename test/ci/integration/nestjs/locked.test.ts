@@ -3,9 +3,9 @@ import { NestFactory } from '@nestjs/core'
 import { afterEach, describe, expect, test } from 'vitest'
 import type { HeldLock, Locksmith } from '../../../../src/index.js'
 import { currentLock, getLocksmithToken, HalocksmithModule, InjectLocksmith, Locked } from '../../../../src/nestjs/index.js'
-import { lockNames } from '../../../../src/nestjs/lock-names.js'
+import { compileLockNames } from '../../../../src/nestjs/lock-names.js'
 import { TestStore } from '../../../../src/testing/index.js'
-import { errorOf, waitersOf } from '../../../support/locksmiths.js'
+import { getRejection, waitForWaiters } from '../../../support/locksmiths.js'
 
 const cleanups: (() => Promise<void>)[] = []
 afterEach(() => Promise.all(cleanups.splice(0).map((close) => close())))
@@ -79,7 +79,7 @@ test('two applications exclude each other, and each has its own locksmith', asyn
   a.service.whileLocked = () => new Promise((resolve) => (finish = resolve))
   const paid = a.service.pay(7, 2)
   const waiting = b.service.pay(7)
-  await waitersOf(b.locksmith, 'invoice:7')
+  await waitForWaiters(b.locksmith, 'invoice:7')
   expect(b.service.names).toEqual([])
   await expect(unrelated.service.pay(7)).resolves.toBe('7 1')
   finish()
@@ -106,7 +106,7 @@ describe('the lock name', () => {
 
   test.each([undefined, null, '', Number.NaN, {}, [1], new Date(), () => 1])('rejects the argument %s', async (id) => {
     const { service } = await start(Invoices)
-    const error = await errorOf(service.pay(id as string))
+    const error = await getRejection(service.pay(id as string))
     expect(error).toMatchObject({ code: 'LOCK_OPTION', option: '{0}' })
     expect(error.message).toContain('"invoice:{0}"')
     expect(service.names).toEqual([])
@@ -114,8 +114,8 @@ describe('the lock name', () => {
 
   test('rejects a missing value, in a template or in a function', async () => {
     const { service } = await start(Invoices)
-    expect(await errorOf(service.move({}, 1))).toMatchObject({ code: 'LOCK_OPTION', option: '{0.customer.id}' })
-    const error = await errorOf(service.report('x'))
+    expect(await getRejection(service.move({}, 1))).toMatchObject({ code: 'LOCK_OPTION', option: '{0.customer.id}' })
+    const error = await getRejection(service.report('x'))
     expect(error).toMatchObject({ code: 'LOCK_OPTION' })
     expect(error.message).toContain('report:x:undefined')
     expect(await service.report('nullable', 1)).toBe('report:nullable:1')
@@ -124,7 +124,7 @@ describe('the lock name', () => {
   test.each([(id: unknown) => `report-${id}`, (id: unknown) => `report_${id}.pdf`, (id: unknown) => ['report', `${id}`]])(
     'is rejected when a function interpolated a missing value: %s',
     (createName) => {
-      const fill = lockNames(createName)
+      const fill = compileLockNames(createName)
       for (const id of [undefined, null, Number.NaN, {}]) expect(() => fill([id])).toThrow('missing')
       expect(fill(['NaNo'])).toEqual(createName('NaNo'))
     },
@@ -132,8 +132,8 @@ describe('the lock name', () => {
 
   test('is rejected by the locksmith when a function returns a non-string', async () => {
     const { locksmith } = await start(Invoices)
-    const names = lockNames((() => 7) as unknown as () => string)([])
-    expect(await errorOf(locksmith.using(names, () => {}))).toMatchObject({ code: 'LOCK_OPTION' })
+    const names = compileLockNames((() => 7) as unknown as () => string)([])
+    expect(await getRejection(locksmith.using(names, () => {}))).toMatchObject({ code: 'LOCK_OPTION' })
   })
 
   test.each(['invoice:{id}', 'invoice:{}', 'invoice:{0', 'invoice:0}', '{{0}}', '{0.}', '{-1}'])(
@@ -152,7 +152,7 @@ describe('a busy lock', () => {
   test('rejects with LOCK_TIMEOUT after waitMs', async () => {
     const { service, locksmith } = await start(Invoices)
     const lock = await locksmith.acquire('invoice:1')
-    expect(await errorOf(service.withoutWaiting())).toMatchObject({ code: 'LOCK_TIMEOUT', key: 'invoice:1' })
+    expect(await getRejection(service.withoutWaiting())).toMatchObject({ code: 'LOCK_TIMEOUT', key: 'invoice:1' })
     await lock.release()
     expect((await service.withoutWaiting()).state).toBe('released')
   })
@@ -163,11 +163,11 @@ describe('a busy lock', () => {
     expect(await service.tidy()).toBeUndefined()
     await lock.release()
     expect(await service.tidy()).toBe('tidied')
-    const innerTimeout = await errorOf(locksmith.using('tidy', () => locksmith.acquire('tidy', { waitMs: 0 })))
+    const innerTimeout = await getRejection(locksmith.using('tidy', () => locksmith.acquire('tidy', { waitMs: 0 })))
     expect(innerTimeout.code).toBe('LOCK_TIMEOUT')
-    expect(await errorOf(service.tidy(innerTimeout))).toBe(innerTimeout)
+    expect(await getRejection(service.tidy(innerTimeout))).toBe(innerTimeout)
     await store.disconnect()
-    expect(await errorOf(service.tidy())).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+    expect(await getRejection(service.tidy())).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     await store.reconnect()
   })
 })
@@ -229,17 +229,17 @@ describe('classes', () => {
   })
 
   test('an instance that Nest did not create has no locksmith', async () => {
-    const error = await errorOf(new Invoices().pay(1))
+    const error = await getRejection(new Invoices().pay(1))
     expect(error).toMatchObject({ code: 'LOCK_OPTION' })
     expect(error.message).toContain('the locksmith of Invoices is missing')
     const { pay } = new Invoices()
-    expect(await errorOf(pay(1))).toMatchObject({ code: 'LOCK_OPTION' })
+    expect(await getRejection(pay(1))).toMatchObject({ code: 'LOCK_OPTION' })
   })
 
   test('without the module, the application fails to start and names the missing import', async () => {
     @Module({ providers: [Invoices] })
     class AppModule {}
-    const error = await errorOf(NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false }))
+    const error = await getRejection(NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false }))
     expect(error.message).toContain('HalocksmithModule.forRoot()')
   })
 
@@ -277,6 +277,6 @@ describe('classes', () => {
       async run(): Promise<void> {}
     }
     const { service } = await start(Invalid)
-    expect(await errorOf(service.run())).toMatchObject({ code: 'LOCK_OPTION', option: 'timeout' })
+    expect(await getRejection(service.run())).toMatchObject({ code: 'LOCK_OPTION', option: 'timeout' })
   })
 })

@@ -12,8 +12,8 @@ import {
   type LocksmithSource,
 } from '../../../../src/nestjs/index.js'
 import { TestStore } from '../../../../src/testing/index.js'
-import { nodeRedis } from '../../../support/clients/libraries.js'
-import { errorOf } from '../../../support/locksmiths.js'
+import { connectNodeRedis } from '../../../support/clients/libraries.js'
+import { getRejection } from '../../../support/locksmiths.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { until } from '../../../support/util/until.js'
 
@@ -62,12 +62,12 @@ describe('forRootAsync', () => {
 
   test('rejects a factory that returns nothing instead of using the default server', async () => {
     const useFactory = (() => {}) as unknown as () => LocksmithSource
-    expect(await errorOf(start({ imports: [HalocksmithModule.forRootAsync({ useFactory })] }))).toMatchObject({ code: 'LOCK_OPTION' })
+    expect(await getRejection(start({ imports: [HalocksmithModule.forRootAsync({ useFactory })] }))).toMatchObject({ code: 'LOCK_OPTION' })
   })
 })
 
 test.each([{ drainMs: -1 }, { drainMs: '5' }, { timeout: 5 }])('invalid options fail the startup: %j', async (options) => {
-  const error = await errorOf(start({ imports: [HalocksmithModule.forRoot({ store, ...(options as object) })] }))
+  const error = await getRejection(start({ imports: [HalocksmithModule.forRoot({ store, ...(options as object) })] }))
   expect(error).toMatchObject({ code: 'LOCK_OPTION', option: Object.keys(options)[0] })
 })
 
@@ -110,7 +110,7 @@ test('all modules can inject the locksmith, unless isGlobal is false', async () 
   const app = await start({ imports: [HalocksmithModule.forRoot({ store }), FeatureModule] })
   expect(app.get(Feature, { strict: false }).locksmith).toBe(app.get(getLocksmithToken()))
 
-  const error = await errorOf(start({ imports: [HalocksmithModule.forRoot({ store, isGlobal: false }), FeatureModule] }))
+  const error = await getRejection(start({ imports: [HalocksmithModule.forRoot({ store, isGlobal: false }), FeatureModule] }))
   expect(error.message).toContain("can't resolve dependencies of the Feature")
 })
 
@@ -157,11 +157,11 @@ describe('with a server', () => {
       await app.get<Locksmith>(getLocksmithToken()).acquire('a')
       await app.close()
     }
-    await until(async () => (await redis.clientList()).length === 0, { what: 'all connections are closed' })
+    await until(async () => (await redis.clientList()).length === 0, { description: 'all connections are closed' })
   })
 
   test('accepts a client in place of the options', async () => {
-    const client = await nodeRedis('redis-6', { url: redis.url, name: 'mine' })
+    const client = await connectNodeRedis('redis-6', { url: redis.url, name: 'mine' })
     try {
       const modules = [HalocksmithModule.forRoot(client), HalocksmithModule.forRootAsync({ useFactory: () => client })]
       for (const module of modules) {

@@ -2,10 +2,10 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { createLocksmith } from '../../../../src/index.js'
 import { instrumentLocks } from '../../../../src/opentelemetry/index.js'
 import { TestStore } from '../../../../src/testing/index.js'
-import { errorOf } from '../../../support/locksmiths.js'
+import { getRejection } from '../../../support/locksmiths.js'
 import { Metrics } from '../../../support/opentelemetry.js'
-import { ALERTS, type Case, fired, withUnits } from '../../../support/prometheus/alerts.js'
-import { problemOf, usePromtool } from '../../../support/prometheus/promtool.js'
+import { ALERTS, type AlertScenario, getFiredAlerts, withUnits } from '../../../support/prometheus/alerts.js'
+import { checkRules, usePromtool } from '../../../support/prometheus/promtool.js'
 import { until } from '../../../support/util/until.js'
 import { read } from '../../../tidy/tree.js'
 
@@ -13,7 +13,7 @@ import { read } from '../../../tidy/tree.js'
 
 const MINUTE_S = 60
 
-const CASES: Record<string, [alert: string, Case]> = {
+const CASES: Record<string, [alert: string, AlertScenario]> = {
   'the first hold of a lock hangs': [
     'LockHeldLong job',
     { programs: [{ instance: 'a', holds: [{ name: 'job', fromS: 0 }] }], atS: 4 * MINUTE_S },
@@ -74,7 +74,7 @@ describe('an alert fires', () => {
   usePromtool()
 
   test.each(Object.entries(CASES))('if %s', (_, [alert, testCase]) => {
-    expect(fired(testCase)).toEqual([alert])
+    expect(getFiredAlerts(testCase)).toEqual([alert])
   })
 
   test('for every rule in at least one of these cases', () => {
@@ -89,13 +89,13 @@ describe('an alert fires', () => {
     const [locksmith, other] = [createLocksmith({ store }), createLocksmith({ store: unreachableStore })]
     onTestFinished(async () => void (await Promise.all([locksmith.close({ drainMs: 0 }), other.close({ drainMs: 0 })])))
     await locksmith.acquire('hangs')
-    const waiting = Array.from({ length: 12 }, () => errorOf(locksmith.acquire('hangs')))
+    const waiting = Array.from({ length: 12 }, () => getRejection(locksmith.acquire('hangs')))
     const lost = await locksmith.acquire('lost')
     await store.loseLock('lost')
     await lost.release()
     const kept = await other.acquire('kept', { ttlMs: 3_000 })
     await unreachableStore.disconnect()
-    await errorOf(other.acquire('a', { waitMs: 10 }))
+    await getRejection(other.acquire('a', { waitMs: 10 }))
     await until(() => kept.state === 'unknown')
 
     const atS = 6 * MINUTE_S
@@ -112,15 +112,15 @@ describe('an alert fires', () => {
       'LockUnavailable',
       'LockWaitersGrow hangs',
     ]
-    expect(fired({ series, atS })).toEqual(expected)
+    expect(getFiredAlerts({ series, atS })).toEqual(expected)
     await locksmith.close({ drainMs: 0 })
     await Promise.all(waiting)
   })
 
   test('with the metric names that a Collector produces', () => {
     const rules = read('examples/prometheus/alerts-otlp.yml')
-    expect(problemOf('examples/prometheus/alerts-otlp.yml')).toBe('')
-    for (const [alert, testCase] of Object.values(CASES).slice(0, 1)) expect(fired(testCase, rules, withUnits)).toEqual([alert])
+    expect(checkRules('examples/prometheus/alerts-otlp.yml')).toBe('')
+    for (const [alert, testCase] of Object.values(CASES).slice(0, 1)) expect(getFiredAlerts(testCase, rules, withUnits)).toEqual([alert])
   })
 })
 

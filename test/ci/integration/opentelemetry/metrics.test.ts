@@ -4,9 +4,9 @@ import type { Locksmith } from '../../../../src/index.js'
 import { StoreFailure } from '../../../../src/memory.js'
 import { instrumentLocks } from '../../../../src/opentelemetry/index.js'
 import { TestStore } from '../../../../src/testing/index.js'
-import { startWaitsAtFirstAnswer } from '../../../support/faults/waits.js'
-import { tempFolder } from '../../../support/file/sqlite.js'
-import { errorOf, useLocksmiths, waitersOf } from '../../../support/locksmiths.js'
+import { startWaitsAtFirstReply } from '../../../support/faults/waits.js'
+import { createTempDir } from '../../../support/file/temp-dir.js'
+import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { Metrics } from '../../../support/opentelemetry.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { until } from '../../../support/util/until.js'
@@ -33,7 +33,7 @@ test('records claims, grants and wait time by kind of lock', async () => {
   const lock = await first.acquire('invoice:1')
   const waiting = second.acquire('invoice:1')
   // The server may queue the claim before the waiting process receives the reply.
-  await until(async () => (await sumMetric('waiter_count', 'invoice:*')) === 1, { what: 'the claim is waiting' })
+  await until(async () => (await sumMetric('waiter_count', 'invoice:*')) === 1, { description: 'the claim is waiting' })
   expect(await sumMetric('holder_count', 'invoice:*')).toBe(1)
   expect(await sumMetric('hold_age', 'invoice:*')).toBeGreaterThan(0)
   await lock.release()
@@ -58,12 +58,12 @@ describe('claims that end without a grant', () => {
     await makeLocksmith().acquire('a')
     const locksmith = makeLocksmith()
     expect(await locksmith.tryAcquire('a')).toBeNull()
-    startWaitsAtFirstAnswer()
-    await errorOf(locksmith.acquire('a', { waitMs: 20 }))
-    await errorOf(locksmith.acquire('a', { signal: AbortSignal.timeout(20) }))
+    startWaitsAtFirstReply()
+    await getRejection(locksmith.acquire('a', { waitMs: 20 }))
+    await getRejection(locksmith.acquire('a', { signal: AbortSignal.timeout(20) }))
     const store = new TestStore()
     await store.disconnect()
-    await errorOf(makeLocksmith({ store }).acquire('a', { waitMs: 20 }))
+    await getRejection(makeLocksmith({ store }).acquire('a', { waitMs: 20 }))
     expect(await countErrors()).toEqual({ LOCK_TIMEOUT: 1, aborted: 1, LOCK_UNAVAILABLE: 1 })
     expect(await sumMetric('timeouts_total', 'a')).toBe(1)
     expect(await sumMetric('waiter_count', 'a')).toBe(0)
@@ -89,7 +89,7 @@ test('stops counting a lock as held when the store rejects its release', async (
   const store = new TestStore()
   store.release = () => Promise.reject(new StoreFailure('refused', 'no rights'))
   const lock = await makeLocksmith({ store }).acquire('a')
-  expect(await errorOf(lock.release())).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+  expect(await getRejection(lock.release())).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   expect(await sumMetric('holder_count', 'a')).toBe(0)
   expect(await sumMetric('hold_duration_count', 'a', { error_type: 'dropped' })).toBe(1)
 })
@@ -118,7 +118,7 @@ test('the renewal age grows once a renewal fails', async () => {
 
 describe('a lock in the SQLite store', () => {
   test('is never renewed, so the renewal age stays 0', async () => {
-    const url = `file:${tempFolder()}`
+    const url = `file:${createTempDir()}`
     const lock = await makeLocksmith({ url }).acquire('a')
     const waiting = makeLocksmith({ url }).acquire('a', { ttlMs: 1_500 })
     await until(async () => (await metrics.sum('halocksmith_waiter_count')) === 1)
@@ -141,7 +141,7 @@ async function useEveryPrimitive(locksmiths: readonly Locksmith[]): Promise<void
       locksmith.readWriteLock('config').read.using(() => {}),
       locksmith.using([`a:${i}`, 'b'], () => {}),
       ...Array.from({ length: 20 }, () => locksmith.using('hot', () => {})),
-      errorOf(locksmith.acquire('busy', { waitMs: 1_000 })),
+      getRejection(locksmith.acquire('busy', { waitMs: 1_000 })),
     ]),
   )
   await first.tryUsing('hot', () => {})
@@ -166,7 +166,7 @@ test('stopping unsubscribes from all channels and resets the holder and waiter c
   const locksmith = makeLocksmith()
   const lock = await locksmith.acquire('a')
   const waiting = makeLocksmith().acquire('a')
-  await waitersOf(locksmith, 'a')
+  await waitForWaiters(locksmith, 'a')
   stop()
   stop()
   expect(await sumMetric('holder_count', 'a')).toBe(0)

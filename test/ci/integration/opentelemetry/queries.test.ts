@@ -2,7 +2,7 @@ import { beforeAll, describe, expect, test } from 'vitest'
 import { createLocksmith } from '../../../../src/index.js'
 import { instrumentLocks } from '../../../../src/opentelemetry/index.js'
 import { TestStore } from '../../../../src/testing/index.js'
-import { errorOf } from '../../../support/locksmiths.js'
+import { getRejection } from '../../../support/locksmiths.js'
 import { Metrics } from '../../../support/opentelemetry.js'
 import { ALERTS } from '../../../support/prometheus/alerts.js'
 import { until } from '../../../support/util/until.js'
@@ -53,7 +53,7 @@ beforeAll(async () => {
   const store = new TestStore()
   const [first, second] = [createLocksmith({ store }), createLocksmith({ store })]
   const lock = await first.acquire('a', { ttlMs: 3_000 })
-  await errorOf(second.acquire('a', { waitMs: 10 }))
+  await getRejection(second.acquire('a', { waitMs: 10 }))
   await until(async () => (await metrics.sum('halocksmith_renewal_duration_count')) > 0)
   await store.loseLock('a')
   await lock.release()

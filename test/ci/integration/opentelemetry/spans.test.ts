@@ -2,9 +2,9 @@ import { SpanStatusCode, trace } from '@opentelemetry/api'
 import { registerInstrumentations } from '@opentelemetry/instrumentation'
 import { expect, onTestFinished, test } from 'vitest'
 import { HalocksmithInstrumentation, type InstrumentLocksOptions, instrumentLocks } from '../../../../src/opentelemetry/index.js'
-import { startWaitsAtFirstAnswer } from '../../../support/faults/waits.js'
-import { errorOf, useLocksmiths, waitersOf } from '../../../support/locksmiths.js'
-import { serverWaiters } from '../../../support/mode.mjs'
+import { startWaitsAtFirstReply } from '../../../support/faults/waits.js'
+import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
+import { expectedServerWaiters } from '../../../support/mode.mjs'
 import { Metrics, useTracing } from '../../../support/opentelemetry.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { until } from '../../../support/util/until.js'
@@ -34,7 +34,7 @@ test('each request gets its own wait and hold spans, with accurate timestamps', 
   const [first, second] = [makeLocksmith(), makeLocksmith()]
   const lock = await first.acquire('invoice:1')
   const ids = ['one', 'two'].map((name) => inRequest(name, () => second.using('invoice:1', () => {})))
-  await waitersOf(first, 'invoice:1', serverWaiters(1, 2))
+  await waitForWaiters(first, 'invoice:1', expectedServerWaiters(1, 2))
   await lock.release()
   for (const id of await Promise.all(ids)) {
     const children = spans().filter(({ parentSpanContext }) => parentSpanContext?.spanId === id)
@@ -55,8 +55,8 @@ test('marks failed spans as errors without revealing the lock name', async () =>
   const { spans } = traced()
   const locksmith = makeLocksmith()
   const lock = await locksmith.acquire('secret')
-  startWaitsAtFirstAnswer()
-  await errorOf(makeLocksmith().acquire('secret', { waitMs: 10 }))
+  startWaitsAtFirstReply()
+  await getRejection(makeLocksmith().acquire('secret', { waitMs: 10 }))
   await locksmith.forceRelease('secret')
   await until(() => lock.state === 'lost')
   const failed = spans().filter(({ status }) => status.code === SpanStatusCode.ERROR)

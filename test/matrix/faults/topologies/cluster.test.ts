@@ -1,10 +1,10 @@
 import { describe, test } from 'vitest'
 import { useWorkers } from '../../../support/processes/processes.js'
-import { BY_NODES } from './cluster.js'
-import { RUN_MS, surviveFaults } from './survive.js'
+import { CLUSTER_BUILTIN } from './cluster.js'
+import { HISTORY_TEST_TIMEOUT_MS, runHistoryTest } from './history-test.js'
 
 useWorkers('file')
 
 describe('four processes with four claims each survive server faults on', () => {
-  test(BY_NODES.name, (context) => surviveFaults(BY_NODES, context), RUN_MS)
+  test(CLUSTER_BUILTIN.name, (context) => runHistoryTest(CLUSTER_BUILTIN, context), HISTORY_TEST_TIMEOUT_MS)
 })

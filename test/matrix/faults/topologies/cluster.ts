@@ -1,22 +1,22 @@
 /** A Cluster of three primaries with one replica each. */
 
 import type { RedisServer } from '../../../../scripts/redis-server.mjs'
-import type { Source } from '../../../support/processes/contender.js'
+import type { ConnectionSpec } from '../../../support/processes/contender.js'
 import { type RedisCluster, startCluster } from '../../../support/servers/redis-cluster.mjs'
 import type { Random } from '../../../support/util/random.mjs'
 import { eventually } from '../../../support/util/until.js'
-import type { Fault, Site, Topology } from './topology.js'
+import type { Deployment, Fault, Topology } from './topology.js'
 
-interface ClusterDeployment extends Site {
+interface ClusterDeployment extends Deployment {
   readonly cluster: RedisCluster
 }
 
-async function deploy(getSource: (cluster: RedisCluster) => Source): Promise<ClusterDeployment> {
+async function deploy(getSource: (cluster: RedisCluster) => ConnectionSpec): Promise<ClusterDeployment> {
   const cluster = await startCluster()
   return {
     cluster,
     source: getSource(cluster),
-    settled: () => cluster.whenOk(),
+    waitUntilStable: () => cluster.waitUntilHealthy(),
     primaries: () => cluster.primaries(),
     async close() {
       for (const node of cluster.nodes) node.resume()
@@ -27,7 +27,7 @@ async function deploy(getSource: (cluster: RedisCluster) => Source): Promise<Clu
 
 /** Picks one of the current primaries. Earlier faults may have changed which nodes these are. */
 async function pickPrimary({ cluster }: ClusterDeployment, random: Random): Promise<RedisServer> {
-  await cluster.whenOk()
+  await cluster.waitUntilHealthy()
   return random.pick(await cluster.primaries())
 }
 
@@ -35,16 +35,16 @@ async function pickPrimary({ cluster }: ClusterDeployment, random: Random): Prom
 function retryAdminCommand({ cluster }: ClusterDeployment, action: () => Promise<unknown>): Promise<void> {
   return eventually(
     async () => {
-      await cluster.whenOk()
+      await cluster.waitUntilHealthy()
       await action()
     },
-    { everyMs: 100 },
+    { intervalMs: 100 },
   )
 }
 
 const KILLED: Fault<ClusterDeployment> = {
-  what: 'a primary is killed, and restarts empty in whichever role it has by then',
-  async strike(deployment, random) {
+  description: 'a primary is killed, and restarts empty in whichever role it has by then',
+  async inject(deployment, random) {
     const primary = await pickPrimary(deployment, random)
     await primary.kill()
     return () => primary.start()
@@ -52,8 +52,8 @@ const KILLED: Fault<ClusterDeployment> = {
 }
 
 const STOPPED: Fault<ClusterDeployment> = {
-  what: 'a primary is stopped until its replica takes over, and then resumes',
-  async strike(deployment, random) {
+  description: 'a primary is stopped until its replica takes over, and then resumes',
+  async inject(deployment, random) {
     const primary = await pickPrimary(deployment, random)
     await primary.pause()
     return () => primary.resume()
@@ -61,9 +61,9 @@ const STOPPED: Fault<ClusterDeployment> = {
 }
 
 const REPLICA_KILLED: Fault<ClusterDeployment> = {
-  what: 'a replica is killed',
-  async strike({ cluster }, random) {
-    await cluster.whenOk()
+  description: 'a replica is killed',
+  async inject({ cluster }, random) {
+    await cluster.waitUntilHealthy()
     const primaries = await cluster.primaries()
     const replica = random.pick(cluster.nodes.filter((node) => !primaries.includes(node)))
     await replica.kill()
@@ -72,8 +72,8 @@ const REPLICA_KILLED: Fault<ClusterDeployment> = {
 }
 
 const FAILED_OVER: Fault<ClusterDeployment> = {
-  what: 'an operator triggers a failover (CLUSTER FAILOVER)',
-  async strike(deployment, random) {
+  description: 'an operator triggers a failover (CLUSTER FAILOVER)',
+  async inject(deployment, random) {
     await retryAdminCommand(deployment, async () => {
       const primaries = await deployment.cluster.primaries()
       const replica = random.pick(deployment.cluster.nodes.filter((node) => !primaries.includes(node)))
@@ -84,12 +84,12 @@ const FAILED_OVER: Fault<ClusterDeployment> = {
 }
 
 const RESHARDED: Fault<ClusterDeployment> = {
-  what: 'the slot of a contended name is migrated to another primary',
-  async strike(deployment, random) {
+  description: 'the slot of a contended name is migrated to another primary',
+  async inject(deployment, random) {
     const { cluster } = deployment
     const key = random.pick(['{ledger}', '{stock}', '{report}'])
     await retryAdminCommand(deployment, async () => {
-      const from = await cluster.ownerOf(key)
+      const from = await cluster.getOwner(key)
       const to = random.pick((await cluster.primaries()).filter((node) => node !== from))
       await cluster.migrateSlot(key, to)
     })
@@ -108,13 +108,13 @@ const BASE = {
   recoverMs: 5_000,
 } as const
 
-export const BY_NODES: Topology<ClusterDeployment> = {
+export const CLUSTER_BUILTIN: Topology<ClusterDeployment> = {
   name: 'a Cluster of three primaries and three replicas',
   start: () => deploy(({ seeds }) => ({ options: { nodes: seeds.map(({ port }) => port) } })),
   ...BASE,
 }
 
-export const BY_NODE_REDIS: Topology<ClusterDeployment> = {
+export const CLUSTER_NODE_REDIS: Topology<ClusterDeployment> = {
   name: 'a Cluster, through an external node-redis 6 client',
   start: () =>
     deploy(({ seeds }) => ({
@@ -124,7 +124,7 @@ export const BY_NODE_REDIS: Topology<ClusterDeployment> = {
   ...BASE,
 }
 
-export const BY_IOREDIS: Topology<ClusterDeployment> = {
+export const CLUSTER_IOREDIS: Topology<ClusterDeployment> = {
   name: 'a Cluster, through an external ioredis 6 client',
   start: () => deploy(({ seeds }) => ({ options: {}, client: { module: 'ioredis-6', make: 'Cluster', args: [seeds] } })),
   ...BASE,

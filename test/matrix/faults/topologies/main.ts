@@ -7,11 +7,11 @@
  */
 
 import { parseArgs } from 'node:util'
+import { checkHistory } from '../../../support/histories/checker.js'
 import { readEvents } from '../../../support/histories/history.js'
-import { judge } from '../../../support/histories/verdict.js'
 import { killWorkers } from '../../../support/processes/processes.js'
-import { seedFrom } from '../../../support/util/random.mjs'
-import { TOPOLOGIES, topologyNamed } from './all.js'
+import { parseSeed } from '../../../support/util/random.mjs'
+import { getTopology, TOPOLOGIES } from './all.js'
 import { runHistory } from './run.js'
 
 /** 30 seconds each. */
@@ -34,8 +34,8 @@ function printReport(summary: string, violations: readonly string[], historyFile
 
 async function runAll(): Promise<void> {
   const names = positionals.includes('all') ? Object.keys(TOPOLOGIES) : positionals.length > 0 ? positionals : DEFAULT_TOPOLOGIES
-  const topologies = names.map(topologyNamed)
-  const seed = seedFrom(values.seed)
+  const topologies = names.map(getTopology)
+  const seed = parseSeed(values.seed)
   const durationMs = Number(values.seconds) * 1_000
   if (!(durationMs > 0)) throw new Error(`--seconds must be a number greater than 0, received ${values.seconds}`)
   console.log(`seed ${seed}: pass --seed ${seed} to repeat the same faults and operations\n`)
@@ -49,6 +49,6 @@ async function runAll(): Promise<void> {
 
 if (values.check === undefined) await runAll()
 else {
-  const verdict = judge(readEvents(values.check))
-  printReport(verdict.summary, verdict.wrong, values.check)
+  const verdict = checkHistory(readEvents(values.check))
+  printReport(verdict.summary, verdict.violations, values.check)
 }

@@ -1,14 +1,16 @@
 import { test } from 'vitest'
 import { findPostgres, NO_POSTGRES } from '../../../../scripts/postgres-server.mjs'
 import { useWorkers } from '../../../support/processes/processes.js'
-import { useLocksInPostgres } from '../../../support/servers/postgres-locks.js'
+import { usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
+import { HISTORY_TEST_TIMEOUT_MS, runHistoryTest } from './history-test.js'
 import { POSTGRES } from './postgres.js'
-import { RUN_MS, surviveFaults } from './survive.js'
 
-useLocksInPostgres()
+usePostgresLocksmiths()
 useWorkers('file')
 
-test(`four processes with four claims each survive server faults on ${POSTGRES.name}`, { timeout: RUN_MS }, async (context) => {
+test(`four processes with four claims each survive server faults on ${POSTGRES.name}`, {
+  timeout: HISTORY_TEST_TIMEOUT_MS,
+}, async (context) => {
   if (findPostgres() === undefined) return context.skip(NO_POSTGRES)
-  await surviveFaults(POSTGRES, context)
+  await runHistoryTest(POSTGRES, context)
 })

@@ -1,11 +1,11 @@
 import { describe, test } from 'vitest'
 import { useWorkers } from '../../../support/processes/processes.js'
-import { CONFIRMED, PROMOTED_BY_CLIENTS } from './replicas.js'
-import { RUN_MS, surviveFaults } from './survive.js'
+import { HISTORY_TEST_TIMEOUT_MS, runHistoryTest } from './history-test.js'
+import { PROMOTED_BY_CLIENTS, WITH_MIN_REPLICAS } from './replicas.js'
 
 useWorkers('file')
 
 describe.concurrent('four processes with four claims each survive server faults on', () => {
-  test(PROMOTED_BY_CLIENTS.name, (context) => surviveFaults(PROMOTED_BY_CLIENTS, context), RUN_MS)
-  test(CONFIRMED.name, (context) => surviveFaults(CONFIRMED, context), RUN_MS)
+  test(PROMOTED_BY_CLIENTS.name, (context) => runHistoryTest(PROMOTED_BY_CLIENTS, context), HISTORY_TEST_TIMEOUT_MS)
+  test(WITH_MIN_REPLICAS.name, (context) => runHistoryTest(WITH_MIN_REPLICAS, context), HISTORY_TEST_TIMEOUT_MS)
 })

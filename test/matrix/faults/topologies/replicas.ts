@@ -1,25 +1,29 @@
 /** A primary with two replicas, failed over by sentinels, by an operator, or by the locksmiths. */
 
 import type { RedisServer } from '../../../../scripts/redis-server.mjs'
-import type { Source } from '../../../support/processes/contender.js'
-import { hurry, type ReplicaSet, startReplicaSet } from '../../../support/servers/redis-replicas.mjs'
+import type { ConnectionSpec } from '../../../support/processes/contender.js'
+import { type ReplicaSet, speedUpSentinel, startReplicaSet } from '../../../support/servers/redis-replicas.mjs'
 import type { Random } from '../../../support/util/random.mjs'
 import { until } from '../../../support/util/until.js'
-import type { Fault, Site, Topology } from './topology.js'
+import type { Deployment, Fault, Topology } from './topology.js'
 
-interface ReplicaDeployment extends Site {
+interface ReplicaDeployment extends Deployment {
   readonly set: ReplicaSet
 }
 
-async function deploy(sentinels: number, getSource: (set: ReplicaSet) => Source, args: readonly string[] = []): Promise<ReplicaDeployment> {
+async function deploy(
+  sentinels: number,
+  getSource: (set: ReplicaSet) => ConnectionSpec,
+  args: readonly string[] = [],
+): Promise<ReplicaDeployment> {
   const set = await startReplicaSet({ sentinels, args })
   return {
     set,
     source: getSource(set),
-    async settled() {
+    async waitUntilStable() {
       try {
         await set.whenLinked()
-        if (sentinels > 0) await set.whenWatched()
+        if (sentinels > 0) await set.whenMonitored()
       } catch (cause) {
         throw new Error(`${(cause as Error).message}; ${await describeRoles(set)}`, { cause })
       }
@@ -34,7 +38,7 @@ async function deploy(sentinels: number, getSource: (set: ReplicaSet) => Source,
 
 /** Retries, because a replica that does not respond quickly counts as down. After a machine stall, that can be all of them. */
 const pickReplica = (set: ReplicaSet, random: Random): Promise<RedisServer> =>
-  until(async () => random.pick(await set.replicas()), { what: 'a replica responds' })
+  until(async () => random.pick(await set.replicas()), { description: 'a replica responds' })
 
 /** Describes each server's ROLE reply, for error messages. */
 async function describeRoles({ nodes }: ReplicaSet): Promise<string> {
@@ -51,9 +55,9 @@ async function startAsReplica(server: RedisServer, set: ReplicaSet): Promise<voi
 
 /** Relies on automatic failover. */
 const PRIMARY_KILLED: Fault<ReplicaDeployment> = {
-  what: 'the primary is killed, and restarts after a replica has been promoted',
-  async strike(deployment) {
-    await deployment.settled()
+  description: 'the primary is killed, and restarts after a replica has been promoted',
+  async inject(deployment) {
+    await deployment.waitUntilStable()
     const primary = await deployment.set.whenPrimary()
     await primary.kill()
     return async () => {
@@ -64,9 +68,9 @@ const PRIMARY_KILLED: Fault<ReplicaDeployment> = {
 }
 
 const PRIMARY_STOPPED: Fault<ReplicaDeployment> = {
-  what: 'the primary is stopped, and resumes after a replica has been promoted',
-  async strike(deployment) {
-    await deployment.settled()
+  description: 'the primary is stopped, and resumes after a replica has been promoted',
+  async inject(deployment) {
+    await deployment.waitUntilStable()
     const primary = await deployment.set.whenPrimary()
     await primary.pause()
     return async () => {
@@ -77,9 +81,9 @@ const PRIMARY_STOPPED: Fault<ReplicaDeployment> = {
 }
 
 const REPLICA_KILLED: Fault<ReplicaDeployment> = {
-  what: 'a replica is killed',
-  async strike(deployment, random) {
-    await deployment.settled()
+  description: 'a replica is killed',
+  async inject(deployment, random) {
+    await deployment.waitUntilStable()
     const replica = await pickReplica(deployment.set, random)
     await replica.kill()
     return () => startAsReplica(replica, deployment.set)
@@ -87,31 +91,31 @@ const REPLICA_KILLED: Fault<ReplicaDeployment> = {
 }
 
 const FAILED_OVER: Fault<ReplicaDeployment> = {
-  what: 'an operator triggers a Sentinel failover, and the former primary stays writable for a while',
-  async strike(deployment) {
-    await deployment.settled()
+  description: 'an operator triggers a Sentinel failover, and the former primary stays writable for a while',
+  async inject(deployment) {
+    await deployment.waitUntilStable()
     await deployment.set.failover()
     return () => {}
   },
 }
 
 const SENTINEL_KILLED: Fault<ReplicaDeployment> = {
-  what: 'a sentinel is killed',
-  async strike(deployment, random) {
-    await deployment.settled()
+  description: 'a sentinel is killed',
+  async inject(deployment, random) {
+    await deployment.waitUntilStable()
     const sentinel = random.pick(deployment.set.sentinels)
     await sentinel.kill()
     return async () => {
       await sentinel.start()
-      await hurry(sentinel)
+      await speedUpSentinel(sentinel)
     }
   },
 }
 
 const PROMOTED_MANUALLY: Fault<ReplicaDeployment> = {
-  what: 'the primary is killed, and an operator promotes a replica',
-  async strike(deployment, random) {
-    await deployment.settled()
+  description: 'the primary is killed, and an operator promotes a replica',
+  async inject(deployment, random) {
+    await deployment.waitUntilStable()
     const primary = await deployment.set.whenPrimary()
     await primary.kill()
     const next = await pickReplica(deployment.set, random)
@@ -136,7 +140,7 @@ export const WITH_SENTINELS: Topology<ReplicaDeployment> = {
   ...TIMES,
 }
 
-export const CONFIRMED: Topology<ReplicaDeployment> = {
+export const WITH_MIN_REPLICAS: Topology<ReplicaDeployment> = {
   ...WITH_SENTINELS,
   name: 'a primary with two replicas and three sentinels, with minReplicas: 1',
   start: () => deploy(3, ({ sentinelAddresses }) => ({ options: { sentinels: sentinelAddresses, minReplicas: 1 } })),

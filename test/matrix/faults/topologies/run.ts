@@ -1,23 +1,23 @@
 /**
  * Processes contend for locks on a topology while its servers fail one after another, and processes are stopped and killed. Every event is
- * recorded in a history, which `test/support/histories/verdict.ts` checks.
+ * recorded in a history, which `test/support/histories/checker.ts` checks.
  */
 
+import { HistoryChecker } from '../../../support/histories/checker.js'
 import { FencedResource } from '../../../support/histories/fenced-resource.js'
 import { type RunRecord, readEvents } from '../../../support/histories/history.js'
 import { HistoryFile } from '../../../support/histories/history-file.js'
-import { overtakenAtMost } from '../../../support/histories/rules/order.js'
-import { Verdict } from '../../../support/histories/verdict.js'
-import { inMode } from '../../../support/mode.mjs'
-import type { Contended } from '../../../support/processes/contender.js'
-import { isTrace, TestRedis } from '../../../support/servers/redis.js'
+import { getOvertakeLimit } from '../../../support/histories/rules/fairness.js'
+import { withModeOptions } from '../../../support/mode.mjs'
+import type { ContendedLock } from '../../../support/processes/contender.js'
+import { isExpectedResidue, TestRedis } from '../../../support/servers/redis.js'
 import { Random } from '../../../support/util/random.mjs'
 import { eventually } from '../../../support/util/until.js'
-import { Crew, PROCESSES } from './crew.js'
-import type { Fault, Site, Topology } from './topology.js'
+import { ContenderPool, PROCESSES } from './contender-pool.js'
+import type { Deployment, Fault, Topology } from './topology.js'
 
 /** Names that are held briefly and as often as possible, some of them together, and one that is held long enough to overlap the faults. */
-const CONTENDED: readonly Contended[] = [
+const CONTENDED: readonly ContendedLock[] = [
   { names: ['ledger'], holdMs: [1, 20], weight: 8 },
   { names: ['stock'], holdMs: [1, 20], weight: 8 },
   { names: ['stock', 'ledger'], holdMs: [1, 10], weight: 1 },
@@ -26,7 +26,7 @@ const CONTENDED: readonly Contended[] = [
   { names: ['page'], recipe: { kind: 'read' }, holdMs: [1, 20], weight: 4 },
 ]
 const SEMAPHORE = { kind: 'semaphore', limit: 3 } as const
-const SEMAPHORE_CONTENDED: readonly Contended[] = [
+const SEMAPHORE_CONTENDED: readonly ContendedLock[] = [
   { names: ['seats'], recipe: SEMAPHORE, holdMs: [1, 20], weight: 3 },
   { names: ['seats'], recipe: { ...SEMAPHORE, permits: 2 }, holdMs: [1, 20], weight: 1 },
 ]
@@ -46,7 +46,7 @@ export interface RunOptions {
   readonly seed: number
   readonly durationMs: number
   /** Default: mutexes, a read-write lock, and a semaphore if the topology supports one. */
-  readonly contended?: readonly Contended[]
+  readonly contended?: readonly ContendedLock[]
   /** Whether processes are stopped and killed in addition to the server faults. Default: true. */
   readonly processesFail?: boolean
   /** Multiplies the topology's `recoverMs`, for runs on a busy machine. Default: 1. */
@@ -60,7 +60,7 @@ export interface RunOptions {
   /** Checks and discards the history of a long run at intervals. The callback runs each time, between two faults. */
   readonly checkpoint?: {
     readonly everyMs: number
-    readonly onCheckpoint: (pool: Crew, deployment: Site, summary: string) => Promise<void>
+    readonly onCheckpoint: (pool: ContenderPool, deployment: Deployment, summary: string) => Promise<void>
   }
 }
 
@@ -73,7 +73,7 @@ export interface RunReport {
   readonly historyFile: string | undefined
 }
 
-export async function runHistory<S extends Site>(topology: Topology<S>, options: RunOptions): Promise<RunReport> {
+export async function runHistory<S extends Deployment>(topology: Topology<S>, options: RunOptions): Promise<RunReport> {
   const deployment = await topology.start()
   try {
     return await new Run(topology, deployment, options).complete()
@@ -82,12 +82,12 @@ export async function runHistory<S extends Site>(topology: Topology<S>, options:
   }
 }
 
-class Run<S extends Site> {
+class Run<S extends Deployment> {
   readonly #history = new HistoryFile()
   readonly #random: Random
-  readonly #contended: readonly Contended[]
-  readonly #pool: Crew
-  readonly #verdict: Verdict
+  readonly #contended: readonly ContendedLock[]
+  readonly #pool: ContenderPool
+  readonly #verdict: HistoryChecker
   readonly #signal: AbortSignal
   /** How often each fault was injected. */
   readonly #faultCounts = new Map<string, number>()
@@ -103,10 +103,10 @@ class Run<S extends Site> {
     this.#contended = contended ?? [...CONTENDED, ...(topology.semaphores === false ? [] : SEMAPHORE_CONTENDED)]
     const resource = new FencedResource(this.#history)
     const poolOptions = { seed, contended: this.#contended, thinkMs, sampled: checkpoint !== undefined }
-    this.#pool = new Crew(topology, deployment, poolOptions, this.#history, resource)
+    this.#pool = new ContenderPool(topology, deployment, poolOptions, this.#history, resource)
     const record = this.#createRunRecord()
-    this.#verdict = new Verdict({ ...record, kind: 'run', atNs: process.hrtime.bigint() })
-    this.#history.note('run', record)
+    this.#verdict = new HistoryChecker({ ...record, kind: 'run', atNs: process.hrtime.bigint() })
+    this.#history.record('run', record)
   }
 
   async complete(): Promise<RunReport> {
@@ -124,7 +124,7 @@ class Run<S extends Site> {
     const historyFile = this.#history.path
     this.#verdict.add(readEvents(historyFile))
     this.#verdict.finish()
-    violations.unshift(...this.#verdict.wrong)
+    violations.unshift(...this.#verdict.violations)
     const { entries } = this.#verdict
     if (entries < MIN_HOLDS) violations.push(`inconclusive: locks were held only ${entries} times`)
     const keep = violations.length > 0 || this.options.keep === true
@@ -134,8 +134,8 @@ class Run<S extends Site> {
 
   #createRunRecord(): Omit<RunRecord, 'kind' | 'atNs'> {
     const { name, guarantees, warnings = [] } = this.topology
-    const { handOverLimit = HAND_OVER_LIMIT } = inMode(this.deployment.source.options) as { handOverLimit?: number }
-    const overtaken = guarantees.inOrder ? { overtaken: overtakenAtMost(PROCESSES, handOverLimit) } : {}
+    const { handOverLimit = HAND_OVER_LIMIT } = withModeOptions(this.deployment.source.options) as { handOverLimit?: number }
+    const overtaken = guarantees.strictOrder ? { overtaken: getOvertakeLimit(PROCESSES, handOverLimit) } : {}
     return { topology: name, seed: this.options.seed, exclusive: guarantees.exclusive, warnings, ...overtaken }
   }
 
@@ -147,65 +147,65 @@ class Run<S extends Site> {
     let nextCheckpointMs = performance.now() + (checkpoint?.everyMs ?? Number.POSITIVE_INFINITY)
     for (let deck: Fault<S>[] = []; performance.now() < endMs && !this.#signal.aborted; ) {
       if (deck.length === 0) deck = this.#random.shuffle(faults)
-      await this.#pool.pause(this.#random.within(FAULT_GAP_MS), this.#signal)
+      await this.#pool.runFor(this.#random.intInRange(FAULT_GAP_MS), this.#signal)
       const fault = deck.pop()
       if (fault !== undefined) await this.#inject(fault)
       if (checkpoint === undefined || performance.now() < nextCheckpointMs) continue
       nextCheckpointMs = performance.now() + checkpoint.everyMs
       await this.#checkSoFar()
       // Stop while the history with the violation still exists.
-      if (this.#verdict.wrong.length > 0) return
+      if (this.#verdict.violations.length > 0) return
       await checkpoint.onCheckpoint(this.#pool, this.deployment, this.#verdict.summary)
     }
   }
 
   async #inject(fault: Fault<S>): Promise<void> {
-    const { what: description } = fault
+    const { description } = fault
     const hitsServers = this.topology.faults.includes(fault)
     this.#faultCounts.set(description, (this.#faultCounts.get(description) ?? 0) + 1)
-    if (hitsServers) this.#history.note('fault', { what: description })
-    const recover = await fault.strike(this.deployment, this.#random)
-    await this.#pool.pause(this.#random.within(FAULT_MS), this.#signal)
+    if (hitsServers) this.#history.record('fault', { what: description })
+    const recover = await fault.inject(this.deployment, this.#random)
+    await this.#pool.runFor(this.#random.intInRange(FAULT_MS), this.#signal)
     await recover()
-    if (hitsServers) this.#history.note('calm', {})
+    if (hitsServers) this.#history.record('calm', {})
   }
 
   /** Stops a process for longer than its leases, so that anything it writes after it resumes is stale. */
   #createStopFault(): Fault {
     return {
-      what: 'a process is stopped (SIGSTOP)',
-      strike: async (_, random) => {
+      description: 'a process is stopped (SIGSTOP)',
+      inject: async (_, random) => {
         const contender = random.pick(this.#pool.contenders)
-        await contender.stop()
-        await this.#pool.pause(this.topology.ttlMs, this.#signal)
-        return () => contender.goOn()
+        await contender.pause()
+        await this.#pool.runFor(this.topology.ttlMs, this.#signal)
+        return () => contender.resume()
       },
     }
   }
 
   #createKillFault(): Fault {
     return {
-      what: 'a process is killed',
-      strike: async (_, random) => {
-        await this.#pool.kill(random)
-        return () => this.#pool.fill()
+      description: 'a process is killed',
+      inject: async (_, random) => {
+        await this.#pool.killRandom(random)
+        return () => this.#pool.replaceKilled()
       },
     }
   }
 
   async #checkSoFar(): Promise<void> {
     const rotatedNs = process.hrtime.bigint()
-    this.#verdict.add(readEvents(await this.#pool.turn()))
-    this.#verdict.judgeUntil(rotatedNs)
+    this.#verdict.add(readEvents(await this.#pool.rotateHistory()))
+    this.#verdict.checkUntil(rotatedNs)
   }
 
   async #settle(): Promise<void> {
     const recoverMs = this.topology.recoverMs * (this.options.recoveryFactor ?? 1)
-    await this.deployment.settled()
+    await this.deployment.waitUntilStable()
     const names = [...new Set(this.#contended.flatMap((contended) => contended.names))]
-    this.#history.note('healed', { processes: this.#pool.contenders.map(({ label }) => label), names, recoverMs })
+    this.#history.record('healed', { processes: this.#pool.contenders.map(({ label }) => label), names, recoverMs })
     // Wait longer than allowed, so that a late recovery is reported with its actual duration.
-    await this.#pool.settle(2 * recoverMs, EXIT_TIMEOUT_MS)
+    await this.#pool.finish(2 * recoverMs, EXIT_TIMEOUT_MS)
   }
 
   /**
@@ -213,18 +213,18 @@ class Run<S extends Site> {
    * unreachable expires with its lease, and is removed when the name is next used.
    */
   async #expectNothingLeft(): Promise<void> {
-    const { ownKeys = [] } = this.deployment
+    const { allowedKeys: ownKeys = [] } = this.deployment
     await eventually(
       async () => {
-        const cleaner = await this.#pool.startOne(0)
-        await cleaner.settle(EXIT_TIMEOUT_MS, EXIT_TIMEOUT_MS)
+        const cleaner = await this.#pool.startContender(0)
+        await cleaner.shutDown(EXIT_TIMEOUT_MS, EXIT_TIMEOUT_MS)
         for (const server of await this.deployment.primaries()) {
           const redis = new TestRedis()
           redis.server = server
-          await redis.expectEmpty('', (leftover) => isTrace(leftover) || ownKeys.includes(leftover.key), 0)
+          await redis.expectEmpty('', (leftover) => isExpectedResidue(leftover) || ownKeys.includes(leftover.key), 0)
         }
       },
-      { timeoutMs: CLEANUP_TIMEOUT_MS, everyMs: this.topology.ttlMs / 2 },
+      { timeoutMs: CLEANUP_TIMEOUT_MS, intervalMs: this.topology.ttlMs / 2 },
     )
   }
 

@@ -9,13 +9,13 @@ import { parseArgs } from 'node:util'
 import type { RedisServer } from '../../../../scripts/redis-server.mjs'
 import { killWorkers } from '../../../support/processes/processes.js'
 import { TestRedis } from '../../../support/servers/redis.js'
-import { growthIn, type Sample } from '../../../support/util/growth.js'
-import { seedFrom } from '../../../support/util/random.mjs'
+import { findGrowth, type Sample } from '../../../support/util/growth.js'
+import { parseSeed } from '../../../support/util/random.mjs'
 import { heapUsedAfterGc } from '../../../support/util/resources.mjs'
-import { topologyNamed } from './all.js'
-import type { Crew } from './crew.js'
+import { getTopology } from './all.js'
+import type { ContenderPool } from './contender-pool.js'
 import { runHistory } from './run.js'
-import type { Site } from './topology.js'
+import type { Deployment } from './topology.js'
 
 const HOUR_MS = 3_600_000
 const MINUTE_MS = 60_000
@@ -43,9 +43,9 @@ function getClient(server: RedisServer): TestRedis {
 }
 
 /** Samples the long-lived processes, each server that stores locks, and this process. */
-async function takeSample(pool: Crew, deployment: Site): Promise<Sample> {
+async function takeSample(pool: ContenderPool, deployment: Deployment): Promise<Sample> {
   const sample: Record<string, number> = { 'runner heapMb': heapUsedAfterGc() / 2 ** 20 }
-  for (const contender of pool.elders) {
+  for (const contender of pool.longLived) {
     for (const [measure, value] of Object.entries(await contender.sample())) sample[`${contender.label} ${measure}`] = value
   }
   for (const [i, server] of (await deployment.primaries()).entries()) {
@@ -60,11 +60,11 @@ async function takeSample(pool: Crew, deployment: Site): Promise<Sample> {
 }
 
 async function soak(): Promise<void> {
-  const topology = topologyNamed(positionals[0] ?? 'single')
+  const topology = getTopology(positionals[0] ?? 'single')
   const { hours = values.minutes === undefined ? '1' : '0', minutes = '0' } = values
   const durationMs = Number(hours) * HOUR_MS + Number(minutes) * MINUTE_MS
   if (!(durationMs > 0)) throw new Error('--hours and --minutes must be numbers, and must not both be 0')
-  const seed = seedFrom(values.seed)
+  const seed = parseSeed(values.seed)
   const interrupted = new AbortController()
   // A second signal terminates the process immediately.
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => interrupted.abort())
@@ -73,7 +73,7 @@ async function soak(): Promise<void> {
   const samples: Sample[] = []
   const startedMs = performance.now()
   let printedMinute = 0
-  const onCheckpoint = async (pool: Crew, deployment: Site, summary: string) => {
+  const onCheckpoint = async (pool: ContenderPool, deployment: Deployment, summary: string) => {
     const sample = await takeSample(pool, deployment)
     samples.push(sample)
     const minute = Math.floor((performance.now() - startedMs) / MINUTE_MS)
@@ -90,7 +90,7 @@ async function soak(): Promise<void> {
     checkpoint: { everyMs, onCheckpoint },
   })
   await killWorkers()
-  const growth = growthIn(samples, NOISE)
+  const growth = findGrowth(samples, NOISE)
   console.log(`\n${summary}\n  first sample: ${formatSample(samples[0] ?? {})}\n  last sample:  ${formatSample(samples.at(-1) ?? {})}`)
   const failures = [...violations, ...(growth ?? [])]
   if (growth === undefined) console.log(`  ${samples.length} samples are too few to detect growth`)

@@ -1,15 +1,15 @@
 /** Describes a topology: its servers, how processes connect to it, its faults, and what it guarantees despite them. */
 
 import type { RedisServer } from '../../../../scripts/redis-server.mjs'
-import type { Source } from '../../../support/processes/contender.js'
+import type { ConnectionSpec } from '../../../support/processes/contender.js'
 import type { Random } from '../../../support/util/random.mjs'
 
-export interface Topology<S extends Site = Site> {
+export interface Topology<S extends Deployment = Deployment> {
   readonly name: string
   start(): Promise<S>
   readonly faults: readonly Fault<S>[]
   /** Checked in addition to the universal guarantees: fencing works, no two holders share a token, and every claim settles. */
-  readonly guarantees: Promises
+  readonly guarantees: Guarantees
   /** The codes of warnings that processes are expected to emit. */
   readonly warnings?: readonly string[]
   /** Whether the topology supports semaphores with several permits. Default: true. */
@@ -20,7 +20,7 @@ export interface Topology<S extends Site = Site> {
   readonly recoverMs: number
 }
 
-export interface Promises {
+export interface Guarantees {
   /** Mutual exclusion holds. If false, only fencing protects the data. */
   readonly exclusive: boolean
   readonly reason: string
@@ -28,24 +28,24 @@ export interface Promises {
    * Claims of different processes are granted in arrival order, within the bound for local handoff. Requires one queue on one persistent
    * server.
    */
-  readonly inOrder?: boolean
+  readonly strictOrder?: boolean
 }
 
 /** The running servers of a topology. */
-export interface Site {
+export interface Deployment {
   /** How the processes connect to the store. */
-  readonly source: Source
+  readonly source: ConnectionSpec
   /** Resolves when the servers have recovered from a fault: a primary exists and accepts writes. */
-  settled(): Promise<void>
+  waitUntilStable(): Promise<void>
   /** The servers that currently store locks. */
   primaries(): Promise<readonly RedisServer[]>
   /** Keys that may remain in addition to the leftovers of each name. */
-  readonly ownKeys?: readonly string[]
+  readonly allowedKeys?: readonly string[]
   close(): Promise<void>
 }
 
-export interface Fault<S extends Site = Site> {
-  readonly what: string
+export interface Fault<S extends Deployment = Deployment> {
+  readonly description: string
   /** Injects the fault, and resolves to a function that ends it. All random choices must use `random`. */
-  strike(deployment: S, random: Random): Promise<() => Promise<void> | void>
+  inject(deployment: S, random: Random): Promise<() => Promise<void> | void>
 }

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { checkIntervals, readHistory } from '../../../support/histories/history.js'
+import { checkIntervals, readHoldRecords } from '../../../support/histories/history.js'
 import { jainIndex } from '../../../support/histories/statistics.js'
 import { type CycleJob, spawnLockWorker } from '../../../support/processes/lock-worker.js'
 import { useWorkers } from '../../../support/processes/processes.js'
@@ -10,7 +10,7 @@ import { useRedis } from '../../../support/servers/redis.js'
 import { until } from '../../../support/util/until.js'
 
 // Uses a minimal lock instead of halocksmith, because these tests cover the harness.
-const module = new URL('../../../support/processes/workers/trial-lock.mjs', import.meta.url).href
+const module = new URL('../../../support/processes/workers/fake-library.mjs', import.meta.url).href
 const redis = useRedis()
 useWorkers()
 
@@ -22,7 +22,7 @@ describe('a lock in another process', () => {
     const lock = await first.acquire({ name: 'n', handle: 'mine', options: { ttlMs: 5_000 } })
     expect(lock).toMatchObject({ handle: 'mine', name: 'n', names: ['n'], fencingToken: 1, state: 'held' })
     expect(await second.tryAcquire({ name: 'n' })).toBeNull()
-    const state = await first.look('mine')
+    const state = await first.getState('mine')
     expect(state).toMatchObject({ state: 'held', aborted: false, held: true, error: undefined })
     expect(state.atNs).toBeGreaterThan(lock.atNs)
     expect(await first.release('mine')).toMatchObject({ released: true })
@@ -49,21 +49,21 @@ describe('a lock in another process', () => {
     const worker = await spawn()
     const requestedNs = process.hrtime.bigint()
     const { fencingToken } = await worker.acquire({ name: 'n', handle: 'mine', options: { ttlMs: 50 } })
-    const lost = await worker.lost('mine')
+    const lost = await worker.waitForLoss('mine')
     expect(lost).toMatchObject({ fencingToken, error: { code: 'LOCK_LOST' } })
     expect(Number(lost.atNs - requestedNs) / 1e6).toBeGreaterThan(45)
-    expect(await worker.look('mine')).toMatchObject({ aborted: true, held: false, error: { code: 'LOCK_LOST' } })
+    expect(await worker.getState('mine')).toMatchObject({ aborted: true, held: false, error: { code: 'LOCK_LOST' } })
   })
 
   test('can be sampled by a probe, which shows the effect of SIGSTOP', async () => {
     const worker = await spawn()
     await worker.acquire({ name: 'n', handle: 'mine', options: { ttlMs: 600 } })
-    await worker.startProbe('mine')
+    await worker.startSampling('mine')
     await worker.process.pause()
     await until(async () => (await redis.command('EXISTS', 'trial:n')) === 0)
     worker.process.resume()
-    await worker.lost('mine')
-    const samples = await worker.stopProbe('mine')
+    await worker.waitForLoss('mine')
+    const samples = await worker.stopSampling('mine')
     expect(samples[0]?.held).toBe(true)
     expect(samples.at(-1)?.held).toBe(false)
   })
@@ -83,24 +83,24 @@ describe('a lock in another process', () => {
     const worker = await spawn()
     const { atNs } = await worker.acquire({ name: 'n', handle: 'mine' })
     const busy = worker.block(60)
-    const { atNs: afterNs } = await worker.look('mine')
+    const { atNs: afterNs } = await worker.getState('mine')
     await busy
     expect(Number(afterNs - atNs) / 1e6).toBeGreaterThan(60)
   })
 
   test('reports remote errors, and the exit of its process', async () => {
     const worker = await spawn()
-    await expect(worker.look('none')).rejects.toThrow("this worker has no lock 'none'")
+    await expect(worker.getState('none')).rejects.toThrow("this worker has no lock 'none'")
     const pending = worker.block(60_000)
     await worker.process.kill()
     await expect(pending).rejects.toThrow(/has ended \(SIGKILL\)/)
-    await expect(worker.look('none')).rejects.toThrow(/has ended/)
+    await expect(worker.getState('none')).rejects.toThrow(/has ended/)
   })
 
   test('lets its process exit after close() and leave()', async () => {
     const worker = await spawn()
     await worker.close()
-    worker.leave()
+    worker.disconnect()
     expect(await worker.process.exited).toEqual({ code: 0, signal: null })
   })
 })
@@ -112,13 +112,13 @@ describe('lock cycles in several processes', () => {
     const witnessFile = join(dir, 'witness')
     const workers = await Promise.all([spawn(options), spawn(options)])
     const fullJob = { names: ['n'], claims: 3, cycles: 40, workMs: 1, witnessFile, ...job }
-    const reports = await Promise.all(workers.map((worker) => worker.cycle(fullJob)))
-    return { reports, history: readHistory(witnessFile) }
+    const reports = await Promise.all(workers.map((worker) => worker.runCycles(fullJob)))
+    return { reports, history: readHoldRecords(witnessFile) }
   }
 
   test('pass with a correct lock', async () => {
     const { reports, history } = await run({}, {})
-    expect(checkIntervals(history, 1)).toEqual({ entries: 80, maxInside: 1, violations: [] })
+    expect(checkIntervals(history, 1)).toEqual({ entries: 80, maxPermitsInUse: 1, violations: [] })
     const cycles = reports.flatMap((report) => report.cycles)
     expect(cycles).toHaveLength(6)
     expect(cycles.reduce((sum, count) => sum + count)).toBe(80)
@@ -157,12 +157,12 @@ describe('lock cycles in several processes', () => {
   test('can be stopped while waiting', async () => {
     const worker = await spawn()
     await worker.acquire({ name: 'n', handle: 'mine' })
-    const report = worker.cycle({ names: ['n'], forMs: 600_000 })
+    const report = worker.runCycles({ names: ['n'], forMs: 600_000 })
     await worker.stopCycles()
     expect(await report).toMatchObject({ cycles: [0], failures: [] })
   })
 
   test('are rejected without a count or a duration', async () => {
-    await expect((await spawn()).cycle({ names: ['n'] })).rejects.toThrow('cycles or forMs must be given')
+    await expect((await spawn()).runCycles({ names: ['n'] })).rejects.toThrow('cycles or forMs must be given')
   })
 })

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { processesOf } from '../../../support/global-setup.js'
+import { findRunningProcesses } from '../../../support/global-setup.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 
 const spawnWorker = useWorkers()
@@ -14,16 +14,16 @@ describe('the check for leftover processes', () => {
     const worker = spawnWorker('echo.mjs')
     writeFileSync(join(dir, 'here.pid'), `${worker.pid}\n`)
     writeFileSync(join(dir, 'empty.pid'), '')
-    expect(processesOf(dir)).toEqual([{ pid: worker.pid, file: 'here.pid' }])
+    expect(findRunningProcesses(dir)).toEqual([{ pid: worker.pid, file: 'here.pid' }])
     await worker.kill()
-    expect(processesOf(dir)).toEqual([])
+    expect(findRunningProcesses(dir)).toEqual([])
   })
 
   test('tracks the processes of this test run', async () => {
     const worker = spawnWorker('echo.mjs')
     const dir = process.env.HALOCKSMITH_RUN_FOLDER ?? ''
-    expect(processesOf(dir)).toContainEqual({ pid: worker.pid, file: `worker-${worker.pid}.pid` })
+    expect(findRunningProcesses(dir)).toContainEqual({ pid: worker.pid, file: `worker-${worker.pid}.pid` })
     await worker.kill()
-    expect(processesOf(dir).map(({ pid }) => pid)).not.toContain(worker.pid)
+    expect(findRunningProcesses(dir).map(({ pid }) => pid)).not.toContain(worker.pid)
   })
 })

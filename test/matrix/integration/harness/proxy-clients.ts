@@ -6,7 +6,7 @@ import { type RedisProxy, startProxy } from '../../../support/servers/proxy.js'
 import type { TestRedis } from '../../../support/servers/redis.js'
 
 /** The RESP versions. */
-export const VERSIONS = [2, 3]
+export const RESP_VERSIONS = [2, 3]
 
 export async function connectTo(proxy: RedisProxy, version = 2): Promise<BareRedis> {
   const client = await BareRedis.connect({ port: proxy.port })
@@ -16,13 +16,13 @@ export async function connectTo(proxy: RedisProxy, version = 2): Promise<BareRed
 }
 
 /** Starts a proxy in front of the server, and connects a client to the proxy. */
-export const startBoth = async (redis: TestRedis, version?: number) => {
+export const startProxyWithClient = async (redis: TestRedis, version?: number) => {
   const proxy = await startProxy(redis)
   return { proxy, client: await connectTo(proxy, version) }
 }
 
 /** A raw socket client, for commands that have more than one reply. */
-export async function rawClient(proxy: RedisProxy) {
+export async function connectRawClient(proxy: RedisProxy) {
   const socket = connect(proxy.port, proxy.host)
   onTestFinished(() => void socket.destroy())
   const frames: Reply[] = []
@@ -34,7 +34,7 @@ export async function rawClient(proxy: RedisProxy) {
 }
 
 /** Whether the promise has settled, or settles without any further action. */
-export const settled = async (redis: TestRedis, promise: Promise<unknown>) => {
+export const hasSettled = async (redis: TestRedis, promise: Promise<unknown>) => {
   let isSettled = false
   promise.then(
     () => (isSettled = true),

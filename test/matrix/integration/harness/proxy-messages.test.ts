@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest'
 import { useRedis } from '../../../support/servers/redis.js'
 import { until } from '../../../support/util/until.js'
-import { rawClient, settled, startBoth, VERSIONS } from './proxy-clients.js'
+import { connectRawClient, hasSettled, RESP_VERSIONS, startProxyWithClient } from './proxy-clients.js'
 
 const redis = useRedis()
 
-describe.each(VERSIONS)('Pub/Sub messages in RESP%i', (version) => {
+describe.each(RESP_VERSIONS)('Pub/Sub messages in RESP%i', (version) => {
   const listen = async () => {
-    const { proxy, client } = await startBoth(redis, version)
+    const { proxy, client } = await startProxyWithClient(redis, version)
     const received: string[] = []
     await client.subscribe('c', (payload) => received.push(payload))
     return { proxy, client, received, publish: (payload: string) => redis.command('PUBLISH', 'c', payload) }
@@ -18,7 +18,7 @@ describe.each(VERSIONS)('Pub/Sub messages in RESP%i', (version) => {
     for (const payload of ['a', 'b']) await publish(payload)
     await until(() => received.length === 2)
     expect([received, proxy.pushes]).toEqual([['a', 'b'], { seen: 2, dropped: 0 }])
-    expect([...proxy.links].map(({ subscribed }) => subscribed)).toEqual([true])
+    expect([...proxy.connections].map(({ subscribed }) => subscribed)).toEqual([true])
   })
 
   test('can be dropped, by count or all', async () => {
@@ -29,7 +29,7 @@ describe.each(VERSIONS)('Pub/Sub messages in RESP%i', (version) => {
     proxy.dropPushes()
     for (const payload of ['c', 'd']) await publish(payload)
     await until(() => proxy.pushes.seen === 4)
-    await proxy.pass()
+    await proxy.clearFaults()
     await publish('e')
     await until(() => received.includes('e'))
     expect([received, proxy.pushes.dropped]).toEqual([['b', 'e'], 3])
@@ -60,7 +60,7 @@ describe.each(VERSIONS)('Pub/Sub messages in RESP%i', (version) => {
     proxy.delayPushes(40)
     const startedMs = performance.now()
     await publish('a')
-    await until(() => received.length === 1, { everyMs: 1 })
+    await until(() => received.length === 1, { intervalMs: 1 })
     expect(performance.now() - startedMs).toBeGreaterThan(35)
   })
 
@@ -70,7 +70,7 @@ describe.each(VERSIONS)('Pub/Sub messages in RESP%i', (version) => {
     const subscribing = client.subscribe('d', () => {})
     await publish('a')
     await until(() => received.length === 1)
-    expect(await settled(redis, subscribing)).toBe(false)
+    expect(await hasSettled(redis, subscribing)).toBe(false)
     proxy.releaseReplies()
     await subscribing
     proxy.holdPushes()
@@ -80,8 +80,8 @@ describe.each(VERSIONS)('Pub/Sub messages in RESP%i', (version) => {
   })
 
   test('do not disturb the matching of replies to commands', async () => {
-    const { proxy } = await startBoth(redis)
-    const { frames, send, closed } = await rawClient(proxy)
+    const { proxy } = await startProxyWithClient(redis)
+    const { frames, send, closed } = await connectRawClient(proxy)
     send('HELLO', version)
     // One command with several replies, one pattern subscription, and later one command for all remaining channels.
     send('SUBSCRIBE', 'x', 'y', 'z')
@@ -96,7 +96,7 @@ describe.each(VERSIONS)('Pub/Sub messages in RESP%i', (version) => {
       ...['subscribe x', 'subscribe y', 'subscribe z', 'psubscribe c*', 'unsubscribe x', 'pmessage c*'],
       ...[expect.stringMatching('unsubscribe [yz]'), expect.stringMatching('unsubscribe [yz]'), 'punsubscribe c*'],
     ])
-    expect([...proxy.links].at(-1)?.subscribed).toBe(false)
+    expect([...proxy.connections].at(-1)?.subscribed).toBe(false)
 
     send('SET', 'k', 'v')
     await until(() => frames.length === 11)
@@ -108,7 +108,7 @@ describe.each(VERSIONS)('Pub/Sub messages in RESP%i', (version) => {
 })
 
 test('in RESP3, an array that looks like a message is treated as a reply', async () => {
-  const { proxy, client } = await startBoth(redis, 3)
+  const { proxy, client } = await startProxyWithClient(redis, 3)
   await client.command('SUBSCRIBE', 'c')
   await redis.command('RPUSH', 'l', 'subscribe', 'c', 'x')
   expect(await client.command('LRANGE', 'l', 0, -1)).toEqual(['subscribe', 'c', 'x'])

@@ -25,7 +25,9 @@ describe('no server outlives the process that started it', () => {
     expect(processState(pid)).toBe('running')
     terminate(owner)
     await owner.exited
-    await until(() => processState(pid) === 'gone' && !existsSync(dir), { what: 'the server has exited and its directory is removed' })
+    await until(() => processState(pid) === 'gone' && !existsSync(dir), {
+      description: 'the server has exited and its directory is removed',
+    })
   })
 
   test('even if the server is stopped (SIGSTOP)', async () => {

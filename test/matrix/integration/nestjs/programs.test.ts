@@ -79,7 +79,7 @@ describe('examples/nestjs', () => {
 
   test('finishes its work after SIGTERM', async () => {
     const [output, signal] = await run(async (child, getOutput) => {
-      await until(() => getOutput().includes('page 1'), { what: 'the first page', timeoutMs: 20_000 })
+      await until(() => getOutput().includes('page 1'), { description: 'the first page', timeoutMs: 20_000 })
       child.kill('SIGTERM')
     })
     expect(output).toBe(PAGES)

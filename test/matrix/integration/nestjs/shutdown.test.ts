@@ -7,7 +7,7 @@ import { describe, expect, test } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../../src/index.js'
 import { currentLock, HalocksmithModule, InjectLocksmith, Locked } from '../../../../src/nestjs/index.js'
 import { TestStore } from '../../../../src/testing/index.js'
-import { errorOf } from '../../../support/locksmiths.js'
+import { getRejection } from '../../../support/locksmiths.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { until } from '../../../support/util/until.js'
 
@@ -73,11 +73,11 @@ describe('a locked method finishes before shutdown closes a database provided', 
     const app = await NestFactory.createApplicationContext(AppModule, { logger: false })
     const jobs = app.get(Jobs, { strict: false })
     const running = jobs.run(50)
-    await until(() => jobs.signal !== undefined, { what: 'the method runs' })
+    await until(() => jobs.signal !== undefined, { description: 'the method runs' })
     await app.close()
     expect(await running).toBe(true)
     expect(jobs.signal?.aborted).toBe(false)
-    expect(await errorOf(jobs.run(0))).toMatchObject({ code: 'LOCK_CLOSED' })
+    expect(await getRejection(jobs.run(0))).toMatchObject({ code: 'LOCK_CLOSED' })
   })
 })
 
@@ -87,7 +87,7 @@ test('without drainMs, shutdown aborts the method’s signal immediately', async
   const app = await NestFactory.createApplicationContext(AppModule, { logger: false })
   const jobs = app.get(Jobs)
   const running = jobs.runUntilAborted()
-  await until(() => jobs.signal !== undefined, { what: 'the method runs' })
+  await until(() => jobs.signal !== undefined, { description: 'the method runs' })
   const closed = app.close()
   expect(await running).toBe(true)
   await closed
@@ -103,7 +103,7 @@ test('a shutdown hook gets LOCK_CLOSED for a busy lock, and can still acquire fr
     constructor(@InjectLocksmith() private readonly locksmith: Locksmith) {}
 
     async onModuleDestroy(): Promise<void> {
-      results.push((await errorOf(this.locksmith.acquire('busy'))).code)
+      results.push((await getRejection(this.locksmith.acquire('busy'))).code)
       results.push(await this.locksmith.using('free', () => 'granted'))
     }
   }
@@ -141,7 +141,7 @@ describe('on a client that another provider owns', () => {
     const app = await NestFactory.createApplicationContext(AppModule, { logger: false })
     const jobs = app.get(Jobs)
     const running = jobs.run(50)
-    await until(() => jobs.signal !== undefined, { what: 'the method runs' })
+    await until(() => jobs.signal !== undefined, { description: 'the method runs' })
     await app.close()
     expect(await running).toBe(true)
     await redis.expectOnlyTokens()

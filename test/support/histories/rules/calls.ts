@@ -1,12 +1,12 @@
-import type { AskRecord, Call, HistoryEvent, ToldRecord } from '../history.js'
-import { processOf } from './holds.js'
+import type { CallKind, CompletionRecord, HistoryEvent, InvocationRecord } from '../history.js'
+import { getProcessLabel } from './exclusion.js'
 
 /** A call counts as hung this long after its time limit. A shorter delay can be caused by a stopped process or a busy machine. */
 const HANG_THRESHOLD_MS = 10_000
 const NS_PER_MS = 1_000_000
 
 /** The valid results of each call. */
-const VALID_RESULTS: Readonly<Record<Call, readonly string[]>> = {
+const VALID_RESULTS: Readonly<Record<CallKind, readonly string[]>> = {
   acquire: ['granted', 'timed out', 'unavailable', 'aborted'],
   attempt: ['granted', 'busy', 'unavailable', 'aborted'],
   extend: ['extended', 'lost', 'unavailable'],
@@ -14,23 +14,23 @@ const VALID_RESULTS: Readonly<Record<Call, readonly string[]>> = {
 }
 
 /** Every call settles with a valid result, at the latest shortly after its time limit. */
-export class Calls {
+export class CallRule {
   /** Number of calls for each result. */
-  readonly answers: Record<string, number> = {}
-  readonly #pending = new Map<string, AskRecord>()
+  readonly resultCounts: Record<string, number> = {}
+  readonly #pending = new Map<string, InvocationRecord>()
   readonly #killed = new Set<string>()
 
-  see(event: HistoryEvent): string[] {
+  check(event: HistoryEvent): string[] {
     switch (event.kind) {
       case 'ask':
         // A process can still write records between its `killed` record and its death.
-        if (!this.#killed.has(processOf(event.holder))) this.#pending.set(event.holder, event)
+        if (!this.#killed.has(getProcessLabel(event.holder))) this.#pending.set(event.holder, event)
         return []
       case 'told':
         return this.#checkResult(event)
       case 'killed':
         this.#killed.add(event.process)
-        for (const holder of this.#pending.keys()) if (processOf(holder) === event.process) this.#pending.delete(holder)
+        for (const holder of this.#pending.keys()) if (getProcessLabel(holder) === event.process) this.#pending.delete(holder)
         return []
       default:
         return []
@@ -51,12 +51,12 @@ export class Calls {
     return [...this.#pending.values()].map((invocation) => `${formatCall(invocation)} was never settled`)
   }
 
-  #checkResult({ holder, answer, atNs }: ToldRecord): string[] {
+  #checkResult({ holder, answer, atNs }: CompletionRecord): string[] {
     const invocation = this.#pending.get(holder)
     // The process was killed during the call, or the call was already reported as hung.
     if (invocation === undefined) return []
     this.#pending.delete(holder)
-    this.answers[answer] = (this.answers[answer] ?? 0) + 1
+    this.resultCounts[answer] = (this.resultCounts[answer] ?? 0) + 1
     if (!VALID_RESULTS[invocation.call].includes(answer)) return [`${formatCall(invocation)} was told: ${answer}`]
     const tookMs = msSince(invocation, atNs)
     return tookMs > invocation.boundMs + HANG_THRESHOLD_MS
@@ -65,6 +65,7 @@ export class Calls {
   }
 }
 
-const msSince = ({ atNs }: AskRecord, nowNs: bigint): number => Math.round(Number(nowNs - atNs) / NS_PER_MS)
+const msSince = ({ atNs }: InvocationRecord, nowNs: bigint): number => Math.round(Number(nowNs - atNs) / NS_PER_MS)
 
-const formatCall = ({ call, names, holder, atNs }: AskRecord): string => `the ${call} of ${holder} on '${names.join("', '")}' at ${atNs}`
+const formatCall = ({ call, names, holder, atNs }: InvocationRecord): string =>
+  `the ${call} of ${holder} on '${names.join("', '")}' at ${atNs}`

@@ -1,21 +1,21 @@
 import type { HistoryEvent, WriteRecord } from '../history.js'
-import type { Holds } from './holds.js'
+import type { ExclusionRule } from './exclusion.js'
 
 /**
  * No write is accepted after a write with a higher token. This is checked independently of the resource's own decision. Where mutual
  * exclusion is guaranteed, the current holder also has the highest token, so none of its writes may be rejected.
  */
-export class Fence {
+export class FencingRule {
   writes = 0
-  refused = 0
+  rejected = 0
   readonly #maxTokens = new Map<string, number>()
 
   constructor(
-    private readonly exclusionRule: Holds,
+    private readonly exclusionRule: ExclusionRule,
     private readonly exclusive: boolean,
   ) {}
 
-  see(event: HistoryEvent): string[] {
+  check(event: HistoryEvent): string[] {
     return event.kind === 'write' ? this.#checkWrite(event) : []
   }
 
@@ -24,8 +24,8 @@ export class Fence {
     const maxToken = this.#maxTokens.get(name) ?? 0
     this.writes++
     if (!accepted) {
-      this.refused++
-      if (!this.exclusive || !this.exclusionRule.isInside(write)) return []
+      this.rejected++
+      if (!this.exclusive || !this.exclusionRule.isHolding(write)) return []
       return [`a write of ${holder} to '${name}' with token ${fencingToken} was refused while it was inside`]
     }
     this.#maxTokens.set(name, Math.max(maxToken, fencingToken))

@@ -1,6 +1,6 @@
 // @ts-check
 /** Acquires one lock and reports it. On the next message, acquires a second lock inside the first and reports the result. */
-import { args, leave, onMessage, send } from './channel.mjs'
+import { args, disconnect, onMessage, send } from './channel.mjs'
 
 const { createLocksmith } = await import('halocksmith')
 const { place: options, outer, inner } = args
@@ -20,4 +20,4 @@ try {
   send({ type: 'outcome', value: error.code, message: error.message, circle: cycle })
 }
 await locksmith.close()
-leave()
+disconnect()

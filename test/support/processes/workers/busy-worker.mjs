@@ -4,10 +4,10 @@
 import { statSync } from 'node:fs'
 import { createLocksmith } from 'halocksmith'
 import { BareRedis } from '../../../../scripts/bare-redis.mjs'
-import { inMode } from '../../mode.mjs'
+import { withModeOptions } from '../../mode.mjs'
 import { block } from './block.mjs'
-import { args, describeError, onMessage, send } from './channel.mjs'
-import { fencedWrite } from './witness.mjs'
+import { args, onMessage, send, serializeError } from './channel.mjs'
+import { fencedWrite } from './history-writer.mjs'
 
 /**
  * @typedef {object} BusyArgs
@@ -21,7 +21,7 @@ import { fencedWrite } from './witness.mjs'
  */
 
 const { locksmith: locksmithOptions, port, name, options, busyMs, untilFile, resource } = /** @type {BusyArgs} */ (args)
-const locksmith = createLocksmith(/** @type {any} */ (inMode(locksmithOptions)))
+const locksmith = createLocksmith(/** @type {any} */ (withModeOptions(locksmithOptions)))
 const resourceServer = await BareRedis.connect({ port })
 
 /** @param {any} lock */
@@ -30,7 +30,7 @@ function snapshot(lock) {
   try {
     lock.assertHeld()
   } catch (reason) {
-    error = describeError(reason)
+    error = serializeError(reason)
   }
   return { state: lock.state, aborted: lock.signal.aborted, held: error === undefined, error, atNs: process.hrtime.bigint() }
 }

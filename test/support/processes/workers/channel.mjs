@@ -43,7 +43,7 @@ export function onMessage(listener) {
 }
 
 /** Closes the IPC channel, so that this process exits as soon as nothing else keeps it alive. */
-export function leave() {
+export function disconnect() {
   isDetached = true
   process.disconnect()
 }
@@ -54,4 +54,4 @@ export function leave() {
  * @param {any} error
  * @returns {{ name: string, code: string | undefined, message: string }}
  */
-export const describeError = (error) => ({ name: `${error?.name}`, code: error?.code, message: `${error?.message ?? error}` })
+export const serializeError = (error) => ({ name: `${error?.name}`, code: error?.code, message: `${error?.message ?? error}` })

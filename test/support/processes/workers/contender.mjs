@@ -7,14 +7,14 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { subscribe } from 'node:diagnostics_channel'
 import { setTimeout as delay } from 'node:timers/promises'
-import { inMode } from '../../mode.mjs'
+import { withModeOptions } from '../../mode.mjs'
 import { Random } from '../../util/random.mjs'
-import { args, describeError, leave, onMessage, send } from './channel.mjs'
-import { lockClient } from './lock-client.mjs'
-import { acquireFrom, recipeFor, weightOf } from './recipes.mjs'
+import { args, disconnect, onMessage, send, serializeError } from './channel.mjs'
+import { createExternalClient } from './external-client.mjs'
+import { HistoryWriter } from './history-writer.mjs'
+import { HoldRecorder } from './hold-recorder.mjs'
+import { acquireFrom, getLockMode, getPrimitive } from './lock-specs.mjs'
 import { startSampling } from './sample.mjs'
-import { Stay } from './stay.mjs'
-import { Witness } from './witness.mjs'
 
 // The parent process handles Ctrl-C.
 process.on('SIGINT', () => {})
@@ -30,15 +30,15 @@ const RETRY_DELAY_MS = 20
 const WAIT_MS = /** @type {const} */ ([200, 3_000])
 const ABORT_MS = /** @type {const} */ ([0, 50])
 
-/** @typedef {import('../contender.js').Contended} Contended */
+/** @typedef {import('../contender.js').ContendedLock} Contended */
 
 /** @type {import('../contender.js').ContenderArgs} */
 const { source, label, seed, contended, claims, ttlMs, thinkMs, historyFile, sampled } = args
 // Start sampling first, so that all resources are tracked.
 const sample = sampled ? startSampling() : undefined
-const history = new Witness(historyFile)
-const { client, closeClient } = await lockClient(source)
-const locksmith = createLocksmith(inMode({ ...source.options, ...(client === undefined ? {} : { client }) }))
+const history = new HistoryWriter(historyFile)
+const { client, closeClient } = await createExternalClient(source)
+const locksmith = createLocksmith(withModeOptions({ ...source.options, ...(client === undefined ? {} : { client }) }))
 
 const choices = contended.flatMap((entry) => new Array(entry.weight).fill(entry))
 const stopping = new AbortController()
@@ -55,31 +55,31 @@ subscribe('halocksmith:waiting', (message) => {
   const { name } = /** @type {{ name: string }} */ (message)
   const call = currentCall.getStore()
   // A library timer may outlive the call that set it. Multi-name calls are skipped, because they wait for one name at a time.
-  if (call?.open && call.names.join() === name) history.note('queued', { holder: call.holder, name })
+  if (call?.open && call.names.join() === name) history.record('queued', { holder: call.holder, name })
 })
 
 /**
  * Makes a call, and records its invocation and its result.
  *
  * @template T
- * @param {{ holder: string, call: import('../../histories/history.js').Call, names: readonly string[], boundMs: number }} invocation
+ * @param {{ holder: string, call: import('../../histories/history.js').CallKind, names: readonly string[], boundMs: number }} invocation
  * @param {() => Promise<{ answer: string, value?: T }>} invoke
  * @returns {Promise<T | undefined>}
  */
 async function call(invocation, invoke) {
-  history.note('ask', invocation)
+  history.record('ask', invocation)
   const { holder, names } = invocation
   const context = { holder, names, open: true }
   const { answer, value } = await currentCall.run(context, () => invoke().catch((error) => ({ answer: toResult(error), value: undefined })))
   context.open = false
-  history.note('told', { holder, answer })
+  history.record('told', { holder, answer })
   return value
 }
 
 /** @param {unknown} error */
 function toResult(error) {
   if (error === ABORTED) return 'aborted'
-  const { name, code, message } = describeError(error)
+  const { name, code, message } = serializeError(error)
   return RESULTS_BY_CODE[code ?? ''] ?? `${name} ${code ?? 'without a code'}: ${message}`
 }
 
@@ -98,11 +98,11 @@ function write(name, holder, fencingToken) {
 }
 
 /** @param {number} ms how long to hold the lock; cut short when the contention stops */
-async function work(ms, /** @type {Stay} */ recorder) {
+async function work(ms, /** @type {HoldRecorder} */ recorder) {
   const endMs = performance.now() + ms
   for (let remainingMs = ms; remainingMs > 0 && !stopping.signal.aborted; remainingMs = endMs - performance.now()) {
     await delay(Math.min(remainingMs, LEASE_CHECK_MS), undefined, { signal: stopping.signal }).catch(() => {})
-    if (remainingMs > LEASE_CHECK_MS) recorder.look()
+    if (remainingMs > LEASE_CHECK_MS) recorder.recordValidity()
   }
 }
 
@@ -115,16 +115,16 @@ function createPlan(random) {
   const choice = /** @type {Contended} */ (random.pick(choices))
   const chance = random.next()
   const [attempts, aborts] = [chance < 0.2, chance > 0.85]
-  const waitMs = random.within(WAIT_MS)
-  const abortMs = random.within(ABORT_MS)
+  const waitMs = random.intInRange(WAIT_MS)
+  const abortMs = random.intInRange(ABORT_MS)
   return {
     choice,
     waitMs: attempts ? 0 : waitMs,
     abortMs: aborts ? abortMs : undefined,
     priority: random.next() < 0.05 ? 1 : 0,
-    holdMs: random.within(choice.holdMs),
+    holdMs: random.intInRange(choice.holdMs),
     extends: random.next() < 0.1,
-    thinkMs: random.within(thinkMs),
+    thinkMs: random.intInRange(thinkMs),
   }
 }
 
@@ -133,23 +133,23 @@ function createPlan(random) {
 /**
  * @param {string} holder
  * @param {Plan} plan
- * @returns {Promise<{ lock: any, stay: Stay } | undefined>} undefined if the lock was not acquired
+ * @returns {Promise<{ lock: any, stay: HoldRecorder } | undefined>} undefined if the lock was not acquired
  */
 async function claim(holder, { choice: { names, recipe }, waitMs, abortMs, priority }) {
   const abort = new AbortController()
   const timer = abortMs === undefined ? undefined : setTimeout(() => abort.abort(ABORTED), abortMs)
   const method = waitMs === 0 ? 'tryAcquire' : 'acquire'
   const options = { ttlMs, priority, signal: abort.signal, ...(waitMs > 0 && { waitMs }) }
-  const weight = weightOf(recipe)
+  const weight = getLockMode(recipe)
   const limit = getLimit(recipe)
   const invocation = { holder, call: waitMs === 0 ? 'attempt' : 'acquire', names, boundMs: waitMs, priority, limit }
   try {
     return await call(/** @type {any} */ (invocation), async () => {
-      const primitive = recipeFor(locksmith, names.length === 1 ? (names[0] ?? '') : [...names], recipe)
+      const primitive = getPrimitive(locksmith, names.length === 1 ? (names[0] ?? '') : [...names], recipe)
       const lock = await acquireFrom(primitive, method, recipe, options)
       if (lock === null) return { answer: 'busy' }
       const holds = names.map((name) => ({ name, holder, fencingToken: lock.fencingToken, ...weight, limit }))
-      return { answer: 'granted', value: { lock, stay: new Stay(lock, history, holds) } }
+      return { answer: 'granted', value: { lock, stay: new HoldRecorder(lock, history, holds) } }
     })
   } finally {
     clearTimeout(timer)
@@ -173,7 +173,7 @@ async function hold(holder, plan) {
   const { names, recipe } = plan.choice
   const writes = async () => {
     // The tokens of concurrent holders are not ordered, so only exclusive holders write.
-    if (weightOf(recipe).exclusive) await Promise.all(names.map((name) => write(name, holder, lock.fencingToken)))
+    if (getLockMode(recipe).exclusive) await Promise.all(names.map((name) => write(name, holder, lock.fencingToken)))
   }
   const extend = async () => {
     await lock.extend()
@@ -230,7 +230,7 @@ onMessage(async ({ type, id, accepted, waitMs, file }) => {
   } else if (type === 'go') {
     contending = Promise.all(Array.from({ length: claims }, (_, i) => contend(i)))
   } else if (type === 'turn') {
-    history.turnTo(file)
+    history.switchTo(file)
     send({ type: 'turned' })
   } else if (type === 'sample') {
     send({ type: 'sampled', sample: sample?.() })
@@ -246,7 +246,7 @@ onMessage(async ({ type, id, accepted, waitMs, file }) => {
     await closeClient()
     stage = 'everything was closed'
     history.close()
-    leave()
+    disconnect()
   }
 })
 // Connect and warm up the code before the contention starts. The server may already be failing, which is expected.

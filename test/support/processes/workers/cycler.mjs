@@ -6,7 +6,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { createLocksmith } from 'halocksmith'
-import { inMode } from '../../mode.mjs'
+import { withModeOptions } from '../../mode.mjs'
 import { args, send } from './channel.mjs'
 
 process.on('warning', (warning) => {
@@ -14,7 +14,7 @@ process.on('warning', (warning) => {
   if (code?.startsWith('HALOCKSMITH_')) send({ type: 'warning', code, message })
 })
 
-const locksmith = createLocksmith(inMode(args.locksmith))
+const locksmith = createLocksmith(withModeOptions(args.locksmith))
 for (;;) {
   try {
     const lock = await locksmith.acquire(args.name, { waitMs: 2_000 })

@@ -1,14 +1,14 @@
 // @ts-check
 /** Runs acquire/release cycles with many concurrent claims in one process, and optionally records each hold in a history file. */
 import { setTimeout as delay } from 'node:timers/promises'
-import { describeError } from './channel.mjs'
-import { acquireFrom, recipeFor, weightOf } from './recipes.mjs'
-import { Witness } from './witness.mjs'
+import { serializeError } from './channel.mjs'
+import { HistoryWriter } from './history-writer.mjs'
+import { acquireFrom, getLockMode, getPrimitive } from './lock-specs.mjs'
 
 /**
  * @typedef {object} CycleJob
  * @property {string[]} names each claim uses them round-robin
- * @property {import('./recipes.mjs').Recipe} [recipe] default: `locksmith.acquire()`
+ * @property {import('./lock-specs.mjs').LockSpec} [recipe] default: `locksmith.acquire()`
  * @property {object} [options] passed to every acquire
  * @property {number} [claims] number of concurrent claims; default 1
  * @property {number} [cycles] total for all claims; default unlimited
@@ -40,7 +40,7 @@ const RETRY_DELAY_MS = 10
 export async function runCycles(locksmith, job, stop) {
   const { names, recipe, options = {}, claims = 1, cycles = Infinity, forMs = Infinity, workMs = 0, thinkMs = 0 } = job
   if (cycles === Infinity && forMs === Infinity) throw new Error('cycles or forMs must be given, or it never ends')
-  const history = job.witnessFile === undefined ? undefined : new Witness(job.witnessFile)
+  const history = job.witnessFile === undefined ? undefined : new HistoryWriter(job.witnessFile)
   const startMs = performance.now()
   /** @type {CycleReport} */
   const report = { cycles: new Array(claims).fill(0), waitsMs: [], lost: 0, failures: [], elapsedMs: 0 }
@@ -52,9 +52,9 @@ export async function runCycles(locksmith, job, stop) {
    */
   async function cycle(claim, name) {
     const requestedMs = performance.now()
-    const lock = await acquireFrom(recipeFor(locksmith, name, recipe), 'acquire', recipe, { ...options, signal: stop })
+    const lock = await acquireFrom(getPrimitive(locksmith, name, recipe), 'acquire', recipe, { ...options, signal: stop })
     report.waitsMs.push(performance.now() - requestedMs)
-    const hold = { name, holder: `${process.pid}.${claim}`, fencingToken: lock.fencingToken, ...weightOf(recipe) }
+    const hold = { name, holder: `${process.pid}.${claim}`, fencingToken: lock.fencingToken, ...getLockMode(recipe) }
     let isHeld = true
     const endHold = () => {
       if (isHeld) history?.leave(hold)
@@ -82,7 +82,7 @@ export async function runCycles(locksmith, job, stop) {
         if (thinkMs > 0) await delay(thinkMs)
       } catch (error) {
         if (stop.aborted) return
-        if (report.failures.length < MAX_FAILURES) report.failures.push(describeError(error))
+        if (report.failures.length < MAX_FAILURES) report.failures.push(serializeError(error))
         await delay(RETRY_DELAY_MS)
       }
     }

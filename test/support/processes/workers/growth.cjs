@@ -107,7 +107,7 @@ async function main() {
       leases: keeper.byId.size,
       due: keeper.due.size,
       checks: room.lines.checks.size,
-      releasing: holding.releasing.size,
+      releasing: holding.pendingReleases.size,
     },
     newListeners: countListeners() - listenersBefore,
     active: process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout' || kind === 'Immediate'),

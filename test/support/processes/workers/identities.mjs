@@ -10,7 +10,7 @@ import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
 import { createLocksmith } from 'halocksmith'
-import { inMode } from '../../mode.mjs'
+import { withModeOptions } from '../../mode.mjs'
 
 const ORPHAN_LIFETIME_MS = 10_000
 const FILE = fileURLToPath(import.meta.url)
@@ -23,7 +23,7 @@ const FILE = fileURLToPath(import.meta.url)
  * @returns {Role}
  */
 function serve(options, reply) {
-  const locksmith = createLocksmith(/** @type {any} */ (inMode(options)))
+  const locksmith = createLocksmith(/** @type {any} */ (withModeOptions(options)))
   /** @type {Map<string, any>} */
   const held = new Map()
   /** @type {Record<string, (params: any) => unknown>} */

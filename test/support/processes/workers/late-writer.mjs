@@ -4,7 +4,7 @@
 import { createClient } from '@redis/client'
 import { createLocksmith } from 'halocksmith'
 import { fence } from 'halocksmith/fence'
-import { args, describeError, onMessage, send } from './channel.mjs'
+import { args, onMessage, send, serializeError } from './channel.mjs'
 
 const { url, name, key } = args
 const client = await createClient({ url })
@@ -18,7 +18,7 @@ onMessage(({ type }) => {
     .set(key, 'late')
     .then(
       (applied) => send({ type: 'wrote', applied, state: lock.state }),
-      (error) => send({ type: 'wrote', error: describeError(error) }),
+      (error) => send({ type: 'wrote', error: serializeError(error) }),
     )
 })
 send({ type: 'holds', fencingToken: lock.fencingToken })

@@ -3,24 +3,24 @@
  * A leader election candidate that records when it leads. Its callback returns when the lock's signal aborts. It exits on request:
  * `{ type: 'stop' }` aborts the signal passed to `lead()`, and `{ type: 'close' }` closes the locksmith.
  */
-import { inMode } from '../../mode.mjs'
-import { args, leave, onMessage, send } from './channel.mjs'
-import { Stay } from './stay.mjs'
-import { Witness } from './witness.mjs'
+import { withModeOptions } from '../../mode.mjs'
+import { args, disconnect, onMessage, send } from './channel.mjs'
+import { HistoryWriter } from './history-writer.mjs'
+import { HoldRecorder } from './hold-recorder.mjs'
 
 const LEASE_CHECK_MS = 100
 
 const { createLocksmith } = await import('halocksmith')
 const { name, label, options, historyFile } = args
-const locksmith = createLocksmith(inMode(args.locksmith))
-const history = new Witness(historyFile)
+const locksmith = createLocksmith(withModeOptions(args.locksmith))
+const history = new HistoryWriter(historyFile)
 const stopping = new AbortController()
 
 /** @param {any} lock */
 async function run(lock) {
   const { fencingToken, signal } = lock
-  const recorder = new Stay(lock, history, [{ name, holder: `${label}.1`, fencingToken, permits: 1, exclusive: true }])
-  const checkTimer = setInterval(() => recorder.look(), LEASE_CHECK_MS)
+  const recorder = new HoldRecorder(lock, history, [{ name, holder: `${label}.1`, fencingToken, permits: 1, exclusive: true }])
+  const checkTimer = setInterval(() => recorder.recordValidity(), LEASE_CHECK_MS)
   send({ type: 'leads', fencingToken })
   if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve))
   clearInterval(checkTimer)
@@ -41,4 +41,4 @@ try {
 }
 await locksmith.close()
 history.close()
-leave()
+disconnect()

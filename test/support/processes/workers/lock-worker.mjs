@@ -6,16 +6,16 @@
 
 import { writeFileSync } from 'node:fs'
 import { BareRedis } from '../../../../scripts/bare-redis.mjs'
-import { inMode } from '../../mode.mjs'
+import { withModeOptions } from '../../mode.mjs'
 import { block } from './block.mjs'
-import { args, describeError, leave, onMessage, send } from './channel.mjs'
+import { args, disconnect, onMessage, send, serializeError } from './channel.mjs'
 import { runCycles } from './cycles.mjs'
+import { fencedWrite } from './history-writer.mjs'
+import { acquireFrom, getPrimitive } from './lock-specs.mjs'
 import { suspendLongTimers } from './long-timers.mjs'
-import { acquireFrom, recipeFor } from './recipes.mjs'
-import { fencedWrite } from './witness.mjs'
 
 const { createLocksmith } = await import(args.module ?? 'halocksmith')
-const locksmith = createLocksmith(args.module ? args.locksmith : inMode(args.locksmith))
+const locksmith = createLocksmith(args.module ? args.locksmith : withModeOptions(args.locksmith))
 
 /** @type {Map<string, any>} */
 const held = new Map()
@@ -44,7 +44,7 @@ function track(handle, lock) {
   const atNs = now()
   held.set(handle, lock)
   const { fencingToken, name, names, signal } = lock
-  const reportLoss = () => send({ type: 'lost', handle, fencingToken, atNs: now(), error: describeError(signal.reason) })
+  const reportLoss = () => send({ type: 'lost', handle, fencingToken, atNs: now(), error: serializeError(signal.reason) })
   if (signal.aborted) reportLoss()
   else signal.addEventListener('abort', reportLoss, { once: true })
   return { handle, fencingToken, name, names, state: lock.state, remainingMs: lock.remainingMs, atNs }
@@ -60,7 +60,7 @@ function snapshot(handle) {
   try {
     lock.assertHeld()
   } catch (reason) {
-    error = describeError(reason)
+    error = serializeError(reason)
   }
   return { state, remainingMs, aborted: signal.aborted, held: error === undefined, error, atNs }
 }
@@ -73,7 +73,7 @@ async function acquire(method, { handle = `#${++lastHandle}`, name, recipe, opti
   const controller = new AbortController()
   pending.set(handle, controller)
   try {
-    const lock = await acquireFrom(recipeFor(locksmith, name, recipe), method, recipe, { ...options, signal: controller.signal })
+    const lock = await acquireFrom(getPrimitive(locksmith, name, recipe), method, recipe, { ...options, signal: controller.signal })
     return lock && track(handle, lock)
   } finally {
     pending.delete(handle)
@@ -95,7 +95,7 @@ const methods = {
   forceRelease: ({ name }) => locksmith.forceRelease(name),
   close: () => locksmith.close(),
   forget: ({ handle }) => void held.delete(handle),
-  leave,
+  leave: disconnect,
   exit: () => process.exit(),
 
   suspendLongTimers: ({ suspended }) => suspendLongTimers(suspended),
@@ -109,11 +109,11 @@ const methods = {
     return snapshot(handle)
   },
 
-  startProbe: ({ handle, everyMs = 1 }) => {
+  startSampling: ({ handle, everyMs = 1 }) => {
     const samples = /** @type {object[]} */ ([snapshot(handle)])
     probes.set(handle, { samples, timer: setInterval(() => samples.push(snapshot(handle)), everyMs) })
   },
-  stopProbe: ({ handle }) => {
+  stopSampling: ({ handle }) => {
     const probe = probes.get(handle)
     clearInterval(probe?.timer)
     probes.delete(handle)
@@ -143,7 +143,7 @@ onMessage(async ({ type, id, method, params }) => {
     if (!call) throw new Error(`a lock worker has no method '${method}'`)
     send({ type: 'result', id, value: await call(params ?? {}) })
   } catch (error) {
-    send({ type: 'result', id, error: describeError(error) })
+    send({ type: 'result', id, error: serializeError(error) })
   }
 })
 send({ type: 'ready' })

@@ -4,11 +4,11 @@
  * its signal aborts, and returns on request or after `workMs`.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import { inMode } from '../../mode.mjs'
-import { args, describeError, leave, onMessage, send } from './channel.mjs'
+import { withModeOptions } from '../../mode.mjs'
+import { args, disconnect, onMessage, send, serializeError } from './channel.mjs'
 
 const { createLocksmith } = await import('halocksmith')
-const locksmith = createLocksmith(inMode(args.locksmith))
+const locksmith = createLocksmith(withModeOptions(args.locksmith))
 const now = () => process.hrtime.bigint()
 
 /** Functions that end the running callbacks. @type {Set<(failure?: string) => void>} */
@@ -45,7 +45,7 @@ async function handleRequest({ id, method, name, options, callers, workMs }) {
   const calls = Array.from({ length: callers }, () =>
     call().then(
       (/** @type {any} */ value) => count({ value }),
-      (/** @type {unknown} */ error) => count({ error: describeError(error) }),
+      (/** @type {unknown} */ error) => count({ error: serializeError(error) }),
     ),
   )
   await Promise.all(calls)
@@ -64,7 +64,7 @@ onMessage(async (message) => {
   } else if (message.type === 'close') {
     await locksmith.close(message.options)
     send({ type: 'closed', atNs: now() })
-    leave()
+    disconnect()
   }
 })
 // Connect before reporting readiness. When many processes start at once, the first query may time out, so retry.

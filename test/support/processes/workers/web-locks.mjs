@@ -6,15 +6,15 @@
  */
 
 import { createLocksmith } from 'halocksmith'
-import { inMode } from '../../mode.mjs'
-import { args, describeError, onMessage, send } from './channel.mjs'
+import { withModeOptions } from '../../mode.mjs'
+import { args, onMessage, send, serializeError } from './channel.mjs'
 
-const navigator = { locks: createLocksmith(/** @type {any} */ (inMode(args.locksmith))).locks }
+const navigator = { locks: createLocksmith(/** @type {any} */ (withModeOptions(args.locksmith))).locks }
 
 /** @type {Map<string, () => void>} */
 const resolvers = new Map()
 
-process.on('unhandledRejection', (error) => send({ type: 'unhandled', error: describeError(error) }))
+process.on('unhandledRejection', (error) => send({ type: 'unhandled', error: serializeError(error) }))
 
 onMessage(({ type, id, name, options }) => {
   if (type === 'end') return resolvers.get(id)?.()
@@ -25,6 +25,6 @@ onMessage(({ type, id, name, options }) => {
     })
     .then(
       (value) => send({ type: 'settled', id, value }),
-      (error) => send({ type: 'settled', id, error: describeError(error) }),
+      (error) => send({ type: 'settled', id, error: serializeError(error) }),
     )
 })

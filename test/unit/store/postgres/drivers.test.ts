@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { driverOf } from '../../../../src/store/postgres/drivers.js'
+import { createDriverForClient } from '../../../../src/store/postgres/drivers.js'
 
 test('closes the connection if the server rejects its first statement', async () => {
   const destroy = vi.fn()
@@ -12,7 +12,7 @@ test('closes the connection if the server rejects its first statement', async ()
     readonly end = async () => {}
     readonly query = () => Promise.reject(new Error('canceling statement due to statement timeout'))
   }
-  const connecting = driverOf({ options: {}, Client })?.connect({ notified: () => {}, ended: () => {} })
+  const connecting = createDriverForClient({ options: {}, Client })?.connect({ onNotification: () => {}, onClosed: () => {} })
   await expect(connecting).rejects.toThrow('statement timeout')
   expect(destroy).toHaveBeenCalledOnce()
 })

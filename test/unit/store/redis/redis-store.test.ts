@@ -3,8 +3,8 @@ import { replyError } from '../../../../src/store/redis/clients/client.js'
 import { RedisStore, type RedisStoreOptions } from '../../../../src/store/redis/redis-store.js'
 import { FakeClock } from '../../../../src/testing/fake-clock.js'
 import { FakeClient } from '../../../support/clients/fake-client.js'
-import { turn } from '../../../support/store/fake-store.js'
-import { makeListener } from '../../../support/store/session-listener.js'
+import { flushPromises } from '../../../support/store/fake-store.js'
+import { createSpyListener } from '../../../support/store/session-listener.js'
 
 const SESSION = 'AAAAAAAAAAAAAAAAAAAAAA'
 const CLAIM = {
@@ -43,9 +43,9 @@ afterEach(() => {
 
 /** Subscribes a session and replies to the store's INFO memory check. */
 async function listen(memory: string | Error = 'maxmemory:0\r\nmaxmemory_policy:noeviction\r\n') {
-  const listener = makeListener()
+  const listener = createSpyListener()
   const leave = await store.listen(SESSION, listener)
-  await turn()
+  await flushPromises()
   const info = client.take('INFO')
   await (memory instanceof Error ? info.fail(memory) : info.reply(memory))
   return { listener, leave }
@@ -53,7 +53,7 @@ async function listen(memory: string | Error = 'maxmemory:0\r\nmaxmemory_policy:
 
 /** Replies to the next script call, which has one operation, and returns the key and that operation. */
 async function replyWith(reply: unknown): Promise<string[]> {
-  await turn()
+  await flushPromises()
   const call = client.take('EVALSHA')
   await call.reply(typeof reply === 'string' ? `5000000\n${reply}` : ['5000000', reply])
   return [call.args[3] as string, call.args[4] as string]
@@ -110,7 +110,7 @@ describe('foreign data under a lock key', () => {
     await client.take('TYPE').reply('hash')
     await client.take('TYPE').reply('list')
     await failing
-    expect(client.open).toEqual([])
+    expect(client.pending).toEqual([])
   })
 
   test("is reported with the server's error if TYPE is not permitted", async () => {
@@ -125,7 +125,7 @@ describe('foreign data under a lock key', () => {
 
   test('does not stop a query of all names from reporting the other names', async () => {
     const querying = store.query({})
-    await turn()
+    await flushPromises()
     await client.take('SCAN').reply(['0', ['p:{a}', 'p:{b}']])
     const call = client.take('EVALSHA')
     await call.reply(['5000000', WRONGTYPE, EMPTY_INSPECT_REPLY])
@@ -137,7 +137,7 @@ describe('foreign data under a lock key', () => {
 describe('a query', () => {
   test('of all names scans the keys and inspects each name once', async () => {
     const querying = store.query({ prefix: 'a' })
-    await turn()
+    await flushPromises()
     const scan = client.take('SCAN')
     expect(scan.args).toEqual(['SCAN', '0', 'MATCH', 'p:{a*}', 'COUNT', '1000'])
     await scan.reply(['17', ['p:{ab}', 'p:{ab}:queue', 'p:{a}', 'p:{b}']])
@@ -152,10 +152,10 @@ describe('a query', () => {
 
   test('of many names inspects them in chunks, so that no request times out', async () => {
     const querying = store.query({})
-    await turn()
+    await flushPromises()
     await client.take('SCAN').reply(['0', Array.from({ length: 1_500 }, (_, i) => `p:{${i}}`)])
     const chunkSizes = []
-    for (let calls = client.open.length; calls > 0; calls = client.open.length) {
+    for (let calls = client.pending.length; calls > 0; calls = client.pending.length) {
       const sent = Array.from({ length: calls }, () => client.take('EVALSHA'))
       const names = sent.map(({ args }) => Number(args[2]))
       chunkSizes.push(names.reduce((sum, count) => sum + count, 0))
@@ -174,7 +174,7 @@ describe('a query', () => {
     const querying = store.query({ name: 'k' })
     expect(await replyWith(EMPTY_INSPECT_REPLY)).toEqual(['p:{k}', 'Q'])
     await querying
-    expect(client.open).toEqual([])
+    expect(client.pending).toEqual([])
   })
 })
 
@@ -195,9 +195,9 @@ describe('warnings', () => {
   test('sends client warnings to each session, and checks the server only once', async () => {
     client.warnings = [{ code: 'KEY_PREFIX', message: 'it has a prefix' }]
     const { listener } = await listen('maxmemory:1\r\nmaxmemory_policy:allkeys-lru\r\n')
-    const later = makeListener()
+    const later = createSpyListener()
     await store.listen('BBBBBBBBBBBBBBBBBBBBBB', later)
-    expect(client.open).toEqual([])
+    expect(client.pending).toEqual([])
     const codes = (sessionListener: typeof listener) => sessionListener.warning.mock.calls.map(([code]) => code).sort()
     expect(codes(later)).toEqual(['EVICTION', 'KEY_PREFIX'])
     expect(codes(listener)).toContain('EVICTION')
@@ -220,7 +220,7 @@ describe('the connection', () => {
     const { leave } = await listen()
     await leave()
     await store.close()
-    expect([client.closed, client.watchers.size, clock.pending, client.keepsAlive]).toEqual([1, 0, 0, false])
+    expect([client.closeCount, client.watchers.size, clock.pending, client.keepsAlive]).toEqual([1, 0, 0, false])
     await expect(store.renew('k', 's.1', 500)).rejects.toMatchObject({ kind: 'refused' })
   })
 
@@ -232,9 +232,9 @@ describe('the connection', () => {
   })
 
   test('sets hasAnswered after the first reply', async () => {
-    expect(store.hasAnswered).toBe(false)
+    expect(store.hasResponded).toBe(false)
     void store.renew('k', 's.1', 500)
     await replyWith('1')
-    expect(store.hasAnswered).toBe(true)
+    expect(store.hasResponded).toBe(true)
   })
 })

@@ -4,7 +4,7 @@ import { scriptFor } from '../../../../src/store/redis/script.js'
 import { batch, setnx } from '../../../../src/store/redis/scripts.generated.js'
 
 const SETTINGS = { inboxPrefix: 'p:inbox:', claimWindowMs: 5_000, waiterLifeMs: 10_000, oldPrefix: undefined, protocol: 'queue' } as const
-const NAMES = 'INBOX, CLAIM_WINDOW, WAITER_LIFE, OLD_PREFIX, VOTER'
+const NAMES = 'INBOX, CLAIM_WINDOW, WAITER_TTL, V2_PREFIX, VOTER'
 
 test('prepends the store settings to the script', () => {
   const { source } = scriptFor(SETTINGS)

@@ -5,9 +5,9 @@
  */
 
 import type { ChannelListener, ClientError, NodeCommand } from '../client.js'
-import { ownersIn } from '../common/cluster-slots.js'
-import { asText, GlideAdapter, type Question } from './client.js'
-import { BYTES, glideError } from './wire.js'
+import { parseClusterSlots } from '../shared/cluster/cluster-slots.js'
+import { decodeReply, GlideAdapter, type ProbeCommand } from './client.js'
+import { BYTES_DECODER, translateGlideError } from './library.js'
 
 const ANY = 'randomNode'
 
@@ -16,50 +16,50 @@ export class GlideClusterAdapter extends GlideAdapter {
   readonly isCluster = true
 
   /** Does nothing, because a Cluster has only one database. */
-  override keepDatabase(): void {}
+  override pinDatabase(): void {}
 
   override command(args: readonly string[], key?: string): Promise<unknown> {
-    const options = { decoder: BYTES, route: routeTo(key) }
+    const options = { decoder: BYTES_DECODER, route: routeTo(key) }
     return this.send(args, options, (error) => {
-      throw this.explain(error, questionTo(key))
+      throw this.translateError(error, questionTo(key))
     })
   }
 
   /** Asks the Cluster, because GLIDE does not show its own list. */
   async primaries(): Promise<readonly NodeCommand[]> {
-    const owners = ownersIn(await this.command(['CLUSTER', 'SLOTS']), this.seed)
+    const owners = parseClusterSlots(await this.command(['CLUSTER', 'SLOTS']), this.seed)
     const addresses = new Set(owners?.filter((owner) => owner !== undefined))
     return Array.from(addresses, (address) => {
       const [host, port] = [address.slice(0, address.lastIndexOf(':')), Number(address.slice(address.lastIndexOf(':') + 1))]
-      const options = { decoder: BYTES, route: { type: 'routeByAddress', host, port } }
-      return (args) => this.client.customCommand(args, options).then(asText, (error) => Promise.reject(glideError(error)))
+      const options = { decoder: BYTES_DECODER, route: { type: 'routeByAddress', host, port } }
+      return (args) => this.client.customCommand(args, options).then(decodeReply, (error) => Promise.reject(translateGlideError(error)))
     })
   }
 
   subscribeSharded(channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
-    return this.hear('sharded', channel, listener)
+    return this.subscribeChannel('sharded', channel, listener)
   }
 
   override reconnect(key?: string): void {
-    this.suspect(questionTo(key))
+    this.startProbing(questionTo(key))
   }
 
   /** Ignores a reported loss, which is about one node only. GLIDE goes on with the others. */
-  protected override suspect(question: Question = questionTo()): void {
-    super.suspect(question)
+  protected override startProbing(question: ProbeCommand = questionTo()): void {
+    super.startProbing(question)
   }
 
   /** Asks any node, because the others may be up. */
-  protected override unanswered(error: ClientError): void {
+  protected override onProbeFailed(error: ClientError): void {
     this.client.customCommand(['PING'], { route: ANY }).then(
       () => {},
-      (alike) => (glideError(alike).code === 'REPLY' ? undefined : this.goDown(error)),
+      (alike) => (translateGlideError(alike).code === 'REPLY' ? undefined : this.markDown(error)),
     )
   }
 
   /** Always tells the watchers: claims on that node may have missed messages, although the Cluster was never down. */
-  protected override goUp(): void {
-    super.goUp(true)
+  protected override markUp(): void {
+    super.markUp(true)
   }
 
   private get seed(): string {
@@ -69,7 +69,7 @@ export class GlideClusterAdapter extends GlideAdapter {
 }
 
 /** A command with a key, if there is one: only then GLIDE finds out which node has taken the place of a lost one. */
-function questionTo(key?: string): Question {
+function questionTo(key?: string): ProbeCommand {
   return { args: key === undefined ? ['PING'] : ['TYPE', key], options: { route: routeTo(key) } }
 }
 

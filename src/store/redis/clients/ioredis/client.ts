@@ -5,17 +5,17 @@
  * switched off, some promises never settle.
  */
 
-import { systemClock } from '../../../../util/clock.js'
+import { systemClock } from '../../../../util/time/clock.js'
 import type { ClientWarning } from '../client.js'
-import { keyPrefixWarning } from '../common/caller-client.js'
-import { CallerServer } from '../common/caller-server.js'
-import type { Wire, WireEvents } from '../common/wire.js'
-import { type IoredisClient, IoredisWire } from './wire.js'
+import type { Transport, TransportEvents } from '../shared/connection/transport.js'
+import { keyPrefixWarning } from '../shared/external/external-client.js'
+import { ExternalServerClient } from '../shared/external/external-server-client.js'
+import { type IoredisClient, IoredisTransport } from './transport.js'
 
 /** During a failover, a new connection may lead to the old primary again. So tell the library no more often than this. */
 const TELL_EVERY_MS = 1_000
 
-export class IoredisAdapter extends CallerServer {
+export class IoredisAdapter extends ExternalServerClient {
   readonly library = 'ioredis'
   override readonly warnings: readonly ClientWarning[]
   /** When the library was last told that the server is no primary. */
@@ -23,18 +23,18 @@ export class IoredisAdapter extends CallerServer {
 
   constructor(private readonly client: IoredisClient) {
     super(client, client.options.keyPrefix)
-    this.warnings = warningsOf(client.options)
-    this.listen('ready', () => this.returned())
+    this.warnings = getIoredisWarnings(client.options)
+    this.listen('ready', () => this.onConnected())
     this.listen('error', (error: unknown) => {
-      this.lastError = error
+      this.lastLibraryError = error
     })
     // Emitted for each failed attempt, and for each lost connection.
-    this.listen('close', () => this.gone())
-    this.listen('end', () => this.gone())
+    this.listen('close', () => this.onDisconnected())
+    this.listen('end', () => this.onDisconnected())
   }
 
-  override get follows(): boolean {
-    return Boolean(this.client.options.sentinels) || super.follows
+  override get followsPrimary(): boolean {
+    return Boolean(this.client.options.sentinels) || super.followsPrimary
   }
 
   /** Connects a client that was made with `lazyConnect`: the library would do that at its first command. */
@@ -54,14 +54,14 @@ export class IoredisAdapter extends CallerServer {
    * never sees them. This sends a command that fails on a replica, and changes nothing on a primary. If the library does not connect anew
    * after that, we do.
    */
-  override lookAgain(replyCode?: string, key?: string): void {
+  override refreshTopology(replyCode?: string, key?: string): void {
     const { options, stream } = this.client
     const nowMs = systemClock.now()
-    if (!options.reconnectOnError || key === undefined || !this.isReady) return super.lookAgain(replyCode, key)
+    if (!options.reconnectOnError || key === undefined || !this.isReady) return super.refreshTopology(replyCode, key)
     if (nowMs < this.toldAtMs + TELL_EVERY_MS) return
     this.toldAtMs = nowMs
     this.client.call('HDEL', key, '').catch(() => {
-      if (stream?.writableEnded !== true) super.lookAgain(replyCode, key)
+      if (stream?.writableEnded !== true) super.refreshTopology(replyCode, key)
     })
   }
 
@@ -80,20 +80,20 @@ export class IoredisAdapter extends CallerServer {
     return this.client.status !== 'end'
   }
 
-  protected get configured(): number {
+  protected get configuredDatabase(): number {
     return this.client.options.db ?? 0
   }
 
-  protected get selected(): number | undefined {
+  protected get selectedDatabase(): number | undefined {
     return this.client.condition?.select
   }
 
-  protected makeWire(events: WireEvents, attemptMs: number): Wire {
-    return new IoredisWire(this.client, events, attemptMs)
+  protected createTransport(events: TransportEvents, attemptMs: number): Transport {
+    return new IoredisTransport(this.client, events, attemptMs)
   }
 }
 
-export function warningsOf({ keyPrefix, sentinels, failoverDetector }: IoredisClient['options']): ClientWarning[] {
+export function getIoredisWarnings({ keyPrefix, sentinels, failoverDetector }: IoredisClient['options']): ClientWarning[] {
   const warnings = keyPrefixWarning('the ioredis client has keyPrefix', keyPrefix)
   if (sentinels && !failoverDetector) {
     const message =

@@ -5,11 +5,11 @@
  */
 
 import { ClientError, type ClientWarning } from '../client.js'
-import { CallerCluster } from '../common/caller-cluster.js'
-import type { ClusterMap, ClusterNode } from '../common/cluster-map.js'
-import type { Wire, WireEvents } from '../common/wire.js'
-import { warningsOf } from './client.js'
-import { type IoredisClient, IoredisWire } from './wire.js'
+import type { ClusterMap, ClusterNode } from '../shared/cluster/cluster-map.js'
+import type { Transport, TransportEvents } from '../shared/connection/transport.js'
+import { ExternalClusterClient } from '../shared/external/external-cluster-client.js'
+import { getIoredisWarnings } from './client.js'
+import { type IoredisClient, IoredisTransport } from './transport.js'
 
 /** The part of an ioredis Cluster that is used here. */
 export interface IoredisCluster {
@@ -26,7 +26,7 @@ export interface IoredisCluster {
 
 type NodeClient = IoredisClient & { readonly options: { readonly host?: string; readonly port?: number } }
 
-export class IoredisClusterAdapter extends CallerCluster {
+export class IoredisClusterAdapter extends ExternalClusterClient {
   readonly library = 'ioredis cluster'
   override readonly warnings: readonly ClientWarning[]
   readonly map: ClusterMap
@@ -35,23 +35,23 @@ export class IoredisClusterAdapter extends CallerCluster {
 
   constructor(private readonly cluster: IoredisCluster) {
     super(cluster, cluster.options.keyPrefix)
-    this.warnings = warningsOf(cluster.options)
+    this.warnings = getIoredisWarnings(cluster.options)
     this.map = {
-      primaryOf: (slot) => this.nodeAt(cluster.slots[slot]?.[0]),
-      nodeAt: (address) => this.nodeAt(address),
+      getPrimary: (slot) => this.nodeAt(cluster.slots[slot]?.[0]),
+      getNode: (address) => this.nodeAt(address),
       primaries: () => cluster.nodes('master').map((client) => this.nodeOf(client)),
       refresh: () => this.refresh(),
     }
-    this.listen('ready', () => this.looked())
-    this.listen('refresh', () => this.looked())
-    this.listen('+node', () => this.lookLater())
-    this.listen('-node', () => this.lookLater())
+    this.listen('ready', () => this.onSlotsReloaded())
+    this.listen('refresh', () => this.onSlotsReloaded())
+    this.listen('+node', () => this.scheduleRefresh())
+    this.listen('-node', () => this.scheduleRefresh())
     this.listen('node error', (error: unknown) => {
-      this.lastError = error
-      this.lookLater()
+      this.lastLibraryError = error
+      this.scheduleRefresh()
     })
-    this.listen('close', () => this.tellDown())
-    this.listen('end', () => this.tellDown())
+    this.listen('close', () => this.emitDown())
+    this.listen('end', () => this.emitDown())
     this.known = this.owners()
   }
 
@@ -69,10 +69,10 @@ export class IoredisClusterAdapter extends CallerCluster {
     return this.cluster.status !== 'end'
   }
 
-  protected wireTo(address: string, events: WireEvents, attemptMs: number): Wire {
+  protected createTransport(address: string, events: TransportEvents, attemptMs: number): Transport {
     const client = this.clientAt(address)
     if (client === undefined) throw new ClientError('CONNECTION', `${address} is no longer a node of the Cluster`)
-    return new IoredisWire(client, events, attemptMs)
+    return new IoredisTransport(client, events, attemptMs)
   }
 
   private clientAt(address: string): NodeClient | undefined {
@@ -85,22 +85,22 @@ export class IoredisClusterAdapter extends CallerCluster {
   }
 
   private nodeOf(client: NodeClient): ClusterNode {
-    return this.guarded(client, addressOf(client), (one) => new Node(one))
+    return this.getFallbackNode(client, addressOf(client), (one) => new IoredisClusterNode(one))
   }
 
   /** Resolves when the library has read the map. Its event `refresh` leads to `looked`. */
-  protected look(): Promise<void> {
+  protected reloadSlots(): Promise<void> {
     return new Promise((resolve) => this.cluster.refreshSlotsCache(() => resolve()))
   }
 
   /** The library reads the map all the time. Claims ask again only after a change. */
-  protected looked(): void {
+  protected onSlotsReloaded(): void {
     const owners = this.owners()
     if (owners !== this.known) {
       this.known = owners
-      this.mapChanged()
+      this.onMapChanged()
     }
-    if (!this.isWhole()) this.lookLater()
+    if (!this.isWhole()) this.scheduleRefresh()
   }
 
   private isWhole(): boolean {
@@ -125,7 +125,7 @@ function addressOf({ options }: NodeClient): string {
   return `${options.host ?? '127.0.0.1'}:${options.port ?? 6379}`
 }
 
-class Node implements ClusterNode {
+class IoredisClusterNode implements ClusterNode {
   readonly address: string
 
   constructor(private readonly client: NodeClient) {

@@ -6,10 +6,10 @@
  */
 
 import { ClientError, type ClientWarning, type WakeKind } from '../client.js'
-import { keyPrefixWarning } from '../common/caller-client.js'
-import { CallerServer } from '../common/caller-server.js'
-import { KEEP_ALIVE_MS } from '../common/silence.js'
-import type { Wire, WireEvents } from '../common/wire.js'
+import { TCP_KEEP_ALIVE_MS } from '../shared/connection/response-watchdog.js'
+import type { Transport, TransportEvents } from '../shared/connection/transport.js'
+import { keyPrefixWarning } from '../shared/external/external-client.js'
+import { ExternalServerClient } from '../shared/external/external-server-client.js'
 
 type Callback = (error: unknown, reply?: unknown) => void
 
@@ -39,7 +39,7 @@ export interface LegacyClient {
   removeAllListeners(): unknown
 }
 
-export class LegacyAdapter extends CallerServer {
+export class LegacyAdapter extends ExternalServerClient {
   readonly library = 'legacy'
   override readonly wake: WakeKind
   override readonly warnings: readonly ClientWarning[]
@@ -55,25 +55,25 @@ export class LegacyAdapter extends CallerServer {
     this.returnsBuffers = Boolean(return_buffers || detect_buffers)
     this.listen('ready', () => {
       this.isTold = false
-      this.returned()
+      this.onConnected()
     })
     this.listen('error', (error: unknown) => {
       if (client.ready) return
-      this.lastError = error
+      this.lastLibraryError = error
       this.tell()
     })
     // For losses without an error. haredis then emits only `reconnecting`.
     for (const event of ['end', 'reconnecting']) this.listen(event, () => this.isTold || client.ready || this.tell())
   }
 
-  override async subscribe(...given: Parameters<CallerServer['subscribe']>): Promise<() => Promise<void>> {
+  override async subscribe(...given: Parameters<ExternalServerClient['subscribe']>): Promise<() => Promise<void>> {
     if (this.wake === 'none') throw new ClientError('CONNECTION', 'this client has no second connection to hear messages on')
     return super.subscribe(...given)
   }
 
   private tell(): void {
     this.isTold = true
-    this.gone()
+    this.onDisconnected()
   }
 
   protected get isReady(): boolean {
@@ -89,17 +89,17 @@ export class LegacyAdapter extends CallerServer {
     return !this.client.closing
   }
 
-  protected get configured(): number {
-    return this.selected
+  protected get configuredDatabase(): number {
+    return this.selectedDatabase
   }
 
-  protected get selected(): number {
+  protected get selectedDatabase(): number {
     return Number(this.client.selected_db ?? 0)
   }
 
-  protected makeWire(events: WireEvents, attemptMs: number): Wire {
+  protected createTransport(events: TransportEvents, attemptMs: number): Transport {
     // Without duplicate() `subscribe` does not come this far.
-    return new LegacyWire(this.client as Required<LegacyClient>, events, attemptMs)
+    return new LegacyTransport(this.client as Required<LegacyClient>, events, attemptMs)
   }
 }
 
@@ -115,16 +115,16 @@ function asText(reply: unknown): unknown {
   return Array.isArray(reply) ? reply.map(asText) : reply
 }
 
-class LegacyWire implements Wire {
+class LegacyTransport implements Transport {
   private readonly client: LegacyClient
   private readonly ready: Promise<void>
   private isOver = false
 
-  constructor(owner: Required<LegacyClient>, events: WireEvents, attemptMs: number) {
+  constructor(owner: Required<LegacyClient>, events: TransportEvents, attemptMs: number) {
     let refuse: (cause: unknown) => void
     const gone = (cause: unknown): void => {
       refuse(cause)
-      events.lost(cause)
+      events.onConnectionLost(cause)
     }
     // The duplicate connects at once.
     const { auth_pass, auth_user } = owner
@@ -145,11 +145,11 @@ class LegacyWire implements Wire {
     client.on('ready', () => {
       // The library has switched it on, with two hours. Node changes that only after it was switched off.
       client.stream?.setKeepAlive?.(false)
-      client.stream?.setKeepAlive?.(true, KEEP_ALIVE_MS)
+      client.stream?.setKeepAlive?.(true, TCP_KEEP_ALIVE_MS)
     })
     this.ready.catch(() => {})
     client.stream?.unref?.()
-    client.on('message', events.message)
+    client.on('message', events.onMessage)
     client.on('error', gone)
   }
 
@@ -170,7 +170,7 @@ class LegacyWire implements Wire {
   }
 
   /** Does nothing: the caller's own connection decides how long the process lives. */
-  hold(): void {}
+  keepProcessAlive(): void {}
 
   destroy(): void {
     if (this.isOver) return

@@ -4,22 +4,30 @@
  * our own to the same server. When the sentinels name another primary, both connections lead to that one.
  */
 
-import { listenTo } from '../common/caller-events.js'
-import { CallerServer } from '../common/caller-server.js'
-import type { Wire, WireEvents } from '../common/wire.js'
-import { COMMAND_OPTIONS, emitterOf, type NodeRedisClient, NodeRedisWire, type OfOwner, selectedBy, wireOptions } from './wire.js'
+import type { Transport, TransportEvents } from '../shared/connection/transport.js'
+import { ExternalServerClient } from '../shared/external/external-server-client.js'
+import { addSharedListener } from '../shared/external/shared-listeners.js'
+import {
+  COMMAND_OPTIONS,
+  createTransportOptions,
+  getEmitter,
+  getSelectedDatabase,
+  type NodeRedisBase,
+  type NodeRedisClient,
+  NodeRedisTransport,
+} from './transport.js'
 
 /** The part of a node-redis sentinel that is used here. */
-export interface NodeRedisSentinel extends OfOwner<NodeRedisSentinel> {
+export interface NodeRedisSentinel extends NodeRedisBase<NodeRedisSentinel> {
   /** Not documented: calls the function with the client of the primary, as soon as there is one. */
   _execute<T>(isReadonly: boolean, use: (primary: NodeRedisClient) => Promise<T>): Promise<T>
 }
 
 const HEARD = ['ready', 'error', 'end'] as const
 
-export class NodeRedisSentinelAdapter extends CallerServer {
+export class NodeRedisSentinelAdapter extends ExternalServerClient {
   readonly library = 'node-redis sentinel'
-  readonly speaksLastBesideMessages = true
+  readonly exitUsesSubscriber = true
   /** The library's client of the primary, while there is one. */
   private primary: NodeRedisClient | undefined
   private unlistenPrimary: (() => void)[] = []
@@ -28,19 +36,19 @@ export class NodeRedisSentinelAdapter extends CallerServer {
   private asking = false
 
   constructor(private readonly sentinel: NodeRedisSentinel) {
-    super(emitterOf(sentinel), sentinel._keyPrefix)
+    super(getEmitter(sentinel), sentinel._keyPrefix)
     this.wasOpen = sentinel.isOpen
     this.listen('topology-change', ({ type }: { type?: string }) => {
       if (type === 'MASTER_CHANGE') this.seek()
     })
     this.listen('error', (error: unknown) => {
-      this.lastError = error
-      if (!this.isReady) this.gone()
+      this.lastLibraryError = error
+      if (!this.isReady) this.onDisconnected()
     })
     this.seek()
   }
 
-  override get follows(): boolean {
+  override get followsPrimary(): boolean {
     return true
   }
 
@@ -58,7 +66,7 @@ export class NodeRedisSentinelAdapter extends CallerServer {
    * report such errors in their replies. So this sends a command through the library that fails on a replica, and changes nothing on a
    * primary.
    */
-  override lookAgain(_replyCode?: string, key?: string): void {
+  override refreshTopology(_replyCode?: string, key?: string): void {
     if (this.asking || key === undefined || !this.sentinel.isOpen) return
     this.asking = true
     const done = (): void => {
@@ -80,17 +88,17 @@ export class NodeRedisSentinelAdapter extends CallerServer {
     return this.sentinel.isOpen
   }
 
-  protected get configured(): number {
+  protected get configuredDatabase(): number {
     return this.primary?.options?.database ?? 0
   }
 
-  protected get selected(): number | undefined {
-    return this.primary === undefined ? undefined : selectedBy(this.primary)
+  protected get selectedDatabase(): number | undefined {
+    return this.primary === undefined ? undefined : getSelectedDatabase(this.primary)
   }
 
-  protected makeWire(events: WireEvents, attemptMs: number): Wire {
-    if (this.primary === undefined) throw this.reason
-    return new NodeRedisWire(this.primary.duplicate(wireOptions(this.primary.options?.socket, attemptMs)), events)
+  protected createTransport(events: TransportEvents, attemptMs: number): Transport {
+    if (this.primary === undefined) throw this.downReason
+    return new NodeRedisTransport(this.primary.duplicate(createTransportOptions(this.primary.options?.socket, attemptMs)), events)
   }
 
   /** Asks the library for its client of the primary. The answer comes when there is one. */
@@ -107,8 +115,8 @@ export class NodeRedisSentinelAdapter extends CallerServer {
       },
       (error) => {
         this.seeking = false
-        this.lastError = error
-        if (!this.closed) this.tellDown()
+        this.lastLibraryError = error
+        if (!this.closed) this.emitDown()
       },
     )
   }
@@ -118,9 +126,9 @@ export class NodeRedisSentinelAdapter extends CallerServer {
     const isFirst = this.primary === undefined
     this.leave()
     this.primary = primary
-    this.unlistenPrimary = HEARD.map((event) => listenTo(primary, event, this.hear))
+    this.unlistenPrimary = HEARD.map((event) => addSharedListener(primary, event, this.hear))
     if (!isFirst) this.reconnect()
-    this.returned()
+    this.onConnected()
   }
 
   private leave(): void {
@@ -130,10 +138,10 @@ export class NodeRedisSentinelAdapter extends CallerServer {
 
   /** The connection to the primary was lost, or is open again. */
   private readonly hear = (error?: unknown): void => {
-    if (this.isReady) return this.returned()
-    if (error !== undefined) this.lastError = error
+    if (this.isReady) return this.onConnected()
+    if (error !== undefined) this.lastLibraryError = error
     // Only wait: the client connects again, or the sentinels name another primary. If we asked the library now, it would ask the sentinels
     // without a pause.
-    this.gone()
+    this.onDisconnected()
   }
 }

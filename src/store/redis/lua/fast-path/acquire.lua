@@ -14,11 +14,11 @@
   local is_recent = last_token and last_token >= period_start and last_token < period_start + PERIOD_US
   if last_token and claim_ticket == '0' and not (is_recent or values[4]) then
     -- A server that requires all keys to be declared does not allow reading the halocksmith 2 key.
-    local v2_key = OLD_PREFIX and #KEYS == #ARGV and string.sub(key, #OLD_PREFIX + 2, -2)
+    local v2_key = V2_PREFIX and #KEYS == #ARGV and string.sub(key, #V2_PREFIX + 2, -2)
     if v2_key and string.find(v2_key, '%', 1, true) then
       v2_key = v2_key == '%' and '' or (string.gsub(string.gsub(string.gsub(v2_key, '%%7D', '}'), '%%7B', '{'), '%%25', '%%'))
     end
-    v2_key = v2_key and OLD_PREFIX .. v2_key
+    v2_key = v2_key and V2_PREFIX .. v2_key
     -- For a new lock neither key exists, which takes only one command to check.
     if values[1] or redis.pcall('EXISTS', key, v2_key or key) ~= 0 then
       local value = v2_key and redis.pcall('GETRANGE', v2_key, 0, 63)

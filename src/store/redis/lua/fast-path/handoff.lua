@@ -12,7 +12,7 @@ local function hand_off(key, id, token)
   local record = next_id and redis.pcall('HGET', waiters, next_id)
   if type(record) ~= 'string' then return nil end
   local ttl, seen, info = string.match(record, '^x %d+ %d+ (%d+) %-?%d+ %d+ (%d+) %d+ p (.*)$')
-  if not ttl or now - tonumber(seen) > WAITER_LIFE then return nil end
+  if not ttl or now - tonumber(seen) > WAITER_TTL then return nil end
   local window = math.min(CLAIM_WINDOW, tonumber(ttl))
   -- A shorter lease requires `notify_short_lease`.
   if window < CLAIM_WINDOW / 2 then return nil end

@@ -180,7 +180,7 @@ local function grant_waiters(state, own_id, lease)
       waiter.seen = now
       redis.call('HSET', state.waiters, id, format_waiter(waiter))
     end
-    if not waiter or now - waiter.seen > WAITER_LIFE then
+    if not waiter or now - waiter.seen > WAITER_TTL then
       dequeue(state, id, member)
     elseif not fits(state, waiter.mode, waiter.permits, waiter.limit) then
       -- The waiter does not fit. Skip it if its process has exited, because later waiters may fit.

@@ -18,7 +18,7 @@ local function acquire_or_result(key, fields)
     ends = format_int(now + duration)
     bypass_oom(result_key)
     redis.call('HSET', result_key, 'until', ends, 'length', ticket .. ' ' .. ends .. ' ' .. format_int(duration))
-    redis.call('PEXPIRE', result_key, format_int(math.max(duration, WAITER_LIFE)))
+    redis.call('PEXPIRE', result_key, format_int(math.max(duration, WAITER_TTL)))
     return tonumber(ends)
   end
 

@@ -10,6 +10,6 @@ local function forget(key, fields)
   if not ticket then return '0' end
   if fields ~= '' and fields ~= '=' .. redis.call('HGET', result_key, 'text') then return '0' end
   redis.call('HDEL', result_key, 'until')
-  redis.call('PEXPIRE', result_key, format_int(WAITER_LIFE))
+  redis.call('PEXPIRE', result_key, format_int(WAITER_TTL))
   return until_ms and tonumber(until_ms) > now and '1' or '0'
 end

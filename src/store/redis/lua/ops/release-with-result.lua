@@ -19,7 +19,7 @@ local function release_with_result(key, fields)
   local ends = format_int(now + keep_ms)
   redis.call('HSET', result_key, 'text', string.sub(rest, length + 1),
     'until', ends, 'ticket', ticket, 'length', ticket .. ' ' .. ends .. ' ' .. keep_ms)
-  redis.call('PEXPIRE', result_key, format_int(math.max(keep_ms, WAITER_LIFE)))
+  redis.call('PEXPIRE', result_key, format_int(math.max(keep_ms, WAITER_TTL)))
   for _, member in ipairs(redis.call('ZRANGE', key .. ':queue', 0, MAX_WAITERS_PER_CALL - 1)) do
     local id = string.sub(member, 18)
     local record = redis.call('HGET', key .. ':waiters', id)

@@ -5,9 +5,9 @@
 local V2_GRACE_MS = 1000
 
 local function get_v2_key(key)
-  local tag = string.sub(key, #OLD_PREFIX + 2, -2)
-  if tag == '%' then return OLD_PREFIX end
-  return OLD_PREFIX .. string.gsub(string.gsub(string.gsub(tag, '%%7D', '}'), '%%7B', '{'), '%%25', '%%')
+  local tag = string.sub(key, #V2_PREFIX + 2, -2)
+  if tag == '%' then return V2_PREFIX end
+  return V2_PREFIX .. string.gsub(string.gsub(string.gsub(tag, '%%7D', '}'), '%%7B', '{'), '%%25', '%%')
 end
 
 -- Returns the remaining time of the halocksmith 2 lock in ms, or 0 if there is none. Returns nil and a reason for foreign data.

@@ -1,32 +1,32 @@
 /** Reads one entry of a list of nodes, in any of its forms. */
 
-import { checkObject, checkWhole } from '../../../../checks.js'
-import { HIDDEN, LockOptionError } from '../../../../errors.js'
-import { isUrl, withGetters } from '../../../misplaced.js'
-import { readMembers } from './members.js'
-import { combine, type ServerSettings, UNSET } from './settings.js'
-import { readAddresses } from './text.js'
+import { checkInteger, checkObject } from '../../../../checks.js'
+import { LockOptionError, REDACTED } from '../../../../errors.js'
+import { copyInheritedOptions, isUrl } from '../../../misplaced-options.js'
+import { parseConnectionOptions } from './connection-options.js'
+import { parseConnectionString } from './connection-string.js'
+import { EMPTY_VALUE_REASON, mergeSettings, type ServerSettings } from './server-settings.js'
 
 /** Options of the client that are texts, but can't be meant as an address. */
 const OTHER_TEXTS = new Set(['name', 'keyPrefix', 'clientInfoTag', 'maintNotifications', 'maintEndpointType'])
 
 /** For errors about two addresses for one server. */
-export const CHOOSE = "can't be given together with another address: choose one"
+export const CONFLICTING_ADDRESS_REASON = "can't be given together with another address: choose one"
 
 /** Reads an entry. A text may name several nodes. @param before the settings of the text before it in the list, which also count here */
-export function readNode(given: unknown, before: ServerSettings): ServerSettings[] {
-  if (isUrl(given)) return readUrl(given)
-  const node = typeof given === 'object' && given !== null ? withGetters(given as Record<string, unknown>) : given
-  if (typeof node === 'string') return readAddresses(node, 'node', before)
-  if (typeof node === 'number') return [{ port: checkWhole('port', node, 1, 65_535) }]
-  if (node === undefined || node === null) throw new LockOptionError('node', node, UNSET)
+export function parseNode(given: unknown, before: ServerSettings): ServerSettings[] {
+  if (isUrl(given)) return parseUrlOption(given)
+  const node = typeof given === 'object' && given !== null ? copyInheritedOptions(given as Record<string, unknown>) : given
+  if (typeof node === 'string') return parseConnectionString(node, 'node', before)
+  if (typeof node === 'number') return [{ port: checkInteger('port', node, 1, 65_535) }]
+  if (node === undefined || node === null) throw new LockOptionError('node', node, EMPTY_VALUE_REASON)
   checkObject('node', node)
-  const own = readMembers(node)
+  const own = parseConnectionOptions(node)
   if (node.url !== undefined) {
-    if ((own.host ?? own.port ?? own.path) !== undefined) throw new LockOptionError('url', HIDDEN, CHOOSE)
-    return readUrl(node.url).map((text) => combineWithText(own, text))
+    if ((own.host ?? own.port ?? own.path) !== undefined) throw new LockOptionError('url', REDACTED, CONFLICTING_ADDRESS_REASON)
+    return parseUrlOption(node.url).map((text) => mergeWithAddress(own, text))
   }
-  refuseUnsetHost(node, own)
+  rejectUnsetHost(node, own)
   if ((own.host ?? own.port ?? own.path) === undefined) {
     throw new LockOptionError('node', node, 'must have a host: perhaps an environment variable is not set')
   }
@@ -38,10 +38,10 @@ export function readNode(given: unknown, before: ServerSettings): ServerSettings
 }
 
 /** Reads the value of an option `url`. */
-export function readUrl(url: unknown): ServerSettings[] {
-  if (typeof url === 'string') return readAddresses(url, 'url')
-  if (isUrl(url)) return readAddresses(url.href, 'url')
-  throw new LockOptionError('url', url, url === null ? UNSET : 'must be a text such as redis://user:password@host:6379/0')
+export function parseUrlOption(url: unknown): ServerSettings[] {
+  if (typeof url === 'string') return parseConnectionString(url, 'url')
+  if (isUrl(url)) return parseConnectionString(url.href, 'url')
+  throw new LockOptionError('url', url, url === null ? EMPTY_VALUE_REASON : 'must be a text such as redis://user:password@host:6379/0')
 }
 
 /**
@@ -49,21 +49,21 @@ export function readUrl(url: unknown): ServerSettings[] {
  *
  * @throws LockOptionError one says that TLS is on, and the other that it is off
  */
-export function combineWithText(options: ServerSettings, text: ServerSettings): ServerSettings {
+export function mergeWithAddress(options: ServerSettings, text: ServerSettings): ServerSettings {
   if (options.tls !== undefined && text.tls !== undefined && options.tls !== text.tls) {
     const reason = text.tls ? 'with TLS' : 'without TLS: rediss:// is with it'
     throw new LockOptionError('tls', options.tls, `contradicts the address, which is ${reason}`)
   }
-  if (text.username === undefined && text.password === undefined) return combine(options, text)
+  if (text.username === undefined && text.password === undefined) return mergeSettings(options, text)
   // The provider would take precedence over the login in the address.
   const { credentialsProvider: _, ...client } = options.client ?? {}
-  return combine({ ...options, client }, text)
+  return mergeSettings({ ...options, client }, text)
 }
 
 /** Refuses an option `host` whose value is undefined. It most likely comes from a variable that is not set, and does not mean this machine. */
-export function refuseUnsetHost(options: Readonly<Record<string, unknown>>, { host, path }: ServerSettings): void {
+export function rejectUnsetHost(options: Readonly<Record<string, unknown>>, { host, path }: ServerSettings): void {
   if (host !== undefined || path !== undefined) return
   for (const name of ['host', 'hostname']) {
-    if (name in options) throw new LockOptionError('node.host', options[name], `${UNSET}; this machine is 127.0.0.1`)
+    if (name in options) throw new LockOptionError('node.host', options[name], `${EMPTY_VALUE_REASON}; this machine is 127.0.0.1`)
   }
 }

@@ -2,13 +2,22 @@ import { createRequire } from 'node:module'
 import { describe, expect, test } from 'vitest'
 import { LockOptionError } from '../../../../../src/errors.js'
 import { toRedisClient } from '../../../../../src/store/redis/clients/index.js'
-import type { Raw } from '../../../../support/clients/libraries.js'
-import { ioredis, ioredisCluster, legacy, nodeRedis, nodes, nowhere, serveNobody, USABLE } from '../../../../support/clients/unconnected.js'
+import type { RawClient } from '../../../../support/clients/libraries.js'
+import {
+  createIoredis,
+  createIoredisCluster,
+  createLegacyClient,
+  createNodeRedis,
+  SILENT_ADDRESS,
+  SILENT_NODES,
+  SUPPORTED_CLIENTS,
+  useSilentServer,
+} from '../../../../support/clients/unconnected.js'
 
 const require = createRequire(import.meta.url)
-serveNobody()
+useSilentServer()
 
-test.each(USABLE)('%s', async (_, create, library) => {
+test.each(SUPPORTED_CLIENTS)('%s', async (_, create, library) => {
   const adapter = toRedisClient(create())
   expect(adapter).toMatchObject({ library, isUp: false, warnings: [] })
   await adapter.close()
@@ -16,7 +25,7 @@ test.each(USABLE)('%s', async (_, create, library) => {
 
 test('haredis, before it has defined its command methods', async ({ skip }) => {
   if (Number(process.versions.node.split('.')[0]) >= 23) skip('not applicable: haredis calls util.isArray, which Node.js has removed')
-  const adapter = toRedisClient(legacy('haredis', { log_level: 0 }))
+  const adapter = toRedisClient(createLegacyClient('haredis', { log_level: 0 }))
   expect(adapter).toMatchObject({ library: 'legacy', wake: 'none', isUp: false })
   await expect(adapter.command(['PING'])).rejects.toMatchObject({ code: 'CONNECTION' })
 })
@@ -31,15 +40,15 @@ test.each([
 })
 
 test('returns an adapter unchanged', () => {
-  const adapter = toRedisClient(nodeRedis('redis-6'))
+  const adapter = toRedisClient(createNodeRedis('redis-6'))
   expect(toRedisClient(adapter)).toBe(adapter)
 })
 
-const UNSUPPORTED: [string, () => Raw, RegExp][] = [
-  ['redis 6 pool', () => require('redis-6').createClientPool({ socket: nowhere }), /node-redis pool.*pass a client of redis/],
-  ['redis 5 pool', () => require('redis-5').createClientPool({ socket: nowhere }), /node-redis pool.*pass a client of redis/],
-  ['redis 6 legacy()', () => nodeRedis('redis-6').legacy(), /legacy\(\) view: pass the client/],
-  ['redis 5 legacy()', () => nodeRedis('redis-5').legacy(), /legacy\(\) view: pass the client/],
+const UNSUPPORTED: [string, () => RawClient, RegExp][] = [
+  ['redis 6 pool', () => require('redis-6').createClientPool({ socket: SILENT_ADDRESS }), /node-redis pool.*pass a client of redis/],
+  ['redis 5 pool', () => require('redis-5').createClientPool({ socket: SILENT_ADDRESS }), /node-redis pool.*pass a client of redis/],
+  ['redis 6 legacy()', () => createNodeRedis('redis-6').legacy(), /legacy\(\) view: pass the client/],
+  ['redis 5 legacy()', () => createNodeRedis('redis-5').legacy(), /legacy\(\) view: pass the client/],
   ['Bun', () => ({ send: () => {}, duplicate: () => {}, connected: false }), /Bun's RedisClient, which never subscribes again .*: pass/],
   ['a promise', () => Promise.resolve(), /promise: await it/],
   ['the module', () => require('redis-6'), /a module/],
@@ -61,26 +70,26 @@ test.each(UNSUPPORTED)('rejects %s', (_, create, pattern) => {
 
 describe('warnings', () => {
   test.each([
-    ['ioredis 6', () => ioredis('ioredis-6', { keyPrefix: 'app:' })],
-    ['ioredis 5', () => ioredis('ioredis-5', { keyPrefix: 'app:' })],
-    ['ioredis 6 Cluster', () => ioredisCluster('ioredis-6', { keyPrefix: 'app:' })],
-    ['iovalkey Cluster, for its nodes', () => ioredisCluster('iovalkey', { redisOptions: { keyPrefix: 'app:' } })],
-    ['redis 3', () => legacy('redis-3', { prefix: 'app:' })],
-    ['redis 2', () => legacy('redis-2', { prefix: 'app:' })],
+    ['ioredis 6', () => createIoredis('ioredis-6', { keyPrefix: 'app:' })],
+    ['ioredis 5', () => createIoredis('ioredis-5', { keyPrefix: 'app:' })],
+    ['ioredis 6 Cluster', () => createIoredisCluster('ioredis-6', { keyPrefix: 'app:' })],
+    ['iovalkey Cluster, for its nodes', () => createIoredisCluster('iovalkey', { redisOptions: { keyPrefix: 'app:' } })],
+    ['redis 3', () => createLegacyClient('redis-3', { prefix: 'app:' })],
+    ['redis 2', () => createLegacyClient('redis-2', { prefix: 'app:' })],
   ])('warns about a key prefix on %s', (_, create) => {
     expect(toRedisClient(create()).warnings).toEqual([{ code: 'KEY_PREFIX', message: expect.stringContaining('"app:"') }])
   })
 
   test('warns about ioredis with sentinels unless failoverDetector is set', () => {
-    const options = { sentinels: nodes, name: 'm' }
-    expect(toRedisClient(ioredis('ioredis-6', options)).warnings).toMatchObject([{ code: 'FAILOVER_DETECTOR' }])
-    expect(toRedisClient(ioredis('ioredis-6', { ...options, failoverDetector: true })).warnings).toEqual([])
+    const options = { sentinels: SILENT_NODES, name: 'm' }
+    expect(toRedisClient(createIoredis('ioredis-6', options)).warnings).toMatchObject([{ code: 'FAILOVER_DETECTOR' }])
+    expect(toRedisClient(createIoredis('ioredis-6', { ...options, failoverDetector: true })).warnings).toEqual([])
   })
 })
 
 test('reports that connect() was not called on an external client', async () => {
   for (const module of ['redis-4', 'redis-5', 'redis-6']) {
-    const adapter = toRedisClient(nodeRedis(module))
+    const adapter = toRedisClient(createNodeRedis(module))
     const errors: string[] = []
     adapter.watch({ up: () => {}, down: (error) => errors.push(error.message) })
     adapter.connect()

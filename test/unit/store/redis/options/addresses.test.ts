@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest'
-import { targetsOfNodes, targetsOfUrl } from '../../../../../src/store/redis/options/servers.js'
-import { refusal } from '../../../../support/refusal.js'
+import { targetsFromNodes, targetsFromUrl } from '../../../../../src/store/redis/options/targets.js'
+import { expectOptionError } from '../../../../support/option-error.js'
 
 /** Connection strings as found in `.env` files, examples and other libraries. Each is parsed as intended or rejected. */
 
 /** Parses a URL into `host:port` or a socket path for each server, plus any other options. */
 const parse = (url: unknown): unknown[] =>
-  targetsOfUrl(url).map(({ describe: at, options: { socket, ...options } }) => {
+  targetsFromUrl(url).map(({ label: at, options: { socket, ...options } }) => {
     const { host: _, port: __, path: ___, ...rest } = socket as Record<string, unknown>
     return Object.keys({ ...options, ...rest }).length === 0 ? at : { at, ...options, ...rest }
   })
@@ -88,7 +88,7 @@ describe('the database and parameters', () => {
     ['redis:///run/redis.sock', 'unix:///run/redis.sock'],
     ['redis://h/0#comment', 'has a # in it'],
   ])('rejects %s: %s', (url, reason) => {
-    const { option, message } = refusal(() => parse(url))
+    const { option, message } = expectOptionError(() => parse(url))
     expect(option).toBe('url')
     expect(message).toContain(reason)
   })
@@ -132,7 +132,7 @@ describe('a password', () => {
     ['redis://:s3cret%40%zz@h', '%', '%25'],
     ['redis://:s3cret%ff@h', '%', '%25'],
   ])('is ambiguous in %s: %s must be encoded as %s', (url, character, escaped) => {
-    const { option, message } = refusal(() => parse(url))
+    const { option, message } = expectOptionError(() => parse(url))
     expect(option).toBe('url')
     expect(message).toContain(`can be read in two ways: a ${character} in a user or a password is written ${escaped}`)
     expect(message).not.toContain('s3cret')
@@ -156,7 +156,7 @@ describe('a password', () => {
     ['redis://h?s3cret=', 'an unknown parameter'],
     ['redis://h?password=x&scret=y', 'an unknown parameter'],
   ])('is not revealed when misplaced: %s', (url, reason) => {
-    const errors = [refusal(() => parse(url)), refusal(() => targetsOfNodes([url], 'nodes'))]
+    const errors = [expectOptionError(() => parse(url)), expectOptionError(() => targetsFromNodes([url], 'nodes'))]
     for (const { message } of errors) {
       expect(message).toContain(reason)
       expect(message).not.toMatch(/s3?cret|2024/)
@@ -189,13 +189,13 @@ describe('an unset environment variable', () => {
     'a:1,,b:1',
     null,
   ])('%j never falls back to localhost', (url) => {
-    const { option, message } = refusal(() => parse(url))
+    const { option, message } = expectOptionError(() => parse(url))
     expect(option).toBe('url')
     expect(message).toContain('perhaps an environment variable is not set')
   })
 
   test.each(['redis://${REDIS_HOST}:6379', '%REDIS_HOST%:6379', '<host>:6379'])('rejects the unexpanded placeholder in %s', (url) => {
-    expect(refusal(() => parse(url)).option).toBe('url')
+    expect(expectOptionError(() => parse(url)).option).toBe('url')
   })
 })
 
@@ -234,7 +234,7 @@ describe('several servers', () => {
     expect(parse(url)).toEqual(servers)
     // Splitting the environment variable at its commas gives the same result.
     const nodes = url.split(',')
-    if (!url.endsWith('/3')) expect(targetsOfNodes(nodes, 'nodes')).toEqual(targetsOfUrl(url))
+    if (!url.endsWith('/3')) expect(targetsFromNodes(nodes, 'nodes')).toEqual(targetsFromUrl(url))
   })
 
   test.each([
@@ -242,17 +242,17 @@ describe('several servers', () => {
     ['a:1,a:1', 'has a:1 twice'],
     ['redis://a:1/2,b:2', 'behind the last host'],
   ])('rejects %s: %s', (url, reason) => {
-    expect(refusal(() => parse(url)).message).toContain(reason)
+    expect(expectOptionError(() => parse(url)).message).toContain(reason)
   })
 })
 
 describe('a port', () => {
   test.each(['h:0', 'h:65536', 'redis://h:0', 'redis://h:99999'])('is out of range in %s', (url) => {
-    expect(refusal(() => parse(url)).message).toContain('from 1 to 65535')
+    expect(expectOptionError(() => parse(url)).message).toContain('from 1 to 65535')
   })
 
   test('after an IPv6 address requires brackets', () => {
-    expect(refusal(() => parse('::1:6379')).message).toContain('[::1]:6379')
+    expect(expectOptionError(() => parse('::1:6379')).message).toContain('[::1]:6379')
   })
 })
 
@@ -262,7 +262,7 @@ test.each([':', '/', ',', '@', '%', ' ', '?', '&', '#', '[', 'a,', ',redis://', 
     // A regular expression with quadratic running time would take minutes on this input.
     const repeated = part.repeat(100_000)
     const before = process.cpuUsage()
-    for (const url of [`${repeated}/`, `redis://${repeated}/x`]) expect(refusal(() => parse(url)).option).toBe('url')
+    for (const url of [`${repeated}/`, `redis://${repeated}/x`]) expect(expectOptionError(() => parse(url)).option).toBe('url')
     expect(process.cpuUsage(before).user / 1_000).toBeLessThan(10_000)
   },
 )

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { targetsOfNodes, targetsOfUrl } from '../../../../../src/store/redis/options/servers.js'
-import { character, isWorking, runs, SECRET } from '../../../../support/util/fuzz.js'
+import { targetsFromNodes, targetsFromUrl } from '../../../../../src/store/redis/options/targets.js'
+import { anyCharacter, fuzzParams, isAccepted, SECRET } from '../../../../support/util/fuzz.js'
 
 /** Hand-assembled URLs with passwords are parsed as intended, or rejected without revealing the password. */
 
@@ -9,7 +9,7 @@ const word = fc.stringMatching(/^[a-z][a-z0-9-]{0,9}$/).filter((value) => !/^(na
 const port = fc.integer({ min: 1, max: 65_535 })
 /** URL delimiters and similar characters are more frequent here than in real passwords. */
 const password = fc.string({
-  unit: fc.oneof({ weight: 3, arbitrary: fc.constantFrom(...'@:/?#%&=,+ %4a20[]') }, { weight: 2, arbitrary: character }),
+  unit: fc.oneof({ weight: 3, arbitrary: fc.constantFrom(...'@:/?#%&=,+ %4a20[]') }, { weight: 2, arbitrary: anyCharacter }),
   minLength: 1,
   maxLength: 12,
 })
@@ -23,13 +23,13 @@ test('parses a URL with a percent-encoded password into its original parts', () 
     credentials,
     endpoint,
     (protocol, { username, password: secret }, { host, port: number, database }) => {
-      const [target] = targetsOfUrl(`${protocol}://${username}:${encodeURIComponent(secret)}@${host}:${number}/${database}`)
+      const [target] = targetsFromUrl(`${protocol}://${username}:${encodeURIComponent(secret)}@${host}:${number}/${database}`)
       const tls = /ss$/i.test(protocol) && { tls: true }
       const user = username !== '' && { username }
       expect(target!.options).toEqual({ ...user, password: secret, database, socket: { ...tls, host, port: number } })
     },
   )
-  fc.assert(property, runs(500))
+  fc.assert(property, fuzzParams(500))
 })
 
 test('never resolves a URL with an unencoded password to another server', () => {
@@ -42,17 +42,17 @@ test('never resolves a URL with an unencoded password to another server', () => 
       // URL parsing strips tabs and line breaks.
       const secret = rawPassword.replace(/[\t\r\n]/g, '')
       const parse = () => {
-        const targets = targetsOfUrl(`${protocol}://${username}:${secret}@${host}:${number}/${database}`)
-        expect(targets.map(({ describe }) => describe)).toEqual([`${host}:${number}`])
+        const targets = targetsFromUrl(`${protocol}://${username}:${secret}@${host}:${number}/${database}`)
+        expect(targets.map(({ label: describe }) => describe)).toEqual([`${host}:${number}`])
         const { password: parsedPassword = '', database: parsedDatabase } = targets[0]!.options
         expect(parsedDatabase).toBe(database)
         // A sequence that happens to be a valid percent escape is decoded.
         if (parsedPassword !== secret) expect(parsedPassword).toBe(decodeURIComponent(secret))
       }
-      if (await isWorking(parse)) acceptedCount += 1
+      if (await isAccepted(parse)) acceptedCount += 1
     },
   )
-  return fc.assert(property, runs(1_000)).then(() => expect(acceptedCount).toBeGreaterThan(300))
+  return fc.assert(property, fuzzParams(1_000)).then(() => expect(acceptedCount).toBeGreaterThan(300))
 })
 
 test('never reveals a password in an error, whatever surrounds it', async () => {
@@ -63,9 +63,13 @@ test('never reveals a password in an error, whatever surrounds it', async () => 
   const pieces = fc.array(piece, { maxLength: 6 }).map((parts) => parts.join(''))
   const property = fc.asyncProperty(pieces, pieces, async (before, after) => {
     const url = `${before}${SECRET}${after}`
-    for (const parse of [() => targetsOfUrl(url), () => targetsOfNodes([url], 'nodes'), () => targetsOfNodes([{ host: url }], 'nodes')]) {
-      await isWorking(parse)
+    for (const parse of [
+      () => targetsFromUrl(url),
+      () => targetsFromNodes([url], 'nodes'),
+      () => targetsFromNodes([{ host: url }], 'nodes'),
+    ]) {
+      await isAccepted(parse)
     }
   })
-  await fc.assert(property, runs(2_000))
+  await fc.assert(property, fuzzParams(2_000))
 })

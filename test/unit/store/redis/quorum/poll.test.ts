@@ -1,19 +1,19 @@
 import { describe, expect, test } from 'vitest'
 import { HybridClock } from '../../../../../src/store/redis/quorum/hybrid-clock.js'
-import { merge } from '../../../../../src/store/redis/quorum/overview.js'
-import { poll } from '../../../../../src/store/redis/quorum/poll.js'
+import { pollQuorum } from '../../../../../src/store/redis/quorum/poll.js'
+import { mergeSnapshots } from '../../../../../src/store/redis/quorum/query.js'
 import { type HolderRecord, StoreFailure, type WaiterRecord } from '../../../../../src/store/store.js'
 
-const voters = ['a:1', 'b:2', 'c:3'].map((describe) => ({ describe }))
+const voters = ['a:1', 'b:2', 'c:3'].map((label) => ({ describe: label }))
 const never = new Promise<never>(() => {})
 const unreachable = (message: string) => Promise.reject(new StoreFailure('unreachable', message))
 
 describe('a poll', () => {
   const majority = (replies: Promise<number>[]) =>
-    poll(
+    pollQuorum(
       voters,
       (_, i) => replies[i] as Promise<number>,
-      (collected) => collected.number() >= 2 || undefined,
+      (collected) => collected.countReplies() >= 2 || undefined,
     )
 
   test('is decided by a majority, regardless of the other servers', async () => {
@@ -37,7 +37,7 @@ describe('a poll', () => {
 
   test('fails if all replies arrive without a decision', async () => {
     await expect(
-      poll(
+      pollQuorum(
         voters,
         async () => 1,
         () => undefined,
@@ -59,9 +59,9 @@ describe('HybridClock timestamps', () => {
 
   test('exceed every observed timestamp', () => {
     const clock = new HybridClock(() => 1.7e12)
-    clock.see(1.8e15)
+    clock.observe(1.8e15)
     expect(clock.next()).toBe(1.8e15 + 1)
-    clock.see(3)
+    clock.observe(3)
     expect(clock.next()).toBe(1.8e15 + 2)
   })
 })
@@ -79,7 +79,7 @@ describe('merging the snapshots of several servers', () => {
       held: [holder('a', 5 + i, ms), ...(i === 0 ? [holder('ghost', 9, 9_000)] : [])],
       pending: [],
     }))
-    expect(merge(snapshots, 2)).toEqual({ held: [holder('a', 7, 2_000)], pending: [] })
+    expect(mergeSnapshots(snapshots, 2)).toEqual({ held: [holder('a', 7, 2_000)], pending: [] })
   })
 
   test('reports waiters on a majority and minority holders as pending, and renumbers their positions', () => {
@@ -88,7 +88,7 @@ describe('merging the snapshots of several servers', () => {
       { held: [holder('a', 5, 1_000)], pending: [waiter('b', 1), waiter('c', 2)] },
       { held: [holder('b', 6, 1_000)], pending: [waiter('a', 1), waiter('c', 2)] },
     ]
-    const { held, pending } = merge(snapshots, 2)
+    const { held, pending } = mergeSnapshots(snapshots, 2)
     expect(held.map(({ id }) => id)).toEqual(['a'])
     expect(pending).toEqual([waiter('b', 1), waiter('c', 2)])
   })

@@ -1,8 +1,0 @@
-import type { LockEventName, LockEvents } from '../index.js'
-
-/** Makes some of the metrics, or the spans, from events. */
-export interface Part {
-  readonly on: { readonly [K in LockEventName]?: (message: LockEvents[K]) => void }
-  /** Ends open measurements and spans, because no more events will arrive. */
-  stop(): void
-}

@@ -1,0 +1,61 @@
+/** A session on the caller's own postgres.js instance: statements use its pool, and notifications its connection for `sql.listen`. */
+
+import type { DriverConnection, DriverConnectionEvents, PostgresRow } from './driver-connection.js'
+
+interface PostgresJsSubscription {
+  unlisten(): Promise<void>
+}
+
+type RawResult = (Buffer | null)[][] & { readonly columns?: readonly { readonly name: string }[] | null }
+
+/** The members of a postgres.js instance that are used here. */
+export interface PostgresJsClient {
+  readonly options: Readonly<Record<string, unknown>>
+  unsafe(text: string, values: unknown[], options?: object): Promise<PostgresRow[]> & { raw(): Promise<RawResult> }
+  listen(channel: string, onNotify: (payload: string) => void, onListen: () => void): Promise<PostgresJsSubscription>
+}
+
+export function createSharedConnection(sql: PostgresJsClient, events: DriverConnectionEvents): DriverConnection {
+  const subscriptions = new Map<string, Promise<PostgresJsSubscription>>()
+
+  const subscribe = (channel: string): Promise<PostgresJsSubscription> => {
+    let listens = 0
+    const onListen = () => {
+      // postgres.js reconnects by itself, but notifications may have been missed.
+      if (++listens > 1 && subscriptions.has(channel)) events.onClosed(new Error('the connection was closed'))
+    }
+    return sql.listen(channel, (payload) => events.onNotification(channel, payload), onListen)
+  }
+  const listen = async (channel: string): Promise<void> => {
+    const subscription = subscriptions.get(channel) ?? subscribe(channel)
+    subscriptions.set(channel, subscription)
+    await subscription.catch((error) => {
+      subscriptions.delete(channel)
+      throw error
+    })
+  }
+  /** Does not wait for the server: the caller may have ended the instance. */
+  const unlisten = (channel: string): void => {
+    subscriptions
+      .get(channel)
+      ?.then((subscription) => subscription.unlisten())
+      .catch(() => undefined)
+    subscriptions.delete(channel)
+  }
+
+  return {
+    isDirect: false,
+    query: async (text, parameter) =>
+      rowsOf(await sql.unsafe(text, text.includes('$1') ? [parameter] : [], { prepare: sql.options.prepare === true }).raw()),
+    channels: { listen, unlisten: async (channel) => unlisten(channel) },
+    close: () => {
+      for (const channel of [...subscriptions.keys()]) unlisten(channel)
+    },
+  }
+}
+
+/** Raw values bypass the caller's `transform`, but column names do not. Ours are single words, of which it may change the case. */
+function rowsOf(result: RawResult): PostgresRow[] {
+  const names = (result.columns ?? []).map(({ name }) => name.toLowerCase())
+  return Array.from(result, (values) => Object.fromEntries(names.map((name, i) => [name, values[i]?.toString() ?? null])))
+}

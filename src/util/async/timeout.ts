@@ -1,0 +1,20 @@
+/** A time limit for a promise, and a pause. */
+
+import type { Clock, Timer } from '../time/clock.js'
+
+/** Settles like the promise, or rejects with what `late` returns if that takes longer than `limitMs`. */
+export async function withTimeout<T>(limitMs: number, clock: Clock, promise: Promise<T>, late: () => Error): Promise<T> {
+  let timer: Timer | undefined
+  const limit = new Promise<never>((_, reject) => {
+    timer = clock.after(limitMs, () => reject(late()))
+  })
+  try {
+    return await Promise.race([promise, limit])
+  } finally {
+    timer?.cancel()
+  }
+}
+
+export function sleep(clock: Clock, delayMs: number): Promise<void> {
+  return new Promise((resolve) => void clock.after(delayMs, resolve))
+}

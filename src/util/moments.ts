@@ -1,9 +1,0 @@
-/** Numbers that tell in which order things happened, even within one millisecond. */
-
-let last = 0
-
-/** Larger than every earlier number in this process. */
-export function nextMoment(): number {
-  last += 1
-  return last
-}

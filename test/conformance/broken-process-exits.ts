@@ -1,0 +1,58 @@
+/** Faults of locks that are bound to their holder's process: they are released too early, or never. */
+
+import type { ClaimReply, ClaimRequest, Life, RenewReply, SessionListener, Successor } from '../../src/memory.js'
+import { type BrokenStore, DelegatingStore } from './delegating-store.js'
+
+class OwnerBindingIgnored extends DelegatingStore {
+  override acquire(request: ClaimRequest): Promise<ClaimReply> {
+    return super.acquire({ ...request, keepForMs: undefined })
+  }
+}
+
+/** Simulates a round trip through JSON, which cannot represent Infinity. */
+class InfinityIsDropped extends DelegatingStore {
+  private seenIds = new Set<string>()
+
+  override acquire(request: ClaimRequest): Promise<ClaimReply> {
+    const isFirst = !this.seenIds.has(request.id)
+    this.seenIds.add(request.id)
+    return super.acquire({ ...request, keepForMs: isFirst ? request.keepForMs : undefined })
+  }
+}
+
+class DeadHolderKeepsLock extends DelegatingStore {
+  override async listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
+    await super.listen(session, listener)
+    return async () => undefined
+  }
+}
+
+class EveryLockIsBoundToItsProcess extends DelegatingStore {
+  override acquire(request: ClaimRequest): Promise<ClaimReply> {
+    return super.acquire({ ...request, keepForMs: Number.POSITIVE_INFINITY })
+  }
+}
+
+class TransferredLockStaysBound extends DelegatingStore {
+  override renew(name: string, id: string, ttlMs: number, holder?: Successor, minReplicas?: number, binding?: Life): Promise<RenewReply> {
+    const session = binding?.session ?? id.slice(0, id.lastIndexOf('.'))
+    return super.renew(name, id, ttlMs, holder, minReplicas, binding && { ...binding, session })
+  }
+}
+
+class RenewalIgnoresOwnerBinding extends DelegatingStore {
+  override renew(name: string, id: string, ttlMs: number, holder?: Successor, minReplicas?: number): Promise<RenewReply> {
+    return super.renew(name, id, ttlMs, holder, minReplicas)
+  }
+}
+
+export const BROKEN_PROCESS_EXITS: readonly BrokenStore[] = [
+  [OwnerBindingIgnored, 'lives: a lock outlasts'],
+  [InfinityIsDropped, 'lives: so does one that was waited for'],
+  [DeadHolderKeepsLock, 'lives: a holder that has ended'],
+  [DeadHolderKeepsLock, 'lives: nor is it in the way'],
+  [EveryLockIsBoundToItsProcess, 'lives: who does not renew'],
+  [EveryLockIsBoundToItsProcess, 'lives: who renews for so long'],
+  [TransferredLockStaysBound, 'lives: a lock that was passed on'],
+  [RenewalIgnoresOwnerBinding, 'lives: one that nobody takes over'],
+]

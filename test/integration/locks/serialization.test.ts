@@ -1,0 +1,144 @@
+import { describe, expect, test } from 'vitest'
+import type { HeldLock, Locksmith } from '../../../src/index.js'
+import { collectEvents, useLocksmiths, waitUntilFree } from '../../support/locksmiths.js'
+import { LEASE_MS, outlastLease, RENEWAL_DUE_MS, skipAhead } from '../../support/real-clocks.js'
+import { useRedis } from '../../support/servers/redis.js'
+import { until } from '../../support/util/until.js'
+
+/** `serialize()` detaches a lock: it then belongs to the process that restores the string. */
+
+const redis = useRedis()
+const makeLocksmith = useLocksmiths(redis)
+
+const SCOPE_EXITS: [string, (locksmith: Locksmith) => Promise<string>][] = [
+  [
+    'close()',
+    async (locksmith) => {
+      const serialized = (await locksmith.acquire('job')).serialize()
+      await locksmith.close()
+      return serialized
+    },
+  ],
+  [
+    'close() with drainMs',
+    async (locksmith) => {
+      const serialized = (await locksmith.acquire('job')).serialize()
+      // A detached lock does not count as running work, so this does not wait.
+      await locksmith.close({ drainMs: 3_600_000 })
+      return serialized
+    },
+  ],
+  ['the end of using()', (locksmith) => locksmith.using('job', (lock) => lock.serialize())],
+  ['the end of a callback that throws', (locksmith) => serializeAndThrow((fail) => locksmith.using('job', fail))],
+  ['the end of tryUsing()', async (locksmith) => (await locksmith.tryUsing('job', (lock) => lock.serialize())).value as string],
+  ['the end of using() with several names', (locksmith) => locksmith.using(['job', 'another'], (lock) => lock.serialize())],
+  ['the end of using() with a permit', (locksmith) => locksmith.semaphore('job', 1).using((lock) => lock.serialize())],
+  ['the end of using() with a writer', (locksmith) => locksmith.readWriteLock('job').write.using((lock) => lock.serialize())],
+  [
+    'the end of nested using() calls',
+    (locksmith) =>
+      locksmith.using('job', { reentrant: true }, () => locksmith.using('job', { reentrant: true }, (lock) => lock.serialize())),
+  ],
+  [
+    '`await using`',
+    async (locksmith) => {
+      const lock = await locksmith.acquire('job')
+      const serialized = lock.serialize()
+      await lock[Symbol.asyncDispose]()
+      return serialized
+    },
+  ],
+]
+
+async function serializeAndThrow(run: (fail: (lock: HeldLock) => never) => Promise<unknown>): Promise<string> {
+  let serialized = ''
+  const error = new Error('what came after it failed')
+  const fail = (lock: HeldLock) => {
+    serialized = lock.serialize()
+    throw error
+  }
+  expect(await run(fail).catch((reason) => reason)).toBe(error)
+  expect(error).not.toHaveProperty('releaseError')
+  return serialized
+}
+
+test.each(SCOPE_EXITS)('%s keeps a serialized lock held for restore()', async (_, serializeAndExit) => {
+  const [locksmith, worker, other] = [makeLocksmith(), makeLocksmith(), makeLocksmith()]
+  const serialized = await serializeAndExit(locksmith)
+  expect(await other.tryAcquire('job')).toBeNull()
+  const lock = await worker.restore(serialized)
+  expect(lock.state).toBe('held')
+  expect(await other.tryAcquire('job')).toBeNull()
+  expect(await lock.release()).toEqual({ released: true })
+  await waitUntilFree(other, 'job')
+})
+
+test.each([
+  ['once', (locksmith: Locksmith, fn: (lock: HeldLock) => void) => locksmith.once('job', fn)],
+  ['tryOnce', (locksmith: Locksmith, fn: (lock: HeldLock) => void) => locksmith.tryOnce('job', fn)],
+  ['lead', (locksmith: Locksmith, fn: (lock: HeldLock) => void) => locksmith.lead('job', fn)],
+])('%s releases a serialized lock, because the end of its callback means that the work is done', async (_, run) => {
+  const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
+  await run(locksmith, (lock) => void lock.serialize())
+  expect(await other.tryAcquire('job')).not.toBeNull()
+})
+
+describe('after serialize()', () => {
+  test('a full lease remains for restore(), even if the lock was waited for', async () => {
+    const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
+    const first = await other.acquire('job')
+    const waiting = locksmith.acquire('job', { ttlMs: 60_000 })
+    await until(async () => (await other.query({ name: 'job' })).pending.length === 1)
+    await first.release()
+    ;(await waiting).serialize()
+    // A lock that was waited for has a five-second lease until it is renewed.
+    await until(async () => ((await other.query({ name: 'job' })).held[0]?.expiresInMs ?? 0) > 50_000)
+  })
+
+  test('the original process stops renewing, and the signal aborts at its local deadline', async () => {
+    const locksmith = makeLocksmith()
+    const getServerExpiry = () => locksmith.query({ name: 'job' }).then(() => redis.command('HGET', '__halocksmith:{job}', 'ends'))
+    const dropped = await collectEvents('halocksmith:dropped', async () => {
+      const lost = await collectEvents('halocksmith:lost', async () => {
+        const lock = await locksmith.acquire('job', { ttlMs: LEASE_MS })
+        const aborted = new Promise((resolve) => lock.signal.addEventListener('abort', resolve))
+        lock.serialize()
+        const expiry = await getServerExpiry()
+        expect(expiry).not.toBeNull()
+        for (let elapsedMs = 0; elapsedMs <= LEASE_MS; elapsedMs += RENEWAL_DUE_MS) {
+          await skipAhead(RENEWAL_DUE_MS)
+          expect(await getServerExpiry()).toBe(expiry)
+        }
+        await aborted
+        expect(lock.signal.reason).toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('passed on by serialize()') })
+        expect(() => lock.assertHeld()).toThrow('passed on by serialize()')
+      })
+      expect(lost).toEqual([])
+    })
+    expect(dropped).toMatchObject([{ name: 'job' }])
+  })
+
+  test('release() still releases the lock, even after the original lease would have expired', async () => {
+    const [locksmith, worker, other] = [makeLocksmith(), makeLocksmith(), makeLocksmith()]
+    const lock = await locksmith.acquire('job', { ttlMs: LEASE_MS })
+    const restored = await worker.restore(lock.serialize())
+    await outlastLease(restored)
+    expect(lock.state).toBe('lost')
+    expect(await other.tryAcquire('job')).toBeNull()
+    expect(await lock.release()).toEqual({ released: true })
+    await until(() => restored.state === 'lost')
+    expect(await other.tryAcquire('job')).not.toBeNull()
+  })
+
+  test('the same locksmith can restore the lock, and then releases it on close()', async () => {
+    const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
+    const lock = await locksmith.acquire('job', { ttlMs: LEASE_MS })
+    const restored = await locksmith.restore(lock.serialize())
+    await outlastLease(restored)
+    expect(lock.state).toBe('lost')
+    expect(restored.state).toBe('held')
+    expect(await other.tryAcquire('job')).toBeNull()
+    await locksmith.close()
+    expect(await other.tryAcquire('job')).not.toBeNull()
+  })
+})

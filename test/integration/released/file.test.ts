@@ -1,0 +1,37 @@
+import { join } from 'node:path'
+import { describe, expect, test } from 'vitest'
+import { useFileLocksmiths } from '../../support/file/locks.js'
+import { RemoteDatabase } from '../../support/file/remote-database.js'
+import { createTempDir, useLockDir } from '../../support/file/temp-dir.js'
+import { getRejection } from '../../support/locksmiths.js'
+import { testHandoff, testSharedFeatures, testStoredData, useMixedFleet } from '../../support/mixed-fleet.js'
+import { useObserver } from '../../support/observer.js'
+import { ON_ALL_STORES } from '../../support/released.js'
+
+/** Processes of a released version and of the current version share a lock directory. */
+
+useFileLocksmiths()
+const storeOptions = { url: `file:${useLockDir()}` }
+const observer = useObserver(storeOptions)
+
+describe.each(ON_ALL_STORES)('$commit and the current version', (release) => {
+  const sides = useMixedFleet(release, storeOptions)
+  testHandoff(sides, observer)
+  testSharedFeatures(sides, observer)
+  testStoredData(sides, async () => `file:${createTempDir()}`)
+
+  test('both reject a directory with an unknown format version, and leave it unchanged', async () => {
+    const dir = createTempDir()
+    const { older, newer } = sides()
+    await older.createLocksmith({ url: `file:${dir}` }).using('k', () => {})
+    const database = new RemoteDatabase(join(dir, 'locks.db'))
+    await database.run('PRAGMA user_version = 99')
+    const before = await database.read('SELECT * FROM names')
+    for (const { createLocksmith: make } of [older, newer]) {
+      const error = await getRejection(make({ url: `file:${dir}` }).acquire('k'))
+      expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringMatching(/format 99.*[Uu]pdate/s) })
+    }
+    expect(await database.read('SELECT * FROM names')).toEqual(before)
+    expect(await database.read('PRAGMA user_version')).toEqual([{ user_version: 99 }])
+  })
+})

@@ -1,0 +1,154 @@
+import { describe, expect, test, vi } from 'vitest'
+import { BareRedis } from '../../../scripts/bare-redis.mjs'
+import * as halocksmith from '../../../src/index.js'
+import { sha1 } from '../../../src/store/redis/protocol/messages.js'
+import { scriptFor } from '../../../src/store/redis/script.js'
+import { systemClock } from '../../../src/util/time/clock.js'
+import { carryOutAll, load, SCENARIOS, type Scenario, type Step } from '../../released/operations.mjs'
+import { locksAsOfV2, locksOf, type Programs, votersOf } from '../../released/programs.mjs'
+import { useLocksmiths } from '../../support/locksmiths.js'
+import { RELEASES, type ReleasedVersion } from '../../support/released.js'
+import { startQuorumServers } from '../../support/servers/quorum.js'
+import { useRedis } from '../../support/servers/redis.js'
+import { until } from '../../support/util/until.js'
+
+/**
+ * During a rolling deploy, processes of a released version and of the current version run concurrently, so each must understand the other's
+ * data and messages. Additions are allowed where the released version ignores them: new keys, fields without a dot in a lock's state,
+ * trailing elements in a claim's process info, and properties of a serialized lock.
+ */
+
+const redis = useRedis()
+const createTestLocksmith = useLocksmiths(redis)
+const connectServer = async () => ({ redis: await redis.connect(), ears: await redis.connect(), port: redis.port })
+
+/** Memoizes a capture of the current version's behavior, which is the same for every released version that it is compared with. */
+function memoize<T>(capture: () => Promise<T>): () => Promise<T> {
+  let cached: Promise<T> | undefined
+  return () => {
+    cached ??= capture()
+    return cached
+  }
+}
+const getCurrentLocks = memoize(async () => {
+  // A serialized lock includes the remaining `minHoldMs`, so freeze the clock.
+  const now = vi.spyOn(systemClock, 'now').mockReturnValue(systemClock.now())
+  return locksOf(halocksmith, await connectServer()).finally(() => now.mockRestore())
+})
+const getCurrentV2Locks = memoize(async () => locksAsOfV2(halocksmith, await connectServer()))
+
+describe.each(RELEASES)('compared with $commit, the scripts', ({ operations }) => {
+  const effects = (steps: readonly Step[]) => steps.map(({ reply, messages, keys }) => ({ reply, messages, keys: roundTtls(keys) }))
+  const scenarios = Object.entries(operations).map(([name, steps]) => [name, SCENARIOS[name] as Scenario, steps] as const)
+
+  /** Sharded channels require Redis 7. */
+  async function skipIfUnsupported({ sharded }: Scenario, skip: (reason: string) => never): Promise<void> {
+    const [spublish] = await redis.command('COMMAND', 'INFO', 'SPUBLISH')
+    if (sharded && spublish === null) skip('not applicable: the server has no sharded channels')
+  }
+
+  test.for(scenarios)('produce the same keys, replies and messages: %s', async ([, scenario, recorded], { skip }) => {
+    await skipIfUnsupported(scenario, skip)
+    expect(effects(await carryOutAll(await connectServer(), scriptFor, scenario))).toMatchObject(effects(recorded))
+  })
+
+  test.for(scenarios)('continue from every state that the released version wrote: %s', async ([, scenario, recorded], { skip }) => {
+    await skipIfUnsupported(scenario, skip)
+    expect(effects(await carryOutAll(await connectServer(), scriptFor, scenario, recorded))).toMatchObject(effects(recorded))
+  })
+})
+
+describe.each(RELEASES)('compared with $commit, a locksmith', ({ programs, v2, voters }) => {
+  test('stores and serializes locks in the same format', async () => {
+    const { keys, serialized, channels } = await getCurrentLocks()
+    expect(normalize({ keys, channels })).toMatchObject(normalize({ keys: programs.keys, channels: programs.channels }) as object)
+    const parsed = (texts: readonly string[]) => texts.map((text) => normalize(JSON.parse(text)))
+    expect(parsed(serialized)).toMatchObject(parsed(programs.serialized))
+  })
+
+  test('writes the same keys through the v2 API and for halocksmith 2', async () => {
+    expect(normalize(await getCurrentV2Locks())).toMatchObject(normalize(v2) as object)
+  })
+
+  test('writes the same voter record on each independent server', async ({ skip }) => {
+    const { servers } = await startQuorumServers(3, skip)
+    const connected = await Promise.all(servers.map(async ({ port }) => ({ port, redis: await BareRedis.connect({ port }) })))
+    const voterRecords = await votersOf(halocksmith, connected)
+    for (const { redis } of connected) redis.close()
+    expect(normalize(voterRecords)).toMatchObject(normalize(withoutSaves(voters)) as object)
+  })
+
+  test('queries, restores and releases the locks of the released version, and notifies its waiters', async () => {
+    const { keys, query, serialized, channels } = await shiftToNow(programs)
+    await load(await redis.connect(), keys)
+    const subscriber = await redis.connect()
+    const messages: string[] = []
+    for (const channel of channels) await subscriber.subscribe(channel, (message) => messages.push(message))
+    const locksmith = createTestLocksmith()
+    const { held, pending } = await locksmith.query()
+    const omitDurations = ({ heldMs: _, expiresInMs: __, waitingMs: ___, ...info }: halocksmith.LockInfo) => info
+    const byName = (infos: readonly halocksmith.LockInfo[]) => infos.map(omitDurations).sort((a, b) => (a.name < b.name ? -1 : 1))
+    expect(byName(held)).toMatchObject(byName(query.held))
+    expect(pending.map(omitDurations)).toMatchObject(query.pending.map(omitDurations))
+
+    for (const [i, text] of serialized.entries()) {
+      const lock = await locksmith.restore(text)
+      expect(lock.fencingToken).toBeGreaterThanOrEqual(query.held[i].fencingToken)
+      await lock.extend()
+      expect(await lock.release()).toEqual({ released: true })
+    }
+    // The first lock stays held for a second after its grant.
+    await locksmith.forceRelease(query.pending[0].name)
+    const waiters = Object.entries(keys).find(([key]) => key.endsWith(':waiters'))?.[1].value as object
+    const [session = '', number] = (Object.keys(waiters)[0] as string).split('.')
+    const grant = await until(() => messages.find((message) => message.startsWith('g')), {
+      description: 'the waiter is notified of its grant',
+    })
+    const [payload = '', signature] = grant.split(/ (?=\w{40}$)/)
+    expect(payload).toMatch(new RegExp(`^g ${number} \\d{16} \\d{13} 5000 0$`))
+    expect(signature).toBe(sha1(payload + session))
+  })
+})
+
+/** Rounds key TTLs. Some grants keep the TTL that the previous grant set, which is an hour give or take a few seconds. */
+function roundTtls(keys: Step['keys']): Step['keys'] {
+  const rounded = Object.entries(keys).map(([key, entry]) => [key, { ...entry, expiresInS: Math.round(entry.expiresInS / 100) * 100 }])
+  return Object.fromEntries(rounded)
+}
+
+/**
+ * Masks the values that differ between runs: ids, times and the host. Parses JSON inside strings, and converts a claim's process info to an
+ * object, so that additional trailing elements still match.
+ */
+function normalize(value: unknown): unknown {
+  if (typeof value === 'number' && value > 1e9) return normalizeString(`${value}`)
+  if (typeof value === 'number' && value > 500) return Math.round(value / 10_000) * 10_000
+  if (typeof value === 'string') return normalizeString(value)
+  if (typeof value !== 'object') return value
+  if (Array.isArray(value)) return value.map(normalize)
+  return Object.fromEntries(Object.entries(value as object).map(([key, entry]) => [normalizeString(key), normalize(entry)]))
+}
+
+function normalizeString(text: string): unknown {
+  const plain = text
+    .replace(/\b[0-9a-f]{40}\b/g, 'a digest')
+    .replace(/[\w-]{22}(?=\.\d)/, 'a session')
+    .replace(/\b\d{10,16}\b/g, (time) => `${time.length} digits`)
+  const [, head, json = ''] = /^([^[{]*)(\[.*\])$/.exec(plain) ?? []
+  if (head === undefined) return plain
+  const [host, pid, ...others] = JSON.parse(json)
+  return [head, typeof host, typeof pid, { ...(normalize(others) as unknown[]) }]
+}
+
+/** Omits the `saved` field, which only a later call records. */
+function withoutSaves(voters: ReleasedVersion['voters']): ReleasedVersion['voters'] {
+  return JSON.parse(JSON.stringify(voters, (key, value) => (key === 'saved' ? undefined : value)))
+}
+
+/** Shifts all timestamps in a recording to the present. That includes fencing tokens, which are timestamps. */
+async function shiftToNow(recorded: Programs): Promise<Programs> {
+  const [seconds] = (await redis.command('TIME')) as string[]
+  const offsetMs = Number(seconds) * 1_000 - recorded.atMs
+  const shift = (time: string) => `${Number(time) + (time.length === 16 ? offsetMs * 1_000 : offsetMs)}`
+  return JSON.parse(JSON.stringify(recorded).replace(/\b1\d{15}\b|\b1\d{12}\b/g, shift))
+}

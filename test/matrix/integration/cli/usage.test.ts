@@ -1,0 +1,44 @@
+import { describe, expect, test } from 'vitest'
+import { useCli } from '../../../support/processes/cli.js'
+
+// No server listens on this port.
+const { start, call } = useCli({ url: 'redis://127.0.0.1:1' })
+
+describe('a usage error exits with 64 before connecting to a server', () => {
+  test.each([
+    [['run', '', '--', 'true'], 'the name is empty: perhaps a variable is not set'],
+    [['run', 'x'], 'write -- before the command: halocksmith run x -- COMMAND'],
+    [['run', 'x', 'ls', '-l'], 'write -- before the command: halocksmith run x -- ls -l'],
+    [['run', 'x', '--'], 'there is no command behind --'],
+    [['run', '--no-wiat', 'x', '--', 'true'], 'there is no option --no-wiat: did you mean --no-wait?'],
+    [['run', '--wait', '1', '--no-wait', 'x', '--', 'true'], 'choose one of --wait and --no-wait'],
+    [['run', '--slots', '0', 'x', '--', 'true'], '--slots must be a whole number from 1'],
+    [['run', '--lead', '--once', 'x', '--', 'true'], 'choose one of --once and --lead'],
+    [['run', '--keep', '1h', 'x', '--', 'true'], '--keep has no effect without --once'],
+    [['run', '--ttl', '1ms', 'x', '--', 'true'], '--ttl must be at least 20 ms'],
+    [[], 'there is no command; halocksmith --help lists them'],
+    [['ls', 'a', 'b'], 'this takes one beginning of names'],
+    [['show'], 'show needs one name'],
+    [['release', 'x'], 'add --yes'],
+    [['completion', 'ksh'], 'halocksmith completion bash, zsh or fish'],
+  ])('%j', async (args, message) => {
+    const { code, err, out } = await call(...args)
+    expect({ code, out }).toEqual({ code: 64, out: '' })
+    expect(err).toMatch(/^halocksmith: .*\n$/)
+    expect(err).toContain(message)
+  })
+})
+
+test.each([
+  [
+    ['dashboard'],
+    { HALOCKSMITH_DASHBOARD_TOKEN: 'short' },
+    /^halocksmith: HALOCKSMITH_DASHBOARD_TOKEN must be a text of at least \d+ characters\n$/,
+  ],
+  [['dashboard', '--allow-host', 'a/b'], {}, /^halocksmith: --allow-host must have names alone/],
+  [['ls'], { HALOCKSMITH_URL: 'http://a' }, /^halocksmith: HALOCKSMITH_URL must begin with /],
+  [['ls'], { HALOCKSMITH_URL: '', REDIS_URL: 'http://a' }, /^halocksmith: REDIS_URL must begin with /],
+  [['ls', '--url', 'http://a'], {}, /^halocksmith: --url must begin with /],
+])('%j with %j: the error names the flag or variable that supplied the value', async (args, env, message) => {
+  expect(await start(args, { env }).exited).toMatchObject({ code: 64, out: '', err: expect.stringMatching(message) })
+})

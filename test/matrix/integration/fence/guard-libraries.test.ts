@@ -1,0 +1,120 @@
+import { beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { guard } from '../../../../src/fence/index.js'
+import { createLocksmith, type HeldLock } from '../../../../src/index.js'
+import { MemoryStore } from '../../../../src/memory.js'
+import { createAppRole, LIBRARIES, useLibrary } from '../../../support/databases/libraries.js'
+import { installPrisma, openPrisma } from '../../../support/databases/prisma.js'
+import { usePostgres } from '../../../support/servers/postgres.js'
+
+/**
+ * `guard()` in a transaction of each database library. The tests write the lock table directly, because its contents are the store's
+ * concern.
+ */
+
+const ISOLATION = ['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE']
+/** Characters that libraries treat specially in SQL strings. They must reach the server unchanged. */
+const SPECIAL_NAME = `a'b"c\\d ? ?? \\? $1 :name é🔒`
+const TABLE = '"public"."halocksmith"'
+
+const postgres = usePostgres()
+const toKey = (name: string): string => JSON.stringify(name).slice(1, -1)
+const store = Object.assign(new MemoryStore(), { guardRow: (name: string) => ({ table: TABLE, key: toKey(name) }) })
+const locksmith = createLocksmith({ store })
+
+/** Writes the token row that a grant of each name would write. A positive `later` simulates a grant to a later holder. */
+async function grant({ names }: HeldLock, later = 0): Promise<void> {
+  for (const name of names) {
+    const token = (await store.query({ name })).held[0]!.fencingToken + later
+    const row = `INSERT INTO halocksmith VALUES ($_$${toKey(name)}$_$, 1, ${token})`
+    await postgres.run(`${row} ON CONFLICT (name, part) DO UPDATE SET number = excluded.number`)
+  }
+}
+
+const WRITE = 'UPDATE stock SET amount = amount + 1'
+const readAmount = async (): Promise<number> => Number((await postgres.run('SELECT amount FROM stock'))[0])
+
+beforeAll(async () => {
+  if (postgres.port === 0) return
+  await postgres.run(
+    `CREATE TABLE halocksmith (name text COLLATE "C", part smallint, number bigint NOT NULL, state text, ends_ms float8, PRIMARY KEY (name, part))`,
+    'CREATE TABLE stock (amount integer)',
+  )
+  // The privileges that the documentation requires.
+  await createAppRole(postgres, 'SELECT, UPDATE ON halocksmith', 'ALL ON stock')
+})
+beforeEach(() => postgres.port && postgres.run('TRUNCATE stock, halocksmith', 'INSERT INTO stock VALUES (0)'))
+
+describe.each([...Object.entries(LIBRARIES), ['Prisma', openPrisma, installPrisma] as const])(
+  '%s',
+  (_, open, install?: () => Promise<string>) => {
+    const library = useLibrary(postgres, open, install)
+
+    test('commits for the current holder, and rejects for a stale one', async () => {
+      await using lock = await locksmith.acquire([SPECIAL_NAME, 'b', 'a'])
+      const write = () =>
+        library.transact(async (transaction, run) => {
+          await run(WRITE)
+          await guard(lock, transaction)
+          // The rows are locked, which blocks any other grant of these names.
+          expect(await postgres.run('SELECT FROM halocksmith FOR UPDATE SKIP LOCKED')).toEqual([])
+        })
+      await grant(lock)
+      await write()
+      expect(await readAmount()).toBe(1)
+      await grant(lock, 1)
+      await expect(write()).rejects.toMatchObject({ code: 'LOCK_LOST', key: lock.name })
+      expect(await readAmount()).toBe(1)
+    })
+
+    test.each(ISOLATION)('in %s, detects a grant during the transaction', async (isolation) => {
+      await using lock = await locksmith.acquire(SPECIAL_NAME)
+      await grant(lock)
+      const written = library.transact(async (transaction, run) => {
+        await run(`SET TRANSACTION ISOLATION LEVEL ${isolation}`)
+        await run(WRITE)
+        await grant(lock, 1)
+        await guard(lock, transaction)
+      })
+      await expect(written).rejects.toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('must begin afterwards') })
+      expect(await readAmount()).toBe(0)
+    })
+
+    test('accepts a transaction that has not written anything', async () => {
+      await using lock = await locksmith.acquire('a')
+      await grant(lock)
+      await library.transact((transaction) => guard(lock, transaction))
+    })
+
+    test('rejects an object that is not a transaction', async () => {
+      await using lock = await locksmith.acquire('a')
+      await grant(lock)
+      for (const pool of library.pools)
+        await expect(guard(lock, pool)).rejects.toMatchObject({ code: 'LOCK_OPTION', option: 'transaction' })
+    })
+
+    test('rejects a transaction that has ended', async () => {
+      await using lock = await locksmith.acquire('a')
+      await grant(lock)
+      let finished: object = {}
+      await library.transact(async (transaction, run) => {
+        finished = transaction
+        await run(WRITE)
+      })
+      await expect(guard(lock, finished)).rejects.toThrow()
+    })
+
+    test('rethrows database errors unchanged', async () => {
+      await using lock = await locksmith.acquire('a')
+      const errors: unknown[] = []
+      const failed = library.transact(async (transaction, run) => {
+        await run('SELECT 1 / 0').catch((error) => errors.push(error))
+        await guard(lock, transaction).catch((error) => {
+          errors.push(error)
+          throw error
+        })
+      })
+      await expect(failed).rejects.toThrow()
+      expect(errors).toEqual([expect.any(Error), expect.objectContaining({ constructor: (errors[0] as object).constructor })])
+    })
+  },
+)

@@ -1,0 +1,82 @@
+import { spawn } from 'node:child_process'
+import { closeSync, existsSync, openSync, readFileSync } from 'node:fs'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { delimiter, join } from 'node:path'
+import { HOST, notRoot, own } from '../../../scripts/postgres-server.mjs'
+import { freePort, guard } from '../../../scripts/redis-server.mjs'
+import { until } from '../util/until.js'
+import { PASSWORD, type PostgresServer } from './postgres-server.js'
+
+export const NO_PGBOUNCER = "PgBouncer is not installed: it is in Debian's pgbouncer package"
+
+export interface PgBouncerOptions {
+  /** Server connections per database and user. Default: 20, as in PgBouncer. */
+  readonly poolSize?: number
+  /** Default: a free port. */
+  readonly port?: number
+}
+
+/** A PgBouncer in transaction pooling mode, in which each transaction may use a different server connection. */
+export interface PgBouncer {
+  /** Pass it to {@link PostgresServer.url}. */
+  readonly port: number
+  close(): Promise<void>
+}
+
+export function findPgBouncer(): string | undefined {
+  const dirs = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin']
+  return dirs.map((dir) => join(dir, 'pgbouncer')).find((file) => existsSync(file))
+}
+
+/** @throws Error if PgBouncer is not installed */
+export async function startPgBouncer(
+  server: PostgresServer,
+  { poolSize = 20, port: requestedPort }: PgBouncerOptions = {},
+): Promise<PgBouncer> {
+  const program = findPgBouncer()
+  if (program === undefined) throw new Error(NO_PGBOUNCER)
+  const dir = await mkdtemp(join(tmpdir(), 'halocksmith-bouncer-'))
+  const port = requestedPort ?? (await freePort())
+  const [settings, users, log] = ['settings', 'users', 'log'].map((name) => join(dir, name)) as [string, string, string]
+  await writeFile(users, `"postgres" "${PASSWORD}"\n`)
+  await writeFile(
+    settings,
+    `[databases]
+* = host=${HOST} port=${server.port}
+[pgbouncer]
+listen_addr = ${HOST}
+listen_port = ${port}
+unix_socket_dir =
+auth_type = scram-sha-256
+auth_file = ${users}
+pool_mode = transaction
+default_pool_size = ${poolSize}
+max_client_conn = 1000
+`,
+  )
+  for (const path of [dir, users, settings]) await own(path)
+  const output = openSync(log, 'a')
+  const child = spawn(program, [settings], { ...notRoot(), cwd: dir, stdio: ['ignore', output, output] })
+  closeSync(output)
+  const exited = new Promise((resolve) => child.once('exit', resolve))
+  const watchdog = guard(child.pid as number, dir)
+  const close = async () => {
+    child.kill('SIGKILL')
+    await exited
+    watchdog.kill('SIGKILL')
+    await rm(dir, { recursive: true, force: true })
+  }
+  try {
+    await until(() => server.query('SELECT 1', [], { port }).catch(() => false), {
+      description: 'PgBouncer responds',
+      timeoutMs: 20_000,
+      intervalMs: 20,
+    })
+  } catch (error) {
+    const logText = readFileSync(log, 'utf8')
+    await close()
+    throw new Error(`${(error as Error).message}\n${logText}`)
+  }
+  return { port, close }
+}

@@ -1,0 +1,45 @@
+import { LockManager } from '../../../src/locksmith/lock-manager.js'
+import { ACQUIRE_DEFAULTS } from '../../../src/options/acquire.js'
+import type { HandoffLimits } from '../../../src/options/locksmith.js'
+import type { ClaimReply } from '../../../src/store/store.js'
+import { FakeClock } from '../../../src/testing/fake-clock.js'
+import { FakeStore } from './fake-store.js'
+
+/** The default lease of a claim. */
+export const TTL_MS = 30_000
+
+export const HANDOFF_LIMITS: HandoffLimits = { maxCount: 16, maxDurationMs: 50 }
+
+type Granted = Extract<ClaimReply, { status: 'granted' }>
+
+/** A `LockManager` on a `FakeStore` and a `FakeClock`. */
+export interface LockManagerFixture {
+  clock: FakeClock
+  store: FakeStore
+  lockManager: LockManager
+  /** Returns a grant that is valid for a full lease from now. */
+  grantedReply: () => Granted
+  /** Makes the store reply to all requests like an uncontended server. */
+  autoReply: () => void
+}
+
+/** @param overrides may contain the clock and store of another fixture, which both fixtures then share */
+export function createLockManagerFixture(
+  overrides: Partial<LockManagerFixture> & { pid?: number; limits?: HandoffLimits } = {},
+): LockManagerFixture {
+  const { clock = new FakeClock(), store = new FakeStore(), pid = 1, limits = HANDOFF_LIMITS } = overrides
+  const claims = new LockManager(store, clock, ACQUIRE_DEFAULTS, { label: undefined, host: 'h', pid }, limits)
+  const granted = () => ({ status: 'granted' as const, fencingToken: 7, validUntilMs: clock.now() + TTL_MS })
+  const serve = () => {
+    store.autoReply('acquire', granted)
+    store.autoReply('release', () => ({ status: 'released' }))
+    store.autoReply('renew', (_name, _id, ttlMs) => ({ status: 'held', validUntilMs: clock.now() + ttlMs }))
+  }
+  return { clock, store, lockManager: claims, grantedReply: granted, autoReply: serve }
+}
+
+/** Matches a claim id, which may not have been converted to a string yet. */
+export const matchClaimId = (expected: string) => ({ asymmetricMatch: (id: unknown) => String(id) === expected })
+
+/** A subscription that is ready from the start, for an `AcquireCoordinator`. */
+export const READY_SUBSCRIPTION = { isReady: true, ready: () => undefined }

@@ -1,0 +1,71 @@
+import type {
+  BackendListener,
+  DocumentBackend,
+  DocumentSnapshot,
+  DocumentUpdate,
+  SessionExitHandler,
+} from '../../../src/store/documents/backend.js'
+import type { StoreFilter } from '../../../src/store/store.js'
+import type { Clock } from '../../../src/util/time/clock.js'
+
+/** The backend's time when the test's clock reads 0. */
+const EPOCH_MS = 1_700_000_000_000
+
+/** Keeps documents in memory. A session that unsubscribes counts as an exited process. */
+export class MemoryBackend implements DocumentBackend {
+  readonly detectsProcessExit: boolean = true
+  readonly hasMonotonicClock = false
+  /** The skew of the backend's clock. */
+  aheadMs = 0
+  readonly canNotify = true
+  readonly maxClockLagMs = 0
+  readonly lastError = undefined
+  readonly documents = new Map<string, string>()
+  private readonly listeners = new Map<string, BackendListener>()
+
+  constructor(
+    private readonly clock: Clock,
+    private readonly onSessionsEnded: SessionExitHandler,
+  ) {}
+
+  toLocalTime(timeMs: number): number {
+    return timeMs - EPOCH_MS - this.aheadMs
+  }
+
+  async update<Result>(name: string, step: (present: DocumentSnapshot) => DocumentUpdate<Result>): Promise<Result> {
+    const isListening = (session: string) => this.listeners.has(session)
+    const { result, document: text, messages } = step({ document: this.documents.get(name), nowMs: this.nowMs, isListening })
+    if (text === null) this.documents.delete(name)
+    else if (text !== undefined) this.documents.set(name, text)
+    for (const message of messages) void Promise.resolve().then(() => this.listeners.get(message.session)?.onMessage(message.payload))
+    return result
+  }
+
+  async list({ name, prefix = '' }: StoreFilter) {
+    const documents = [...this.documents].map(([key, text]) => ({ name: key, document: text }))
+    const isListening = (session: string) => this.listeners.has(session)
+    const matching = documents.filter((entry) => (name === undefined ? entry.name.startsWith(prefix) : entry.name === name))
+    return { nowMs: this.nowMs, entries: matching, isListening }
+  }
+
+  async listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
+    this.listeners.set(session, listener)
+    return async () => {
+      if (this.listeners.delete(session)) await this.onSessionsEnded([session], true)
+    }
+  }
+
+  watchSessions(): void {}
+
+  async checkForExits(): Promise<boolean> {
+    return false
+  }
+
+  async close(): Promise<void> {
+    this.listeners.clear()
+  }
+
+  private get nowMs(): number {
+    return EPOCH_MS + this.aheadMs + this.clock.now()
+  }
+}

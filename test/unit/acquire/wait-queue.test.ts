@@ -1,0 +1,138 @@
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import type { Claim } from '../../../src/acquire/claim.js'
+import { PollScheduler } from '../../../src/acquire/poll-timer.js'
+import { PendingClaim, QueueSlot, WaitQueue } from '../../../src/acquire/wait-queue.js'
+import { FakeClock } from '../../../src/testing/fake-clock.js'
+import { ClaimId } from '../../../src/util/claim-id.js'
+
+const CLAIM: Claim = { name: 'a', mode: 'exclusive', permits: 1, limit: 1, ttlMs: 30_000, priority: 0, info: '' }
+const PERMIT: Claim = { ...CLAIM, mode: 'counted', limit: 3 }
+const READER: Claim = { ...CLAIM, mode: 'counted', limit: 0 }
+
+let clock: FakeClock
+let polledIds: string[]
+let queue: WaitQueue
+let count = 0
+
+beforeEach(() => {
+  vi.spyOn(Math, 'random').mockReturnValue(0.5)
+  clock = new FakeClock()
+  polledIds = []
+  count = 0
+  queue = new WaitQueue('a', new PollScheduler(clock), true, (slot) => polledIds.push(slot.id))
+})
+
+afterEach(() => {
+  vi.restoreAllMocks()
+})
+
+function enqueue(claim: Claim): PendingClaim {
+  const noop = () => undefined
+  const pending = new PendingClaim(new ClaimId('s', ++count), claim, { waitMs: Number.POSITIVE_INFINITY }, clock, noop, noop)
+  queue.add(pending)
+  return pending
+}
+
+function addSlot(pending: PendingClaim): QueueSlot {
+  const slot = new QueueSlot(pending, true)
+  pending.slot = slot
+  queue.addSlot(slot)
+  return slot
+}
+
+/** Enqueues the claims and creates a slot for each one that needs a request. Returns the request kind of each claim. */
+function enqueueAll(...claims: Claim[]): (string | undefined)[] {
+  return claims.map((claim) => {
+    const pending = enqueue(claim)
+    const requestKind = queue.getRequestKind(pending)
+    if (requestKind !== undefined) addSlot(pending)
+    return requestKind
+  })
+}
+
+describe('request selection', () => {
+  test('selects only the first of several exclusive claims', () => {
+    expect(enqueueAll(CLAIM, CLAIM, CLAIM)).toEqual(['place', undefined, undefined])
+  })
+
+  test('selects a new highest-priority claim even if another claim has a slot', () => {
+    expect(enqueueAll(CLAIM, { ...CLAIM, priority: -1 }, { ...CLAIM, priority: 1 })).toEqual(['place', undefined, 'place'])
+  })
+
+  test('selects as many semaphore claims as fit within the limit', () => {
+    expect(enqueueAll(PERMIT, PERMIT, PERMIT, PERMIT)).toEqual(['place', 'attempt', 'attempt', undefined])
+    expect(enqueueAll({ ...PERMIT, priority: 1, permits: 2 })).toEqual(['place'])
+  })
+
+  test('selects all readers', () => {
+    expect(enqueueAll(READER, READER, READER, READER)).toEqual(['place', 'attempt', 'attempt', 'attempt'])
+  })
+
+  test('selects only the first claim once the store has reported that no permit is free', () => {
+    queue.isFull = true
+    expect(enqueueAll(READER, READER)).toEqual(['place', undefined])
+  })
+
+  test('selects no claim behind one that has different parameters or no slot', () => {
+    expect(enqueueAll(READER, CLAIM, READER, READER)).toEqual(['place', undefined, undefined, undefined])
+    queue = new WaitQueue('a', new PollScheduler(clock), true, () => undefined)
+    expect(enqueueAll(PERMIT, { ...PERMIT, permits: 2 }, PERMIT)).toEqual(['place', undefined, undefined])
+    queue = new WaitQueue('a', new PollScheduler(clock), true, () => undefined)
+    expect(enqueueAll(PERMIT, { ...PERMIT, ttlMs: 5 }, PERMIT)).toEqual(['place', undefined, undefined])
+    queue = new WaitQueue('a', new PollScheduler(clock), true, () => undefined)
+    expect(enqueueAll(PERMIT, { ...PERMIT, minReplicas: 1 }, PERMIT)).toEqual(['place', undefined, undefined])
+  })
+
+  test('selects a claim with a different limit at any position, so that the conflict is reported immediately', () => {
+    expect(enqueueAll(CLAIM, PERMIT, { ...PERMIT, limit: 4 }, READER)).toEqual(['place', undefined, 'place', 'place'])
+  })
+})
+
+test('selects every claim when handoff is disabled', () => {
+  queue = new WaitQueue('a', new PollScheduler(clock), false, () => undefined)
+  expect(enqueueAll(CLAIM, CLAIM, PERMIT, READER)).toEqual(['place', 'place', 'place', 'place'])
+})
+
+describe('polling', () => {
+  test('polls every claim that has a slot', async () => {
+    const [first, , third] = [enqueue(CLAIM), enqueue(CLAIM), enqueue(CLAIM)]
+    addSlot(first)
+    addSlot(third)
+    queue.pollTimer.pollWithin(1_000)
+    await clock.advance(1_000)
+    expect(polledIds).toEqual(['s.1', 's.3'])
+  })
+
+  test('polls one slot when the lease of the holder expires', async () => {
+    addSlot(enqueue(CLAIM))
+    addSlot(enqueue(CLAIM))
+    queue.pollTimer.pollAtLeaseExpiry(clock.now() + 500)
+    await clock.advance(511)
+    expect(polledIds).toEqual(['s.1'])
+  })
+
+  test('tolerates slots that are removed during the poll', async () => {
+    queue = new WaitQueue('a', new PollScheduler(clock), true, (slot) => {
+      polledIds.push(slot.id)
+      queue.removeSlot(slot)
+    })
+    addSlot(enqueue(CLAIM))
+    addSlot(enqueue(CLAIM))
+    queue.pollTimer.pollWithin(1_000)
+    await clock.advance(1_000)
+    expect(polledIds).toEqual(['s.1', 's.2'])
+  })
+})
+
+test('records when contention was first reported, and resets the time when contention ends', () => {
+  expect(queue.contendedSinceMs).toBeUndefined()
+  const sinceMs = clock.now()
+  queue.setContended(true)
+  vi.spyOn(clock, 'now').mockReturnValue(sinceMs + 100)
+  queue.setContended(true)
+  expect(queue.contendedSinceMs).toBe(sinceMs)
+  queue.setContended(false)
+  expect(queue.contendedSinceMs).toBe(Number.POSITIVE_INFINITY)
+  queue.setContended(true)
+  expect(queue.contendedSinceMs).toBe(sinceMs + 100)
+})

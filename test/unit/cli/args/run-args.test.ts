@@ -1,0 +1,41 @@
+import { afterEach, describe, expect, test, vi } from 'vitest'
+import { parseCommandLine } from '../../../../src/cli/args/options.js'
+import { parseRunArgs } from '../../../../src/cli/args/run-args.js'
+import { getCommandOptions } from '../../../../src/cli/commands.js'
+
+afterEach(() => vi.unstubAllEnvs())
+
+const parseRun = (...args: string[]) => parseRunArgs(parseCommandLine(args, getCommandOptions('run')))
+
+describe('the arguments of run', () => {
+  test.each(['/bin/zsh', ''])('pass the value of -c to the shell as one string, with SHELL=%j', (shell) => {
+    vi.stubEnv('SHELL', shell)
+    for (const args of [
+      ['x', '-c', 'a "b"; c'],
+      ['-c', 'a "b"; c', 'x'],
+      ['-c', 'a "b"; c', '--', 'x'],
+    ])
+      expect(parseRun(...args)).toMatchObject({ name: 'x', command: [shell || '/bin/sh', '-c', 'a "b"; c'] })
+  })
+
+  test('may contain a lock name that starts with a dash', () => {
+    expect(parseRun('-n', '--', '--dash', '--', 'ls', '--', '-l')).toMatchObject({ name: '--dash', command: ['ls', '--', '-l'], waitMs: 0 })
+  })
+
+  test.each([
+    [['x', 'grep', '-n', "it's", 'a b'], "halocksmith run x -- grep -n 'it'\\''s' 'a b'"],
+    [['-w5', 'a $(b)', 'ls'], "halocksmith run 'a $(b)' -- ls"],
+    [['x', '-c', 'a', '--', 'b'], 'choose one of --command and a command behind --'],
+    [['x', '-s', '-x', '--', 'b'], 'choose one of --shared and --exclusive'],
+    [['x', '-x', '--slots=2', '--', 'b'], 'choose one of --slots and --exclusive'],
+    [['-c', 'a'], 'run needs the name of a lock'],
+    [['--', 'a'], 'run needs the name of a lock'],
+  ])('are rejected: %j', (args, message) => {
+    expect(() => parseRun(...args)).toThrow(message)
+  })
+
+  test('are exclusive by default, so --exclusive changes nothing', () => {
+    expect(parseRun('-x', 'x', '--', 'a')).toEqual(parseRun('x', '--', 'a'))
+    expect(parseRun('-e', '--once', 'x', '--', 'a')).toEqual(parseRun('--once', 'x', '--', 'a'))
+  })
+})

@@ -1,0 +1,60 @@
+import { afterEach, describe, expect, test, vi } from 'vitest'
+import { createStyler, escapeControls, formatTable, getDisplayWidth, toSafeJson, truncate } from '../../../../src/cli/output/table.js'
+
+afterEach(() => vi.unstubAllEnvs())
+
+const ROWS = [
+  ['NAME', 'WHO', 'N'],
+  ['a very long name of a lock', 'host:1', '3'],
+  ['名前', 'e\u0301', '12'],
+]
+
+describe('a table', () => {
+  test('aligns columns that contain wide and zero-width characters', () => {
+    const lines = formatTable(ROWS)
+    expect(lines).toEqual([
+      'NAME                        WHO     N',
+      'a very long name of a lock  host:1  3',
+      '名前                        e\u0301       12',
+    ])
+  })
+
+  test('lets one long cell overflow instead of padding every row', () => {
+    const [head, short, long] = formatTable([ROWS[0]!, ['short', 'host:1', '3'], ['L'.repeat(300), 'host:1', '3']])
+    expect(head!.indexOf('WHO')).toBe(short!.indexOf('host'))
+    expect(short!.length).toBeLessThan(80)
+    expect(long).toBe(`${'L'.repeat(300)}  host:1  3`)
+  })
+
+  test('supports more rows than the maximum number of function arguments', () => {
+    expect(formatTable(Array.from({ length: 200_000 }, () => ['a']))).toHaveLength(200_000)
+  })
+
+  test.each([30, 24, 10, 1])('fits into %i columns', (columns) => {
+    for (const line of formatTable(ROWS, columns)) expect(getDisplayWidth(line)).toBeLessThanOrEqual(columns)
+  })
+})
+
+test('truncates strings at character boundaries', () => {
+  expect(truncate('名前名前', 5)).toBe('名前…')
+  expect(truncate('名前', 4)).toBe('名前')
+  expect(truncate('abc', 2)).toBe('a…')
+})
+
+test('escapes control characters in untrusted strings', () => {
+  expect(escapeControls('a\u001b[31m\u009b\n\u202eb')).toBe('a\\u001b[31m\\u009b\\u000a\\u202eb')
+  const value = { 'a\u009b': '\u001b\u2028\n' }
+  expect(toSafeJson(value)).toBe('{\n  "a\\u009b": "\\u001b\\u2028\\n"\n}')
+  expect(JSON.parse(toSafeJson(value))).toEqual(value)
+})
+
+test.each([
+  [{ isTTY: true }, {}, '\u001b[31mx\u001b[39m'],
+  [{ isTTY: false }, {}, 'x'],
+  [{ isTTY: true }, { NO_COLOR: '1' }, 'x'],
+  [{ isTTY: true }, { NO_COLOR: '' }, '\u001b[31mx\u001b[39m'],
+  [{ isTTY: true }, { TERM: 'dumb' }, 'x'],
+])('selects colors for the stream %j and the environment %j', (stream, env, text) => {
+  for (const [name, value] of Object.entries({ TERM: 'xterm', NO_COLOR: '', ...env })) vi.stubEnv(name, value)
+  expect(createStyler(stream)('red', 'x')).toBe(text)
+})

@@ -1,0 +1,256 @@
+import { describe, expect, test } from 'vitest'
+import { checkHistory, HistoryChecker } from '../../support/histories/checker.js'
+import type { HistoryEvent, HoldRecord, RunRecord } from '../../support/histories/history.js'
+import { getOvertakeLimit } from '../../support/histories/rules/fairness.js'
+
+/** Verifies that the history checker of the fault-injection runs detects each kind of violation. Times are in milliseconds. */
+
+const at = (ms: number): bigint => BigInt(Math.round(ms * 1e6))
+
+const run = (guarantees: Partial<RunRecord> = {}): HistoryEvent => ({
+  kind: 'run',
+  atNs: 0n,
+  topology: 'made up',
+  seed: 1,
+  exclusive: true,
+  warnings: [],
+  ...guarantees,
+})
+
+type Fields = Partial<HoldRecord>
+
+const holdEvent = (kind: 'in' | 'out', holder: string, fencingToken: number, atMs: number, overrides: Fields = {}): HistoryEvent => ({
+  kind,
+  name: 'n',
+  holder,
+  fencingToken,
+  atNs: at(atMs),
+  permits: 1,
+  exclusive: true,
+  limit: 1,
+  ...overrides,
+})
+
+const hold = (holder: string, token: number, fromMs: number, toMs: number, overrides: Fields = {}): HistoryEvent[] => [
+  holdEvent('in', holder, token, fromMs, overrides),
+  holdEvent('out', holder, token, toMs, overrides),
+]
+
+const write = (holder: string, fencingToken: number, atMs: number, accepted = true): HistoryEvent => ({
+  kind: 'write',
+  name: 'n',
+  holder,
+  fencingToken,
+  atNs: at(atMs),
+  accepted,
+})
+
+const request = (holder: string, atMs: number, overrides: Partial<Extract<HistoryEvent, { kind: 'ask' }>> = {}): HistoryEvent => ({
+  kind: 'ask',
+  call: 'acquire',
+  holder,
+  names: ['n'],
+  boundMs: 1_000,
+  atNs: at(atMs),
+  limit: 1,
+  ...overrides,
+})
+
+const settled = (holder: string, result: string, atMs: number): HistoryEvent => ({ kind: 'told', holder, answer: result, atNs: at(atMs) })
+const queued = (holder: string, atMs: number): HistoryEvent => ({ kind: 'queued', holder, name: 'n', atNs: at(atMs) })
+const signal = (kind: 'killed' | 'stopped' | 'continued', process: string, atMs: number): HistoryEvent => ({
+  kind,
+  process,
+  atNs: at(atMs),
+})
+const exited = (code: number | null, output = ''): HistoryEvent => ({ kind: 'ended', process: 'a', code, output, atNs: at(9_000) })
+
+/** The events of a claim that is granted, holds the lock for 1 ms and releases it. */
+const acquisition = (
+  holder: string,
+  requestedMs: number,
+  enteredMs: number,
+  overrides: Partial<Extract<HistoryEvent, { kind: 'ask' }>> = {},
+) => [
+  request(holder, requestedMs, overrides),
+  ...hold(holder, enteredMs, enteredMs, enteredMs + 1),
+  settled(holder, 'granted', enteredMs + 0.5),
+]
+
+const findViolations = (events: readonly HistoryEvent[], guarantees?: Partial<RunRecord>): readonly string[] =>
+  // Deliberately out of order: processes write their events independently.
+  checkHistory([run(guarantees), ...events].reverse()).violations
+
+const VALID_HOLDS = [...hold('a.1', 1, 0, 10), ...hold('b.1', 2, 11, 20), ...hold('a.1', 3, 21, 30)]
+const LOSSY = { exclusive: false }
+
+describe('reports no violation', () => {
+  test.each<[string, HistoryEvent[]]>([
+    ['for consecutive holds', VALID_HOLDS],
+    [
+      'for a late write that was rejected',
+      [...VALID_HOLDS, write('a.1', 1, 1), write('b.1', 2, 12), write('a.1', 1, 13, false), write('b.1', 2, 14)],
+    ],
+    [
+      'for one claim that was granted and one that timed out',
+      [...acquisition('a.1', 1, 2), request('b.1', 1), settled('b.1', 'timed out', 1_001)],
+    ],
+    ['for a holder that was killed', [holdEvent('in', 'a.1', 1, 0), signal('killed', 'a', 5), ...hold('b.1', 2, 6, 7)]],
+    [
+      'for a holder that entered between the kill record and its actual exit',
+      [signal('killed', 'a', 5), holdEvent('in', 'a.1', 1, 5.1), ...hold('b.1', 2, 6, 7)],
+    ],
+    [
+      'for a holder that never noticed that its lease had expired',
+      [holdEvent('in', 'a.1', 1, 0, { untilNs: at(5) }), ...hold('b.1', 2, 6, 7)],
+    ],
+    ['for a pending call of a process that was killed', [request('a.1', 1), signal('killed', 'a', 5)]],
+    ['for a call made between the kill record and the actual exit', [signal('killed', 'a', 5), request('a.1', 5.1)]],
+  ])('%s', (_, events) => {
+    expect(findViolations(events)).toEqual([])
+  })
+
+  test('for an expected warning, unlike an unexpected one', () => {
+    const output = '(node:1) [HALOCKSMITH_A] HalocksmithWarning: a\n(Use `node --trace-warnings ...` to show where)\n'
+    expect(findViolations([exited(0, output)], { warnings: ['HALOCKSMITH_A'] })).toEqual([])
+    expect(findViolations([exited(0, output)], { warnings: ['HALOCKSMITH_B'] })).toHaveLength(1)
+  })
+})
+
+describe('reports on every topology', () => {
+  const healed: HistoryEvent = { kind: 'healed', processes: ['a'], names: ['n'], recoverMs: 1_000, atNs: 0n }
+  test.each<[string, HistoryEvent[], RegExp]>([
+    ['a duplicate token', [...hold('a.1', 1, 0, 10), ...hold('b.1', 1, 20, 30)], /used before: b.1 on 'n' with token 1/],
+    ['an accepted stale write', [write('b.1', 2, 12), write('a.1', 1, 13)], /a stale write of a.1 to 'n' was accepted: 1 after 2/],
+    ['a call that never settled', [request('a.1', 1)], /the acquire of a.1 on 'n' .* never settled/],
+    [
+      'a call that exceeded its time bound',
+      [request('a.1', 0), settled('a.1', 'timed out', 11_001)],
+      /took 11001 ms, with a bound of 1000/,
+    ],
+    ['a result that no call may return', [request('a.1', 0), settled('a.1', 'TypeError: x', 1)], /was told: TypeError: x/],
+    ['a result that belongs to another kind of call', [request('a.1', 0), settled('a.1', 'busy', 1)], /was told: busy/],
+    ['a lock that was never acquired again after recovery', [healed], /process a had 'n' never again/],
+    ['a lock that was acquired too late after recovery', [healed, ...hold('a.1', 1, 1_001, 1_002)], /again only after 1001 ms/],
+    ['a process that exited with an error', [exited(1)], /ended with 1/],
+    ['a process that did not exit by itself', [exited(null)], /not by itself/],
+    ['a process with unexpected output', [exited(0, 'a warning')], /printed: a warning/],
+  ])('%s', (_, events, expected) => {
+    expect(findViolations(events, LOSSY)).toEqual([expect.stringMatching(expected)])
+  })
+})
+
+describe('reports only where mutual exclusion is guaranteed', () => {
+  const semaphore = { exclusive: false, limit: 3 }
+  const readWrite = { limit: undefined }
+  test.each<[string, HistoryEvent[], RegExp]>([
+    ['overlapping holds', [...hold('a.1', 1, 0, 10), ...hold('b.1', 2, 9, 20)], /entered beside a/],
+    [
+      'a hold that overlaps a renewed lease',
+      [
+        holdEvent('in', 'a.1', 1, 0, { untilNs: at(5) }),
+        { kind: 'look', name: 'n', holder: 'a.1', untilNs: at(9), atNs: at(4) },
+        ...hold('b.1', 2, 8, 20),
+      ],
+      /entered beside a/,
+    ],
+    [
+      'four permits in use with a limit of 3',
+      [...hold('a.1', 1, 0, 10, { ...semaphore, permits: 2 }), ...hold('b.1', 2, 9, 20, { ...semaphore, permits: 2 })],
+      /4 permits of 3 in use/,
+    ],
+    [
+      'a reader that overlaps a writer',
+      [...hold('a.1', 1, 0, 10, readWrite), ...hold('b.1', 2, 9, 20, { ...readWrite, exclusive: false })],
+      /entered beside a/,
+    ],
+    ['a decreasing token', [...hold('a.1', 2, 0, 10), ...hold('b.1', 1, 11, 20)], /the token is not above 2/],
+    ['a rejected write of the current holder', [...hold('b.1', 2, 11, 20), write('b.1', 2, 15, false)], /refused while it was inside/],
+  ])('%s', (_, events, expected) => {
+    expect(findViolations(events)).toEqual([expect.stringMatching(expected)])
+    expect(findViolations(events, LOSSY)).toEqual([])
+  })
+})
+
+describe('the fairness rule', () => {
+  /** A waiter that is queued from 1 ms to 50 ms. The three claims in `others` arrive later and overtake it. */
+  const waiter = (overrides = {}) => [
+    request('a.1', 0, overrides),
+    queued('a.1', 1),
+    ...hold('a.1', 50, 50, 51),
+    settled('a.1', 'granted', 50.5),
+  ]
+  const others = [...acquisition('b.1', 2, 3), ...acquisition('c.1', 4, 5), ...acquisition('b.1', 6, 7)]
+
+  test.each([0, 2])('reports a waiter that is overtaken more often than the bound of %i', (overtaken) => {
+    expect(findViolations([...waiter(), ...others], { overtaken })).toEqual([
+      expect.stringMatching(`a.1 waited .* 3 that came later .* at most ${overtaken}`),
+    ])
+  })
+
+  test.each<[string, HistoryEvent[], Partial<RunRecord>]>([
+    ['up to the bound', [...waiter(), ...others], { overtaken: 3 }],
+    ['if there is no bound', [...waiter(), ...others], {}],
+    ['by claims that arrived before the waiter was known to be queued', [...waiter(), ...acquisition('b.1', 0.5, 3)], { overtaken: 0 }],
+    [
+      'by claims with larger tokens, which were only notified earlier',
+      [...waiter(), request('b.1', 2), ...hold('b.1', 60, 49, 49.5)].concat(settled('b.1', 'granted', 49.6)),
+      { overtaken: 0, exclusive: false },
+    ],
+    ['by claims with a higher priority', [...waiter(), ...acquisition('b.1', 2, 3, { priority: 1 })], { overtaken: 0 }],
+    ['by claims of the same process', [...waiter(), ...acquisition('a.2', 2, 3)], { overtaken: 0 }],
+    ['during a server fault', [...waiter(), ...others, { kind: 'fault', what: 'x', atNs: at(8) }], { overtaken: 0 }],
+    ['while the process of the waiter is stopped', [...waiter(), ...others, signal('stopped', 'a', 8)], { overtaken: 0 }],
+    [
+      'of a waiter behind other local claims when handoff is enabled',
+      [request('a.2', 0), ...waiter(), ...others, settled('a.2', 'timed out', 60)],
+      { overtaken: 2 },
+    ],
+  ])('allows overtaking %s', (_, events, guarantees) => {
+    expect(findViolations(events, guarantees)).toEqual([])
+  })
+
+  test('also applies to a waiter that never got the lock', () => {
+    const starved = (untilMs: number) => [request('a.1', 0), queued('a.1', 1), settled('a.1', 'timed out', untilMs), ...others]
+    expect(findViolations(starved(900), { overtaken: 2 })).toEqual([expect.stringMatching(/3 that came later/)])
+    // The waiter's grant may have preceded the others and still been in transit when it timed out.
+    expect(findViolations(starved(50), { overtaken: 2 })).toEqual([])
+  })
+
+  test.each([
+    [4, 16, 102],
+    [4, 0, 0],
+    [1, 16, 0],
+  ])('for %i processes with a handoff limit of %i has a bound of %i', (processes, limit, bound) => {
+    expect(getOvertakeLimit(processes, limit)).toBe(bound)
+  })
+})
+
+describe('incremental checking', () => {
+  test('keeps open holds across batches and defers events after the cutoff', () => {
+    const [first, second] = [hold('a.1', 1, 0, 100), hold('b.1', 2, 90, 110)]
+    const checker = new HistoryChecker(run() as RunRecord)
+    checker.add([first[0]!, second[0]!])
+    checker.checkUntil(at(50))
+    expect(checker.violations).toEqual([])
+    checker.add([first[1]!, second[1]!])
+    checker.finish()
+    expect(checker.violations).toEqual([expect.stringMatching(/b.1 .*/)])
+  })
+
+  test('reports a hanging call once, before the run ends', () => {
+    const checker = new HistoryChecker(run() as RunRecord)
+    checker.add([request('a.1', 0)])
+    checker.checkUntil(at(10_999))
+    expect(checker.violations).toEqual([])
+    checker.checkUntil(at(11_001))
+    checker.checkUntil(at(12_000))
+    checker.add([settled('a.1', 'granted', 12_001)])
+    checker.finish()
+    expect(checker.violations).toEqual([expect.stringMatching(/hangs/)])
+  })
+})
+
+test('throws if the history has no run record', () => {
+  expect(() => checkHistory(VALID_HOLDS)).toThrow('begins with a record of the kind "run"')
+})

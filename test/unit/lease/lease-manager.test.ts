@@ -1,0 +1,406 @@
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import { Lease, type LeaseTerms } from '../../../src/lease/lease.js'
+import { LeaseManager } from '../../../src/lease/lease-manager.js'
+import { FakeClock } from '../../../src/testing/fake-clock.js'
+import { createSharedGrant } from '../../support/lease/shared-grants.js'
+import { expectNoTimer } from '../../support/lease/timers.js'
+import { FakeStore, flushPromises, refusedFailure, unreachableFailure } from '../../support/store/fake-store.js'
+
+const TTL_MS = 3_000
+/** The safety margin of a 3-second lease is 40 ms. */
+const DEADLINE_MS = TTL_MS - 40
+/** Assumes the midpoint of the jitter range. */
+const FIRST_RENEWAL_MS = DEADLINE_MS - TTL_MS * 0.7
+
+let clock: FakeClock
+let store: FakeStore
+let manager: LeaseManager
+let count = 0
+
+beforeEach(() => {
+  vi.spyOn(Math, 'random').mockReturnValue(0.5)
+  clock = new FakeClock()
+  store = new FakeStore()
+  manager = new LeaseManager(store, clock)
+})
+
+afterEach(() => {
+  vi.restoreAllMocks()
+})
+
+function addLease(terms: Partial<LeaseTerms> = {}, { pushed = false, validForMs = terms.ttlMs ?? TTL_MS } = {}): Lease {
+  const id = `s.${++count}`
+  const defaults = { name: 'a', claimId: id, info: '', ttlMs: TTL_MS, autoExtend: true, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
+  const leaseTerms = { ...defaults, ...terms }
+  const sharedGrant = createSharedGrant(clock.now(), {
+    id,
+    ttlMs: leaseTerms.ttlMs,
+    fencingToken: count,
+    validUntilMs: clock.now() + validForMs,
+    pushed,
+  })
+  const lease = new Lease(leaseTerms, sharedGrant, count, clock)
+  manager.track(lease)
+  return lease
+}
+
+const held = (validForMs = TTL_MS) => ({ status: 'held' as const, validUntilMs: clock.now() + validForMs })
+
+describe('a managed lease', () => {
+  test('is renewed after a third of its duration', async () => {
+    const lease = addLease()
+    await clock.advance(FIRST_RENEWAL_MS - 1)
+    expect(store.pending).toEqual([])
+    await clock.advance(1)
+    const renewal = store.take('renew')
+    expect(renewal.args).toEqual(['a', lease.id, TTL_MS, undefined, undefined])
+    await renewal.reply(held())
+    expect(lease.state).toBe('held')
+    expect(lease.remainingMs).toBeCloseTo(DEADLINE_MS)
+  })
+
+  test('stays held as long as renewals succeed', async () => {
+    const lease = addLease()
+    store.autoReply('renew', () => held())
+    await clock.advance(100 * TTL_MS)
+    expect(lease.state).toBe('held')
+    expect(clock.pending).toBe(1)
+  })
+
+  test('expires at its deadline without a request if autoExtend is false', async () => {
+    const lease = addLease({ autoExtend: false })
+    await clock.advance(DEADLINE_MS - 1)
+    expect(lease.state).toBe('held')
+    const { signal } = lease
+    await clock.advance(1)
+    expect(signal.aborted).toBe(true)
+    expect(store.pending).toEqual([])
+    expect(manager.has(lease.id)).toBe(false)
+    await expectNoTimer(clock)
+  })
+
+  test('expires after maxHoldMs and is not renewed beyond it', async () => {
+    const lease = addLease({ maxHoldMs: 10_000 })
+    store.autoReply('renew', (_name, _id, ttlMs) => held(ttlMs))
+    const { signal } = lease
+    await clock.advance(10_000 - TTL_MS / 3 - 41)
+    expect(signal.aborted).toBe(false)
+    await clock.advance(TTL_MS / 3 + 41)
+    expect(signal.aborted).toBe(true)
+    expect(manager.has(lease.id)).toBe(false)
+  })
+
+  test('is no longer renewed after it is removed', async () => {
+    const lease = addLease()
+    expect([...manager.leases]).toEqual([lease])
+    manager.untrack(lease)
+    manager.untrack(lease)
+    expect([...manager.leases]).toEqual([])
+    await expectNoTimer(clock)
+    await clock.advance(10 * TTL_MS)
+    expect(store.pending).toEqual([])
+  })
+})
+
+describe('a grant received by notification', () => {
+  test('is renewed to the full ttlMs after 50 ms', async () => {
+    const lease = addLease({}, { pushed: true, validForMs: 500 })
+    await clock.advance(49)
+    expect(store.pending).toEqual([])
+    await clock.advance(1)
+    const renewal = store.take('renew')
+    expect(renewal.args[2]).toBe(TTL_MS)
+    await renewal.reply(held())
+    expect(lease.remainingMs).toBeCloseTo(DEADLINE_MS)
+  })
+
+  test('is renewed once, to the requested duration, if autoExtend is false', async () => {
+    const lease = addLease({ autoExtend: false }, { pushed: true, validForMs: 500 })
+    await clock.advance(50)
+    const renewal = store.take('renew')
+    expect(renewal.args[2]).toBe(TTL_MS - 50)
+    await renewal.reply(held(TTL_MS - 50))
+    await clock.advance(TTL_MS - 100)
+    expect(lease.state).toBe('held')
+    await clock.advance(100)
+    expect(lease.state).toBe('lost')
+    expect(store.pending).toEqual([])
+  })
+
+  test('is still renewed if a verification comes first', async () => {
+    const lease = addLease({ autoExtend: false }, { pushed: true, validForMs: 500 })
+    manager.verify(lease.id)
+    await store.take('renew').reply(held(1))
+    await clock.advance(50)
+    expect(store.take('renew').args[2]).toBe(TTL_MS - 50)
+  })
+
+  test('is renewed within the first quarter of a very short lease', async () => {
+    addLease({ ttlMs: 100 }, { pushed: true })
+    await clock.advance(25)
+    expect(store.pending).toEqual(['renew'])
+  })
+})
+
+describe('a failed renewal', () => {
+  test('marks the lease unknown and is retried at shrinking intervals until it succeeds', async () => {
+    const lease = addLease()
+    await clock.advance(FIRST_RENEWAL_MS)
+    await store.take('renew').fail(unreachableFailure())
+    expect(lease.state).toBe('unknown')
+    const delayMs = lease.remainingMs / 8
+    await clock.advance(delayMs - 1)
+    expect(store.pending).toEqual([])
+    await clock.advance(1)
+    await store.take('renew').fail(unreachableFailure())
+    await clock.advance(lease.remainingMs / 8)
+    await store.take('renew').reply(held())
+    expect(lease.state).toBe('held')
+  })
+
+  test.each([
+    ['store unreachable', unreachableFailure()],
+    ['permanent error', refusedFailure()],
+    ['unexpected error', 'a plain string'],
+  ])('loses the lock if retries fail until the deadline: %s', async (_, error) => {
+    const lease = addLease()
+    const { signal } = lease
+    vi.spyOn(store, 'renew').mockRejectedValue(error)
+    await clock.advance(DEADLINE_MS - 1)
+    expect(lease.state).toBe('unknown')
+    expect(signal.aborted).toBe(false)
+    await clock.advance(1)
+    expect(signal.aborted).toBe(true)
+    expect(manager.has(lease.id)).toBe(false)
+    await expectNoTimer(clock)
+    expect(vi.mocked(store.renew).mock.calls.length).toBeGreaterThan(3)
+  })
+
+  test('aborts the signal at the deadline even if the request never settles', async () => {
+    const lease = addLease()
+    const { signal } = lease
+    await clock.advance(DEADLINE_MS)
+    expect(store.pending).toEqual(['renew'])
+    expect(signal.aborted).toBe(true)
+    // A late reply does not revive a lost lease.
+    await store.take('renew').reply(held())
+    expect(lease.state).toBe('lost')
+    expect(manager.has(lease.id)).toBe(false)
+    await expectNoTimer(clock)
+  })
+
+  test('is retried immediately after a reconnect', async () => {
+    const [uncertain, certain] = [addLease(), addLease({ ttlMs: 60_000 })]
+    await clock.advance(FIRST_RENEWAL_MS)
+    await store.take('renew').fail(unreachableFailure())
+    manager.renewUnknown()
+    const renewal = store.take('renew')
+    expect(renewal.args[1]).toBe(uncertain.id)
+    expect(store.pending).toEqual([])
+    await renewal.reply(held())
+    expect([uncertain.state, certain.state]).toEqual(['held', 'held'])
+  })
+})
+
+describe('the reply to a renewal', () => {
+  test('"lost" marks the lease lost immediately', async () => {
+    const lease = addLease()
+    const { signal } = lease
+    await clock.advance(FIRST_RENEWAL_MS)
+    await store.take('renew').reply({ status: 'lost' })
+    expect(signal.aborted).toBe(true)
+    expect(signal.reason.message).toContain('the server no longer has it')
+    expect(manager.has(lease.id)).toBe(false)
+    await expectNoTimer(clock)
+  })
+
+  test('"lost" cancels an in-doubt request, which may still arrive', async () => {
+    const lease = addLease()
+    lease.sharedGrant.inDoubt = true
+    await clock.advance(FIRST_RENEWAL_MS)
+    await store.take('renew').reply({ status: 'lost' })
+    expect(store.take('release').args).toEqual(['a', lease.id, { withdraw: true }])
+    expect(store.pending).toEqual([])
+    // The flag tells the acquire path to cancel any request that becomes in doubt later.
+    expect(lease.sharedGrant.isFinished).toBe(true)
+  })
+
+  test('"lost" is ignored if the lease was released in the meantime', async () => {
+    const lease = addLease()
+    await clock.advance(FIRST_RENEWAL_MS)
+    manager.untrack(lease)
+    lease.markReleased()
+    await store.take('renew').reply({ status: 'lost' })
+    expect(lease.state).toBe('released')
+    await expectNoTimer(clock)
+  })
+
+  test('"held" does not revive a released lease', async () => {
+    const lease = addLease()
+    await clock.advance(FIRST_RENEWAL_MS)
+    manager.untrack(lease)
+    lease.markReleased()
+    await store.take('renew').reply(held())
+    expect(manager.has(lease.id)).toBe(false)
+    await expectNoTimer(clock)
+  })
+})
+
+describe('a notification that a lock may have been force-released', () => {
+  test('triggers a verification that does not change a valid lease', async () => {
+    const lease = addLease()
+    const { remainingMs } = lease
+    manager.verify(lease.id)
+    const renewal = store.take('renew')
+    expect(renewal.args).toEqual(['a', lease.id, 1, undefined, undefined])
+    await renewal.reply(held(1))
+    expect(lease.state).toBe('held')
+    expect(lease.remainingMs).toBe(remainingMs)
+  })
+
+  test('marks the lease lost if the store confirms the loss', async () => {
+    const lease = addLease()
+    manager.verify(lease.id)
+    await store.take('renew').reply({ status: 'lost' })
+    expect(lease.state).toBe('lost')
+  })
+
+  test('is verified after an in-flight renewal, whose reply may be stale', async () => {
+    const lease = addLease()
+    await clock.advance(FIRST_RENEWAL_MS)
+    const renewal = store.take('renew')
+    manager.verify(lease.id)
+    manager.verify(lease.id)
+    expect(store.pending).toEqual([])
+    await renewal.reply(held())
+    expect(lease.state).toBe('held')
+    await store.take('renew').reply({ status: 'lost' })
+    expect(lease.state).toBe('lost')
+  })
+
+  test('is verified once if it arrives repeatedly during a renewal', async () => {
+    const lease = addLease()
+    await clock.advance(FIRST_RENEWAL_MS)
+    const renewal = store.take('renew')
+    manager.verify(lease.id)
+    manager.verify(lease.id)
+    await renewal.reply(held())
+    await store.take('renew').reply(held(1))
+    expect(store.pending).toEqual([])
+    expect(store.pending).toEqual([])
+  })
+
+  test('is ignored for an unknown lease', () => {
+    manager.verify('nobody.1')
+    expect(store.pending).toEqual([])
+  })
+})
+
+describe('a lease after a handoff', () => {
+  function handOffLease(first: Lease, fencingToken: number): Lease {
+    const lease = new Lease({ ...first.terms, claimId: 's.next', info: 'next' }, first.sharedGrant, fencingToken, clock)
+    manager.untrack(first)
+    first.markReleased()
+    manager.track(lease)
+    return lease
+  }
+
+  test('stays managed when the lease of the previous holder is removed again', async () => {
+    const first = addLease()
+    const second = handOffLease(first, first.fencingToken + 5)
+    manager.untrack(first)
+    expect([manager.isTracking(first), manager.isTracking(second), manager.has(first.id)]).toEqual([false, true, true])
+    store.autoReply('renew', () => held())
+    await clock.advance(10 * TTL_MS)
+    expect([second.state, clock.pending]).toEqual(['held', 1])
+  })
+
+  test('sends the holder update with each renewal until one succeeds', async () => {
+    const first = addLease()
+    const second = handOffLease(first, first.fencingToken + 5)
+    await clock.advance(FIRST_RENEWAL_MS)
+    const holder = { fencingToken: second.fencingToken, info: 'next' }
+    await store.take('renew').fail(unreachableFailure())
+    await clock.advance(second.remainingMs / 8)
+    const retry = store.take('renew')
+    expect(retry.args[3]).toEqual(holder)
+    await retry.reply(held())
+    await clock.advance(FIRST_RENEWAL_MS)
+    expect(store.take('renew').args[3]).toBeUndefined()
+  })
+
+  test('is lost if a renewal sent for the previous holder reports the loss', async () => {
+    const first = addLease()
+    await clock.advance(FIRST_RENEWAL_MS)
+    const renewal = store.take('renew')
+    const second = handOffLease(first, first.fencingToken + 5)
+    await renewal.reply({ status: 'lost' })
+    expect([first.state, second.state]).toEqual(['released', 'lost'])
+    await expectNoTimer(clock)
+  })
+
+  test('inherits the deadline from a renewal by the previous holder', async () => {
+    const first = addLease()
+    await clock.advance(FIRST_RENEWAL_MS)
+    const renewal = store.take('renew')
+    await renewal.reply(held())
+    expect(handOffLease(first, first.fencingToken + 5).remainingMs).toBeCloseTo(DEADLINE_MS)
+  })
+
+  test('is verified for the current holder after a notification', async () => {
+    const first = addLease()
+    const second = handOffLease(first, first.fencingToken + 5)
+    manager.verify(first.id)
+    await store.take('renew').reply({ status: 'lost' })
+    expect([first.state, second.state]).toEqual(['released', 'lost'])
+  })
+})
+
+describe('multiple leases', () => {
+  test('share one timer', () => {
+    for (let i = 0; i < 100; i++) addLease({ ttlMs: 1_000 + i })
+    expect(clock.pending).toBe(1)
+  })
+
+  test('are renewed together if they are due within 10 ms of each other', async () => {
+    addLease()
+    await clock.advance(9)
+    addLease()
+    await clock.advance(FIRST_RENEWAL_MS - 9)
+    expect(store.pending).toEqual(['renew', 'renew'])
+  })
+
+  test('expire at their own deadlines', async () => {
+    const first = addLease({ autoExtend: false })
+    await clock.advance(5)
+    const second = addLease({ autoExtend: false })
+    const signals = [first.signal, second.signal]
+    await clock.advance(DEADLINE_MS - 5)
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true, false])
+    await clock.advance(5)
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true, true])
+  })
+})
+
+test('an explicit extension postpones the next renewal', async () => {
+  const lease = addLease()
+  await clock.advance(FIRST_RENEWAL_MS - 100)
+  manager.confirm(lease, clock.now() + TTL_MS, TTL_MS)
+  await clock.advance(FIRST_RENEWAL_MS - 1)
+  expect(store.pending).toEqual([])
+  await clock.advance(1)
+  expect(store.pending).toEqual(['renew'])
+})
+
+test('loses the lock without a request if the process stalled past the deadline', async () => {
+  const lease = addLease()
+  const { signal } = lease
+  // Both the renewal timer and the deadline timer fire late.
+  const now = vi.spyOn(clock, 'now').mockReturnValue(clock.now() + 10 * TTL_MS)
+  await clock.advance(FIRST_RENEWAL_MS)
+  expect(signal.aborted).toBe(true)
+  expect(store.pending).toEqual([])
+  now.mockRestore()
+  await flushPromises()
+  expect(manager.has(lease.id)).toBe(false)
+})

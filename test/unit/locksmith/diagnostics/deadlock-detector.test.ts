@@ -1,0 +1,267 @@
+import { afterEach, describe, expect, test, vi } from 'vitest'
+import { createLocksmith, type Locksmith } from '../../../../src/index.js'
+import { FakeClock, TestStore } from '../../../../src/testing/index.js'
+import { Random } from '../../../support/util/random.mjs'
+
+/** Deadlock detection: one claim of a cycle is rejected and the others continue. Claims that merely wait are not affected. */
+
+/** The wall clock follows the fake clock, because claims of different processes are ordered by wall time. */
+const date = vi.hoisted(() => ({ now: (): number => 0 }))
+vi.mock(import('../../../../src/util/time/native-timers.js'), async (original) => ({ ...(await original()), wallMs: () => date.now() }))
+
+afterEach(() => vi.restoreAllMocks())
+
+const createFixture = (count = 2) => {
+  const clock = new FakeClock()
+  date.now = () => clock.now()
+  const store = new TestStore({ clock })
+  return { clock, locksmiths: Array.from({ length: count }, () => createLocksmith({ store })) as [Locksmith, ...Locksmith[]] }
+}
+
+/** Resolves each promise to its result or its error code. */
+const settleAll = (promises: readonly Promise<unknown>[]) =>
+  Promise.all(promises.map((promise) => promise.catch((error) => error.code ?? error)))
+
+const sleep = (clock: FakeClock, ms = 100) => new Promise<void>((resolve) => clock.after(ms, resolve))
+
+/** Acquires `outer`, then acquires `inner` inside the callback after a delay. */
+const acquireNested = (locksmith: Locksmith, clock: FakeClock, outer: string, inner: string, options = {}, afterMs = 100) =>
+  locksmith.using(outer, async () => {
+    await sleep(clock, afterMs)
+    return locksmith.using(inner, options, () => `${outer}, ${inner}`)
+  })
+
+describe('a deadlock cycle is broken by rejecting one claim', () => {
+  test('between two locksmiths, with the cycle in the error', async () => {
+    const { clock, locksmiths } = createFixture()
+    const [locksmithA, locksmithB] = locksmiths
+    const errors: any[] = []
+    const recordError = (promise: Promise<unknown>) => promise.catch((error) => void errors.push(error))
+    const done = Promise.all([
+      recordError(acquireNested(locksmithA, clock, 'a', 'b')),
+      recordError(acquireNested(locksmithB as Locksmith, clock, 'b', 'a')),
+    ])
+    await clock.advance(10_000)
+    expect((await done).filter((value) => value !== undefined)).toHaveLength(1)
+    expect(errors).toHaveLength(1)
+    const [{ code, key, circle, message }] = errors
+    const outer = key === 'a' ? 'b' : 'a'
+    expect([code, circle.map(({ name }: { name: string }) => name)]).toEqual(['LOCK_DEADLOCK', [key, outer]])
+    expect(message).toMatch(`the lock "${key}" can't be had: "${key}" is held by this very process, which waits: "${outer}" is held by`)
+  })
+
+  test('within one locksmith', async () => {
+    const { clock, locksmiths } = createFixture(1)
+    const done = settleAll([acquireNested(locksmiths[0], clock, 'a', 'b'), acquireNested(locksmiths[0], clock, 'b', 'a')])
+    await clock.advance(10_000)
+    expect(await done).toContain('LOCK_DEADLOCK')
+    expect(await done).toContainEqual(expect.stringContaining(', '))
+  })
+
+  // With these seeds, the older claim would confirm the cycle before the newer one does if it did not wait longer.
+  const SEEDS = [281, 1172, 1179, 1368]
+  test.each(SEEDS.flatMap((seed) => [1, 2].map((count) => [seed, count] as const)))(
+    'which is the newest, regardless of poll timing (seed %i, %i locksmiths)',
+    async (seed, count) => {
+      const rng = new Random(seed)
+      vi.spyOn(Math, 'random').mockImplementation(() => rng.next())
+      const { clock, locksmiths } = createFixture(count)
+      const afterMs = rng.intInRange([101, 3_000])
+      const last = locksmiths.at(-1) as Locksmith
+      const done = settleAll([acquireNested(locksmiths[0], clock, 'a', 'b'), acquireNested(last, clock, 'b', 'a', {}, afterMs)])
+      await clock.advance(20_000)
+      expect(await done).toEqual(['a, b', 'LOCK_DEADLOCK'])
+    },
+  )
+
+  test('among five locksmiths, and the other four continue', async () => {
+    const { clock, locksmiths } = createFixture(5)
+    const done = settleAll(locksmiths.map((locksmith, i) => acquireNested(locksmith, clock, `${i}`, `${(i + 1) % 5}`)))
+    await clock.advance(12_000)
+    expect((await done).filter((outcome) => outcome === 'LOCK_DEADLOCK')).toHaveLength(1)
+  })
+
+  test('with a multi-name claim that is queued behind another local claim', async () => {
+    const { clock, locksmiths } = createFixture()
+    const [locksmithA, locksmithB] = locksmiths as unknown as [Locksmith, Locksmith]
+    const first = acquireNested(locksmithA, clock, 'a', 'b')
+    const second = locksmithB.using('b', async () => {
+      const plain = locksmithB.using('c', () => 'c')
+      await new Promise<void>((resolve) => clock.after(100, resolve))
+      return [await plain, await locksmithB.using(['0', 'a'], () => 'both')]
+    })
+    await clock.advance(50)
+    const before = locksmithB.using('a', () => 'before')
+    const done = settleAll([first, second, before])
+    await clock.advance(15_000)
+    const outcomes = await done
+    expect(outcomes.filter((outcome) => outcome === 'LOCK_DEADLOCK')).toHaveLength(1)
+    expect(outcomes[2]).toBe('before')
+  })
+
+  test('with a semaphore whose permits are all held within the cycle', async () => {
+    const { clock, locksmiths } = createFixture(3)
+    const [locksmithA, locksmithB, locksmithC] = locksmiths as unknown as [Locksmith, Locksmith, Locksmith]
+    const withPermit = (locksmith: Locksmith) =>
+      locksmith.semaphore('s', 2).using(async () => {
+        await sleep(clock)
+        return locksmith.using('a', () => 'permit, a')
+      })
+    const inside = locksmithA.using('a', async () => {
+      await sleep(clock)
+      return locksmithA.semaphore('s', 2).using(() => 'a, permit')
+    })
+    const done = settleAll([inside, withPermit(locksmithB), withPermit(locksmithC)])
+    await clock.advance(15_000)
+    expect((await done).filter((outcome) => outcome === 'LOCK_DEADLOCK')).toHaveLength(1)
+  })
+
+  test('with readers and a writer', async () => {
+    const { clock, locksmiths } = createFixture(3)
+    const [locksmithA, locksmithB, locksmithC] = locksmiths as unknown as [Locksmith, Locksmith, Locksmith]
+    const reading = (locksmith: Locksmith) =>
+      locksmith.readWriteLock('data').read.using(async () => {
+        await sleep(clock)
+        return locksmith.using('a', () => 'read, a')
+      })
+    const writing = locksmithA.using('a', async () => {
+      await sleep(clock)
+      return locksmithA.readWriteLock('data').write.using(() => 'a, written')
+    })
+    const done = settleAll([writing, reading(locksmithB), reading(locksmithC)])
+    await clock.advance(15_000)
+    const outcomes = await done
+    expect(outcomes).toContain('LOCK_DEADLOCK')
+    expect(outcomes.filter((outcome) => outcome !== 'LOCK_DEADLOCK').length).toBeGreaterThan(0)
+  })
+
+  test('which is one without a timeout, even if it is not the newest', async () => {
+    const { clock, locksmiths } = createFixture()
+    const [locksmithA, locksmithB] = locksmiths as unknown as [Locksmith, Locksmith]
+    const withoutTimeout = acquireNested(locksmithA, clock, 'a', 'b')
+    await clock.advance(50)
+    const done = settleAll([withoutTimeout, acquireNested(locksmithB, clock, 'b', 'a', { waitMs: 60_000 })])
+    await clock.advance(20_000)
+    expect(await done).toEqual(['LOCK_DEADLOCK', 'b, a'])
+  })
+})
+
+test('claims with waitMs time out normally and report the cycle', async () => {
+  const { clock, locksmiths } = createFixture()
+  const [locksmithA, locksmithB] = locksmiths as unknown as [Locksmith, Locksmith]
+  const startMs = clock.now()
+  const first = acquireNested(locksmithA, clock, 'a', 'b', { waitMs: 8_000 }).catch((error) => ({ error, atMs: clock.now() - startMs }))
+  const second = acquireNested(locksmithB, clock, 'b', 'a', { waitMs: 20_000 })
+  await clock.advance(30_000)
+  const { error, atMs } = (await first) as { error: any; atMs: number }
+  expect(error).toMatchObject({ code: 'LOCK_TIMEOUT', key: 'b', holders: [{ name: 'b' }] })
+  expect(error.message).toMatch(
+    /^the lock "b" was busy for 8000 ms: "b" is held by .*, which waits: "a" is held by .*, which waits for this one/,
+  )
+  expect(atMs).toBeGreaterThanOrEqual(8_100)
+  expect(await second).toBe('b, a')
+})
+
+describe('no deadlock is reported', () => {
+  test('with detectDeadlocks: false', async () => {
+    const clock = new FakeClock()
+    const store = new TestStore({ clock })
+    const [locksmithA, locksmithB] = [1, 2].map(() => createLocksmith({ store, detectDeadlocks: false })) as [Locksmith, Locksmith]
+    const done = settleAll([acquireNested(locksmithA, clock, 'a', 'b'), acquireNested(locksmithB, clock, 'b', 'a', { waitMs: 60_000 })])
+    await clock.advance(70_000)
+    expect(await done).toEqual(['a, b', 'LOCK_TIMEOUT'])
+  })
+
+  const createSlowCallback = (clock: FakeClock) => () => new Promise<string>((resolve) => clock.after(120_000, () => resolve('done')))
+
+  test('between concurrent claims that are not nested', async () => {
+    const { clock, locksmiths } = createFixture()
+    const [locksmithA, locksmithB] = locksmiths as unknown as [Locksmith, Locksmith]
+    const work = createSlowCallback(clock)
+    const promises = [locksmithA.using('a', work), locksmithB.using('b', work)]
+    await clock.advance(100)
+    promises.push(
+      locksmithA.using('b', () => 'done'),
+      locksmithB.using('a', () => 'done'),
+    )
+    const done = settleAll(promises)
+    await clock.advance(130_000)
+    expect(await done).toEqual(Array(4).fill('done'))
+  })
+
+  test('for a wait chain without a cycle', async () => {
+    const { clock, locksmiths } = createFixture(3)
+    const [locksmithA, locksmithB, locksmithC] = locksmiths as unknown as [Locksmith, Locksmith, Locksmith]
+    const done = settleAll([
+      locksmithC.using('c', createSlowCallback(clock)),
+      acquireNested(locksmithA, clock, 'a', 'b'),
+      acquireNested(locksmithB, clock, 'b', 'c'),
+    ])
+    await clock.advance(130_000)
+    expect(await done).toEqual(['done', 'a, b', 'b, c'])
+  })
+
+  test('if a permit outside the cycle may be released', async () => {
+    const { clock, locksmiths } = createFixture(3)
+    const [locksmithA, locksmithB, locksmithC] = locksmiths as unknown as [Locksmith, Locksmith, Locksmith]
+    const permits = (locksmith: Locksmith) => locksmith.semaphore('s', 2)
+    const wait = () => new Promise<void>((resolve) => clock.after(100, resolve))
+    const promises = [
+      permits(locksmithC).using(createSlowCallback(clock)),
+      permits(locksmithB).using(async () => {
+        await wait()
+        return locksmithB.using('a', () => 'two')
+      }),
+      locksmithA.using('a', async () => {
+        await wait()
+        return permits(locksmithA).using(() => 'one')
+      }),
+    ]
+    const done = settleAll(promises)
+    await clock.advance(130_000)
+    expect(await done).toEqual(['done', 'two', 'one'])
+  })
+})
+
+describe('many tasks that each hold up to three locks for seconds', () => {
+  const NAMES = ['a', 'b', 'c', 'd']
+
+  /** Runs tasks that nest their locks in the given `order`, and returns their results. The names in `shared` are semaphores with limit 2. */
+  async function runTasks(seed: number, order: (names: string[]) => string[], shared: readonly string[] = []): Promise<unknown[]> {
+    const { clock, locksmiths } = createFixture(4)
+    const rng = new Random(seed)
+    const random = () => rng.next()
+    const pause = () => new Promise<void>((resolve) => clock.after(random() * 15_000, resolve))
+    const nest = async (locksmith: Locksmith, [name, ...others]: string[]): Promise<string> => {
+      await pause()
+      if (name === undefined) return 'done'
+      const lock = shared.includes(name) ? locksmith.semaphore(name, 2) : locksmith.mutex(name)
+      return lock.using(() => nest(locksmith, others))
+    }
+    const promises = Array.from({ length: 12 }, (_, i) => {
+      const names = NAMES.filter(() => random() < 0.6).sort(() => random() - 0.5)
+      return nest(locksmiths[i % 4] as Locksmith, order(names))
+    })
+    const done = settleAll(promises)
+    await clock.advance(900_000)
+    return done
+  }
+
+  test.each([1, 2, 3, 4, 5])('see no deadlock with a consistent lock order (seed %i)', async (seed) => {
+    expect(new Set(await runTasks(seed, (names) => names.sort()))).toEqual(new Set(['done']))
+  })
+
+  test.each([1, 2, 3, 4, 5])('see no deadlock with a consistent lock order and semaphores (seed %i)', async (seed) => {
+    expect(new Set(await runTasks(seed, (names) => names.sort(), ['b', 'd']))).toEqual(new Set(['done']))
+  })
+
+  test.each([
+    ...[1, 2, 3, 4, 5].map((seed) => [seed, []] as const),
+    ...[1, 2, 3, 4, 5, 6, 7, 8].map((seed) => [seed, ['b', 'd']] as const),
+  ])('all settle with a random lock order (seed %i, semaphores: %j)', async (seed, shared) => {
+    const outcomes = await runTasks(seed, (names) => names, shared)
+    expect(outcomes.every((outcome) => outcome === 'done' || outcome === 'LOCK_DEADLOCK')).toBe(true)
+    expect(outcomes).toContain('done')
+    expect(outcomes).toContain('LOCK_DEADLOCK')
+  })
+})

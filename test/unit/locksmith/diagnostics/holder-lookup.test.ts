@@ -1,0 +1,58 @@
+import { expect, test } from 'vitest'
+import { createLocksmith } from '../../../../src/index.js'
+import { FakeClock, TestStore } from '../../../../src/testing/index.js'
+import { getRejection } from '../../../support/locksmiths.js'
+
+/** A failed acquisition reports the current holders of the lock. */
+
+const createFixture = () => {
+  const clock = new FakeClock()
+  const store = new TestStore({ clock })
+  return { clock, store, holder: createLocksmith({ store, name: 'editor' }), locksmith: createLocksmith({ store }) }
+}
+const EDITOR = { name: 'a', label: 'editor', pid: process.pid, metadata: { user: 'Ann' } }
+
+test('LOCK_TIMEOUT includes the holders, even with waitMs: 0', async () => {
+  const { clock, holder, locksmith } = createFixture()
+  const lock = await holder.acquire('a', { metadata: { user: 'Ann' } })
+  expect(await getRejection(locksmith.acquire('a', { waitMs: 0 }))).toMatchObject({ code: 'LOCK_TIMEOUT', holders: [EDITOR] })
+  const timingOut = getRejection(locksmith.acquire(['b', 'a'], { waitMs: 1_000 }))
+  await clock.advance(1_000)
+  expect(await timingOut).toMatchObject({ holders: [{ ...EDITOR, fencingToken: lock.fencingToken, heldMs: 1_000 }] })
+})
+
+test.each(['tryUsing', 'tryOnce'] as const)('a skipped %s result has a non-enumerable holders property', async (method) => {
+  const { holder, locksmith } = createFixture()
+  await holder.acquire('a', { metadata: { user: 'Ann' } })
+  const never = () => 'never'
+  const result = await (method === 'tryUsing' ? locksmith.tryUsing('a', never) : locksmith.tryOnce('a', never))
+  expect(result).toStrictEqual({ ran: false })
+  expect(JSON.stringify(result)).toBe('{"ran":false}')
+  expect(result.ran ? [] : result.holders).toMatchObject([EDITOR])
+})
+
+test('reports the holders of the busy name for multiple names, and also for mutex()', async () => {
+  const { holder, locksmith } = createFixture()
+  await holder.acquire('b')
+  const result = await locksmith.tryUsing(['a', 'b'], () => 'never')
+  expect(result).toMatchObject({ holders: [{ name: 'b', label: 'editor' }] })
+  expect(await locksmith.mutex('b').tryUsing(() => 'never')).toMatchObject({ holders: [{ name: 'b' }] })
+})
+
+test('reports no holders if the lock has been released', async () => {
+  const { locksmith } = createFixture()
+  await locksmith.once('a', { keepMs: 60_000 }, () => 'done')
+  expect(await locksmith.tryOnce('a', { keepMs: 60_000 }, () => 'again')).toMatchObject({ ran: false, holders: [] })
+})
+
+test('query() reports the total number of waiting claims even though few have a queue slot', async () => {
+  const { clock, holder, locksmith } = createFixture()
+  await holder.acquire('a')
+  const claims = Array.from({ length: 300 }, () => getRejection(locksmith.acquire('a', { waitMs: 10_000 })))
+  await clock.advance(5_000)
+  const { pending } = await holder.query({ name: 'a' })
+  expect(pending.length).toBeLessThan(claims.length)
+  expect(pending.reduce((sum, { claims: count = 1 }) => sum + count, 0)).toBe(claims.length)
+  await clock.advance(5_000)
+  await Promise.all(claims)
+})

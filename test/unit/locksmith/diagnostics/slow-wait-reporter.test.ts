@@ -1,0 +1,134 @@
+import { describe, expect, test } from 'vitest'
+import { createLocksmith } from '../../../../src/index.js'
+import { FakeClock, TestStore } from '../../../../src/testing/index.js'
+import { collectEvents, getRejection } from '../../../support/locksmiths.js'
+
+/** Warnings about claims that wait for a long time. */
+
+const createFixture = () => {
+  const clock = new FakeClock()
+  const store = new TestStore({ clock })
+  return { clock, store, locksmith: createLocksmith({ store }), another: createLocksmith({ store }) }
+}
+
+test('warns once per outage, after two seconds', async () => {
+  const { clock, store, locksmith } = createFixture()
+  const messages = await collectEvents('halocksmith:warning', async () => {
+    for (const name of ['a', 'b']) {
+      await store.disconnect()
+      const claim = locksmith.acquire(name)
+      await clock.advance(1_900)
+      const other = locksmith.acquire(`${name}2`)
+      await clock.advance(60_000)
+      await store.reconnect()
+      await Promise.all([claim, other])
+      await clock.advance(5_000)
+    }
+  })
+  const cause = "the server can't be reached: the test disconnected the store. Waiting for it:"
+  expect(messages).toEqual([
+    { name: 'a', code: 'UNREACHABLE', message: `${cause} the lock "a", and 1 more` },
+    { name: 'b', code: 'UNREACHABLE', message: `${cause} the lock "b", and 1 more` },
+  ])
+})
+
+test('does not warn about a short outage or a busy lock', async () => {
+  const { clock, store, locksmith, another } = createFixture()
+  const messages = await collectEvents('halocksmith:warning', async () => {
+    await store.disconnect()
+    const claim = locksmith.acquire('a')
+    await clock.advance(1_500)
+    await store.reconnect()
+    const busy = getRejection(another.acquire('a', { waitMs: 30_000 }))
+    await clock.advance(30_000)
+    await busy
+    await (await claim).release()
+  })
+  expect(messages).toEqual([])
+})
+
+test('warns once about a nested claim that waits for the lock of its enclosing section', async () => {
+  const { clock, locksmith } = createFixture()
+  const messages = await collectEvents('halocksmith:warning', async () => {
+    const nested = locksmith.using('a', () => getRejection(locksmith.acquire('a', { waitMs: 20_000 })))
+    await clock.advance(20_000)
+    expect((await nested).message).toMatch(
+      /^the lock "a" was busy for 20000 ms: "a" is held by this very process, for 20 s\. A claim made inside/,
+    )
+  })
+  expect(messages).toMatchObject([{ name: 'a', code: 'NESTED', message: expect.stringContaining('is held by this very process') }])
+})
+
+describe('a claim without a timeout', () => {
+  test('warns once per name with the holder, the hold time and the lease expiry', async () => {
+    const { clock, store, locksmith } = createFixture()
+    const web = createLocksmith({ store, name: 'web' })
+    const messages = await collectEvents('halocksmith:warning', async () => {
+      const held = await web.acquire('a')
+      const claims = [locksmith.acquire('a'), locksmith.acquire('a')]
+      await clock.advance(60_000)
+      await held.release()
+      for (const claim of claims) await (await claim).release()
+    })
+    expect(messages).toMatchObject([{ name: 'a', code: 'WAITING' }])
+    expect(messages[0]?.message).toMatch(
+      /^a claim has waited for the lock "a" for \d s\. It is held by "web", this very process, for \d\.\d s \(its lease ends in \d\d s unless renewed\)$/,
+    )
+  })
+
+  test('warns of a possible deadlock between acquire() calls if the holder waits for a lock held here', async () => {
+    const { clock, locksmith, another } = createFixture()
+    const messages = await collectEvents('halocksmith:warning', async () => {
+      const [a, b] = [await locksmith.acquire('a'), await another.acquire('b')]
+      const claims = [locksmith.acquire('b'), another.acquire('a')]
+      await clock.advance(60_000)
+      await Promise.all([a.release(), b.release()])
+      await Promise.all(claims)
+    })
+    expect(messages.map(({ message }) => message.replace(/.*\. It waits/, 'It waits')).sort()).toEqual([
+      'It waits for "a" itself, which is held here. If one is claimed while the other is held, claim "b" and "a" in one call',
+      'It waits for "b" itself, which is held here. If one is claimed while the other is held, claim "a" and "b" in one call',
+    ])
+  })
+
+  test('does not warn if it comes from lead(), nor does a claim with a short waitMs', async () => {
+    const { clock, locksmith, another } = createFixture()
+    const messages = await collectEvents('halocksmith:warning', async () => {
+      const held = await another.acquire('a')
+      const leads = locksmith.lead('a', () => {})
+      const short = getRejection(locksmith.acquire('a', { waitMs: 50_000 }))
+      await clock.advance(60_000)
+      await held.release()
+      await Promise.all([leads, short])
+    })
+    expect(messages).toEqual([])
+  })
+
+  test('warns for at most five names, so that intentional waiting does not flood the log', async () => {
+    const { clock, locksmith, another } = createFixture()
+    const names = Array.from({ length: 30 }, (_, i) => `job:${i}`)
+    const messages = await collectEvents('halocksmith:warning', async () => {
+      const held = await another.acquire(names)
+      const claims = names.map((name) => locksmith.acquire(name))
+      await clock.advance(60_000)
+      await held.release()
+      await Promise.all(claims)
+    })
+    expect(messages).toHaveLength(5)
+  })
+})
+
+test('does not warn about nesting for a claim outside the section that holds the lock', async () => {
+  const { clock, locksmith } = createFixture()
+  const messages = await collectEvents('halocksmith:warning', async () => {
+    let finish = () => {}
+    const first = locksmith.using('a', () => new Promise<void>((resolve) => (finish = resolve)))
+    await clock.advance(0)
+    const second = getRejection(locksmith.using('a', { waitMs: 30_000 }, () => {}))
+    await clock.advance(30_000)
+    expect((await second).message).toMatch(/is held by this very process, for 30 s$/)
+    finish()
+    await first
+  })
+  expect(messages).toEqual([])
+})

@@ -1,0 +1,139 @@
+import { beforeEach, describe, expect, test } from 'vitest'
+import type { BackendListener } from '../../../../src/store/documents/backend.js'
+import type { ClaimRequest } from '../../../../src/store/store.js'
+import { type DocumentStoreFixture, openDocumentStore, TEST_TIMINGS } from '../../../support/store/documents.js'
+import { MemoryBackend } from '../../../support/store/memory-backend.js'
+import { createSpyListener } from '../../../support/store/session-listener.js'
+
+/** Cases that the single-process conformance suite cannot cover: which process detects a holder's exit, and which waiters are notified. */
+
+const DEFAULT_REQUEST = {
+  name: 'k',
+  mode: 'exclusive',
+  permits: 1,
+  limit: 0,
+  ttlMs: 60_000,
+  priority: 0,
+  ticket: 0,
+  queue: true,
+  info: '',
+} as const
+const claim = (id: string, overrides: Partial<ClaimRequest> = {}): ClaimRequest => ({ ...DEFAULT_REQUEST, id, ...overrides })
+
+/** Delivers notifications in reverse order, as can happen when they come from different processes. */
+class ReorderingBackend extends MemoryBackend {
+  static readonly FIRST_MS = 50
+  private delayMs = ReorderingBackend.FIRST_MS
+
+  override listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
+    const heard = (text: string) => void documents.clock.after(this.delayMs--, () => listener.onMessage(text))
+    return super.listen(session, { ...listener, onMessage: heard })
+  }
+}
+
+let documents: DocumentStoreFixture
+beforeEach(() => {
+  documents = openDocumentStore()
+})
+
+async function subscribe(session: string) {
+  const listener = createSpyListener()
+  return { ...listener, end: await documents.store.listen(session, listener) }
+}
+
+test('sets hasAnswered only after the first reply', async () => {
+  expect(documents.store.hasResponded).toBe(false)
+  await documents.store.acquire(claim('a.1'))
+  expect(documents.store.hasResponded).toBe(true)
+})
+
+test('grants a try-acquire when the holder has exited undetected', async () => {
+  const [holder] = [await subscribe('a'), await subscribe('b')]
+  await documents.store.acquire(claim('a.1'))
+  expect((await documents.store.acquire(claim('b.1', { queue: false }))).status).toBe('busy')
+  documents.backend.checkForExits = async () => {
+    await holder.end()
+    return true
+  }
+  expect((await documents.store.acquire(claim('b.2', { queue: false }))).status).toBe('granted')
+})
+
+describe('when another process detects the exit of a holder first', () => {
+  test('notifies a local waiter to retry', async () => {
+    const [, waiter] = [await subscribe('a'), await subscribe('b')]
+    await documents.store.acquire(claim('a.1'))
+    await documents.store.acquire(claim('b.1'))
+    await documents.notifyExited(['c'], false)
+    expect(waiter.changed).not.toHaveBeenCalled()
+    await documents.notifyExited(['a'], false)
+    expect(waiter.changed.mock.calls).toEqual([['b.1']])
+  })
+
+  test('notifies a waiter that was queued before that holder was granted the lock', async () => {
+    const [, waiter, next] = [await subscribe('a'), await subscribe('b'), await subscribe('c')]
+    await documents.store.acquire(claim('a.1'))
+    await documents.store.acquire(claim('b.1'))
+    await documents.store.acquire(claim('c.1', { priority: 1 }))
+    await documents.store.release('k', 'a.1')
+    await documents.clock.advance(0)
+    expect(next.granted).toHaveBeenCalledOnce()
+    await documents.notifyExited(['c'], false)
+    expect(waiter.changed.mock.calls).toEqual([['b.1']])
+  })
+
+  test('notifies a waiter that became next only because its predecessor canceled', async () => {
+    const [, , , waiter] = [await subscribe('a'), await subscribe('b'), await subscribe('c'), await subscribe('d')]
+    for (const id of ['a.1', 'b.1', 'c.1', 'd.1']) await documents.store.acquire(claim(id))
+    await documents.store.release('k', 'a.1')
+    await documents.store.release('k', 'c.1', { withdraw: true })
+    await documents.clock.advance(0)
+    await documents.notifyExited(['b'], false)
+    expect(waiter.changed.mock.calls).toEqual([['d.1']])
+  })
+
+  test('notifies a waiter whose latest notification was about an earlier holder', async () => {
+    documents = openDocumentStore(ReorderingBackend)
+    const [, , , waiter] = [await subscribe('a'), await subscribe('b'), await subscribe('c'), await subscribe('d')]
+    for (const id of ['a.1', 'b.1', 'd.1']) await documents.store.acquire(claim(id))
+    await documents.store.release('k', 'a.1')
+    await documents.store.acquire(claim('c.1', { priority: 1 }))
+    await documents.store.release('k', 'b.1')
+    await documents.clock.advance(ReorderingBackend.FIRST_MS)
+    await documents.notifyExited(['c'], false)
+    expect(waiter.changed.mock.calls).toEqual([['d.1']])
+  })
+
+  test('does not notify a session that has unsubscribed', async () => {
+    const [, waiter] = [await subscribe('a'), await subscribe('b')]
+    await documents.store.acquire(claim('a.1'))
+    await documents.store.acquire(claim('b.1'))
+    await waiter.end()
+    await documents.notifyExited(['a'], false)
+    expect(waiter.changed).not.toHaveBeenCalled()
+  })
+})
+
+describe('a waiter that does not poll for a long time', () => {
+  async function releaseAfterLongWait() {
+    const [, waiter] = [await subscribe('a'), await subscribe('b')]
+    await documents.store.acquire(claim('a.1'))
+    await documents.store.acquire(claim('b.1'))
+    await documents.clock.advance(10 * TEST_TIMINGS.waiterLifeMs)
+    await documents.store.release('k', 'a.1')
+    await documents.clock.advance(0)
+    return waiter.granted
+  }
+
+  test('keeps its queue position while its process is alive', async () => {
+    expect(await releaseAfterLongWait()).toHaveBeenCalledOnce()
+  })
+
+  test('loses its queue position if the backend cannot detect process exit', async () => {
+    documents = openDocumentStore(
+      class extends MemoryBackend {
+        override readonly detectsProcessExit = false
+      },
+    )
+    expect(await releaseAfterLongWait()).not.toHaveBeenCalled()
+  })
+})

@@ -1,0 +1,240 @@
+import { createRequire } from 'node:module'
+import { describe, expect, test, vi } from 'vitest'
+import { createLocksmith } from '../../../src/index.js'
+import { type LocksmithOptions, resolveLocksmithOptions } from '../../../src/options/locksmith.js'
+import { MemoryStore } from '../../../src/store/memory/memory-store.js'
+import { toRedisClient } from '../../../src/store/redis/clients/detect.js'
+import type { RedisSettings } from '../../../src/store/redis/options/redis-options.js'
+import { TestStore } from '../../../src/testing/index.js'
+import { type HalocksmithOptions, resolveV2Options } from '../../../src/v2/options.js'
+import { FakeClient } from '../../support/clients/fake-client.js'
+import { createIoredis, createNodeRedis, SILENT_ADDRESS, SUPPORTED_CLIENTS, useSilentServer } from '../../support/clients/unconnected.js'
+import { expectOptionError } from '../../support/option-error.js'
+
+/** Resolution of options that have a client or store in the wrong position. No test opens a connection. */
+
+const require = createRequire(import.meta.url)
+useSilentServer()
+
+const resolve = (options: unknown) => resolveLocksmithOptions(options as LocksmithOptions).storeConfig
+const resolveClient = (options: unknown) => (resolve(options) as RedisSettings).client
+const resolveServers = (options: unknown) => (resolve(options) as RedisSettings).servers?.nodes.map(({ label }) => label)
+
+const POSITIONS: [string, (value: unknown) => unknown][] = [
+  ['the options', (value) => value],
+  ['redis', (value) => ({ redis: value })],
+  ['url', (value) => ({ url: value })],
+  ['nodes', (value) => ({ nodes: value })],
+  ['the only element of nodes', (value) => ({ nodes: [value] })],
+  ['client', (value) => ({ client: value })],
+  ['store', (value) => ({ store: value })],
+]
+
+describe('accepts a client in any position', () => {
+  const glide = { customCommand: async () => 'PONG', isClosed: false }
+  const clients = [
+    ...SUPPORTED_CLIENTS,
+    ['GLIDE', () => glide, 'glide'],
+    ['an adapter', () => toRedisClient(createNodeRedis('redis-6')), ''],
+  ] as typeof SUPPORTED_CLIENTS
+
+  test.each(clients)('%s', (_, create) => {
+    const client = create()
+    for (const [, toOptions] of POSITIONS) expect(resolveClient(toOptions(client))).toBe(client)
+  })
+
+  test('keeps the sibling options', () => {
+    const client = createNodeRedis('redis-6')
+    expect(resolve({ redis: client, prefix: 'p:', batchLimit: 5 })).toMatchObject({ client, prefix: 'p:', batchLimit: 5 })
+    class Settings {
+      redis = client
+      get prefix() {
+        return 'p:'
+      }
+    }
+    expect(resolve(new Settings())).toMatchObject({ client, prefix: 'p:' })
+  })
+})
+
+describe('accepts a store in any position', () => {
+  test.each([
+    ['a MemoryStore', new MemoryStore()],
+    ['a TestStore', new TestStore()],
+  ])('%s', (_, store) => {
+    for (const [, toOptions] of POSITIONS) expect(resolve(toOptions(store))).toBe(store)
+    expect(expectOptionError(() => resolve({ client: store, prefix: 'p:' })).option).toBe('prefix')
+  })
+})
+
+describe('rejects a client combined with other servers, and suggests the fix', () => {
+  test.each<[string, (client: unknown) => object, RegExp]>([
+    ['nodes', (client) => ({ nodes: [client, 'host:6379'] }), /addresses only, and has a client: one alone is the option client/],
+    ['nodes', (client) => ({ nodes: [client, client, client] }), /addresses only, and has a client/],
+    ['sentinels', (client) => ({ sentinels: [client] }), /is a client: write client/],
+    ['redis', (client) => ({ redis: client, url: 'host:1' }), /is a client, and can't be given together with url/],
+    ['redis', (client) => ({ redis: client, sentinels: ['host:1'] }), /together with sentinels/],
+    ['redis', (client) => ({ redis: client, client }), /together with client/],
+    ['store', (client) => ({ store: client, nodes: ['host:1'] }), /together with nodes/],
+    ['connection', (client) => ({ connection: client }), /is a client: write client/],
+    ['redisClient', (client) => ({ redisClient: client }), /is a client: write client/],
+    ['redis.client', (client) => ({ redis: { client } }), /is a client: write client, which is an option beside redis/],
+    ['redis.useValue', (client) => ({ redis: { provide: 'REDIS', useValue: client } }), /is a client: write client/],
+    ['useValue', (client) => ({ provide: 'REDIS', useValue: client }), /is a client: write client/],
+    ['client', (client) => ({ client: [client, client] }), /is an array: pass one client, or the addresses of several servers as nodes/],
+  ])('%s: %s', (option, toOptions, expected) => {
+    for (const client of [createNodeRedis('redis-6'), createIoredis('ioredis-6')]) {
+      const error = expectOptionError(() => {
+        const settings = resolve(toOptions(client)) as RedisSettings
+        toRedisClient(settings.client)
+      })
+      expect(error.option).toBe(option)
+      expect(error.message).toMatch(expected)
+    }
+  })
+
+  test('names the property of a wrapper object that holds the client', () => {
+    const provider = { provide: 'REDIS', useValue: createNodeRedis('redis-6') }
+    expect(expectOptionError(() => toRedisClient(provider)).message).toContain('is no client, but has one: pass its member useValue')
+  })
+})
+
+describe('rejects values that are related to a client but are not clients', () => {
+  const connecting = async () => createNodeRedis('redis-6')
+  test.each<[string, () => unknown]>([
+    ['a promise', connecting],
+    ['a function', () => connecting],
+    ['a class', () => require('ioredis-6').Redis],
+    ['a module', () => require('redis-6')],
+    ['a pool', () => require('redis-6').createClientPool({ socket: SILENT_ADDRESS })],
+    ['a legacy() view', () => createNodeRedis('redis-6').legacy()],
+    [
+      'a client of an unknown library',
+      () =>
+        new (class Tedis {
+          command() {}
+        })(),
+    ],
+    ['a Map', () => new Map([['url', 'host:1']])],
+  ])('%s', (_, create) => {
+    const value = create()
+    for (const [, toOptions] of POSITIONS) expectOptionError(() => toRedisClient((resolve(toOptions(value)) as RedisSettings).client))
+  })
+})
+
+describe('names the correct option for a misplaced address without revealing the address', () => {
+  const address = 'redis://me:secret@host:1/2'
+  test.each<[unknown, string]>([
+    [address, 'write { url: … }'],
+    ['not-an-address-secret', 'write { url: … }'],
+    [new URL(address), 'an address is the option url'],
+    [{ redis: address }, 'an address is the option url'],
+    [{ redis: new URL(address) }, 'an address is the option url'],
+    [{ client: address }, 'an address is the option url'],
+    [{ client: new URL(address) }, 'an address is the option url'],
+    [[address], '{ nodes: […] }'],
+    [6_380, 'write { nodes: [6380] }'],
+    [{ client: { host: 'host', password: 'secret' } }, 'must be a client that was made'],
+  ])('%j', (options, expected) => {
+    const { message } = expectOptionError(() => resolve(options))
+    expect(message).toContain(expected)
+    expect(message).not.toContain('secret')
+  })
+
+  test('accepts a URL object in nodes as an address', () => {
+    expect(resolveServers({ nodes: [new URL('redis://host:1'), 'host:2'] })).toEqual(['host:1', 'host:2'])
+  })
+})
+
+describe('accepts a class instance as options', () => {
+  class Connection {
+    get host() {
+      return 'host'
+    }
+    get port() {
+      return 7_000
+    }
+    toString() {
+      return 'host:7000'
+    }
+  }
+  class Settings {
+    constructor(readonly redis?: object) {}
+    get url() {
+      return this.redis === undefined ? 'host:7001' : undefined
+    }
+    validate() {}
+  }
+
+  test('with getters that specify the server', () => {
+    expect(resolveServers({ redis: new Connection() })).toEqual(['host:7000'])
+    expect(resolveServers({ nodes: [new Connection()] })).toEqual(['host:7000'])
+    expect(resolveServers(new Settings())).toEqual(['host:7001'])
+    expect(resolveServers(new Settings(new Connection()))).toEqual(['host:7000'])
+  })
+
+  test('with getters that are overridden by a URL', () => {
+    expect(resolveServers({ url: 'other:1', redis: new Connection() })).toEqual(['other:1'])
+    class Named extends Connection {
+      url = 'redis://other:1'
+    }
+    expect(resolveServers({ redis: new Named() })).toEqual(['other:1'])
+  })
+
+  test('with function properties, as in the options of other clients', () => {
+    expect(resolveServers({ redis: { host: 'host', retryStrategy: () => 100 } })).toEqual(['host:6379'])
+    expect(resolveServers({ url: 'host:1', redis: { retryStrategy: () => 100 } })).toEqual(['host:1'])
+  })
+})
+
+test.each(['client', 'store'])('warns when an undefined %s falls back to the default server', async (option) => {
+  const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  try {
+    expect(resolveServers({ [option]: undefined })).toEqual(['127.0.0.1:6379'])
+    expect(emitWarning.mock.calls).toEqual([
+      [expect.stringContaining(`${option} is undefined: `), { code: 'HALOCKSMITH_NO_EFFECT', type: 'HalocksmithWarning' }],
+    ])
+    for (const options of [{}, undefined, { url: undefined }, { [option]: undefined, url: 'host:1' }]) resolve(options)
+    expect(emitWarning).toHaveBeenCalledTimes(1)
+  } finally {
+    emitWarning.mockRestore()
+  }
+})
+
+test('rejects options after a client argument, but not the index that map() passes', () => {
+  const create = createLocksmith as (...args: unknown[]) => unknown
+  expect(expectOptionError(() => create(new FakeClient(), { prefix: 'p:' })).message).toContain('createLocksmith({ client, prefix, … })')
+  expect([new MemoryStore()].map(create)).toHaveLength(1)
+})
+
+describe('the v2 API', () => {
+  const resolveLocksmith = (options: unknown) => resolveV2Options(options as HalocksmithOptions).locksmith
+
+  test.each<[string, (client: object) => unknown]>([
+    ['the options', (client) => client],
+    ['the only element of an array', (client) => [client]],
+    ['url', (client) => ({ url: client })],
+    ['nodes', (client) => ({ nodes: client })],
+    ['0', (client) => ({ 0: client })],
+    ['store', (client) => ({ store: client })],
+  ])('uses a client passed as %s', (_, toOptions) => {
+    const client = new FakeClient()
+    resolveLocksmith(toOptions(client))
+    expect([...client.watchers]).not.toEqual([])
+  })
+
+  test('uses a store passed as a client', async () => {
+    const store = new MemoryStore()
+    await using lock = await resolveLocksmith({ redisClient: store }).acquire('a')
+    expect((await store.query({})).held).toMatchObject([{ name: lock.name }])
+  })
+
+  test.each<[string, (client: object) => unknown, string]>([
+    ['redis', (client) => ({ redis: client }), 'redisClient'],
+    ['client', (client) => ({ client }), 'write redisClient'],
+    ['ioredis', (client) => ({ ioredis: client }), 'write redisClient'],
+    ['nodes', (client) => [client, 'host:1'], 'one alone is the option redisClient'],
+  ])('rejects a client passed as %s', (option, toOptions, expected) => {
+    const error = expectOptionError(() => resolveLocksmith(toOptions(createNodeRedis('redis-6'))))
+    expect([error.option, error.message]).toEqual([option, expect.stringContaining(expected)])
+  })
+})

@@ -1,0 +1,91 @@
+import { expect, test } from 'vitest'
+import { HybridClock } from '../../../../../src/store/redis/quorum/hybrid-clock.js'
+import { QuorumAcquirer } from '../../../../../src/store/redis/quorum/quorum-acquirer.js'
+import type { QuorumNode } from '../../../../../src/store/redis/quorum/quorum-node.js'
+import { type ClaimReply, type ClaimRequest, StoreFailure } from '../../../../../src/store/store.js'
+import { FakeClock } from '../../../../../src/testing/fake-clock.js'
+
+const TTL_MS = 30_000
+const REQUEST: ClaimRequest = {
+  name: 'n',
+  id: 'session.1',
+  mode: 'exclusive',
+  permits: 1,
+  limit: 0,
+  ttlMs: TTL_MS,
+  priority: 0,
+  ticket: 0,
+  queue: false,
+  info: '',
+}
+
+interface PendingRequest {
+  reply(reply: ClaimReply): void
+  fail(): void
+}
+
+/** Creates a QuorumAcquirer on three servers whose replies the test controls. `requests` is ordered by round, then by server. */
+function createFixture() {
+  const clock = new FakeClock()
+  const commands: PendingRequest[] = []
+  const released: number[] = []
+  const warnings: { atMs: number; message: string }[] = []
+  const createNode = (describe: string) => ({
+    label: describe,
+    request: () =>
+      new Promise((resolve, reject) => {
+        commands.push({ reply: resolve, fail: () => reject(new StoreFailure('unreachable', 'cut off')) })
+      }),
+  })
+  const voters = ['a', 'b', 'c'].map(createNode) as unknown as QuorumNode[]
+  const release = async (index: number) => void released.push(index)
+  const acquirer = new QuorumAcquirer(
+    voters,
+    clock,
+    new HybridClock(),
+    () => {},
+    release,
+    ({ message }) => warnings.push({ atMs: clock.now(), message }),
+  )
+  const granted = (): ClaimReply => ({ status: 'granted', fencingToken: 7_000, validUntilMs: clock.now() + TTL_MS, othersWait: false })
+  return { clock, requests: commands, released, warnings, acquirer, granted }
+}
+
+/** Two servers grant the claim and the request is repeated. The third server then replies to the first request. */
+async function repeatRequest(request: ClaimRequest) {
+  const fixture = createFixture()
+  const { clock, requests, acquirer, granted } = fixture
+  const first = acquirer.acquire(request)
+  for (const pending of requests) if (pending !== requests[2]) pending.reply(granted())
+  expect(await first).toMatchObject({ status: 'granted', fencingToken: 7_000 })
+  const repeated = acquirer.acquire(request)
+  repeated.catch(() => undefined)
+  requests[2]?.reply(granted())
+  await clock.advance(1_000)
+  return { ...fixture, repeated }
+}
+
+test.each([false, true])('a late reply to an earlier request does not decide the next request (queue: %s)', async (queue) => {
+  const { requests, repeated, granted, released } = await repeatRequest({ ...REQUEST, queue })
+  for (const pending of requests.slice(3, 5)) pending.reply(granted())
+  expect(await repeated).toMatchObject({ status: 'granted', fencingToken: 7_000 })
+  expect(released).toEqual([])
+})
+
+test('a late reply does not count toward a majority when the other servers fail', async () => {
+  const { requests, repeated } = await repeatRequest(REQUEST)
+  for (const pending of requests.slice(3, 5)) pending.fail()
+  await expect(repeated).rejects.toThrow('fewer than 2 of 3 servers answered: a: cut off; b: cut off')
+})
+
+test('reports unresponsive servers 500 ms after each claim starts', async () => {
+  const { clock, acquirer, warnings } = createFixture()
+  const startedMs = clock.now()
+  acquirer.acquire(REQUEST).catch(() => undefined)
+  await clock.advance(400)
+  acquirer.acquire({ ...REQUEST, id: 'session.2' }).catch(() => undefined)
+  await clock.advance(600)
+  expect(warnings.map(({ atMs }) => atMs - startedMs).slice(0, 2)).toEqual([500, 900])
+  expect(warnings[0]?.message).toContain('a: no answer')
+  acquirer.close()
+})

@@ -1,0 +1,43 @@
+import { beforeEach, expect, test } from 'vitest'
+import { FakeClock } from '../../../../src/testing/fake-clock.js'
+import { KeepAlive, LINGER_MS } from '../../../../src/util/process/keep-alive.js'
+
+let clock: FakeClock
+let changes: boolean[]
+let keepAlive: KeepAlive
+
+beforeEach(() => {
+  clock = new FakeClock()
+  changes = []
+  keepAlive = new KeepAlive(clock, (active) => changes.push(active))
+})
+
+test('keeps the process alive from the first activity until LINGER_MS after the last', async () => {
+  keepAlive.set(false)
+  expect(changes).toEqual([])
+  keepAlive.set(true)
+  expect(changes).toEqual([true])
+  keepAlive.set(false)
+  await clock.advance(LINGER_MS - 1)
+  expect(changes).toEqual([true])
+  await clock.advance(1)
+  expect(changes).toEqual([true, false])
+})
+
+test('does not toggle between consecutive activities', async () => {
+  for (let i = 0; i < 10; i++) {
+    keepAlive.set(true)
+    await clock.advance(LINGER_MS)
+    keepAlive.set(false)
+    await clock.advance(LINGER_MS / 2)
+  }
+  expect(changes).toEqual([true])
+})
+
+test('does not keep the process alive after close()', () => {
+  keepAlive.set(true)
+  keepAlive.close()
+  keepAlive.set(true)
+  expect(changes).toEqual([true, false])
+  expect(clock.pending).toBe(0)
+})

@@ -1,0 +1,18 @@
+import { afterEach, expect, test, vi } from 'vitest'
+
+afterEach(() => {
+  vi.useRealTimers()
+  vi.resetModules()
+})
+
+test('exports the native clocks and timers even if it is loaded under fake timers', async () => {
+  const real = { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate, clearImmediate, queueMicrotask }
+  const { now } = Date
+  vi.useFakeTimers({ now: 5_000, toFake: [...(Object.keys(real) as (keyof typeof real)[]), 'Date'] })
+  vi.resetModules()
+  const node = await import('../../../../src/util/time/native-timers.js')
+  expect(Date.now()).toBe(5_000)
+  expect(node).toMatchObject(real)
+  expect(node.wallMs).toBe(now)
+  expect(node.formatIsoDate(0)).toBe('1970-01-01T00:00:00Z')
+})
