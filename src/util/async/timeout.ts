@@ -15,6 +15,11 @@ export async function withTimeout<T>(limitMs: number, clock: Clock, promise: Pro
   }
 }
 
+/** Waits until `promise` settles or `limitMs` has passed, whichever comes first. Never rejects: the promise's error is ignored. */
+export async function waitAtMost(limitMs: number, clock: Clock, promise: Promise<unknown>): Promise<void> {
+  await withTimeout(limitMs, clock, promise, () => new Error('timed out')).catch(() => {})
+}
+
 export function sleep(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => void clock.after(delayMs, resolve))
 }

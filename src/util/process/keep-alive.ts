@@ -66,3 +66,14 @@ export function createKeepAliveToggle(): (active: boolean) => void {
     }
   }
 }
+
+/** Runs `task` and keeps the process alive until it settles, even if it only waits on unreferenced sockets and timers. */
+export async function withProcessAlive<T>(task: () => Promise<T>): Promise<T> {
+  const keepAlive = createKeepAliveToggle()
+  keepAlive(true)
+  try {
+    return await task()
+  } finally {
+    keepAlive(false)
+  }
+}

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest'
 import { FakeClock } from '../../../../src/testing/fake-clock.js'
-import { KeepAlive, LINGER_MS } from '../../../../src/util/process/keep-alive.js'
+import { KeepAlive, LINGER_MS, withProcessAlive } from '../../../../src/util/process/keep-alive.js'
 
 let clock: FakeClock
 let changes: boolean[]
@@ -40,4 +40,20 @@ test('does not keep the process alive after close()', () => {
   keepAlive.set(true)
   expect(changes).toEqual([true, false])
   expect(clock.pending).toBe(0)
+})
+
+test.each([
+  ['resolves', () => Promise.resolve('result')],
+  ['rejects', () => Promise.reject('result')],
+  ['throws', (): Promise<string> => expect.unreachable('result')],
+])('withProcessAlive holds a referenced timer until the task %s', async (_, task) => {
+  const countTimers = () => process.getActiveResourcesInfo().filter((type) => type === 'Timeout').length
+  const before = countTimers()
+  let during = 0
+  const result = await withProcessAlive(() => {
+    during = countTimers()
+    return task()
+  }).catch(String)
+  expect(result).toContain('result')
+  expect([during, countTimers()]).toEqual([before + 1, before])
 })
