@@ -179,7 +179,7 @@ class HostileSentinel extends FakeClient {
   constructor(private readonly replies: readonly unknown[]) {
     super()
   }
-  async opened(): Promise<void> {}
+  async whenOpen(): Promise<void> {}
   override async command([, subcommand]: readonly string[]): Promise<unknown> {
     return this.replies[subcommand === 'MASTER' ? 0 : 1]
   }

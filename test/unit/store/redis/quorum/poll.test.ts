@@ -4,7 +4,7 @@ import { pollQuorum } from '../../../../../src/store/redis/quorum/poll.js'
 import { mergeSnapshots } from '../../../../../src/store/redis/quorum/query.js'
 import { type HolderRecord, StoreFailure, type WaiterRecord } from '../../../../../src/store/store.js'
 
-const voters = ['a:1', 'b:2', 'c:3'].map((label) => ({ describe: label }))
+const voters = ['a:1', 'b:2', 'c:3'].map((label) => ({ label }))
 const never = new Promise<never>(() => {})
 const unreachable = (message: string) => Promise.reject(new StoreFailure('unreachable', message))
 

@@ -9,7 +9,7 @@ import { flushPromises } from '../../../../support/store/fake-store.js'
 class FakeSentinel extends FakeClient {
   isDown = false
 
-  async opened(): Promise<void> {
+  async whenOpen(): Promise<void> {
     if (this.isDown) throw new ClientError('CONNECTION', 'connect ECONNREFUSED')
   }
 
