@@ -116,6 +116,8 @@ export class LockOnceFailedError extends LockError {
 export interface LockDeadlockErrorDetails extends LockErrorDetails {
   /** The locks that they hold, as in `query`. */
   cycle?: readonly object[] | undefined
+  /** @deprecated Use `cycle`. */
+  circle?: readonly object[] | undefined
 }
 
 /**
@@ -128,9 +130,9 @@ export class LockDeadlockError extends LockError {
   /** Always `LOCK_DEADLOCK`. */
   readonly code = 'LOCK_DEADLOCK'
 
-  constructor(message: string, { cycle: circle = [], ...details }: LockDeadlockErrorDetails = {}) {
+  constructor(message: string, { circle = [], cycle = circle, ...details }: LockDeadlockErrorDetails = {}) {
     super(message, details)
-    Object.assign(this, { circle })
+    Object.assign(this, { cycle, circle: cycle })
   }
 }
 

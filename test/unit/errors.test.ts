@@ -54,6 +54,19 @@ describe.each(Object.entries(CLASSES))('%s', (name, Class) => {
   })
 })
 
+describe('LockDeadlockError', () => {
+  const locks = [{ name: 'a' }, { name: 'b' }]
+
+  test.each([
+    ['cycle', { cycle: locks }, locks],
+    ['circle', { circle: locks }, locks],
+    ['both, preferring cycle', { cycle: locks, circle: [] }, locks],
+    ['neither', undefined, []],
+  ])('has cycle and its deprecated alias circle when constructed with %s', (_, details, expected) => {
+    expect({ ...new LockDeadlockError('x', details) }).toMatchObject({ cycle: expected, circle: expected })
+  })
+})
+
 describe('LockOptionError', () => {
   test('includes the option, the reason and the value', () => {
     const error = new LockOptionError('ttlMs', -5, 'must be larger')

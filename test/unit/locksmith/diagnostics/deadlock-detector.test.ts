@@ -44,9 +44,10 @@ describe('a deadlock cycle is broken by rejecting one claim', () => {
     await clock.advance(10_000)
     expect((await done).filter((value) => value !== undefined)).toHaveLength(1)
     expect(errors).toHaveLength(1)
-    const [{ code, key, circle, message }] = errors
+    const [{ code, key, cycle, circle, message }] = errors
     const outer = key === 'a' ? 'b' : 'a'
-    expect([code, circle.map(({ name }: { name: string }) => name)]).toEqual(['LOCK_DEADLOCK', [key, outer]])
+    expect([code, cycle.map(({ name }: { name: string }) => name)]).toEqual(['LOCK_DEADLOCK', [key, outer]])
+    expect(circle).toBe(cycle)
     expect(message).toMatch(`the lock "${key}" can't be had: "${key}" is held by this very process, which waits: "${outer}" is held by`)
   })
 
