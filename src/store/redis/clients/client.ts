@@ -1,172 +1,184 @@
 /**
- * The interface between the Redis store and a client library. Each library has a folder beside this file, with adapters that implement
- * {@link RedisClient}. They extend classes in `common/`: `CallerServer` for a caller's client of one server, and `CallerCluster` for one of
- * a Cluster. `own/` has the connections that halocksmith opens itself. Nothing outside of `clients/` knows a library's types.
+ * The interface between the Redis store and a client library. Each supported library has a directory next to this file, with adapters that
+ * implement {@link RedisClient}. Most extend a base class in `shared/external/` ("external": the application created the client).
+ * `builtin/` is the client that halocksmith opens itself when given an address. No code outside `clients/` uses a library's types.
  */
 
-/** Hears about the connection for commands. */
+/** Receives the state changes of a client's command connection. See {@link RedisClient.watch}. */
 export interface ConnectionListener {
-  /** Commands can be sent from now on. */
+  /** Called when the connection is ready for commands. */
   up(): void
-  /** The connection was lost, or an attempt to connect has failed. Called once for each failed attempt. */
+  /** Called when the connection is lost, and once for each failed connection attempt. */
   down(error: Error): void
 }
 
-/** Hears the messages on a channel. Its functions must not throw, because a library may call them from its parser. */
+/** Receives the messages of a Pub/Sub channel. The methods must not throw, because a library may call them from its reply parser. */
 export interface ChannelListener {
-  /** A message, as published. */
+  /** Called with each message, exactly as it was published. */
   message(payload: string): void
-  /** The subscription was lost, and is there again. Messages in between were missed. */
+  /** Called after the adapter has resubscribed. Messages published while the subscription was down have been missed. */
   restored(): void
 }
 
 /**
- * How a script can wake a waiting claim of this client:
+ * How the server notifies this client's waiting lock requests:
  *
- * - `publish`: by `PUBLISH`
- * - `spublish`: on a Cluster, also by `SPUBLISH`, which concerns one node only
- * - `none`: not at all, so that waiting claims poll
+ * - `publish`: with `PUBLISH`
+ * - `spublish`: on Redis Cluster, also with `SPUBLISH`, which involves only one node
+ * - `none`: no notifications; waiting lock requests poll
  */
 export type WakeKind = 'publish' | 'spublish' | 'none'
 
-/** Something about a caller's client that an operator should know. */
+/** A problem with the configuration of the application's Redis client, to be reported as a warning. */
 export interface ClientWarning {
-  /** Which warning it is. The codes don't change. */
+  /** A stable code that identifies the warning. */
   readonly code: 'KEY_PREFIX' | 'FAILOVER_DETECTOR'
-  /** The text of the warning. */
+  /** A description of the problem and its fix. */
   readonly message: string
 }
 
-/** Sends one command to one node. */
+/** Sends a command to one particular Redis Cluster node and resolves to the raw reply. */
 export type NodeCommand = (args: readonly string[]) => Promise<unknown>
 
-/** A client of one Redis server or one Cluster. */
+/**
+ * An adapter for a client of one Redis server or one Redis Cluster. Implement it to use an unsupported client library, and pass the adapter
+ * as the `client` option. The required members come first, followed by the optional members, grouped by capability.
+ */
 export interface RedisClient {
-  /** The library's name, for texts: 'node-redis', 'ioredis', 'legacy', … */
+  /** The name of the client library, used in messages: `'node-redis'`, `'ioredis'`, `'legacy'`, … */
   readonly library: string
-  /** How a waiting claim can be woken. */
+  /** How the server notifies waiting lock requests. With `'none'`, they poll. */
   readonly wake: WakeKind
-  /** Whether names are on several nodes, so that a call must not have keys of two names. Absent: false. */
-  readonly isCluster?: boolean
-  /**
-   * Whether there is a proxy that may spread names over several servers, by the first key of a call, and does not say so. Known when the
-   * client is up. Absent: false.
-   */
-  readonly isShardingProxy?: boolean
-  /** Whether the next connection may lead to another server, because the client follows the primary. Absent: false. */
-  readonly followsPrimary?: boolean
-  /**
-   * The prefix that the library puts before each key of the caller's commands, if such an option is set. Some libraries do that in
-   * `command` too. Absent: none.
-   */
-  readonly keyPrefix?: string | undefined
-  /**
-   * Whether the adapter will check its connection for messages after the next command. If a message arrives at once, that is enough, and
-   * saves a question to the server. So the command may publish one. Absent: false.
-   */
-  readonly wantsHeartbeat?: boolean
-  /** Warnings about the client. Known when the adapter is made, and usually empty. */
+  /** Warnings about the client's configuration. Available as soon as the adapter is created, and usually empty. */
   readonly warnings: readonly ClientWarning[]
-  /** Whether a command would be sent at once. False while connecting and while the connection is lost. */
+  /** Whether a command would be sent immediately. False while the client is connecting or disconnected. */
   readonly isUp: boolean
-  /** Why the client is not up, with the address if that is known. Undefined: it is up. */
-  readonly lastError?: ClientError | undefined
-  /** Loads the client library. Resolves when that is done, and never rejects. Undefined: there is nothing to load. */
-  load?(): Promise<void> | undefined
   /**
-   * Begins to connect, if the adapter does that itself. If it is up to the caller, who has not done it or has closed the client, tells the
-   * watchers so by `down`. In every other state it does nothing.
+   * Starts connecting, if the adapter manages the connection. If the application manages it, and has not opened it or has closed it, calls
+   * `down` on the connection listeners. Does nothing in any other state.
    */
   connect(): void
   /**
-   * Replaces the connections that this adapter has opened, because they don't answer any more. Unanswered commands reject. Never affects
-   * the caller's own connection. An adapter that notices dead connections by itself need not do anything.
+   * Replaces the connections that this adapter opened, because they have stopped responding. Pending commands reject. Never affects the
+   * application's connection. May do nothing if the adapter detects dead connections itself.
    *
-   * @param key on a Cluster: replace only the connections to the node with this key
+   * @param key on Redis Cluster, replace only the connections to the node that serves this key
    */
   reconnect(key?: string): void
   /**
-   * The server has shown that it is no primary any more. An adapter that can find the primary should look for it. Otherwise it can connect
-   * anew, because the address may lead to the primary now.
+   * Sends a command and resolves to the raw reply: a string, `null`, a number, or an array of these. Numbers may arrive as strings,
+   * depending on the library's configuration. Arrays are nested at most one level deep, because redis 0.7 cannot parse deeper ones.
+   * Needs no timeout, because the store uses one timer for all requests. Rejects immediately while `isUp` is false.
    *
-   * @param replyCode the server's error: `READONLY`, `MASTERDOWN`, `NOREPLICAS` or `LOADING`. Absent: not known
-   * @param key the hash that the server has refused to change, if there was one
-   */
-  refreshTopology?(replyCode?: string, key?: string): void
-  /**
-   * From now on, carries out scripts, `SCAN` and `TYPE` in one database: that of the caller's connection at the first command. It stays the
-   * same if the caller selects another one later, and after a lost connection. Absent: the adapter has its own connection, or the caller
-   * can't select a database.
-   *
-   * @param script the text of the script that will be called by its hash. An adapter that changes scripts can tell the new hash from it
-   */
-  pinDatabase?(script?: string): void
-  /**
-   * Sends a command and resolves to the raw reply: a text, `null`, a number, or a list of these. Numbers may be texts, if the caller has
-   * configured the library so. A list may contain lists, but no deeper ones, because redis 0.7 can't read them.
-   *
-   * It has no time limit, because the store has one timer for all requests. While the client is not up, it rejects at once.
-   *
-   * @param args the command's name and its arguments
-   * @param key on a Cluster: send the command to the node with this key. Default: any node
-   * @throws ClientError for all failures. It never contains the arguments, which may be secret
+   * @param args the command name and its arguments
+   * @param key on Redis Cluster, send the command to the node that serves this key. If omitted, any node will do
+   * @throws {ClientError} on every failure. The error never contains the arguments, which may be secret
    */
   command(args: readonly string[], key?: string): Promise<unknown>
-  /** Sends a command at once, because the process ends. Nobody waits for the answer. Absent: `command` is fast enough. */
-  sendOnExit?(args: readonly string[], key?: string): void
-  /** Whether `commandLast` uses the connection for messages, which must then be open before a lock is held. Absent: false. */
-  readonly exitUsesSubscriber?: boolean
-  /** On a Cluster: a function for each primary that sends it commands, to look at all keys. */
-  primaries?(): readonly NodeCommand[] | Promise<readonly NodeCommand[]>
   /**
-   * Subscribes to a channel. Resolves when the server has confirmed, to a function that ends the subscription. After a lost connection, the
-   * adapter subscribes again by itself.
+   * Subscribes to a channel. Resolves to an unsubscribe function once the server has confirmed. The adapter resubscribes after a reconnect.
+   * Must use a dedicated connection, not the application's: Redis closes a subscribed connection whose output buffer reaches 32 MB.
    *
-   * It must use a connection of its own, and not the caller's: a server ends a connection with a subscription if 32 MB of replies wait to
-   * be read there.
-   *
-   * @throws ClientError the server refuses, or can't be reached at the first attempt, or `wake` is `none`
+   * @throws {ClientError} if the server rejects the subscription, the first connection attempt fails, or `wake` is `'none'`
    */
   subscribe(channel: string, listener: ChannelListener): Promise<() => Promise<void>>
-  /** If `wake` is `spublish`: the same for a sharded channel, on the node with the slot of that channel. */
-  subscribeSharded?(channel: string, listener: ChannelListener): Promise<() => Promise<void>>
-  /** Adds a listener for the state of the connection for commands. Returns a function that removes it. */
+  /** Adds a listener for the state of the command connection. Returns a function that removes the listener. */
   watch(listener: ConnectionListener): () => void
   /**
-   * Sets whether the connection for commands keeps the process alive, also while it is being made and between two attempts. Default: it
-   * does not. Has no effect on a caller's connection.
+   * Sets whether the command connection keeps the process alive, including while it connects and between attempts. Initially it does not.
+   * Has no effect on the application's connection.
    */
   keepProcessAlive(active: boolean): void
-  /** Ends all subscriptions, and closes the connections that this adapter has opened, and no other. Removes all listeners that it has added. */
+  /** Ends all subscriptions, closes only the connections that this adapter opened, and removes all listeners that it added. */
   close(): Promise<void>
+
+  // Connection setup and health
+
+  /** Loads the client library. The promise never rejects. Returns `undefined` if there is nothing to load. */
+  load?(): Promise<void> | undefined
+  /** Why the client is not connected, including the server's address if known. `undefined` while `isUp` is true. */
+  readonly lastError?: ClientError | undefined
+  /**
+   * Whether the adapter will check its Pub/Sub connection after the next command. That command may then publish a heartbeat message, which
+   * proves that the connection works and saves a round trip. @default false
+   */
+  readonly wantsHeartbeat?: boolean
+
+  // Sharding
+
+  /** Whether this is a Redis Cluster client. A script call then never contains the keys of two locks. @default false */
+  readonly isCluster?: boolean
+  /** On Redis Cluster, returns a function for each primary that sends commands to it. Used to scan all keys. */
+  primaries?(): readonly NodeCommand[] | Promise<readonly NodeCommand[]>
+  /** Subscribes to a sharded channel on the node that serves its slot, with the contract of `subscribe`. Needed if `wake` is `'spublish'`. */
+  subscribeSharded?(channel: string, listener: ChannelListener): Promise<() => Promise<void>>
+  /** Whether a proxy may transparently route each call to one of several servers by its first key. Valid once connected. @default false */
+  readonly isShardingProxy?: boolean
+
+  // Failover
+
+  /** Whether the client follows the primary, so that the next connection may reach a different server. @default false */
+  readonly followsPrimary?: boolean
+  /**
+   * Called when a reply shows that the server is no longer the primary. An adapter that can discover the primary should do so. Any other
+   * adapter can reconnect, because the address may lead to the new primary by now.
+   *
+   * @param replyCode the error code of the reply, if known: `READONLY`, `MASTERDOWN`, `NOREPLICAS` or `LOADING`
+   * @param key the key of the hash whose write the server rejected, if any
+   */
+  refreshTopology?(replyCode?: string, key?: string): void
+
+  // Sharing the application's connection
+
+  /** The prefix that the library adds to the keys of the application's commands, if one is set. Some libraries also add it in `command`. */
+  readonly keyPrefix?: string | undefined
+  /**
+   * Pins scripts, `SCAN` and `TYPE` to the database that the application's connection has selected at the first command, regardless of a
+   * later `SELECT` or reconnect. Omit this method if the adapter has a dedicated connection or the application cannot select a database.
+   *
+   * @param script the source of the script that will be called with `EVALSHA`, so that an adapter that rewrites scripts can derive the hash
+   */
+  pinDatabase?(script?: string): void
+
+  // Releasing locks at process exit
+
+  /** Writes a command immediately because the process is exiting. The reply is ignored. Omit this method if `command` writes soon enough. */
+  sendOnExit?(args: readonly string[], key?: string): void
+  /** Whether `sendOnExit` uses the Pub/Sub connection, which must then be open before a lock is acquired. @default false */
+  readonly exitUsesSubscriber?: boolean
 }
 
 /**
  * Why a command failed.
  *
- * - `CONNECTION`: it was not sent, or the connection was lost before the reply
- * - `REPLY`: the server has answered with an error. `replyCode` has its first word (`NOSCRIPT`, `LOADING`, `OOM`, …)
- * - `CLOSED`: the client was closed, and no command will succeed any more
+ * - `CONNECTION`: the command was not sent, or the connection was lost before the reply arrived
+ * - `REPLY`: the server replied with an error. `replyCode` is its first word (`NOSCRIPT`, `LOADING`, `OOM`, …)
+ * - `CLOSED`: the client is closed, and all further commands will fail
  */
 export type ClientErrorCode = 'CONNECTION' | 'REPLY' | 'CLOSED'
 
-/** The error of a failed command. Its message is the library's text, and never contains a command's arguments. */
+/** The error that a {@link RedisClient} rejects with. The message comes from the library and never contains the command's arguments. */
 export class ClientError extends Error {
   override readonly name = 'ClientError'
   constructor(
     readonly code: ClientErrorCode,
     message: string,
-    /** The first word of the server's error reply, in capitals. Empty: there was no reply. */
+    /** The first word of the server's error reply, in upper case. Empty if there was no reply. */
     readonly replyCode = '',
   ) {
     super(message)
   }
 }
 
-/** Makes a {@link ClientError} from a server's error text, such as `NOSCRIPT No matching script.` */
+/**
+ * Creates a {@link ClientError} with the code `REPLY` from the text of a Redis error reply.
+ *
+ * @example
+ * replyError('NOSCRIPT No matching script.').replyCode // 'NOSCRIPT'
+ */
 export function replyError(text: string): ClientError {
-  // The code is the first word in capitals. GLIDE puts a colon behind it.
+  // The code is the leading upper-case word. GLIDE follows it with a colon.
   const code = /^([A-Z][A-Z0-9_]*)\b/.exec(text)?.[1] ?? 'ERR'
-  // The error for an unknown command repeats its arguments, which are passwords for HELLO and AUTH.
+  // The "unknown command" error echoes the arguments, which for HELLO and AUTH are passwords.
   return new ClientError('REPLY', text.replace(/, with args beginning with:.*$/s, ''), code)
 }

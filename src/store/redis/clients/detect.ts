@@ -1,4 +1,4 @@
-/** Finds out which library a caller's client is from, by its methods. Class names don't help: "Class", "Commander", "EventEmitter". */
+/** Picks the adapter for an external Redis client by duck typing. Class names are of no use: "Class", "Commander", "EventEmitter". */
 
 import { readOption } from '../../../checks.js'
 import { LockOptionError } from '../../../errors.js'
@@ -21,52 +21,56 @@ const nodeRedisClient = lazy((): typeof import('./node-redis/client.js') => requ
 const nodeRedisCluster = lazy((): typeof import('./node-redis/cluster.js') => require('./node-redis/cluster.js'))
 const nodeRedisSentinel = lazy((): typeof import('./node-redis/sentinel.js') => require('./node-redis/sentinel.js'))
 
-const ACCEPTED = 'a client of redis, @redis/client, ioredis, iovalkey or @valkey/valkey-glide'
+const SUPPORTED_CLIENTS = 'a client of redis, @redis/client, ioredis, iovalkey or @valkey/valkey-glide'
 
-/** Why an object of a client library can't be used as a client. */
+/** Why an object from a client library cannot be used as a client. */
 export interface UnsupportedClient {
-  /** The reason, to be put behind the name of the option. */
+  /** The rest of an error message that starts with the name of the option. */
   readonly reason: string
 }
 
-/** How to make an adapter to a client, or the reason why there is none. */
+/** The adapter factory for a client, or the reason why the client is unsupported. */
 type ClientDetection = { readonly createAdapter: (client: never) => RedisClient } | UnsupportedClient
 
 /**
- * Makes the adapter to a caller's client. An adapter of the caller's own is returned as it is.
+ * Wraps a client of a supported Redis library in a {@link RedisClient} adapter. An object that already is an adapter is used as it is.
  *
- * @param option the option's name, for the error. Default `client`
- * @throws LockOptionError the value is no supported client. The error says what it is, and what to pass instead
+ * @param option the option name to use in error messages, `'client'` by default
+ * @throws {LockOptionError} if the value is not a supported client. The message says what the value is and what to pass instead
  */
 export function toRedisClient(client: unknown, option = 'client'): RedisClient {
   return readOption(option, client, () => {
-    const kind = kindOfAny(client)
-    if ('reason' in kind) throw new LockOptionError(option, client, kind.reason)
-    return kind.createAdapter(client as never)
+    const detection = detectValue(client)
+    if ('reason' in detection) throw new LockOptionError(option, client, detection.reason)
+    return detection.createAdapter(client as never)
   })
 }
 
-/** Checks whether an object that was passed as another option is a client. Undefined: it is not from a client library. */
+/** Checks whether an object that was passed in place of options is a client. Returns undefined if it is not from a client library. */
 export function recognizeClient(value: object): 'client' | UnsupportedClient | undefined {
-  const kind = kindOf(new ObjectInspector(value))
-  return kind === undefined || 'reason' in kind ? kind : 'client'
+  const detection = detectLibrary(new ObjectInspector(value))
+  return detection === undefined || 'reason' in detection ? detection : 'client'
 }
 
-function kindOfAny(client: unknown): ClientDetection {
-  if (typeof client === 'function') return refused('a function or a class', 'pass the client that it makes')
-  if (Array.isArray(client)) return refused('an array', 'pass one client, or the addresses of several servers as nodes')
-  if (typeof client !== 'object' || client === null) return { reason: `must be ${ACCEPTED}` }
-  const kind = kindOf(new ObjectInspector(client))
-  if (kind !== undefined) return kind
-  // It may be an object around a client, such as a provider of a framework.
-  const inside = Object.entries(client).find(([, one]) => typeof one === 'object' && one !== null && recognizeClient(one) === 'client')
-  return { reason: inside === undefined ? `must be ${ACCEPTED}` : `is no client, but has one: pass its member ${inside[0]}` }
+function detectValue(client: unknown): ClientDetection {
+  if (typeof client === 'function') return unsupported('a function or a class', 'pass the client that it makes')
+  if (Array.isArray(client)) return unsupported('an array', 'pass one client, or the addresses of several servers as nodes')
+  if (typeof client !== 'object' || client === null) return { reason: `must be ${SUPPORTED_CLIENTS}` }
+  const detection = detectLibrary(new ObjectInspector(client))
+  if (detection !== undefined) return detection
+  // The value may wrap a client, as a framework's provider does.
+  const clientEntry = Object.entries(client).find(
+    ([, value]) => typeof value === 'object' && value !== null && recognizeClient(value) === 'client',
+  )
+  return {
+    reason: clientEntry === undefined ? `must be ${SUPPORTED_CLIENTS}` : `is no client, but has one: pass its member ${clientEntry[0]}`,
+  }
 }
 
-/** Undefined: it is from no client library. The order matters, because newer libraries have almost all names of the older ones. */
-function kindOf(client: ObjectInspector): ClientDetection | undefined {
-  if (client.hasMethods('command', 'keepProcessAlive')) return { createAdapter: (port: RedisClient) => port }
-  if (client.hasMethods('then')) return refused('a promise', `await it, and pass ${ACCEPTED}`)
+/** Returns undefined if the object is not from a client library. The order matters: newer libraries have most of the older ones' methods. */
+function detectLibrary(client: ObjectInspector): ClientDetection | undefined {
+  if (client.hasMethods('command', 'keepProcessAlive')) return { createAdapter: (adapter: RedisClient) => adapter }
+  if (client.hasMethods('then')) return unsupported('a promise', `await it, and pass ${SUPPORTED_CLIENTS}`)
   if (client.hasMethods('customCommand')) {
     if (client.hasMethods('invokeScriptWithRoute'))
       return { createAdapter: (glide: GlideClient) => new (glideCluster().GlideClusterAdapter)(glide) }
@@ -78,7 +82,7 @@ function kindOf(client: ObjectInspector): ClientDetection | undefined {
     return { createAdapter: (ioredis: IoredisClient) => new (ioredisClient().IoredisAdapter)(ioredis) }
   }
   if (client.hasMethods('execute') && client.hasProperty('totalClients')) {
-    return refused('a node-redis pool', `a pool can't hear messages: pass ${ACCEPTED}`)
+    return unsupported('a node-redis pool', `a pool can't hear messages: pass ${SUPPORTED_CLIENTS}`)
   }
   if (client.hasMethods('sendCommand') && (client.hasProperty('isOpen') || client.hasMethods('sSubscribe'))) {
     if (client.hasMethods('getSentinelNode'))
@@ -90,16 +94,16 @@ function kindOf(client: ObjectInspector): ClientDetection | undefined {
   if (client.hasMethods('send_command') || client.hasProperty('haredis_version'))
     return { createAdapter: (legacy: LegacyClient) => new (legacyClient().LegacyAdapter)(legacy) }
   if (client.hasMethods('sendCommand', 'multi'))
-    return refused("a node-redis client's legacy() view", 'pass the client that legacy() was called on')
+    return unsupported("a node-redis client's legacy() view", 'pass the client that legacy() was called on')
   if (client.hasMethods('send', 'duplicate') && client.hasProperty('connected')) {
-    return refused("Bun's RedisClient", `which never subscribes again after a lost connection: pass ${ACCEPTED}`, ', ')
+    return unsupported("Bun's RedisClient", `which never subscribes again after a lost connection: pass ${SUPPORTED_CLIENTS}`, ', ')
   }
-  return client.hasMethods('createClient') ? refused('a module', `pass ${ACCEPTED}`) : undefined
+  return client.hasMethods('createClient') ? unsupported('a module', `pass ${SUPPORTED_CLIENTS}`) : undefined
 }
 
-const refused = (what: string, reason: string, joint = ': '): ClientDetection => ({ reason: `is ${what}${joint}${reason}` })
+const unsupported = (what: string, reason: string, separator = ': '): ClientDetection => ({ reason: `is ${what}${separator}${reason}` })
 
-/** Looks at an object without calling its methods. Only its getters run. */
+/** Inspects an object without calling its methods. Only its getters run. */
 class ObjectInspector {
   constructor(private readonly target: object) {}
 

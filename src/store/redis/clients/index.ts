@@ -1,6 +1,6 @@
 /**
- * `halocksmith/clients`: for writing an adapter to a Redis client library that is not supported. Pass the adapter as the option `client`.
- * `clientConformance` of `halocksmith/testing` checks it.
+ * Entry point `halocksmith/clients`: types and helpers for writing an adapter for an unsupported Redis client library. Pass the adapter as
+ * the `client` option, and test it with `clientConformance` from `halocksmith/testing`.
  */
 
 import { preloadInJest } from '../../../util/lazy.js'
