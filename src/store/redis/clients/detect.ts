@@ -53,24 +53,21 @@ export function recognizeClient(value: object): 'client' | UnsupportedClient | u
 }
 
 function detectValue(client: unknown): ClientDetection {
-  if (typeof client === 'function') return unsupported('a function or a class', 'pass the client that it makes')
-  if (Array.isArray(client)) return unsupported('an array', 'pass one client, or the addresses of several servers as nodes')
+  if (typeof client === 'function') return { reason: 'is a function or a class: pass the client that it creates' }
+  if (Array.isArray(client)) return { reason: 'is an array: pass one client, or the addresses of several servers as nodes' }
   if (typeof client !== 'object' || client === null) return { reason: `must be ${SUPPORTED_CLIENTS}` }
   const detection = detectLibrary(new ObjectInspector(client))
   if (detection !== undefined) return detection
   // The value may wrap a client, as a framework's provider does.
-  const clientEntry = Object.entries(client).find(
-    ([, value]) => typeof value === 'object' && value !== null && recognizeClient(value) === 'client',
-  )
-  return {
-    reason: clientEntry === undefined ? `must be ${SUPPORTED_CLIENTS}` : `is no client, but has one: pass its member ${clientEntry[0]}`,
-  }
+  const isClient = (value: unknown): boolean => typeof value === 'object' && value !== null && recognizeClient(value) === 'client'
+  const [key] = Object.entries(client).find(([, value]) => isClient(value)) ?? []
+  return { reason: key === undefined ? `must be ${SUPPORTED_CLIENTS}` : `is not a client, but contains one: pass its property ${key}` }
 }
 
 /** Returns undefined if the object is not from a client library. The order matters: newer libraries have most of the older ones' methods. */
 function detectLibrary(client: ObjectInspector): ClientDetection | undefined {
   if (client.hasMethods('command', 'keepProcessAlive')) return { createAdapter: (adapter: RedisClient) => adapter }
-  if (client.hasMethods('then')) return unsupported('a promise', `await it, and pass ${SUPPORTED_CLIENTS}`)
+  if (client.hasMethods('then')) return { reason: `is a promise: await it, and pass ${SUPPORTED_CLIENTS}` }
   if (client.hasMethods('customCommand')) {
     if (client.hasMethods('invokeScriptWithRoute'))
       return { createAdapter: (glide: GlideClient) => new (glideCluster().GlideClusterAdapter)(glide) }
@@ -82,7 +79,7 @@ function detectLibrary(client: ObjectInspector): ClientDetection | undefined {
     return { createAdapter: (ioredis: IoredisClient) => new (ioredisClient().IoredisAdapter)(ioredis) }
   }
   if (client.hasMethods('execute') && client.hasProperty('totalClients')) {
-    return unsupported('a node-redis pool', `a pool can't hear messages: pass ${SUPPORTED_CLIENTS}`)
+    return { reason: `is a node-redis pool, which does not support Pub/Sub: pass ${SUPPORTED_CLIENTS}` }
   }
   if (client.hasMethods('sendCommand') && (client.hasProperty('isOpen') || client.hasMethods('sSubscribe'))) {
     if (client.hasMethods('getSentinelNode'))
@@ -94,14 +91,12 @@ function detectLibrary(client: ObjectInspector): ClientDetection | undefined {
   if (client.hasMethods('send_command') || client.hasProperty('haredis_version'))
     return { createAdapter: (legacy: LegacyClient) => new (legacyClient().LegacyAdapter)(legacy) }
   if (client.hasMethods('sendCommand', 'multi'))
-    return unsupported("a node-redis client's legacy() view", 'pass the client that legacy() was called on')
+    return { reason: "is a node-redis client's legacy() view: pass the client that legacy() was called on" }
   if (client.hasMethods('send', 'duplicate') && client.hasProperty('connected')) {
-    return unsupported("Bun's RedisClient", `which never subscribes again after a lost connection: pass ${SUPPORTED_CLIENTS}`, ', ')
+    return { reason: `is Bun's RedisClient, which does not resubscribe after a reconnect: pass ${SUPPORTED_CLIENTS}` }
   }
-  return client.hasMethods('createClient') ? unsupported('a module', `pass ${SUPPORTED_CLIENTS}`) : undefined
+  return client.hasMethods('createClient') ? { reason: `is a module: pass ${SUPPORTED_CLIENTS}` } : undefined
 }
-
-const unsupported = (what: string, reason: string, separator = ': '): ClientDetection => ({ reason: `is ${what}${separator}${reason}` })
 
 /** Inspects an object without calling its methods. Only its getters run. */
 class ObjectInspector {

@@ -49,7 +49,7 @@ const UNSUPPORTED: [string, () => RawClient, RegExp][] = [
   ['redis 5 pool', () => require('redis-5').createClientPool({ socket: SILENT_ADDRESS }), /node-redis pool.*pass a client of redis/],
   ['redis 6 legacy()', () => createNodeRedis('redis-6').legacy(), /legacy\(\) view: pass the client/],
   ['redis 5 legacy()', () => createNodeRedis('redis-5').legacy(), /legacy\(\) view: pass the client/],
-  ['Bun', () => ({ send: () => {}, duplicate: () => {}, connected: false }), /Bun's RedisClient, which never subscribes again .*: pass/],
+  ['Bun', () => ({ send: () => {}, duplicate: () => {}, connected: false }), /Bun's RedisClient, which does not resubscribe .*: pass/],
   ['a promise', () => Promise.resolve(), /promise: await it/],
   ['the module', () => require('redis-6'), /a module/],
   [
