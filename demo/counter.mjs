@@ -1,46 +1,46 @@
 // @ts-check
-/** The thing that the workers share: a number in a file, with a journal beside it. Nothing here knows of locks. */
+/** The shared resource: a counter in a file, and a journal of its increments. This module does no locking. */
 import { appendFile, open, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 
-/** Wide enough for any number of the demo. */
+/** Enough for any value that the demo reaches. */
 const DIGITS = 8
 
 /**
- * @typedef {object} Entry one increment, as its worker wrote it down
+ * @typedef {object} Entry one increment, as recorded by its worker
  * @property {number} worker
- * @property {number} value what the number became
- * @property {number} token the fencing token under which that happened
+ * @property {number} value the value after the increment
+ * @property {number} token the fencing token that the worker held
  */
 
 export class Counter {
-  #number
-  #journal
+  #valuePath
+  #journalPath
 
-  /** @param {string} folder */
-  constructor(folder) {
-    this.#number = join(folder, 'number')
-    this.#journal = join(folder, 'journal')
+  /** @param {string} dir */
+  constructor(dir) {
+    this.#valuePath = join(dir, 'counter')
+    this.#journalPath = join(dir, 'journal')
   }
 
   async reset() {
-    await writeFile(this.#number, '0'.padStart(DIGITS, '0'))
-    await writeFile(this.#journal, '')
+    await writeFile(this.#valuePath, '0'.padStart(DIGITS, '0'))
+    await writeFile(this.#journalPath, '')
   }
 
   /** @returns {Promise<number>} */
   async read() {
-    return Number(await readFile(this.#number, 'utf8'))
+    return Number(await readFile(this.#valuePath, 'utf8'))
   }
 
   /**
-   * Always of the same length, in one write: a reader in another process finds the old number or the new one, never half of one. So what
-   * gets lost without a lock is lost by the interleaving alone.
+   * Writes a fixed-width value in a single call, so that a reader in another process never sees a partial write. Updates that are lost
+   * without a lock are therefore lost only to interleaving.
    *
    * @param {number} value
    */
   async write(value) {
-    const file = await open(this.#number, 'r+')
+    const file = await open(this.#valuePath, 'r+')
     try {
       await file.write(String(value).padStart(DIGITS, '0'), 0)
     } finally {
@@ -49,13 +49,13 @@ export class Counter {
   }
 
   /** @param {Entry} entry */
-  async note({ worker, value, token }) {
-    await appendFile(this.#journal, `${worker} ${value} ${token}\n`)
+  async appendEntry({ worker, value, token }) {
+    await appendFile(this.#journalPath, `${worker} ${value} ${token}\n`)
   }
 
-  /** @returns {Promise<Entry[]>} in the order in which they were written */
+  /** @returns {Promise<Entry[]>} in write order */
   async entries() {
-    const lines = (await readFile(this.#journal, 'utf8')).split('\n').filter((line) => line !== '')
+    const lines = (await readFile(this.#journalPath, 'utf8')).split('\n').filter((line) => line !== '')
     return lines.map((line) => {
       const [worker = Number.NaN, value = Number.NaN, token = Number.NaN] = line.split(' ').map(Number)
       return { worker, value, token }

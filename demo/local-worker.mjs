@@ -1,52 +1,52 @@
 // @ts-check
-/** A worker inside the demo's own process, for the memory store: a locksmith of its own on the store that all of them share. */
+/** An in-process worker for the memory store. Each worker has its own locksmith, and all share one store. */
 import { once } from 'node:events'
 import { createLocksmith } from 'halocksmith'
 import { Counter } from './counter.mjs'
-import { work } from './work.mjs'
+import { runTask } from './task.mjs'
 
 export class LocalWorker {
   #locksmith
   #counter
-  #tell
-  #cut
-  #goHome = new AbortController()
+  #onReport
+  #disconnect
+  #shutdown = new AbortController()
   #killed = new AbortController()
-  /** @type {Promise<unknown>} what it is doing now */
-  #task = Promise.resolve()
+  /** @type {Promise<unknown>} */
+  #currentTask = Promise.resolve()
   ready = Promise.resolve()
 
   /**
-   * @param {{ worker: number, folder: string, options: import('halocksmith').LocksmithOptions }} setup
-   * @param {(report: import('./work.mjs').Report) => void} tell
+   * @param {{ worker: number, dir: string, options: import('halocksmith').LocksmithOptions }} setup
+   * @param {(report: import('./task.mjs').Report) => void} onReport
    */
-  constructor({ worker, folder, options }, tell) {
-    const { store, cut } = cuttable(/** @type {import('halocksmith').LockStore} */ (options.store))
+  constructor({ worker, dir, options }, onReport) {
+    const { store, disconnect } = createDisconnectable(/** @type {import('halocksmith').LockStore} */ (options.store))
     this.number = worker
     this.#locksmith = createLocksmith({ ...options, store, name: `worker ${worker}` })
-    this.#counter = new Counter(folder)
-    this.#tell = tell
-    this.#cut = cut
+    this.#counter = new Counter(dir)
+    this.#onReport = onReport
+    this.#disconnect = disconnect
   }
 
-  /** @param {import('./work.mjs').Order} order */
-  async run(order) {
-    const { signal } = this.#goHome
-    const job = { worker: this.number, order, counter: this.#counter, locksmith: this.#locksmith, signal, report: this.#tell }
-    this.#task = Promise.race([work(job), once(this.#killed.signal, 'abort')])
-    await this.#task
+  /** @param {import('./task.mjs').Task} task */
+  async run(task) {
+    const { signal } = this.#shutdown
+    const options = { worker: this.number, task, counter: this.#counter, locksmith: this.#locksmith, signal, report: this.#onReport }
+    this.#currentTask = Promise.race([runTask(options), once(this.#killed.signal, 'abort')])
+    await this.#currentTask
   }
 
-  /** The nearest thing to killing a process: nothing that it asks for reaches the store any more, no renewal and no release. */
+  /** Simulates a killed process: no further request reaches the store, including renewals and releases. */
   async kill() {
-    this.#cut()
+    this.#disconnect()
     this.#killed.abort()
   }
 
-  async dismiss() {
-    this.#goHome.abort()
-    await this.#task.catch(() => {})
-    // One that was cut off would wait for an answer that can't come.
+  async stop() {
+    this.#shutdown.abort()
+    await this.#currentTask.catch(() => {})
+    // A disconnected locksmith would wait forever for the store's reply.
     if (!this.#killed.signal.aborted) await this.#locksmith.close()
   }
 }
@@ -54,21 +54,21 @@ export class LocalWorker {
 /**
  * @template {object} T
  * @param {T} store
- * @returns {{ store: T, cut: () => void }} the same store, until it is cut: then no call is carried out, and none is answered
+ * @returns {{ store: T, disconnect: () => void }} a proxy of the store; after `disconnect()`, calls are dropped and never settle
  */
-function cuttable(store) {
-  let isCut = false
-  const through = new Proxy(store, {
+function createDisconnectable(store) {
+  let isDisconnected = false
+  const proxy = new Proxy(store, {
     get(target, key) {
       const member = Reflect.get(target, key)
       if (typeof member !== 'function') return member
-      return (/** @type {unknown[]} */ ...args) => (isCut ? new Promise(() => {}) : member.apply(target, args))
+      return (/** @type {unknown[]} */ ...args) => (isDisconnected ? new Promise(() => {}) : member.apply(target, args))
     },
   })
   return {
-    store: through,
-    cut() {
-      isCut = true
+    store: proxy,
+    disconnect() {
+      isDisconnected = true
     },
   }
 }

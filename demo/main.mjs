@@ -1,62 +1,62 @@
 // @ts-check
 /**
- * `npm run demo`: several workers add to one number in a file, first without a lock and then with it, and one of them is killed while it
- * holds the lock. Exit code 0 when everything was as promised, 1 when something was not, 130 after Ctrl-C.
+ * `npm run demo`: several workers increment a counter in a file, first without a lock and then with one. One worker is killed while it
+ * holds the lock. Exits with 0 if all checks pass, 1 on failure, and 130 after Ctrl-C.
  */
 import { constants } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
+import { runDemo } from './run-demo.mjs'
 import { Screen } from './screen.mjs'
 import { readSettings } from './settings.mjs'
-import { demonstrate } from './story.mjs'
 
-/** A signal that comes so soon after the first is the same one: npm passes on what the terminal has sent to all. */
-const SAME_MS = 500
-/** How long after its effects a signal may come. */
-const INTERRUPTION_MS = 50
+/** A second signal within this time is a duplicate: npm forwards the signal that the terminal already sent to the process group. */
+const DUPLICATE_SIGNAL_MS = 500
+/** How long a signal may arrive after the errors that it causes. */
+const SIGNAL_DELAY_MS = 50
 
 const screen = new Screen(process.stdout, process.env)
 /**
- * What is to be undone at the end, the last first.
+ * Cleanup steps, run in reverse order before exit.
  *
  * @type {(() => Promise<unknown>)[]}
  */
-const undo = []
+const cleanups = []
 
-const exitCode = await Promise.race([tell(), interruption()])
-const isTidy = await tidyUp()
-process.exit(isTidy ? exitCode : 1)
+const exitCode = await Promise.race([main(), waitForInterrupt()])
+const isClean = await cleanUp()
+process.exit(isClean ? exitCode : 1)
 
 /** @returns {Promise<number>} the exit code */
-async function tell() {
+async function main() {
   try {
     const settings = readSettings(process.argv.slice(2), process.env)
-    return (await demonstrate(settings, screen, undo)) ? 0 : 1
+    return (await runDemo(settings, screen, cleanups)) ? 0 : 1
   } catch (error) {
-    // A terminal sends Ctrl-C to all processes, so what fails because of it may be heard of first; then nothing is printed any more.
-    await delay(INTERRUPTION_MS)
-    screen.settle()
-    screen.print(`The demo could not be carried out: ${/** @type {Error} */ (error).message}`, 'red')
+    // Ctrl-C reaches all processes, so an error that it causes may arrive before the signal. Wait, so that such an error is not printed.
+    await delay(SIGNAL_DELAY_MS)
+    screen.persistStatus()
+    screen.print(`The demo failed: ${/** @type {Error} */ (error).message}`, 'red')
     return 1
   }
 }
 
-/** @returns {Promise<number>} the exit code, when whoever started the demo has seen enough; a second signal then ends it at once */
-function interruption() {
+/** @returns {Promise<number>} the exit code, once the demo is interrupted; a second signal exits immediately */
+function waitForInterrupt() {
   return new Promise((resolve) => {
-    let firstAtMs = Number.POSITIVE_INFINITY
+    let firstSignalAtMs = Number.POSITIVE_INFINITY
     for (const signal of /** @type {const} */ (['SIGINT', 'SIGTERM', 'SIGHUP'])) {
       const code = 128 + constants.signals[signal]
       process.on(signal, () => {
-        if (performance.now() > firstAtMs + SAME_MS) process.exit(code)
-        if (firstAtMs < Number.POSITIVE_INFINITY) return
-        firstAtMs = performance.now()
-        screen.settle()
-        screen.print('Interrupted: tidying up.')
+        if (performance.now() > firstSignalAtMs + DUPLICATE_SIGNAL_MS) process.exit(code)
+        if (firstSignalAtMs < Number.POSITIVE_INFINITY) return
+        firstSignalAtMs = performance.now()
+        screen.persistStatus()
+        screen.print('Interrupted, cleaning up.')
         screen.end()
         resolve(code)
       })
     }
-    // Nobody reads any more: `npm run demo | head`.
+    // The reader closed the pipe, as in `npm run demo | head`.
     process.stdout.on('error', () => {
       screen.end()
       resolve(128 + constants.signals.SIGPIPE)
@@ -64,16 +64,16 @@ function interruption() {
   })
 }
 
-/** @returns {Promise<boolean>} whether nothing is left behind */
-async function tidyUp() {
-  let isTidy = true
-  for (let step = undo.pop(); step !== undefined; step = undo.pop()) {
+/** @returns {Promise<boolean>} whether all cleanup steps succeeded */
+async function cleanUp() {
+  let isClean = true
+  for (let cleanup = cleanups.pop(); cleanup !== undefined; cleanup = cleanups.pop()) {
     try {
-      await step()
+      await cleanup()
     } catch (error) {
-      isTidy = false
-      console.error(`The demo could not tidy up: ${/** @type {Error} */ (error).message}`)
+      isClean = false
+      console.error(`Cleanup failed: ${/** @type {Error} */ (error).message}`)
     }
   }
-  return isTidy
+  return isClean
 }

@@ -1,97 +1,96 @@
 // @ts-check
-/** A worker that is a process: the demo's side of it. The other side is `worker.mjs`. */
+/** The parent's handle for a worker process. The child runs `worker.mjs`. */
 import { fork } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 
-const PROGRAM = fileURLToPath(new URL('./worker.mjs', import.meta.url))
-/** A worker that was told to go and is still there after this time is killed. */
-const PATIENCE_MS = 1_000
+const WORKER_PATH = fileURLToPath(new URL('./worker.mjs', import.meta.url))
+/** A worker that has not exited this long after `stop()` is killed. */
+const STOP_TIMEOUT_MS = 1_000
 
-/** @typedef {{ event: 'ready' } | { event: 'finished' } | { event: 'failed', message: string } | import('./work.mjs').Report} Message */
+/** @typedef {{ event: 'ready' } | { event: 'finished' } | { event: 'failed', message: string } | import('./task.mjs').Report} Message */
 
 export class ProcessWorker {
   #child
-  #tell
-  /** Whether it is meant to end. */
-  #dismissed = false
-  /** What it is doing now. */
-  #task = pending()
-  #gone = pending()
+  #onReport
+  /** Whether an exit is expected. */
+  #isStopping = false
+  #currentTask = createDeferred()
+  #exited = createDeferred()
 
   /**
    * @param {import('./worker.mjs').Setup} setup
-   * @param {(report: import('./work.mjs').Report) => void} tell
+   * @param {(report: import('./task.mjs').Report) => void} onReport
    */
-  constructor(setup, tell) {
+  constructor(setup, onReport) {
     this.number = setup.worker
-    this.#tell = tell
-    this.#child = fork(PROGRAM, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
-    this.#child.on('message', (message) => this.#hear(/** @type {Message} */ (message)))
-    this.#child.on('error', (error) => this.#failed(error))
-    this.#child.on('exit', (code, signal) => this.#ended(signal ?? `exit code ${code}`))
-    // Not in its arguments: everybody can read a command line, and the address may have a password in it.
+    this.#onReport = onReport
+    this.#child = fork(WORKER_PATH, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
+    this.#child.on('message', (message) => this.#onMessage(/** @type {Message} */ (message)))
+    this.#child.on('error', (error) => this.#onError(error))
+    this.#child.on('exit', (code, signal) => this.#onExit(signal ?? `exit code ${code}`))
+    // Sent over IPC, because other users can read a command line and the URL may contain a password.
     this.#child.send(setup)
-    /** Settles when the process can take orders. */
-    this.ready = this.#task.promise
+    /** Resolves when the process can accept tasks. */
+    this.ready = this.#currentTask.promise
   }
 
   /**
-   * @param {import('./work.mjs').Order} order
-   * @returns {Promise<void>} resolves when it is done, or was killed over it
-   * @throws Error when it failed or ended by itself
+   * @param {import('./task.mjs').Task} task
+   * @returns {Promise<void>} resolves when the task has finished, or the worker was killed
+   * @throws Error if the task fails or the process exits unexpectedly
    */
-  run(order) {
-    this.#task = pending()
-    this.#child.send(order)
-    return this.#task.promise
+  run(task) {
+    this.#currentTask = createDeferred()
+    this.#child.send(task)
+    return this.#currentTask.promise
   }
 
-  /** Kills it at once, without a chance to tidy up. Resolves when it is gone. */
+  /** Sends SIGKILL, so that the worker cannot clean up. Resolves when the process has exited. */
   async kill() {
-    this.#dismissed = true
+    this.#isStopping = true
     this.#child.kill('SIGKILL')
-    await this.#gone.promise
+    await this.#exited.promise
   }
 
-  /** Lets it go: it releases what it holds and ends. */
-  async dismiss() {
-    this.#dismissed = true
+  /** Shuts the worker down gracefully: it releases its locks and exits. */
+  async stop() {
+    this.#isStopping = true
     if (this.#child.connected) this.#child.disconnect()
     const timer = new AbortController()
-    await Promise.race([this.#gone.promise, delay(PATIENCE_MS, undefined, { signal: timer.signal }).catch(() => {})])
+    await Promise.race([this.#exited.promise, delay(STOP_TIMEOUT_MS, undefined, { signal: timer.signal }).catch(() => {})])
     timer.abort()
     await this.kill()
   }
 
   /** @param {Message} message */
-  #hear(message) {
-    if (message.event === 'ready' || message.event === 'finished') this.#task.resolve()
-    else if (message.event === 'failed') this.#task.reject(new Error(`worker ${this.number} failed: ${message.message}`))
-    else this.#tell(message)
+  #onMessage(message) {
+    if (message.event === 'ready' || message.event === 'finished') this.#currentTask.resolve()
+    else if (message.event === 'failed') this.#currentTask.reject(new Error(`worker ${this.number} failed: ${message.message}`))
+    else this.#onReport(message)
   }
 
-  /** @param {string} how */
-  #ended(how) {
-    if (this.#dismissed) this.#task.resolve()
-    else this.#task.reject(new Error(`worker ${this.number} ended unexpectedly: ${how}`))
-    this.#gone.resolve()
+  /** @param {string} status */
+  #onExit(status) {
+    if (this.#isStopping) this.#currentTask.resolve()
+    else this.#currentTask.reject(new Error(`worker ${this.number} exited unexpectedly: ${status}`))
+    this.#exited.resolve()
   }
 
   /** @param {Error} error */
-  #failed(error) {
-    this.#task.reject(error)
-    // It could not be started: there is nobody to wait for.
-    if (this.#child.pid === undefined) this.#gone.resolve()
+  #onError(error) {
+    this.#currentTask.reject(error)
+    // The process failed to spawn, so no 'exit' event will follow.
+    if (this.#child.pid === undefined) this.#exited.resolve()
   }
 }
 
-/** @returns {{ promise: Promise<void>, resolve: () => void, reject: (error: Error) => void }} a promise, and how it is settled from outside */
-function pending() {
+/** @returns {{ promise: Promise<void>, resolve: () => void, reject: (error: Error) => void }} */
+function createDeferred() {
   /** @type {any} */
-  const task = {}
-  task.promise = new Promise((resolve, reject) => Object.assign(task, { resolve, reject }))
-  // Whoever waits for it hears of a failure; after an interruption nobody does.
-  task.promise.catch(() => {})
-  return task
+  const deferred = {}
+  deferred.promise = new Promise((resolve, reject) => Object.assign(deferred, { resolve, reject }))
+  // Avoids an unhandled rejection: after an interrupt, nothing awaits the promise.
+  deferred.promise.catch(() => {})
+  return deferred
 }

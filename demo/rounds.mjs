@@ -1,148 +1,151 @@
 // @ts-check
-/** The rounds: the same work without the lock and with it, and a job for one of the workers. Each tells what happened; whether that is right is judged elsewhere. */
+/** The three rounds: incrementing without a lock, incrementing with a lock, and a run-once job. `checks.mjs` verifies their results. */
 import { once } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
-import { duration, shortLine, workerLines } from './lines.mjs'
-import { LOCK } from './work.mjs'
+import { formatDuration, formatProgressLine, formatWorkerLines } from './format.mjs'
+import { LOCK_NAME } from './task.mjs'
 
 /** The worker that is killed. */
 const VICTIM = 3
-/** It stands still for this long before, so that one can see it hold the lock. */
-const LAST_MOMENTS_MS = 300
+/** How long the victim stays frozen before it is killed, so that the user can see it hold the lock. */
+const KILL_DELAY_MS = 300
 
 /**
- * @typedef {object} Stage
- * @property {import('./crew.mjs').Crew} crew
+ * @typedef {object} Context
+ * @property {import('./worker-pool.mjs').WorkerPool} pool
  * @property {import('./counter.mjs').Counter} counter
- * @property {import('halocksmith').Locksmith} observer looks at the lock, and never takes it
+ * @property {import('halocksmith').Locksmith} observer queries the lock, but never acquires it
  * @property {number} increments
  * @property {import('./screen.mjs').Screen} screen
- * @property {import('./lock-server.mjs').LockServer} server
+ * @property {import('./backend.mjs').Backend} backend
  */
 
 /**
- * @typedef {object} Killing
- * @property {number} token under which the victim held the lock
- * @property {number[]} counts of all workers at that moment
- * @property {number | undefined} leaseMs what was left of its lease right after its death; undefined where a lock ends with its process
- * @property {import('./crew.mjs').Moment} next who came next
- * @property {number} waitedMs from the kill to that
+ * @typedef {object} KillResult
+ * @property {number} token the victim's fencing token
+ * @property {number[]} counts each worker's increments when the victim froze
+ * @property {number | undefined} leaseMs the lease remaining right after the kill; undefined if the store detects process exit
+ * @property {import('./worker-pool.mjs').WorkerEvent} next the next acquisition
+ * @property {number} waitedMs the time from the kill to the next acquisition
  */
 
 /**
- * @param {Stage} stage
- * @returns {Promise<{ expected: number, got: number }>}
+ * @param {Context} context
+ * @returns {Promise<{ expected: number, actual: number }>}
  */
-export async function roundWithoutLock(stage) {
-  const { crew, counter, increments } = stage
+export async function runUnlockedRound(context) {
+  const { pool, counter, increments } = context
   await counter.reset()
-  await watch(
-    stage,
-    crew.run(() => ({ locked: false, increments })),
+  await showProgress(
+    context,
+    pool.run(() => ({ locked: false, increments })),
   )
-  return { expected: crew.size * increments, got: await counter.read() }
+  return { expected: pool.size * increments, actual: await counter.read() }
 }
 
 /**
- * @param {Stage} stage
- * @returns {Promise<{ planned: number[], got: number, entries: import('./counter.mjs').Entry[], killing: Killing, left: number }>}
- *   `planned`: how many increments each worker was to make; `left`: how many still held the lock or waited for it at the end
+ * @param {Context} context
+ * @returns {Promise<{ planned: number[], actual: number, entries: import('./counter.mjs').Entry[], kill: KillResult, remaining: number }>}
+ *   `planned`: the expected increments of each worker; `remaining`: the number of holders and waiters after the round
  */
-export async function roundWithLock(stage) {
-  const { crew, counter, increments, observer } = stage
+export async function runLockedRound(context) {
+  const { pool, counter, increments, observer } = context
   const freezeAt = Math.ceil(increments * 0.4)
   await counter.reset()
-  const running = crew.run((worker) => ({ locked: true, increments, ...(worker === VICTIM && { freezeAt }) }))
-  const killing = killTheFrozen(stage, running)
-  await watch(stage, running, killing)
-  const { held, pending } = await observer.query({ name: LOCK })
+  const round = pool.run((worker) => ({ locked: true, increments, ...(worker === VICTIM && { freezeAt }) }))
+  const kill = killVictim(context, round)
+  await showProgress(context, round, kill)
+  const { held, pending } = await observer.query({ name: LOCK_NAME })
   return {
-    planned: crew.counts.map((_, index) => (index + 1 === VICTIM ? freezeAt - 1 : increments)),
-    got: await counter.read(),
+    planned: pool.counts.map((_, index) => (index + 1 === VICTIM ? freezeAt - 1 : increments)),
+    actual: await counter.read(),
     entries: await counter.entries(),
-    killing: await killing,
-    left: held.length + pending.length,
+    kill: await kill,
+    remaining: held.length + pending.length,
   }
 }
 
 /**
- * All who are alive start the same job at the same moment.
+ * Starts the same job in all live workers at once.
  *
- * @param {Stage} stage
- * @returns {Promise<number[]>} how often each worker ran it
+ * @param {Context} context
+ * @returns {Promise<number[]>} how many times each worker ran the job
  */
-export async function roundWithJob({ crew }) {
-  await crew.run(() => ({ job: true }))
-  return crew.counts
+export async function runJobRound({ pool }) {
+  await pool.run(() => ({ job: true }))
+  return pool.counts
 }
 
 /**
- * Waits until the victim stands between its read and its write, kills it there, and sees who comes next.
+ * Waits until the victim freezes between its read and its write, kills it, and waits for the next acquisition.
  *
- * @param {Stage} stage
- * @param {Promise<void>} running the round
- * @returns {Promise<Killing>}
- * @throws Error when the round ends without that
+ * @param {Context} context
+ * @param {Promise<void>} round
+ * @returns {Promise<KillResult>}
+ * @throws Error if the round finishes first
  */
-async function killTheFrozen({ crew, observer, screen, server }, running) {
-  const tooLate = running.then(() => Promise.reject(new Error('the round ended before anybody could be killed and replaced')))
-  const [{ token }] = /** @type {[import('./crew.mjs').Moment]} */ (await Promise.race([once(crew, 'frozen'), tooLate]))
-  const counts = [...crew.counts]
-  const next = entryAfter(crew, token)
-  await delay(LAST_MOMENTS_MS)
+async function killVictim({ pool, observer, screen, backend }, round) {
+  const finishedEarly = round.then(() => Promise.reject(new Error('the round finished before a worker could be killed and replaced')))
+  const [{ token }] = /** @type {[import('./worker-pool.mjs').WorkerEvent]} */ (await Promise.race([once(pool, 'frozen'), finishedEarly]))
+  const counts = [...pool.counts]
+  const acquisition = waitForNextAcquisition(pool, token)
+  await delay(KILL_DELAY_MS)
   const killedAtMs = performance.now()
-  await crew.kill(VICTIM)
-  const { held } = await observer.query({ name: LOCK })
-  const leaseMs = server.seesDeath ? undefined : (held.find((info) => info.fencingToken === token)?.expiresInMs ?? 0)
-  const how = server.processes ? 'killed' : 'cut off, as if killed,'
-  const where = `Worker ${VICTIM} was ${how} while holding the lock, between its read and its write`
-  screen.print(`  ${where}: its ${counts[VICTIM - 1]} earlier increments count, this one does not.`, 'yellow')
-  const until = leaseMs === undefined ? 'Its lock ended with it' : `Its lease ends in ${duration(leaseMs)}; until then nobody can get in`
-  screen.print(`  ${until}.`, 'yellow')
+  await pool.kill(VICTIM)
+  const { held } = await observer.query({ name: LOCK_NAME })
+  const leaseMs = backend.detectsProcessExit ? undefined : (held.find((info) => info.fencingToken === token)?.expiresInMs ?? 0)
+  const action = backend.multiProcess ? 'killed' : 'disconnected (a simulated kill)'
+  const event = `Worker ${VICTIM} was ${action} while holding the lock, between its read and its write`
+  screen.print(`  ${event}. Its ${counts[VICTIM - 1]} completed increments count; the interrupted one does not.`, 'yellow')
+  const lockStatus =
+    leaseMs === undefined
+      ? 'Its lock was released when the process exited'
+      : `Other workers must wait until its lease expires in ${formatDuration(leaseMs)}`
+  screen.print(`  ${lockStatus}.`, 'yellow')
 
-  const entry = await Promise.race([next, tooLate])
-  const waitedMs = entry.atMs - killedAtMs
-  const when = waitedMs < 0 ? `${duration(-waitedMs)} before` : `${duration(waitedMs)} after`
-  const larger = entry.token > token ? 'a larger token' : 'a token that is not larger'
-  screen.print(`  Worker ${entry.worker} entered ${when} the kill, with ${larger}:`, 'yellow')
-  screen.print(`  ${token}, then ${entry.token}.`, 'yellow')
-  return { token, counts, leaseMs, next: entry, waitedMs }
+  const next = await Promise.race([acquisition, finishedEarly])
+  const waitedMs = next.atMs - killedAtMs
+  const offset = waitedMs < 0 ? `${formatDuration(-waitedMs)} before` : `${formatDuration(waitedMs)} after`
+  const trend = next.token > token ? 'increased' : 'did not increase'
+  screen.print(`  Worker ${next.worker} acquired the lock ${offset} the kill.`, 'yellow')
+  screen.print(`  The fencing token ${trend}: ${token} -> ${next.token}.`, 'yellow')
+  return { token, counts, leaseMs, next, waitedMs }
 }
 
 /**
- * The first who enters after the holder of this token. Before the kill, what has a smaller token only took its time to be heard of.
+ * Resolves with the first acquisition after the one with `token`. Before the kill, a report with a smaller token is only a delayed message.
  *
- * @param {import('./crew.mjs').Crew} crew
+ * @param {import('./worker-pool.mjs').WorkerPool} pool
  * @param {number} token
- * @returns {Promise<import('./crew.mjs').Moment>}
+ * @returns {Promise<import('./worker-pool.mjs').WorkerEvent>}
  */
-function entryAfter(crew, token) {
+function waitForNextAcquisition(pool, token) {
   return new Promise((resolve) => {
-    crew.on('entered', (moment) => {
-      if (moment.token > token || crew.killed !== undefined) resolve(moment)
+    pool.on('acquired', (event) => {
+      if (event.token > token || pool.killed !== undefined) resolve(event)
     })
   })
 }
 
 /**
- * Shows how it goes until `running` is over.
+ * Displays progress until `round` and `kill` have settled.
  *
- * @param {Stage} stage
- * @param {Promise<void>} running
- * @param {Promise<unknown>} [killing]
+ * @param {Context} context
+ * @param {Promise<void>} round
+ * @param {Promise<unknown>} [kill]
  */
-async function watch({ crew, observer, increments, screen }, running, killing) {
-  const over = new AbortController()
-  const end = Promise.all([running, killing]).finally(() => over.abort())
-  // A failure in the middle of a query is thrown below, after that.
-  end.catch(() => {})
-  while (!over.signal.aborted) {
-    await delay(screen.everyMs, undefined, { signal: over.signal }).catch(() => {})
-    if (over.signal.aborted) break
-    const { held, pending } = await observer.query({ name: LOCK })
-    const picture = { counts: crew.counts, increments, held, pending, killed: crew.killed }
-    screen.show(workerLines(picture, screen), shortLine(picture))
+async function showProgress({ pool, observer, increments, screen }, round, kill) {
+  const controller = new AbortController()
+  const finished = Promise.all([round, kill]).finally(() => controller.abort())
+  // Avoids an unhandled rejection during a query. The error is thrown after the loop.
+  finished.catch(() => {})
+  while (!controller.signal.aborted) {
+    await delay(screen.refreshIntervalMs, undefined, { signal: controller.signal }).catch(() => {})
+    if (controller.signal.aborted) break
+    const { held, pending } = await observer.query({ name: LOCK_NAME })
+    const snapshot = { counts: pool.counts, increments, held, pending, killed: pool.killed }
+    screen.updateStatus(formatWorkerLines(snapshot, screen), formatProgressLine(snapshot))
   }
-  await end
-  screen.settle(workerLines({ counts: crew.counts, increments, held: [], pending: [], killed: crew.killed }, screen))
+  await finished
+  screen.persistStatus(formatWorkerLines({ counts: pool.counts, increments, held: [], pending: [], killed: pool.killed }, screen))
 }

@@ -1,18 +1,18 @@
 // @ts-check
-/** The output: lines that stay, and on a terminal a block of lines below them that is redrawn in place. */
+/** Terminal output: permanent lines, followed on a TTY by a status area that is redrawn in place. */
 import { styleText } from 'node:util'
 
 const WIDTH = 80
-/** Where lines can't be redrawn, a line about how it goes is printed this often. */
-const PLAIN_EVERY_MS = 1_000
+/** The interval between progress lines when the output cannot be redrawn. */
+const PLAIN_INTERVAL_MS = 1_000
 
 export class Screen {
   #stream
-  #live
-  #colours
-  /** @type {string[]} the block as it stands on the terminal now */
-  #block = []
-  #ended = false
+  #canRedraw
+  #hasColors
+  /** @type {string[]} the lines of the status area that are currently displayed */
+  #status = []
+  #isEnded = false
 
   /**
    * @param {NodeJS.WriteStream} stream
@@ -20,75 +20,75 @@ export class Screen {
    */
   constructor(stream, env) {
     this.#stream = stream
-    // A line that the terminal breaks can't be found again by counting lines.
-    this.#live = stream.isTTY === true && env.TERM !== 'dumb' && (stream.columns || WIDTH) >= WIDTH
-    this.#colours = this.#live && stream.hasColors()
+    // Redrawing counts lines, which fails if the terminal wraps them.
+    this.#canRedraw = stream.isTTY === true && env.TERM !== 'dumb' && (stream.columns || WIDTH) >= WIDTH
+    this.#hasColors = this.#canRedraw && stream.hasColors()
   }
 
-  /** How long to wait until the next picture. */
-  get everyMs() {
-    return this.#live ? 80 : PLAIN_EVERY_MS
+  /** The interval between status updates. */
+  get refreshIntervalMs() {
+    return this.#canRedraw ? 80 : PLAIN_INTERVAL_MS
   }
 
   /**
-   * Text that stays. A line that is too long is broken, and goes on under its own first letter.
+   * Prints permanent text. Long lines are wrapped and keep their indentation.
    *
    * @param {string} text
-   * @param {Colour} [colour]
+   * @param {Color} [color]
    */
-  print(text = '', colour) {
+  print(text = '', color) {
     const lines = text.split('\n').flatMap(wrap)
     this.#write(
-      lines.map((line) => this.paint(line, colour)),
-      this.#block,
+      lines.map((line) => this.colorize(line, color)),
+      this.#status,
     )
   }
 
   /**
-   * How it goes at the moment: on a terminal `lines` take the place of those shown before, elsewhere `plain` is printed.
+   * Replaces the status area with `lines`. Prints `summary` instead if the output cannot be redrawn.
    *
    * @param {string[]} lines
-   * @param {string} plain
+   * @param {string} summary
    */
-  show(lines, plain) {
-    if (this.#live) this.#write([], lines)
-    else this.print(plain)
+  updateStatus(lines, summary) {
+    if (this.#canRedraw) this.#write([], lines)
+    else this.print(summary)
   }
 
   /**
-   * How it went: stays.
+   * Replaces the status area with permanent lines.
    *
-   * @param {string[]} [lines] default: what is shown at the moment
+   * @param {string[]} [lines] default: the current status
    */
-  settle(lines = this.#block) {
+  persistStatus(lines = this.#status) {
     this.#write(lines, [])
   }
 
-  /** Nothing is written from here on. */
+  /** Discards all further output. */
   end() {
-    this.#ended = true
+    this.#isEnded = true
   }
 
-  /** @typedef {'green' | 'red' | 'yellow' | 'dim' | 'bold'} Colour */
+  /** @typedef {'green' | 'red' | 'yellow' | 'dim' | 'bold'} Color */
 
   /**
    * @param {string} text
-   * @param {Colour} [colour]
+   * @param {Color} [color]
    */
-  paint(text, colour) {
-    return this.#colours && colour !== undefined && text !== '' ? styleText(colour, text) : text
+  colorize(text, color) {
+    return this.#hasColors && color !== undefined && text !== '' ? styleText(color, text) : text
   }
 
   /**
    * @param {string[]} lines
-   * @param {string[]} block
+   * @param {string[]} status
    */
-  #write(lines, block) {
-    if (this.#ended) return
-    // Up to the first line of the old block, and away with all below. In one write, so that nothing flickers.
-    const erase = this.#block.length > 0 ? `\x1b[${this.#block.length}F\x1b[J` : ''
-    this.#stream.write(erase + [...lines, ...block].map((line) => `${line}\n`).join(''))
-    this.#block = block
+  #write(lines, status) {
+    if (this.#isEnded) return
+    // Moves the cursor to the top of the old status area and erases downward. A single write avoids flicker.
+    const erase = this.#status.length > 0 ? `\x1b[${this.#status.length}F\x1b[J` : ''
+    this.#stream.write(erase + [...lines, ...status].map((line) => `${line}\n`).join(''))
+    this.#status = status
   }
 }
 

@@ -1,41 +1,41 @@
 // @ts-check
-/** What the person who starts the demo may choose. */
+/** Parses the demo's arguments and environment variables. */
 
 /**
  * @typedef {object} Settings
- * @property {number} increments how often each worker adds one
- * @property {'file' | 'redis' | 'postgres' | 'memory'} store where the locks are
- * @property {string | undefined} url the server to use; default: one that is started for the demo
+ * @property {number} increments the number of increments per worker
+ * @property {'file' | 'redis' | 'postgres' | 'memory'} store
+ * @property {string | undefined} url the server to use; by default, the demo starts a temporary one
  */
 
-const USAGE = `npm run demo [-- redis | postgres | --memory]
+const USAGE = `Usage: npm run demo [-- redis | postgres | --memory]
 
-  (no argument)                 locks in a SQLite file
-  redis                         starts the installed Redis, and locks there
-  postgres                      starts the installed PostgreSQL, and locks there
-  --memory                      all in one process (also: DEMO_STORE=memory)
-  REDIS_URL=redis://host:port   locks in that Redis
-  DATABASE_URL=postgres://...   with postgres: locks in that database
-  DEMO_INCREMENTS=50            how often each worker adds one`
+  (no argument)                 use a SQLite file
+  redis                         start a temporary Redis server
+  postgres                      start a temporary PostgreSQL server
+  --memory                      use the in-memory store (or DEMO_STORE=memory)
+  REDIS_URL=redis://host:port   use this Redis server
+  DATABASE_URL=postgres://...   with postgres: use this database
+  DEMO_INCREMENTS=50            increments per worker`
 
 /**
  * @param {string[]} args
  * @param {NodeJS.ProcessEnv} env
  * @returns {Settings}
- * @throws Error when something can't be understood; the message is for people
+ * @throws Error if a setting is invalid; the message is shown to the user
  */
 export function readSettings(args, env) {
   const unknown = args.find((arg) => !['redis', 'postgres', '--memory'].includes(arg))
-  if (unknown !== undefined) throw new Error(`${unknown} is not an option of the demo\n\n${USAGE}`)
+  if (unknown !== undefined) throw new Error(`unknown option ${unknown}\n\n${USAGE}`)
   if (new Set(args).size > 1) throw new Error(`choose one of ${args.join(' and ')}\n\n${USAGE}`)
-  const { DEMO_STORE: wanted = '', REDIS_URL: redisUrl, DATABASE_URL: postgresUrl } = env
-  if (wanted !== '' && wanted !== 'memory') throw new Error(`DEMO_STORE can only be "memory", not "${wanted}"`)
+  const { DEMO_STORE: envStore = '', REDIS_URL: redisUrl, DATABASE_URL: postgresUrl } = env
+  if (envStore !== '' && envStore !== 'memory') throw new Error(`DEMO_STORE must be "memory" or unset, received "${envStore}"`)
   const increments = Number(env.DEMO_INCREMENTS || 50)
   if (!Number.isInteger(increments) || increments < 2 || increments > 9_999) {
-    throw new Error(`DEMO_INCREMENTS must be a whole number from 2 to 9999, not "${env.DEMO_INCREMENTS}"`)
+    throw new Error(`DEMO_INCREMENTS must be an integer from 2 to 9999, received "${env.DEMO_INCREMENTS}"`)
   }
-  // DATABASE_URL alone selects nothing: it is often set for another purpose.
+  // DATABASE_URL alone does not select PostgreSQL, because it is often set for another purpose.
   if (args.includes('postgres')) return { increments, store: 'postgres', url: postgresUrl || undefined }
-  if (args.includes('--memory') || (wanted === 'memory' && args.length === 0)) return { increments, store: 'memory', url: undefined }
+  if (args.includes('--memory') || (envStore === 'memory' && args.length === 0)) return { increments, store: 'memory', url: undefined }
   return { increments, store: args.includes('redis') || redisUrl ? 'redis' : 'file', url: redisUrl || undefined }
 }

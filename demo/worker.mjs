@@ -1,61 +1,63 @@
 // @ts-check
-/** A worker as a process of its own: takes orders from the demo and reports to it. */
+/** The entry point of a worker process. Receives tasks from the parent and reports progress over IPC. */
 import { createLocksmith } from 'halocksmith'
 import { Counter } from './counter.mjs'
-import { work } from './work.mjs'
+import { runTask } from './task.mjs'
 
 /**
  * @typedef {object} Setup
  * @property {number} worker
- * @property {string} folder where the number is
+ * @property {string} dir the directory of the counter
  * @property {import('halocksmith').LocksmithOptions} options
  */
 
-/** Patience with a busy machine. */
-const CONNECT_MS = 10_000
+/** Generous, because the machine may be busy. */
+const CONNECT_TIMEOUT_MS = 10_000
 
-const goHome = new AbortController()
+const shutdown = new AbortController()
 /** @type {import('halocksmith').Locksmith | undefined} */
 let locksmith
-/** What it is doing now. */
-let task = Promise.resolve()
+let currentTask = Promise.resolve()
 
 /** @param {Setup} setup */
-async function prepare({ worker, folder, options }) {
-  const own = createLocksmith({ ...options, name: `worker ${worker}` })
-  locksmith = own
-  const counter = new Counter(folder)
-  // Connected now, so that all of them begin a round at the same moment. It may take its time where many processes start at once.
-  await own.using(`worker ${worker}`, { waitMs: CONNECT_MS }, () => {})
+async function setUp({ worker, dir, options }) {
+  const instance = createLocksmith({ ...options, name: `worker ${worker}` })
+  locksmith = instance
+  const counter = new Counter(dir)
+  // Connect up front, so that all workers start a round together. Connecting can be slow when many processes start at once.
+  await instance.using(`worker ${worker}`, { waitMs: CONNECT_TIMEOUT_MS }, () => {})
   process.on('message', (message) => {
-    const order = /** @type {import('./work.mjs').Order} */ (message)
-    const { signal } = goHome
-    task = work({ worker, order, counter, locksmith: own, signal, report: tell }).then(() => tell({ event: 'finished' }), fail)
+    const task = /** @type {import('./task.mjs').Task} */ (message)
+    const { signal } = shutdown
+    currentTask = runTask({ worker, task, counter, locksmith: instance, signal, report: send }).then(
+      () => send({ event: 'finished' }),
+      sendFailure,
+    )
   })
-  tell({ event: 'ready' })
+  send({ event: 'ready' })
 }
 
 /** @param {Error} error */
-function fail(error) {
-  tell({ event: 'failed', message: error.message })
+function sendFailure(error) {
+  send({ event: 'failed', message: error.message })
 }
 
 /** @param {object} report */
-function tell(report) {
+function send(report) {
   if (process.connected) process.send?.(report)
 }
 
 process.once('message', (message) => {
-  prepare(/** @type {Setup} */ (message)).catch(fail)
+  setUp(/** @type {Setup} */ (message)).catch(sendFailure)
 })
 
-// A terminal sends Ctrl-C to all of its processes; the demo then lets its workers go itself.
+// Ctrl-C reaches the whole process group. Ignore it, because the parent stops the workers.
 process.on('SIGINT', () => {})
 
-// That is by closing the channel, which also happens when the demo is killed.
+// The parent stops a worker by closing the IPC channel. The channel also closes if the parent is killed.
 process.on('disconnect', async () => {
-  goHome.abort()
-  await task
+  shutdown.abort()
+  await currentTask
   await locksmith?.close().catch(() => {})
   process.exit()
 })

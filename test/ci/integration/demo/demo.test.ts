@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
-import { workerLines } from '../../../../demo/lines.mjs'
+import { checkJobRound, checkLockedRound } from '../../../../demo/checks.mjs'
+import { formatWorkerLines } from '../../../../demo/format.mjs'
 import { Screen } from '../../../../demo/screen.mjs'
-import { judge, judgeJob } from '../../../../demo/verdict.mjs'
 import { freePort } from '../../../../scripts/redis-server.mjs'
 import { usePostgres } from '../../../support/servers/postgres.js'
 import { useRedis } from '../../../support/servers/redis.js'
@@ -61,7 +61,7 @@ class Run {
   /** Returns leftover files and a port that is still listening, and asserts that no process is left. */
   async leftovers(): Promise<string[]> {
     await this.exited
-    const port = Number(/started here on port (\d+)/.exec(this.output)?.[1])
+    const port = Number(/started for the demo on port (\d+)/.exec(this.output)?.[1])
     const leftovers = [...readdirSync(this.dir), ...(port && (await isListening(port)) ? [`port ${port}`] : [])]
     // The process that was killed last may still be exiting.
     await until(() => findMarkedProcesses(this.dir).length === 0, { description: 'all processes have exited' })
@@ -94,11 +94,11 @@ async function expectSuccess(run: Run): Promise<void> {
   const lines = await run.lines()
   expect(await run.exitCode(), run.output).toBe(0)
   expect(run.output).toMatch(/Expected 20, got \d+/)
-  expect(run.output).toMatch(/Worker 3 was (killed|cut off, as if killed,) while holding the lock/)
-  expect(run.output).toMatch(/Worker [124] entered \S+ m?s after the kill, with a larger token/)
-  expect(run.output).toMatch(/Worker [124] ran it, and the others skipped it\./)
+  expect(run.output).toMatch(/Worker 3 was (killed|disconnected \(a simulated kill\)) while holding the lock/)
+  expect(run.output).toMatch(/Worker [124] acquired the lock \S+ m?s after the kill\.\s+The fencing token increased/)
+  expect(run.output).toMatch(/Worker [124] ran the job, and the others skipped it\./)
   expect(lines.filter((line) => line.startsWith('  ok '))).toHaveLength(7)
-  expect(lines.at(-1)).toMatch(/^All as promised: expected 16, got 16, in \d+\.\d s\.$/)
+  expect(lines.at(-1)).toMatch(/^All checks passed: expected 16, got 16, in \d+\.\d s\.$/)
   expect(lines.filter((line) => line.length > WIDTH)).toEqual([])
   expect(run.output).not.toContain('\x1b')
   expect(await run.leftovers()).toEqual([])
@@ -133,8 +133,8 @@ describe('the demo without a server', () => {
     const { PATH, calls } = createBarePath()
     const run = start({ PATH, DATABASE_URL: 'unrelated' })
     await expectSuccess(run)
-    expect(run.output).toContain('Lock server: none, the locks are in a SQLite file')
-    expect(run.output).toMatch(/the queue went on \d+ ms after the kill, without waiting for the lease/)
+    expect(run.output).toContain('Store: SQLite file, no server needed')
+    expect(run.output).toMatch(/locking resumed \d+ ms after the kill, without waiting for the lease/)
     expect(calls()).toEqual([])
   })
 
@@ -142,14 +142,14 @@ describe('the demo without a server', () => {
     const { PATH, calls } = createBarePath()
     const run = start({ PATH }, ['redis'])
     expect(await run.exitCode()).toBe(1)
-    expect(run.output).toMatch(/no redis-server.*Install one.*REDIS_URL=/s)
+    expect(run.output).toMatch(/redis-server or valkey-server not found.*Install a.*REDIS_URL=/s)
     expect(calls()).toEqual([])
   })
 
   test('runs on the memory store', async () => {
     const run = start({ DEMO_STORE: 'memory' })
     await expectSuccess(run)
-    expect(run.output).toContain('Lock server: none, the memory store does its work: you asked for that.')
+    expect(run.output).toContain('Store: in memory, no server needed.')
   })
 })
 
@@ -159,7 +159,7 @@ describe('the demo on Redis', () => {
   test('starts and stops the installed server', async () => {
     const run = start({}, ['redis'])
     await expectSuccess(run)
-    expect(run.output).toMatch(/Lock server: (redis|valkey)-server \S+, started here on port \d+\./)
+    expect(run.output).toMatch(/Store: (redis|valkey)-server \S+, started for the demo on port \d+\./)
   })
 
   test('leaves the server at REDIS_URL unchanged, even when interrupted', async () => {
@@ -168,13 +168,13 @@ describe('the demo on Redis', () => {
     await interrupted.waitForOutput('was killed while holding')
     interrupted.child.kill('SIGINT')
     expect(await interrupted.exitCode(), interrupted.output).toBe(130)
-    expect((await interrupted.lines()).at(-1)).toBe('Interrupted: tidying up.')
+    expect((await interrupted.lines()).at(-1)).toBe('Interrupted, cleaning up.')
     expect(await interrupted.leftovers()).toEqual([])
     expect(await redis.keys()).toEqual(['theirs'])
 
     const run = start({ REDIS_URL: redis.url })
     await expectSuccess(run)
-    expect(run.output).toContain(`Lock server: the Redis at 127.0.0.1:${redis.port}, because REDIS_URL is set.`)
+    expect(run.output).toContain(`Store: Redis at 127.0.0.1:${redis.port} (from REDIS_URL).`)
     expect(await redis.keys()).toEqual(['theirs'])
   })
 })
@@ -185,7 +185,7 @@ describe('the demo on PostgreSQL', () => {
   test('starts and stops the installed server', async () => {
     const run = start({}, ['postgres'])
     await expectSuccess(run)
-    expect(run.output).toMatch(/Lock server: PostgreSQL, started here on port \d+\./)
+    expect(run.output).toMatch(/Store: PostgreSQL, started for the demo on port \d+\./)
   })
 
   test('uses the database at DATABASE_URL, and drops its table afterwards', async () => {
@@ -209,9 +209,9 @@ describe('the demo explains why it cannot run:', () => {
       'ECONNREFUSED',
     ],
     ['the URL of another database', () => ({ DATABASE_URL: 'file:dev.db' }), ['postgres'], 'postgres:// or postgresql://'],
-    ['an invalid URL', () => ({ REDIS_URL: 'nonsense' }), [], "REDIS_URL can't be used"],
+    ['an invalid URL', () => ({ REDIS_URL: 'nonsense' }), [], 'cannot use REDIS_URL'],
     ['an invalid number', () => ({ DEMO_INCREMENTS: 'many' }), [], 'DEMO_INCREMENTS must be'],
-    ['an unknown option', () => ({}), ['--fast'], '--fast is not an option'],
+    ['an unknown option', () => ({}), ['--fast'], 'unknown option --fast'],
     ['two stores at once', () => ({}), ['redis', '--memory'], 'choose one of redis and --memory'],
   ])('%s', async (_what, env, args, message) => {
     const run = start(await env(), args)
@@ -222,37 +222,37 @@ describe('the demo explains why it cannot run:', () => {
   })
 })
 
-describe('the verdict', () => {
-  type Round = Parameters<typeof judge>[0]
+describe('the checks', () => {
+  type Round = Parameters<typeof checkLockedRound>[0]
   const entry = (worker: number, value: number) => ({ worker, value, token: 10 + value })
   const good: Round = {
     planned: [1, 1, 0, 1],
-    got: 3,
+    actual: 3,
     entries: [entry(1, 1), entry(4, 2), entry(2, 3)],
-    killing: { token: 11, counts: [1, 0, 0, 0], leaseMs: 1_700, next: { worker: 4, token: 12, atMs: 0 }, waitedMs: 1_702 },
-    left: 0,
+    kill: { token: 11, counts: [1, 0, 0, 0], leaseMs: 1_700, next: { worker: 4, token: 12, atMs: 0 }, waitedMs: 1_702 },
+    remaining: 0,
   }
-  const countFailures = (change: Partial<Round>) => judge({ ...good, ...change }).filter(({ ok }) => !ok).length
-  const killing = (change: Partial<Round['killing']>) => ({ killing: { ...good.killing, ...change } })
+  const countFailures = (change: Partial<Round>) => checkLockedRound({ ...good, ...change }).filter(({ ok }) => !ok).length
+  const kill = (change: Partial<Round['kill']>) => ({ kill: { ...good.kill, ...change } })
 
   test('passes a correct run', () => {
     expect(countFailures({})).toBe(0)
-    expect(countFailures(killing({ leaseMs: undefined, waitedMs: 12 }))).toBe(0)
+    expect(countFailures(kill({ leaseMs: undefined, waitedMs: 12 }))).toBe(0)
   })
 
   test.each<[string, Partial<Round>]>([
-    ['a lost increment', { got: 2 }],
-    ['an extra increment', { got: 4 }],
+    ['a lost increment', { actual: 2 }],
+    ['an extra increment', { actual: 4 }],
     ['an increment attributed to the wrong worker', { entries: [entry(1, 1), entry(1, 2), entry(2, 3)] }],
     ['two increments from the same value', { entries: [entry(1, 1), { ...entry(4, 1), token: 12 }, entry(2, 3)] }],
     ['a token that does not increase', { entries: [entry(1, 1), { ...entry(4, 2), token: 11 }, entry(2, 3)] }],
-    ['a next holder without a larger token', killing({ next: { ...good.killing.next, token: 11 } })],
-    ['an acquisition before the lease expired', killing({ waitedMs: 1_600 })],
-    ['an acquisition long after the lease expired', killing({ waitedMs: 9_000 })],
-    ['a lease that vanished with its holder', killing({ leaseMs: 0, waitedMs: 1 })],
-    ['an acquisition long after a kill that frees the lock', killing({ leaseMs: undefined, waitedMs: 4_000 })],
-    ['an acquisition before a kill that frees the lock', killing({ leaseMs: undefined, waitedMs: -10 })],
-    ['a leftover waiter', { left: 1 }],
+    ['a next holder without a larger token', kill({ next: { ...good.kill.next, token: 11 } })],
+    ['an acquisition before the lease expired', kill({ waitedMs: 1_600 })],
+    ['an acquisition long after the lease expired', kill({ waitedMs: 9_000 })],
+    ['a lease that vanished with its holder', kill({ leaseMs: 0, waitedMs: 1 })],
+    ['an acquisition long after a kill that frees the lock', kill({ leaseMs: undefined, waitedMs: 4_000 })],
+    ['an acquisition before a kill that frees the lock', kill({ leaseMs: undefined, waitedMs: -10 })],
+    ['a leftover waiter', { remaining: 1 }],
   ])('detects %s', (_what, change) => {
     expect(countFailures(change)).toBe(1)
   })
@@ -263,7 +263,7 @@ describe('the verdict', () => {
         [0, 1, 0, 0],
         [0, 1, 0, 1],
         [0, 0, 0, 0],
-      ].map((ran) => judgeJob(ran).ok),
+      ].map((runCounts) => checkJobRound(runCounts).ok),
     ).toEqual([true, false, false])
   })
 })
@@ -285,26 +285,26 @@ describe('on a terminal', () => {
       }
       return lines
     }
-    return { screen, shown: visibleLines }
+    return { screen, visibleLines }
   }
 
   test('redraws the worker lines in place, below the permanent output', () => {
-    const { screen, shown: visibleLines } = createTerminal(WIDTH)
+    const { screen, visibleLines } = createTerminal(WIDTH)
     screen.print('title')
-    screen.show(['a 1', 'b 1'], 'plain')
-    screen.show(['a 2', 'b 2'], 'plain')
+    screen.updateStatus(['a 1', 'b 1'], 'plain')
+    screen.updateStatus(['a 2', 'b 2'], 'plain')
     screen.print('event')
-    screen.show(['a 3', 'b 3'], 'plain')
+    screen.updateStatus(['a 3', 'b 3'], 'plain')
     expect(visibleLines()).toEqual(['title', 'event', 'a 3', 'b 3'])
-    screen.settle(['a 4', 'b 4'])
+    screen.persistStatus(['a 4', 'b 4'])
     screen.print('end')
     expect(visibleLines()).toEqual(['title', 'event', 'a 4', 'b 4', 'end'])
   })
 
   test('does not redraw if the terminal is too narrow', () => {
-    const { screen, shown: visibleLines } = createTerminal(40)
-    screen.show(['a 1'], 'plain 1')
-    screen.show(['a 2'], 'plain 2')
+    const { screen, visibleLines } = createTerminal(40)
+    screen.updateStatus(['a 1'], 'plain 1')
+    screen.updateStatus(['a 2'], 'plain 2')
     expect(visibleLines()).toEqual(['plain 1', 'plain 2'])
   })
 
@@ -321,7 +321,7 @@ describe('on a terminal', () => {
     const held = [{ ...info(1), fencingToken: Number.MAX_SAFE_INTEGER, expiresInMs: 2_000 }]
     const pending = [2, 3, 4].map((worker) => ({ ...info(worker), waitingMs: 100_000, position: worker }))
     const snapshot = { counts: [9_998, 9_998, 9_998, 9_998], increments: 9_999, held, pending, killed: undefined }
-    expect(workerLines(snapshot, screen).filter((line) => line.length > WIDTH)).toEqual([])
-    expect(workerLines(snapshot, screen)).toHaveLength(4)
+    expect(formatWorkerLines(snapshot, screen).filter((line) => line.length > WIDTH)).toEqual([])
+    expect(formatWorkerLines(snapshot, screen)).toHaveLength(4)
   })
 })
