@@ -1,4 +1,4 @@
-// The packages of this folder alone, which need not be installed for its types to be checked: what they export is of any type.
+// Declares the benchmark's own dependencies as `any`, so that type checking works without installing them.
 declare module '@verrou/core'
 declare module '@verrou/core/drivers/redis'
 declare module 'ioredis'

@@ -3,22 +3,22 @@
 
 import { parseArgs } from 'node:util'
 import { installPackages } from '../scripts/own-packages.mjs'
-import { contendersOn } from './contenders/index.mjs'
-import { BENCH_FOLDER, describeMachine } from './harness/packages.mjs'
+import { getContenders } from './contenders/index.mjs'
+import { BENCH_DIR, describeMachine } from './harness/packages.mjs'
 import { STORES, startStore } from './harness/stores.mjs'
-import { markdown } from './harness/table.mjs'
+import { formatTable } from './harness/table.mjs'
 import { stopAll, Worker } from './harness/workers.mjs'
 
 /**
- * @typedef {object} Bench what a workload is given
+ * @typedef {object} Bench the context that is passed to a workload
  * @property {import('./harness/stores.mjs').Store} store empty, and used by this workload only
- * @property {'full' | 'tiny'} effort `tiny` only shows that the workload runs
- * @property {readonly import('./contenders/index.mjs').Contender[]} contenders on this store; halocksmith is the first
- * @property {(setups: readonly object[]) => Promise<Worker[]>} startWorkers one for each setup; they end with the workload at the latest
+ * @property {'full' | 'tiny'} scale `tiny` is a smoke test
+ * @property {readonly import('./contenders/index.mjs').Contender[]} contenders for this store; halocksmith is first
+ * @property {(setups: readonly object[]) => Promise<Worker[]>} startWorkers starts one worker per setup; all are stopped after the workload
  */
 
 /**
- * @typedef {object} Workload the exports of a file in `workloads/`. Its `makeWorker` is called by `harness/worker.mjs`
+ * @typedef {object} Workload the exports of a file in `workloads/`. Its `createWorker` is called by `harness/worker.mjs`
  * @property {(bench: Bench) => Promise<import('./harness/table.mjs').Table[]>} run
  * @property {readonly string[]} [stores] default: all
  */
@@ -37,12 +37,12 @@ const WORKLOADS = [
   'startup',
   'dashboard',
 ]
-const USAGE = `node bench/main.mjs [--only <workload>,…] [--store <store>,…] [--tiny] [--no-fsync] [--profile <folder>]
+const USAGE = `node bench/main.mjs [--only <workload>,…] [--store <store>,…] [--tiny] [--no-fsync] [--profile <dir>]
 workloads: ${WORKLOADS.join(', ')}
 stores: ${STORES.join(', ')}`
 
 const options = readOptions()
-if (!options.tiny) installPackages(BENCH_FOLDER, console.error)
+if (!options.tiny) installPackages(BENCH_DIR, console.error)
 console.log(describeMachine())
 for (const name of options.workloads) {
   /** @type {Workload} */
@@ -69,11 +69,11 @@ async function run(name, workload, storeName) {
   }
   try {
     console.log(`\n## ${name} on ${storeName} (${store.version})`)
-    const { contenders, missing } = await contendersOn(store)
+    const { contenders, missing } = await getContenders(store)
     // A tiny run starts every contender in one workload only.
     if (options.tiny && name !== 'latency') contenders.splice(2)
-    const tables = await workload.run({ store, contenders, startWorkers, effort: options.tiny ? 'tiny' : 'full' })
-    for (const table of tables) console.log(`\n${markdown(table)}`)
+    const tables = await workload.run({ store, contenders, startWorkers, scale: options.tiny ? 'tiny' : 'full' })
+    for (const table of tables) console.log(`\n${formatTable(table)}`)
     if (missing.length > 0) console.log(`\nNot installed: ${missing.join('; ')}.`)
   } finally {
     await stopAll(started)
@@ -82,10 +82,12 @@ async function run(name, workload, storeName) {
 }
 
 function readOptions() {
-  const [text, flag] = /** @type {const} */ ([{ type: 'string' }, { type: 'boolean' }])
+  const [stringOption, booleanOption] = /** @type {const} */ ([{ type: 'string' }, { type: 'boolean' }])
   try {
-    const { values } = parseArgs({ options: { only: text, store: text, profile: text, tiny: flag, 'no-fsync': flag } })
-    return { ...values, workloads: choose(values.only, WORKLOADS), stores: choose(values.store, STORES) }
+    const { values } = parseArgs({
+      options: { only: stringOption, store: stringOption, profile: stringOption, tiny: booleanOption, 'no-fsync': booleanOption },
+    })
+    return { ...values, workloads: parseList(values.only, WORKLOADS), stores: parseList(values.store, STORES) }
   } catch (error) {
     console.error(`${/** @type {Error} */ (error).message}\n${USAGE}`)
     return process.exit(2)
@@ -93,11 +95,11 @@ function readOptions() {
 }
 
 /**
- * @param {string | undefined} list separated by commas; default: all
- * @param {readonly string[]} known
+ * @param {string | undefined} list comma-separated; default: all
+ * @param {readonly string[]} allowed
  */
-function choose(list, known) {
-  const chosen = list?.split(',') ?? known
-  for (const name of chosen) if (!known.includes(name)) throw new Error(`Unknown name: ${name}`)
-  return chosen
+function parseList(list, allowed) {
+  const names = list?.split(',') ?? allowed
+  for (const name of names) if (!allowed.includes(name)) throw new Error(`Unknown name: ${name}`)
+  return names
 }

@@ -1,17 +1,17 @@
 // @ts-check
-/** What people write who have a PostgreSQL: an advisory lock of a connection, which is kept for as long as the lock is. */
+/** The common PostgreSQL approach: a session-level advisory lock, which occupies a connection while it is held. */
 import pg from 'pg'
 
 const CONNECTIONS = 4
-/** Nobody measures longer than that. */
-const LONGEST_MS = 60_000
+/** Longer than any measurement. */
+const STATEMENT_TIMEOUT_MS = 60_000
 
 /**
  * @param {string} url
  * @returns {Promise<import('./index.mjs').Locker>}
  */
 export async function connect(url) {
-  const pool = new pg.Pool({ connectionString: url, max: CONNECTIONS, statement_timeout: LONGEST_MS })
+  const pool = new pg.Pool({ connectionString: url, max: CONNECTIONS, statement_timeout: STATEMENT_TIMEOUT_MS })
   pool.on('error', () => {})
   return {
     async acquire(name) {

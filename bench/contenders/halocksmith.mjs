@@ -1,5 +1,5 @@
 // @ts-check
-/** This library with its defaults: leases of 30 s, which it renews. */
+/** This library with its defaults: 30 s leases, renewed automatically. */
 import { entryPoint } from '../harness/packages.mjs'
 
 /** @typedef {import('../../src/index.js').Locksmith} Locksmith */
@@ -10,47 +10,47 @@ export const { createLocksmith } = await import(entryPoint('.'))
 
 /** @param {string} url */
 export async function connect(url) {
-  return locker(createLocksmith({ url }))
+  return createLocker(createLocksmith({ url }))
 }
 
-/** On the caller's ioredis client, with its defaults. @param {string} url */
+/** Uses an external ioredis client with default options. @param {string} url */
 export async function connectIoredis(url) {
   const { default: Redis } = await import('ioredis')
   const client = new Redis(url)
-  return locker(createLocksmith({ client }), () => client.disconnect())
+  return createLocker(createLocksmith({ client }), () => client.disconnect())
 }
 
 /**
- * With a new locksmith for each request, so that each has its own place in the queue, as a process has.
+ * Creates a locksmith per request, so that each request has its own queue slot, as a separate process would.
  *
  * @param {string} url
  * @returns {Promise<Locker>}
  */
 export async function connectSessions(url) {
   const first = await connect(url)
-  const all = [first]
+  const lockers = [first]
   return {
     ...first,
     acquire(name, options) {
-      const session = locker(createLocksmith({ url }))
-      all.push(session)
+      const session = createLocker(createLocksmith({ url }))
+      lockers.push(session)
       return session.acquire(name, options)
     },
     async close() {
-      await Promise.all(all.map((one) => one.close()))
+      await Promise.all(lockers.map((locker) => locker.close()))
     },
   }
 }
 
 /**
  * @param {Locksmith} locksmith
- * @param {() => void} [disconnect] ends the caller's client
+ * @param {() => void} [disconnect] closes the external client
  * @returns {Locker}
  */
-function locker(locksmith, disconnect) {
+function createLocker(locksmith, disconnect) {
   return {
     acquire: (name, options) => locksmith.acquire(name, options),
-    waiting: async (name) => (await locksmith.query({ name })).pending.length,
+    countWaiters: async (name) => (await locksmith.query({ name })).pending.length,
     async close() {
       await locksmith.close()
       disconnect?.()

@@ -1,19 +1,19 @@
 // @ts-check
-/** The locks that are measured. A library is loaded only in the processes that measure it. */
+/** The lock implementations to measure. Each library is loaded only in the processes that measure it. */
 import { versionOf } from '../../scripts/own-packages.mjs'
-import { BENCH_FOLDER } from '../harness/packages.mjs'
+import { BENCH_DIR } from '../harness/packages.mjs'
 
 /**
- * @typedef {object} Held
+ * @typedef {object} LockHandle
  * @property {() => Promise<unknown>} release
- * @property {number} [fencingToken] where there is one, it must grow
+ * @property {number} [fencingToken] must increase, if the library provides one
  */
 
 /**
  * @typedef {object} Locker
- * @property {(name: string, options?: { ttlMs?: number }) => Promise<Held>} acquire
- * @property {(name: string) => Promise<number>} [waiting] how many waiters the store knows, where it can tell
- * @property {() => Promise<void>} [giveUp] rejects the waiting requests, where they would go on long after a round
+ * @property {(name: string, options?: { ttlMs?: number }) => Promise<LockHandle>} acquire
+ * @property {(name: string) => Promise<number>} [countWaiters] the number of waiters in the store, if the library can report it
+ * @property {() => Promise<void>} [cancelWaiters] rejects pending requests that would otherwise continue long after a round
  * @property {() => Promise<void>} close
  */
 
@@ -21,10 +21,10 @@ import { BENCH_FOLDER } from '../harness/packages.mjs'
  * @typedef {object} Entry
  * @property {string} title
  * @property {string} [store] default: all
- * @property {string} module a file in this folder, without its extension
- * @property {string} [factory] its export that makes a {@link Locker} of a URL; default `connect`
+ * @property {string} module a file in this directory, without its extension
+ * @property {string} [factory] the module's export that creates a {@link Locker} from a URL; default: `connect`
  * @property {readonly string[]} [packages] from `bench/package.json`
- * @property {boolean} [cannotWait] it fails when the name is held, so it is measured without contention only
+ * @property {boolean} [cannotWait] `acquire` fails if the lock is held, so only uncontended workloads apply
  */
 
 /** @typedef {Entry & { id: string, url: string }} Contender */
@@ -36,17 +36,17 @@ const RAW = { module: 'raw', cannotWait: true }
 const ENTRIES = {
   halocksmith: { title: 'halocksmith', module: 'halocksmith' },
   'halocksmith-ioredis': { ...IOREDIS, title: 'halocksmith, ioredis', module: 'halocksmith', factory: 'connectIoredis' },
-  'proper-lockfile': { ...library('proper-lockfile'), store: 'file', title: 'proper-lockfile, 1-10 ms polling' },
+  'proper-lockfile': { ...libraryEntry('proper-lockfile'), store: 'file', title: 'proper-lockfile, 1-10 ms polling' },
   'advisory-lock': { store: 'postgres', title: '`pg_advisory_lock`, pool of 4', module: 'advisory-lock' },
   'row-lock': { store: 'postgres', title: 'row lock, pool of 4', module: 'row-lock', cannotWait: true },
-  redlock: library('redlock', 'ioredis'),
-  'redis-semaphore': library('redis-semaphore', 'ioredis'),
-  'redlock-universal': library('redlock-universal', 'ioredis'),
-  verrou: { ...library('@verrou/core', 'ioredis'), module: 'verrou' },
-  'simple-redis-mutex': library('simple-redis-mutex', 'redis'),
-  raw: { ...RAW, store: 'redis', title: 'raw limit, node-redis' },
-  'raw-ioredis': { ...RAW, ...IOREDIS, title: 'raw limit, ioredis', factory: 'connectIoredis' },
-  'raw-pipelined': { ...RAW, ...IOREDIS, title: 'raw limit, ioredis pipelined', factory: 'connectPipelined' },
+  redlock: libraryEntry('redlock', 'ioredis'),
+  'redis-semaphore': libraryEntry('redis-semaphore', 'ioredis'),
+  'redlock-universal': libraryEntry('redlock-universal', 'ioredis'),
+  verrou: { ...libraryEntry('@verrou/core', 'ioredis'), module: 'verrou' },
+  'simple-redis-mutex': libraryEntry('simple-redis-mutex', 'redis'),
+  raw: { ...RAW, store: 'redis', title: 'raw commands, node-redis' },
+  'raw-ioredis': { ...RAW, ...IOREDIS, title: 'raw commands, ioredis', factory: 'connectIoredis' },
+  'raw-pipelined': { ...RAW, ...IOREDIS, title: 'raw commands, ioredis pipelined', factory: 'connectPipelined' },
 }
 
 /**
@@ -54,12 +54,12 @@ const ENTRIES = {
  * @param {string[]} clients
  * @returns {Entry}
  */
-function library(name, ...clients) {
+function libraryEntry(name, ...clients) {
   return { store: 'redis', title: name, module: name, packages: [name, ...clients] }
 }
 
 /**
- * In a worker.
+ * Runs in a worker process.
  *
  * @param {Contender} contender
  * @returns {Promise<Locker>}
@@ -69,28 +69,28 @@ export async function connect({ module, factory = 'connect', url }) {
 }
 
 /**
- * The contenders on a store, and the titles of those whose packages are missing.
+ * Returns the contenders for a store, and the titles of those whose packages are not installed.
  *
  * @param {import('../harness/stores.mjs').Store} store
  */
-export async function contendersOn(store) {
+export async function getContenders(store) {
   /** @type {Contender[]} */
   const contenders = []
   const missing = []
   for (const [id, entry] of Object.entries(ENTRIES)) {
     if (entry.store !== undefined && entry.store !== store.name) continue
-    if (entry.packages?.some((name) => versionOf(name, BENCH_FOLDER) === undefined)) missing.push(entry.title)
-    else contenders.push({ ...entry, id, url: await store.place(id) })
+    if (entry.packages?.some((name) => versionOf(name, BENCH_DIR) === undefined)) missing.push(entry.title)
+    else contenders.push({ ...entry, id, url: await store.createUrl(id) })
   }
   return { contenders, missing }
 }
 
 /** @param {import('../main.mjs').Bench} bench */
-export function ours({ contenders }) {
+export function getHalocksmith({ contenders }) {
   return /** @type {Contender} */ (contenders[0])
 }
 
 /** @param {import('../main.mjs').Bench} bench */
-export function thoseThatWait({ contenders }) {
+export function getBlockingContenders({ contenders }) {
   return contenders.filter(({ cannotWait }) => !cannotWait)
 }

@@ -1,45 +1,45 @@
 // @ts-check
 /**
- * proper-lockfile: a folder that one process can make, and whose date says that it lives. Here it polls every 1 to 10 ms; each attempt is a
- * call of its own, as its own retries could not be given up.
+ * proper-lockfile: the lock is a directory, created atomically, whose mtime shows that the holder is alive. This adapter polls every 1 to
+ * 10 ms with separate calls, because the library's own retries cannot be canceled.
  */
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { lock } from 'proper-lockfile'
 
-/** Its default, and the least that it takes: after that a lock counts as left behind. */
+/** The library's default and minimum for `stale`, the age at which a lock counts as abandoned. */
 const STALE_MS = 10_000
-const LEAST_STALE_MS = 2_000
+const MIN_STALE_MS = 2_000
 
 /**
  * @param {string} url
  * @returns {Promise<import('./index.mjs').Locker>}
  */
 export async function connect(url) {
-  const folder = url.slice('file:'.length)
-  await mkdir(folder, { recursive: true })
-  let waves = 0
+  const dir = url.slice('file:'.length)
+  await mkdir(dir, { recursive: true })
+  let generation = 0
   return {
     async acquire(name, { ttlMs = STALE_MS } = {}) {
-      const file = join(folder, encodeURIComponent(name))
-      // Without a listener, a lock that is lost ends the process.
-      const options = { realpath: false, stale: Math.max(LEAST_STALE_MS, ttlMs), onCompromised: () => {} }
-      for (const wave = waves; ; ) {
+      const file = join(dir, encodeURIComponent(name))
+      // Without `onCompromised`, a lost lock crashes the process.
+      const options = { realpath: false, stale: Math.max(MIN_STALE_MS, ttlMs), onCompromised: () => {} }
+      for (const startGeneration = generation; ; ) {
         try {
           return { release: await lock(file, options) }
         } catch (error) {
-          if (wave !== waves || /** @type {NodeJS.ErrnoException} */ (error).code !== 'ELOCKED') throw error
-          // At random, so that no process is always late.
+          if (startGeneration !== generation || /** @type {NodeJS.ErrnoException} */ (error).code !== 'ELOCKED') throw error
+          // Jitter, so that no process always loses the race.
           await delay(1 + 9 * Math.random())
         }
       }
     },
-    async giveUp() {
-      waves++
+    async cancelWaiters() {
+      generation++
     },
     async close() {
-      waves++
+      generation++
     },
   }
 }

@@ -1,17 +1,17 @@
 // @ts-check
-/** The raw limit: the two commands that every lock on Redis needs. It can't wait, renew or report a loss. */
+/** The baseline: the two commands that every Redis lock needs. It cannot wait, renew or report a lost lock. */
 import { randomUUID } from 'node:crypto'
 
 const RELEASE = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end`
 const TTL_MS = '30000'
 
-/** On node-redis, with RESP 3 and no timeout for commands. @param {string} url */
+/** Uses node-redis with RESP3 and no command timeout. @param {string} url */
 export async function connect(url) {
   const { createClient } = await import('@redis/client')
   const client = createClient({ url, RESP: 3, disableOfflineQueue: true, commandOptions: { timeout: 0 }, maintNotifications: 'disabled' })
   client.on('error', () => {})
   await client.connect()
-  return locker(
+  return createLocker(
     (args) => client.sendCommand(args),
     () => client.destroy(),
   )
@@ -21,7 +21,7 @@ export async function connect(url) {
 export async function connectIoredis(url, settings = {}) {
   const { default: Redis } = await import('ioredis')
   const client = new Redis(url, settings)
-  return locker(
+  return createLocker(
     (args) => client.call(...args),
     () => client.disconnect(),
   )
@@ -37,7 +37,7 @@ export function connectPipelined(url) {
  * @param {() => void} disconnect
  * @returns {Promise<import('./index.mjs').Locker>}
  */
-async function locker(send, disconnect) {
+async function createLocker(send, disconnect) {
   const sha = String(await send(['SCRIPT', 'LOAD', RELEASE]))
   const session = randomUUID()
   let count = 0

@@ -1,5 +1,5 @@
 // @ts-check
-/** redis-semaphore. It polls every 10 ms, and renews a lease of 10 s. */
+/** redis-semaphore. Polls every 10 ms, and renews a 10 s lease. */
 import Redis from 'ioredis'
 import { Mutex } from 'redis-semaphore'
 

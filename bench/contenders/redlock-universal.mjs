@@ -1,5 +1,5 @@
 // @ts-check
-/** redlock-universal on ioredis. It polls every 100 ms, three times, and then fails. */
+/** redlock-universal on ioredis. Retries three times, 100 ms apart, and then fails. */
 import Redis from 'ioredis'
 import { createLock, IoredisAdapter } from 'redlock-universal'
 
@@ -10,7 +10,7 @@ import { createLock, IoredisAdapter } from 'redlock-universal'
 export async function connect(url) {
   const client = new Redis(url)
   const adapter = new IoredisAdapter(client)
-  // Logging each busy lock would cost it time.
+  // Logging every failed attempt would slow the library down.
   const silent = () => {}
   const logger = { debug: silent, info: silent, warn: silent, error: silent }
   return {

@@ -1,5 +1,5 @@
 // @ts-check
-/** redlock 5 beta. It polls every 200 to 300 ms, ten times, and then fails. */
+/** redlock 5 beta. Retries ten times, 200 to 300 ms apart, and then fails. */
 import Redis from 'ioredis'
 import Redlock from 'redlock'
 
@@ -10,7 +10,7 @@ import Redlock from 'redlock'
 export async function connect(url) {
   const client = new Redis(url)
   const redlock = new Redlock([client])
-  // Without a listener, a busy lock would end the process.
+  // Without an 'error' listener, a busy lock would crash the process.
   redlock.on('error', () => {})
   return { acquire: (name, { ttlMs = 30_000 } = {}) => redlock.acquire([name], ttlMs), close: async () => client.disconnect() }
 }

@@ -1,5 +1,5 @@
 // @ts-check
-/** simple-redis-mutex, which publishes each release to all processes; besides, it asks again every 10 s. Its leases are not renewed. */
+/** simple-redis-mutex. Publishes each release to all processes, and also polls every 10 s. Leases are not renewed. */
 import { createClient } from 'redis'
 import { lock } from 'simple-redis-mutex'
 
@@ -17,7 +17,7 @@ export async function connect(url) {
       return { release, fencingToken: release.fencingToken }
     },
     async close() {
-      // An event that its own connection waits for: without it, that would keep the process.
+      // close() emits the event on which the library closes its own connection, which would otherwise keep the process alive.
       await client.close()
     },
   }

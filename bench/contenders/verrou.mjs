@@ -1,12 +1,12 @@
 // @ts-check
-/** @verrou/core with its store for Redis. It asks again every 250 ms, for as long as it takes; its leases of 30 s are not renewed. */
+/** @verrou/core with its Redis store. Polls every 250 ms without a limit. Its 30 s leases are not renewed. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { Verrou } from '@verrou/core'
 import { redisStore } from '@verrou/core/drivers/redis'
 import Redis from 'ioredis'
 
-/** Longer than the time between two attempts. */
-const GIVE_UP_MS = 300
+/** Longer than the polling interval. */
+const CANCEL_WINDOW_MS = 300
 
 /**
  * @param {string} url
@@ -14,12 +14,12 @@ const GIVE_UP_MS = 300
  */
 export async function connect(url) {
   const connection = new Redis(url)
-  let givingUp = false
+  let isCanceling = false
   const factory = () => {
     const store = redisStore({ connection }).factory()
     const { save } = store
     store.save = async (/** @type {unknown[]} */ ...args) => {
-      if (givingUp) throw new Error('given up')
+      if (isCanceling) throw new Error('canceled')
       return save.apply(store, args)
     }
     return store
@@ -31,11 +31,11 @@ export async function connect(url) {
       if (!(await lock.acquire())) throw new Error(`${name} is busy`)
       return lock
     },
-    // Those who ask again at the same moment get in one at a time, so that it can take them minutes.
-    async giveUp() {
-      givingUp = true
-      await delay(GIVE_UP_MS)
-      givingUp = false
+    // Waiters poll in lockstep and only one succeeds per interval, so draining the queue could take minutes.
+    async cancelWaiters() {
+      isCanceling = true
+      await delay(CANCEL_WINDOW_MS)
+      isCanceling = false
     },
     async close() {
       connection.disconnect()

@@ -1,7 +1,7 @@
 // @ts-check
 
 /**
- * Milliseconds of the one clock that all processes of a host share, which `performance.now()` is not: it begins anew in each process.
+ * Returns monotonic milliseconds that are comparable across the processes of a host. `performance.now()` has a per-process origin.
  *
  * @returns {number}
  */

@@ -1,5 +1,5 @@
 // @ts-check
-/** Claims that want the same name, again and again: what each process notes of them, and what that says of all together. */
+/** Repeated acquisitions of one contended lock: per-process sampling, and statistics over all processes. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { sharedNowMs } from './clock.mjs'
 import { jainIndex, percentile } from './stats.mjs'
@@ -7,61 +7,61 @@ import { jainIndex, percentile } from './stats.mjs'
 /**
  * @typedef {object} Contention
  * @property {string} name
- * @property {number} claims how many of this process want it
- * @property {number} workMs how long each holds it; 0: it is released at once
- * @property {number} durationMs after that nobody asks again; whoever waits then still gets it, but it no longer counts
+ * @property {number} claims the number of concurrent claims in this process
+ * @property {number} workMs how long each claim holds the lock; 0 releases it immediately
+ * @property {number} durationMs no new requests start after this time; pending ones may still acquire the lock, but are not counted
  */
 
 /**
- * What a process notes.
+ * The measurements of one process.
  *
- * @typedef {object} Part
- * @property {Float64Array} notes of {@link Visit}s
- * @property {Float64Array} unserved claim and time of asking, of those who still waited when nobody asked any more, and then gave up
- * @property {number} errors what acquire or release threw
+ * @typedef {object} ProcessResult
+ * @property {Float64Array} samples flattened {@link Acquisition}s
+ * @property {Float64Array} unserved pairs of claim and request time, for the claims that were still waiting at the end and were canceled
+ * @property {number} errors the number of errors thrown by acquire or release
  * @property {string} [firstError]
  * @property {number} startedMs
  * @property {number} endMs
- * @property {number} tookMs until the queue was empty
- * @property {number} cpuMs in that time
+ * @property {number} elapsedMs until the queue was empty
+ * @property {number} cpuMs CPU time during `elapsedMs`
  */
 
 /**
- * One time that the name was held. Times are those of the clock that all processes share.
+ * One acquisition of the lock. Times come from `sharedNowMs`.
  *
- * @typedef {object} Visit
+ * @typedef {object} Acquisition
  * @property {string} claimant the process and the claim
  * @property {number} process
- * @property {number} askedMs
- * @property {number} enteredMs
- * @property {number} leavingMs just before the release was asked for
- * @property {number} fencingToken 0 where there is none
+ * @property {number} requestedAtMs
+ * @property {number} acquiredAtMs
+ * @property {number} releasedAtMs just before the call to `release()`
+ * @property {number} fencingToken 0 if the library has none
  */
 
-/** Numbers of a visit as they travel between processes. */
-const FIELDS = 5
-/** So long after the end is waited for those who still wait. */
+/** The numbers per acquisition in `samples`. */
+const FIELDS_PER_SAMPLE = 5
+/** How long to wait for pending claims after the round ends. */
 const GRACE_MS = 2_000
 
 /**
- * In a worker.
+ * Runs in a worker process.
  *
  * @param {import('../contenders/index.mjs').Locker} locker
  * @param {Contention} contention
- * @returns {Promise<Part>}
+ * @returns {Promise<ProcessResult>}
  */
 export async function contend(locker, { name, claims, workMs, durationMs }) {
-  const ask = () => locker.acquire(name)
+  const acquire = () => locker.acquire(name)
   /** @type {number[]} */
-  const notes = []
-  /** Since when each claim waits; 0: it does not. */
+  const samples = []
+  /** When each claim started waiting, or 0 if it is not waiting. */
   const waitingSinceMs = new Float64Array(claims)
-  let over = false
+  let isFinished = false
   let errors = 0
   /** @type {string | undefined} */
   let firstError
-  const note = (/** @type {unknown} */ error) => {
-    if (over) return
+  const recordError = (/** @type {unknown} */ error) => {
+    if (isFinished) return
     errors++
     firstError ??= String(error)
   }
@@ -69,46 +69,46 @@ export async function contend(locker, { name, claims, workMs, durationMs }) {
   const startedMs = sharedNowMs()
   const endMs = startedMs + durationMs
   const claimant = async (/** @type {number} */ claim) => {
-    for (let askedMs = sharedNowMs(); askedMs < endMs; askedMs = sharedNowMs()) {
-      waitingSinceMs[claim] = askedMs
-      const held = await insist(ask, endMs, note)
+    for (let requestedAtMs = sharedNowMs(); requestedAtMs < endMs; requestedAtMs = sharedNowMs()) {
+      waitingSinceMs[claim] = requestedAtMs
+      const held = await acquireWithRetry(acquire, endMs, recordError)
       if (held === undefined) return
-      if (!over) {
+      if (!isFinished) {
         waitingSinceMs[claim] = 0
-        const enteredMs = sharedNowMs()
-        // At the end the queue is only to be emptied.
-        if (workMs > 0 && enteredMs < endMs) await delay(workMs)
-        notes.push(claim, askedMs, enteredMs, sharedNowMs(), held.fencingToken ?? 0)
+        const acquiredAtMs = sharedNowMs()
+        // After the round, skip the work to drain the queue.
+        if (workMs > 0 && acquiredAtMs < endMs) await delay(workMs)
+        samples.push(claim, requestedAtMs, acquiredAtMs, sharedNowMs(), held.fencingToken ?? 0)
       }
-      await held.release().catch(note)
+      await held.release().catch(recordError)
     }
   }
-  const settled = await within(durationMs + GRACE_MS, Promise.all(Array.from({ length: claims }, (_, claim) => claimant(claim))))
-  // A claim that gets in after all lets go at once.
-  over = true
-  if (!settled) await locker.giveUp?.()
+  const settled = await waitAtMost(durationMs + GRACE_MS, Promise.all(Array.from({ length: claims }, (_, claim) => claimant(claim))))
+  // From here on, a claim that acquires the lock releases it immediately.
+  isFinished = true
+  if (!settled) await locker.cancelWaiters?.()
   const unserved = [...waitingSinceMs].flatMap((sinceMs, claim) => (sinceMs === 0 ? [] : [claim, sinceMs]))
   const { user, system } = process.cpuUsage(cpuBefore)
-  const spent = { tookMs: sharedNowMs() - startedMs, cpuMs: (user + system) / 1_000 }
-  return { notes: Float64Array.from(notes), unserved: Float64Array.from(unserved), errors, firstError, startedMs, endMs, ...spent }
+  const usage = { elapsedMs: sharedNowMs() - startedMs, cpuMs: (user + system) / 1_000 }
+  return { samples: Float64Array.from(samples), unserved: Float64Array.from(unserved), errors, firstError, startedMs, endMs, ...usage }
 }
 
 /**
- * Asks again after an error, as a program would that needs the lock, until nobody asks any more.
+ * Retries after errors until the round ends, like an application that needs the lock.
  *
- * @param {() => Promise<import('../contenders/index.mjs').Held>} ask
+ * @param {() => Promise<import('../contenders/index.mjs').LockHandle>} acquire
  * @param {number} endMs
- * @param {(error: unknown) => void} note
- * @returns {Promise<import('../contenders/index.mjs').Held | undefined>}
+ * @param {(error: unknown) => void} recordError
+ * @returns {Promise<import('../contenders/index.mjs').LockHandle | undefined>}
  */
-async function insist(ask, endMs, note) {
+async function acquireWithRetry(acquire, endMs, recordError) {
   for (;;) {
     try {
-      return await ask()
+      return await acquire()
     } catch (error) {
-      note(error)
+      recordError(error)
       if (sharedNowMs() >= endMs) return undefined
-      // One that throws at once is not to keep everything else from happening.
+      // Yield, so that a library that throws immediately does not starve the event loop.
       await delay(0)
     }
   }
@@ -117,117 +117,120 @@ async function insist(ask, endMs, note) {
 /**
  * @param {number} ms
  * @param {Promise<unknown>} work
- * @returns {Promise<boolean>} whether it was done by then
+ * @returns {Promise<boolean>} whether `work` finished in time
  */
-async function within(ms, work) {
-  const patience = new AbortController()
-  const passed = delay(ms, false, { signal: patience.signal }).catch(() => false)
-  const done = await Promise.race([work.then(() => true), passed])
-  patience.abort()
+async function waitAtMost(ms, work) {
+  const controller = new AbortController()
+  const timeout = delay(ms, false, { signal: controller.signal }).catch(() => false)
+  const done = await Promise.race([work.then(() => true), timeout])
+  controller.abort()
   return done
 }
 
 /**
- * @param {readonly Pick<Part, 'notes'>[]} parts one of each process
- * @returns {Visit[]} in the order in which they began
+ * @param {readonly Pick<ProcessResult, 'samples'>[]} processResults
+ * @returns {Acquisition[]} in chronological order
  */
-export function visitsOf(parts) {
-  const visits = parts.flatMap(({ notes }, process) =>
-    Array.from({ length: notes.length / FIELDS }, (_, i) => {
-      const [claim = 0, askedMs = 0, enteredMs = 0, leavingMs = 0, fencingToken = 0] = notes.subarray(i * FIELDS, (i + 1) * FIELDS)
-      return { claimant: `${process}/${claim}`, process, askedMs, enteredMs, leavingMs, fencingToken }
+export function collectAcquisitions(processResults) {
+  const acquisitions = processResults.flatMap(({ samples }, process) =>
+    Array.from({ length: samples.length / FIELDS_PER_SAMPLE }, (_, i) => {
+      const [claim = 0, requestedAtMs = 0, acquiredAtMs = 0, releasedAtMs = 0, fencingToken = 0] = samples.subarray(
+        i * FIELDS_PER_SAMPLE,
+        (i + 1) * FIELDS_PER_SAMPLE,
+      )
+      return { claimant: `${process}/${claim}`, process, requestedAtMs, acquiredAtMs, releasedAtMs, fencingToken }
     }),
   )
-  return visits.sort((a, b) => a.enteredMs - b.enteredMs)
+  return acquisitions.sort((a, b) => a.acquiredAtMs - b.acquiredAtMs)
 }
 
 /**
- * Whether the lock did its work, by the clock and by the tokens. The clock is a witness that the lock knows nothing of.
+ * Verifies mutual exclusion by the fencing tokens, and by timestamps, which are independent of the lock.
  *
  * @param {string} id of the contender
- * @param {readonly Visit[]} visits in the order in which they began
- * @throws Error when two held it at once, or a token did not grow: nothing measured with such a lock means anything
+ * @param {readonly Acquisition[]} acquisitions in chronological order
+ * @throws Error if two holders overlapped or a token did not increase, which makes the measurement meaningless
  */
-export function checkExclusion(id, visits) {
-  visits.forEach((visit, i) => {
-    const before = visits[i - 1]
-    if (before === undefined) return
-    if (visit.enteredMs < before.leavingMs) {
+export function checkExclusion(id, acquisitions) {
+  acquisitions.forEach((acquisition, i) => {
+    const previous = acquisitions[i - 1]
+    if (previous === undefined) return
+    if (acquisition.acquiredAtMs < previous.releasedAtMs) {
       throw new Error(
-        `${id}: ${visit.claimant} got in ${(before.leavingMs - visit.enteredMs).toFixed(3)} ms before ${before.claimant} left`,
+        `${id}: ${acquisition.claimant} acquired the lock ${(previous.releasedAtMs - acquisition.acquiredAtMs).toFixed(3)} ms previous ${previous.claimant} released it`,
       )
     }
-    if (visit.fencingToken !== 0 && visit.fencingToken <= before.fencingToken) {
-      throw new Error(`${id}: the fencing token went from ${before.fencingToken} to ${visit.fencingToken}`)
+    if (acquisition.fencingToken !== 0 && acquisition.fencingToken <= previous.fencingToken) {
+      throw new Error(`${id}: the fencing token went from ${previous.fencingToken} to ${acquisition.fencingToken}`)
     }
   })
 }
 
 /**
- * What counts is what happened until the first process asked no more. If nobody was in by then, as on a machine whose disk is busy, the round
- * lasts until the first one has left.
+ * Summarizes a round, up to the time when the first process stopped making requests. If the lock was not acquired by then, as can happen
+ * with a busy disk, the round is extended until the first release.
  *
- * @param {readonly Part[]} parts one of each process
- * @param {readonly Visit[]} visits of all of them
- * @param {number} claims of each process: one that never got in is in no visit
+ * @param {readonly ProcessResult[]} processResults
+ * @param {readonly Acquisition[]} acquisitions of all processes
+ * @param {number} claims per process; needed because a starved claim does not appear in `acquisitions`
  */
-export function summarize(parts, visits, claims) {
-  const startedMs = Math.min(...parts.map((part) => part.startedMs))
-  const [first] = visits
-  if (first === undefined) throw new Error(`nobody ever got the lock: ${parts.map(({ firstError }) => firstError).join(', ')}`)
-  const plannedMs = Math.min(...parts.map((part) => part.endMs))
-  const endMs = first.enteredMs < plannedMs ? plannedMs : first.leavingMs
-  const counted = visits.filter((visit) => visit === first || visit.enteredMs < endMs)
-  const waitsMs = counted.map(({ askedMs, enteredMs }) => enteredMs - askedMs)
-  const lateAskedMs = visits.filter(({ enteredMs }) => enteredMs >= endMs).map(({ askedMs }) => askedMs)
-  const unservedAskedMs = parts.flatMap(({ unserved }) => [...unserved].filter((_, i) => i % 2 === 1))
-  const claimants = parts.length * claims
+export function summarize(processResults, acquisitions, claims) {
+  const startedMs = Math.min(...processResults.map((result) => result.startedMs))
+  const [first] = acquisitions
+  if (first === undefined) throw new Error(`the lock was never acquired: ${processResults.map(({ firstError }) => firstError).join(', ')}`)
+  const plannedEndMs = Math.min(...processResults.map((result) => result.endMs))
+  const endMs = first.acquiredAtMs < plannedEndMs ? plannedEndMs : first.releasedAtMs
+  const counted = acquisitions.filter((acquisition) => acquisition === first || acquisition.acquiredAtMs < endMs)
+  const waitsMs = counted.map(({ requestedAtMs, acquiredAtMs }) => acquiredAtMs - requestedAtMs)
+  const lateRequestsAtMs = acquisitions.filter(({ acquiredAtMs }) => acquiredAtMs >= endMs).map(({ requestedAtMs }) => requestedAtMs)
+  const unservedRequestsAtMs = processResults.flatMap(({ unserved }) => [...unserved].filter((_, i) => i % 2 === 1))
+  const claimants = processResults.length * claims
   const shares = countBy(counted, ({ claimant }) => claimant)
   return {
-    /** All of them, for what is spent on them at the end too. */
-    visits: visits.length,
+    /** Includes acquisitions after the end of the round, because their requests are counted too. */
+    acquisitions: acquisitions.length,
     cycles: counted.length,
     cyclesPerSecond: counted.length / ((endMs - startedMs) / 1_000),
     waitP50Ms: percentile(waitsMs, 0.5),
-    /** Of those too who did not get in in time: as long as they had waited by then. */
-    longestWaitMs: [...waitsMs, ...[...lateAskedMs, ...unservedAskedMs].map((askedMs) => endMs - askedMs)].reduce(
+    /** Includes claims that were still waiting at the end of the round, with their wait up to then. */
+    longestWaitMs: [...waitsMs, ...[...lateRequestsAtMs, ...unservedRequestsAtMs].map((requestedAtMs) => endMs - requestedAtMs)].reduce(
       (a, b) => Math.max(a, b),
       0,
     ),
-    jain: jainOf(shares, claimants),
-    neverIn: claimants - shares.length,
-    errors: parts.reduce((sum, { errors }) => sum + errors, 0),
-    clientCpuPercent: parts.reduce((sum, { cpuMs, tookMs }) => sum + cpuMs / tookMs, 0) * 100,
+    jain: getFairness(shares, claimants),
+    starved: claimants - shares.length,
+    errors: processResults.reduce((sum, { errors }) => sum + errors, 0),
+    clientCpuPercent: processResults.reduce((sum, { cpuMs, elapsedMs }) => sum + cpuMs / elapsedMs, 0) * 100,
   }
 }
 
 /**
- * @param {readonly number[]} shares of those who got any
- * @param {number} all there are
+ * @param {readonly number[]} shares the acquisition counts of the claimants that acquired the lock
+ * @param {number} claimants the total, including starved claimants
  */
-function jainOf(shares, all) {
-  return jainIndex([...shares, ...new Array(all - shares.length).fill(0)])
+function getFairness(shares, claimants) {
+  return jainIndex([...shares, ...new Array(claimants - shares.length).fill(0)])
 }
 
 /**
- * @param {readonly Visit[]} visits
- * @param {(visit: Visit) => string | number} key
+ * @param {readonly Acquisition[]} acquisitions
+ * @param {(acquisition: Acquisition) => string | number} key
  */
-function countBy(visits, key) {
+function countBy(acquisitions, key) {
   /** @type {Map<string | number, number>} */
   const counts = new Map()
-  for (const visit of visits) counts.set(key(visit), (counts.get(key(visit)) ?? 0) + 1)
+  for (const acquisition of acquisitions) counts.set(key(acquisition), (counts.get(key(acquisition)) ?? 0) + 1)
   return [...counts.values()]
 }
 
 /**
- * @param {readonly Visit[]} visits in the order in which they began
- * @returns {number[]} ms from each release to the next visit, where that was of another process and had been asked for before
+ * @param {readonly Acquisition[]} acquisitions in chronological order
+ * @returns {number[]} the time from each release to the next acquisition, if that was by another process that was already waiting
  */
-export function handOversMs(visits) {
-  return visits.flatMap((visit, i) => {
-    const before = visits[i - 1]
-    if (before === undefined || before.process === visit.process || visit.askedMs > before.leavingMs) return []
-    return [visit.enteredMs - before.leavingMs]
+export function getHandoffTimesMs(acquisitions) {
+  return acquisitions.flatMap((acquisition, i) => {
+    const previous = acquisitions[i - 1]
+    if (previous === undefined || previous.process === acquisition.process || acquisition.requestedAtMs > previous.releasedAtMs) return []
+    return [acquisition.acquiredAtMs - previous.releasedAtMs]
   })
 }

@@ -1,5 +1,5 @@
 // @ts-check
-/** Where the built package is, and which versions are measured. */
+/** Locates the built package, and describes the machine and the library versions. */
 import { readFileSync } from 'node:fs'
 import { cpus, loadavg } from 'node:os'
 import { fileURLToPath } from 'node:url'
@@ -8,11 +8,11 @@ import { versionOf, wantedPackages } from '../../scripts/own-packages.mjs'
 const ROOT = new URL('../../', import.meta.url)
 const { bin, exports } = JSON.parse(readFileSync(new URL('package.json', ROOT), 'utf8'))
 
-export const BENCH_FOLDER = fileURLToPath(new URL('bench', ROOT))
+export const BENCH_DIR = fileURLToPath(new URL('bench', ROOT))
 export const CLI = fileURLToPath(new URL(bin.halocksmith, ROOT))
 
 /**
- * The URL of a public entry point. This folder is a package of its own, so the name `halocksmith` does not resolve here.
+ * Returns the URL of a public entry point. This directory is a separate package, so the name `halocksmith` does not resolve here.
  *
  * @param {string} subpath a key of `exports`
  * @param {'import' | 'require'} [condition]
@@ -22,10 +22,10 @@ export function entryPoint(subpath, condition = 'import') {
 }
 
 export function describeMachine() {
-  const libraries = Object.keys(wantedPackages(BENCH_FOLDER)).flatMap((name) => {
-    const version = versionOf(name, BENCH_FOLDER)
+  const libraries = Object.keys(wantedPackages(BENCH_DIR)).flatMap((name) => {
+    const version = versionOf(name, BENCH_DIR)
     return version === undefined ? [] : [`${name} ${version}`]
   })
-  const machine = `${cpus().length} cores (${cpus()[0]?.model.trim()}, ${process.platform}), load ${loadavg()[0]?.toFixed(1)} before`
+  const machine = `${cpus().length} cores (${cpus()[0]?.model.trim()}, ${process.platform}), load ${loadavg()[0]?.toFixed(1)} at start`
   return `Measured ${new Date().toISOString().slice(0, 10)}: ${machine}; ${[`Node ${process.versions.node}`, ...libraries].join(', ')}.`
 }

@@ -1,18 +1,18 @@
 // @ts-check
-/** What is made of many measurements. */
+/** Summary statistics. */
 
 /**
- * The smallest value that at least the share `q` of all values does not exceed.
+ * Returns the nearest-rank percentile: the smallest value that is greater than or equal to a fraction `q` of the values.
  *
  * @param {ArrayLike<number>} values at least one
- * @param {number} q 0.5 is the median of an odd number of values
+ * @param {number} q from 0 to 1; 0.5 gives the median if the number of values is odd
  */
 export function percentile(values, q) {
   const sorted = Float64Array.from(values).sort()
   return /** @type {number} */ (sorted[Math.max(0, Math.ceil(q * sorted.length) - 1)])
 }
 
-/** @param {ArrayLike<number>} values at least one; an even number of them has the mean of the two in the middle */
+/** @param {ArrayLike<number>} values at least one; for an even count, the result is the mean of the two middle values */
 export function median(values) {
   const sorted = Float64Array.from(values).sort()
   const middle = sorted.length >> 1
@@ -21,7 +21,7 @@ export function median(values) {
 }
 
 /**
- * Jain's index of fairness: 1 when all have the same, 1/n when one has all.
+ * Returns Jain's fairness index: 1 if all shares are equal, 1/n if one participant has everything.
  *
  * @param {readonly number[]} shares
  */

@@ -1,5 +1,5 @@
 // @ts-check
-/** The three stores behind one interface. Servers are started on loopback. */
+/** The three stores behind match interface. Servers are started on loopback. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -9,7 +9,7 @@ import { Postgres } from '../../scripts/postgres-server.mjs'
 import { startRedis } from '../../scripts/redis-server.mjs'
 
 /**
- * Reads what the server has done so far: commands or statements that clients sent, and the time that it took to execute them.
+ * Reads the server's cumulative counters: the commands or statements sent by clients, and their execution time.
  *
  * @typedef {() => Promise<{ requests: number, executingUs: number }>} Meter
  */
@@ -18,9 +18,9 @@ import { startRedis } from '../../scripts/redis-server.mjs'
  * @typedef {object} Store
  * @property {string} name
  * @property {string} version
- * @property {readonly number[]} pids of its server
- * @property {(id: string) => Promise<string>} place the URL for a contender; call it once for each
- * @property {(exercise: () => Promise<unknown>) => Promise<Meter>} meter `exercise` does once what will be measured
+ * @property {readonly number[]} pids the server's processes
+ * @property {(id: string) => Promise<string>} createUrl prepares the store for a contender; call it once per contender
+ * @property {(exercise: () => Promise<unknown>) => Promise<Meter>} meter creates a meter; `exercise` runs the workload once to calibrate it
  * @property {() => Promise<void>} stop
  */
 
@@ -28,16 +28,16 @@ export const STORES = ['file', 'postgres', 'redis']
 
 /**
  * @param {string} name
- * @param {{ fsync: boolean }} options of PostgreSQL
+ * @param {{ fsync: boolean }} options for PostgreSQL
  * @returns {Promise<Store>}
  */
 export function startStore(name, { fsync }) {
-  if (name === 'file') return fileStore()
-  return name === 'postgres' ? postgresStore(fsync) : redisStore()
+  if (name === 'file') return startFileStore()
+  return name === 'postgres' ? startPostgresStore(fsync) : startRedisStore()
 }
 
 /**
- * Runs `work`, and adds to its result what the server did meanwhile.
+ * Runs `work`, and adds the server's request count and execution time during the call to its result.
  *
  * @template {object} Result
  * @param {Meter} meter
@@ -51,18 +51,18 @@ export async function metered(meter, work) {
 }
 
 /** @returns {Promise<Store>} */
-async function fileStore() {
-  const folder = await mkdtemp(join(tmpdir(), 'halocksmith-bench-'))
+async function startFileStore() {
+  const dir = await mkdtemp(join(tmpdir(), 'halocksmith-bench-'))
   return {
     name: 'file',
     version: process.versions.sqlite ? `SQLite ${process.versions.sqlite}` : '@photostructure/sqlite',
     pids: [],
-    place: async (id) => `file:${join(folder, id)}`,
+    createUrl: async (id) => `file:${join(dir, id)}`,
     async meter(exercise) {
       await exercise()
       return async () => ({ requests: 0, executingUs: 0 })
     },
-    stop: () => rm(folder, { recursive: true, force: true }),
+    stop: () => rm(dir, { recursive: true, force: true }),
   }
 }
 
@@ -70,7 +70,7 @@ async function fileStore() {
  * @param {boolean} fsync
  * @returns {Promise<Store>}
  */
-async function postgresStore(fsync) {
+async function startPostgresStore(fsync) {
   // The `queue` workload has 1,000 locksmiths, each with a connection.
   const settings = { fsync: fsync ? 'on' : 'off', max_connections: 1_100, shared_preload_libraries: 'pg_stat_statements' }
   const server = await new Postgres(settings).create()
@@ -82,7 +82,7 @@ async function postgresStore(fsync) {
     name: 'postgres',
     version: `PostgreSQL ${(await admin.query('SHOW server_version')).rows[0].server_version}, fsync ${settings.fsync}`,
     pids: [/** @type {number} */ (server.pid)],
-    async place(id) {
+    async createUrl(id) {
       await admin.query(`CREATE DATABASE "${id}"`)
       return server.url({ database: id })
     },
@@ -95,7 +95,7 @@ async function postgresStore(fsync) {
 }
 
 /** @returns {Promise<Store>} */
-async function redisStore() {
+async function startRedisStore() {
   const server = await startRedis()
   const info = await server.command('INFO', 'server')
   const [, program, version] = /(valkey)_version:(\S+)/.exec(info) ?? /(redis)_version:(\S+)/.exec(info) ?? []
@@ -103,13 +103,14 @@ async function redisStore() {
     name: 'redis',
     version: `${program}-server ${version}`,
     pids: [server.pid],
-    place: async () => server.url,
+    createUrl: async () => server.url,
     async meter(exercise) {
-      // `INFO commandstats` also counts the commands that scripts call, and the meter's own.
-      const uncounted = new Set(['info', ...(await commandsInScripts(server, exercise))])
+      // `INFO commandstats` also counts the commands that scripts call, and the meter's own INFO.
+      const uncounted = new Set(['info', ...(await findScriptCommands(server, exercise))])
       return async () => {
         const stats = [...(await server.command('INFO', 'commandstats')).matchAll(/^cmdstat_(\S+?):calls=(\d+),usec=(\d+)/gm)]
-        const sum = (/** @type {number} */ group) => stats.reduce((all, one) => all + (uncounted.has(one[1]) ? 0 : Number(one[group])), 0)
+        const sum = (/** @type {number} */ group) =>
+          stats.reduce((total, match) => total + (uncounted.has(match[1]) ? 0 : Number(match[group])), 0)
         return { requests: sum(2), executingUs: sum(3) }
       }
     },
@@ -118,33 +119,34 @@ async function redisStore() {
 }
 
 /**
- * Finds the commands that scripts call, by MONITOR. That slows the server down, so `exercise` must not be measured.
+ * Uses MONITOR to find the commands that scripts call. MONITOR slows the server down, so `exercise` must not be measured.
  *
  * @param {import('../../scripts/redis-server.mjs').RedisServer} server
  * @param {() => Promise<unknown>} exercise
- * @throws Error when clients and scripts use the same command, so that its calls can't be told apart
+ * @throws Error if clients and scripts use the same command, because the two cannot be counted separately
  */
-async function commandsInScripts(server, exercise) {
-  const endMark = 'end of the exercise'
+async function findScriptCommands(server, exercise) {
+  const endMarker = 'end of the exercise'
   const monitor = connect({ port: server.port, host: server.host })
   const lines = createInterface({ input: monitor })[Symbol.asyncIterator]()
   /** @type {[Set<string>, Set<string>]} */
-  const [inside, sent] = [new Set(), new Set()]
+  const [fromScripts, fromClients] = [new Set(), new Set()]
   const read = async () => {
     for await (const line of lines) {
-      if (line.includes(endMark)) return
+      if (line.includes(endMarker)) return
       const [, origin, name] = /^\+[\d.]+ \[\d+ ([^\]]+)\] "([^"]+)"/.exec(line) ?? []
-      if (name !== undefined) (origin === 'lua' ? inside : sent).add(name.toLowerCase())
+      if (name !== undefined) (origin === 'lua' ? fromScripts : fromClients).add(name.toLowerCase())
     }
   }
   try {
     monitor.write('MONITOR\r\n')
     await lines.next()
-    await Promise.all([read(), exercise().then(() => server.command('ECHO', endMark))])
+    await Promise.all([read(), exercise().then(() => server.command('ECHO', endMarker))])
   } finally {
     monitor.destroy()
   }
-  sent.delete('info')
-  for (const name of inside) if (sent.has(name)) throw new Error(`Both clients and scripts send ${name}, so it can't be counted`)
-  return inside
+  fromClients.delete('info')
+  for (const name of fromScripts)
+    if (fromClients.has(name)) throw new Error(`Both clients and scripts send ${name}, so it cannot be counted`)
+  return fromScripts
 }

@@ -1,38 +1,38 @@
 // @ts-check
-/** Prints results as Markdown. */
+/** Formats results as Markdown. */
 
 /**
  * @typedef {object} Table
- * @property {string} [title] a line above the table
+ * @property {string} [title] printed above the table
  * @property {readonly string[]} columns
- * @property {readonly (readonly (string | number)[])[]} rows a number is shown with about three significant digits
+ * @property {readonly (readonly (string | number)[])[]} rows numbers are printed with about three significant digits
  */
 
 /** @param {Table} table */
-export function markdown({ title, columns, rows }) {
-  const cells = rows.map((row) => row.map((cell) => (typeof cell === 'number' ? shown(cell) : cell)))
+export function formatTable({ title, columns, rows }) {
+  const cells = rows.map((row) => row.map((cell) => (typeof cell === 'number' ? formatNumber(cell) : cell)))
   const widths = columns.map((column, i) => Math.max(3, column.length, ...cells.map((row) => (row[i] ?? '').length)))
-  // A column of numbers is read from the right.
-  const right = columns.map((_, i) => rows.every((row) => typeof row[i] === 'number'))
+  // Numeric columns are right-aligned.
+  const isRightAligned = columns.map((_, i) => rows.every((row) => typeof row[i] === 'number'))
   const pad = (/** @type {string} */ text, /** @type {number} */ i) => {
     const width = /** @type {number} */ (widths[i])
-    return right[i] ? text.padStart(width) : text.padEnd(width)
+    return isRightAligned[i] ? text.padStart(width) : text.padEnd(width)
   }
-  const line = (/** @type {readonly string[]} */ row) => `| ${row.map(pad).join(' | ')} |`
-  const rule = `|${widths.map((width, i) => (right[i] ? `${'-'.repeat(width + 1)}:` : '-'.repeat(width + 2))).join('|')}|`
-  return [...(title === undefined ? [] : [title, '']), line(columns), rule, ...cells.map(line)].join('\n')
+  const formatRow = (/** @type {readonly string[]} */ row) => `| ${row.map(pad).join(' | ')} |`
+  const separator = `|${widths.map((width, i) => (isRightAligned[i] ? `${'-'.repeat(width + 1)}:` : '-'.repeat(width + 2))).join('|')}|`
+  return [...(title === undefined ? [] : [title, '']), formatRow(columns), separator, ...cells.map(formatRow)].join('\n')
 }
 
-/** What stands in a column of numbers where there is none. */
-const NONE = '-'
+/** The placeholder for a missing number. */
+const NO_VALUE = '-'
 
 /**
- * With about three significant digits.
+ * Formats a number with about three significant digits.
  *
  * @param {number} value
  */
-function shown(value) {
-  if (!Number.isFinite(value)) return NONE
+function formatNumber(value) {
+  if (!Number.isFinite(value)) return NO_VALUE
   if (Number.isInteger(value)) return value.toLocaleString('en')
   const digits = Math.min(3, Math.max(0, 2 - Math.floor(Math.log10(Math.abs(value)))))
   return value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits })

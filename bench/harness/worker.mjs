@@ -1,33 +1,33 @@
 // @ts-check
-// A process of the benchmark. It is told by its parent (workers.mjs) which workload it works for, and then which functions of that
-// workload's worker to call; what they resolve to goes back.
+// The entry point of a worker process. The parent (workers.mjs) first names the workload, and then calls the methods of that workload's
+// worker over IPC.
 
 /** @typedef {{ call: number, method: string, argument: any }} Call */
 
 /** @type {Record<string, (argument: any) => unknown>} */
 let worker = {}
 
-// However the parent ends.
+// The IPC channel closes however the parent exits.
 process.on('disconnect', () => process.exit())
 
 process.on('message', async (/** @type {Call} */ { call, method, argument }) => {
   try {
     const result = method === 'start' ? await start(argument) : await worker[method]?.(argument)
-    answer({ call, result })
+    reply({ call, result })
   } catch (error) {
-    answer({ call, error: error instanceof Error ? error.stack : String(error) })
+    reply({ call, error: error instanceof Error ? error.stack : String(error) })
   }
 })
 
 /** @param {object} message */
-function answer(message) {
-  // A parent that has gone does not want to know any more.
+function reply(message) {
+  // The callback ignores the error if the parent has already exited.
   process.send?.(message, undefined, undefined, () => {})
 }
 
 /** @param {{ workload: string, setup: any }} argument */
 async function start({ workload, setup }) {
-  // Alone: what the others need would take time and memory from what is measured.
-  const { makeWorker } = await import(`../workloads/${workload}.mjs`)
-  worker = await makeWorker(setup)
+  // Load only this workload, because the others would add time and memory to the measurement.
+  const { createWorker } = await import(`../workloads/${workload}.mjs`)
+  worker = await createWorker(setup)
 }

@@ -1,36 +1,36 @@
 // @ts-check
-/** The processes that do the work, and how a workload talks with them. While they measure, nothing is said. */
+/** The parent's handles for worker processes. No IPC messages are sent during a measurement. */
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 
-const PROGRAM = fileURLToPath(new URL('./worker.mjs', import.meta.url))
-/** A process that is not gone by then is killed. */
-const STOP_PATIENCE_MS = 5_000
-/** Longer than anything that is measured: whoever has not answered by then hangs. */
-const PATIENCE_MS = 600_000
+const WORKER_PATH = fileURLToPath(new URL('./worker.mjs', import.meta.url))
+/** A process that has not exited this long after `stop()` is killed. */
+const STOP_TIMEOUT_MS = 5_000
+/** Longer than any measurement, so a worker that has not replied by then is hung. */
+const CALL_TIMEOUT_MS = 600_000
 
-/** A process for one workload; {@link startWorkers} makes it. */
+/** A worker process for one workload, created by {@link startWorkers}. */
 export class Worker {
   #child
-  #calls = 0
-  /** @type {Map<number, { resolve: (result: any) => void, reject: (error: Error) => void, patience: NodeJS.Timeout }>} */
+  #lastCallId = 0
+  /** @type {Map<number, { resolve: (result: any) => void, reject: (error: Error) => void, timer: NodeJS.Timeout }>} */
   #pending = new Map()
   /** @type {Error | undefined} */
-  #ended
+  #exitError
 
   /** @param {readonly string[]} nodeOptions */
   constructor(nodeOptions) {
-    // `advanced` carries typed arrays as they are.
-    this.#child = fork(PROGRAM, { execArgv: [...nodeOptions], serialization: 'advanced' })
+    // The `advanced` serialization preserves typed arrays.
+    this.#child = fork(WORKER_PATH, { execArgv: [...nodeOptions], serialization: 'advanced' })
     this.#child.on('message', (/** @type {{ call: number, result: any, error?: string }} */ { call, result, error }) => {
-      const waiting = this.#pending.get(call)
+      const pending = this.#pending.get(call)
       this.#pending.delete(call)
-      clearTimeout(waiting?.patience)
-      if (error === undefined) waiting?.resolve(result)
-      else waiting?.reject(new Error(`in a worker: ${error}`))
+      clearTimeout(pending?.timer)
+      if (error === undefined) pending?.resolve(result)
+      else pending?.reject(new Error(`worker failed: ${error}`))
     })
-    this.#child.on('error', (error) => this.#end(error))
-    this.#child.on('exit', (code, signal) => this.#end(new Error(`a worker ended with ${signal ?? `code ${code}`}`)))
+    this.#child.on('error', (error) => this.#onExit(error))
+    this.#child.on('exit', (code, signal) => this.#onExit(new Error(`worker exited with ${signal ?? `code ${code}`}`)))
   }
 
   get pid() {
@@ -38,38 +38,38 @@ export class Worker {
   }
 
   /**
-   * Calls a function of the workload's worker over there.
+   * Calls a method of the workload's worker in the child process.
    *
    * @param {string} method
    * @param {any} [argument]
    * @returns {Promise<any>}
    */
   call(method, argument) {
-    if (this.#ended) return Promise.reject(this.#ended)
-    const call = ++this.#calls
+    if (this.#exitError) return Promise.reject(this.#exitError)
+    const call = ++this.#lastCallId
     return new Promise((resolve, reject) => {
-      const giveUp = () => reject(new Error(`a worker has not answered to ${method} within ${PATIENCE_MS / 1_000} s`))
-      this.#pending.set(call, { resolve, reject, patience: setTimeout(giveUp, PATIENCE_MS) })
+      const onTimeout = () => reject(new Error(`worker did not reply to ${method} within ${CALL_TIMEOUT_MS / 1_000} s`))
+      this.#pending.set(call, { resolve, reject, timer: setTimeout(onTimeout, CALL_TIMEOUT_MS) })
       this.#child.send({ call, method, argument })
     })
   }
 
-  /** Closes what the worker has open, and resolves when the process has ended. */
+  /** Closes the worker's resources, and resolves when the process has exited. */
   async stop() {
-    if (this.#ended) return
+    if (this.#exitError) return
     const exited = new Promise((resolve) => this.#child.once('exit', resolve))
-    const patience = setTimeout(() => this.#child.kill('SIGKILL'), STOP_PATIENCE_MS)
+    const timer = setTimeout(() => this.#child.kill('SIGKILL'), STOP_TIMEOUT_MS)
     await this.call('close').catch(() => {})
     if (this.#child.connected) this.#child.disconnect()
     await exited
-    clearTimeout(patience)
+    clearTimeout(timer)
   }
 
   /** @param {Error} reason */
-  #end(reason) {
-    this.#ended = reason
-    for (const { reject, patience } of this.#pending.values()) {
-      clearTimeout(patience)
+  #onExit(reason) {
+    this.#exitError = reason
+    for (const { reject, timer } of this.#pending.values()) {
+      clearTimeout(timer)
       reject(reason)
     }
     this.#pending.clear()
@@ -77,7 +77,7 @@ export class Worker {
 }
 
 /**
- * Calls the same function in all of them at the same time.
+ * Calls a method in all workers concurrently.
  *
  * @param {readonly Worker[]} workers
  * @param {string} method

@@ -1,15 +1,15 @@
 // @ts-check
-/** Many processes want the same name, and hold it for a moment. */
-import { compareCrews } from '../harness/crew.mjs'
+/** Many processes contend for one lock, and each holds it briefly. */
+import { compareUnderContention } from '../harness/contention-rounds.mjs'
 
-export { makeWorker } from '../harness/crew.mjs'
+export { createWorker } from '../harness/contention-rounds.mjs'
 
-const EFFORT = {
+const PARAMS = {
   full: { processes: 8, claims: 4, rounds: 5, roundMs: 1_000, warmUpMs: 500 },
   tiny: { processes: 2, claims: 2, rounds: 1, roundMs: 100, warmUpMs: 20 },
 }
 
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
-  return [await compareCrews(bench, { ...EFFORT[bench.effort], workMs: 1 })]
+  return [await compareUnderContention(bench, { ...PARAMS[bench.scale], workMs: 1 })]
 }

@@ -1,52 +1,52 @@
 // @ts-check
-/** The longest pause of the event loop in a process that serves the dashboard of a store with many locks and results. */
+/** Measures the longest event loop delay in a process that serves the dashboard for a store with many locks and cached results. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'
 import { createLocksmith } from '../contenders/halocksmith.mjs'
-import { ours } from '../contenders/index.mjs'
+import { getHalocksmith } from '../contenders/index.mjs'
 import { entryPoint } from '../harness/packages.mjs'
 import { median } from '../harness/stats.mjs'
 
-const EFFORT = {
+const PARAMS = {
   full: { locks: 5_000, results: 100_000, rounds: 5 },
   tiny: { locks: 20, results: 20, rounds: 1 },
 }
-const AT_ONCE = 500
+const BATCH_SIZE = 500
 const HOUR_MS = 3_600_000
 const POLL_MS = 20
 const TIMEOUT_MS = 60_000
 
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
-  const { locks, results, rounds } = EFFORT[bench.effort]
-  const workers = await bench.startWorkers(new Array(3).fill(ours(bench)))
+  const { locks, results, rounds } = PARAMS[bench.scale]
+  const workers = await bench.startWorkers(new Array(3).fill(getHalocksmith(bench)))
   const [holder, waiter, server] = /** @type {[typeof workers[0], typeof workers[0], typeof workers[0]]} */ (workers)
   await holder.call('fill', { locks, results })
   await waiter.call('wait', locks)
-  const page = await server.call('serve')
+  const baseUrl = await server.call('serve')
   /** @type {(query: string) => Promise<any>} */
-  const get = async (query) => (await fetch(`${page}/locks.json?${query}`, { signal: AbortSignal.timeout(TIMEOUT_MS) })).json()
+  const get = async (query) => (await fetch(`${baseUrl}/locks.json?${query}`, { signal: AbortSignal.timeout(TIMEOUT_MS) })).json()
   const pausesMs = []
   // Round 0 loads and compiles the code, and is not counted.
   for (let round = 0; round <= rounds; round++) {
     const { names, nextInMs } = await get('sort=waiting')
     if (round > 0 && names !== locks) throw new Error(`The dashboard shows ${names} of ${locks} locks`)
     await get('sort=held&search=customer%3Dorder%3A1')
-    // Until the dashboard reads the store again.
+    // Wait until the dashboard refreshes its data from the store.
     await delay(nextInMs)
     pausesMs.push(await server.call('longestPauseMs'))
   }
-  const title = `${locks} locks, each with a waiter, and ${results} kept results. The longest pause of each of ${rounds} refreshes.`
-  return [{ title, columns: ['median ms', 'longest ms'], rows: [[median(pausesMs.slice(1)), Math.max(...pausesMs.slice(1))]] }]
+  const title = `${locks} locks, each with a waiter, and ${results} cached results. Longest event loop delay in each of ${rounds} refreshes.`
+  return [{ title, columns: ['median ms', 'max ms'], rows: [[median(pausesMs.slice(1)), Math.max(...pausesMs.slice(1))]] }]
 }
 
 /** @param {import('../contenders/index.mjs').Contender} contender */
-export async function makeWorker({ url }) {
+export async function createWorker({ url }) {
   const locksmith = createLocksmith({ url })
   const delays = monitorEventLoopDelay({ resolution: 1 })
-  // A lock that is garbage collected is not renewed.
+  // Keep references, because a garbage-collected lock is not renewed.
   const held = []
   return {
     /** @param {{ locks: number, results: number }} counts */
@@ -58,7 +58,7 @@ export async function makeWorker({ url }) {
     },
     /** @param {number} locks */
     async wait(locks) {
-      // They reject when the locksmith is closed.
+      // These calls reject when the locksmith is closed.
       for (let i = 0; i < locks; i++) locksmith.acquire(`order:${i}`).catch(() => {})
       while ((await locksmith.query({ name: `order:${locks - 1}` })).pending.length === 0) await delay(POLL_MS)
     },
@@ -83,7 +83,7 @@ export async function makeWorker({ url }) {
  * @param {(index: number) => Promise<unknown>} work
  */
 async function inBatches(count, work) {
-  for (let from = 0; from < count; from += AT_ONCE) {
-    await Promise.all(Array.from({ length: Math.min(AT_ONCE, count - from) }, (_, i) => work(from + i)))
+  for (let from = 0; from < count; from += BATCH_SIZE) {
+    await Promise.all(Array.from({ length: Math.min(BATCH_SIZE, count - from) }, (_, i) => work(from + i)))
   }
 }

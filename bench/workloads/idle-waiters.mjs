@@ -1,26 +1,26 @@
 // @ts-check
-/** What many waiters cost while one name stays held. */
-import { thoseThatWait } from '../contenders/index.mjs'
-import { DRAIN_MS, watchIdle } from '../harness/idle.mjs'
+/** Measures the cost of many waiters while one lock stays held. */
+import { getBlockingContenders } from '../contenders/index.mjs'
+import { DRAIN_MS, measureIdleWaiters } from '../harness/idle-waiters.mjs'
 
-export { makeWorker } from '../harness/idle.mjs'
+export { createWorker } from '../harness/idle-waiters.mjs'
 
-/** These send something only every ten seconds, so they are watched for longer. */
-const QUIET = ['halocksmith', 'halocksmith-ioredis', 'simple-redis-mutex']
-const EFFORT = {
-  full: { processes: 8, waiters: 1_000, quietMs: 22_000, pollingMs: 3_000 },
-  tiny: { processes: 1, waiters: 4, quietMs: 50, pollingMs: 50 },
+/** These contenders send a request only every ten seconds, so they need a longer window. */
+const LOW_TRAFFIC_CONTENDERS = ['halocksmith', 'halocksmith-ioredis', 'simple-redis-mutex']
+const PARAMS = {
+  full: { processes: 8, waiters: 1_000, lowTrafficMs: 22_000, pollingMs: 3_000 },
+  tiny: { processes: 1, waiters: 4, lowTrafficMs: 50, pollingMs: 50 },
 }
 
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
-  const { processes, waiters, quietMs, pollingMs } = EFFORT[bench.effort]
+  const { processes, waiters, lowTrafficMs, pollingMs } = PARAMS[bench.scale]
   const rows = []
-  for (const contender of thoseThatWait(bench)) {
-    const windowMs = QUIET.includes(contender.id) ? quietMs : pollingMs
-    const idle = await watchIdle(bench, contender, { processes, waiters, queued: processes, windowMs })
+  for (const contender of getBlockingContenders(bench)) {
+    const windowMs = LOW_TRAFFIC_CONTENDERS.includes(contender.id) ? lowTrafficMs : pollingMs
+    const idle = await measureIdleWaiters(bench, contender, { processes, waiters, queued: processes, windowMs })
     rows.push([contender.title, idle.requestsPerSecond, idle.clientCpuPercent, idle.drainedMs ?? Number.NaN])
   }
-  const title = `${waiters} waiters in ${processes} processes. \`-\`: not all had the lock after ${DRAIN_MS} ms.`
-  return [{ title, columns: ['', 'requests/s', 'client CPU %', 'ms from the release until all had it'], rows }]
+  const title = `${waiters} waiters in ${processes} processes. \`-\`: the queue did not drain within ${DRAIN_MS} ms.`
+  return [{ title, columns: ['', 'requests/s', 'client CPU %', 'ms to drain the queue'], rows }]
 }

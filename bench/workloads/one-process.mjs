@@ -1,15 +1,15 @@
 // @ts-check
-/** Many claims of one process want the same name, as the requests of one server do, and release it at once. */
-import { compareCrews } from '../harness/crew.mjs'
+/** Many claims in one process contend for one lock, like the requests of a web server, and release it immediately. */
+import { compareUnderContention } from '../harness/contention-rounds.mjs'
 
-export { makeWorker } from '../harness/crew.mjs'
+export { createWorker } from '../harness/contention-rounds.mjs'
 
-const EFFORT = {
+const PARAMS = {
   full: { claims: 128, rounds: 3, roundMs: 1_500, warmUpMs: 500 },
   tiny: { claims: 2, rounds: 1, roundMs: 100, warmUpMs: 20 },
 }
 
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
-  return [await compareCrews(bench, { ...EFFORT[bench.effort], processes: 1, workMs: 0 })]
+  return [await compareUnderContention(bench, { ...PARAMS[bench.scale], processes: 1, workMs: 0 })]
 }

@@ -1,22 +1,22 @@
 // @ts-check
-/** Uncontended cycles, one after the other: each contender has one process, and they take turns. */
+/** Runs uncontended acquire-release cycles sequentially. Each contender has one process, and the contenders are interleaved. */
 import { connect } from '../contenders/index.mjs'
 import { compare, interleave } from './rounds.mjs'
 import { percentile } from './stats.mjs'
 import { metered } from './stores.mjs'
 
-/** The contenders take turns after this many cycles. */
-const SLICE = 100
-/** A process that was idle is slow at first, so this many cycles before each slice are not counted. */
+/** The number of cycles before switching to the next contender. */
+const CYCLES_PER_SLICE = 100
+/** Unmeasured cycles before each slice, because a process is slow right after being idle. */
 const REWARM_CYCLES = 10
 
 /**
  * @param {import('../main.mjs').Bench} bench
  * @param {readonly import('./workers.mjs').Worker[]} workers one for each contender
  * @param {string} title
- * @param {{ rounds: number, cycles: number, warmUpMs: number, names: number }} effort `names`: how many are used in turn
+ * @param {{ rounds: number, cycles: number, warmUpMs: number, names: number }} params `names`: the number of lock names to rotate through
  */
-export async function compareLoneCycles({ store, contenders }, workers, title, { rounds, cycles, warmUpMs, names }) {
+export async function compareSequentialCycles({ store, contenders }, workers, title, { rounds, cycles, warmUpMs, names }) {
   const rewarm = { cycles: REWARM_CYCLES, names }
   const runners = []
   for (const worker of workers) {
@@ -24,15 +24,15 @@ export async function compareLoneCycles({ store, contenders }, workers, title, {
     runners.push({ worker, meter: await store.meter(() => worker.call('measure', rewarm)) })
   }
   /** @type {{ durationsMs: number[], clientCpuUs: number, requests: number, executingUs: number }[][][]} by contender, round and slice */
-  const measured = workers.map(() => [])
+  const results = workers.map(() => [])
   for (let round = 0; round < rounds; round++) {
-    const slices = await interleave(Math.ceil(cycles / SLICE), runners, async ({ worker, meter }) => {
+    const slices = await interleave(Math.ceil(cycles / CYCLES_PER_SLICE), runners, async ({ worker, meter }) => {
       await worker.call('measure', rewarm)
-      return metered(meter, () => worker.call('measure', { cycles: Math.min(SLICE, cycles), names }))
+      return metered(meter, () => worker.call('measure', { cycles: Math.min(CYCLES_PER_SLICE, cycles), names }))
     })
-    slices.forEach((ofOne, i) => measured[i]?.push(ofOne))
+    slices.forEach((contenderSlices, i) => results[i]?.push(contenderSlices))
   }
-  /** @typedef {(slices: (typeof measured)[0][0]) => number} Column */
+  /** @typedef {(slices: (typeof results)[0][0]) => number} Column */
   /** @type {(q: number) => Column} */
   const durationUs = (q) => (slices) =>
     1_000 *
@@ -42,17 +42,17 @@ export async function compareLoneCycles({ store, contenders }, workers, title, {
     )
   /** @type {(key: 'clientCpuUs' | 'requests' | 'executingUs') => Column} */
   const perCycle = (key) => (slices) => slices.reduce((sum, slice) => sum + slice[key], 0) / cycles
-  return compare(title, contenders, measured, {
+  return compare(title, contenders, results, {
     'p50 µs': durationUs(0.5),
     'p99 µs': durationUs(0.99),
     'client CPU µs': perCycle('clientCpuUs'),
     requests: perCycle('requests'),
-    'µs in requests on the server': perCycle('executingUs'),
+    'server µs': perCycle('executingUs'),
   })
 }
 
 /** @param {import('../contenders/index.mjs').Contender} contender */
-export async function makeWorker(contender) {
+export async function createWorker(contender) {
   const locker = await connect(contender)
   let count = 0
   return {
