@@ -1,44 +1,44 @@
 /*
- * What a run of the model covers. lock.runs.mjs sets these; what it does not set is as here. Every define that is not in this file is a mutation: a
- * way in which the protocol would be wrong.
+ * Bounds and features of a run, with their defaults. lock.runs.mjs overrides them. Any define that is not listed here is a mutation: a deliberate
+ * bug in the protocol.
  */
 
-/* Each claim is made once: a process that makes several, one after the other, is several claims. Four at the most. */
+/* The number of claims, at most four. Each claim runs once, so a process that acquires repeatedly is modeled as several claims. */
 #ifndef CLAIMS
 #define CLAIMS 2
 #endif
 
-/* Kinds of claims, as sets of bits. A mutex or a writer is exclusive; all others want one permit of LIMIT, or two. */
+/* Bit masks of claim types. A mutex or a writer is exclusive; other claims request one or two of LIMIT permits. */
 #ifndef EXCLUSIVE
 #define EXCLUSIVE 255
 #endif
-#ifndef PAIRS
-#define PAIRS 0
+#ifndef TWO_PERMITS
+#define TWO_PERMITS 0
 #endif
 #ifndef LIMIT
 #define LIMIT 1
 #endif
-/* Claims whose programs name a limit that is smaller by one, as a set of bits. */
-#ifndef SMALLER
-#define SMALLER 0
+/* Bit mask of the claims that are configured with a limit of LIMIT - 1. */
+#ifndef LOWER_LIMIT
+#define LOWER_LIMIT 0
 #endif
 
-/* Ticks of the clock: a lease, a claim window, and what a holder keeps back of both because its own clock may be slower. */
+/* In clock ticks: the lease, the claim window, and the safety margin that a holder subtracts from both because its clock may be slow. */
 #ifndef LEASE
 #define LEASE 2
 #endif
 #ifndef WINDOW
 #define WINDOW 1
 #endif
-#ifdef FORGET_MARGIN
+#ifdef NO_MARGIN
 #undef MARGIN
 #endif
 #ifndef MARGIN
 #define MARGIN 0
 #endif
 
-/* How often something goes wrong: a connection breaks or a message is lost, a process crashes, the server restarts without its data, its clock steps
-   back, the clock of the first claim's process stands still for a tick. */
+/* Fault budgets: broken connections or lost messages, process crashes, server restarts with data loss, rollbacks of the server's clock, and ticks
+   that the first claim's clock misses. */
 #ifndef LOSSES
 #define LOSSES 0
 #endif
@@ -48,40 +48,40 @@
 #ifndef RESTARTS
 #define RESTARTS 0
 #endif
-#ifndef STEPS_BACK
-#define STEPS_BACK 0
+#ifndef CLOCK_ROLLBACKS
+#define CLOCK_ROLLBACKS 0
 #endif
 #ifndef SLOW_TICKS
 #define SLOW_TICKS 0
 #endif
 
-/* What claims do. 1: yes. */
-#ifndef GIVE_UP
-#define GIVE_UP 1             /* while they wait */
+/* Client behavior. 1 enables a feature. */
+#ifndef ABORT
+#define ABORT 1             /* abort while waiting */
 #endif
 #ifndef RENEW_LEASES
 #define RENEW_LEASES 1
 #endif
-#ifndef ASK_AGAIN
-#define ASK_AGAIN 1           /* without having heard anything: the regular check, the end of a lease, a new connection */
+#ifndef POLL
+#define POLL 1           /* repeat the request without a notification: periodic poll, lease expiry or reconnect */
 #endif
-#ifndef HAND_OVER
-#define HAND_OVER 0           /* to the next claim of their process; needs FENCE */
+#ifndef HANDOFF
+#define HANDOFF 0           /* hand off to the next claim in the same process; requires FENCE */
 #endif
-#ifndef COME_BACK
-#define COME_BACK 0           /* all but the first, again and again */
-#endif
-
-/* 0: time stands still. */
-#ifndef LEASES_END
-#define LEASES_END 1
-#endif
-/* 1: replies and pushed grants arrive before what they tell of is over, unless they are lost. Nobody can promise an end of waiting otherwise. */
-#ifndef IN_TIME
-#define IN_TIME 0
+#ifndef REPEAT
+#define REPEAT 0           /* all claims except the first acquire repeatedly */
 #endif
 
-/* 1: with fencing tokens and a resource that checks them. Tokens count up, so such a run must have an end: it covers so many grants and hand-overs. */
+/* 0: the clock never ticks. */
+#ifndef LEASES_EXPIRE
+#define LEASES_EXPIRE 1
+#endif
+/* 1: replies and pushed grants arrive before their lease expires, unless they are lost. Liveness cannot hold without this assumption. */
+#ifndef TIMELY_DELIVERY
+#define TIMELY_DELIVERY 0
+#endif
+
+/* 1: model fencing tokens and a resource that checks them. Tokens are unbounded, so the run is limited to TOKENS grants and handoffs. */
 #ifndef FENCE
 #define FENCE 0
 #endif

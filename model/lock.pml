@@ -1,25 +1,25 @@
 /*
- * The lock protocol with one server: claims that ask, wait, hold, renew, hand on, let go, crash and stand still; requests, replies and pushed
- * grants that are lost, late or overtaken; a clock. README.md says how to read this, and which line of the scripts is which step.
+ * The lock protocol with one server. Claims acquire, wait, hold, renew, hand off, release, crash and pause. Requests, replies and pushed grants
+ * can be lost, delayed or reordered. README.md explains the model, and maps the Lua scripts to its steps.
  */
 #include "reached.pml"
 #include "bounds.pml"
 
-/* What a claim is about; GONE and VANISHED are crashed, and of GONE the server knows that nobody hears it. */
-mtype:phases = { OUT, WAITS, HOLDS, LEAVES, ENDED, GONE, VANISHED };
-/* What is under way between it and the server. Of a reply that changes nothing for the claim, only the request is modelled. */
-mtype:ways = { NOTHING, ASK, GRANTED, RENEW, RENEWED };
+/* The state of a claim. The server knows that a CRASHED claim has no subscriber; a CRASHED_UNDETECTED claim's connection stays open. */
+mtype:phases = { IDLE, WAITING, HOLDING, RELEASING, DONE, CRASHED, CRASHED_UNDETECTED };
+/* The message in flight between a claim and the server. Replies that do not change the claim's state are not modeled. */
+mtype:messages = { NO_MESSAGE, ACQUIRE, GRANTED, RENEW, RENEWED };
 
-mtype:phases phase[CLAIMS] = OUT;
-mtype:ways way[CLAIMS] = NOTHING;
-byte bound[CLAIMS];           /* ticks that a lease is certainly worth which is granted by the request under way */
+mtype:phases phase[CLAIMS] = IDLE;
+mtype:messages in_flight[CLAIMS] = NO_MESSAGE;
+byte validity[CLAIMS];           /* ticks for which a lease granted by the request in flight is certainly valid */
 byte lease[CLAIMS];           /* ticks until the holder's own deadline */
-byte pushed[CLAIMS];          /* a pushed grant under way: as a record of the server, OVER when it is too old */
-bool stray[CLAIMS];           /* a request that was given up, and may arrive yet */
-bool unsure[CLAIMS];          /* the claim knows that there may be such a request */
-byte leaving[CLAIMS];         /* withdrawals that the server has not answered */
+byte pushed[CLAIMS];          /* a pushed grant in flight, encoded like server_lease; EXPIRED if it is stale */
+bool late_request[CLAIMS];           /* a failed request that may still reach the server */
+bool in_doubt[CLAIMS];          /* the claim knows that it may have a late request */
+byte pending_releases[CLAIMS];         /* releases or cancellations that the server has not acknowledged */
 byte unfinished = CLAIMS;
-byte steps_back = STEPS_BACK;
+byte clock_rollbacks = CLOCK_ROLLBACKS;
 byte restarts = RESTARTS;
 byte slow_ticks = SLOW_TICKS;
 byte losses = LOSSES;
@@ -28,16 +28,16 @@ byte crashes = CRASHES;
 #include "tokens.pml"
 #include "server.pml"
 
-#define IS_OVER(id) (phase[id] == ENDED || phase[id] == GONE || phase[id] == VANISHED)
-#define IS_VALID(id) (phase[id] == HOLDS && lease[id] > 0)
+#define IS_FINISHED(id) (phase[id] == DONE || phase[id] == CRASHED || phase[id] == CRASHED_UNDETECTED)
+#define IS_VALID(id) (phase[id] == HOLDING && lease[id] > 0)
 
-/* Claims of one kind differ in nothing: that they begin in one order leaves out what is the same with other numbers. */
-#define IS_NEXT(id) (id == 0 || COME_BACK || phase[(id + CLAIMS - 1) % CLAIMS] != OUT || KIND(id) != KIND((id + CLAIMS - 1) % CLAIMS))
+/* Symmetry reduction: claims of the same kind are interchangeable, so they start in a fixed order. */
+#define IS_NEXT(id) (id == 0 || REPEAT || phase[(id + CLAIMS - 1) % CLAIMS] != IDLE || KIND(id) != KIND((id + CLAIMS - 1) % CLAIMS))
 #define KIND(id) (IS_EXCLUSIVE(id) + 2 * PERMITS(id) + 8 * (SLOW_TICKS && id == 0))
 
 hidden byte holders, exclusives, permits;
 
-/* At most LIMIT permits are valid at once, and an exclusive holder is alone: unless the server forgot who holds them. */
+/* At most LIMIT permits are valid at once, and an exclusive holder is the only holder, unless the server has lost its data. */
 inline check_holders() {
   skip;
 #if !RESTARTS
@@ -58,230 +58,230 @@ inline check_holders() {
 #endif
 }
 
-inline ask(id) {
-  way[id] = ASK;
-  bound[id] = LEASE - MARGIN
+inline send_acquire(id) {
+  in_flight[id] = ACQUIRE;
+  validity[id] = LEASE - MARGIN
 }
 
-inline enter(id, ticks) {
-  phase[id] = HOLDS;
+inline start_holding(id, ticks) {
+  phase[id] = HOLDING;
   lease[id] = ticks;
-  bound[id] = 0;
+  validity[id] = 0;
   pushed[id] = NONE;
-  forget_place(id);
-  printf("%d enters, for %d ticks\n", id, lease[id]);
+  clear_ticket(id);
+  printf("claim %d acquires the lock for %d ticks\n", id, lease[id]);
   check_holders()
 }
 
-/* Two withdrawals, of which one finds nothing and leaves a mark, where a request may come late. */
-inline leave(id) {
-  phase[id] = LEAVES;
-  way[id] = (way[id] == ASK -> ASK : NOTHING);
+/* If a request is in doubt, the claim releases twice: one of the releases finds nothing, and leaves a tombstone. */
+inline start_release(id) {
+  phase[id] = RELEASING;
+  in_flight[id] = (in_flight[id] == ACQUIRE -> ACQUIRE : NO_MESSAGE);
   lease[id] = 0;
-  bound[id] = 0;
+  validity[id] = 0;
   pushed[id] = NONE;
-#ifdef WITHDRAW_ONCE
-  leaving[id] = 1;
+#ifdef CANCEL_ONCE
+  pending_releases[id] = 1;
 #else
-  leaving[id] = (unsure[id] -> 2 : 1);
+  pending_releases[id] = (in_doubt[id] -> 2 : 1);
 #endif
-  unsure[id] = false;
-  forget_place(id)
+  in_doubt[id] = false;
+  clear_ticket(id)
 }
 
-inline finish(id, how) {
-  forget_token(id);
-  phase[id] = how;
+inline finish(id, final_phase) {
+  clear_token(id);
+  phase[id] = final_phase;
   lease[id] = 0;
-  bound[id] = 0;
+  validity[id] = 0;
   pushed[id] = NONE;
-  leaving[id] = 0;
-  unsure[id] = false;
+  pending_releases[id] = 0;
+  in_doubt[id] = false;
   unfinished--;
-  forget_place(id)
+  clear_ticket(id)
 }
 
 proctype claim(byte i) {
 #if FENCE
-end: /* the run is over with the last token that it covers */
+end: /* a valid end state: the run stops at its token bound */
 #endif
   do
-  :: d_step { phase[i] == OUT && IS_NEXT(i) && MAY_GO_ON ->
-      phase[i] = WAITS;
-      ask(i);
-      printf("%d asks\n", i)
+  :: d_step { phase[i] == IDLE && IS_NEXT(i) && WITHIN_TOKEN_BOUND ->
+      phase[i] = WAITING;
+      send_acquire(i);
+      printf("claim %d requests the lock\n", i)
     }
 
-  /* The server gets the request; whoever is no longer waiting for the reply ignores it. */
-  :: d_step { way[i] == ASK ->
+  /* The server receives the request. A claim that is no longer waiting ignores the reply. */
+  :: d_step { in_flight[i] == ACQUIRE ->
       acquire(i);
       if
-      :: phase[i] == WAITS && own_granted -> way[i] = GRANTED; printf("the server grants the lock to %d\n", i)
-      :: else -> way[i] = NOTHING; bound[i] = 0; printf("the server gets the request of %d\n", i)
+      :: phase[i] == WAITING && caller_granted -> in_flight[i] = GRANTED; printf("the server grants the lock to claim %d\n", i)
+      :: else -> in_flight[i] = NO_MESSAGE; validity[i] = 0; printf("the server receives the request of claim %d\n", i)
       fi
     }
-  :: d_step { way[i] == GRANTED ->
-      way[i] = NOTHING;
+  :: d_step { in_flight[i] == GRANTED ->
+      in_flight[i] = NO_MESSAGE;
       if
-      :: phase[i] == WAITS && bound[i] > 0 ->
+      :: phase[i] == WAITING && validity[i] > 0 ->
 #ifdef COUNT_FROM_REPLY
-        bound[i] = LEASE - MARGIN;
+        validity[i] = LEASE - MARGIN;
 #endif
-        enter(i, bound[i]);
-        REACHED("entered by a reply")
-      :: else -> bound[i] = 0 /* too old, or decided otherwise */
+        start_holding(i, validity[i]);
+        REACHED("acquired by a reply")
+      :: else -> validity[i] = 0 /* the grant is stale, or the claim is no longer waiting */
       fi
     }
 
-  /* The regular check, and every other reason to ask again. */
-  :: d_step { ASK_AGAIN && phase[i] == WAITS && way[i] == NOTHING && MAY_GO_ON ->
-      ask(i);
-      printf("%d asks again\n", i)
+  /* The periodic poll, and any other reason to repeat the request. */
+  :: d_step { POLL && phase[i] == WAITING && in_flight[i] == NO_MESSAGE && WITHIN_TOKEN_BOUND ->
+      send_acquire(i);
+      printf("claim %d polls\n", i)
     }
 
-  /* A pushed grant is heard. */
-  :: d_step { phase[i] == WAITS && pushed[i] != NONE ->
+  /* A pushed grant arrives. */
+  :: d_step { phase[i] == WAITING && pushed[i] != NONE ->
       if
-#ifdef TRUST_MESSAGES
-      :: pushed[i] != NONE -> enter(i, WINDOW - MARGIN)
+#ifdef TRUST_STALE_GRANTS
+      :: pushed[i] != NONE -> start_holding(i, WINDOW - MARGIN)
 #endif
-      :: pushed[i] > OVER ->
-        enter(i, pushed[i] - OVER);
-        REACHED("entered by a pushed grant")
+      :: pushed[i] > EXPIRED ->
+        start_holding(i, pushed[i] - EXPIRED);
+        REACHED("acquired by a pushed grant")
       :: else ->
-#if LEASES_END && !IN_TIME
-        REACHED("a pushed grant is too old");
+#if LEASES_EXPIRE && !TIMELY_DELIVERY
+        REACHED("a pushed grant is stale");
 #endif
         pushed[i] = NONE
       fi
     }
 
 #if RENEW_LEASES
-  /* Behind any other request, as that is on the same connection. */
-  :: d_step { IS_VALID(i) && way[i] == NOTHING ->
-      way[i] = RENEW;
-      bound[i] = LEASE - MARGIN
+  /* A renewal waits for any earlier request, because both use the same connection. */
+  :: d_step { IS_VALID(i) && in_flight[i] == NO_MESSAGE ->
+      in_flight[i] = RENEW;
+      validity[i] = LEASE - MARGIN
     }
-  :: d_step { way[i] == RENEW ->
+  :: d_step { in_flight[i] == RENEW ->
       renew(i);
       if
-      :: phase[i] == HOLDS && was_held -> way[i] = RENEWED
-      :: phase[i] == HOLDS && !was_held -> way[i] = NOTHING; leave(i); printf("%d learns that it lost the lock\n", i)
-      :: else -> way[i] = NOTHING; bound[i] = 0
+      :: phase[i] == HOLDING && was_held -> in_flight[i] = RENEWED
+      :: phase[i] == HOLDING && !was_held -> in_flight[i] = NO_MESSAGE; start_release(i); printf("claim %d learns that it lost the lock\n", i)
+      :: else -> in_flight[i] = NO_MESSAGE; validity[i] = 0
       fi
     }
-  :: d_step { way[i] == RENEWED ->
-      way[i] = NOTHING;
+  :: d_step { in_flight[i] == RENEWED ->
+      in_flight[i] = NO_MESSAGE;
       if
-      :: phase[i] == HOLDS ->
-        lease[i] = (bound[i] > lease[i] -> bound[i] : lease[i]);
+      :: phase[i] == HOLDING ->
+        lease[i] = (validity[i] > lease[i] -> validity[i] : lease[i]);
         check_holders();
         REACHED("a renewal")
       :: else
       fi;
-      bound[i] = 0
+      validity[i] = 0
     }
 #endif
 
 #if FENCE
-  /* A process looks at its lock and writes, or is stopped in between, for however long. */
-  :: d_step { IS_VALID(i) -> write(token[i], turn[i]) }
-  :: d_step { IS_VALID(i) && late_token == 0 ->
-      late_token = token[i];
-      late_turn = turn[i];
-      printf("%d is about to write with token %d, and stands still\n", i, token[i])
+  /* A process checks its lock and writes, possibly with an arbitrarily long pause in between. */
+  :: d_step { IS_VALID(i) -> write(token[i], sequence[i]) }
+  :: d_step { IS_VALID(i) && delayed_token == 0 ->
+      delayed_token = token[i];
+      delayed_sequence = sequence[i];
+      printf("claim %d pauses before writing with token %d\n", i, token[i])
     }
-  :: d_step { HAND_OVER && IS_VALID(i) && timely[i] && MAY_GO_ON ->
-      hand_over(i);
-      printf("%d hands the lock on inside its process, with token %d\n", i, token[i])
+  :: d_step { HANDOFF && IS_VALID(i) && token_is_time[i] && WITHIN_TOKEN_BOUND ->
+      hand_off(i);
+      printf("claim %d hands the lock off within its process, with token %d\n", i, token[i])
     }
 #endif
 
-  /* Released, lost or given up: what the server has of it is taken back, until it has answered. */
-  :: d_step { phase[i] == HOLDS ->
-      leave(i);
-      printf("%d lets go of the lock\n", i)
+  /* After a release, a loss or an abort, the claim sends releases until the server acknowledges them. */
+  :: d_step { phase[i] == HOLDING ->
+      start_release(i);
+      printf("claim %d releases the lock\n", i)
     }
-  :: d_step { GIVE_UP && phase[i] == WAITS ->
-      leave(i);
-      printf("%d gives up\n", i)
+  :: d_step { ABORT && phase[i] == WAITING ->
+      start_release(i);
+      printf("claim %d aborts\n", i)
     }
-  :: d_step { phase[i] == LEAVES && way[i] != ASK ->
+  :: d_step { phase[i] == RELEASING && in_flight[i] != ACQUIRE ->
       release(i);
-      leaving[i]--;
-      printf("the server takes back what %d had\n", i);
+      pending_releases[i]--;
+      printf("the server processes a release of claim %d\n", i);
       if
-      :: leaving[i] == 0 -> finish(i, ENDED)
+      :: pending_releases[i] == 0 -> finish(i, DONE)
       :: else
       fi
     }
 
-  /* The connection breaks, or a reply takes too long. What was under way may have been carried out, or is later, or never. */
-  :: d_step { way[i] != NOTHING && losses > 0 ->
+  /* The connection breaks, or a reply times out. The request in flight may have been executed, may be executed later, or may be lost. */
+  :: d_step { in_flight[i] != NO_MESSAGE && losses > 0 ->
       losses--;
-      stray[i] = stray[i] || way[i] == ASK;
-      unsure[i] = unsure[i] || (phase[i] != LEAVES && way[i] != RENEW && way[i] != RENEWED);
-#ifndef FORGET_LATE_FAILURE
-      leaving[i] = leaving[i] + (phase[i] == LEAVES);
+      late_request[i] = late_request[i] || in_flight[i] == ACQUIRE;
+      in_doubt[i] = in_doubt[i] || (phase[i] != RELEASING && in_flight[i] != RENEW && in_flight[i] != RENEWED);
+#ifndef IGNORE_LATE_FAILURE
+      pending_releases[i] = pending_releases[i] + (phase[i] == RELEASING);
 #endif
-      way[i] = NOTHING;
-      bound[i] = 0;
-      printf("%d loses its connection\n", i)
+      in_flight[i] = NO_MESSAGE;
+      validity[i] = 0;
+      printf("claim %d loses its connection\n", i)
     }
-  :: d_step { phase[i] == LEAVES && way[i] != ASK && losses > 0 ->
+  :: d_step { phase[i] == RELEASING && in_flight[i] != ACQUIRE && losses > 0 ->
       losses--;
       release(i);
-      printf("the server takes back what %d had, and its reply is lost\n", i)
+      printf("the server processes a release of claim %d, and the reply is lost\n", i)
     }
-  /* Where messages may take their time, one that is late is as good as lost. */
-  :: d_step { IN_TIME && pushed[i] != NONE && losses > 0 ->
+  /* Only needed with TIMELY_DELIVERY: otherwise a late notification is equivalent to a lost one. */
+  :: d_step { TIMELY_DELIVERY && pushed[i] != NONE && losses > 0 ->
       losses--;
       pushed[i] = NONE;
-      printf("the message to %d is lost\n", i)
+      printf("the notification to claim %d is lost\n", i)
     }
-  :: d_step { stray[i] ->
-      stray[i] = false;
-      printf("a late request of %d arrives\n", i);
+  :: d_step { late_request[i] ->
+      late_request[i] = false;
+      printf("a late request of claim %d arrives\n", i);
       acquire(i)
     }
 
-  /* A process that crashes; whether the server sees it at once or not. One that stands still is one that takes no step. */
-  :: d_step { phase[i] != OUT && !IS_OVER(i) && crashes > 0 ->
+  /* A process crashes, and the server may or may not detect it immediately. A paused process simply takes no steps. */
+  :: d_step { phase[i] != IDLE && !IS_FINISHED(i) && crashes > 0 ->
       crashes--;
-      finish(i, GONE);
-      printf("%d crashes\n", i)
+      finish(i, CRASHED);
+      printf("claim %d crashes\n", i)
     }
-  :: d_step { phase[i] != OUT && !IS_OVER(i) && crashes > 0 ->
+  :: d_step { phase[i] != IDLE && !IS_FINISHED(i) && crashes > 0 ->
       crashes--;
-      finish(i, VANISHED);
-      printf("%d crashes, and its connection stays open\n", i)
+      finish(i, CRASHED_UNDETECTED);
+      printf("claim %d crashes, and its connection stays open\n", i)
     }
-  :: d_step { COME_BACK && i > 0 && phase[i] == ENDED ->
-      phase[i] = OUT;
+  :: d_step { REPEAT && i > 0 && phase[i] == DONE ->
+      phase[i] = IDLE;
       unfinished++
     }
   :: unfinished == 0 -> break
   od
 }
 
-/* Of four claims at the most. */
-#define IS_LATE(id) (bound[id] == 1 || (phase[id] == WAITS && pushed[id] == OVER + 1))
-#define NOBODY_IS_LATE \
+/* Supports at most four claims. */
+#define IS_LATE(id) (validity[id] == 1 || (phase[id] == WAITING && pushed[id] == EXPIRED + 1))
+#define NONE_IS_LATE \
   !(IS_LATE(0) || (CLAIMS > 1 && IS_LATE(1 % CLAIMS)) || (CLAIMS > 2 && IS_LATE(2 % CLAIMS)) || (CLAIMS > 3 && IS_LATE(3 % CLAIMS)))
-#define MAY_TICK (LEASES_END && (!IN_TIME || NOBODY_IS_LATE))
+#define MAY_TICK (LEASES_EXPIRE && (!TIMELY_DELIVERY || NONE_IS_LATE))
 
-#define DOWN(time, least) time = (time > least -> time - 1 : time)
+#define COUNT_DOWN(time, minimum) time = (time > minimum -> time - 1 : time)
 
-/* All clocks go on by one, but those of the claims before `from`. */
+/* Advances all clocks by one tick, except those of the claims before `from`. */
 inline tick(from) {
-  DOWN(ends, OVER);
+  COUNT_DOWN(next_expiry, EXPIRED);
   for (other : 0 .. CLAIMS - 1) {
-    DOWN(record[other], OVER);
+    COUNT_DOWN(server_lease[other], EXPIRED);
     if
     :: other >= from ->
-      DOWN(bound[other], 0);
-      DOWN(lease[other], 0);
-      DOWN(pushed[other], OVER)
+      COUNT_DOWN(validity[other], 0);
+      COUNT_DOWN(lease[other], 0);
+      COUNT_DOWN(pushed[other], EXPIRED)
     :: else
     fi
   }
@@ -294,26 +294,26 @@ end:
   do
   :: d_step { MAY_TICK ->
       tick(0);
-      printf("a tick\n")
+      printf("tick\n")
     }
 #if SLOW_TICKS
   :: d_step { MAY_TICK && slow_ticks > 0 ->
       slow_ticks--;
       tick(1);
-      printf("a tick, but not for 0\n")
+      printf("tick, except for claim 0\n")
     }
 #endif
 #if FENCE
-  :: d_step { late_token > 0 ->
-      write(late_token, late_turn);
-      late_token = 0;
-      late_turn = 0;
-      printf("the write that stood still arrives\n")
+  :: d_step { delayed_token > 0 ->
+      write(delayed_token, delayed_sequence);
+      delayed_token = 0;
+      delayed_sequence = 0;
+      printf("the delayed write arrives\n")
     }
-  :: d_step { steps_back > 0 && micros > 2 ->
-      steps_back--;
+  :: d_step { clock_rollbacks > 0 && micros > 2 ->
+      clock_rollbacks--;
       micros = micros - 2;
-      printf("the server's clock steps back\n")
+      printf("the server's clock is set back\n")
     }
 #endif
   :: d_step { restarts > 0 ->
@@ -334,6 +334,6 @@ init {
   }
 }
 
-/* No claim waits for ever, if holders release or their leases end. */
-ltl everybody_ends { <> (unfinished == 0) }
-ltl the_first_ends { <> (phase[0] == ENDED) }
+/* No claim waits forever, provided that holders release or their leases expire. */
+ltl all_claims_finish { <> (unfinished == 0) }
+ltl first_claim_finishes { <> (phase[0] == DONE) }

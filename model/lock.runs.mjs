@@ -1,29 +1,29 @@
 // @ts-check
-/** What is checked of lock.pml: each part of the protocol with the claims and the faults that it is about. bounds.pml says what the defines mean. */
+/** The runs of lock.pml: each checks one part of the protocol with the relevant claims and faults. bounds.pml explains the defines. */
 
 /** @typedef {import('./check.mjs').Run} Run */
 /** @typedef {Record<string, number>} Defines */
 
-const ALONE = /exclusives==0/
-const PERMITS = /used==on_record/
-const LET_GO = /let_go/
-const STALE = /whose_turn>=written|late_turn>=written|turn\[i\]>=written/
+const MUTUAL_EXCLUSION = /exclusives==0/
+const NO_PERMIT_LEAK = /used_permits==leased_permits/
+const NO_GRANT_AFTER_RELEASE = /was_released/
+const NO_STALE_WRITE = /writer_sequence>=written_sequence|delayed_sequence>=written_sequence|sequence\[i\]>=written_sequence/
 
 const MUTEX = {}
 const LOSSES = { LOSSES: 1 }
-const THREE = { CLAIMS: 3 }
+const THREE_CLAIMS = { CLAIMS: 3 }
 const SEMAPHORE = { CLAIMS: 3, EXCLUSIVE: 0, LIMIT: 2 }
-/** Holders keep back a tick of three. */
-const SLOWER = { LEASE: 3, WINDOW: 2, SLOW_TICKS: 1, MARGIN: 1 }
-const FENCE = { FENCE: 1, HAND_OVER: 1, RENEW_LEASES: 0 }
-const STEP_BACK = { FENCE: 1, STEPS_BACK: 1 }
-/** A last token that nobody could tell the server is not allowed for: no lease ends here. */
-const HANDED_OVER_AND_BACK = { FENCE: 1, HAND_OVER: 1, STEPS_BACK: 1, LEASES_END: 0, TOKENS: 6 }
-/** Whoever holds lets go, and nobody gives up. */
-const PATIENT = { GIVE_UP: 0, RENEW_LEASES: 0, IN_TIME: 1 }
-const BY_MESSAGES_ALONE = { ...PATIENT, ...THREE, ASK_AGAIN: 0 }
-const LOST_MESSAGE = { ...PATIENT, ...LOSSES }
-const OVERTAKING = { ...PATIENT, ...THREE, COME_BACK: 1 }
+/** Holders subtract a margin of one tick from a lease of three. */
+const SLOW_CLOCK = { LEASE: 3, WINDOW: 2, SLOW_TICKS: 1, MARGIN: 1 }
+const FENCE = { FENCE: 1, HANDOFF: 1, RENEW_LEASES: 0 }
+const ROLLBACK = { FENCE: 1, CLOCK_ROLLBACKS: 1 }
+/** No lease expires here, because the protocol does not cover a last token that was never reported to the server. */
+const HANDOFF_AND_ROLLBACK = { FENCE: 1, HANDOFF: 1, CLOCK_ROLLBACKS: 1, LEASES_EXPIRE: 0, TOKENS: 6 }
+/** Every holder releases, and no waiter aborts. */
+const COOPERATIVE = { ABORT: 0, RENEW_LEASES: 0, TIMELY_DELIVERY: 1 }
+const NOTIFICATIONS_ONLY = { ...COOPERATIVE, ...THREE_CLAIMS, POLL: 0 }
+const LOST_MESSAGE = { ...COOPERATIVE, ...LOSSES }
+const OVERTAKING = { ...COOPERATIVE, ...THREE_CLAIMS, REPEAT: 1 }
 
 /**
  * @param {string} name
@@ -34,8 +34,8 @@ const OVERTAKING = { ...PATIENT, ...THREE, COME_BACK: 1 }
 const holds = (name, defines, ltl) => ({ model: 'lock.pml', name, defines, check: ltl ? 'liveness' : 'safety', ltl, expect: 'holds' })
 
 /**
- * @param {string} name what is wrong in it
- * @param {Defines} defines those of a run that holds
+ * @param {string} name describes the bug
+ * @param {Defines} defines the defines of a run that holds
  * @param {Defines} mutation
  * @param {RegExp} violates
  * @param {string} [ltl]
@@ -48,51 +48,53 @@ const caught = (name, defines, mutation, violates, ltl) => ({
 })
 
 export default [
-  // The longest first, so that none is left over at the end.
-  holds('mutex: three claims, a connection lost', { ...THREE, ...LOSSES, RENEW_LEASES: 0 }),
-  holds(
-    'everybody gets the lock: three claims, a message lost, a crash',
-    { ...PATIENT, ...THREE, LOSSES: 1, CRASHES: 1 },
-    'everybody_ends',
-  ),
-  holds('semaphore of two permits: three claims', SEMAPHORE),
-  holds('semaphore of two permits: one claim wants both', { ...SEMAPHORE, PAIRS: 1 }),
-  holds('semaphore of two permits: one claim knows of one alone', { ...SEMAPHORE, SMALLER: 1 }),
+  // Longest first, so that the parallel jobs finish at about the same time.
+  holds('mutex: three claims, a lost connection', { ...THREE_CLAIMS, ...LOSSES, RENEW_LEASES: 0 }),
+  holds('progress: three claims, a lost message, a crash', { ...COOPERATIVE, ...THREE_CLAIMS, LOSSES: 1, CRASHES: 1 }, 'all_claims_finish'),
+  holds('semaphore with two permits: three claims', SEMAPHORE),
+  holds('semaphore with two permits: one claim requests both', { ...SEMAPHORE, TWO_PERMITS: 1 }),
+  holds('semaphore with two permits: one claim has a limit of one', { ...SEMAPHORE, LOWER_LIMIT: 1 }),
   holds('read-write lock: a writer and two readers', { CLAIMS: 3, EXCLUSIVE: 1, LIMIT: 9 }),
-  holds('mutex: three claims', THREE),
+  holds('mutex: three claims', THREE_CLAIMS),
   holds('mutex: two claims', MUTEX),
-  holds('mutex: two claims, a connection lost', LOSSES),
-  holds('mutex: two claims, two connections lost, a crash', { LOSSES: 2, CRASHES: 1 }),
-  holds('mutex: the clock of one process is slower', SLOWER),
-  holds('tokens: handed over inside processes, a write that comes late', FENCE),
-  holds("tokens: the server's clock steps back", STEP_BACK),
-  holds("tokens: handed over, and the server's clock steps back", HANDED_OVER_AND_BACK),
-  holds('tokens: the server restarts without its data', { FENCE: 1, RESTARTS: 1 }),
-  holds('everybody gets the lock: by messages alone, if none is lost', BY_MESSAGES_ALONE, 'everybody_ends'),
+  holds('mutex: two claims, a lost connection', LOSSES),
+  holds('mutex: two claims, two lost connections, a crash', { LOSSES: 2, CRASHES: 1 }),
+  holds('mutex: one process has a slow clock', SLOW_CLOCK),
+  holds('tokens: local handoffs and a delayed write', FENCE),
+  holds('tokens: server clock rollback', ROLLBACK),
+  holds('tokens: local handoffs and server clock rollback', HANDOFF_AND_ROLLBACK),
+  holds('tokens: server restart with data loss', { FENCE: 1, RESTARTS: 1 }),
+  holds('progress: notifications only, none lost', NOTIFICATIONS_ONLY, 'all_claims_finish'),
   holds(
-    'everybody gets a permit: by messages alone, while limits differ',
-    { ...BY_MESSAGES_ALONE, EXCLUSIVE: 0, LIMIT: 2, SMALLER: 1 },
-    'everybody_ends',
+    'progress: notifications only, semaphore with different limits',
+    { ...NOTIFICATIONS_ONLY, EXCLUSIVE: 0, LIMIT: 2, LOWER_LIMIT: 1 },
+    'all_claims_finish',
   ),
-  holds('everybody gets the lock: a message lost', LOST_MESSAGE, 'everybody_ends'),
-  holds('everybody gets the lock: the server restarts without its data', { ...PATIENT, RESTARTS: 1 }, 'everybody_ends'),
-  holds('everybody gets the lock: others come again and again', OVERTAKING, 'the_first_ends'),
+  holds('progress: a lost message', LOST_MESSAGE, 'all_claims_finish'),
+  holds('progress: server restart with data loss', { ...COOPERATIVE, RESTARTS: 1 }, 'all_claims_finish'),
+  holds('progress: no starvation while other claims repeat', OVERTAKING, 'first_claim_finishes'),
 
-  caught('a release does not look whose lock it is', THREE, { RELEASE_FOR_ANYBODY: 1 }, ALONE),
-  caught('a renewal does not look whose lock it is', MUTEX, { RENEW_FOR_ANYBODY: 1 }, ALONE),
-  caught('a renewal creates the lock anew', MUTEX, { RENEW_RECREATES: 1 }, ALONE),
-  caught('a lease counts from the reply', MUTEX, { COUNT_FROM_REPLY: 1 }, ALONE),
-  caught('a pushed grant is used however old it is', MUTEX, { TRUST_MESSAGES: 1 }, ALONE),
-  caught('no margin is kept for slower clocks', SLOWER, { FORGET_MARGIN: 1 }, ALONE),
-  caught("a renewal makes all holders' leases seem longer", SEMAPHORE, { RENEW_FOR_ALL: 1 }, PERMITS),
-  caught('a withdrawn id is granted after all', LOSSES, { GRANT_WITHDRAWN: 1 }, LET_GO),
-  caught('a claim with an unanswered request is withdrawn once', LOSSES, { WITHDRAW_ONCE: 1 }, LET_GO),
-  caught('a request that fails after its claim was decided is forgotten', LOSSES, { FORGET_LATE_FAILURE: 1 }, LET_GO),
-  caught("a token is the server's time", STEP_BACK, { TOKEN_IS_TIME: 1 }, STALE),
-  caught('a hand-over keeps the token', FENCE, { HAND_OVER_SAME_TOKEN: 1 }, STALE),
-  caught("tokens inside a process grow faster than the server's time", FENCE, { HAND_OVER_TOO_FAST: 1 }, STALE),
-  caught('a release does not tell the last token', HANDED_OVER_AND_BACK, { FORGET_LAST_TOKEN: 1 }, STALE),
-  caught('a release does not grant to the next', BY_MESSAGES_ALONE, { FORGET_PUMP: 1 }, /everybody_ends/, 'everybody_ends'),
-  caught('nobody asks again after a lost message', LOST_MESSAGE, { ASK_AGAIN: 0 }, /everybody_ends/, 'everybody_ends'),
-  caught('last come, first served', OVERTAKING, { LAST_COME_FIRST_SERVED: 1 }, /the_first_ends/, 'the_first_ends'),
+  caught('a release does not check the owner', THREE_CLAIMS, { RELEASE_WITHOUT_OWNER_CHECK: 1 }, MUTUAL_EXCLUSION),
+  caught('a renewal does not check the owner', MUTEX, { RENEW_WITHOUT_OWNER_CHECK: 1 }, MUTUAL_EXCLUSION),
+  caught('a renewal recreates the lock', MUTEX, { RENEW_RECREATES: 1 }, MUTUAL_EXCLUSION),
+  caught('a lease counts from the reply', MUTEX, { COUNT_FROM_REPLY: 1 }, MUTUAL_EXCLUSION),
+  caught('a stale pushed grant is used', MUTEX, { TRUST_STALE_GRANTS: 1 }, MUTUAL_EXCLUSION),
+  caught('no safety margin for slow clocks', SLOW_CLOCK, { NO_MARGIN: 1 }, MUTUAL_EXCLUSION),
+  caught('a renewal postpones the expiry check for all holders', SEMAPHORE, { RENEW_FOR_ALL: 1 }, NO_PERMIT_LEAK),
+  caught('a canceled id is granted', LOSSES, { IGNORE_TOMBSTONES: 1 }, NO_GRANT_AFTER_RELEASE),
+  caught('a claim with an in-doubt request is canceled only once', LOSSES, { CANCEL_ONCE: 1 }, NO_GRANT_AFTER_RELEASE),
+  caught('a request that fails after its claim has settled is ignored', LOSSES, { IGNORE_LATE_FAILURE: 1 }, NO_GRANT_AFTER_RELEASE),
+  caught("a token is the server's time", ROLLBACK, { TOKEN_IS_TIME: 1 }, NO_STALE_WRITE),
+  caught('a handoff reuses the token', FENCE, { HANDOFF_SAME_TOKEN: 1 }, NO_STALE_WRITE),
+  caught("local tokens increase faster than the server's time", FENCE, { HANDOFF_TOO_FAST: 1 }, NO_STALE_WRITE),
+  caught('a release does not report the last token', HANDOFF_AND_ROLLBACK, { NO_TOKEN_REPORT: 1 }, NO_STALE_WRITE),
+  caught(
+    'a release does not grant to the next waiter',
+    NOTIFICATIONS_ONLY,
+    { NO_GRANT_ON_RELEASE: 1 },
+    /all_claims_finish/,
+    'all_claims_finish',
+  ),
+  caught('no polling after a lost message', LOST_MESSAGE, { POLL: 0 }, /all_claims_finish/, 'all_claims_finish'),
+  caught('the queue is LIFO', OVERTAKING, { LIFO_QUEUE: 1 }, /first_claim_finishes/, 'first_claim_finishes'),
 ]

@@ -1,6 +1,7 @@
 /*
- * The clocks behind quorum.pml: a lease ends at a server only when its claim counts on it no more, and a server that forgot votes only when nobody
- * counts on what it has forgotten. Time passes in ticks, for requests and answers as well. No queue and no tokens: any claim may ask at any time.
+ * Checks the timing assumptions of quorum.pml: a lease expires on a server only after its claim has stopped relying on it, and a server that lost
+ * its data votes only after no claim relies on that data. Time passes in ticks, also while requests and replies are in flight. There are no queues
+ * or tokens, and any claim may send a request at any time.
  */
 
 #define SERVERS 3
@@ -8,108 +9,108 @@
 #define MAJORITY 2
 
 #define LEASE 3
-/* What a claim keeps back of a lease (validity.ts), and by how much a server's clock may run ahead in that time. */
+/* A claim's safety margin (util/time/lease-timing.ts), which is also how far a server's clock may run ahead during one lease. */
 #define DRIFT 1
 #ifdef NO_MARGIN
-#define TRUSTED LEASE
+#define TRUSTED_LEASE LEASE
 #else
-#define TRUSTED (LEASE - DRIFT)
+#define TRUSTED_LEASE (LEASE - DRIFT)
 #endif
 
 #define LINK(c, s) ((c) * SERVERS + (s))
 
-/* The claim that has the lock there, counted from 1, and for how many ticks by the server's account. */
+/* The holder on each server, counted from 1, and its remaining lease by the server's clock. */
 byte holder[SERVERS];
-byte left[SERVERS];
-/* For so many ticks it does not vote. */
-byte sitsOut[SERVERS];
+byte remaining[SERVERS];
+/* Ticks until the server may vote again. */
+byte quarantine[SERVERS];
 
-/* An answer is on its way: for how many ticks its grant could be trusted if it came now. */
-byte coming[CLAIMS * SERVERS];
-/* For how many ticks the claim counts on the server. */
-byte counts[CLAIMS * SERVERS];
+/* For a reply in flight: the ticks for which its grant would be valid if it arrived now. */
+byte replyValidity[CLAIMS * SERVERS];
+/* The ticks for which the claim relies on the server's grant. */
+byte validity[CLAIMS * SERVERS];
 
-bool oneHolder = true;
+bool mutualExclusion = true;
 hidden byte i;
 
-#define HOLDS(c) ((counts[LINK(c, 0)] > 0) + (counts[LINK(c, 1)] > 0) + (counts[LINK(c, 2)] > 0) >= MAJORITY)
-#define MORE(a, b) ((a) > (b) -> (a) : (b))
-#define RUNS_DOWN(t) if :: t > 0 -> t-- :: else fi
+#define HOLDS(c) ((validity[LINK(c, 0)] > 0) + (validity[LINK(c, 1)] > 0) + (validity[LINK(c, 2)] > 0) >= MAJORITY)
+#define MAX(a, b) ((a) > (b) -> (a) : (b))
+#define COUNT_DOWN(t) if :: t > 0 -> t-- :: else fi
 
 /* One claim and one server. */
 proctype link(byte c, s) {
-  byte me = LINK(c, s);
+  byte linkId = LINK(c, s);
   do
-  /* A first request, a renewal, or a server that is asked to join: all make the lease whole, where nobody else has it. */
+  /* An acquire, a renewal or a request to join: each sets a full lease, unless another claim holds the lock. */
   :: d_step {
-      sitsOut[s] == 0 && (holder[s] == 0 || holder[s] == c + 1) && coming[me] == 0 ->
-      printf("server %d grants to claim %d, or renews\n", s, c);
+      quarantine[s] == 0 && (holder[s] == 0 || holder[s] == c + 1) && replyValidity[linkId] == 0 ->
+      printf("server %d grants or renews the lock for claim %d\n", s, c);
       holder[s] = c + 1;
-      left[s] = LEASE;
-      coming[me] = TRUSTED
+      remaining[s] = LEASE;
+      replyValidity[linkId] = TRUSTED_LEASE
     }
-  /* An answer that never comes is one that comes too late. */
+  /* A lost reply is equivalent to one that arrives too late. */
   :: d_step {
-      coming[me] > 0 ->
-      printf("claim %d hears of server %d\n", c, s);
-#ifdef COUNT_FROM_ANSWER
-      counts[me] = TRUSTED;
+      replyValidity[linkId] > 0 ->
+      printf("claim %d receives the reply of server %d\n", c, s);
+#ifdef COUNT_FROM_REPLY
+      validity[linkId] = TRUSTED_LEASE;
 #else
-      counts[me] = MORE(counts[me], coming[me]);
+      validity[linkId] = MAX(validity[linkId], replyValidity[linkId]);
 #endif
-      coming[me] = 0;
-      oneHolder = !(HOLDS(0) && HOLDS(1));
-      assert(oneHolder)
+      replyValidity[linkId] = 0;
+      mutualExclusion = !(HOLDS(0) && HOLDS(1));
+      assert(mutualExclusion)
     }
   :: d_step {
       holder[s] == c + 1 ->
-      printf("claim %d lets go of server %d\n", c, s);
-      counts[me] = 0;
-      coming[me] = 0;
+      printf("claim %d releases the lock on server %d\n", c, s);
+      validity[linkId] = 0;
+      replyValidity[linkId] = 0;
       holder[s] = 0;
-      left[s] = 0
+      remaining[s] = 0
     }
   od
 }
 
 proctype server(byte s) {
   do
-  /* By a clock that runs ahead. */
+  /* The lease expires early, because the server's clock runs ahead. */
   :: d_step {
-      holder[s] > 0 && left[s] <= DRIFT ->
-      printf("a lease of claim %d ends at server %d\n", holder[s] - 1, s);
+      holder[s] > 0 && remaining[s] <= DRIFT ->
+      printf("the lease of claim %d expires on server %d\n", holder[s] - 1, s);
       holder[s] = 0;
-      left[s] = 0
+      remaining[s] = 0
     }
   :: d_step {
       holder[s] > 0 ->
-      printf("server %d forgets\n", s);
+      printf("server %d loses its data\n", s);
       holder[s] = 0;
-      left[s] = 0;
-#ifndef NO_SITTING_OUT
-      sitsOut[s] = LEASE
+      remaining[s] = 0;
+#ifndef NO_QUARANTINE
+      quarantine[s] = LEASE
 #endif
     }
-  :: d_step { sitsOut[s] > 0 && sitsOut[s] <= DRIFT -> sitsOut[s] = 0 }
+  :: d_step { quarantine[s] > 0 && quarantine[s] <= DRIFT -> quarantine[s] = 0 }
   od
 }
 
 proctype clock() {
   do
   :: d_step {
-      printf("time passes\n");
+      printf("tick\n");
       for (i : 0 .. CLAIMS * SERVERS - 1) {
-        RUNS_DOWN(counts[i]);
-#ifdef COUNT_FROM_ANSWER
-        if :: coming[i] > 1 -> coming[i]-- :: else fi
+        COUNT_DOWN(validity[i]);
+#ifdef COUNT_FROM_REPLY
+        if :: replyValidity[i] > 1 -> replyValidity[i]-- :: else fi
 #else
-        RUNS_DOWN(coming[i])
+        COUNT_DOWN(replyValidity[i])
 #endif
       }
       for (i : 0 .. SERVERS - 1) {
-        RUNS_DOWN(left[i]);
-        RUNS_DOWN(sitsOut[i]);
-        if :: left[i] == 0 -> holder[i] = 0 :: else fi
+        COUNT_DOWN(remaining[i]);
+        COUNT_DOWN(quarantine[i]);
+        if :: remaining[i] == 0 -> holder[i] = 0 :: else fi
       }
       skip
     }

@@ -1,65 +1,65 @@
 /*
- * A lock on three independent servers: who may vote, whose votes count, and which token is used. quorum.md says what each step stands for.
+ * A lock on three independent servers: which servers may vote, which votes count, and which token is used. quorum.md maps the steps to the code.
  *
- * How long anything takes is not here, but who may act after whom: a lease ends at a server when its claim counts on it no more, and a server that
- * forgot votes again when nobody counts on what it has forgotten. That the clocks see to both is shown by quorum-leases.pml.
+ * The model has no clocks, only their ordering guarantees: a lease expires on a server only after its claim has stopped relying on it, and a server
+ * that lost its data votes again only after no claim relies on that data. quorum-leases.pml shows that the clocks ensure both.
  */
 
 #define SERVERS 3
 #define MAJORITY 2
 
-/* --- what a run can change: see quorum.runs.mjs --- */
+/* --- parameters: see quorum.runs.mjs --- */
 
 #ifndef CLAIMS
 #define CLAIMS 2
 #endif
-/* The last so many servers never answer. */
+/* The last DEAD servers never respond. */
 #ifndef DEAD
 #define DEAD 0
 #endif
-/* At the first so many servers a request may go unanswered, and arrive at any time or never; LOSSES: how often in all, 0 for always. */
-#ifndef STRAYS
-#define STRAYS 0
+/* On the first LOSSY_SERVERS servers, a request may time out, and arrive later or never. LOSSES limits how often in total; 0: no limit. */
+#ifndef LOSSY_SERVERS
+#define LOSSY_SERVERS 0
 #endif
 #ifndef LOSSES
 #define LOSSES 0
 #endif
-/* So many servers at a time may have lost their memory and not be seen to yet. */
-#ifndef FORGET
-#define FORGET 0
+/* How many servers at a time may have lost their data without being quarantined yet. */
+#ifndef DATA_LOSSES
+#define DATA_LOSSES 0
 #endif
-/* The last so many servers are new: no claim has reached them yet. */
-#ifndef UNMET
-#define UNMET 0
+/* The last NEW_SERVERS servers are new: no claim has reached them yet. */
+#ifndef NEW_SERVERS
+#define NEW_SERVERS 0
 #endif
-/* The lease of claim 0 is longer than usual, which servers have to be told. */
+/* Claim 0 has a longer lease than usual, which must be announced to the servers. */
 #ifndef LONG_LEASE
 #define LONG_LEASE 0
 #endif
-/* 0: claims ask in time, so that no lease of theirs ends; 1: they may not; 2: those that wait do. */
-#ifndef LEASES_END
-#define LEASES_END 1
+/* 0: claims poll and renew in time, so no lease expires; 1: any lease may expire; 2: only the leases of holders may expire. */
+#ifndef LEASES_EXPIRE
+#define LEASES_EXPIRE 1
 #endif
-/* 1: a claim gives nothing back before all servers have answered it; 0: it may at any time. */
-#ifndef PATIENT
-#define PATIENT 0
+/* 1: a claim yields grants only after all servers have replied; 0: it may yield at any time. */
+#ifndef AWAIT_ALL_REPLIES
+#define AWAIT_ALL_REPLIES 0
 #endif
-/* Claims can be given up; their processes can die. */
+/* ABORT: claims can be aborted. CRASH: their processes can crash. */
 #ifndef ABORT
 #define ABORT 0
 #endif
-#ifndef DIE
-#define DIE 0
+#ifndef CRASH
+#define CRASH 0
 #endif
-/* 0: tokens have no numbers. Else nothing beyond this one is given back, to keep the search finite. */
-#ifndef LARGEST_TOKEN
-#define LARGEST_TOKEN 0
+/* 0: tokens are not modeled. Otherwise, grants with this token or a larger one are not yielded, which keeps the state space finite. */
+#ifndef MAX_TOKEN
+#define MAX_TOKEN 0
 #endif
 
 #ifdef HALF_IS_ENOUGH
-#define ENOUGH (SERVERS / 2)
+#define REQUIRED_VOTES (SERVERS / 2)
 #else
-#define ENOUGH MAJORITY
+#define REQUIRED_VOTES MAJORITY
 #endif
 
 #define LINKS (CLAIMS * SERVERS)
@@ -67,319 +67,319 @@
 
 /* --- the servers --- */
 
-/* The claim that has the lock there, counted from 1; 0: nobody. */
+/* The holder on each server, counted from 1; 0: none. */
 byte holder[SERVERS];
-/* Places in its queue. By ticket, the claim with the smaller number is first everywhere. */
+/* The servers' queues. They are ordered by ticket, so the claim with the smaller number is first on every server. */
 bit queued[LINKS];
-/* The claim is refused should a request of it come late. */
-bit withdrawn[LINKS];
+/* A late request of this claim is rejected. */
+bit tombstone[LINKS];
 byte lastToken[SERVERS];
 
-#define VOTES 0
+#define VOTING 0
 #define BLANK 1
-#define SITS_OUT 2
-/* For as long as the usual leases last. */
-#define SITS_OUT_SHORT 3
-/* It has none and has lost none, which nobody can see. */
+#define QUARANTINED 2
+/* Quarantined only for the duration of a usual lease. */
+#define QUARANTINED_SHORT 3
+/* Never had a voter record. Clients cannot distinguish this from BLANK. */
 #define NEW 4
-byte memory[SERVERS];
-/* How many are BLANK, and how many NEW. */
+byte voterState[SERVERS];
+/* The numbers of BLANK and NEW servers. */
 byte blanks;
-byte unmet;
-#define HAS_NONE(s) (memory[s] == BLANK || memory[s] == NEW)
+byte newServers;
+#define HAS_NO_RECORD(s) (voterState[s] == BLANK || voterState[s] == NEW)
 #ifdef MAJORITY_IS_ALL
-#define ALL_ARE_NEW (blanks + unmet >= MAJORITY)
+#define ALL_ARE_NEW (blanks + newServers >= MAJORITY)
 #else
-#define ALL_ARE_NEW (blanks + unmet == SERVERS)
+#define ALL_ARE_NEW (blanks + newServers == SERVERS)
 #endif
-/* It was told of leases that are longer than usual. */
-bit knowsLong[SERVERS];
+/* The server was notified of leases that are longer than usual. */
+bit knowsLongLease[SERVERS];
 
 /* --- the claims --- */
 
-#define WAITS 0
-#define HOLDS 1
-#define ENDS 2
-#define GONE 3
-#define DIED 4
+#define WAITING 0
+#define HOLDING 1
+#define RELEASING 2
+#define DONE 3
+#define CRASHED 4
 byte phase[CLAIMS];
 bool announced;
-/* The claim counts on the server's grant, whose token it knows. */
-bit counts[LINKS];
+/* The claim relies on the server's grant, and knows its token. */
+bit trusts[LINKS];
 byte token[LINKS];
-/* It gives back the grant that the server has; UNHEARD: it has tried, and does not know whether the server knows. */
-#define GIVEN_BACK 1
-#define UNHEARD 2
+/* YIELDED: the claim is yielding the server's current grant. YIELD_IN_DOUBT: it has sent the yield, but received no reply. */
+#define YIELDED 1
+#define YIELD_IN_DOUBT 2
 byte yielded[LINKS];
 
-/* A request that the claim has given up; TAKES_BACK: it gives back the grant that the server has now. */
-#define ARRIVES 1
-#define TAKES_BACK 2
-byte stray[LINKS];
+/* A timed-out request that may still arrive. LATE_YIELD: the request yields the server's current grant. */
+#define LATE_ACQUIRE 1
+#define LATE_YIELD 2
+byte lateRequest[LINKS];
 byte losses;
 
-/* --- a resource that refuses smaller tokens than it has seen --- */
+/* --- a resource that rejects tokens smaller than one it has seen --- */
 
 byte fence;
-byte used[CLAIMS];
-/* Which claims came in after this one. */
-byte later[CLAIMS];
-byte wrote;
+byte usedToken[CLAIMS];
+/* Bit mask of the claims that acquired the lock after this one. */
+byte successors[CLAIMS];
+byte lastWriter;
 
-/* --- what is to hold --- */
+/* --- properties --- */
 
-byte lastUsed;
-bool oneHolder = true;
-bool tokensGrow = true;
+byte lastUsedToken;
+bool mutualExclusion = true;
+bool tokensIncrease = true;
 bool noStaleWrite = true;
-bool nothingLeft = true;
-bool everyoneCame = true;
+bool noLeftovers = true;
+bool noDeadlock = true;
 
 hidden byte i, d, n, arrived;
 
-#define VOTES_FOR(c) (counts[LINK(c, 0)] + counts[LINK(c, 1)] + counts[LINK(c, 2)])
-#define WON(c) (VOTES_FOR(c) >= ENOUGH)
-#define STANDS(c, s) (phase[c] <= HOLDS && counts[LINK(c, s)])
-#define ANSWERS(s) (s < SERVERS - DEAD && memory[s] == VOTES)
+#define VOTES_FOR(c) (trusts[LINK(c, 0)] + trusts[LINK(c, 1)] + trusts[LINK(c, 2)])
+#define WON(c) (VOTES_FOR(c) >= REQUIRED_VOTES)
+#define RELIES_ON(c, s) (phase[c] <= HOLDING && trusts[LINK(c, s)])
+#define RESPONDS(s) (s < SERVERS - DEAD && voterState[s] == VOTING)
 
-/* The largest token of the smallest majority (ballot.ts, grantOf): the second of three, where one that counts for nothing is beyond all. */
-#define TOKEN(c, s) (counts[LINK(c, s)] -> token[LINK(c, s)] : 255)
-#define LESS(a, b) ((a) < (b) -> (a) : (b))
-#define MORE(a, b) ((a) > (b) -> (a) : (b))
-#define SECOND(x, y, z) MORE(LESS(x, y), LESS(MORE(x, y), z))
-#define BEST(c) SECOND(TOKEN(c, 0), TOKEN(c, 1), TOKEN(c, 2))
-#define KNOWS(c, s) (counts[LINK(c, s)] && token[LINK(c, s)] >= BEST(c))
-#ifdef USE_UNKNOWN_TOKEN
-#define IS_KNOWN(c) true
+/* The largest token of the smallest majority (store/redis/quorum/vote-tally.ts): the median of three, where a missing vote counts as infinite. */
+#define TOKEN(c, s) (trusts[LINK(c, s)] -> token[LINK(c, s)] : 255)
+#define MIN(a, b) ((a) < (b) -> (a) : (b))
+#define MAX(a, b) ((a) > (b) -> (a) : (b))
+#define SECOND(x, y, z) MAX(MIN(x, y), MIN(MAX(x, y), z))
+#define QUORUM_TOKEN(c) SECOND(TOKEN(c, 0), TOKEN(c, 1), TOKEN(c, 2))
+#define CONFIRMS(c, s) (trusts[LINK(c, s)] && token[LINK(c, s)] >= QUORUM_TOKEN(c))
+#ifdef USE_UNCONFIRMED_TOKEN
+#define IS_CONFIRMED(c) true
 #else
-#define IS_KNOWN(c) (LARGEST_TOKEN == 0 || KNOWS(c, 0) + KNOWS(c, 1) + KNOWS(c, 2) >= MAJORITY)
+#define IS_CONFIRMED(c) (MAX_TOKEN == 0 || CONFIRMS(c, 0) + CONFIRMS(c, 1) + CONFIRMS(c, 2) >= MAJORITY)
 #endif
 /* The clock of claim 1 is far ahead. */
 #define PROPOSED(c) ((c) == 1 -> 3 : 1)
 
 /* lua/includes/state.lua, grant */
 inline grant(c, s) {
-  printf("  server %d grants to claim %d\n", s, c);
+  printf("  server %d grants the lock to claim %d\n", s, c);
   holder[s] = (c) + 1;
   queued[LINK(c, s)] = 0;
   yielded[LINK(c, s)] = 0;
-#ifndef GIVE_BACK_ANY
-  if :: stray[LINK(c, s)] == TAKES_BACK -> stray[LINK(c, s)] = ARRIVES :: else fi;
+#ifndef YIELD_ANY_GRANT
+  if :: lateRequest[LINK(c, s)] == LATE_YIELD -> lateRequest[LINK(c, s)] = LATE_ACQUIRE :: else fi;
 #endif
-  if :: LARGEST_TOKEN > 0 -> lastToken[s] = MORE(lastToken[s] + 1, PROPOSED(c)) :: else fi
+  if :: MAX_TOKEN > 0 -> lastToken[s] = MAX(lastToken[s] + 1, PROPOSED(c)) :: else fi
 }
 
 inline free(s) {
   if
   :: holder[s] > 0 ->
     yielded[LINK(holder[s] - 1, s)] = 0;
-#ifndef GIVE_BACK_ANY
-    if :: stray[LINK(holder[s] - 1, s)] == TAKES_BACK -> stray[LINK(holder[s] - 1, s)] = ARRIVES :: else fi;
+#ifndef YIELD_ANY_GRANT
+    if :: lateRequest[LINK(holder[s] - 1, s)] == LATE_YIELD -> lateRequest[LINK(holder[s] - 1, s)] = LATE_ACQUIRE :: else fi;
 #endif
     holder[s] = 0
   :: else
   fi
 }
 
-/* lua/includes/queue.lua, grant_waiters: to the first in the queue; who has gone is passed over. */
-#ifdef ORDER_OF_ITS_OWN
+/* lua/includes/queue.lua, grant_waiters: grants to the head of the queue, skipping crashed claims. */
+#ifdef PER_SERVER_ORDER
 #define NTH(n, s) ((s) == 1 -> CLAIMS - 1 - (n) : (n))
 #else
 #define NTH(n, s) (n)
 #endif
-inline pump(s) {
+inline grantWaiters(s) {
   for (i : 0 .. CLAIMS - 1) {
     d = NTH(i, s);
     if
-    :: holder[s] == 0 && queued[LINK(d, s)] -> if :: phase[d] == DIED -> queued[LINK(d, s)] = 0 :: else -> grant(d, s) fi
+    :: holder[s] == 0 && queued[LINK(d, s)] -> if :: phase[d] == CRASHED -> queued[LINK(d, s)] = 0 :: else -> grant(d, s) fi
     :: else
     fi
   }
 }
 
-/* lua/ops/acquire.lua; `back`: what the claim has there is given back first (yield_grant). */
-inline acquire(c, s, back) {
+/* lua/ops/acquire.lua. With `withYield`, the claim's current grant is yielded first. */
+inline acquire(c, s, withYield) {
   if
-  :: withdrawn[LINK(c, s)]
+  :: tombstone[LINK(c, s)]
   :: else ->
-    if :: holder[s] == (c) + 1 && (back) -> free(s) :: else fi;
+    if :: holder[s] == (c) + 1 && (withYield) -> free(s) :: else fi;
     if :: holder[s] != (c) + 1 -> queued[LINK(c, s)] = 1 :: else fi;
-    pump(s)
+    grantWaiters(s)
   fi
 }
 
-/* What the claim makes of the answer (ballot.ts, answer). */
-inline heed(c, s) {
-  counts[LINK(c, s)] = holder[s] == (c) + 1 && !yielded[LINK(c, s)];
-  if :: counts[LINK(c, s)] -> token[LINK(c, s)] = lastToken[s] :: else fi
+/* The claim processes a server's reply (store/redis/quorum/vote-tally.ts). */
+inline recordReply(c, s) {
+  trusts[LINK(c, s)] = holder[s] == (c) + 1 && !yielded[LINK(c, s)];
+  if :: trusts[LINK(c, s)] -> token[LINK(c, s)] = lastToken[s] :: else fi
 }
 
-inline uncount(c, s) {
-  counts[LINK(c, s)] = 0;
+inline clearVote(c, s) {
+  trusts[LINK(c, s)] = 0;
   token[LINK(c, s)] = 0
 }
 
-/* Whatever it asks for names what it has given back, until that is answered: a request that was not may never arrive, or at any time. */
-#ifdef GIVE_BACK_ONCE
-#define GIVES_BACK(c, s) (yielded[LINK(c, s)] == GIVEN_BACK)
+/* Every request repeats a yield until it is acknowledged, because a request without a reply may arrive at any time, or never. */
+#ifdef YIELD_ONCE
+#define IS_YIELDING(c, s) (yielded[LINK(c, s)] == YIELDED)
 #else
-#define GIVES_BACK(c, s) (yielded[LINK(c, s)] > 0)
+#define IS_YIELDING(c, s) (yielded[LINK(c, s)] > 0)
 #endif
-/* It has a grant or a place there, or will never hear. */
-#define HAS_SAID(c, s) (s >= SERVERS - DEAD || counts[LINK(c, s)] || queued[LINK(c, s)])
+/* The claim has a grant or a queue slot on the server, or the server is dead. */
+#define HAS_REPLIED(c, s) (s >= SERVERS - DEAD || trusts[LINK(c, s)] || queued[LINK(c, s)])
 
 /* One claim and one server. */
 proctype link(byte c, s) {
-  byte me = LINK(c, s);
+  byte linkId = LINK(c, s);
   do
-  /* It asks, and asks again where that changes something. */
+  /* The claim sends a request, and repeats it whenever that would change the state. */
   :: d_step {
-      phase[c] == WAITS && !counts[me] && ANSWERS(s) && (announced || LONG_LEASE == 0 || c > 0) &&
-        (!queued[me] && holder[s] != c + 1 || holder[s] == 0 || holder[s] == c + 1 && (!yielded[me] || GIVES_BACK(c, s))) ->
-      printf("claim %d asks server %d\n", c, s);
-      acquire(c, s, GIVES_BACK(c, s));
-      heed(c, s)
+      phase[c] == WAITING && !trusts[linkId] && RESPONDS(s) && (announced || LONG_LEASE == 0 || c > 0) &&
+        (!queued[linkId] && holder[s] != c + 1 || holder[s] == 0 || holder[s] == c + 1 && (!yielded[linkId] || IS_YIELDING(c, s))) ->
+      printf("claim %d requests the lock from server %d\n", c, s);
+      acquire(c, s, IS_YIELDING(c, s));
+      recordReply(c, s)
     }
-  /* It asks, and hears nothing. */
+  /* The request times out. */
   :: d_step {
-      phase[c] == WAITS && !counts[me] && s < STRAYS && stray[me] == 0 && (LOSSES == 0 || losses < LOSSES) ->
-      printf("claim %d asks server %d and hears nothing\n", c, s);
-      stray[me] = (GIVES_BACK(c, s) -> TAKES_BACK : ARRIVES);
-      if :: yielded[me] == GIVEN_BACK -> yielded[me] = UNHEARD :: else fi;
+      phase[c] == WAITING && !trusts[linkId] && s < LOSSY_SERVERS && lateRequest[linkId] == 0 && (LOSSES == 0 || losses < LOSSES) ->
+      printf("a request of claim %d to server %d times out\n", c, s);
+      lateRequest[linkId] = (IS_YIELDING(c, s) -> LATE_YIELD : LATE_ACQUIRE);
+      if :: yielded[linkId] == YIELDED -> yielded[linkId] = YIELD_IN_DOUBT :: else fi;
       if :: LOSSES > 0 -> losses++ :: else fi
     }
   :: d_step {
-      stray[me] > 0 && ANSWERS(s) ->
+      lateRequest[linkId] > 0 && RESPONDS(s) ->
       printf("a late request of claim %d arrives at server %d\n", c, s);
-      arrived = stray[me];
-      stray[me] = 0;
-      acquire(c, s, arrived == TAKES_BACK);
-      nothingLeft = phase[c] != GONE || holder[s] != c + 1 && !queued[me];
-      assert(nothingLeft)
+      arrived = lateRequest[linkId];
+      lateRequest[linkId] = 0;
+      acquire(c, s, arrived == LATE_YIELD);
+      noLeftovers = phase[c] != DONE || holder[s] != c + 1 && !queued[linkId];
+      assert(noLeftovers)
     }
   :: d_step {
-      stray[me] > 0 ->
+      lateRequest[linkId] > 0 ->
       printf("a request of claim %d to server %d is lost\n", c, s);
-      stray[me] = 0
+      lateRequest[linkId] = 0
     }
 #ifndef KEEP_MINORITY
-  /* Too few have granted it. */
+  /* The claim has too few votes. */
   :: d_step {
-      phase[c] == WAITS && counts[me] && !WON(c) &&
-        (PATIENT == 0 || HAS_SAID(c, 0) && HAS_SAID(c, 1) && HAS_SAID(c, 2)) && (LARGEST_TOKEN == 0 || token[me] < LARGEST_TOKEN) ->
-      printf("claim %d gives back what server %d granted\n", c, s);
-      uncount(c, s);
-      yielded[me] = (holder[s] == c + 1 -> GIVEN_BACK : 0)
+      phase[c] == WAITING && trusts[linkId] && !WON(c) &&
+        (AWAIT_ALL_REPLIES == 0 || HAS_REPLIED(c, 0) && HAS_REPLIED(c, 1) && HAS_REPLIED(c, 2)) && (MAX_TOKEN == 0 || token[linkId] < MAX_TOKEN) ->
+      printf("claim %d yields the grant of server %d\n", c, s);
+      clearVote(c, s);
+      yielded[linkId] = (holder[s] == c + 1 -> YIELDED : 0)
     }
 #endif
-  /* A majority has granted it, and too few know its token. */
+  /* A majority has granted the lock, but too few servers know the token. */
   :: d_step {
-      LARGEST_TOKEN > 0 && phase[c] == WAITS && WON(c) && counts[me] && ANSWERS(s) && token[me] < BEST(c) ->
-      printf("claim %d tells server %d its token\n", c, s);
+      MAX_TOKEN > 0 && phase[c] == WAITING && WON(c) && trusts[linkId] && RESPONDS(s) && token[linkId] < QUORUM_TOKEN(c) ->
+      printf("claim %d sends its token to server %d\n", c, s);
       if
       :: holder[s] == c + 1 ->
-        lastToken[s] = MORE(lastToken[s], BEST(c));
-        token[me] = lastToken[s]
-      :: else -> uncount(c, s)
+        lastToken[s] = MAX(lastToken[s], QUORUM_TOKEN(c));
+        token[linkId] = lastToken[s]
+      :: else -> clearVote(c, s)
       fi
     }
-  /* A server that lacks a lock which a majority has is asked to join: it does if nobody else has it there. */
+  /* A server that lacks a lock held on a majority is asked to join. It joins unless another claim holds the lock there. */
   :: d_step {
-      phase[c] == HOLDS && WON(c) && !counts[me] && ANSWERS(s) && (holder[s] == 0 || holder[s] == c + 1) &&
-        (LARGEST_TOKEN == 0 || lastToken[s] < LARGEST_TOKEN) ->
+      phase[c] == HOLDING && WON(c) && !trusts[linkId] && RESPONDS(s) && (holder[s] == 0 || holder[s] == c + 1) &&
+        (MAX_TOKEN == 0 || lastToken[s] < MAX_TOKEN) ->
       printf("server %d is asked to join claim %d\n", s, c);
-      if :: GIVES_BACK(c, s) -> free(s); pump(s) :: else fi;
+      if :: IS_YIELDING(c, s) -> free(s); grantWaiters(s) :: else fi;
       acquire(c, s, 0);
-      /* Whether it has the lock is all that a renewal hears. */
-      yielded[me] = 0;
-      heed(c, s);
-      queued[me] = 0
+      /* A renewal's reply only says whether the claim holds the lock. */
+      yielded[linkId] = 0;
+      recordReply(c, s);
+      queued[linkId] = 0
     }
   :: d_step {
-      (LEASES_END == 1 || LEASES_END == 2 && phase[c] == HOLDS) && STANDS(c, s) ->
-      printf("claim %d counts on server %d no more\n", c, s);
-      uncount(c, s)
+      (LEASES_EXPIRE == 1 || LEASES_EXPIRE == 2 && phase[c] == HOLDING) && RELIES_ON(c, s) ->
+      printf("claim %d stops relying on server %d\n", c, s);
+      clearVote(c, s)
     }
   :: d_step {
-      phase[c] == ENDS && ANSWERS(s) && (holder[s] == c + 1 || queued[me] || stray[me] > 0 && !withdrawn[me]) ->
-      printf("claim %d releases at server %d\n", c, s);
-      queued[me] = 0;
-      if :: holder[s] == c + 1 -> free(s); pump(s) :: else fi;
-#ifndef NO_WITHDRAWAL
-      withdrawn[me] = stray[me] > 0;
+      phase[c] == RELEASING && RESPONDS(s) && (holder[s] == c + 1 || queued[linkId] || lateRequest[linkId] > 0 && !tombstone[linkId]) ->
+      printf("claim %d releases the lock on server %d\n", c, s);
+      queued[linkId] = 0;
+      if :: holder[s] == c + 1 -> free(s); grantWaiters(s) :: else fi;
+#ifndef NO_TOMBSTONE
+      tombstone[linkId] = lateRequest[linkId] > 0;
 #endif
-      uncount(c, s)
+      clearVote(c, s)
     }
   od
 }
 
-#ifdef NO_WITHDRAWAL
-#define LEFT_AT(c, s) (ANSWERS(s) && (holder[s] == c + 1 || queued[LINK(c, s)]))
+#ifdef NO_TOMBSTONE
+#define HAS_STATE_ON(c, s) (RESPONDS(s) && (holder[s] == c + 1 || queued[LINK(c, s)]))
 #else
-#define LEFT_AT(c, s) (ANSWERS(s) && (holder[s] == c + 1 || queued[LINK(c, s)] || stray[LINK(c, s)] > 0 && !withdrawn[LINK(c, s)]))
+#define HAS_STATE_ON(c, s) (RESPONDS(s) && (holder[s] == c + 1 || queued[LINK(c, s)] || lateRequest[LINK(c, s)] > 0 && !tombstone[LINK(c, s)]))
 #endif
 
-inline forgetVotes(c) {
-  uncount(c, 0);
-  uncount(c, 1);
-  uncount(c, 2)
+inline clearVotes(c) {
+  clearVote(c, 0);
+  clearVote(c, 1);
+  clearVote(c, 2)
 }
 
 proctype claim(byte c) {
   do
   :: d_step {
-      phase[c] == WAITS && WON(c) && IS_KNOWN(c) ->
-      printf("claim %d enters\n", c);
-      phase[c] = HOLDS;
-      for (d : 0 .. CLAIMS - 1) { oneHolder = oneHolder && (d == c || phase[d] != HOLDS || !WON(d)) }
-      assert(oneHolder);
+      phase[c] == WAITING && WON(c) && IS_CONFIRMED(c) ->
+      printf("claim %d acquires the lock\n", c);
+      phase[c] = HOLDING;
+      for (d : 0 .. CLAIMS - 1) { mutualExclusion = mutualExclusion && (d == c || phase[d] != HOLDING || !WON(d)) }
+      assert(mutualExclusion);
       if
-      :: LARGEST_TOKEN > 0 ->
-        used[c] = BEST(c);
-        tokensGrow = used[c] > lastUsed;
-        assert(tokensGrow);
-        lastUsed = used[c];
-        for (d : 0 .. CLAIMS - 1) { if :: used[d] > 0 && d != c -> later[d] = later[d] | (1 << c) :: else fi }
+      :: MAX_TOKEN > 0 ->
+        usedToken[c] = QUORUM_TOKEN(c);
+        tokensIncrease = usedToken[c] > lastUsedToken;
+        assert(tokensIncrease);
+        lastUsedToken = usedToken[c];
+        for (d : 0 .. CLAIMS - 1) { if :: usedToken[d] > 0 && d != c -> successors[d] = successors[d] | (1 << c) :: else fi }
       :: else
       fi;
       skip
     }
-  /* Also when it has left, as one that stood still just before it wrote. */
+  /* Also enabled after the release, to model a process that paused just before its write. */
   :: d_step {
 #ifdef NO_FENCE
-      used[c] > 0 && wrote != c + 1 ->
+      usedToken[c] > 0 && lastWriter != c + 1 ->
 #else
-      used[c] > 0 && wrote != c + 1 && used[c] >= fence ->
+      usedToken[c] > 0 && lastWriter != c + 1 && usedToken[c] >= fence ->
 #endif
       printf("claim %d writes\n", c);
-      noStaleWrite = wrote == 0 || (later[c] & (1 << (wrote - 1))) == 0;
+      noStaleWrite = lastWriter == 0 || (successors[c] & (1 << (lastWriter - 1))) == 0;
       assert(noStaleWrite);
-      fence = used[c];
-      wrote = c + 1
+      fence = usedToken[c];
+      lastWriter = c + 1
     }
   :: d_step {
-      phase[c] == HOLDS || ABORT && phase[c] == WAITS ->
-      printf("claim %d leaves\n", c);
-      phase[c] = ENDS
+      phase[c] == HOLDING || ABORT && phase[c] == WAITING ->
+      printf("claim %d starts to release\n", c);
+      phase[c] = RELEASING
     }
   :: d_step {
-      phase[c] == ENDS && !LEFT_AT(c, 0) && !LEFT_AT(c, 1) && !LEFT_AT(c, 2) ->
-      forgetVotes(c);
-      phase[c] = GONE
+      phase[c] == RELEASING && !HAS_STATE_ON(c, 0) && !HAS_STATE_ON(c, 1) && !HAS_STATE_ON(c, 2) ->
+      clearVotes(c);
+      phase[c] = DONE
     }
   :: d_step {
-      DIE && phase[c] < ENDS ->
-      printf("claim %d dies\n", c);
-      forgetVotes(c);
-      phase[c] = DIED
+      CRASH && phase[c] < RELEASING ->
+      printf("claim %d crashes\n", c);
+      clearVotes(c);
+      phase[c] = CRASHED
     }
-  /* A majority is told that leases may be long before one is asked for. */
+  /* A long lease is announced to a majority before it is requested. */
   :: LONG_LEASE && c == 0 && !announced ->
     atomic {
       if
-      :: knowsLong[0] = 1; knowsLong[1] = 1
-      :: knowsLong[0] = 1; knowsLong[2] = 1
-      :: knowsLong[1] = 1; knowsLong[2] = 1
+      :: knowsLongLease[0] = 1; knowsLongLease[1] = 1
+      :: knowsLongLease[0] = 1; knowsLongLease[2] = 1
+      :: knowsLongLease[1] = 1; knowsLongLease[2] = 1
       fi;
       announced = true
     }
@@ -389,61 +389,61 @@ proctype claim(byte c) {
 #define NEXT(s) ((s + 1) % SERVERS)
 #define LAST(s) ((s + 2) % SERVERS)
 
-inline sitOut(s, long) {
-  if :: memory[s] == NEW -> unmet-- :: else -> blanks-- fi;
-  /* It may have been told before it was seen to. */
-  knowsLong[s] = knowsLong[s] || long;
-  memory[s] = (LONG_LEASE && !knowsLong[s] -> SITS_OUT_SHORT : SITS_OUT)
+inline quarantine(s, isLong) {
+  if :: voterState[s] == NEW -> newServers-- :: else -> blanks-- fi;
+  /* The server may have received the announcement before its quarantine started. */
+  knowsLongLease[s] = knowsLongLease[s] || isLong;
+  voterState[s] = (LONG_LEASE && !knowsLongLease[s] -> QUARANTINED_SHORT : QUARANTINED)
 }
 
-#define STANDS_FOR_ANY(s) (STANDS(0, s) || STANDS(1, s) || CLAIMS > 2 && STANDS(CLAIMS - 1, s))
+#define IS_RELIED_ON(s) (RELIES_ON(0, s) || RELIES_ON(1, s) || CLAIMS > 2 && RELIES_ON(CLAIMS - 1, s))
 
 proctype server(byte s) {
   do
   :: d_step {
-      holder[s] > 0 && !STANDS(holder[s] - 1, s) && (LEASES_END == 1 || LEASES_END == 2 && phase[holder[s] - 1] == HOLDS || phase[holder[s] - 1] >= GONE) ->
-      printf("a lease of claim %d ends at server %d\n", holder[s] - 1, s);
+      holder[s] > 0 && !RELIES_ON(holder[s] - 1, s) && (LEASES_EXPIRE == 1 || LEASES_EXPIRE == 2 && phase[holder[s] - 1] == HOLDING || phase[holder[s] - 1] >= DONE) ->
+      printf("the lease of claim %d expires on server %d\n", holder[s] - 1, s);
       free(s)
     }
   :: d_step {
-      blanks < FORGET && !HAS_NONE(s) ->
-      printf("server %d forgets\n", s);
+      blanks < DATA_LOSSES && !HAS_NO_RECORD(s) ->
+      printf("server %d loses its data\n", s);
       free(s);
       for (d : 0 .. CLAIMS - 1) {
         queued[LINK(d, s)] = 0;
-        withdrawn[LINK(d, s)] = 0
+        tombstone[LINK(d, s)] = 0
       }
       lastToken[s] = 0;
-      knowsLong[s] = 0;
-      memory[s] = BLANK;
+      knowsLongLease[s] = 0;
+      voterState[s] = BLANK;
       blanks++
     }
-#ifdef NO_SITTING_OUT
-  :: memory[s] == BLANK -> atomic { memory[s] = VOTES; blanks-- }
+#ifdef NO_QUARANTINE
+  :: voterState[s] == BLANK -> atomic { voterState[s] = VOTING; blanks-- }
 #else
-  /* If none has any, nobody has a lock by their votes. A majority without may be some that forgot, and others that nobody has reached. */
+  /* If no server has a record, no lock depends on their votes. A majority is not enough: it may combine servers that lost data with new ones. */
   :: d_step {
-      HAS_NONE(s) && ALL_ARE_NEW ->
-      printf("all without memory vote\n");
-      for (i : 0 .. SERVERS - 1) { if :: HAS_NONE(i) -> memory[i] = VOTES :: else fi }
+      HAS_NO_RECORD(s) && ALL_ARE_NEW ->
+      printf("all servers without a record start to vote\n");
+      for (i : 0 .. SERVERS - 1) { if :: HAS_NO_RECORD(i) -> voterState[i] = VOTING :: else fi }
       blanks = 0;
-      unmet = 0
+      newServers = 0
     }
-#ifdef ASK_ONE_OTHER
-  :: HAS_NONE(s) && !ALL_ARE_NEW -> atomic { if :: true -> sitOut(s, knowsLong[NEXT(s)]) :: true -> sitOut(s, knowsLong[LAST(s)]) fi }
+#ifdef QUERY_ONE_PEER
+  :: HAS_NO_RECORD(s) && !ALL_ARE_NEW -> atomic { if :: true -> quarantine(s, knowsLongLease[NEXT(s)]) :: true -> quarantine(s, knowsLongLease[LAST(s)]) fi }
 #else
-  :: d_step { HAS_NONE(s) && !ALL_ARE_NEW -> sitOut(s, knowsLong[NEXT(s)] || knowsLong[LAST(s)]) }
+  :: d_step { HAS_NO_RECORD(s) && !ALL_ARE_NEW -> quarantine(s, knowsLongLease[NEXT(s)] || knowsLongLease[LAST(s)]) }
 #endif
   :: d_step {
-      memory[s] == SITS_OUT && !STANDS_FOR_ANY(s) || memory[s] == SITS_OUT_SHORT && !STANDS(1, s) ->
+      voterState[s] == QUARANTINED && !IS_RELIED_ON(s) || voterState[s] == QUARANTINED_SHORT && !RELIES_ON(1, s) ->
       printf("server %d votes again\n", s);
-      /* By then no request is under way that was made before. */
-      for (d : 0 .. CLAIMS - 1) { stray[LINK(d, s)] = 0 }
-#ifndef CLOCKS_APART
-      /* And what any claim proposes is beyond the tokens of before. */
-      lastToken[s] = lastUsed;
+      /* By now, no request from before the quarantine is in flight. */
+      for (d : 0 .. CLAIMS - 1) { lateRequest[LINK(d, s)] = 0 }
+#ifndef CLOCK_SKEW
+      /* Any token that a claim proposes now exceeds all earlier tokens. */
+      lastToken[s] = lastUsedToken;
 #endif
-      memory[s] = VOTES
+      voterState[s] = VOTING
     }
 #endif
   od
@@ -451,8 +451,8 @@ proctype server(byte s) {
 
 init {
   atomic {
-    for (i : 0 .. UNMET - 1) { memory[SERVERS - 1 - i] = NEW }
-    unmet = UNMET;
+    for (i : 0 .. NEW_SERVERS - 1) { voterState[SERVERS - 1 - i] = NEW }
+    newServers = NEW_SERVERS;
     for (i : 0 .. CLAIMS - 1) {
       for (n : 0 .. SERVERS - 1 - DEAD) { run link(i, n) }
       run claim(i)
@@ -460,19 +460,19 @@ init {
     for (n : 0 .. SERVERS - 1 - DEAD) { run server(n) }
   }
   do
-  /* Nothing more can happen. */
+  /* No other step is enabled. */
   :: timeout ->
     d_step {
-      for (i : 0 .. CLAIMS - 1) { everyoneCame = everyoneCame && phase[i] >= GONE }
+      for (i : 0 .. CLAIMS - 1) { noDeadlock = noDeadlock && phase[i] >= DONE }
       for (n : 0 .. LINKS - 1) {
-        nothingLeft = nothingLeft && holder[n % SERVERS] == 0 && (!queued[n] || phase[n / SERVERS] == DIED)
+        noLeftovers = noLeftovers && holder[n % SERVERS] == 0 && (!queued[n] || phase[n / SERVERS] == CRASHED)
       }
-      everyoneCame = everyoneCame || LARGEST_TOKEN > 0;
-      nothingLeft = nothingLeft || LARGEST_TOKEN > 0;
-      assert(everyoneCame);
-      assert(nothingLeft)
+      noDeadlock = noDeadlock || MAX_TOKEN > 0;
+      noLeftovers = noLeftovers || MAX_TOKEN > 0;
+      assert(noDeadlock);
+      assert(noLeftovers)
     }
   od
 }
 
-ltl settles { <> (phase[0] >= GONE && phase[1] >= GONE) }
+ltl splitVotesResolve { <> (phase[0] >= DONE && phase[1] >= DONE) }

@@ -1,174 +1,174 @@
 /*
- * The server: its state of one name, and one step for each operation of src/store/redis/lua/ (README.md has the table). A script is atomic, so
- * a step is; a batch is several steps with nothing in between, which is one of the orders that the search tries.
+ * The server: the state of one lock, and one step for each operation in src/store/redis/lua/ (see the table in README.md). Scripts are atomic, so
+ * steps are too. A batch is several consecutive steps, which is one of the interleavings that the search explores.
  *
- * A time is kept as what is left of it: NONE, OVER, or OVER + t for t more ticks of the clock.
+ * Times are stored as the time remaining: NONE, EXPIRED, or EXPIRED + t for t more ticks.
  */
 #define NONE 0
-#define OVER 1
-#define NOBODY CLAIMS
+#define EXPIRED 1
+#define NO_CLAIM CLAIMS
 
 #define IS_EXCLUSIVE(id) ((EXCLUSIVE >> (id)) & 1)
-#define PERMITS(id) (1 + ((PAIRS >> (id)) & 1))
-#define LIMIT_OF(id) (LIMIT - ((SMALLER >> (id)) & 1))
+#define PERMITS(id) (1 + ((TWO_PERMITS >> (id)) & 1))
+#define LIMIT_OF(id) (LIMIT - ((LOWER_LIMIT >> (id)) & 1))
 
-byte record[CLAIMS];          /* the holder's lease */
+byte server_lease[CLAIMS];          /* the holder's lease */
 bool queued[CLAIMS];
-byte place[CLAIMS];           /* the order of tickets, which claims keep when they leave the queue; 0: none was given */
-bool marked[CLAIMS];          /* withdrawn before its request came */
-byte used;                    /* the summary: permits in use, whether exclusively, and when the first lease may end */
-bool exclusively;
-byte ends;
+byte ticket[CLAIMS];           /* queue order, which a claim keeps when it leaves the queue; 0: no ticket */
+bool tombstone[CLAIMS];          /* canceled before its request arrived */
+byte used_permits;                    /* the summary: permits in use, exclusive mode, and the earliest lease expiry */
+bool held_exclusively;
+byte next_expiry;
 
-/* Scratch, no part of the state: written before it is read in every step. */
-hidden byte other, first, last, on_record, let_go, own_granted, was_held;
+/* Scratch variables, not part of the state: every step writes them before reading them. */
+hidden byte other, first, last, leased_permits, was_released, caller_granted, was_held;
 
 /* includes/state.lua, fits */
-#define FITS(id) (used == 0 || (!IS_EXCLUSIVE(id) && !exclusively && used + PERMITS(id) <= LIMIT_OF(id)))
+#define FITS(id) (used_permits == 0 || (!IS_EXCLUSIVE(id) && !held_exclusively && used_permits + PERMITS(id) <= LIMIT_OF(id)))
 
-/* includes/state.lua, remove_expired: looks at nothing while no lease can be over. */
-inline sweep() {
+/* includes/state.lua, remove_expired: scans the holders only if a lease may have expired. */
+inline remove_expired() {
   if
-  :: ends == OVER ->
-    used = 0;
-    ends = NONE;
+  :: next_expiry == EXPIRED ->
+    used_permits = 0;
+    next_expiry = NONE;
     for (other : 0 .. CLAIMS - 1) {
       if
-      :: record[other] == OVER -> record[other] = NONE
-      :: record[other] > OVER ->
-        used = used + PERMITS(other);
-        ends = (ends == NONE || record[other] < ends -> record[other] : ends)
+      :: server_lease[other] == EXPIRED -> server_lease[other] = NONE
+      :: server_lease[other] > EXPIRED ->
+        used_permits = used_permits + PERMITS(other);
+        next_expiry = (next_expiry == NONE || server_lease[other] < next_expiry -> server_lease[other] : next_expiry)
       :: else
       fi
     }
   :: else
   fi;
-  on_record = 0;
+  leased_permits = 0;
   for (other : 0 .. CLAIMS - 1) {
-    on_record = on_record + (record[other] > OVER -> PERMITS(other) : 0)
+    leased_permits = leased_permits + (server_lease[other] > EXPIRED -> PERMITS(other) : 0)
   }
-  assert(used == on_record) /* no permit leaks */
+  assert(used_permits == leased_permits) /* no permit leaks */
 }
 
 /* includes/state.lua, grant */
 inline grant(id, ticks) {
-  let_go = phase[id] == ENDED;
-  assert(!let_go); /* a claim that was withdrawn or released is never granted */
-  record[id] = OVER + ticks;
-  ends = (used == 0 || record[id] < ends -> record[id] : ends);
-  used = used + PERMITS(id);
-  exclusively = IS_EXCLUSIVE(id);
+  was_released = phase[id] == DONE;
+  assert(!was_released); /* a canceled or released claim is never granted */
+  server_lease[id] = EXPIRED + ticks;
+  next_expiry = (used_permits == 0 || server_lease[id] < next_expiry -> server_lease[id] : next_expiry);
+  used_permits = used_permits + PERMITS(id);
+  held_exclusively = IS_EXCLUSIVE(id);
   new_token(id)
 }
 
-/* includes/state.lua, extend: never makes a lease shorter. */
+/* includes/state.lua, extend: never shortens a lease. */
 inline extend(id) {
-  record[id] = (record[id] < OVER + LEASE -> OVER + LEASE : record[id]);
+  server_lease[id] = (server_lease[id] < EXPIRED + LEASE -> EXPIRED + LEASE : server_lease[id]);
   if
 #ifdef RENEW_FOR_ALL
-  :: true -> ends = record[id]
+  :: true -> next_expiry = server_lease[id]
 #else
-  :: used == PERMITS(id) -> ends = record[id]
+  :: used_permits == PERMITS(id) -> next_expiry = server_lease[id]
   :: else
 #endif
   fi
 }
 
-/* includes/queue.lua, enqueue: a ticket from before keeps its place. */
+/* includes/queue.lua, enqueue: a claim that already has a ticket keeps its position. */
 inline enqueue(id) {
   queued[id] = true;
   if
-  :: place[id] == 0 ->
+  :: ticket[id] == 0 ->
     last = 0;
     for (other : 0 .. CLAIMS - 1) {
-      last = (place[other] > last -> place[other] : last)
+      last = (ticket[other] > last -> ticket[other] : last)
     }
-    place[id] = last + 1
+    ticket[id] = last + 1
   :: else
   fi
 }
 
-/* The ticket of a claim that has ended means nothing any more. */
-inline forget_place(id) {
+/* Discards the ticket of a claim that no longer waits. */
+inline clear_ticket(id) {
   if
-  :: place[id] > 0 ->
+  :: ticket[id] > 0 ->
     for (other : 0 .. CLAIMS - 1) {
-      place[other] = (place[other] > place[id] -> place[other] - 1 : place[other])
+      ticket[other] = (ticket[other] > ticket[id] -> ticket[other] - 1 : ticket[other])
     }
-    place[id] = 0
+    ticket[id] = 0
   :: else
   fi
 }
 
-#ifdef LAST_COME_FIRST_SERVED
-#define GOES_BEFORE(id, another) (place[id] > place[another])
+#ifdef LIFO_QUEUE
+#define PRECEDES(id, another) (ticket[id] > ticket[another])
 #else
-#define GOES_BEFORE(id, another) (place[id] < place[another])
+#define PRECEDES(id, another) (ticket[id] < ticket[another])
 #endif
 
-/* includes/queue.lua, grant_waiters: grants to the heads of the queue while they fit. `own` reads the reply; all others are told. */
-inline pump(own) {
-  own_granted = false;
+/* includes/queue.lua, grant_waiters: grants to the head of the queue while permits are free. `caller` gets a reply; other claims are notified. */
+inline grant_waiters(caller) {
+  caller_granted = false;
   do
   :: true ->
-    first = NOBODY;
+    first = NO_CLAIM;
     for (other : 0 .. CLAIMS - 1) {
       if
-      :: queued[other] && (first == NOBODY || GOES_BEFORE(other, first)) -> first = other
+      :: queued[other] && (first == NO_CLAIM || PRECEDES(other, first)) -> first = other
       :: else
       fi
     }
     if
-    :: first == NOBODY -> break
-    :: first != NOBODY && phase[first] == GONE -> queued[first] = false /* PUBLISH counts nobody who hears */
-    :: first != NOBODY && phase[first] != GONE && !FITS(first) -> break
+    :: first == NO_CLAIM -> break
+    :: first != NO_CLAIM && phase[first] == CRASHED -> queued[first] = false /* PUBLISH reports no subscriber */
+    :: first != NO_CLAIM && phase[first] != CRASHED && !FITS(first) -> break
     :: else ->
       queued[first] = false;
       if
-      :: first == own ->
-        own_granted = true;
+      :: first == caller ->
+        caller_granted = true;
         grant(first, LEASE)
       :: else ->
         grant(first, WINDOW);
-        printf("  the server grants the lock to %d, and tells it\n", first);
+        printf("  the server grants the lock to claim %d, and notifies it\n", first);
         if
-        :: phase[first] == WAITS -> pushed[first] = record[first] - MARGIN
-        :: else /* nobody there wants it any more */
+        :: phase[first] == WAITING -> pushed[first] = server_lease[first] - MARGIN
+        :: else /* the claim is no longer waiting */
         fi
       fi
     fi
   od
 }
 
-#ifdef GRANT_WITHDRAWN
-#define IS_MARKED(id) false
+#ifdef IGNORE_TOMBSTONES
+#define HAS_TOMBSTONE(id) false
 #else
-#define IS_MARKED(id) marked[id]
+#define HAS_TOMBSTONE(id) tombstone[id]
 #endif
 
 /* ops/acquire.lua */
 inline acquire(id) {
-  sweep();
-  own_granted = false;
+  remove_expired();
+  caller_granted = false;
   if
 #if LOSSES
-  :: IS_MARKED(id) -> REACHED("a late request is refused")
+  :: HAS_TOMBSTONE(id) -> REACHED("a late request is rejected")
 #endif
-  :: !IS_MARKED(id) && record[id] > OVER ->
+  :: !HAS_TOMBSTONE(id) && server_lease[id] > EXPIRED ->
     extend(id);
-#if ASK_AGAIN
-    REACHED("the same request finds its own grant");
+#if POLL
+    REACHED("a repeated request finds its own grant");
 #endif
-    own_granted = true
+    caller_granted = true
   :: else ->
     if
-    :: used == 0 -> pump(id) /* the leases have just ended: this call moves the queue on */
+    :: used_permits == 0 -> grant_waiters(id) /* the leases have just expired, so this call advances the queue */
     :: else
     fi;
     if
-    :: !own_granted ->
+    :: !caller_granted ->
       enqueue(id);
-      pump(id)
+      grant_waiters(id)
     :: else
     fi
   fi
@@ -176,61 +176,61 @@ inline acquire(id) {
 
 /* ops/renew.lua */
 inline renew(id) {
-  was_held = record[id] > OVER;
+  was_held = server_lease[id] > EXPIRED;
   if
 #ifdef RENEW_RECREATES
   :: !was_held ->
-    sweep();
+    remove_expired();
     was_held = true;
     grant(id, LEASE)
 #endif
   :: was_held ->
-    note_token(id);
+    record_token(id);
     extend(id)
-#ifdef RENEW_FOR_ANYBODY
-  :: !was_held && used > 0 -> was_held = true
+#ifdef RENEW_WITHOUT_OWNER_CHECK
+  :: !was_held && used_permits > 0 -> was_held = true
 #endif
   :: else
   fi
 }
 
-/* ops/release.lua. A mark that no late request can meet makes no difference, and is not kept. */
+/* ops/release.lua. A tombstone is kept only if a late request exists, because it has no other effect. */
 inline release(id) {
-#ifdef RELEASE_FOR_ANYBODY
-  for (other : 0 .. CLAIMS - 1) { record[other] = NONE }
-  used = 0;
-  ends = NONE;
+#ifdef RELEASE_WITHOUT_OWNER_CHECK
+  for (other : 0 .. CLAIMS - 1) { server_lease[other] = NONE }
+  used_permits = 0;
+  next_expiry = NONE;
 #endif
-  was_held = record[id] > OVER;
+  was_held = server_lease[id] > EXPIRED;
   if
   :: was_held ->
-    note_token(id);
-    record[id] = NONE;
-    used = used - PERMITS(id);
-    ends = (used == 0 -> NONE : ends)
-  :: !was_held && record[id] == NONE ->
+    record_token(id);
+    server_lease[id] = NONE;
+    used_permits = used_permits - PERMITS(id);
+    next_expiry = (used_permits == 0 -> NONE : next_expiry)
+  :: !was_held && server_lease[id] == NONE ->
     if
     :: queued[id] -> queued[id] = false
-    :: else -> marked[id] = stray[id]
+    :: else -> tombstone[id] = late_request[id]
     fi
   :: else
   fi;
-  sweep();
-#ifndef FORGET_PUMP
-  pump(NOBODY)
+  remove_expired();
+#ifndef NO_GRANT_ON_RELEASE
+  grant_waiters(NO_CLAIM)
 #endif
 }
 
-/* A restart without data. Its clock goes on. */
+/* A restart with data loss. The server's clock keeps running. */
 inline restart() {
   for (other : 0 .. CLAIMS - 1) {
-    record[other] = NONE;
+    server_lease[other] = NONE;
     queued[other] = false;
-    marked[other] = false
+    tombstone[other] = false
   }
-  used = 0;
-  exclusively = false;
-  ends = NONE;
+  used_permits = 0;
+  held_exclusively = false;
+  next_expiry = NONE;
 #if FENCE
   last_token = 0
 #endif

@@ -1,21 +1,21 @@
 /*
- * Fencing tokens, and a resource that refuses a write with a smaller one than it has seen.
+ * Fencing tokens, and a resource that rejects a write whose token is smaller than one it has seen.
  */
 #if FENCE
-byte micros = 1;              /* the server's clock in microseconds: it moves on between any two grants */
-byte last_token;              /* what the server remembers */
-byte token[CLAIMS];           /* the holder's */
-bool timely[CLAIMS];          /* it was the server's time, so that the process may count on from it */
-byte seen;                    /* the largest token that the resource has seen */
-byte late_token;              /* of a process that was stopped between looking at its lock and writing; 0: there is none */
+byte micros = 1;              /* the server's clock in microseconds, which advances between any two grants */
+byte last_token;              /* the last token known to the server */
+byte token[CLAIMS];           /* the holder's token */
+bool token_is_time[CLAIMS];          /* the token equaled the server's time, so the process may increment it locally */
+byte max_seen_token;                    /* the largest token that the resource has seen */
+byte delayed_token;              /* the token of a process that paused between its check and its write; 0: none */
 
-/* What the property is about: who came after whom, whatever the tokens say. */
-byte turns;
-byte turn[CLAIMS];
-byte written;
-byte late_turn;
+/* Ghost variables for the property: the true order of holders, independent of their tokens. */
+byte last_sequence;
+byte sequence[CLAIMS];
+byte written_sequence;
+byte delayed_sequence;
 
-#define MAY_GO_ON (turns < TOKENS)
+#define WITHIN_TOKEN_BOUND (last_sequence < TOKENS)
 
 /* includes/state.lua, next_token */
 inline new_token(id) {
@@ -24,54 +24,54 @@ inline new_token(id) {
 #else
   last_token = (last_token + 1 > micros -> last_token + 1 : micros);
 #endif
-  timely[id] = last_token == micros;
+  token_is_time[id] = last_token == micros;
   micros++;
   token[id] = last_token;
-  turns++;
-  turn[id] = turns
+  last_sequence++;
+  sequence[id] = last_sequence
 }
 
-/* includes/state.lua, record_token: at a renewal and at the release the server is told which token was used last. */
-inline note_token(id) {
-#ifdef FORGET_LAST_TOKEN
+/* includes/state.lua, record_token: renewals and releases report the last used token to the server. */
+inline record_token(id) {
+#ifdef NO_TOKEN_REPORT
   skip
 #else
   last_token = (token[id] > last_token -> token[id] : last_token)
 #endif
 }
 
-/* The next claim of the same process has the lock now, under the same id and lease: lease/shared-grant.ts. */
-inline hand_over(id) {
-#ifdef HAND_OVER_SAME_TOKEN
+/* Hands the lock off to the next claim in the same process, under the same id and lease: lease/shared-grant.ts. */
+inline hand_off(id) {
+#ifdef HANDOFF_SAME_TOKEN
   skip;
-#elif defined(HAND_OVER_TOO_FAST)
+#elif defined(HANDOFF_TOO_FAST)
   token[id] = token[id] + 2;
 #else
   token[id]++;
 #endif
   micros++;
-  turns++;
-  turn[id] = turns
+  last_sequence++;
+  sequence[id] = last_sequence
 }
 
-inline forget_token(id) {
+inline clear_token(id) {
   token[id] = 0;
-  timely[id] = false;
-  turn[id] = 0
+  token_is_time[id] = false;
+  sequence[id] = 0
 }
 
-inline write(with_token, whose_turn) {
+inline write(writer_token, writer_sequence) {
   if
-  :: with_token >= seen ->
-    assert(whose_turn >= written); /* a stale write is never accepted */
-    seen = with_token;
-    written = whose_turn
-  :: else -> REACHED("a stale write is refused")
+  :: writer_token >= max_seen_token ->
+    assert(writer_sequence >= written_sequence); /* a stale write is never accepted */
+    max_seen_token = writer_token;
+    written_sequence = writer_sequence
+  :: else -> REACHED("a stale write is rejected")
   fi
 }
 #else
-#define MAY_GO_ON true
+#define WITHIN_TOKEN_BOUND true
 #define new_token(id) skip
-#define note_token(id) skip
-#define forget_token(id) skip
+#define record_token(id) skip
+#define clear_token(id) skip
 #endif

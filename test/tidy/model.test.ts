@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { allRuns, flawsOf, type Run } from '../../model/check.mjs'
+import { loadRuns, type Run, validateRuns } from '../../model/check.mjs'
 import { filesIn, read } from './tree.js'
 
 /** Checks that the protocol models stay in sync with the code. `npm run check:model` runs Spin itself. */
@@ -65,11 +65,11 @@ describe('the check detects', () => {
 
 describe('model runs', () => {
   test('have unique names, and every mutation has a passing baseline', async () => {
-    expect(flawsOf(await allRuns())).toEqual([])
+    expect(validateRuns(await loadRuns())).toEqual([])
   })
 
   test('match the table on their page', async () => {
-    const runs = await allRuns()
+    const runs = await loadRuns()
     const pages = filesIn('model', '.md').map(read)
     for (const model of new Set(runs.map((run) => run.model))) {
       const table = pages.flatMap((text) => text.split(`<!-- runs of ${model} -->`)[1]?.split('<!-- end of runs -->')[0] ?? [])
@@ -82,8 +82,8 @@ describe('model runs', () => {
   test('are rejected if a mutation has no baseline or a name is duplicated', () => {
     const holds: Run = { model: 'a.pml', name: 'a', defines: { A: 1 }, check: 'safety', expect: 'holds' }
     const mutation: Run = { ...holds, name: 'b', defines: { A: 1, B: 1 }, expect: 'violated', violates: /b/ }
-    expect(flawsOf([holds, mutation])).toEqual([])
-    expect(flawsOf([{ ...holds, defines: { A: 2 } }, mutation])).toEqual(['b: no run without its mutation holds'])
-    expect(flawsOf([holds, { ...holds }])).toEqual(['a: another run has the same name', 'a: another run has the same name'])
+    expect(validateRuns([holds, mutation])).toEqual([])
+    expect(validateRuns([{ ...holds, defines: { A: 2 } }, mutation])).toEqual(['b: no run without its mutation holds'])
+    expect(validateRuns([holds, { ...holds }])).toEqual(['a: another run has the same name', 'a: another run has the same name'])
   })
 })
