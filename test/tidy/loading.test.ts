@@ -10,7 +10,7 @@ const root = dirname(fileURLToPath(new URL('..', import.meta.url)))
 /** Modules that a locksmith with a Redis URL loads before its first lock. */
 const REDIS_MODULES = ['/clients/builtin/', '/options/addresses/', '/topology/']
 /** Modules that every locksmith loads. */
-const CORE_MODULES = ['/acquire/', '/lease/', '/locks/', '/options/', '/store/', 'choose.ts', 'claims.ts']
+const CORE_MODULES = ['/acquire/', '/lease/', '/locks/', '/options/', '/store/', 'store/factory.ts', 'lock-manager.ts']
 /** Modules that only some applications need. */
 const LAZY_MODULES = [
   ...['@redis/client', '/dashboard/', '/fence/', '/nestjs/', '/opentelemetry/', '@opentelemetry', '/cli/', '/testing/'],

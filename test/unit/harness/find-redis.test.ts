@@ -47,7 +47,7 @@ describe('findRedisServer()', () => {
 
   test('explains how to install a server, and installs nothing, if none is on PATH', async () => {
     stubProgram('apt-get', '')
-    await expect(findRedisServer()).resolves.toEqual({ path: null, reason: expect.stringMatching(/no redis-server .* Install one/) })
+    await expect(findRedisServer()).resolves.toEqual({ path: null, reason: expect.stringMatching(/not found on PATH. Install a package/) })
     expect(calls()).toEqual([])
   })
 })
@@ -90,8 +90,8 @@ describe('provideRedis()', () => {
   })
 
   test.each([
-    ['apt-get', `echo 'E: Unable to locate package' >&2; exit 100`, /Install one.* failed: apt-get: E: Unable to locate package$/],
-    ['dpkg', 'mkdir -p "$3"', /Install one.* failed: .*redis-server --version$/],
+    ['apt-get', `echo 'E: Unable to locate package' >&2; exit 100`, /Install a package.* failed: apt-get: E: Unable to locate package$/],
+    ['dpkg', 'mkdir -p "$3"', /Install a package.* failed: .*redis-server --version$/],
   ])('reports the cause and caches nothing if %s yields no server', async (name, script, reason) => {
     stubProgram(name, script)
     await expect(provideRedis(cacheDir)).resolves.toEqual({ path: null, reason: expect.stringMatching(reason) })
