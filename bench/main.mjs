@@ -2,7 +2,7 @@
 // Measures the built package and other libraries, and prints Markdown tables. See README.md.
 
 import { parseArgs } from 'node:util'
-import { installPackages } from '../scripts/own-packages.mjs'
+import { installPackages } from '../scripts/nested-packages.mjs'
 import { getContenders } from './contenders/index.mjs'
 import { BENCH_DIR, describeMachine } from './harness/packages.mjs'
 import { STORES, startStore } from './harness/stores.mjs'

@@ -7,7 +7,7 @@
  * @property {boolean} [resends] resends in-flight commands after a reconnect
  * @property {boolean} [silent] emits no disconnect event, so a lost connection is only detected when a command fails
  * @property {string} [unordered] why concurrent commands may run in a different order than they were sent
- * @property {string} [notOnNode] the first unsupported Node version and the reason: `23: …`
+ * @property {string} [unsupportedSinceNode] the first unsupported Node version and the reason: `23: …`
  */
 
 /** @typedef {'server' | 'sentinel' | 'cluster'} Topology */
@@ -49,7 +49,7 @@ export const CLIENTS = [
     id: 'haredis',
     packages: '`haredis` 0.2',
     on: {
-      server: { ...POLLS, notOnNode: '23: haredis calls util.isArray, which newer versions of Node do not have' },
+      server: { ...POLLS, unsupportedSinceNode: '23: haredis calls util.isArray, which newer versions of Node do not have' },
       sentinel: NO_SENTINEL,
       cluster: NO_CLUSTER,
     },

@@ -11,7 +11,7 @@
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { writeIfNew } from './write-if-new.mjs'
+import { writeIfChanged } from './write-if-changed.mjs'
 
 const INCLUDE = /^--- @include "([\w/-]+)"$/
 
@@ -278,5 +278,5 @@ function checkIncluded(path, lines) {
  * @throws {LuaSourceError} if a source is invalid
  */
 export function writeScripts(redisDir) {
-  writeIfNew(join(redisDir, 'scripts.generated.ts'), generate(join(redisDir, 'lua')))
+  writeIfChanged(join(redisDir, 'scripts.generated.ts'), generate(join(redisDir, 'lua')))
 }

@@ -3,7 +3,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { extname, join } from 'node:path'
-import { writeIfNew } from './write-if-new.mjs'
+import { writeIfChanged } from './write-if-changed.mjs'
 
 /** @type {Record<string, string>} */
 const CONTENT_TYPES = {
@@ -29,5 +29,5 @@ ${entries.join('')}])
 
 /** @param {string} dashboardDir the dashboard's source directory */
 export function writePage(dashboardDir) {
-  writeIfNew(join(dashboardDir, 'page.generated.ts'), generate(join(dashboardDir, 'page')))
+  writeIfChanged(join(dashboardDir, 'page.generated.ts'), generate(join(dashboardDir, 'page')))
 }

@@ -12,7 +12,7 @@ import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { poll } from './poll.mjs'
-import { freePort, guard } from './redis-server.mjs'
+import { freePort, spawnWatchdog } from './redis-server.mjs'
 
 export const HOST = '127.0.0.1'
 export const NO_POSTGRES = 'PostgreSQL (initdb, postgres) not found on PATH. Install a package such as postgresql (Debian, Homebrew)'
@@ -23,7 +23,7 @@ const DEBIAN_DIR = '/usr/lib/postgresql'
 const USERS = ['postgres', 'nobody']
 const PROGRAM_TIMEOUT_MS = 60_000
 /** Allows for a long crash recovery on a slow machine. */
-export const START_MS = 30_000
+export const START_TIMEOUT_MS = 30_000
 
 /** @returns {string | undefined} the bin directory of the first installation on PATH, or else of Debian's newest version */
 export function findPostgres() {
@@ -40,7 +40,7 @@ export function findPostgres() {
  *
  * @returns {{ uid?: number, gid?: number }}
  */
-export function notRoot() {
+export function getUnprivilegedUser() {
   if (process.getuid?.() !== 0) return {}
   for (const user of USERS) {
     try {
@@ -58,8 +58,8 @@ export function notRoot() {
  *
  * @param {string} path
  */
-export async function own(path) {
-  const { uid, gid } = notRoot()
+export async function chownToServerUser(path) {
+  const { uid, gid } = getUnprivilegedUser()
   if (uid !== undefined && gid !== undefined) await chown(path, uid, gid)
 }
 
@@ -73,7 +73,7 @@ export async function own(path) {
  */
 export async function runProgram(program, args, dir, env = {}) {
   await promisify(execFile)(findBinary(program), args, {
-    ...notRoot(),
+    ...getUnprivilegedUser(),
     cwd: dir,
     env: { ...process.env, ...env },
     timeout: PROGRAM_TIMEOUT_MS,
@@ -83,7 +83,7 @@ export async function runProgram(program, args, dir, env = {}) {
 /** A server in a temporary directory. Its superuser is `postgres`. */
 export class Postgres {
   port = 0
-  folder = ''
+  dir = ''
   /** @type {import('node:child_process').ChildProcess | undefined} */
   #child
   /** @type {Promise<unknown>} */
@@ -100,8 +100,8 @@ export class Postgres {
     return this.#child?.pid
   }
 
-  get data() {
-    return join(this.folder, 'data')
+  get dataDir() {
+    return join(this.dir, 'data')
   }
 
   /** @param {{ user?: string, password?: string, port?: number, database?: string }} [login] */
@@ -111,9 +111,9 @@ export class Postgres {
 
   /** Creates the directory and starts the server. @param {() => Promise<void>} [populate] writes the data directory; default: initdb */
   async create(populate = () => this.initialize()) {
-    this.folder = await mkdtemp(join(tmpdir(), 'halocksmith-postgres-'))
+    this.dir = await mkdtemp(join(tmpdir(), 'halocksmith-postgres-'))
     try {
-      await own(this.folder)
+      await chownToServerUser(this.dir)
       await populate()
       this.port ||= await freePort()
       await this.start()
@@ -125,11 +125,11 @@ export class Postgres {
   }
 
   async initialize() {
-    const file = join(this.folder, 'password')
+    const file = join(this.dir, 'password')
     await writeFile(file, this.password, { mode: 0o600 })
-    await own(file)
+    await chownToServerUser(file)
     const authArgs = ['-U', 'postgres', '-A', 'scram-sha-256', `--pwfile=${file}`]
-    await runProgram('initdb', ['-D', this.data, ...authArgs, '-E', 'UTF8', '--locale=C', '--no-sync'], this.folder)
+    await runProgram('initdb', ['-D', this.dataDir, ...authArgs, '-E', 'UTF8', '--locale=C', '--no-sync'], this.dir)
   }
 
   /** Starts the server and resolves when it accepts queries. */
@@ -137,17 +137,17 @@ export class Postgres {
     const isReady = async () => {
       // Right after a kill, leftovers of the old server can make the new one fail to start, so spawn it again.
       if (this.#child === undefined) this.#spawn()
-      return (await this.query('SHOW data_directory'))[0].data_directory === this.data
+      return (await this.query('SHOW data_directory'))[0].data_directory === this.dataDir
     }
-    await poll('PostgreSQL accepts queries', isReady, START_MS).catch((error) => {
-      throw new Error(`${error.message}\n${readFileSync(join(this.folder, 'log'), 'utf8').slice(-2_000)}`, { cause: error.cause })
+    await poll('PostgreSQL accepts queries', isReady, START_TIMEOUT_MS).catch((error) => {
+      throw new Error(`${error.message}\n${readFileSync(join(this.dir, 'log'), 'utf8').slice(-2_000)}`, { cause: error.cause })
     })
   }
 
   /** Stops the server immediately, like a crash, and keeps its data. @param {'SIGQUIT' | 'SIGKILL'} [signal] */
   async stop(signal = 'SIGQUIT') {
     this.#child?.kill(signal)
-    const timer = setTimeout(() => this.#child?.kill('SIGKILL'), START_MS)
+    const timer = setTimeout(() => this.#child?.kill('SIGKILL'), START_TIMEOUT_MS)
     await this.#exited
     clearTimeout(timer)
   }
@@ -155,13 +155,13 @@ export class Postgres {
   /** Stops the server and removes its directory. */
   async dispose() {
     await this.stop()
-    await rm(this.folder, { recursive: true, force: true, maxRetries: 10 })
+    await rm(this.dir, { recursive: true, force: true, maxRetries: 10 })
   }
 
   /** Opens a connection, which the caller must close. @param {Parameters<Postgres['url']>[0]} [login] */
   async connect(login) {
     const { default: pg } = await import('pg')
-    const client = new pg.Client({ connectionString: this.url(login), connectionTimeoutMillis: START_MS, application_name: 'the test' })
+    const client = new pg.Client({ connectionString: this.url(login), connectionTimeoutMillis: START_TIMEOUT_MS, application_name: 'the test' })
     // A pending query rejects with the same error.
     client.on('error', () => {})
     await client.connect()
@@ -188,12 +188,12 @@ export class Postgres {
       '-c',
       `${name}=${value}`,
     ])
-    const log = openSync(join(this.folder, 'log'), 'a')
-    const args = ['-D', this.data, '-h', HOST, '-p', `${this.port}`, ...settings]
+    const log = openSync(join(this.dir, 'log'), 'a')
+    const args = ['-D', this.dataDir, '-h', HOST, '-p', `${this.port}`, ...settings]
     // A separate process group shields the server from Ctrl-C. Only this process or the watchdog stops it.
-    const child = spawn(findBinary('postgres'), args, { ...notRoot(), cwd: this.folder, stdio: ['ignore', log, log], detached: true })
+    const child = spawn(findBinary('postgres'), args, { ...getUnprivilegedUser(), cwd: this.dir, stdio: ['ignore', log, log], detached: true })
     closeSync(log)
-    const watchdog = child.pid === undefined ? undefined : guard(child.pid, this.folder)
+    const watchdog = child.pid === undefined ? undefined : spawnWatchdog(child.pid, this.dir)
     // The test run uses this pid file to find leaked processes.
     const pidFile = process.env.HALOCKSMITH_RUN_FOLDER && join(process.env.HALOCKSMITH_RUN_FOLDER, `postgres-${child.pid}.pid`)
     if (pidFile) writeFileSync(pidFile, `${child.pid}`)

@@ -77,13 +77,13 @@ export async function startRedis({ port, redis, ...options } = {}) {
 export async function freePort() {
   for (let attempt = 0; attempt < PORT_ATTEMPTS; attempt++) {
     const port = MIN_PORT + Math.floor(Math.random() * (MAX_PORT - MIN_PORT))
-    if (await isFree(port)) return port
+    if (await isPortFree(port)) return port
   }
   throw new Error(`no free port found between ${MIN_PORT} and ${MAX_PORT}`)
 }
 
 /** @returns {Promise<boolean>} whether this port of 127.0.0.1 can be bound now */
-export function isFree(/** @type {number} */ port) {
+export function isPortFree(/** @type {number} */ port) {
   const probe = createServer()
   return new Promise((resolve) => probe.once('error', () => resolve(false)).listen(port, HOST, () => probe.close(() => resolve(true))))
 }
@@ -92,7 +92,7 @@ export function isFree(/** @type {number} */ port) {
 export class RedisServer {
   host = HOST
   /** The working directory; empty after `stop()`. */
-  folder = ''
+  dir = ''
   alive = false
   #executable
   #args
@@ -126,7 +126,7 @@ export class RedisServer {
   /** Returns the server's output since its last start. */
   log() {
     try {
-      return readFileSync(join(this.folder, 'redis.log'), 'utf8')
+      return readFileSync(join(this.dir, 'redis.log'), 'utf8')
     } catch {
       return ''
     }
@@ -134,7 +134,7 @@ export class RedisServer {
 
   /** Starts the server, initially or after `kill`, and resolves when it accepts commands. */
   async start() {
-    this.folder ||= await mkdtemp(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'halocksmith-redis-'))
+    this.dir ||= await mkdtemp(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'halocksmith-redis-'))
     const deadline = performance.now() + TIMEOUT_MS
     this.#launch()
     try {
@@ -152,9 +152,9 @@ export class RedisServer {
   /** Kills the server, waits for it to exit and removes its directory. Idempotent. */
   async stop() {
     await this.kill('SIGKILL')
-    if (this.folder === '') return
-    await rm(this.folder, { recursive: true, force: true })
-    this.folder = ''
+    if (this.dir === '') return
+    await rm(this.dir, { recursive: true, force: true })
+    this.dir = ''
   }
 
   /**
@@ -194,7 +194,7 @@ export class RedisServer {
     if (keepData && this.alive) await this.#save()
     await this.kill('SIGKILL')
     for (const data of keepData ? [] : ['dump.rdb', 'appendonlydir', 'appendonly.aof']) {
-      await rm(join(this.folder, data), { recursive: true, force: true })
+      await rm(join(this.dir, data), { recursive: true, force: true })
     }
     this.#args = args
     await this.start()
@@ -225,12 +225,12 @@ export class RedisServer {
 
   #launch() {
     const settings = ['--port', `${this.port}`, '--bind', HOST, '--daemonize', 'no', '--save', '', '--appendonly', 'no']
-    settings.push('--repl-diskless-sync-delay', '0', '--dir', this.folder, '--pidfile', join(this.folder, 'redis.pid'))
+    settings.push('--repl-diskless-sync-delay', '0', '--dir', this.dir, '--pidfile', join(this.dir, 'redis.pid'))
     if (this.#password !== undefined) settings.push('--requirepass', this.#password)
-    const file = join(this.folder, 'redis.conf')
+    const file = join(this.dir, 'redis.conf')
     if (this.#config !== undefined && !existsSync(file)) writeFileSync(file, this.#config)
     const configArgs = this.#config === undefined ? [] : [file]
-    const log = openSync(join(this.folder, 'redis.log'), 'w')
+    const log = openSync(join(this.dir, 'redis.log'), 'w')
     const env = { ...process.env, ...this.#executable.env }
     // A separate process group shields the server from Ctrl-C. Only this process or the watchdog stops it.
     const child = spawn(this.#executable.path, [...configArgs, ...settings, ...this.#args], {
@@ -243,7 +243,7 @@ export class RedisServer {
     child.on('error', () => {})
     if (child.pid === undefined) return
     this.alive = true
-    const watchdog = guard(child.pid, this.folder)
+    const watchdog = spawnWatchdog(child.pid, this.dir)
     this.#exited = new Promise((resolve) => {
       child.once('exit', () => {
         this.alive = false
@@ -280,7 +280,7 @@ export class RedisServer {
  * @param {number} pid
  * @param {string} dir removed after `pid` is killed; may be empty
  */
-export function guard(pid, dir) {
+export function spawnWatchdog(pid, dir) {
   const watchdog = spawn('sh', ['-c', WATCHDOG_SCRIPT, 'watchdog', `${pid}`, dir], { stdio: ['pipe', 'ignore', 'ignore'], detached: true })
   watchdog.on('error', () => {})
   watchdog.unref()

@@ -1,6 +1,6 @@
 // @ts-check
 /** The lock implementations to measure. Each library is loaded only in the processes that measure it. */
-import { versionOf } from '../../scripts/own-packages.mjs'
+import { getInstalledVersion } from '../../scripts/nested-packages.mjs'
 import { BENCH_DIR } from '../harness/packages.mjs'
 
 /**
@@ -79,7 +79,7 @@ export async function getContenders(store) {
   const missing = []
   for (const [id, entry] of Object.entries(ENTRIES)) {
     if (entry.store !== undefined && entry.store !== store.name) continue
-    if (entry.packages?.some((name) => versionOf(name, BENCH_DIR) === undefined)) missing.push(entry.title)
+    if (entry.packages?.some((name) => getInstalledVersion(name, BENCH_DIR) === undefined)) missing.push(entry.title)
     else contenders.push({ ...entry, id, url: await store.createUrl(id) })
   }
   return { contenders, missing }

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { cpus, loadavg } from 'node:os'
 import { fileURLToPath } from 'node:url'
-import { versionOf, wantedPackages } from '../../scripts/own-packages.mjs'
+import { getInstalledVersion, getPinnedVersions } from '../../scripts/nested-packages.mjs'
 
 const ROOT = new URL('../../', import.meta.url)
 const { bin, exports } = JSON.parse(readFileSync(new URL('package.json', ROOT), 'utf8'))
@@ -22,8 +22,8 @@ export function entryPoint(subpath, condition = 'import') {
 }
 
 export function describeMachine() {
-  const libraries = Object.keys(wantedPackages(BENCH_DIR)).flatMap((name) => {
-    const version = versionOf(name, BENCH_DIR)
+  const libraries = Object.keys(getPinnedVersions(BENCH_DIR)).flatMap((name) => {
+    const version = getInstalledVersion(name, BENCH_DIR)
     return version === undefined ? [] : [`${name} ${version}`]
   })
   const machine = `${cpus().length} cores (${cpus()[0]?.model.trim()}, ${process.platform}), load ${loadavg()[0]?.toFixed(1)} at start`

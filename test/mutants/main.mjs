@@ -6,8 +6,8 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { installPackages } from '../../scripts/own-packages.mjs'
-import { describeResult, reportPage, scoreOf, scoreTable } from './report.mjs'
+import { installPackages } from '../../scripts/nested-packages.mjs'
+import { describeResult, reportPage, getScore, scoreTable } from './report.mjs'
 
 /** @typedef {import('./mutant.mjs').Result} Result */
 
@@ -66,6 +66,6 @@ for (const { file, id } of stale) console.log(`${file} has changed and mutant ${
 for (const result of unexplained) console.log(`survived without a reason in survivors.json: ${describeResult(result)}`)
 if (isUnfiltered && times === 1) writeFileSync(PAGE, reportPage(results, allIds.size, reasonFor))
 // The score of a partial sample is not meaningful, because a few equivalent mutants dominate it.
-const isScoreTooLow = isUnfiltered && times >= 1 && scoreOf(results) < MIN_SCORE
+const isScoreTooLow = isUnfiltered && times >= 1 && getScore(results) < MIN_SCORE
 // Always set the exit code, because the expected test failures have already made it nonzero.
 process.exitCode = stale.length + unexplained.length > 0 || isScoreTooLow ? 1 : 0

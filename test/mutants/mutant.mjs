@@ -28,7 +28,7 @@ import { createHash } from 'node:crypto'
  * @param {{ start: number, end: number, replacement: string, operator: string }} change offsets into `source`
  * @returns {Mutant}
  */
-export function mutantOf(file, source, { start, end, replacement, operator }) {
+export function createMutant(file, source, { start, end, replacement, operator }) {
   const from = source.lastIndexOf('\n', start - 1) + 1
   const until = source.indexOf('\n', end) < 0 ? source.length : source.indexOf('\n', end)
   const before = source.slice(from, until)
@@ -51,7 +51,7 @@ export function mutantOf(file, source, { start, end, replacement, operator }) {
  * @param {Mutant} mutant
  * @param {Selection} selection
  */
-export function isChosen({ id, file }, { share, only }) {
+export function isSampled({ id, file }, { share, only }) {
   if (only.includes(id)) return true
   const matchesFilter = only.length === 0 || only.some((prefix) => file.startsWith(prefix))
   return matchesFilter && Number.parseInt(id, 16) < share * 2 ** 32

@@ -7,7 +7,7 @@ import { dirname } from 'node:path'
 /** @typedef {(mutant: import('./mutant.mjs').Mutant) => string | undefined} ReasonFor */
 
 /** @param {readonly Result[]} results a timeout counts as killed */
-export function scoreOf(results) {
+export function getScore(results) {
   return results.length === 0 ? 1 : results.filter(({ outcome }) => outcome !== 'survived').length / results.length
 }
 
@@ -44,7 +44,7 @@ export function scoreTable(results) {
  */
 function formatRow(name, results) {
   const counts = ['killed', 'timeout', 'survived'].map((outcome) => results.filter((result) => result.outcome === outcome).length)
-  return `| ${[name, results.length, ...counts, `${(scoreOf(results) * 100).toFixed(1)} %`].join(' | ')} |`
+  return `| ${[name, results.length, ...counts, `${(getScore(results) * 100).toFixed(1)} %`].join(' | ')} |`
 }
 
 /**
@@ -66,7 +66,7 @@ export function reportPage(results, total, reasonFor) {
 
 A mutant is a copy of the code with one small injected bug. If no test fails, the tests would also miss that bug in a real change. Of
 ${total.toLocaleString('en')} possible mutants of the Lua scripts and the TypeScript core, a fixed sample of ${results.length} is tested. The tests kill
-${results.length - survivors.length} of them (${(scoreOf(results) * 100).toFixed(1)} %). \`test/mutants/README.md\` explains how to run more.
+${results.length - survivors.length} of them (${(getScore(results) * 100).toFixed(1)} %). \`test/mutants/README.md\` explains how to run more.
 
 ## Survivors
 

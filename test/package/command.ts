@@ -12,10 +12,10 @@ const DENO_FILE_FLAGS = ['--allow-read', '--allow-write']
 Object.assign(process.env, { DENO_DIR: join(dirname(inject('app')), 'deno-cache'), DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' })
 
 /** The executable and flags that run a program. */
-export function commandOf(runtime: Runtime, usesFiles: boolean): [string, ...string[]] {
+export function getRuntimeCommand(runtime: Runtime, usesFiles: boolean): [string, ...string[]] {
   const flags = { Bun: ['--no-install'], Deno: ['run', ...DENO_FLAGS, ...(usesFiles ? DENO_FILE_FLAGS : [])] }
   return [inject('runtimes')[runtime], ...(flags[runtime as keyof typeof flags] ?? [])]
 }
 
 /** Only Node.js 20 gets the SQLite driver that the README names. The other runtimes must work without it. */
-export const sqliteDriverOf = (runtime: Runtime): string[] => (runtime === 'Node.js 20' ? ['@photostructure/sqlite'] : [])
+export const getSqliteDriver = (runtime: Runtime): string[] => (runtime === 'Node.js 20' ? ['@photostructure/sqlite'] : [])

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, inject, test } from 'vitest'
-import { read } from '../tidy/tree.js'
+import { read } from '../tidy/project-files.js'
 import { run } from './run.js'
 
 const LIBRARY = /^(dist\/.*\.(js|cjs|mjs|d\.ts|d\.cts|d\.mts)|package\.json|LICENSE)$/

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { TestProject } from 'vitest/node'
-import { projectFiles } from '../tidy/tree.js'
+import { projectFiles } from '../tidy/project-files.js'
 import { npm, run } from './run.js'
 
 declare module 'vitest' {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, inject, test } from 'vitest'
-import { read } from '../tidy/tree.js'
+import { read } from '../tidy/project-files.js'
 import { run, runNode } from './run.js'
 
 // Lints the introductory examples in a TypeScript project with typescript-eslint's strictest rules. The project pins its own TypeScript,

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, inject, test } from 'vitest'
-import { read } from '../tidy/tree.js'
+import { read } from '../tidy/project-files.js'
 import { requireRedis } from './required-servers.js'
 import { run } from './run.js'
 

@@ -2,8 +2,8 @@ import { writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { beforeAll, describe, inject, test } from 'vitest'
-import { read } from '../tidy/tree.js'
-import { commandOf, RUNTIMES, sqliteDriverOf } from './command.js'
+import { read } from '../tidy/project-files.js'
+import { getRuntimeCommand, RUNTIMES, getSqliteDriver } from './command.js'
 import { createRepository, installApp } from './install.js'
 import { createProject } from './project.js'
 import { requireRedis } from './required-servers.js'
@@ -18,13 +18,13 @@ const [, example = ''] = /^```js.*\n([\s\S]*?)^```/m.exec(read('README.md')) ?? 
 
 function testPrograms(app: string): void {
   test.concurrent.for(RUNTIMES)("the README's first example runs on %s", async (runtime, { expect }) => {
-    const project = await createProject(app, sqliteDriverOf(runtime))
+    const project = await createProject(app, getSqliteDriver(runtime))
     await writeFile(join(project, 'first.mjs'), example)
-    expect(await run(project, ...commandOf(runtime, true), 'first.mjs')).toBe('Only one process at a time runs this.\n')
+    expect(await run(project, ...getRuntimeCommand(runtime, true), 'first.mjs')).toBe('Only one process at a time runs this.\n')
   })
 
   test.concurrent.for(RUNTIMES)('import and require give the same exports on %s', async (runtime, { expect }) => {
-    expect(await run(app, ...commandOf(runtime, true), 'exports.mjs')).toBe('done\n')
+    expect(await run(app, ...getRuntimeCommand(runtime, true), 'exports.mjs')).toBe('done\n')
   })
 }
 
@@ -42,6 +42,6 @@ describe('installed from a git URL', () => {
   testPrograms(app)
 
   test.for(['commonjs.cjs', 'module.mjs'])('%s runs', async (program, { expect }) => {
-    expect(await runWithEnv({ REDIS_URL: redis.url }, app, ...commandOf('Node.js 20', true), program)).toBe('done\n')
+    expect(await runWithEnv({ REDIS_URL: redis.url }, app, ...getRuntimeCommand('Node.js 20', true), program)).toBe('done\n')
   })
 })

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, describe, expect, inject, test, vi } from 'vitest'
 import { useRedis } from '../support/servers/redis.js'
-import { read } from '../tidy/tree.js'
+import { read } from '../tidy/project-files.js'
 import { runNode, userEnv } from './run.js'
 
 // Runs the documented testing examples against the packed package in each test runner.
@@ -20,11 +20,11 @@ interface Runner {
   readonly name: string
   /** The info string of this runner's code blocks in the guide. */
   readonly fence: string
-  readonly ending: string
+  readonly extension: string
   /** Adapts the store suite example, which is written for node:test, to this runner. */
   translate(example: string): string
   /** Ways to fake timers and other globals in this runner: the preamble, and the code that installs and restores the fake timers. */
-  readonly replaced: Readonly<Record<string, readonly [head: string, stop: string, goOn: string]>>
+  readonly fakeTimers: Readonly<Record<string, readonly [head: string, stop: string, goOn: string]>>
   run(file: string): Promise<RunResult>
 }
 
@@ -53,9 +53,9 @@ const RUNNERS: Runner[] = [
   {
     name: 'node:test',
     fence: 'js run',
-    ending: '.mjs',
+    extension: '.mjs',
     translate: (example) => example,
-    replaced: {
+    fakeTimers: {
       'mock.timers': [`import { mock, test } from 'node:test'\n${IMPORT}`, 'mock.timers.enable()', 'mock.timers.reset()'],
       sinon: [
         `import { test } from 'node:test'\nimport sinon from 'sinon'\n${IMPORT}`,
@@ -72,18 +72,18 @@ const RUNNERS: Runner[] = [
   {
     name: 'vitest',
     fence: 'js vitest',
-    ending: '.test.mjs',
+    extension: '.test.mjs',
     translate: (example) => adaptSuiteLoop(example.replace('node:test', 'vitest')),
-    replaced: { vi: [`import { test, vi } from 'vitest'\n${IMPORT}`, 'vi.useFakeTimers()', 'vi.useRealTimers()'] },
+    fakeTimers: { vi: [`import { test, vi } from 'vitest'\n${IMPORT}`, 'vi.useFakeTimers()', 'vi.useRealTimers()'] },
     run: async (file) => parseJsonReport(await captureOutput(inject('appWithTools'), vitest, 'run', '--reporter=json', file)),
   },
   {
     name: 'jest',
     fence: 'js jest',
-    ending: '.test.js',
+    extension: '.test.js',
     translate: (example) =>
       adaptSuiteLoop(example.replace(/^import .* 'node:test'\n/m, '')).replace(/^import (.*) from (.*)$/gm, 'const $1 = require($2)'),
-    replaced: {
+    fakeTimers: {
       jest: [REQUIRE, 'jest.useFakeTimers()', 'jest.useRealTimers()'],
       'jest in jsdom': [`/** @jest-${ENVIRONMENT} */\n${REQUIRE}`, 'jest.useFakeTimers()', 'jest.useRealTimers()'],
     },
@@ -94,7 +94,7 @@ const RUNNERS: Runner[] = [
 const redis = useRedis()
 afterEach(() => void vi.unstubAllEnvs())
 
-describe.each(RUNNERS)('$name', ({ fence, ending, translate, replaced, run }) => {
+describe.each(RUNNERS)('$name', ({ fence, extension: ending, translate, fakeTimers: replaced, run }) => {
   const runText = (name: string, text: string): Promise<RunResult> => {
     writeFileSync(join(inject('appWithTools'), `${name}${ending}`), text)
     return run(`${name}${ending}`)

@@ -1,6 +1,6 @@
 import { mkdtempSync } from 'node:fs'
 import { afterAll, beforeAll, describe, inject, type TestContext, test, vi } from 'vitest'
-import { commandOf, RUNTIMES, sqliteDriverOf } from './command.js'
+import { getRuntimeCommand, RUNTIMES, getSqliteDriver } from './command.js'
 import type { Runtime } from './install-runtimes.js'
 import { createProject } from './project.js'
 import { HOLDER_UPTIME_MS, Remote, WAIT_MS } from './remote.js'
@@ -15,14 +15,14 @@ const postgres = requirePostgres()
 const projects = new Map<Runtime, string>()
 
 beforeAll(async () => {
-  for (const runtime of RUNTIMES) projects.set(runtime, await createProject(inject('app'), ['pg', ...sqliteDriverOf(runtime)]))
+  for (const runtime of RUNTIMES) projects.set(runtime, await createProject(inject('app'), ['pg', ...getSqliteDriver(runtime)]))
 })
 
 const newFileUrl = (): string => `file:${mkdtempSync(`${inject('app')}-locks-`)}`
 
 function spawnRemote(runtime: Runtime, options: { url: string; renewInThread?: boolean }, context?: TestContext): Remote {
   const usesFiles = options.url.startsWith('file:') || options.renewInThread === true
-  const remote = new Remote(projects.get(runtime)!, commandOf(runtime, usesFiles), options)
+  const remote = new Remote(projects.get(runtime)!, getRuntimeCommand(runtime, usesFiles), options)
   context?.onTestFinished(() => remote.kill())
   return remote
 }

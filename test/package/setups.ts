@@ -23,7 +23,7 @@ export interface Program {
 
 export interface Setup extends Program {
   /** The second process, if it differs from the first. */
-  readonly beside?: Program
+  readonly peer?: Program
   /** Too slow for CI: runs with `--mode matrix`. */
   readonly matrix?: true
 }
@@ -114,20 +114,20 @@ const callbackRedis = (pinned: string, args: string): Program => ({
 export const SETUPS: Readonly<Record<string, Setup>> = {
   // First, so that the other rows run while the driver is compiled.
   'SQLite: better-sqlite3 12': BETTER_SQLITE,
-  'SQLite: better-sqlite3 12 with @photostructure/sqlite 1': { ...BETTER_SQLITE, beside: PREBUILT_SQLITE },
-  'SQLite: better-sqlite3 12 with node:sqlite': { ...BETTER_SQLITE, beside: sqlite('Node.js 24') },
+  'SQLite: better-sqlite3 12 with @photostructure/sqlite 1': { ...BETTER_SQLITE, peer: PREBUILT_SQLITE },
+  'SQLite: better-sqlite3 12 with node:sqlite': { ...BETTER_SQLITE, peer: sqlite('Node.js 24') },
   'SQLite: @photostructure/sqlite 1': PREBUILT_SQLITE,
   'SQLite: @photostructure/sqlite 2': sqlite('Node.js 22', {
     packages: ['photostructure-sqlite-2 as @photostructure/sqlite'],
     flags: ['--no-experimental-sqlite'],
   }),
-  'SQLite: Node.js 22 with Node.js 26': { ...sqlite('Node.js 22'), beside: sqlite('Node.js 26') },
-  'SQLite: Node.js with node --permission': { ...sqlite('Node.js 24'), beside: sqlite('Node.js 24', { flags: PERMISSIONS }) },
-  'SQLite: node --permission with Node.js': { ...sqlite('Node.js 24', { flags: PERMISSIONS }), beside: sqlite('Node.js 24') },
+  'SQLite: Node.js 22 with Node.js 26': { ...sqlite('Node.js 22'), peer: sqlite('Node.js 26') },
+  'SQLite: Node.js with node --permission': { ...sqlite('Node.js 24'), peer: sqlite('Node.js 24', { flags: PERMISSIONS }) },
+  'SQLite: node --permission with Node.js': { ...sqlite('Node.js 24', { flags: PERMISSIONS }), peer: sqlite('Node.js 24') },
 
   'PostgreSQL: Node.js 22 with Node.js 26': {
     ...pgUrl('postgresUrl', { runtime: 'Node.js 22' }),
-    beside: pgUrl('postgresUrl', { runtime: 'Node.js 26' }),
+    peer: pgUrl('postgresUrl', { runtime: 'Node.js 26' }),
   },
   'PostgreSQL: a URL with sslmode=verify-full': pgUrl('postgresTlsUrl'),
   'PostgreSQL: a pg Pool with a connection string': pgPool('{ connectionString: postgresUrl }'),
@@ -204,7 +204,7 @@ export const SETUPS: Readonly<Record<string, Setup>> = {
 
   'Redis: Node.js 22 with Node.js 26': {
     ...withOptions('{ url: redisUrl }', { runtime: 'Node.js 22' }),
-    beside: withOptions('{ url: redisUrl }', { runtime: 'Node.js 26' }),
+    peer: withOptions('{ url: redisUrl }', { runtime: 'Node.js 26' }),
   },
   'Redis: a URL with TLS and a password': withOptions(
     "{ url: 'rediss://default:secret@localhost:' + redisTlsPort, redis: { tls: { ca } } }",

@@ -1,7 +1,7 @@
 import { mkdtemp, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { inject, test } from 'vitest'
-import { commandOf } from './command.js'
+import { getRuntimeCommand } from './command.js'
 import { createProject } from './project.js'
 import { HOLDER_UPTIME_MS, Remote, WAIT_MS } from './remote.js'
 import { useSetupServers } from './setup-servers.js'
@@ -20,16 +20,16 @@ export function testSetups(tier: 'ci' | 'matrix'): void {
       const project = await createProject(inject('app'), packages)
       await writeFile(join(project, 'setup.mjs'), scope.join('') + code)
       return () => {
-        const remote = new Remote(project, [...commandOf(runtime, true), ...flags], './setup.mjs')
+        const remote = new Remote(project, [...getRuntimeCommand(runtime, true), ...flags], './setup.mjs')
         onTestFinished(() => remote.kill())
         return remote
       }
     }
     const spawnFirst = await prepare(setup)
-    const spawnSecond = setup.beside ? await prepare(setup.beside) : spawnFirst
+    const spawnSecond = setup.peer ? await prepare(setup.peer) : spawnFirst
 
     const first = spawnFirst()
-    if (setup.beside) await first.call('reachUptime', HOLDER_UPTIME_MS)
+    if (setup.peer) await first.call('reachUptime', HOLDER_UPTIME_MS)
     const token = await first.call('acquire', name, { waitMs: WAIT_MS })
     const second = spawnSecond()
     expect(await second.call('tryAcquire', name)).toBeNull()

@@ -1,4 +1,4 @@
-import { read } from '../tidy/tree.js'
+import { read } from '../tidy/project-files.js'
 
 const recipes = new Map(
   [...read('docs/recipes.md').matchAll(/^## (.*)\n[\s\S]*?^```js.*\n([\s\S]*?)^```/gm)].map(([, title, code]) => [title, code as string]),

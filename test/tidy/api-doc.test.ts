@@ -11,12 +11,12 @@ import { LOCKSMITH_OPTION_NAMES as LOCKSMITH_OPTIONS } from '../../src/options/l
 import * as store from '../../src/store/index.js'
 import * as clients from '../../src/store/redis/clients/index.js'
 import * as testing from '../../src/testing/index.js'
-import { filesIn, read } from './tree.js'
+import { listFiles, read } from './project-files.js'
 
 /** Checks that the docs list exactly the package's exports, options and defaults, members, errors, events and warnings. */
 
 const ERROR_CODE = /\bLOCK_[A-Z_]+\b/g
-const sources = filesIn('src', '.ts')
+const sources = listFiles('src', '.ts')
 
 /** Returns the distinct matches of the pattern's first capture group. */
 const captureAll = (text: string, pattern: RegExp): string[] => [

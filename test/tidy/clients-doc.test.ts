@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { CLIENTS, type Topology } from '../../scripts/client-matrix.mjs'
 import { CLUSTER_LIBRARIES, LIBRARIES, SENTINEL_LIBRARIES } from '../support/clients/libraries.js'
-import { read } from './tree.js'
+import { read } from './project-files.js'
 
 /** Checks that the client matrix, the table in docs/clients.md and the tested clients agree. */
 

@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
-import { deadLinks } from './links.js'
-import { projectFiles, read } from './tree.js'
+import { findDeadLinks } from './links.js'
+import { projectFiles, read } from './project-files.js'
 
 /** Checks the links from Markdown pages to other pages, tests and sources. */
 
@@ -10,13 +10,13 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 const pages = projectFiles().filter((file) => file.endsWith('.md'))
 
 test.each(pages)('%s has no dead links', (page) => {
-  expect(deadLinks(page, read(page), (path) => existsSync(`${root}/${path}`))).toEqual([])
+  expect(findDeadLinks(page, read(page), (path) => existsSync(`${root}/${path}`))).toEqual([])
 })
 
 describe('the check detects', () => {
   const text = '# A heading, `code` and all\n[a](#a-heading-code-and-all) [b](#none) [c](gone.md) [d](here.md) [e](https://host/)'
 
   test('missing files and anchors', () => {
-    expect(deadLinks('docs/page.md', text, (path) => path !== 'docs/gone.md')).toEqual(['#none', 'gone.md'])
+    expect(findDeadLinks('docs/page.md', text, (path) => path !== 'docs/gone.md')).toEqual(['#none', 'gone.md'])
   })
 })

@@ -1,6 +1,6 @@
 import { posix } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { read } from './tree.js'
+import { read } from './project-files.js'
 
 /** Checks that every export, and every member of an exported interface, has a docstring for editors to show. */
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { projectFiles, read } from './tree.js'
+import { projectFiles, read } from './project-files.js'
 
 // The character classes keep the patterns from matching this file.
 const FORBIDDEN: Record<string, RegExp> = {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { PAGE } from '../../src/dashboard/page.generated.js'
-import { read } from './tree.js'
+import { read } from './project-files.js'
 
 test('the generated dashboard module contains the page files unchanged', () => {
   expect(PAGE.size).toBeGreaterThan(5)

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { filesIn, importsOf, read } from './tree.js'
+import { listFiles, parseImports, read } from './project-files.js'
 
 /**
  * The layers of src/, from top to bottom. A part (a directory or a file) may import from itself and from lower layers, but not from higher
@@ -124,7 +124,7 @@ const relativeToSrc = (path: string): string => path.replace(/^src\//, '')
 /** Generated files contain only strings, which may look like imports. */
 const readCode = (file: string): string => (file.endsWith('.generated.ts') ? '' : read(file))
 const actual: Imports = Object.fromEntries(
-  filesIn('src', '.ts').map((file) => [relativeToSrc(file), importsOf(file, readCode(file)).map(relativeToSrc)]),
+  listFiles('src', '.ts').map((file) => [relativeToSrc(file), parseImports(file, readCode(file)).map(relativeToSrc)]),
 )
 
 test('files import only from lower layers', () => {
@@ -198,6 +198,6 @@ describe('the check detects', () => {
       /** import x from './x.js' */
       // import y from './y.js'`
     const expected = ['p/a.ts', 'b.ts', 'p/c.ts', 'p/d.ts', 'p/e.ts', 'p/f.ts', '@redis/client', 'node:fs']
-    expect(importsOf('p/q.ts', text)).toEqual(expected)
+    expect(parseImports('p/q.ts', text)).toEqual(expected)
   })
 })

@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import { read } from './tree.js'
+import { read } from './project-files.js'
 
 /** Converts a heading to its anchor: lowercase words joined by hyphens. */
 const toAnchor = (heading: string): string =>
@@ -13,7 +13,7 @@ const getAnchors = (text: string): string[] =>
   [...text.replace(/^```[\s\S]*?^```/gm, '').matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => toAnchor(heading))
 
 /** Returns the dead links of a page. External links are not checked. */
-export function deadLinks(page: string, text: string, exists: (path: string) => boolean): string[] {
+export function findDeadLinks(page: string, text: string, exists: (path: string) => boolean): string[] {
   const links = [...text.replace(/^```[\s\S]*?^```/gm, '').matchAll(/\]\(([^)\s]+)\)/g)].map(([, target = '']) => target)
   return links.filter((target) => {
     if (/^[a-z]+:/.test(target)) return false

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest'
 import { loadRuns, type Run, validateRuns } from '../../model/check.mjs'
-import { filesIn, read } from './tree.js'
+import { listFiles, read } from './project-files.js'
 
 /** Checks that the protocol models stay in sync with the code. `npm run check:model` runs Spin itself. */
 
 const LUA = 'src/store/redis/lua/'
 const page = read('model/README.md')
-const steps = filesIn('model', '.pml').map(read).join('\n')
+const steps = listFiles('model', '.pml').map(read).join('\n')
 const getCodeSpans = (text = ''): string[] => Array.from(text.matchAll(/`([^`]+)`/g), ([, code = '']) => code)
 
 /** Returns the cells of the table whose first column has this heading. */
@@ -38,7 +38,7 @@ function findGaps(text: string, scripts: Record<string, string>): string[] {
 }
 
 const scripts = Object.fromEntries(
-  filesIn(LUA, '.lua')
+  listFiles(LUA, '.lua')
     .map((path) => [path.slice(LUA.length), read(path)] as const)
     // This model does not cover halocksmith 2 locks or voter records.
     .filter(([file]) => /^(?:ops|fast-path|includes)\//.test(file)),
@@ -70,7 +70,7 @@ describe('model runs', () => {
 
   test('match the table on their page', async () => {
     const runs = await loadRuns()
-    const pages = filesIn('model', '.md').map(read)
+    const pages = listFiles('model', '.md').map(read)
     for (const model of new Set(runs.map((run) => run.model))) {
       const table = pages.flatMap((text) => text.split(`<!-- runs of ${model} -->`)[1]?.split('<!-- end of runs -->')[0] ?? [])
       expect(table, `one page with a table of ${model}`).toHaveLength(1)

@@ -4,8 +4,8 @@ import { posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { npm } from '../package/run.js'
-import { deadLinks } from './links.js'
-import { projectFiles, read } from './tree.js'
+import { findDeadLinks } from './links.js'
+import { projectFiles, read } from './project-files.js'
 
 // Tests the built package, loaded by name as an application would. scripts/check-types.mjs tests its types.
 
@@ -107,6 +107,6 @@ describe('the packed package', async () => {
   })
 
   test.each(pages)('has no dead links in %s', (page) => {
-    expect(deadLinks(page, read(page), (path) => packed.includes(path))).toEqual([])
+    expect(findDeadLinks(page, read(page), (path) => packed.includes(path))).toEqual([])
   })
 })

@@ -161,7 +161,7 @@ test('rejects a command that the ACL denies and keeps the connection open', asyn
 })
 
 test('connects over a Unix socket', async () => {
-  const path = join(redis.server.folder, 'redis.sock')
+  const path = join(redis.server.dir, 'redis.sock')
   await redis.server.restart({ args: ['--unixsocket', path] })
   const client = createBuiltinClient({ options: { socket: { path } }, label: path })
   clients.push(client)

@@ -48,7 +48,7 @@ const TRANSIENT_ERRORS: readonly TransientError[] = [
       await setConfig(fixture, 'save', '3600 1')
       await setConfig(fixture, 'stop-writes-on-bgsave-error', 'yes')
       // A directory at the dump file's path makes the save fail.
-      mkdirSync(join(fixture.server.folder, 'dump.rdb'), { recursive: true })
+      mkdirSync(join(fixture.server.dir, 'dump.rdb'), { recursive: true })
       await fixture.redis.command('BGSAVE')
       await fixture.eventually(async () =>
         expect(await fixture.redis.command('INFO', 'persistence')).toContain('rdb_last_bgsave_status:err'),

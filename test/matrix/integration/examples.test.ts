@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { type Program, usePrograms } from '../../support/processes/programs.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
-import { read } from '../../tidy/tree.js'
+import { read } from '../../tidy/project-files.js'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const redis = useRedis()

@@ -15,7 +15,7 @@ type Scripts = Readonly<Record<'batch' | 'markVoter' | 'setnx', string>>
 
 declare module 'vitest' {
   interface TaskMeta {
-    noticedBy?: string
+    killedBy?: string
   }
 }
 
@@ -47,7 +47,7 @@ test.concurrent.for(mutants.map(({ id, scripts }) => [id, scripts] as const))('%
   try {
     // The out-of-memory cases would break other cases that run concurrently on the same server.
     const suite = redisStoreSuite(redis).filter(({ name }) => !name.startsWith('full memory:'))
-    task.meta.noticedBy = await findKillingCase(suite, scripts)
+    task.meta.killedBy = await findKillingCase(suite, scripts)
   } finally {
     await redis.server.kill()
   }

@@ -2,7 +2,7 @@
 /** Generates the mutants of a Lua file. Each operator models a common programming mistake. */
 
 import luaparse from 'luaparse'
-import { mutantOf } from '../mutant.mjs'
+import { createMutant } from '../mutant.mjs'
 
 /** @typedef {import('../mutant.mjs').Mutant} Mutant */
 /** @typedef {{ type: string, range: [number, number], [property: string]: any }} Node */
@@ -34,12 +34,12 @@ const SWAPPED = /** @type {Record<string, string>} */ ({
  * @param {string} source
  * @returns {LuaMutant[]}
  */
-export function mutantsOf(file, source) {
+export function generateMutants(file, source) {
   /** @type {Change[]} */
   const changes = []
   visit(/** @type {any} */ (luaparse.parse(source, { luaVersion: '5.1', ranges: true, comments: false })), source, changes)
   return changes.map((change) => ({
-    mutant: mutantOf(file, source, change),
+    mutant: createMutant(file, source, change),
     text: source.slice(0, change.start) + change.replacement + source.slice(change.end),
   }))
 }

@@ -6,10 +6,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { generate } from '../../../scripts/generate-lua.mjs'
-import { isChosen } from '../mutant.mjs'
-import { mutantsOf } from './mutate.mjs'
-import { openTests } from './runner.mjs'
-import { CONFORMANCE, testsOf } from './tests.mjs'
+import { isSampled } from '../mutant.mjs'
+import { generateMutants } from './mutate.mjs'
+import { createTestRunner } from './runner.mjs'
+import { CONFORMANCE, getTests } from './tests.mjs'
 
 /** @typedef {import('../mutant.mjs').Result} Result */
 /** @typedef {import('../mutant.mjs').Mutant} Mutant */
@@ -28,8 +28,8 @@ export function luaMutants(selection) {
   return files
     .filter((path) => path.endsWith('.lua'))
     .sort()
-    .flatMap((path) => mutantsOf(LUA + path, readFileSync(join(PROJECT, LUA, path), 'utf8')))
-    .filter(({ mutant }) => isChosen(mutant, selection))
+    .flatMap((path) => generateMutants(LUA + path, readFileSync(join(PROJECT, LUA, path), 'utf8')))
+    .filter(({ mutant }) => isSampled(mutant, selection))
 }
 
 /**
@@ -43,17 +43,17 @@ export async function runLuaMutants(mutants, report, isExpectedSurvivor) {
   const original = await generateScripts()
   const jobs = await Promise.all(
     mutants.map(async ({ mutant, text }) => {
-      const tests = testsOf(mutant.file.slice(LUA.length))
+      const tests = getTests(mutant.file.slice(LUA.length))
       return { mutant, id: mutant.id, scripts: await generateScripts(mutant, text), tests }
     }),
   )
-  const tests = await openTests(original)
+  const tests = await createTestRunner(original)
   try {
     const inSuite = jobs.filter((job) => job.tests.includes(CONFORMANCE))
     const killed = await tests.conformance(inSuite, ({ mutant }, by) => report({ mutant, outcome: 'killed', by }))
     for (const job of jobs.filter((candidate) => !killed.has(candidate))) {
       const files = job.tests.filter((file) => file !== CONFORMANCE)
-      let by = await tests.firstNotice(files, job.scripts)
+      let by = await tests.findKillingTest(files, job.scripts)
       // On a busy machine a timing-sensitive case can miss a mutant, so retry unexpected survivors once.
       if (by === undefined && inSuite.includes(job) && !isExpectedSurvivor(job.mutant)) {
         await tests.conformance([job], (_, name) => {

@@ -22,7 +22,7 @@ export const { batch, markVoter, setnx } = JSON.parse(readFileSync(process.env.H
 `
 
 /** @param {Scripts} original the unmodified scripts */
-export async function openTests(original) {
+export async function createTestRunner(original) {
   const dir = mkdtempSync(join(tmpdir(), 'halocksmith-mutants-'))
   const scriptsFile = join(dir, 'scripts.json')
   const mutantsFile = join(dir, 'mutants.json')
@@ -94,7 +94,7 @@ export async function openTests(original) {
       onResult = (testCase) => {
         count += 1
         const job = jobs.find(({ id }) => id === testCase.name)
-        const killedBy = testCase.meta().noticedBy
+        const killedBy = testCase.meta().killedBy
         if (!job || killedBy === undefined) return
         killed.add(job)
         report(job, killedBy)
@@ -111,7 +111,7 @@ export async function openTests(original) {
      * @param {readonly string[]} files
      * @param {Scripts} scripts
      */
-    async firstNotice(files, scripts) {
+    async findKillingTest(files, scripts) {
       for (const file of files) {
         const failure = await runWithScripts(file, scripts)
         if (failure && !(await runWithScripts(file, original))) return `${file}: ${failure}`

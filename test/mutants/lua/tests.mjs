@@ -25,6 +25,6 @@ const TESTS = [
 ]
 
 /** @param {string} path relative to lua/ */
-export function testsOf(path) {
+export function getTests(path) {
   return TESTS.find(([prefix]) => path.startsWith(prefix))?.[1] ?? []
 }

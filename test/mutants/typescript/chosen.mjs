@@ -3,8 +3,8 @@
 
 import { readFileSync } from 'node:fs'
 import { declareFactoryPlugin, PluginKind } from '@stryker-mutator/api/plugin'
-import { isChosen } from '../mutant.mjs'
-import { mutantOfStryker } from './translate.mjs'
+import { isSampled } from '../mutant.mjs'
+import { fromStrykerMutant } from './translate.mjs'
 
 /** @typedef {import('./translate.mjs').StrykerMutant} StrykerMutant */
 
@@ -24,7 +24,7 @@ function createChecker({ selection }) {
         mutants.map((mutant) => {
           const source = sources.get(mutant.fileName) ?? readFileSync(mutant.fileName, 'utf8')
           sources.set(mutant.fileName, source)
-          const chosen = isChosen(mutantOfStryker(mutant, source), selection)
+          const chosen = isSampled(fromStrykerMutant(mutant, source), selection)
           return [mutant.id, chosen ? { status: 'passed' } : { status: 'compileError', reason: 'not chosen' }]
         }),
       )

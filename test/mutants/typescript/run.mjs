@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Stryker } from '@stryker-mutator/core'
-import { mutantOfStryker } from './translate.mjs'
+import { fromStrykerMutant } from './translate.mjs'
 
 /** The code that decides which claims wait, which hold the lock, and for how long. */
 const CORE = [
@@ -81,7 +81,7 @@ async function run(selection, bail) {
   const results = []
   const all = (await stryker.runMutationTest()).map(({ status, killedBy, ...strykerMutant }) => {
     const location = { start: toZeroBased(strykerMutant.location.start), end: toZeroBased(strykerMutant.location.end) }
-    const mutant = mutantOfStryker({ ...strykerMutant, location }, readFileSync(strykerMutant.fileName, 'utf8'))
+    const mutant = fromStrykerMutant({ ...strykerMutant, location }, readFileSync(strykerMutant.fileName, 'utf8'))
     const outcome = OUTCOMES[status]
     if (outcome !== undefined) results.push({ mutant, outcome, by: killedBy?.[0] })
     return mutant

@@ -1,6 +1,6 @@
 // @ts-check
 import { relative } from 'node:path'
-import { mutantOf } from '../mutant.mjs'
+import { createMutant } from '../mutant.mjs'
 
 /** @typedef {{ line: number, column: number }} Position zero-based */
 
@@ -21,10 +21,10 @@ import { mutantOf } from '../mutant.mjs'
  * @param {StrykerMutant} mutant
  * @param {string} source the contents of the mutant's file
  */
-export function mutantOfStryker({ fileName, location, replacement, mutatorName }, source) {
+export function fromStrykerMutant({ fileName, location, replacement, mutatorName }, source) {
   const lines = source.split('\n')
   /** @param {Position} position */
   const toOffset = ({ line, column }) => lines.slice(0, line).reduce((sum, text) => sum + text.length + 1, column)
   const file = relative(process.cwd(), fileName).replaceAll('\\', '/')
-  return mutantOf(file, source, { start: toOffset(location.start), end: toOffset(location.end), replacement, operator: mutatorName })
+  return createMutant(file, source, { start: toOffset(location.start), end: toOffset(location.end), replacement, operator: mutatorName })
 }

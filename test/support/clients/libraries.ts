@@ -213,7 +213,7 @@ function createLibrary<T extends Topology>(
 ): Library<Addresses[T]> {
   const connect = CONNECTORS[id]?.[topology]
   if (connect === undefined) throw new Error(`no connect function for ${id} on topology ${topology}`)
-  const [firstUnsupportedMajor, reason] = support.notOnNode?.split(': ') ?? []
+  const [firstUnsupportedMajor, reason] = support.unsupportedSinceNode?.split(': ') ?? []
   const skip = firstUnsupportedMajor !== undefined && nodeMajor >= Number(firstUnsupportedMajor) ? reason : undefined
   const module = getModuleName(id)
   return { ...support, name: id + (variant && `, ${variant}`), clientId: id, skip, connect: (address) => connect(module, address, options) }

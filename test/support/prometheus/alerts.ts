@@ -1,6 +1,6 @@
 /** Evaluates the example Prometheus alerting rules. */
 
-import { read } from '../../tidy/tree.js'
+import { read } from '../../tidy/project-files.js'
 import { evaluateQuery, type Series } from './promtool.js'
 import { generateSeries, type SimulatedApp } from './series.js'
 

@@ -7,7 +7,7 @@ import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { afterEach, beforeEach } from 'vitest'
-import { freePort, guard } from '../../../scripts/redis-server.mjs'
+import { freePort, spawnWatchdog } from '../../../scripts/redis-server.mjs'
 import { until } from '../util/until.js'
 import { tlsFile } from './tls.js'
 
@@ -53,7 +53,7 @@ export function useNginx(): (blocks: string, options?: NginxOptions) => Promise<
     let stderr = ''
     child.stderr.on('data', (chunk) => (stderr += chunk))
     const exited = new Promise((resolve) => child.once('exit', resolve))
-    const watchdog = guard(child.pid as number, dir)
+    const watchdog = spawnWatchdog(child.pid as number, dir)
     cleanups.push(async () => {
       // SIGTERM also stops the workers.
       child.kill('SIGTERM')

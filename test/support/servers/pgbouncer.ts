@@ -3,8 +3,8 @@ import { closeSync, existsSync, openSync, readFileSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
-import { HOST, notRoot, own } from '../../../scripts/postgres-server.mjs'
-import { freePort, guard } from '../../../scripts/redis-server.mjs'
+import { HOST, getUnprivilegedUser, chownToServerUser } from '../../../scripts/postgres-server.mjs'
+import { freePort, spawnWatchdog } from '../../../scripts/redis-server.mjs'
 import { until } from '../util/until.js'
 import { PASSWORD, type PostgresServer } from './postgres-server.js'
 
@@ -55,12 +55,12 @@ default_pool_size = ${poolSize}
 max_client_conn = 1000
 `,
   )
-  for (const path of [dir, users, settings]) await own(path)
+  for (const path of [dir, users, settings]) await chownToServerUser(path)
   const output = openSync(log, 'a')
-  const child = spawn(program, [settings], { ...notRoot(), cwd: dir, stdio: ['ignore', output, output] })
+  const child = spawn(program, [settings], { ...getUnprivilegedUser(), cwd: dir, stdio: ['ignore', output, output] })
   closeSync(output)
   const exited = new Promise((resolve) => child.once('exit', resolve))
-  const watchdog = guard(child.pid as number, dir)
+  const watchdog = spawnWatchdog(child.pid as number, dir)
   const close = async () => {
     child.kill('SIGKILL')
     await exited

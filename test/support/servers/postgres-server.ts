@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { copyFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { HOST, own, Postgres, runProgram, START_MS } from '../../../scripts/postgres-server.mjs'
-import { isFree } from '../../../scripts/redis-server.mjs'
+import { HOST, chownToServerUser, Postgres, runProgram, START_TIMEOUT_MS } from '../../../scripts/postgres-server.mjs'
+import { isPortFree } from '../../../scripts/redis-server.mjs'
 import { isAlive } from '../../../src/cli/process/proc.js'
 import { getDescendants } from '../../../src/cli/process/watchdog.js'
 import { until } from '../util/until.js'
@@ -38,7 +38,7 @@ export class PostgresServer extends Postgres {
 
   /** Starts a streaming replica of this server. If `synchronous`, every later commit also reaches the replica. */
   async startReplica({ synchronous = false, ...options }: ServerOptions & { synchronous?: boolean } = {}): Promise<PostgresServer> {
-    const replica = await PostgresServer.launch(options, async ({ folder: dir, data }) => {
+    const replica = await PostgresServer.launch(options, async ({ dir: dir, dataDir: data }) => {
       const connectionArgs = ['-h', HOST, '-p', `${this.port}`, '-U', 'postgres']
       await runProgram('pg_basebackup', ['-D', data, ...connectionArgs, '-R', '-c', 'fast', '--no-sync'], dir, {
         PGPASSWORD: PASSWORD,
@@ -49,7 +49,7 @@ export class PostgresServer extends Postgres {
     const expectedState = synchronous ? 'sync' : 'async'
     await until(async () => (await this.query('SELECT sync_state FROM pg_stat_replication'))[0]?.sync_state === expectedState, {
       description: `the replica is streaming (${expectedState})`,
-      timeoutMs: START_MS,
+      timeoutMs: START_TIMEOUT_MS,
     })
     // Commits wait for the replica only once the checkpointer has read the new setting.
     if (synchronous) await this.query('CHECKPOINT')
@@ -61,9 +61,9 @@ export class PostgresServer extends Postgres {
     const server = new PostgresServer({ fsync: 'off', ...settings }, PASSWORD)
     return server.create(async () => {
       await populate(server)
-      if (tls) server.settings = { ...(await tlsSettings(server.folder)), ...server.settings }
+      if (tls) server.settings = { ...(await tlsSettings(server.dir)), ...server.settings }
       server.port = await withReservedPort(async (port) => {
-        if (await isFree(port)) return port
+        if (await isPortFree(port)) return port
         throw Object.assign(new Error(`port ${port} is taken`), { code: 'EADDRINUSE' })
       })
     })
@@ -79,12 +79,12 @@ export class PostgresServer extends Postgres {
     // After SIGQUIT, the postmaster waits for its children. After SIGKILL, they keep responding until they notice that it has died.
     const orphans = signal === 'SIGKILL' && pid !== undefined ? getDescendants(pid) : []
     await super.stop(signal)
-    await until(() => !orphans.some(isAlive), { description: 'all PostgreSQL processes have exited', timeoutMs: START_MS })
+    await until(() => !orphans.some(isAlive), { description: 'all PostgreSQL processes have exited', timeoutMs: START_TIMEOUT_MS })
   }
 
   /** Promotes a replica whose primary is down, so that it accepts writes. */
   async promote(): Promise<void> {
-    await runProgram('pg_ctl', ['promote', '-D', this.data, '-w', '-t', '60'], this.folder)
+    await runProgram('pg_ctl', ['promote', '-D', this.dataDir, '-w', '-t', '60'], this.dir)
   }
 }
 
@@ -93,6 +93,6 @@ async function tlsSettings(dir: string): Promise<Settings> {
   const [cert, key] = [join(dir, 'server.pem'), join(dir, 'server.key')]
   await copyFile(tlsFile('server.pem'), cert)
   await writeFile(key, readFileSync(tlsFile('server.key')), { mode: 0o600 })
-  for (const file of [cert, key]) await own(file)
+  for (const file of [cert, key]) await chownToServerUser(file)
   return { ssl: 'on', ssl_cert_file: cert, ssl_key_file: key }
 }

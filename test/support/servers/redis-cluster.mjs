@@ -5,7 +5,7 @@
  */
 import { poll } from '../../../scripts/poll.mjs'
 import { processState } from '../../../scripts/processes.mjs'
-import { freePort, isFree, RedisServer, startRedis } from '../../../scripts/redis-server.mjs'
+import { freePort, isPortFree, RedisServer, startRedis } from '../../../scripts/redis-server.mjs'
 
 /**
  * @typedef {object} ClusterOptions
@@ -53,7 +53,7 @@ async function startNode(/** @type {readonly string[]} */ args, /** @type {Clust
   for (let attempt = 1; ; attempt++) {
     const port = await freePort()
     try {
-      if (port > MAX_PORT || !(await isFree(port + BUS_PORT_OFFSET))) throw Object.assign(new Error('taken'), { code: 'EADDRINUSE' })
+      if (port > MAX_PORT || !(await isPortFree(port + BUS_PORT_OFFSET))) throw Object.assign(new Error('taken'), { code: 'EADDRINUSE' })
       return await startRedis({ port, args, redis })
     } catch (error) {
       if (/** @type {NodeJS.ErrnoException} */ (error).code !== 'EADDRINUSE' || attempt === MAX_ATTEMPTS) throw error

@@ -7,7 +7,7 @@ import { Metrics } from '../../../support/opentelemetry.js'
 import { ALERTS, type AlertScenario, getFiredAlerts, withUnits } from '../../../support/prometheus/alerts.js'
 import { checkRules, usePromtool } from '../../../support/prometheus/promtool.js'
 import { until } from '../../../support/util/until.js'
-import { read } from '../../../tidy/tree.js'
+import { read } from '../../../tidy/project-files.js'
 
 /** Each alert fires in the situation that it is meant for. test/matrix covers normal workloads, where no alert may fire. */
 

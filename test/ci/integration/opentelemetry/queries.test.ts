@@ -6,7 +6,7 @@ import { getRejection } from '../../../support/locksmiths.js'
 import { Metrics } from '../../../support/opentelemetry.js'
 import { ALERTS } from '../../../support/prometheus/alerts.js'
 import { until } from '../../../support/util/until.js'
-import { read } from '../../../tidy/tree.js'
+import { read } from '../../../tidy/project-files.js'
 
 /** The Grafana dashboard, the alerts and the tables in docs/monitoring.md use the names that Prometheus receives. */
 

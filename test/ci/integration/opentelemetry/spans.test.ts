@@ -8,7 +8,7 @@ import { expectedServerWaiters } from '../../../support/mode.mjs'
 import { Metrics, useTracing } from '../../../support/opentelemetry.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { until } from '../../../support/util/until.js'
-import { read } from '../../../tidy/tree.js'
+import { read } from '../../../tidy/project-files.js'
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)

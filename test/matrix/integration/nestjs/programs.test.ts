@@ -9,7 +9,7 @@ import { runNode } from '../../../package/run.js'
 import { compile, linkPackages, NEST_DECORATORS } from '../../../support/nestjs/project.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { until } from '../../../support/util/until.js'
-import { read } from '../../../tidy/tree.js'
+import { read } from '../../../tidy/project-files.js'
 
 // TypeScript programs, compiled and run as users would.
 

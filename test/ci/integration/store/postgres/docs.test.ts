@@ -2,7 +2,7 @@ import { beforeEach, expect, test } from 'vitest'
 import { createLocksmith } from '../../../../../src/index.js'
 import type { PostgresOptions } from '../../../../../src/store/postgres/options.js'
 import { usePostgres } from '../../../../support/servers/postgres.js'
-import { read } from '../../../../tidy/tree.js'
+import { read } from '../../../../tidy/project-files.js'
 
 /** Runs the statements in docs/postgres.md verbatim: they are enough for a role with no other privileges to acquire locks. */
 

@@ -49,7 +49,7 @@ test.each(Object.keys(FORMS))('%s', async (form) => {
 describe('a Unix socket', () => {
   let path: string
   beforeEach(async () => {
-    path = join(redis.server.folder, 'redis.sock')
+    path = join(redis.server.dir, 'redis.sock')
     await redis.server.restart({ args: ['--unixsocket', path] })
   })
 

@@ -11,7 +11,7 @@ import { join } from 'node:path'
  * @param {(line: string) => void} log
  */
 export function installPackages(dir, log) {
-  const stale = Object.entries(wantedPackages(dir)).filter(([name, version]) => versionOf(name, dir) !== version)
+  const stale = Object.entries(getPinnedVersions(dir)).filter(([name, version]) => getInstalledVersion(name, dir) !== version)
   if (stale.length === 0) return true
   log(`npm ci --prefix ${dir}: ${stale.map(([name, version]) => `${name} ${version}`).join(', ')}`)
   const { status, stderr, error } = spawnSync('npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error', '--prefix', dir], {
@@ -30,7 +30,7 @@ export function installPackages(dir, log) {
  * @param {string} dir only this directory is searched, because a parent may have another version of the package
  * @returns {string | undefined} undefined if the package is not installed
  */
-export function versionOf(name, dir) {
+export function getInstalledVersion(name, dir) {
   // Module resolution would fail for a package that does not export its package.json.
   const file = join(dir, 'node_modules', name, 'package.json')
   // npm also accepts versions with a leading v.
@@ -41,6 +41,6 @@ export function versionOf(name, dir) {
  * @param {string} dir
  * @returns {Record<string, string>} the directory's dependencies and their pinned versions
  */
-export function wantedPackages(dir) {
+export function getPinnedVersions(dir) {
   return JSON.parse(readFileSync(join(dir, 'package.json'), 'utf8')).devDependencies
 }

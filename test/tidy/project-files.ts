@@ -9,7 +9,7 @@ const root = join(dirname(fileURLToPath(import.meta.url)), '../..')
 export const read = (path: string): string => readFileSync(join(root, path), 'utf8')
 
 /** Recursively lists the files in a directory that end with `suffix`. */
-export const filesIn = (dir: string, suffix: string): string[] =>
+export const listFiles = (dir: string, suffix: string): string[] =>
   readdirSync(join(root, dir), { recursive: true, encoding: 'utf8' })
     .map((path) => posix.join(dir, path.replaceAll('\\', '/')))
     .filter((path) => path.endsWith(suffix))
@@ -22,7 +22,7 @@ export const projectFiles = (): string[] =>
     .filter((path) => path !== '' && existsSync(join(root, path)))
 
 /** Returns a module's imports in any syntax, including type imports: project paths for relative imports, specifiers for packages. */
-export function importsOf(path: string, text: string): string[] {
+export function parseImports(path: string, text: string): string[] {
   const code = text.replace(/\/\*[\s\S]*?\*\//g, '').replace(/^\s*\/\/.*$/gm, '')
   const specifiers = [...code.matchAll(/\b(?:from|import|require)\s*\(?\s*(['"])(.+?)\1/g)].map((match) => match[2] as string)
   return specifiers.map((specifier) =>

@@ -7,6 +7,6 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
  * @param {string} file
  * @param {string} text
  */
-export function writeIfNew(file, text) {
+export function writeIfChanged(file, text) {
   if (!existsSync(file) || readFileSync(file, 'utf8') !== text) writeFileSync(file, text)
 }
