@@ -1,4 +1,4 @@
-/** The commands as data: how they are called, and what they do. The code of each is loaded when it is used. */
+/** The table of CLI subcommands: usage, options and help text. Each implementation is loaded on demand. */
 
 import type { Locksmith } from '../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../options/locksmith.js'
@@ -12,27 +12,27 @@ export interface CommandSpec {
   readonly load: () => Promise<CommandHandler>
 }
 
-/** The code of a command. */
+/** The implementation of a subcommand. */
 export interface CommandHandler {
-  /** Checks the arguments before a server is asked. @throws UsageError */
+  /** Validates the arguments before the store is contacted. @throws UsageError */
   validate(parsed: ParsedArgs): unknown
   execute(locksmith: Locksmith, parsed: ParsedArgs, options: LocksmithOptions): Promise<CliResult>
 }
 
 const JSON_OUTPUT: OptionSpec = { type: 'boolean', help: 'print JSON, for programs' }
 
-/** How to ask for a lock. `also` has the names that `flock` uses. */
-const CLAIM: OptionSpecs = {
+/** Options for acquiring a lock. The aliases are those of flock(1). */
+const ACQUIRE_OPTIONS: OptionSpecs = {
   wait: { type: 'string', aliases: ['w', 'timeout'], valueName: 'TIME', help: 'wait at most so long (default: no limit)' },
   'no-wait': { type: 'boolean', aliases: ['n', 'nb', 'nonblock'], help: 'do not wait' },
   'conflict-exit-code': { type: 'string', aliases: ['E'], valueName: 'N', help: 'the exit code if the lock is busy (default 1)' },
   shared: { type: 'boolean', aliases: ['s'], help: 'share the lock with all who say --shared' },
-  // For lines that were written for `flock`: a lock is exclusive anyway.
+  // A no-op, accepted for compatibility with flock(1): locks are exclusive by default.
   exclusive: { type: 'boolean', aliases: ['x', 'e'] },
   slots: { type: 'string', valueName: 'N', help: 'let N hold it at a time, if all say so' },
   verbose: { type: 'boolean' },
 }
-const LEASE: OptionSpecs = {
+const LEASE_OPTIONS: OptionSpecs = {
   ttl: { type: 'string', valueName: 'TIME', help: 'go on so long without a renewal (default 30s)' },
   grace: { type: 'string', valueName: 'TIME', help: 'time to end before a loss (default 10s)' },
 }
@@ -42,37 +42,34 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
     usage: 'run [options] NAME -- COMMAND …',
     help: 'run a command under a lock',
     options: {
-      ...CLAIM,
+      ...ACQUIRE_OPTIONS,
       command: { type: 'string', aliases: ['c'], valueName: 'TEXT', help: 'let a shell run this, in place of -- COMMAND …' },
       once: { type: 'boolean', help: 'skip it if it runs elsewhere, or did in --keep' },
       every: { type: 'string', valueName: 'TIME', help: 'run it once in so long, on one machine that can' },
       keep: { type: 'string', valueName: 'TIME', help: 'with --once: count a success so long' },
       lead: { type: 'boolean', help: 'after a loss, wait for the lock and start again' },
-      ...LEASE,
+      ...LEASE_OPTIONS,
     },
     load: async () => {
-      const [{ parseRunArgs: readPlan }, { runCommand: run }, { withVerboseOutput: verbose }] = await Promise.all([
+      const [{ parseRunArgs }, { runCommand }, { withVerboseOutput }] = await Promise.all([
         import('./args/run-args.js'),
         import('./commands/run.js'),
         import('./output/verbose.js'),
       ])
-      return { validate: readPlan, execute: verbose(run) }
+      return { validate: parseRunArgs, execute: withVerboseOutput(runCommand) }
     },
   },
   hold: {
     usage: 'hold [options] NAME',
     help: 'lock until the script that calls it ends',
     options: {
-      ...CLAIM,
+      ...ACQUIRE_OPTIONS,
       pid: { type: 'string', valueName: 'N', help: 'until this process ends' },
-      ...LEASE,
+      ...LEASE_OPTIONS,
     },
     load: async () => {
-      const [{ parseHoldArgs: readHold }, { holdCommand: hold }] = await Promise.all([
-        import('./args/run-args.js'),
-        import('./commands/hold.js'),
-      ])
-      return byName({ validate: readHold, execute: hold })
+      const [{ parseHoldArgs }, { holdCommand }] = await Promise.all([import('./args/run-args.js'), import('./commands/hold.js')])
+      return withRestAsPositionals({ validate: parseHoldArgs, execute: holdCommand })
     },
   },
   ls: {
@@ -80,8 +77,8 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
     help: 'list locks, their holders and waiters',
     options: { json: JSON_OUTPUT },
     load: async () => {
-      const { validatePrefixArg: checkPrefix, listCommand: list } = await import('./commands/list.js')
-      return byName({ validate: checkPrefix, execute: list })
+      const { validatePrefixArg, listCommand } = await import('./commands/list.js')
+      return withRestAsPositionals({ validate: validatePrefixArg, execute: listCommand })
     },
   },
   show: {
@@ -89,8 +86,8 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
     help: 'show the holders and waiters of one lock',
     options: { json: JSON_OUTPUT },
     load: async () => {
-      const { validateNameArg: checkName, showCommand: show } = await import('./commands/list.js')
-      return byName({ validate: checkName, execute: show })
+      const { validateNameArg, showCommand } = await import('./commands/list.js')
+      return withRestAsPositionals({ validate: validateNameArg, execute: showCommand })
     },
   },
   top: {
@@ -98,11 +95,8 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
     help: 'the same as ls, live, most waiters first',
     options: {},
     load: async () => {
-      const [{ validatePrefixArg: checkPrefix }, { topCommand: top }] = await Promise.all([
-        import('./commands/list.js'),
-        import('./commands/top.js'),
-      ])
-      return byName({ validate: checkPrefix, execute: top })
+      const [{ validatePrefixArg }, { topCommand }] = await Promise.all([import('./commands/list.js'), import('./commands/top.js')])
+      return withRestAsPositionals({ validate: validatePrefixArg, execute: topCommand })
     },
   },
   dashboard: {
@@ -115,8 +109,8 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
       'allow-release': { type: 'boolean', help: 'let the page release locks by force' },
     },
     load: async () => {
-      const { validateDashboardArgs: checkDashboard, dashboardCommand: dashboard } = await import('./commands/dashboard.js')
-      return { validate: checkDashboard, execute: dashboard }
+      const { validateDashboardArgs, dashboardCommand } = await import('./commands/dashboard.js')
+      return { validate: validateDashboardArgs, execute: dashboardCommand }
     },
   },
   release: {
@@ -127,8 +121,8 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
       yes: { type: 'boolean', help: 'do not ask' },
     },
     load: async () => {
-      const { validateReleaseArgs: checkRelease, releaseCommand: release } = await import('./commands/release.js')
-      return byName({ validate: checkRelease, execute: release })
+      const { validateReleaseArgs, releaseCommand } = await import('./commands/release.js')
+      return withRestAsPositionals({ validate: validateReleaseArgs, execute: releaseCommand })
     },
   },
   doctor: {
@@ -136,23 +130,24 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
     help: 'look for what is wrong where the locks are',
     options: { json: JSON_OUTPUT },
     load: async () => {
-      const { validateDoctorArgs: checkNothing, doctorCommand: doctor } = await import('./commands/doctor/doctor.js')
-      return { validate: checkNothing, execute: doctor }
+      const { validateDoctorArgs, doctorCommand } = await import('./commands/doctor/doctor.js')
+      return { validate: validateDoctorArgs, execute: doctorCommand }
     },
   },
 }
 
-/** For the scripts that complete names. Not enumerable, so that help and suggestions leave it out. */
+/** Called by the shell completion scripts. Not enumerable, so that help and suggestions omit it. */
 Object.defineProperty(COMMANDS, '__names', {
   value: {
     usage: '__names SHELL',
     help: 'print names that fit what is being typed',
     options: {},
     load: async () => {
-      const { completeNames: names } = await import('./completion/complete-names.js')
+      const { completeNames } = await import('./completion/complete-names.js')
       return {
         validate: () => {},
-        execute: (_, parsed) => names(parsed, (command) => (Object.hasOwn(COMMANDS, command) ? getCommandOptions(command) : undefined)),
+        execute: (_, parsed) =>
+          completeNames(parsed, (command) => (Object.hasOwn(COMMANDS, command) ? getCommandOptions(command) : undefined)),
       }
     },
   } satisfies CommandSpec,
@@ -160,15 +155,15 @@ Object.defineProperty(COMMANDS, '__names', {
 
 export const getCommandOptions = (command: string): OptionSpecs => ({ ...COMMANDS[command]?.options, ...STORE_OPTIONS })
 
-/** Lets the name of a lock stand behind `--`, because it may look like an option. */
-function byName({ validate: check, execute: start }: CommandHandler): CommandHandler {
-  const all = (parsed: ParsedArgs): ParsedArgs => ({
+/** Accepts the lock name after `--` too, for names that look like options. */
+function withRestAsPositionals({ validate, execute }: CommandHandler): CommandHandler {
+  const merge = (parsed: ParsedArgs): ParsedArgs => ({
     ...parsed,
     positionals: [...parsed.positionals, ...(parsed.rest ?? [])],
     rest: undefined,
   })
   return {
-    validate: (parsed) => check(all(parsed)),
-    execute: (locksmith, parsed, options) => start(locksmith, all(parsed), options),
+    validate: (parsed) => validate(merge(parsed)),
+    execute: (locksmith, parsed, options) => execute(locksmith, merge(parsed), options),
   }
 }

@@ -1,4 +1,4 @@
-/** Enables the compile cache of Node.js 22.8 and later, which shortens each start of the command line. */
+/** Enables the compile cache of Node.js 22.8 and later, which speeds up CLI startup. */
 
 import { lstatSync, mkdirSync } from 'node:fs'
 import * as module from 'node:module'
@@ -8,13 +8,13 @@ import { join } from 'node:path'
 /** Cached code is executed, so this uses a directory that only this user can write to. Node's default directory is shared. */
 export function enableCompileCache(): void {
   const { enableCompileCache: enable } = module as { enableCompileCache?: (directory: string) => unknown }
-  const user = process.geteuid?.()
-  if (enable === undefined || user === undefined) return
+  const uid = process.geteuid?.()
+  if (enable === undefined || uid === undefined) return
   try {
-    const directory = join(tmpdir(), `halocksmith-${user}`)
+    const directory = join(tmpdir(), `halocksmith-${uid}`)
     mkdirSync(directory, { recursive: true, mode: 0o700 })
     const stats = lstatSync(directory)
-    if (stats.isDirectory() && stats.uid === user && (stats.mode & 0o077) === 0) enable(directory)
+    if (stats.isDirectory() && stats.uid === uid && (stats.mode & 0o077) === 0) enable(directory)
   } catch {
     // The cache is optional.
   }

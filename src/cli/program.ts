@@ -1,4 +1,4 @@
-/** The command line: finds the command, runs it, and ends with its code. */
+/** The CLI's main function: dispatches to a subcommand, prints its result and exits. */
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -17,61 +17,63 @@ async function main(args: readonly string[]): Promise<CliResult> {
   const [name, ...rest] = args
   if (name === undefined) return { code: EXIT.usage, message: 'there is no command; halocksmith --help lists them' }
   if (['help', '--help', '-h'].includes(name)) return { code: EXIT.success, output: (await import('./output/help.js')).formatHelp(rest[0]) }
-  if (['--version', '-v', 'version'].includes(name)) return { code: EXIT.success, output: version() }
+  if (['--version', '-v', 'version'].includes(name)) return { code: EXIT.success, output: readVersion() }
   if (name === 'completion') return { code: EXIT.success, output: (await import('./output/help.js')).getCompletionOutput(rest[0]) }
   const command = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined
   if (command === undefined) {
-    const meant = findClosestMatch(name, Object.keys(COMMANDS))
-    throw new UsageError(`there is no command ${name}: ${meant === undefined ? 'halocksmith --help lists them' : `did you mean ${meant}?`}`)
+    const suggestion = findClosestMatch(name, Object.keys(COMMANDS))
+    throw new UsageError(
+      `there is no command ${name}: ${suggestion === undefined ? 'halocksmith --help lists them' : `did you mean ${suggestion}?`}`,
+    )
   }
-  const end = rest.indexOf('--')
-  if ((end === -1 ? rest : rest.slice(0, end)).some((arg) => arg === '--help' || arg === '-h')) {
+  const separatorIndex = rest.indexOf('--')
+  if ((separatorIndex === -1 ? rest : rest.slice(0, separatorIndex)).some((arg) => arg === '--help' || arg === '-h')) {
     return { code: EXIT.success, output: (await import('./output/help.js')).formatHelp(name) }
   }
   hideArguments(args)
   const parsed = parseCommandLine(rest, getCommandOptions(name))
-  const { validate: check, execute: start } = await command.load()
-  check(parsed)
+  const { validate, execute } = await command.load()
+  validate(parsed)
   const options = getStoreOptions(parsed)
-  // Node.js would print the library's warnings too, with the process id.
+  // The default listener would print the library's warnings a second time, with the process id.
   process.removeAllListeners('warning')
-  // Cron would mail each warning that a job waits.
+  // Cron would send mail for every warning about a long wait.
   if (!process.stderr.isTTY) muteWarning('WAITING')
-  // `doctor` turns warnings into findings, with remedies.
-  const stop = name === 'doctor' ? undefined : printWarnings()
+  // `doctor` reports warnings as findings instead.
+  const stopPrintingWarnings = name === 'doctor' ? undefined : printWarnings()
   const locksmith = createLocksmith(options)
-  const leaveNoMore = installShutdownHandlers(() => locksmith.close())
+  const removeShutdownHandlers = installShutdownHandlers(() => locksmith.close())
   try {
-    const outcome = await start(locksmith, parsed, options)
-    return { ...outcome, signal: getShutdownSignal() ?? outcome.signal }
+    const result = await execute(locksmith, parsed, options)
+    return { ...result, signal: getShutdownSignal() ?? result.signal }
   } catch (error) {
-    // The signal has closed the locksmith, and the error only says so.
+    // A signal closed the locksmith, and the error is only a consequence of that.
     if (getShutdownSignal() === undefined) throw error
     return { code: EXIT.success, signal: getShutdownSignal() }
   } finally {
-    stop?.()
+    stopPrintingWarnings?.()
     await locksmith.close()
-    leaveNoMore()
+    removeShutdownHandlers()
   }
 }
 
-function version(): string {
+function readVersion(): string {
   return (JSON.parse(readFileSync(join(__dirname, '../../package.json'), 'utf8')) as { version: string }).version
 }
 
-/** The names that options of the library have on the command line. */
-const OPTIONS: Readonly<Record<string, string>> = {
+/** Maps library option names to CLI flags. */
+const FLAG_NAMES: Readonly<Record<string, string>> = {
   ttlMs: '--ttl',
   sentinelName: '--sentinel-name',
   limit: '--slots',
   'postgres.table': '--table',
 }
 
-function failed(error: unknown): CliResult {
+function toErrorResult(error: unknown): CliResult {
   if (error instanceof UsageError) return { code: EXIT.usage, message: error.message }
   const { code, message, option = '' } = error as { code?: string; message: string; option?: string }
   if (code !== 'LOCK_OPTION') return { code: EXIT.unavailable, message }
-  return { code: EXIT.usage, message: `${OPTIONS[option] ?? option}${message.slice(option.length)}` }
+  return { code: EXIT.usage, message: `${FLAG_NAMES[option] ?? option}${message.slice(option.length)}` }
 }
 
 function finish({ code, signal, output, message }: CliResult): void {
@@ -82,14 +84,14 @@ function finish({ code, signal, output, message }: CliResult): void {
     process.exitCode = EXIT.ioError
     printMessage(`the output can't be written: ${(error as Error).message}`)
   }
-  // Cron mails whatever a job prints. So only people at a terminal are told that all is well.
+  // Cron mails all output of a job, so success messages are printed only to a terminal.
   if (message !== undefined && (code !== EXIT.success || isTerminal(2))) printMessage(message)
   if (signal !== undefined) return exitWithSignal(signal)
-  // Everything is written and released, so don't wait until connections have closed.
+  // All output is written and all locks are released: do not wait for connections to close.
   process.exit()
 }
 
-/** Runs the command that the arguments name, and ends the process. */
+/** Runs the subcommand named by the arguments, then exits the process. */
 export function runProgram(args: readonly string[]): Promise<void> {
-  return main(args).catch(failed).then(finish)
+  return main(args).catch(toErrorResult).then(finish)
 }

@@ -1,20 +1,20 @@
-/** Reads options. They are described as data, from which the help and the completions are made too. */
+/** Parses command-line options from declarative specs. Help and shell completions are generated from the same specs. */
 
 import { parseArgs } from 'node:util'
 import { findClosestMatch, UsageError } from './usage.js'
 
 export interface OptionSpec {
   readonly type: 'boolean' | 'string'
-  /** How the help shows its value. */
+  /** The placeholder for the value in the help. */
   readonly valueName?: string
-  /** Absent: neither help nor completions list it. */
+  /** Options without help text are omitted from the help and from completions. */
   readonly help?: string
-  /** Other names. Those of one letter follow a single dash. */
+  /** Alternative names. Single-letter aliases take a single dash. */
   readonly aliases?: readonly string[]
 }
 export type OptionSpecs = Readonly<Record<string, OptionSpec>>
 
-/** Where the locks are: every command has these options. */
+/** Options that select the store. Every subcommand accepts them. */
 export const STORE_OPTIONS: OptionSpecs = {
   url: { type: 'string', valueName: 'URL', help: 'file:FOLDER, postgres://…, redis://…; -: from input' },
   nodes: { type: 'string', valueName: 'A,B,…', help: 'servers: replicas, sentinels, a Cluster, or a quorum' },
@@ -27,41 +27,42 @@ export const STORE_OPTIONS: OptionSpecs = {
 export interface ParsedArgs {
   readonly values: Readonly<Record<string, string | boolean | undefined>>
   readonly positionals: readonly string[]
-  /** The words behind `--`. Undefined: there is no `--`. */
+  /** The arguments after `--`, or undefined if there is no `--`. */
   readonly rest: readonly string[] | undefined
 }
 
 export function parseCommandLine(args: readonly string[], specs: OptionSpecs): ParsedArgs {
-  const end = args.indexOf('--')
-  const own = end === -1 ? args : args.slice(0, end)
-  const names = new Map(Object.entries(specs).flatMap(([name, { aliases: also = [] }]) => [name, ...also].map((one) => [one, name])))
+  const separatorIndex = args.indexOf('--')
+  const ownArgs = separatorIndex === -1 ? args : args.slice(0, separatorIndex)
+  const names = new Map(Object.entries(specs).flatMap(([name, { aliases = [] }]) => [name, ...aliases].map((alias) => [alias, name])))
   const options = Object.fromEntries(
-    [...names].map(([one, name]) => [one, { type: (specs[name] as OptionSpec).type, ...(one.length === 1 && { short: one }) }]),
+    [...names].map(([alias, name]) => [alias, { type: (specs[name] as OptionSpec).type, ...(alias.length === 1 && { short: alias }) }]),
   )
-  // Not strict, because our own messages say more.
-  const { tokens } = parseArgs({ args: [...own], options, strict: false, tokens: true })
+  // Not strict, because the errors below are more helpful than those of `parseArgs`.
+  const { tokens } = parseArgs({ args: [...ownArgs], options, strict: false, tokens: true })
   const values: Record<string, string | boolean | undefined> = {}
   const positionals: string[] = []
   for (const token of tokens) {
     if (token.kind === 'positional') {
-      // No command takes two words. So this one probably begins the command to run, and `--` is missing. Return the rest unread, for the
-      // message that says so.
-      if (positionals.length > 0 && end === -1) return { values, positionals: [...positionals, ...own.slice(token.index)], rest: undefined }
+      // No subcommand takes two positionals, so this is probably the start of the user's command, with `--` missing. Return the remaining
+      // arguments unparsed, so that the error message can show the corrected command line.
+      if (positionals.length > 0 && separatorIndex === -1)
+        return { values, positionals: [...positionals, ...ownArgs.slice(token.index)], rest: undefined }
       positionals.push(token.value)
     }
     if (token.kind !== 'option') continue
     const name = /^--.$/.test(token.rawName) ? undefined : names.get(token.name)
-    if (name === undefined) throw unknown(token.rawName, specs)
-    const { type, valueName: value } = specs[name] as OptionSpec
+    if (name === undefined) throw createUnknownOptionError(token.rawName, specs)
+    const { type, valueName } = specs[name] as OptionSpec
     const isMissing = !token.value || (!token.inlineValue && token.value.startsWith('--'))
-    if (type === 'string' && isMissing) throw new UsageError(`${token.rawName} needs a value: ${value}`)
+    if (type === 'string' && isMissing) throw new UsageError(`${token.rawName} needs a value: ${valueName}`)
     if (type === 'boolean' && token.value !== undefined) throw new UsageError(`${token.rawName} takes no value`)
     values[name] = token.value ?? true
   }
-  return { values, positionals, rest: end === -1 ? undefined : args.slice(end + 1) }
+  return { values, positionals, rest: separatorIndex === -1 ? undefined : args.slice(separatorIndex + 1) }
 }
 
-function unknown(name: string, specs: OptionSpecs): UsageError {
-  const meant = findClosestMatch(name.replace(/^-+/, ''), Object.keys(specs))
-  return new UsageError(`there is no option ${name}${meant === undefined ? '' : `: did you mean --${meant}?`}`)
+function createUnknownOptionError(name: string, specs: OptionSpecs): UsageError {
+  const suggestion = findClosestMatch(name.replace(/^-+/, ''), Object.keys(specs))
+  return new UsageError(`there is no option ${name}${suggestion === undefined ? '' : `: did you mean --${suggestion}?`}`)
 }

@@ -1,4 +1,4 @@
-/** Reads what the arguments of `halocksmith run` and `hold` ask for. */
+/** Parses and validates the arguments of `halocksmith run` and `halocksmith hold`. */
 
 import { quoteLockName, quoteShellWord } from '../completion/shell-words.js'
 import { EXIT } from '../output/exit-codes.js'
@@ -6,114 +6,113 @@ import { parseDuration } from './duration.js'
 import type { ParsedArgs } from './options.js'
 import { requireNonEmptyName, UsageError } from './usage.js'
 
-/** How to ask for the lock. */
+/** The arguments that `run` and `hold` have in common. */
 export interface LockArgs {
   readonly name: string
   readonly slots: number
-  /** Undefined: the library's default. */
+  /** Undefined selects the library's default. */
   readonly ttlMs: number | undefined
   readonly graceMs: number
   /** The exit code when the lock is busy. */
-  readonly busyCode: number
-  /** Undefined: no limit. Only `--once` does not wait then. */
+  readonly conflictExitCode: number
+  /** Undefined means no timeout, except with `--once`, where it means no waiting. */
   readonly waitMs: number | undefined
 }
 
-/** What `run` has to do. */
 export interface RunArgs extends LockArgs {
   readonly command: readonly string[]
-  readonly mode: 'alone' | 'slots' | 'shared' | 'once' | 'lead'
+  readonly mode: 'exclusive' | 'slots' | 'shared' | 'once' | 'lead'
   readonly keepMs: number
-  /** The time between two runs, in place of `keepMs`. Undefined: `keepMs` counts. */
+  /** The interval between runs. If set, it is used instead of `keepMs`. */
   readonly everyMs: number | undefined
 }
 
-/** What `hold` has to do. */
 export interface HoldArgs extends LockArgs {
-  readonly mode: 'alone' | 'slots' | 'shared'
-  /** The lock is kept until this process has ended. Undefined: the one that has called `hold`. */
+  readonly mode: 'exclusive' | 'slots' | 'shared'
+  /** The lock is held until this process exits. Undefined selects the parent process. */
   readonly pid: number | undefined
 }
 
 const HOLD_MODES = ['slots', 'shared'] as const
 const MODES = [...HOLD_MODES, 'once', 'every', 'lead'] as const
-const LARGEST = 2 ** 31 - 1
+const MAX_INT32 = 2 ** 31 - 1
 
 export function parseRunArgs(parsed: ParsedArgs): RunArgs {
   const { values } = parsed
-  const { name, command } = nameAndCommand(parsed)
-  const mode = modeOf(values, MODES)
+  const { name, command } = parseNameAndCommand(parsed)
+  const mode = parseMode(values, MODES)
   if (values.keep !== undefined && !values.once) throw new UsageError('--keep has no effect without --once')
-  const everyMs = time(values, 'every')
+  const everyMs = parseDurationOption(values, 'every')
   if (everyMs === 0) throw new UsageError('--every must be longer than 0s')
   return {
-    ...readClaim(name, values),
+    ...parseLockArgs(name, values),
     command,
     mode: mode === 'every' ? 'once' : mode,
-    keepMs: time(values, 'keep') ?? 0,
+    keepMs: parseDurationOption(values, 'keep') ?? 0,
     everyMs,
   }
 }
 
 export function parseHoldArgs({ values, positionals }: ParsedArgs): HoldArgs {
-  const [name, ...more] = positionals
-  if (name === undefined || more.length > 0)
+  const [name, ...extra] = positionals
+  if (name === undefined || extra.length > 0)
     throw new UsageError('hold needs one name, and no command: halocksmith hold NAME || exit. With a command, it is halocksmith run')
-  return { ...readClaim(name, values), mode: modeOf(values, HOLD_MODES), pid: wholeNumber(values, 'pid', 1, LARGEST) }
+  return { ...parseLockArgs(name, values), mode: parseMode(values, HOLD_MODES), pid: parseIntegerOption(values, 'pid', 1, MAX_INT32) }
 }
 
-function nameAndCommand({ values, positionals, rest }: ParsedArgs): { name: string; command: readonly string[] } {
+function parseNameAndCommand({ values, positionals, rest }: ParsedArgs): { name: string; command: readonly string[] } {
   if (typeof values.command === 'string') {
-    const [name, ...more] = [...positionals, ...(rest ?? [])]
-    if (more.length > 0) throw new UsageError('choose one of --command and a command behind --')
-    return { name: needed(name), command: [process.env.SHELL || '/bin/sh', '-c', values.command] }
+    const [name, ...extra] = [...positionals, ...(rest ?? [])]
+    if (extra.length > 0) throw new UsageError('choose one of --command and a command behind --')
+    return { name: requireName(name), command: [process.env.SHELL || '/bin/sh', '-c', values.command] }
   }
-  // A name that begins with a dash stands behind `--` too: `run -- -name -- COMMAND`.
-  if (positionals.length === 0 && rest?.[1] === '--') return nameAndCommand({ values, positionals: rest.slice(0, 1), rest: rest.slice(2) })
-  const [name, ...more] = positionals
-  if (rest === undefined || more.length > 0) {
-    const command = [...more, ...(rest ?? [])].map(quoteShellWord).join(' ') || 'COMMAND'
-    throw new UsageError(`write -- before the command: halocksmith run ${quoteLockName(needed(name))} -- ${command}`)
+  // A name that starts with a dash also goes after `--`: `run -- -name -- COMMAND`.
+  if (positionals.length === 0 && rest?.[1] === '--')
+    return parseNameAndCommand({ values, positionals: rest.slice(0, 1), rest: rest.slice(2) })
+  const [name, ...extra] = positionals
+  if (rest === undefined || extra.length > 0) {
+    const command = [...extra, ...(rest ?? [])].map(quoteShellWord).join(' ') || 'COMMAND'
+    throw new UsageError(`write -- before the command: halocksmith run ${quoteLockName(requireName(name))} -- ${command}`)
   }
   if (rest.length === 0 || rest[0] === '') throw new UsageError('there is no command behind --')
-  return { name: needed(name), command: rest }
+  return { name: requireName(name), command: rest }
 }
 
-function needed(name: string | undefined): string {
+function requireName(name: string | undefined): string {
   if (name === undefined) throw new UsageError('run needs the name of a lock: halocksmith run NAME -- COMMAND')
   return name
 }
 
-function modeOf<M extends (typeof MODES)[number]>(values: ParsedArgs['values'], known: readonly M[]): M | 'alone' {
-  const chosen = known.filter((option) => values[option] !== undefined)
-  // `--exclusive` contradicts only these two: all other modes are exclusive anyway.
-  const isContrary = values.exclusive && (values.slots ?? values.shared) !== undefined
-  const names = isContrary ? [...chosen, 'exclusive'] : chosen
+function parseMode<M extends (typeof MODES)[number]>(values: ParsedArgs['values'], modes: readonly M[]): M | 'exclusive' {
+  const chosen = modes.filter((option) => values[option] !== undefined)
+  // `--exclusive` conflicts only with these two options: all other modes are exclusive.
+  const hasConflict = values.exclusive && (values.slots ?? values.shared) !== undefined
+  const names = hasConflict ? [...chosen, 'exclusive'] : chosen
   if (names.length > 1) throw new UsageError(`choose one of ${names.map((name) => `--${name}`).join(' and ')}`)
-  return chosen[0] ?? 'alone'
+  return chosen[0] ?? 'exclusive'
 }
 
-function readClaim(name: string, values: ParsedArgs['values']): LockArgs {
+function parseLockArgs(name: string, values: ParsedArgs['values']): LockArgs {
   if (values.wait !== undefined && values['no-wait']) throw new UsageError('choose one of --wait and --no-wait')
   return {
     name: requireNonEmptyName(name),
-    slots: wholeNumber(values, 'slots', 1, LARGEST) ?? 1,
-    ttlMs: time(values, 'ttl'),
-    // Rounded up to whole seconds, because the guardian's shell knows no others.
-    graceMs: Math.ceil((time(values, 'grace') ?? 10_000) / 1_000) * 1_000,
-    busyCode: wholeNumber(values, 'conflict-exit-code', 0, 255) ?? EXIT.busy,
-    waitMs: values['no-wait'] ? 0 : time(values, 'wait'),
+    slots: parseIntegerOption(values, 'slots', 1, MAX_INT32) ?? 1,
+    ttlMs: parseDurationOption(values, 'ttl'),
+    // Rounded up, because the watchdog is a shell script and POSIX `sleep` takes only whole seconds.
+    graceMs: Math.ceil((parseDurationOption(values, 'grace') ?? 10_000) / 1_000) * 1_000,
+    conflictExitCode: parseIntegerOption(values, 'conflict-exit-code', 0, 255) ?? EXIT.busy,
+    waitMs: values['no-wait'] ? 0 : parseDurationOption(values, 'wait'),
   }
 }
 
-function time(values: ParsedArgs['values'], option: string): number | undefined {
+function parseDurationOption(values: ParsedArgs['values'], option: string): number | undefined {
   const text = values[option]
   return typeof text === 'string' ? parseDuration(option, text) : undefined
 }
 
-function wholeNumber(values: ParsedArgs['values'], option: string, least: number, most: number): number | undefined {
+function parseIntegerOption(values: ParsedArgs['values'], option: string, min: number, max: number): number | undefined {
   const text = values[option]
   if (typeof text !== 'string') return undefined
-  if (/^\d+$/.test(text) && Number(text) >= least && Number(text) <= most) return Number(text)
-  throw new UsageError(`--${option} must be a whole number from ${least} to ${most}, and not ${JSON.stringify(text)}`)
+  if (/^\d+$/.test(text) && Number(text) >= min && Number(text) <= max) return Number(text)
+  throw new UsageError(`--${option} must be a whole number from ${min} to ${max}, and not ${JSON.stringify(text)}`)
 }

@@ -1,6 +1,6 @@
 /**
- * `halocksmith hold`: a lock for the rest of a script. It starts the keeper, a process in the background, which gets the lock and has it
- * until the script has ended. This process waits until the keeper has the lock, and tells the script how that went.
+ * `halocksmith hold`: locks for the rest of a shell script. It starts a background process (`lock/hold-daemon.ts`) that acquires the lock
+ * and holds it until the script exits. This process only waits for the daemon's reply, and reports it through its exit code.
  */
 
 import { spawn } from 'node:child_process'
@@ -16,47 +16,47 @@ import { printMessage } from '../output/terminal.js'
 import { getCallerPid, validateHolderPid } from '../process/calling-process.js'
 import { sendSignal } from '../process/proc.js'
 
-/** What the keeper is told. */
+/** The IPC message that starts the daemon's work. */
 export interface HoldRequest {
-  readonly plan: HoldArgs
+  readonly args: HoldArgs
   readonly lease: LeaseTerms
   readonly pid: number
   readonly options: LocksmithOptions
   readonly isVerbose: boolean
 }
 
-/** What it answers: that it has the lock, or why not. */
+/** The daemon's reply: the result of the acquire, or an error. */
 export type HoldReply =
-  | { readonly outcome: CliResult }
+  | { readonly result: CliResult }
   | { readonly error: { readonly code?: string; readonly option?: string; readonly message: string } }
 
 export async function holdCommand(_: Locksmith, parsed: ParsedArgs, options: LocksmithOptions): Promise<CliResult> {
-  const plan = parseHoldArgs(parsed)
-  const lease = computeLeaseTerms(plan.ttlMs, plan.graceMs)
-  const pid = plan.pid ?? getCallerPid(process.argv.slice(2))
+  const args = parseHoldArgs(parsed)
+  const lease = computeLeaseTerms(args.ttlMs, args.graceMs)
+  const pid = args.pid ?? getCallerPid(process.argv.slice(2))
   validateHolderPid(pid)
   if (!sendSignal(pid, 0)) printMessage(`process ${pid} belongs to another user, and can't be ended: it would go on if the lock were lost`)
-  // Detached, so that it gets no signal that is meant for the script. It has no input or output of the script, so that nobody who reads
-  // them waits for it.
-  const keeper = spawn(process.execPath, [join(__dirname, '../cli/lock/hold-daemon.js'), plan.name], {
+  // Detached, so that signals for the script's process group do not reach it. It does not inherit stdin or stdout, so that it keeps no
+  // pipe of the script open.
+  const daemon = spawn(process.execPath, [join(__dirname, '../cli/lock/hold-daemon.js'), args.name], {
     detached: true,
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
   })
-  const answer = new Promise<HoldReply>((resolve, reject) => {
-    keeper.once('error', reject)
-    keeper.once('exit', () => reject(new Error('the process that was to keep the lock has ended')))
-    keeper.once('message', (message) => resolve(message as HoldReply))
+  const replied = new Promise<HoldReply>((resolve, reject) => {
+    daemon.once('error', reject)
+    daemon.once('exit', () => reject(new Error('the process that was to keep the lock has ended')))
+    daemon.once('message', (message) => resolve(message as HoldReply))
   })
-  const task: HoldRequest = { plan, lease, pid, options, isVerbose: parsed.values.verbose === true }
-  keeper.send(task)
+  const request: HoldRequest = { args, lease, pid, options, isVerbose: parsed.values.verbose === true }
+  daemon.send(request)
   try {
-    const given = await answer
-    if ('error' in given) throw Object.assign(new Error(given.error.message), given.error)
-    // Until the keeper hears this, it releases the lock when this process ends.
-    if (given.outcome.code === EXIT.success) await new Promise((resolve) => keeper.send('taken', resolve))
-    return given.outcome
+    const reply = await replied
+    if ('error' in reply) throw Object.assign(new Error(reply.error.message), reply.error)
+    // Without this acknowledgment, the daemon releases the lock when this process exits.
+    if (reply.result.code === EXIT.success) await new Promise((resolve) => daemon.send('ack', resolve))
+    return reply.result
   } finally {
-    if (keeper.connected) keeper.disconnect()
-    keeper.unref()
+    if (daemon.connected) daemon.disconnect()
+    daemon.unref()
   }
 }

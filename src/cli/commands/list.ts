@@ -1,4 +1,4 @@
-/** `halocksmith ls` and `show`: who holds, and who waits. */
+/** `halocksmith ls` and `halocksmith show`: list the holders and waiters of locks. */
 
 import type { LockInfo } from '../../locks/lock-info.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
@@ -10,24 +10,24 @@ import { EXIT } from '../output/exit-codes.js'
 import { createStyler, escapeControls, formatTable, toSafeJson } from '../output/table.js'
 import { getTerminalInfo, type TerminalInfo } from '../output/terminal.js'
 
-/** A name with its holders and waiters. */
+/** The holders and waiters of one lock name. */
 export interface LockGroup {
   readonly name: string
   readonly held: readonly LockInfo[]
   readonly pending: readonly LockInfo[]
 }
 
-/** How many claims wait. Those of one process may share a place in the queue. */
+/** Counts waiting claims. Several claims of one process may share a queue slot. */
 export const countWaitingClaims = (pending: readonly LockInfo[]): number => pending.reduce((sum, { claims = 1 }) => sum + claims, 0)
 
 /** Groups holders and waiters by name, in alphabetical order. With `byWaiters`, names with most waiters come first. */
 export function groupByName({ held, pending }: { held: LockInfo[]; pending: LockInfo[] }, byWaiters = false): LockGroup[] {
-  const names = new Map<string, { name: string; held: LockInfo[]; pending: LockInfo[] }>()
-  const at = (name: string) => names.get(name) ?? names.set(name, { name, held: [], pending: [] }).get(name)
-  for (const one of held) at(one.name)?.held.push(one)
-  for (const one of pending) at(one.name)?.pending.push(one)
-  const inOrder = [...names.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
-  return byWaiters ? inOrder.sort((a, b) => countWaitingClaims(b.pending) - countWaitingClaims(a.pending)) : inOrder
+  const groups = new Map<string, { name: string; held: LockInfo[]; pending: LockInfo[] }>()
+  const getGroup = (name: string) => groups.get(name) ?? groups.set(name, { name, held: [], pending: [] }).get(name)
+  for (const info of held) getGroup(info.name)?.held.push(info)
+  for (const info of pending) getGroup(info.name)?.pending.push(info)
+  const sorted = [...groups.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+  return byWaiters ? sorted.sort((a, b) => countWaitingClaims(b.pending) - countWaitingClaims(a.pending)) : sorted
 }
 
 export function validatePrefixArg({ positionals }: ParsedArgs): void {
@@ -36,68 +36,73 @@ export function validatePrefixArg({ positionals }: ParsedArgs): void {
 
 export const validateNameArg = ({ positionals }: ParsedArgs): string => requireSingleName('show', positionals)
 
-/** The query for all names, or for those that begin with the argument. */
+/** Returns the `query()` filter for the optional prefix argument. */
 export const toQueryFilter = ({ positionals: [prefix = ''] }: ParsedArgs): { prefix?: string } => (prefix === '' ? {} : { prefix })
 
 export async function listCommand(locksmith: Locksmith, parsed: ParsedArgs): Promise<CliResult> {
-  const found = await locksmith.query(toQueryFilter(parsed))
-  if (parsed.values.json) return { code: EXIT.success, output: toSafeJson(found) }
-  const views = groupByName(found)
-  if (views.length === 0) return { code: EXIT.success, output: 'no locks' }
-  return { code: EXIT.success, output: formatLockTable(views, getTerminalInfo()).join('\n') }
+  const snapshot = await locksmith.query(toQueryFilter(parsed))
+  if (parsed.values.json) return { code: EXIT.success, output: toSafeJson(snapshot) }
+  const groups = groupByName(snapshot)
+  if (groups.length === 0) return { code: EXIT.success, output: 'no locks' }
+  return { code: EXIT.success, output: formatLockTable(groups, getTerminalInfo()).join('\n') }
 }
 
-export function formatLockTable(views: readonly LockGroup[], stream: TerminalInfo): string[] {
-  const rows = views.map(({ name, held, pending }) => {
+export function formatLockTable(groups: readonly LockGroup[], stream: TerminalInfo): string[] {
+  const rows = groups.map(({ name, held, pending }) => {
     const [first] = held
     const others = held.length > 1 ? ` and ${held.length - 1} more` : ''
     const waiting = String(countWaitingClaims(pending))
     if (first === undefined) return [escapeControls(name), 'nobody', '', '', waiting]
     const { heldMs = 0 } = first
-    return [escapeControls(name), formatOwner(first) + others, formatDuration(heldMs), showLease(first), waiting, formatPastTime(heldMs)]
+    return [escapeControls(name), formatOwner(first) + others, formatDuration(heldMs), formatLease(first), waiting, formatPastTime(heldMs)]
   })
-  const [head = '', ...lines] = formatTable([['NAME', 'HELD BY', 'FOR', 'LEASE', 'WAITING', 'SINCE'], ...rows], stream.columns)
-  return [createStyler(stream)('bold', head), ...lines]
+  const [header = '', ...lines] = formatTable([['NAME', 'HELD BY', 'FOR', 'LEASE', 'WAITING', 'SINCE'], ...rows], stream.columns)
+  return [createStyler(stream)('bold', header), ...lines]
 }
 
 export async function showCommand(locksmith: Locksmith, { values, positionals }: ParsedArgs): Promise<CliResult> {
   const name = positionals[0] as string
-  const found = await locksmith.query({ name })
-  if (values.json) return { code: EXIT.success, output: toSafeJson(found) }
-  const [view] = groupByName(found)
+  const snapshot = await locksmith.query({ name })
+  if (values.json) return { code: EXIT.success, output: toSafeJson(snapshot) }
+  const [group] = groupByName(snapshot)
   return {
     code: EXIT.success,
     output:
-      view === undefined ? `nobody holds ${escapeControls(name)}, and nobody waits` : formatLockDetails(view, getTerminalInfo()).join('\n'),
+      group === undefined
+        ? `nobody holds ${escapeControls(name)}, and nobody waits`
+        : formatLockDetails(group, getTerminalInfo()).join('\n'),
   }
 }
 
 export function formatLockDetails({ name, held, pending }: LockGroup, stream: TerminalInfo): string[] {
-  const paint = createStyler(stream)
-  const rows = [...held, ...pending].map((one) => [
-    one.position === undefined ? 'holds' : `waits ${one.position}${one.claims === undefined ? '' : ` (${one.claims} claims)`}`,
-    formatOwner(one),
-    formatDuration(one.heldMs ?? one.waitingMs ?? 0),
-    one.position === undefined ? showLease(one) : '',
-    one.mode === 'exclusive' ? 'exclusive' : `${one.permits} of ${one.limit ?? 'any'}`,
-    one.fencingToken === undefined ? '' : String(one.fencingToken),
-    formatPastTime(one.heldMs ?? one.waitingMs ?? 0),
-    metadataOf(one),
+  const style = createStyler(stream)
+  const rows = [...held, ...pending].map((info) => [
+    info.position === undefined ? 'holds' : `waits ${info.position}${info.claims === undefined ? '' : ` (${info.claims} claims)`}`,
+    formatOwner(info),
+    formatDuration(info.heldMs ?? info.waitingMs ?? 0),
+    info.position === undefined ? formatLease(info) : '',
+    info.mode === 'exclusive' ? 'exclusive' : `${info.permits} of ${info.limit ?? 'any'}`,
+    info.fencingToken === undefined ? '' : String(info.fencingToken),
+    formatPastTime(info.heldMs ?? info.waitingMs ?? 0),
+    formatMetadata(info),
   ])
-  const [head = '', ...lines] = formatTable([['', 'WHO', 'FOR', 'LEASE', 'PERMITS', 'TOKEN', 'SINCE', 'METADATA'], ...rows], stream.columns)
-  return [paint('bold', escapeControls(name)), paint('dim', head), ...lines]
+  const [header = '', ...lines] = formatTable(
+    [['', 'WHO', 'FOR', 'LEASE', 'PERMITS', 'TOKEN', 'SINCE', 'METADATA'], ...rows],
+    stream.columns,
+  )
+  return [style('bold', escapeControls(name)), style('dim', header), ...lines]
 }
 
-/** In a folder, a lock may last as long as its process lives. */
-const showLease = ({ expiresInMs = 0 }: LockInfo): string =>
+/** With SQLite, a lock that is bound to its process has no expiry. */
+const formatLease = ({ expiresInMs = 0 }: LockInfo): string =>
   expiresInMs === Number.POSITIVE_INFINITY ? 'while it lives' : formatDuration(expiresInMs)
 
 export function formatOwner({ label, host, pid }: LockInfo): string {
-  const place = host === undefined ? 'unknown' : `${host}:${pid ?? '?'}`
-  return escapeControls(label === undefined ? place : `${label} (${place})`)
+  const processId = host === undefined ? 'unknown' : `${host}:${pid ?? '?'}`
+  return escapeControls(label === undefined ? processId : `${label} (${processId})`)
 }
 
-const metadataOf = ({ metadata = {} }: LockInfo): string =>
+const formatMetadata = ({ metadata = {} }: LockInfo): string =>
   escapeControls(
     Object.entries(metadata)
       .map(([key, value]) => `${key}=${value}`)

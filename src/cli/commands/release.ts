@@ -1,4 +1,4 @@
-/** `halocksmith release`: frees a lock by force, from all its holders or from one of them. */
+/** `halocksmith release`: force-releases a lock from all its holders, or from one of them. */
 
 import { createInterface } from 'node:readline'
 import type { LockInfo } from '../../locks/lock-info.js'
@@ -19,26 +19,27 @@ export function validateReleaseArgs({ values, positionals }: ParsedArgs): void {
 
 export async function releaseCommand(locksmith: Locksmith, { values, positionals }: ParsedArgs): Promise<CliResult> {
   const name = positionals[0] as string
-  const wanted = values.holder as string | undefined
-  const look = async (): Promise<LockGroup> => {
-    const [view = { name, held: [], pending: [] }] = groupByName(await locksmith.query({ name }))
-    return view
+  const selector = values.holder as string | undefined
+  const query = async (): Promise<LockGroup> => {
+    const [group = { name, held: [], pending: [] }] = groupByName(await locksmith.query({ name }))
+    return group
   }
-  for (let found = await look(); ; ) {
-    if (found.held.length === 0) return { code: EXIT.success, output: `nobody holds ${escapeControls(name)}` }
-    const before = wanted === undefined ? found : { ...found, held: found.held.filter((holder) => namesOf(holder).includes(wanted)) }
-    const { held } = before
-    if (wanted !== undefined && held.length !== 1) return { code: EXIT.busy, message: notOne(name, wanted, held) }
+  for (let snapshot = await query(); ; ) {
+    if (snapshot.held.length === 0) return { code: EXIT.success, output: `nobody holds ${escapeControls(name)}` }
+    const selected =
+      selector === undefined ? snapshot : { ...snapshot, held: snapshot.held.filter((holder) => getSelectors(holder).includes(selector)) }
+    const { held } = selected
+    if (selector !== undefined && held.length !== 1) return { code: EXIT.busy, message: formatSelectorError(name, selector, held) }
     if (!values.yes) {
-      if (!(await isSure(before))) return { code: EXIT.busy, message: 'nothing was released' }
-      // The answer is about the holders that were shown. If there are others now, ask again.
-      const now = await look()
-      if (tokensOf(now) !== tokensOf(found)) {
-        found = now
+      if (!(await confirmRelease(selected))) return { code: EXIT.busy, message: 'nothing was released' }
+      // The confirmation applies to the holders that were shown. If they have changed, prompt again.
+      const latest = await query()
+      if (joinTokens(latest) !== joinTokens(snapshot)) {
+        snapshot = latest
         continue
       }
     }
-    const count = await locksmith.forceRelease(name, wanted === undefined ? undefined : held[0])
+    const count = await locksmith.forceRelease(name, selector === undefined ? undefined : held[0])
     return {
       code: EXIT.success,
       output: `released ${escapeControls(name)}: ${count === 1 ? 'its holder was' : `${count} holders were`} told`,
@@ -46,34 +47,34 @@ export async function releaseCommand(locksmith: Locksmith, { values, positionals
   }
 }
 
-const tokensOf = ({ held }: LockGroup): string => held.map(({ fencingToken }) => fencingToken).join()
+const joinTokens = ({ held }: LockGroup): string => held.map(({ fencingToken }) => fencingToken).join()
 
-/** All that `--holder` accepts for a holder. Only the token is certainly its own. */
-function namesOf(holder: LockInfo): string[] {
+/** Returns the values of `--holder` that match a holder. Only the fencing token is guaranteed to be unique. */
+function getSelectors(holder: LockInfo): string[] {
   const { fencingToken, host, pid, label } = holder
   return [String(fencingToken), String(pid), `${host}:${pid}`, formatOwner(holder), ...(label === undefined ? [] : [label])]
 }
 
-function notOne(name: string, wanted: string, held: readonly LockInfo[]): string {
+function formatSelectorError(name: string, selector: string, held: readonly LockInfo[]): string {
   const count = held.length === 0 ? 'no holder is' : `${held.length} holders are`
-  return `nothing was released: ${count} ${escapeControls(wanted)}. Name one by its token, which halocksmith show ${escapeControls(name)} lists`
+  return `nothing was released: ${count} ${escapeControls(selector)}. Name one by its token, which halocksmith show ${escapeControls(name)} lists`
 }
 
-/** Asks a person. Ctrl-C, Ctrl-D and anything but yes mean no. */
-function isSure(view: LockGroup): Promise<boolean> {
+/** Prompts for confirmation. Ctrl-C, Ctrl-D and any answer other than yes decline. */
+function confirmRelease(group: LockGroup): Promise<boolean> {
   const { stdin: input, stderr: output } = process
-  output.write(`${formatLockDetails(view, { isTTY: output.isTTY, columns: output.columns }).join('\n')}\n`)
-  const { length } = view.held
+  output.write(`${formatLockDetails(group, { isTTY: output.isTTY, columns: output.columns }).join('\n')}\n`)
+  const { length } = group.held
   const question =
     length === 1
       ? 'Release it? Its holder is told, and may still be writing.'
       : `Release it from all ${length} holders? They are told, and may still be writing. For one of them, add --holder TOKEN.`
-  const asking = createInterface({ input, output })
+  const prompt = createInterface({ input, output })
   return new Promise((resolve) => {
-    asking.once('close', () => resolve(false))
-    asking.question(`${question} [y/N] `, (answer) => {
+    prompt.once('close', () => resolve(false))
+    prompt.question(`${question} [y/N] `, (answer) => {
       resolve(/^y(es)?$/i.test(answer.trim()))
-      asking.close()
+      prompt.close()
     })
   })
 }

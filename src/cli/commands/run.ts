@@ -1,4 +1,4 @@
-/** `halocksmith run`: a command under a lock. */
+/** `halocksmith run`: runs a command while holding a lock. */
 
 import type { LockTimeoutError } from '../../errors.js'
 import { onLockEvent } from '../../events.js'
@@ -26,125 +26,128 @@ import { ChildCommand } from '../process/child-command.js'
 import { prestartCommandThread } from '../process/spawn.js'
 import { getShutdownSignal, shutDown } from '../signals/shutdown.js'
 
-/** The plan, in terms of the library. */
+/** The parsed arguments, and the library options derived from them. */
 interface RunContext extends RunArgs {
   readonly lease: LeaseTerms
   readonly acquireOptions: { readonly ttlMs: number; readonly waitMs?: number }
-  /** Undefined: the lock is on a server. */
+  /** Undefined unless the store is SQLite. */
   readonly fileStore: FileStoreContext | undefined
 }
 
 export async function runCommand(locksmith: Locksmith, parsed: ParsedArgs, options: LocksmithOptions): Promise<CliResult> {
-  const plan = parseRunArgs(parsed)
-  const { ttlMs, graceMs, waitMs } = plan
+  const args = parseRunArgs(parsed)
+  const { ttlMs, graceMs, waitMs } = args
   const lease = computeLeaseTerms(ttlMs, graceMs)
   prestartCommandThread()
-  const stop = onLockEvent('halocksmith:waiting', () => void reportWaiting(locksmith, plan.name))
+  const unsubscribe = onLockEvent('halocksmith:waiting', () => void reportWaiting(locksmith, args.name))
   try {
-    const claim = { ttlMs: lease.leaseMs, ...(waitMs !== undefined && { waitMs }) }
-    return await runAs(locksmith, { ...plan, lease, acquireOptions: claim, fileStore: getFileStoreContext(options, locksmith) })
+    const acquireOptions = { ttlMs: lease.leaseMs, ...(waitMs !== undefined && { waitMs }) }
+    return await runInMode(locksmith, {
+      ...args,
+      lease,
+      acquireOptions,
+      fileStore: getFileStoreContext(options, locksmith),
+    })
   } catch (error) {
-    if ((error as { code?: string }).code === 'LOCK_TIMEOUT') return createBusyResult(plan, error as LockTimeoutError)
+    if ((error as { code?: string }).code === 'LOCK_TIMEOUT') return createBusyResult(args, error as LockTimeoutError)
     throw error
   } finally {
-    stop()
+    unsubscribe()
   }
 }
 
-function runAs(locksmith: Locksmith, plan: RunContext): Promise<CliResult> {
-  const { name, acquireOptions: claim } = plan
-  const work = async (lock: HeldLock) => {
+function runInMode(locksmith: Locksmith, context: RunContext): Promise<CliResult> {
+  const { name, acquireOptions } = context
+  const callback = async (lock: HeldLock) => {
     try {
-      return await runUnder(lock, plan)
+      return await runWithLock(lock, context)
     } finally {
-      if (plan.fileStore !== undefined) await releaseTransferredLock(lock)
+      if (context.fileStore !== undefined) await releaseTransferredLock(lock)
     }
   }
-  switch (plan.mode) {
-    case 'alone':
-      return locksmith.using(name, claim, work)
+  switch (context.mode) {
+    case 'exclusive':
+      return locksmith.using(name, acquireOptions, callback)
     case 'slots':
-      return locksmith.semaphore(name, plan.slots).using(claim, work)
+      return locksmith.semaphore(name, context.slots).using(acquireOptions, callback)
     case 'shared':
-      return locksmith.readWriteLock(name).read.using(claim, work)
+      return locksmith.readWriteLock(name).read.using(acquireOptions, callback)
     case 'once':
-      return runOnce(locksmith, plan)
+      return runOnce(locksmith, context)
     case 'lead':
-      return keepRunning(locksmith, plan)
+      return runAsLeader(locksmith, context)
   }
 }
 
-/**
- * For `--once` and `--every`: skips the command if it runs elsewhere. If it may wait, it waits for the end there, and runs the command if
- * it failed.
- */
-async function runOnce(locksmith: Locksmith, plan: RunContext): Promise<CliResult> {
-  const { name, keepMs, everyMs, acquireOptions: claim } = plan
-  // With `--every`, wait by default: the machine that runs the command may fail in the middle.
-  const { waitMs = everyMs === undefined ? 0 : Number.POSITIVE_INFINITY } = plan
+/** Implements `--once` and `--every`. Skips the command if it is running elsewhere, or waits for that run and takes over if it fails. */
+async function runOnce(locksmith: Locksmith, context: RunContext): Promise<CliResult> {
+  const { name, keepMs, everyMs, acquireOptions } = context
+  // `--every` waits by default, because the host that is running the command may fail midway.
+  const { waitMs = everyMs === undefined ? 0 : Number.POSITIVE_INFINITY } = context
   const startedMs = monotonicMs()
-  let own: CliResult | undefined
-  const work = async (lock: HeldLock) => {
-    own = await runUnder(lock, plan)
-    // The error tells the others that the command has failed, and one of them runs it.
-    if (own.code !== EXIT.success) throw new Error(`the command ended with code ${own.code}`)
+  let ownResult: CliResult | undefined
+  const callback = async (lock: HeldLock) => {
+    ownResult = await runWithLock(lock, context)
+    // Throwing reports the failure to the waiters, one of which then runs the command.
+    if (ownResult.code !== EXIT.success) throw new Error(`the command ended with code ${ownResult.code}`)
   }
-  // This ends: after each failure elsewhere, one process fewer asks.
+  // The loop terminates, because each failure elsewhere removes one contender.
   for (;;) {
-    const spentMs = monotonicMs() - startedMs
-    const leftMs = Math.max(0, Math.round(waitMs - spentMs))
-    const counts = everyMs === undefined ? { keepMs } : { everyMs: Math.max(1, Math.round(everyMs - spentMs)) }
+    const elapsedMs = monotonicMs() - startedMs
+    const remainingMs = Math.max(0, Math.round(waitMs - elapsedMs))
+    const cacheOptions = everyMs === undefined ? { keepMs } : { everyMs: Math.max(1, Math.round(everyMs - elapsedMs)) }
     try {
-      if (waitMs > 0) await locksmith.once(name, { ...claim, waitMs: leftMs, ...counts }, work)
-      else await locksmith.tryOnce(name, { ...claim, ...counts }, work)
+      if (waitMs > 0) await locksmith.once(name, { ...acquireOptions, waitMs: remainingMs, ...cacheOptions }, callback)
+      else await locksmith.tryOnce(name, { ...acquireOptions, ...cacheOptions }, callback)
       break
     } catch (error) {
-      if (own !== undefined) break
+      if (ownResult !== undefined) break
       if ((error as { code?: string }).code !== 'LOCK_ONCE_FAILED') throw error
     }
   }
   const now = waitMs > 0 ? 'another process has run it' : 'another process runs it now'
-  const countsMs = everyMs ?? keepMs
-  const before = countsMs > 0 ? `, or has done so in the last ${formatDuration(countsMs)}` : ''
-  return own ?? { code: EXIT.success, message: `skipped ${JSON.stringify(name)}: ${now}${before}` }
+  const cachedMs = everyMs ?? keepMs
+  const before = cachedMs > 0 ? `, or has done so in the last ${formatDuration(cachedMs)}` : ''
+  return ownResult ?? { code: EXIT.success, message: `skipped ${JSON.stringify(name)}: ${now}${before}` }
 }
 
-async function keepRunning(locksmith: Locksmith, plan: RunContext): Promise<CliResult> {
-  let outcome: RunResult = { code: EXIT.success }
-  // After a loss, lead() goes on by itself. This loop is for a command that was ended in time, before its lock was lost.
+async function runAsLeader(locksmith: Locksmith, context: RunContext): Promise<CliResult> {
+  let result: RunResult = { code: EXIT.success }
+  // `lead()` reacquires a lost lock by itself. This loop covers a command that was terminated before its lock was lost.
   do {
-    await locksmith.lead(plan.name, plan.acquireOptions, async (lock) => {
-      outcome = await runUnder(lock, plan)
-      // Somebody has asked the service to end, so don't start it again.
-      if (outcome.wasStopped && outcome.terminationSignal !== undefined) shutDown(outcome.terminationSignal)
+    await locksmith.lead(context.name, context.acquireOptions, async (lock) => {
+      result = await runWithLock(lock, context)
+      // The service received a termination signal, so do not restart it.
+      if (result.wasStopped && result.terminationSignal !== undefined) shutDown(result.terminationSignal)
     })
-  } while (outcome.wasStopped && getShutdownSignal() === undefined)
-  return outcome
+  } while (result.wasStopped && getShutdownSignal() === undefined)
+  return result
 }
 
-/** How a command under a lock has ended. */
+/** The result of running the command once. */
 interface RunResult extends CliResult {
-  /** The command was ended, or not started, because the lock was lost or about to be. */
+  /** The command was terminated, or not started, because the lock was lost or about to expire. */
   readonly wasStopped?: boolean
-  /** The last signal that asked the command to end. */
+  /** The last termination signal that was received while the command ran. */
   readonly terminationSignal?: NodeJS.Signals | undefined
 }
 
-async function runUnder(lock: HeldLock, { name, command, graceMs, lease, fileStore: folder }: RunContext): Promise<RunResult> {
-  const passed = folder && (await transferLock(lock, folder))
-  const renewal = new CommandLeaseRenewer(lock, lease)
-  const loss = () => (lock.signal.reason as Error).message
-  if (!(await renewal.waitUntilReady())) return { code: EXIT.lost, message: `the command was not started: ${loss()}`, wasStopped: true }
-  const leavingBy = getShutdownSignal()
-  if (leavingBy !== undefined) return createSignalResult(leavingBy)
+async function runWithLock(lock: HeldLock, { name, command, graceMs, lease, fileStore }: RunContext): Promise<RunResult> {
+  const transferred = fileStore && (await transferLock(lock, fileStore))
+  const renewer = new CommandLeaseRenewer(lock, lease)
+  const getLossReason = () => (lock.signal.reason as Error).message
+  if (!(await renewer.waitUntilReady()))
+    return { code: EXIT.lost, message: `the command was not started: ${getLossReason()}`, wasStopped: true }
+  const shutdownSignal = getShutdownSignal()
+  if (shutdownSignal !== undefined) return createSignalResult(shutdownSignal)
   let stopped: Promise<void> | undefined
   const env = { HALOCKSMITH_NAME: name, HALOCKSMITH_TOKEN: String(lock.fencingToken) }
   const child = new ChildCommand(
     command,
     env,
     graceMs,
-    tellOnce(() => stopped === undefined),
-    passed,
+    createStuckReporter(() => stopped === undefined),
+    transferred,
   )
   const stop = (reason: string) => {
     if (stopped !== undefined) return
@@ -152,30 +155,30 @@ async function runUnder(lock: HeldLock, { name, command, graceMs, lease, fileSto
     printMessage(`ending the command: ${reason}`)
     stopped = child.stop()
   }
-  const onLoss = () => stop(loss())
-  const stopNoLonger = folder && extendLeaseOnSuspend(lock)
+  const onLoss = () => stop(getLossReason())
+  const removeSuspendHandler = fileStore && extendLeaseOnSuspend(lock)
   lock.signal.addEventListener('abort', onLoss, { once: true })
-  void renewal
+  void renewer
     .renewUntilStopped()
     .then((isFailing) => isFailing && stop(`the lock ${JSON.stringify(name)} can't be renewed, and would be lost soon`))
-  const ended = await child.exited
-  renewal.stop()
-  stopNoLonger?.()
+  const exit = await child.exited
+  renewer.stop()
+  removeSuspendHandler?.()
   lock.signal.removeEventListener('abort', onLoss)
-  if (ended.failure !== undefined) return { code: ended.code, message: `${command[0]}: ${ended.failure}` }
-  // Wait for what the command has started, which may still run.
+  if (exit.failure !== undefined) return { code: exit.code, message: `${command[0]}: ${exit.failure}` }
+  // Wait for the command's descendants, which may still be running.
   await stopped
-  // A command of another user can't be ended. If the server came back while it ran on, the lock was never lost.
-  if (stopped === undefined || (child.belongsToOtherUser && lock.state === 'held')) return ended
+  // Another user's command cannot be killed. If the store recovered while it kept running, the lock was never lost.
+  if (stopped === undefined || (child.belongsToOtherUser && lock.state === 'held')) return exit
   return { code: EXIT.lost, wasStopped: true, terminationSignal: child.terminationSignal }
 }
 
-/** Says why the command does not end: once while the lock is kept, and once when it may be lost. */
-function tellOnce(isHeld: () => boolean): (reason: string) => void {
-  const told = new Set<string>()
+/** Returns a function that prints why the command has not exited: once while the lock is held, and once when it may be lost. */
+function createStuckReporter(isHeld: () => boolean): (reason: string) => void {
+  const reported = new Set<string>()
   return (reason) => {
-    const then = isHeld() ? 'the lock is kept until it has ended' : 'it runs on, and others may enter beside it'
-    if (!told.has(then)) printMessage(`${reason}: ${then}`)
-    told.add(then)
+    const consequence = isHeld() ? 'the lock is kept until it has ended' : 'it runs on, and others may enter beside it'
+    if (!reported.has(consequence)) printMessage(`${reason}: ${consequence}`)
+    reported.add(consequence)
   }
 }

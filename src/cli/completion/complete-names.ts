@@ -1,4 +1,4 @@
-/** Completes names of locks. The scripts of `halocksmith completion` call this while somebody is typing. */
+/** Completes lock names by querying the store. The shell completion scripts call this as `halocksmith __names`. */
 
 import { existsSync, readFileSync } from 'node:fs'
 import { createLocksmith } from '../../locksmith/locksmith.js'
@@ -11,59 +11,58 @@ import { EXIT } from '../output/exit-codes.js'
 import { print } from '../output/terminal.js'
 import { parseBashLine, toBashCompletion } from './shell-words.js'
 
-/** How long somebody who is typing may have to wait. */
-const PATIENCE_MS = 1_000
-/** How many names are offered at most. Nobody reads more. */
-const MOST = 1_000
-/** Commands that take no name. */
-const NAMELESS = ['dashboard', 'doctor']
+/** Short, because the user is waiting at the prompt. */
+const QUERY_TIMEOUT_MS = 1_000
+/** Longer lists of completions are of no use to a user. */
+const MAX_COMPLETIONS = 1_000
+const COMMANDS_WITHOUT_NAME = ['dashboard', 'doctor']
 
-/** The options of a command; undefined: there is no such command. */
-type SpecsOf = (command: string) => OptionSpecs | undefined
+/** Returns the options of a subcommand, or undefined if it is unknown. */
+type OptionSpecsLookup = (command: string) => OptionSpecs | undefined
 
 /**
- * Prints the names that fit what was typed. That is read from the input, because it may have a password, and other users can see arguments.
- * Each text in it ends with a zero byte:
+ * Prints the lock names that match the command line being typed. The line is read from stdin as NUL-terminated strings, because it may
+ * contain a password and other users can read arguments.
  *
- * - `fish` and `zsh` send the words up to the cursor, and get names in the same form.
- * - `bash` sends the characters that end a word, and the line up to the cursor. It gets lines that it can insert as they are.
+ * - fish and zsh send the words up to the cursor, and receive NUL-terminated names.
+ * - bash sends `COMP_WORDBREAKS` and the line up to the cursor, and receives one quoted completion per line.
  */
-export async function completeNames({ positionals: [shell] }: ParsedArgs, specsOf: SpecsOf): Promise<CliResult> {
+export async function completeNames({ positionals: [shell] }: ParsedArgs, getSpecs: OptionSpecsLookup): Promise<CliResult> {
   try {
-    const given = readFileSync(0, 'utf8').split('\0').slice(0, -1)
-    const [breaks = '', text = ''] = given
-    const line = shell === 'bash' ? parseBashLine(text, breaks) : { words: given }
-    const found = line === undefined ? [] : await namesFor(line.words, specsOf)
-    if (line !== undefined && 'quote' in line) for (const name of found) print(toBashCompletion(name, line))
-    else print(found.map((name) => `${name}\0`).join(''), '')
+    const fields = readFileSync(0, 'utf8').split('\0').slice(0, -1)
+    const [breaks = '', text = ''] = fields
+    const line = shell === 'bash' ? parseBashLine(text, breaks) : { words: fields }
+    const names = line === undefined ? [] : await findNames(line.words, getSpecs)
+    if (line !== undefined && 'quote' in line) for (const name of names) print(toBashCompletion(name, line))
+    else print(names.map((name) => `${name}\0`).join(''), '')
   } catch {
-    // A line that is still being typed may be wrong in any way. So offer nothing, and say nothing.
+    // An incomplete command line can be invalid in any way. Offer no completions, and print no error.
   }
   return { code: EXIT.success }
 }
 
-/** @param words from the program's name to the word that is being typed */
-async function namesFor([, command = '', ...words]: readonly string[], specsOf: SpecsOf): Promise<string[]> {
+/** @param words the words from the program name to the word being typed */
+async function findNames([, command = '', ...words]: readonly string[], getSpecs: OptionSpecsLookup): Promise<string[]> {
   const prefix = words.pop() ?? ''
-  const specs = specsOf(command)
-  if (specs === undefined || NAMELESS.includes(command)) return []
+  const specs = getSpecs(command)
+  if (specs === undefined || COMMANDS_WITHOUT_NAME.includes(command)) return []
   const parsed = parseCommandLine(words, specs)
-  // There is a name already. Or the address is `-`: then it is not known before the command runs.
+  // Either the name has already been typed, or the URL will come from stdin and is not known yet.
   if (parsed.positionals.length + (parsed.rest ?? []).length > 0 || parsed.values.url === '-') return []
   const options = getStoreOptions(parsed)
-  const folder = parseFileUrl(options.url)
-  // A query would create the folder.
-  if (folder !== undefined && !existsSync(folder)) return []
+  const dir = parseFileUrl(options.url)
+  // A query would create the directory.
+  if (dir !== undefined && !existsSync(dir)) return []
   const locksmith = createLocksmith(options)
   try {
-    const late = new Promise<undefined>((resolve) => void setTimeout(() => resolve(undefined), PATIENCE_MS).unref())
-    const found = await Promise.race([locksmith.query(prefix === '' ? {} : { prefix }), late])
-    const all = new Set([...(found?.held ?? []), ...(found?.pending ?? [])].map(({ name }) => name))
-    // A name that looks like an option can only stand behind `--`.
-    return [...all]
+    const timeout = new Promise<undefined>((resolve) => void setTimeout(() => resolve(undefined), QUERY_TIMEOUT_MS).unref())
+    const snapshot = await Promise.race([locksmith.query(prefix === '' ? {} : { prefix }), timeout])
+    const names = new Set([...(snapshot?.held ?? []), ...(snapshot?.pending ?? [])].map(({ name }) => name))
+    // A name that looks like an option is valid only after `--`.
+    return [...names]
       .filter((name) => parsed.rest !== undefined || !name.startsWith('-'))
       .sort()
-      .slice(0, MOST)
+      .slice(0, MAX_COMPLETIONS)
   } finally {
     await locksmith.close()
   }

@@ -1,28 +1,28 @@
-/** Makes the scripts by which shells complete commands, options and names of locks. */
+/** Generates the bash, zsh and fish scripts that complete subcommands, options and lock names. */
 
 import { UsageError } from '../args/usage.js'
 import { COMMANDS, getCommandOptions } from '../commands.js'
 
-/** This command is not in `COMMANDS`, because it needs no locks. */
+/** This subcommand is not in `COMMANDS`, because it needs no store. */
 export const COMPLETION_COMMAND = { usage: 'completion bash|zsh|fish', help: 'print completions for a shell' }
 
 const SHELLS = ['bash', 'zsh', 'fish'] as const
-const commands = (): string[] => [...Object.keys(COMMANDS), 'completion', 'help']
-/** The options that help lists, as people type them. */
-const optionsFor = (command: string): string[] =>
+const getCommandNames = (): string[] => [...Object.keys(COMMANDS), 'completion', 'help']
+/** Returns the long flags that the help lists for a subcommand. */
+const getFlags = (command: string): string[] =>
   Object.entries(getCommandOptions(command)).flatMap(([option, { help }]) => (help === undefined ? [] : [`--${option}`]))
-/** The words that may follow `completion` and `help`. */
-const WORDS = (): Record<string, readonly string[]> => ({ completion: SHELLS, help: commands() })
+/** Returns the valid arguments of `completion` and `help`. */
+const getFixedArguments = (): Record<string, readonly string[]> => ({ completion: SHELLS, help: getCommandNames() })
 
-/** @throws UsageError there is no such shell */
+/** @throws UsageError if the shell is not supported */
 export function getCompletionScript(shell: string | undefined): string {
   switch (shell) {
     case 'bash':
-      return bash()
+      return createBashScript()
     case 'zsh':
-      return zsh()
+      return createZshScript()
     case 'fish':
-      return fish()
+      return createFishScript()
     default:
       throw new UsageError(
         `completion needs a shell: halocksmith ${COMPLETION_COMMAND.usage.replaceAll('|', ', ').replace(', fish', ' or fish')}`,
@@ -30,25 +30,25 @@ export function getCompletionScript(shell: string | undefined): string {
   }
 }
 
-/** `halocksmith __names` has quoted the names already, because bash inserts them as they are. */
-const bash = (): string => `_halocksmith() {
+/** bash inserts completions verbatim, so `halocksmith __names` prints them quoted. */
+const createBashScript = (): string => `_halocksmith() {
   local word="\${COMP_WORDS[COMP_CWORD]}" command="\${COMP_WORDS[1]}" i words= name
   COMPREPLY=()
   for ((i = 2; i < COMP_CWORD; i++)); do
     [ "\${COMP_WORDS[i]}" = -- ] || continue
-    # A name may look like an option there.
+    # After --, a lock name may look like an option.
     if [ "$command" != run ]; then word=; break; fi
-    # Another command, with arguments of its own.
+    # Complete the user's command and its arguments.
     if [ "$i" -eq $((COMP_CWORD - 1)) ]; then COMPREPLY=($(compgen -c -- "$word")); fi
     compopt -o default 2>/dev/null
     return
   done
-  if [ "$COMP_CWORD" -eq 1 ]; then command=; words="${commands().join(' ')}"; fi
+  if [ "$COMP_CWORD" -eq 1 ]; then command=; words="${getCommandNames().join(' ')}"; fi
   case "$command $word" in
 ${Object.keys(COMMANDS)
-  .map((name) => `    "${name} -"*) words="${optionsFor(name).join(' ')}" ;;`)
+  .map((name) => `    "${name} -"*) words="${getFlags(name).join(' ')}" ;;`)
   .join('\n')}
-${Object.entries(WORDS())
+${Object.entries(getFixedArguments())
   .map(([name, words]) => `    "${name} "*) words="${words.join(' ')}" ;;`)
   .join('\n')}
   esac
@@ -60,22 +60,19 @@ ${Object.entries(WORDS())
 }
 complete -F _halocksmith halocksmith`
 
-/**
- * As a file in zsh's `fpath`, this text is the function itself. With `eval`, it defines the function, and turns completions on if they are
- * off.
- */
-const zsh = (): string => `#compdef halocksmith
+/** Works both as a file in `fpath`, where it is the function body, and with `eval`, where it also runs `compinit` if necessary. */
+const createZshScript = (): string => `#compdef halocksmith
 _halocksmith() {
   local end=\${words[(i)--]}
   local -a found
   if [[ $words[2] == run ]] && (( end < CURRENT )); then shift $end words; (( CURRENT -= end )); _normal; return; fi
-  if (( CURRENT == 2 )); then compadd -- ${commands().join(' ')}; return; fi
-  # Behind -- a name may look like an option.
+  if (( CURRENT == 2 )); then compadd -- ${getCommandNames().join(' ')}; return; fi
+  # After --, a lock name may look like an option.
   (( end < CURRENT )) || case "$words[2] $words[CURRENT]" in
 ${Object.keys(COMMANDS)
-  .map((name) => `    "${name} -"*) compadd -- ${optionsFor(name).join(' ')}; return ;;`)
+  .map((name) => `    "${name} -"*) compadd -- ${getFlags(name).join(' ')}; return ;;`)
   .join('\n')}
-${Object.entries(WORDS())
+${Object.entries(getFixedArguments())
   .map(([name, words]) => `    "${name} "*) compadd -- ${words.join(' ')}; return ;;`)
   .join('\n')}
   esac
@@ -89,14 +86,14 @@ else
   compdef _halocksmith halocksmith
 fi`
 
-const fish = (): string =>
+const createFishScript = (): string =>
   [
     `function __halocksmith_command
   set -l words (commandline -opc)
   set -e words[1..(contains -i -- -- $words)]
   complete -C (string join ' ' -- (string escape -- $words) (commandline -ct))
 end
-function __halocksmith_is_behind
+function __halocksmith_after_separator
   set -l words (commandline -opc)
   test "$words[2]" = run; and contains -- -- $words
 end
@@ -105,23 +102,23 @@ function __halocksmith_names
   printf '%s\\0' (commandline -opc) "$word" | halocksmith __names fish 2>/dev/null
 end
 complete -c halocksmith -f
-complete -c halocksmith -n __halocksmith_is_behind -xa '(__halocksmith_command)'
-complete -c halocksmith -n 'not __fish_use_subcommand; and not __halocksmith_is_behind' -xa '(__halocksmith_names | string split0)'`,
+complete -c halocksmith -n __halocksmith_after_separator -xa '(__halocksmith_command)'
+complete -c halocksmith -n 'not __fish_use_subcommand; and not __halocksmith_after_separator' -xa '(__halocksmith_names | string split0)'`,
     ...[...Object.entries(COMMANDS), ['completion', COMPLETION_COMMAND] as const].map(
-      ([name, { help }]) => `complete -c halocksmith -n __fish_use_subcommand -a ${name} -d ${quoted(help)}`,
+      ([name, { help }]) => `complete -c halocksmith -n __fish_use_subcommand -a ${name} -d ${quoteForFish(help)}`,
     ),
-    ...Object.entries(WORDS()).map(
-      ([name, words]) => `complete -c halocksmith -n "__fish_seen_subcommand_from ${name}" -a ${quoted(words.join(' '))}`,
+    ...Object.entries(getFixedArguments()).map(
+      ([name, words]) => `complete -c halocksmith -n "__fish_seen_subcommand_from ${name}" -a ${quoteForFish(words.join(' '))}`,
     ),
     ...Object.keys(COMMANDS).flatMap((name) =>
       Object.entries(getCommandOptions(name)).flatMap(([option, { help, type }]) =>
         help === undefined
           ? []
           : [
-              `complete -c halocksmith -n "__fish_seen_subcommand_from ${name}" -l ${option}${type === 'string' ? ' -r' : ''} -d ${quoted(help)}`,
+              `complete -c halocksmith -n "__fish_seen_subcommand_from ${name}" -l ${option}${type === 'string' ? ' -r' : ''} -d ${quoteForFish(help)}`,
             ],
       ),
     ),
   ].join('\n')
 
-const quoted = (text: string): string => `'${text.replaceAll("'", "\\'")}'`
+const quoteForFish = (text: string): string => `'${text.replaceAll("'", "\\'")}'`

@@ -1,69 +1,66 @@
-/**
- * Writes texts as words of a shell: whatever is in them, they stay one word, and nothing in them is run. Also reads the words of a line in
- * bash.
- */
+/** Quotes strings so that a shell reads each as one word without expansions, and splits a bash command line into words. */
 
 import { escapeControls } from '../output/table.js'
 
-const HARMLESS = /^[\w@%+=:,./-]+$/
+const SAFE_WORD = /^[\w@%+=:,./-]+$/
 
-/** Quotes a text for bash and zsh. If it has no control characters, every shell reads it. */
+/** Quotes a string for bash and zsh. The result is valid in any shell unless the string contains control characters. */
 export function quoteShellWord(text: string): string {
-  if (HARMLESS.test(text)) return text
-  return hasControls(text) ? escaped(text) : `'${text.replaceAll("'", "'\\''")}'`
+  if (SAFE_WORD.test(text)) return text
+  return hasControls(text) ? quoteAnsiC(text) : `'${text.replaceAll("'", "'\\''")}'`
 }
 
-/** The same for the name of a lock. One that begins with a dash would be taken for an option. */
+/** Quotes a lock name. A name that starts with a dash is preceded by `--`, so that it is not parsed as an option. */
 export const quoteLockName = (name: string): string => (name.startsWith('-') ? `-- ${quoteShellWord(name)}` : quoteShellWord(name))
 
-/** A line of bash up to the cursor. We read it ourselves, because bash gives its words with their quotes, and cut at colons. */
+/** A bash command line up to the cursor. `COMP_WORDS` is unsuitable, because it keeps quotes and splits at colons. */
 export interface BashLine {
-  /** The words without their quotes. The last one is being typed. */
+  /** The unquoted words. The last one is being typed. */
   readonly words: readonly string[]
-  /** The quote that is open at the cursor. Empty: there is none. */
+  /** The quote that is open at the cursor, if any. */
   readonly quote: '"' | "'" | ''
-  /** How many characters of the last word stay. If it has a colon, for example, bash replaces only what stands behind that. */
+  /** The length of the part of the last word that bash keeps. It replaces only the part after the last word break, such as a colon. */
   readonly keptLength: number
 }
 
 /**
- * @param breaks the variable `COMP_WORDBREAKS`
- * @returns undefined if the last word is more than a text, for example a variable
+ * @param breaks the value of `COMP_WORDBREAKS`
+ * @returns undefined if the last word contains an expansion, such as a variable
  */
 export function parseBashLine(text: string, breaks: string): BashLine | undefined {
   const words: string[] = []
-  const none = { word: undefined as string | undefined, quote: '' as BashLine['quote'], keptLength: 0, isText: true }
-  let last = none
-  const add = (more: string) => {
-    last = { ...last, word: (last.word ?? '') + more }
+  const initial = { word: undefined as string | undefined, quote: '' as BashLine['quote'], keptLength: 0, isLiteral: true }
+  let state = initial
+  const append = (characters: string) => {
+    state = { ...state, word: (state.word ?? '') + characters }
   }
   for (let i = 0; i < text.length; i++) {
     const character = text[i] as string
-    const { word, quote } = last
+    const { word, quote } = state
     if (quote === '' && /\s/.test(character)) {
       if (word !== undefined) words.push(word)
-      last = none
-    } else if (character === quote) last = { ...last, quote: '' }
-    else if (quote === '' && (character === '"' || character === "'")) last = { ...last, word: word ?? '', quote: character }
-    else if (character === '\\' && quote !== "'") add(text[++i] ?? '')
+      state = initial
+    } else if (character === quote) state = { ...state, quote: '' }
+    else if (quote === '' && (character === '"' || character === "'")) state = { ...state, word: word ?? '', quote: character }
+    else if (character === '\\' && quote !== "'") append(text[++i] ?? '')
     else {
-      add(character)
-      if (quote === '' && breaks.includes(character)) last = { ...last, keptLength: last.word?.length ?? 0 }
-      if (quote !== "'" && /[$`]/.test(character)) last = { ...last, isText: false }
+      append(character)
+      if (quote === '' && breaks.includes(character)) state = { ...state, keptLength: state.word?.length ?? 0 }
+      if (quote !== "'" && /[$`]/.test(character)) state = { ...state, isLiteral: false }
     }
   }
-  const { word = '', quote, keptLength, isText } = last
-  return isText ? { words: [...words, word], quote, keptLength: quote === '' ? keptLength : 0 } : undefined
+  const { word = '', quote, keptLength, isLiteral } = state
+  return isLiteral ? { words: [...words, word], quote, keptLength: quote === '' ? keptLength : 0 } : undefined
 }
 
-/** What bash has to insert for a name. */
+/** Returns the string that bash must insert to complete `name`. */
 export function toBashCompletion(name: string, { quote, keptLength }: BashLine): string {
   const rest = name.slice(keptLength)
   if (quote === "'") return rest.replaceAll("'", "'\\''")
   if (quote === '"') return rest.replace(/["$`\\]/g, '\\$&')
-  return hasControls(rest) ? escaped(rest) : rest.replace(/[^\p{L}\p{M}\p{N}@%+=:,./_-]/gu, '\\$&')
+  return hasControls(rest) ? quoteAnsiC(rest) : rest.replace(/[^\p{L}\p{M}\p{N}@%+=:,./_-]/gu, '\\$&')
 }
 
 const hasControls = (text: string): boolean => escapeControls(text) !== text
-/** The form in which `plain` shows control characters is one that bash and zsh read, too. */
-const escaped = (text: string): string => `$'${escapeControls(text.replace(/[\\']/g, '\\$&'))}'`
+/** Uses ANSI-C quoting, in which bash and zsh understand the escapes of `escapeControls`. */
+const quoteAnsiC = (text: string): string => `$'${escapeControls(text.replace(/[\\']/g, '\\$&'))}'`

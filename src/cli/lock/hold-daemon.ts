@@ -1,4 +1,4 @@
-/** Keeps the lock of `halocksmith hold` until a script has ended, and ends the script if the lock is lost. */
+/** The background process of `halocksmith hold`. It holds the lock until the calling script exits, and kills the script on lock loss. */
 
 import { closeSync, constants, openSync } from 'node:fs'
 import { hostname } from 'node:os'
@@ -20,102 +20,110 @@ import { FORWARDED_SIGNALS } from '../signals/probe.js'
 import { getFileStoreContext, releaseTransferredLock, transferLock } from './lock-transfer.js'
 import { CommandLeaseRenewer } from './renewal.js'
 
-/** How often to look whether the script still runs. The next holder enters so much later at most. */
-const LOOK_EVERY_MS = 100
+/** How often to check whether the script is still running. This is the maximum delay before the lock is released. */
+const POLL_INTERVAL_MS = 100
 
-const pause = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS))
-const answer = (message: HoldReply): Promise<void> =>
+const waitForNextPoll = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
+const reply = (message: HoldReply): Promise<void> =>
   new Promise((resolve) => process.send?.(message, undefined, undefined, () => resolve()))
 
-async function keep({ plan, lease, pid, options, isVerbose }: HoldRequest): Promise<void> {
+async function holdLock({ args, lease, pid, options, isVerbose }: HoldRequest): Promise<void> {
   const script = new CallingProcess(pid)
   const locksmith = createLocksmith(options)
   if (isVerbose) printGrants()
-  onLockEvent('halocksmith:waiting', () => void reportWaiting(locksmith, plan.name))
+  onLockEvent('halocksmith:waiting', () => void reportWaiting(locksmith, args.name))
   try {
-    if (await hasIt(locksmith, plan, pid)) return await answer({ outcome: { code: EXIT.success } })
-    const claim = { ttlMs: lease.leaseMs, metadata: { script: String(pid) }, ...(plan.waitMs !== undefined && { waitMs: plan.waitMs }) }
-    const lock = await acquire(locksmith, plan, { ...claim, signal: unlessLeft(script) })
-    const folder = getFileStoreContext(options, locksmith)
-    const passed = folder && (await transferLock(lock, folder))
-    const renewal = new CommandLeaseRenewer(lock, lease)
-    if (!(await renewal.waitUntilReady()))
-      return await answer({ outcome: { code: EXIT.lost, message: (lock.signal.reason as Error).message } })
-    // The guardian comes before the script goes on, because this process can be killed at any moment.
-    const guardian = new Watchdog(plan.graceMs, undefined, passed)
-    guardian.watch(pid)
-    if (await isTaken()) await stay(lock, renewal, guardian, script)
-    else guardian.dismiss()
-    renewal.stop()
+    if (await isHeldByScript(locksmith, args, pid)) return await reply({ result: { code: EXIT.success } })
+    const acquireOptions = {
+      ttlMs: lease.leaseMs,
+      metadata: { script: String(pid) },
+      ...(args.waitMs !== undefined && { waitMs: args.waitMs }),
+    }
+    const lock = await acquire(locksmith, args, { ...acquireOptions, signal: createAbandonSignal(script) })
+    const fileStore = getFileStoreContext(options, locksmith)
+    const transferred = fileStore && (await transferLock(lock, fileStore))
+    const renewer = new CommandLeaseRenewer(lock, lease)
+    if (!(await renewer.waitUntilReady()))
+      return await reply({ result: { code: EXIT.lost, message: (lock.signal.reason as Error).message } })
+    // Start the watchdog before the script continues, because this process can be killed at any time.
+    const watchdog = new Watchdog(args.graceMs, undefined, transferred)
+    watchdog.watch(pid)
+    if (await confirmAcquired()) await superviseScript(lock, renewer, watchdog, script)
+    else watchdog.dismiss()
+    renewer.stop()
     await releaseTransferredLock(lock)
   } catch (error) {
-    await answer(failureOf(error, plan))
+    await reply(toFailureReply(error, args))
   } finally {
     await locksmith.close()
     if (process.connected) process.disconnect()
   }
 }
 
-/** Whether the script has the lock already. As with `flock`, it may ask for it again; otherwise it would wait for itself for ever. */
-async function hasIt(locksmith: Locksmith, { name, mode }: HoldArgs, pid: number): Promise<boolean> {
+/** Whether the script already holds the lock. As with flock(1), it may lock again; otherwise it would deadlock with itself. */
+async function isHeldByScript(locksmith: Locksmith, { name, mode }: HoldArgs, pid: number): Promise<boolean> {
   const { held } = await locksmith.query({ name }).catch(() => ({ held: [] }))
-  const own = held.filter(({ host, metadata }) => host === hostname() && metadata?.script === String(pid))
-  return own.some((one) => one.mode === 'exclusive' || mode !== 'alone')
+  const ownLocks = held.filter(({ host, metadata }) => host === hostname() && metadata?.script === String(pid))
+  return ownLocks.some((holder) => holder.mode === 'exclusive' || mode !== 'exclusive')
 }
 
-function acquire(locksmith: Locksmith, { name, mode, slots }: HoldArgs, claim: object): Promise<HeldLock> {
-  if (mode === 'slots') return locksmith.semaphore(name, slots).acquire(claim)
-  return mode === 'shared' ? locksmith.readWriteLock(name).read.acquire(claim) : locksmith.acquire(name, claim)
+function acquire(locksmith: Locksmith, { name, mode, slots }: HoldArgs, acquireOptions: object): Promise<HeldLock> {
+  if (mode === 'slots') return locksmith.semaphore(name, slots).acquire(acquireOptions)
+  return mode === 'shared' ? locksmith.readWriteLock(name).read.acquire(acquireOptions) : locksmith.acquire(name, acquireOptions)
 }
 
-/** Returns a signal that aborts when nobody waits for the lock any more. */
-function unlessLeft(script: CallingProcess): AbortSignal {
-  const leaving = new AbortController()
-  process.once('disconnect', () => leaving.abort())
-  const look = async (): Promise<void> => {
-    while (process.connected && script.isRunning) await pause()
-    leaving.abort()
+/** Returns a signal that aborts when `hold` disconnects or the script exits. */
+function createAbandonSignal(script: CallingProcess): AbortSignal {
+  const controller = new AbortController()
+  process.once('disconnect', () => controller.abort())
+  const poll = async (): Promise<void> => {
+    while (process.connected && script.isRunning) await waitForNextPoll()
+    controller.abort()
   }
-  void look()
-  return leaving.signal
+  void poll()
+  return controller.signal
 }
 
-/** Tells the script that it has the lock. Resolves to whether it has heard that. */
-function isTaken(): Promise<boolean> {
+/** Reports success to `hold`. Resolves to whether `hold` acknowledged the report. */
+function confirmAcquired(): Promise<boolean> {
   return new Promise((resolve) => {
     process.once('message', () => resolve(true)).once('disconnect', () => resolve(false))
-    void answer({ outcome: { code: EXIT.success } })
+    void reply({ result: { code: EXIT.success } })
   })
 }
 
-/** Keeps the lock until the script has ended, and what it was running. If the lock is lost, ends them. */
-async function stay(lock: HeldLock, renewal: CommandLeaseRenewer, guardian: Watchdog, script: CallingProcess): Promise<void> {
-  errorsTo('/dev/null')
-  let loss: string | undefined
+/** Holds the lock until the script and its foreground children have exited. Terminates them if the lock is lost. */
+async function superviseScript(lock: HeldLock, renewer: CommandLeaseRenewer, watchdog: Watchdog, script: CallingProcess): Promise<void> {
+  redirectStderr('/dev/null')
+  let lossReason: string | undefined
   lock.signal.addEventListener('abort', () => {
-    loss ??= (lock.signal.reason as Error).message
+    lossReason ??= (lock.signal.reason as Error).message
   })
-  void renewal.renewUntilStopped().then((isFailing) => {
-    if (isFailing) loss ??= `the lock ${JSON.stringify(lock.name)} can't be renewed, and would be lost soon`
+  void renewer.renewUntilStopped().then((isFailing) => {
+    if (isFailing) lossReason ??= `the lock ${JSON.stringify(lock.name)} can't be renewed, and would be lost soon`
   })
-  while (loss === undefined && script.isRunning) await pause()
-  for (let { foregroundChildren: left } = script; loss === undefined && left.length > 0; { foregroundChildren: left } = script) {
-    guardian.watch(...left)
-    await pause()
+  while (lossReason === undefined && script.isRunning) await waitForNextPoll()
+  for (
+    let { foregroundChildren: orphans } = script;
+    lossReason === undefined && orphans.length > 0;
+    { foregroundChildren: orphans } = script
+  ) {
+    watchdog.watch(...orphans)
+    await waitForNextPoll()
   }
-  if (loss === undefined) return guardian.dismiss()
+  if (lossReason === undefined) return watchdog.dismiss()
   muteWarning('LOCK_LOST')
-  errorsTo(`/proc/${script.pid}/fd/2`)
-  printMessage(`ending the script: ${loss}`)
-  errorsTo('/dev/null')
-  await guardian.stop()
+  redirectStderr(`/proc/${script.pid}/fd/2`)
+  printMessage(`ending the script: ${lossReason}`)
+  redirectStderr('/dev/null')
+  await watchdog.stop()
 }
 
 /**
- * Sends our errors elsewhere. As long as we have the file of the script's errors open, whoever reads it waits for us. The new file gets the
- * number 2, because that is the lowest one that is free.
+ * Reopens stderr. While this process has the script's stderr open, a reader of that pipe never sees EOF. The new file gets descriptor 2,
+ * because that is the lowest free one.
  */
-function errorsTo(path: string): void {
+function redirectStderr(path: string): void {
   closeSync(2)
   try {
     openSync(path, constants.O_WRONLY | constants.O_APPEND | constants.O_NONBLOCK | constants.O_NOCTTY)
@@ -124,15 +132,15 @@ function errorsTo(path: string): void {
   }
 }
 
-function failureOf(error: unknown, plan: HoldArgs): HoldReply {
+function toFailureReply(error: unknown, args: HoldArgs): HoldReply {
   const { code, option, message } = error as LockTimeoutError & { option?: string }
-  return code === 'LOCK_TIMEOUT' ? { outcome: createBusyResult(plan, error as LockTimeoutError) } : { error: { code, option, message } }
+  return code === 'LOCK_TIMEOUT' ? { result: createBusyResult(args, error as LockTimeoutError) } : { error: { code, option, message } }
 }
 
-// systemd, for example, sends SIGTERM to all processes at once. The script may take its time then, and needs the lock until it has ended.
+// A supervisor such as systemd sends SIGTERM to all processes at once. The script needs the lock until it has finished shutting down.
 for (const signal of FORWARDED_SIGNALS) process.on(signal, () => {})
 process.removeAllListeners('warning')
-// Cron would mail each warning that a script waits.
+// Cron would send mail for every warning about a long wait.
 if (!isTerminal(2)) muteWarning('WAITING')
 printWarnings()
-process.once('message', (task) => void keep(task as HoldRequest))
+process.once('message', (request) => void holdLock(request as HoldRequest))

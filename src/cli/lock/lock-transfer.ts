@@ -1,9 +1,9 @@
 /**
- * Keeps a lock in a folder until its command has ended, even if `halocksmith` is killed. Such a lock is free as soon as its process ends,
- * but the command works on until the guardian has ended it.
+ * Keeps a SQLite lock held until its command has exited, even if `halocksmith` is killed. Such a lock is normally released as soon as its
+ * process exits, but the command keeps running until the watchdog has terminated it.
  *
- * So the lock is passed on before the command begins. From then on it lives by its lease, as on a server, and this process renews it. If
- * this process is killed, a stand-in takes the lock over, and releases it when the command has ended.
+ * The lock is therefore detached from this process before the command starts. It then depends on a lease, as with a server, and this
+ * process renews it. If this process is killed, `takeover-process.ts` restores the lock and releases it once the command has exited.
  */
 
 import { pathToFileURL } from 'node:url'
@@ -15,75 +15,75 @@ import { createKeepAliveToggle } from '../../util/process/keep-alive.js'
 import { monotonicMs, setTimeout } from '../../util/time/native-timers.js'
 import { printMessage } from '../output/terminal.js'
 
-/** The guardian gets the lock in this variable of its environment, because other users can read arguments. */
+/** Passes the serialized lock to the watchdog. It is not an argument, because other users can read arguments. */
 export const TRANSFER_ENV_VAR = 'HALOCKSMITH_PASSED'
 
-/** Where the lock is. */
+/** The SQLite store that has the lock. */
 export interface FileStoreContext {
   readonly options: Pick<LocksmithOptions, 'url' | 'prefix'>
   readonly locksmith: Locksmith
 }
 
-/** What the stand-in has to know. */
+/** The input of the takeover process. */
 export interface TransferredLock extends Pick<FileStoreContext, 'options'> {
-  /** The text that `serialize()` returned. */
+  /** The result of `serialize()`. */
   readonly lock: string
 }
 
-const LOOK_EVERY_MS = 10
-/** How long to wait until the lock has a lease. Nobody who changes the folder blocks others for so long. */
-const PATIENCE_MS = 5_000
-/** How long a command that was stopped by Ctrl-Z keeps its lock. */
-const STOPPED_MS = 86_400_000
+const POLL_INTERVAL_MS = 10
+/** How long to wait for the lock to get a lease. No writer blocks the database for this long. */
+const TRANSFER_TIMEOUT_MS = 5_000
+/** The lease of a command that is suspended with Ctrl-Z. */
+const SUSPENDED_LEASE_MS = 86_400_000
 
-/** Undefined: these options mean a server. */
+/** Returns undefined unless the options select the SQLite store. */
 export function getFileStoreContext({ url, prefix }: LocksmithOptions, locksmith: Locksmith): FileStoreContext | undefined {
   const path = parseFileUrl(url)
   return path === undefined ? undefined : { options: { url: pathToFileURL(path).href, prefix }, locksmith }
 }
 
-/** Unties the lock from the life of this process, and resolves when that is done. To undefined: the lock was lost before. */
+/** Detaches the lock from this process, and waits until the store has recorded that. Resolves to undefined if the lock is lost first. */
 export async function transferLock(lock: HeldLock, { options, locksmith }: FileStoreContext): Promise<TransferredLock | undefined> {
-  const untilMs = monotonicMs() + PATIENCE_MS
-  const stay = createKeepAliveToggle()
-  stay(true)
+  const deadlineMs = monotonicMs() + TRANSFER_TIMEOUT_MS
+  const setKeepAlive = createKeepAliveToggle()
+  setKeepAlive(true)
   try {
     while (lock.remainingMs > 0) {
-      // Again in each round: a renewal that was under way may have tied the lock to this process once more.
-      const passed = { options, lock: lock.serialize() }
-      if (!(await isEndless(lock, locksmith))) return passed
-      if (monotonicMs() > untilMs) throw new Error(`the lock ${JSON.stringify(lock.name)} could not be given a lease`)
-      await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS))
+      // Serialize on every iteration: a renewal that was in flight may have bound the lock to this process again.
+      const transferred = { options, lock: lock.serialize() }
+      if (!(await isBoundToProcess(lock, locksmith))) return transferred
+      if (monotonicMs() > deadlineMs) throw new Error(`the lock ${JSON.stringify(lock.name)} could not be given a lease`)
+      await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
     }
     return undefined
   } finally {
-    stay(false)
+    setKeepAlive(false)
   }
 }
 
-async function isEndless({ name, fencingToken }: HeldLock, locksmith: Locksmith): Promise<boolean> {
+async function isBoundToProcess({ name, fencingToken }: HeldLock, locksmith: Locksmith): Promise<boolean> {
   const { held } = await locksmith.query({ name })
-  return held.some((one) => one.fencingToken === fencingToken && one.expiresInMs === Number.POSITIVE_INFINITY)
+  return held.some((holder) => holder.fencingToken === fencingToken && holder.expiresInMs === Number.POSITIVE_INFINITY)
 }
 
-/** Ctrl-Z stops this process too, which then renews nothing. So it takes a long lease first. Returns the function that ends this. */
+/** Extends the lease before Ctrl-Z suspends this process, which cannot renew while suspended. Returns a function that uninstalls this. */
 export function extendLeaseOnSuspend(lock: HeldLock): () => void {
-  let isOver = false
-  const stop = async (): Promise<void> => {
-    await lock.extend(STOPPED_MS).catch(() => undefined)
-    process.off('SIGTSTP', stop)
-    // Without our handler, this signal stops the process. The kernel ignores it if there is no shell that could continue us.
+  let isUninstalled = false
+  const onSuspend = async (): Promise<void> => {
+    await lock.extend(SUSPENDED_LEASE_MS).catch(() => undefined)
+    process.off('SIGTSTP', onSuspend)
+    // With the handler removed, the signal suspends this process. The kernel discards it if no shell could resume the process.
     process.kill(process.pid, 'SIGTSTP')
-    if (!isOver) process.on('SIGTSTP', stop)
+    if (!isUninstalled) process.on('SIGTSTP', onSuspend)
   }
-  process.on('SIGTSTP', stop)
+  process.on('SIGTSTP', onSuspend)
   return () => {
-    isOver = true
-    process.off('SIGTSTP', stop)
+    isUninstalled = true
+    process.off('SIGTSTP', onSuspend)
   }
 }
 
-/** Releases the lock. The end of a section does not, because the lock was passed on. */
+/** Releases a transferred lock, which is not released automatically when its callback returns. */
 export async function releaseTransferredLock(lock: HeldLock): Promise<void> {
   try {
     await lock.release()

@@ -1,9 +1,9 @@
 /**
- * The lease of a command's lock. It lasts longer than the command may go on without a renewal. In the rest of the time the command is
- * ended, before anybody else can get the lock.
+ * Renews the lock of a command. The lease is longer than the time that the command may run without a renewal. The remainder is reserved for
+ * terminating the command before another process can acquire the lock.
  *
  * ```text
- * renewed ──── --ttl, without an answer ────▶ SIGTERM ──── --grace ────▶ SIGKILL ── margin ──▶ the next holder
+ * renewed ──── --ttl without a renewal ────▶ SIGTERM ──── --grace ────▶ SIGKILL ── margin ──▶ next holder
  * ```
  */
 
@@ -15,34 +15,34 @@ import { createKeepAliveToggle } from '../../util/process/keep-alive.js'
 import { type Clock, systemClock } from '../../util/time/clock.js'
 import { renewalDueMs, retryDelayMs } from '../../util/time/lease-timing.js'
 
-/** The times that follow from `--ttl` and `--grace`. */
+/** Durations derived from `--ttl` and `--grace`. */
 export interface LeaseTerms {
-  /** How long the command goes on without a renewal. */
+  /** How long the command may run without a renewal. */
   readonly ttlMs: number
-  /** The length of the lease that we ask for. */
+  /** The lease that is requested from the store. */
   readonly leaseMs: number
-  /** When no more than this is left of the lease, the command has to be ended. */
+  /** The command is terminated when no more than this remains of the lease. */
   readonly reserveMs: number
 }
 
-/** How long it may take to kill what is left after the grace. */
+/** Time allowed for killing the processes that remain after the grace period. */
 const KILL_MS = 1_000
-/** The longest safety margin that the library keeps of a lease, because clocks differ. */
-const CLOCKS_MS = 1_000
-/** How long the last renewal may take, even if less is left. This comes out of the time to kill. */
-const LAST_ANSWER_MS = 250
+/** The largest safety margin that the library subtracts from a lease for clock drift. */
+const CLOCK_DRIFT_MS = 1_000
+/** The minimum timeout of a renewal, even if less time remains. The excess comes out of `KILL_MS`. */
+const MIN_RENEWAL_TIMEOUT_MS = 250
 
-/** @throws LockOptionError `ttlMs` is too short */
+/** @throws LockOptionError if `ttlMs` is too short */
 export function computeLeaseTerms(ttlMs: number | undefined, graceMs: number): LeaseTerms {
   const checkedMs = ttlMs === undefined ? ACQUIRE_DEFAULTS.ttlMs : checkTtlMs(ttlMs)
-  // A lease lasts a year at most. If `ttlMs` is close to that, less is left for the grace.
-  const leaseMs = Math.min(MAX_DURATION_MS, checkedMs + graceMs + KILL_MS + CLOCKS_MS)
-  return { ttlMs: checkedMs, leaseMs, reserveMs: Math.max(0, leaseMs - checkedMs - CLOCKS_MS) }
+  // A lease is limited to one year. If `ttlMs` is close to that limit, the reserve shrinks.
+  const leaseMs = Math.min(MAX_DURATION_MS, checkedMs + graceMs + KILL_MS + CLOCK_DRIFT_MS)
+  return { ttlMs: checkedMs, leaseMs, reserveMs: Math.max(0, leaseMs - checkedMs - CLOCK_DRIFT_MS) }
 }
 
-/** Renews the lock of a command, as often as the library renews a lease of `ttlMs`. */
+/** Renews a command's lock at the rate that the library uses for a lease of `ttlMs`. */
 export class CommandLeaseRenewer {
-  private isOver = false
+  private isStopped = false
   private wake = (): void => {}
 
   constructor(
@@ -52,48 +52,42 @@ export class CommandLeaseRenewer {
   ) {}
 
   /**
-   * Waits until the command may begin. After a wait, the first lease may be short, and has to be renewed first. False: the lock was lost
-   * before that.
+   * Waits until the lease is long enough to start the command: a lock that was granted after a wait may have a short initial lease.
+   * Resolves to false if the lock is lost first.
    */
   async waitUntilReady(): Promise<boolean> {
-    const stay = createKeepAliveToggle()
-    stay(true)
+    const setKeepAlive = createKeepAliveToggle()
+    setKeepAlive(true)
     try {
-      while (this.leftMs <= 0 && !this.isLost) {
-        if (!(await this.renew(this.lock.remainingMs))) await this.pause(retryDelayMs(this.lock.remainingMs))
+      while (this.remainingRunMs <= 0 && !this.isLost) {
+        if (!(await this.renew(this.lock.remainingMs))) await this.sleep(retryDelayMs(this.lock.remainingMs))
       }
     } finally {
-      stay(false)
+      setKeepAlive(false)
     }
     return !this.isLost
   }
 
-  /**
-   * Renews the lock until `end()` is called or the lock is lost. Resolves to true if no renewal succeeds in time, so that the command has
-   * to be ended.
-   */
+  /** Renews until `stop()` is called or the lock is lost. Resolves to true if renewals fail for so long that the command must be killed. */
   async renewUntilStopped(): Promise<boolean> {
-    while (!this.isOver && !this.isLost) {
-      const dueInMs = renewalDueMs(this.leftMs, this.terms.ttlMs)
-      if (dueInMs > 0) await this.pause(dueInMs)
-      else if (!(await this.renew(this.leftMs)) && !this.isOver && !this.isLost) {
-        if (this.leftMs <= 0) return true
-        await this.pause(Math.min(this.leftMs, retryDelayMs(this.leftMs)))
+    while (!this.isStopped && !this.isLost) {
+      const dueInMs = renewalDueMs(this.remainingRunMs, this.terms.ttlMs)
+      if (dueInMs > 0) await this.sleep(dueInMs)
+      else if (!(await this.renew(this.remainingRunMs)) && !this.isStopped && !this.isLost) {
+        if (this.remainingRunMs <= 0) return true
+        await this.sleep(Math.min(this.remainingRunMs, retryDelayMs(this.remainingRunMs)))
       }
     }
     return false
   }
 
   stop(): void {
-    this.isOver = true
+    this.isStopped = true
     this.wake()
   }
 
-  /**
-   * How long the command may still go on without a renewal. 0 or less also if this machine may have been paused: then only the server
-   * knows.
-   */
-  private get leftMs(): number {
+  /** How long the command may still run without a renewal. Not positive after a possible suspend, when only the store knows. */
+  private get remainingRunMs(): number {
     return this.lock.remainingMs - this.terms.reserveMs
   }
 
@@ -101,19 +95,19 @@ export class CommandLeaseRenewer {
     return this.lock.signal.aborted
   }
 
-  /** Tries to renew the lease. False: that failed, or took longer than `limitMs`. */
-  private async renew(limitMs: number): Promise<boolean> {
+  /** Attempts one renewal. Resolves to false if it fails or times out. */
+  private async renew(timeoutMs: number): Promise<boolean> {
     const late = () => new Error('late')
-    const renewed = withTimeout(Math.max(limitMs, LAST_ANSWER_MS), this.clock, this.lock.extend(this.terms.leaseMs), late)
+    const renewed = withTimeout(Math.max(timeoutMs, MIN_RENEWAL_TIMEOUT_MS), this.clock, this.lock.extend(this.terms.leaseMs), late)
     return renewed.then(
       () => true,
       () => false,
     )
   }
 
-  private pause(delayMs: number): Promise<void> {
+  private sleep(delayMs: number): Promise<void> {
     return new Promise((resolve) => {
-      // True: fire early if the machine has slept, because little of the lease may be left.
+      // `true` makes the timer fire early after a system suspend, when little of the lease may remain.
       const timer = this.clock.after(delayMs, resolve, true)
       this.wake = () => {
         timer.cancel()

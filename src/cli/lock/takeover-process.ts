@@ -1,22 +1,22 @@
 /**
- * Holds a lock in place of a `halocksmith` that was killed, until its command has ended. The command's guardian starts this program, and
- * closes its input then. The guardian can't hold the lock itself, because it is only a shell.
+ * Holds the SQLite lock of a killed `halocksmith` process until its command has exited. The watchdog, a shell script that cannot hold a
+ * lock itself, starts this program and closes its stdin once the command has exited.
  */
 
 import { createLocksmith } from '../../locksmith/locksmith.js'
 import { FORWARDED_SIGNALS } from '../signals/probe.js'
 import { TRANSFER_ENV_VAR, type TransferredLock } from './lock-transfer.js'
 
-async function standIn({ options, lock }: TransferredLock): Promise<void> {
+async function takeOver({ options, lock }: TransferredLock): Promise<void> {
   const locksmith = createLocksmith(options)
-  const ended = new Promise<void>((resolve) => void process.stdin.once('end', resolve).once('error', resolve).resume())
+  const stdinClosed = new Promise<void>((resolve) => void process.stdin.once('end', resolve).once('error', resolve).resume())
   const held = await locksmith.restore(lock)
-  await ended
+  await stdinClosed
   await held.release()
   await locksmith.close()
 }
 
-// As in `keeper.ts`: the command may need some time after such a signal.
+// As in `hold-daemon.ts`: the command needs the lock while it shuts down after one of these signals.
 for (const signal of FORWARDED_SIGNALS) process.on(signal, () => {})
-// Nobody is left to hear of an error. The lock ends with its lease.
-void standIn(JSON.parse(process.env[TRANSFER_ENV_VAR] as string)).catch(() => process.exit(1))
+// There is nowhere to report an error. The lock expires with its lease.
+void takeOver(JSON.parse(process.env[TRANSFER_ENV_VAR] as string)).catch(() => process.exit(1))

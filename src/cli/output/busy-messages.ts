@@ -1,4 +1,4 @@
-/** Messages about a lock that others have. */
+/** Messages of `run` and `hold` about a lock that another process holds. */
 
 import { hostname } from 'node:os'
 import type { LockInfo } from '../../locks/lock-info.js'
@@ -9,37 +9,37 @@ import { formatOwner } from '../commands/list.js'
 import type { CliResult } from './cli-result.js'
 import { isTerminal, printMessage } from './terminal.js'
 
-/** For a call that did not get the lock. Scripts look for how this message begins, so don't change that. */
+/** Returns the result for a failed acquire. Scripts match the beginning of this message, so it must not change. */
 export function createBusyResult(
-  { name, busyCode, waitMs }: LockArgs,
+  { name, conflictExitCode, waitMs }: LockArgs,
   { message, holders = [] }: { message: string; holders?: readonly LockInfo[] },
 ): CliResult {
   const lock = `the lock ${JSON.stringify(name)}`
-  if (waitMs !== 0 && holders.length === 0) return { code: busyCode, message }
-  const inVain = waitMs === 0 ? `${lock} is busy` : `${lock} was busy for ${waitMs} ms`
-  return { code: busyCode, message: holders.length === 0 ? inVain : `${inVain}: ${heldBy(holders, 'it')}` }
+  if (waitMs !== 0 && holders.length === 0) return { code: conflictExitCode, message }
+  const summary = waitMs === 0 ? `${lock} is busy` : `${lock} was busy for ${waitMs} ms`
+  return { code: conflictExitCode, message: holders.length === 0 ? summary : `${summary}: ${describeHolders(holders, 'it')}` }
 }
 
 /**
- * Tells people at a terminal for whom they wait. If that is the command that has made this very call, it says so in any case, because both
- * may wait for ever.
+ * Prints the holder that this process is waiting for, if stderr is a terminal. If the holder is an enclosing `halocksmith run`, the message
+ * is always printed, because that is probably a deadlock.
  */
 export async function reportWaiting(locksmith: Locksmith, name: string): Promise<void> {
   const { held } = await locksmith.query({ name }).catch(() => ({ held: [] }))
-  // We may have got the lock by now.
+  // This process may have acquired the lock in the meantime.
   if (held.length === 0 || held.some(({ host, pid }) => host === hostname() && pid === process.pid)) return
-  const isCaller = held.some(({ fencingToken }) => String(fencingToken) === process.env.HALOCKSMITH_TOKEN)
-  if (isCaller)
+  const isHeldByParent = held.some(({ fencingToken }) => String(fencingToken) === process.env.HALOCKSMITH_TOKEN)
+  if (isHeldByParent)
     printMessage(
       `waiting for ${JSON.stringify(name)}, which is held by the command that has called this one: if that waits too, it is for ever`,
     )
-  else if (isTerminal(2)) printMessage(`waiting for ${JSON.stringify(name)}, which ${heldBy(held)}`)
+  else if (isTerminal(2)) printMessage(`waiting for ${JSON.stringify(name)}, which ${describeHolders(held)}`)
 }
 
-/** Names the one who has had the lock longest, and since when, to look for in logs. */
-function heldBy(holders: readonly LockInfo[], what?: string): string {
-  const [first, ...others] = [...holders].sort((a, b) => (b.heldMs ?? 0) - (a.heldMs ?? 0)) as [LockInfo, ...LockInfo[]]
-  const { heldMs = 0 } = first
+/** Describes the oldest holder, with the time of its acquisition for searching logs. */
+function describeHolders(holders: readonly LockInfo[], what?: string): string {
+  const [oldest, ...others] = [...holders].sort((a, b) => (b.heldMs ?? 0) - (a.heldMs ?? 0)) as [LockInfo, ...LockInfo[]]
+  const { heldMs = 0 } = oldest
   const more = others.length === 0 ? '' : `, and ${others.length} more after that`
-  return `${formatOwner(first)} has held ${what === undefined ? '' : `${what} `}for ${formatDuration(heldMs)}, since ${formatPastTime(heldMs)}${more}`
+  return `${formatOwner(oldest)} has held ${what === undefined ? '' : `${what} `}for ${formatDuration(heldMs)}, since ${formatPastTime(heldMs)}${more}`
 }

@@ -1,18 +1,18 @@
 import { constants } from 'node:os'
 import { EXIT } from './exit-codes.js'
 
-/** How a command of `halocksmith` has ended, and what to print. */
+/** The result of a subcommand: how to exit, and what to print. */
 export interface CliResult {
   readonly code: number
-  /** The signal by which this process has to end, too. */
+  /** If set, this process terminates by raising this signal. */
   readonly signal?: NodeJS.Signals | undefined
-  /** For the standard output. */
+  /** Written to stdout. */
   readonly output?: string
-  /** For people, on the standard error. */
+  /** A diagnostic message, written to stderr. */
   readonly message?: string
 }
 
-/** The outcome of what a signal has ended, with the exit code that shells use. */
+/** Returns the result for termination by a signal, with the exit code that shells report for it. */
 export const createSignalResult = (signal: NodeJS.Signals): { code: number; signal: NodeJS.Signals } => ({
   code: EXIT.signalBase + constants.signals[signal],
   signal,

@@ -1,19 +1,19 @@
-/** The exit codes of the command line. docs/cli.md has the same table. */
+/** The exit codes of the CLI. Keep them in sync with docs/cli.md. */
 export const EXIT = {
   success: 0,
-  /** The lock was busy for the whole wait, or `release` has released nothing. `--conflict-exit-code` replaces it in the first case. */
+  /** The lock was busy (`--conflict-exit-code` overrides the code in this case), or `release` released nothing. */
   busy: 1,
-  /** Wrong usage. This code and those up to `lost` are from `sysexits.h`. */
+  /** Invalid usage. The codes from here to `lost` are those of `sysexits.h`. */
   usage: 64,
-  /** The server can't be reached or refuses, or the folder can't be used. */
+  /** The store is unreachable, rejected the request, or its directory is unusable. */
   unavailable: 69,
-  /** The output can't be written, for example because the disk is full. */
+  /** Writing to stdout failed, for example because the disk is full. */
   ioError: 74,
-  /** The lock was lost, or would have been, so the command was ended or not started. Trying again may succeed. */
+  /** The lock was lost or about to expire, so the command was terminated or not started. A retry may succeed. */
   lost: 75,
-  /** The command can't be executed. This code and the next are those of shells. */
+  /** The command is not executable. This code and the next follow the shell convention. */
   notExecutable: 126,
   notFound: 127,
-  /** Added to the number of the signal that ended the command. */
+  /** Added to the number of the signal that terminated the command. */
   signalBase: 128,
 } as const

@@ -1,27 +1,27 @@
 /**
- * Input and output without the streams of Node.js. If one of them is a pipe, Node.js makes it non-blocking, for the command as well. The
- * command's reads and writes would then fail instead of waiting.
+ * Synchronous output that bypasses `process.stdout` and `process.stderr`. Opening those streams on a pipe makes the pipe non-blocking, also
+ * for the command that inherits it, whose reads and writes would then fail with EAGAIN.
  */
 
 import { writeSync } from 'node:fs'
 import { isatty } from 'node:tty'
 import { escapeMultiline } from './table.js'
 
-export const isTerminal = (file: number): boolean => isatty(file)
+export const isTerminal = (fd: number): boolean => isatty(fd)
 
-/** What a table has to fit into. */
+/** The properties of an output stream that determine a table's width and colors. */
 export interface TerminalInfo {
   readonly isTTY: boolean
   readonly columns: number
 }
 
-/** The standard output. Pipes take lines of any length. So does a terminal that does not know its size. */
+/** Describes stdout. The width is unlimited for pipes, and for terminals that report no size. */
 export function getTerminalInfo(): TerminalInfo {
   const isTTY = isTerminal(1)
   return { isTTY, columns: (isTTY && process.stdout.columns) || Number.POSITIVE_INFINITY }
 }
 
-/** Prints to the standard output. A reader that has enough, such as `head`, may have closed it. */
+/** Prints to stdout. Ignores EPIPE, because a reader such as `head` may close the pipe early. */
 export function print(text: string, end = '\n'): void {
   try {
     write(1, text + end)
@@ -30,29 +30,29 @@ export function print(text: string, end = '\n'): void {
   }
 }
 
-/** Prints a message for people, to the standard error. */
+/** Prints a diagnostic message to stderr. */
 export function printMessage(text: string): void {
   try {
     write(2, `halocksmith: ${escapeMultiline(text)}\n`)
   } catch {
-    // Nobody is left who could be told.
+    // There is nowhere left to report the error.
   }
 }
 
-function write(file: number, text: string): void {
+function write(fd: number, text: string): void {
   let rest = Buffer.from(text)
   while (rest.length > 0) {
     try {
-      rest = rest.subarray(writeSync(file, rest))
+      rest = rest.subarray(writeSync(fd, rest))
     } catch (error) {
-      // Another process may have made the output non-blocking. So try again.
+      // Another process may have made the descriptor non-blocking, so retry on EAGAIN.
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error
       sleepSync()
     }
   }
 }
 
-/** Blocks this thread for a moment. */
+/** Blocks this thread for 10 ms. */
 export function sleepSync(): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10)
 }

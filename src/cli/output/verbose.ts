@@ -1,4 +1,4 @@
-/** `--verbose`, as `flock` has it: says how long it took to get the lock. */
+/** Implements `--verbose` like flock(1): prints how long it took to acquire the lock. */
 
 import { onLockEvent } from '../../events.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
@@ -8,23 +8,23 @@ import type { ParsedArgs } from '../args/options.js'
 import type { CliResult } from './cli-result.js'
 import { printMessage } from './terminal.js'
 
-type Start = (locksmith: Locksmith, parsed: ParsedArgs, options: LocksmithOptions) => Promise<CliResult>
+type Execute = (locksmith: Locksmith, parsed: ParsedArgs, options: LocksmithOptions) => Promise<CliResult>
 
-/** Says how long each lock took. Returns the function that stops this. */
+/** Prints the wait time of each acquisition. Returns a function that unsubscribes. */
 export function printGrants(): () => void {
   return onLockEvent('halocksmith:granted', ({ name, waitedMs }) =>
     printMessage(`the lock ${JSON.stringify(name)} was granted after ${formatDuration(waitedMs)}`),
   )
 }
 
-export function withVerboseOutput(start: Start): Start {
+export function withVerboseOutput(execute: Execute): Execute {
   return async (locksmith, parsed, options) => {
-    if (!parsed.values.verbose) return start(locksmith, parsed, options)
-    const stop = printGrants()
+    if (!parsed.values.verbose) return execute(locksmith, parsed, options)
+    const unsubscribe = printGrants()
     try {
-      return await start(locksmith, parsed, options)
+      return await execute(locksmith, parsed, options)
     } finally {
-      stop()
+      unsubscribe()
     }
   }
 }

@@ -3,10 +3,10 @@
 import { onLockEvent } from '../../events.js'
 import { printMessage } from './terminal.js'
 
-/** Warnings that are not printed, by their codes. `doctor` tells of evictions: the same warning at each start would soon be overlooked. */
+/** Codes of warnings that are not printed. EVICTION is left to `doctor`: users would learn to ignore a warning on every invocation. */
 const muted = new Set(['EVICTION'])
 
-/** Returns the function that stops this. */
+/** Returns a function that unsubscribes. */
 export function printWarnings(): () => void {
   return onLockEvent('halocksmith:warning', ({ code, message }) => muted.has(code) || printMessage(message))
 }

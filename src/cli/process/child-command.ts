@@ -1,4 +1,4 @@
-/** A command that runs as if it had been started directly. But if this process is killed, the command is ended too. */
+/** Runs the user's command as if it had been started directly, except that it is terminated if this process is killed. */
 
 import { getSystemErrorMap } from 'node:util'
 import { systemClock } from '../../util/time/clock.js'
@@ -13,71 +13,70 @@ import { sendSignal } from './proc.js'
 import { type ExitReport, type SpawnReport, spawnCommand } from './spawn.js'
 import { getDescendants, Watchdog } from './watchdog.js'
 
-/** How a command has ended. */
 export interface CommandExit {
   readonly code: number
-  /** The signal that ended it. Undefined: there was none, or a real-time signal, which has no name. */
+  /** The signal that killed the command. Also undefined for real-time signals, which have no names. */
   readonly signal: NodeJS.Signals | undefined
-  /** Why it could not be started. */
+  /** The reason why the command could not be spawned. */
   readonly failure?: string
 }
 
-/** If the command ends by Ctrl-C with an exit code of its own, the same signal may reach us up to so much later. */
+/** If the command handles Ctrl-C and exits with its own code, the same SIGINT may reach this process up to this much later. */
 const LATE_SIGNAL_MS = 500
 
 export class ChildCommand {
-  /** Resolves when the command has ended, and also what a signal has left of it. */
+  /** Resolves when the command has exited, and so have its orphans if a signal killed it. */
   readonly exited: Promise<CommandExit>
-  /** Resolves to undefined if it could not be started. */
-  private begun: Promise<SpawnReport | undefined> = Promise.resolve(undefined)
+  /** Resolves to undefined if spawning failed. */
+  private spawned: Promise<SpawnReport | undefined> = Promise.resolve(undefined)
   private pid: number | undefined
-  private readonly guardian: Watchdog
-  private readonly remains: OrphanWaiter
+  private readonly watchdog: Watchdog
+  private readonly orphans: OrphanWaiter
   private readonly signals: SignalForwarder
-  /** The last signal that we passed on, and what the command had started by then. */
-  private passedOn: { readonly signal: NodeJS.Signals; readonly started: readonly number[] } | undefined
+  /** The last forwarded signal, and the command's descendants at that time. */
+  private lastForwarded: { readonly signal: NodeJS.Signals; readonly descendants: readonly number[] } | undefined
   private isStopping = false
-  /** Whether the command itself has ended. What a signal has left of it may still run. */
-  private hasEnded = false
-  /** Whether the command belongs to another user, so that we can't send it signals. */
+  /** Whether the command itself has exited. Its orphans may still be running. */
+  private hasExited = false
+  /** Whether the command belongs to another user and cannot be signaled. */
   belongsToOtherUser = false
 
   /**
-   * @param tell called with the reason why the command does not end, each time that one is found
-   * @param passed the lock, if it is in a folder: see `passed-on.ts`
+   * @param onStuck called, possibly repeatedly, with the reason why the command or one of its descendants has not exited
+   * @param transferred the lock, if the store is SQLite: see `lock-transfer.ts`
    */
   constructor(
     command: readonly string[],
     env: Record<string, string>,
     private readonly graceMs: number,
-    private readonly tell: (reason: string) => void,
-    passed?: TransferredLock,
+    private readonly onStuck: (reason: string) => void,
+    transferred?: TransferredLock,
   ) {
-    // These come before the command, because this process can be killed at any moment, and signals are for the command from now on.
-    this.guardian = new Watchdog(graceMs, (pid) => this.refuse(pid), passed)
-    this.signals = new SignalForwarder(command, this.guardian.signalLog, (come) => this.passOn(come))
-    this.remains = new OrphanWaiter(
-      this.guardian.envMarker,
-      (pids) => this.guardian.watch(...pids),
-      (pid) => this.refuse(pid),
-      tell,
+    // Set up before spawning: this process can be killed at any time, and from now on signals are meant for the command.
+    this.watchdog = new Watchdog(graceMs, (pid) => this.onSignalDenied(pid), transferred)
+    this.signals = new SignalForwarder(command, this.watchdog.signalLog, (received) => this.forwardSignal(received))
+    this.orphans = new OrphanWaiter(
+      this.watchdog.envMarker,
+      (pids) => this.watchdog.watch(...pids),
+      (pid) => this.onSignalDenied(pid),
+      onStuck,
     )
-    this.exited = this.run(command, { ...process.env, ...env, ...this.guardian.env }).then((ended) => this.leave(ended))
+    this.exited = this.run(command, { ...process.env, ...env, ...this.watchdog.env }).then((exit) => this.dispose(exit))
   }
 
-  /** The last signal that asked the command to end, whether or not we passed it on. */
+  /** The last termination signal that was received, whether or not it was forwarded. */
   get terminationSignal(): NodeJS.Signals | undefined {
     return this.signals.terminationSignal
   }
 
   /**
-   * Ends the command and all that it has started: by SIGTERM, and after the grace by SIGKILL. Resolves when they have ended. Without a
-   * guardian, as on Windows, it ends only the command itself.
+   * Terminates the command and its descendants with SIGTERM, then SIGKILL after the grace period. Resolves when they have exited. Without a
+   * watchdog, as on Windows, only the command itself is terminated.
    */
   async stop(): Promise<void> {
     this.isStopping = true
-    await this.begun
-    if (await this.guardian.stop()) return
+    await this.spawned
+    if (await this.watchdog.stop()) return
     this.send('SIGTERM')
     const timer = systemClock.after(this.graceMs, () => this.send('SIGKILL'))
     await this.exited
@@ -85,69 +84,69 @@ export class ChildCommand {
   }
 
   private async run(command: readonly string[], env: NodeJS.ProcessEnv): Promise<CommandExit> {
-    // Let signals that are already here arrive first, so that they count as sent before the command began.
-    const started = new Promise(setImmediate).then(() => spawnCommand({ command, options: { stdio: getInheritedStdio(), env } }))
-    this.begun = started.then(async ({ spawned: begun }) => {
-      const beginning = await begun
-      if (beginning !== undefined) this.guardian.watch(beginning.pid)
-      this.pid = beginning?.pid
-      return beginning
+    // Let pending signals be handled first, so that their timestamps precede the command's start.
+    const spawning = new Promise(setImmediate).then(() => spawnCommand({ command, options: { stdio: getInheritedStdio(), env } }))
+    this.spawned = spawning.then(async ({ spawned }) => {
+      const report = await spawned
+      if (report !== undefined) this.watchdog.watch(report.pid)
+      this.pid = report?.pid
+      return report
     })
-    const how = await (await started).exited
-    return 'failure' in how ? { ...failureOf(how.failure), signal: undefined } : this.end(endOf(how))
+    const report = await (await spawning).exited
+    return 'failure' in report ? { ...toSpawnFailure(report.failure), signal: undefined } : this.waitForOrphans(toCommandExit(report))
   }
 
-  private async passOn({ signal, atMs, wasAlsoSentTo: wasSent }: ReceivedSignal): Promise<void> {
-    const begun = await this.begun
-    if (begun === undefined) return
-    if (this.hasEnded) return this.remains.forwardSignal(signal, (one) => !wasSent(one))
-    // Whoever ends the command sends it this signal anyway.
+  private async forwardSignal({ signal, atMs, wasAlsoSentTo }: ReceivedSignal): Promise<void> {
+    const spawned = await this.spawned
+    if (spawned === undefined) return
+    if (this.hasExited) return this.orphans.forwardSignal(signal, (pid) => !wasAlsoSentTo(pid))
+    // `stop()` sends SIGTERM anyway.
     if (this.isStopping && signal === 'SIGTERM') return
-    // A signal to a group does not reach processes of another user, unless root or the keyboard sent it. So try to pass it on: if that is
-    // refused too, we say so.
-    const isSpared = (signal === 'SIGTERM' || signal === 'SIGHUP') && !sendSignal(begun.pid, 0)
-    if (atMs > begun.spawnedAtMs && wasSent(begun.pid) && !isSpared) {
-      this.passedOn = undefined
+    // A signal to the process group skips processes of other users, unless it comes from root or the terminal. Try to forward it, so that
+    // the failure is reported.
+    const isUnreachable = (signal === 'SIGTERM' || signal === 'SIGHUP') && !sendSignal(spawned.pid, 0)
+    if (atMs > spawned.spawnedAtMs && wasAlsoSentTo(spawned.pid) && !isUnreachable) {
+      this.lastForwarded = undefined
       return
     }
-    this.passedOn = { signal, started: getDescendants(begun.pid) }
+    this.lastForwarded = { signal, descendants: getDescendants(spawned.pid) }
     this.send(signal)
   }
 
   private send(signal: NodeJS.Signals): void {
-    if (this.pid !== undefined && !this.hasEnded && !sendSignal(this.pid, signal)) this.refuse(this.pid)
+    if (this.pid !== undefined && !this.hasExited && !sendSignal(this.pid, signal)) this.onSignalDenied(this.pid)
   }
 
-  private refuse(pid: number): void {
+  private onSignalDenied(pid: number): void {
     this.belongsToOtherUser ||= pid === this.pid
-    this.tell(`process ${pid} belongs to another user, and can't be sent signals`)
+    this.onStuck(`process ${pid} belongs to another user, and can't be sent signals`)
   }
 
-  private async end(ended: CommandExit): Promise<CommandExit> {
-    const { signal } = ended
-    this.hasEnded = true
-    // If the command is being stopped, the guardian ends whatever is left.
+  private async waitForOrphans(exit: CommandExit): Promise<CommandExit> {
+    const { signal } = exit
+    this.hasExited = true
+    // During `stop()`, the watchdog terminates the orphans.
     if (signal !== undefined && !this.isStopping)
-      await this.remains.waitForExit(signal, this.passedOn?.signal === signal ? this.passedOn.started : [])
-    return ended
+      await this.orphans.waitForExit(signal, this.lastForwarded?.signal === signal ? this.lastForwarded.descendants : [])
+    return exit
   }
 
-  private leave(ended: CommandExit): CommandExit {
-    // While the command is being stopped, the guardian still ends what it has started, and signals are for us.
-    if (!this.isStopping) this.guardian.dismiss()
+  private dispose(exit: CommandExit): CommandExit {
+    // During `stop()`, the watchdog still has descendants to terminate, and further signals are meant for this process.
+    if (!this.isStopping) this.watchdog.dismiss()
     this.signals.dispose(this.isStopping ? 0 : LATE_SIGNAL_MS)
-    return ended
+    return exit
   }
 }
 
-function failureOf({ code, errno = 0, message }: NodeJS.ErrnoException): { code: number; failure: string } {
+function toSpawnFailure({ code, errno = 0, message }: NodeJS.ErrnoException): { code: number; failure: string } {
   if (code === 'ENOENT') return { code: EXIT.notFound, failure: 'there is no such command' }
   if (code === 'EACCES') return { code: EXIT.notExecutable, failure: 'it may not be executed' }
   return { code: EXIT.notExecutable, failure: `it can't be started: ${getSystemErrorMap().get(errno)?.[1] ?? message}` }
 }
 
-function endOf({ code, signal, signalNumber }: Exclude<ExitReport, { failure: unknown }>): CommandExit {
+function toCommandExit({ code, signal, signalNumber }: Exclude<ExitReport, { failure: unknown }>): CommandExit {
   if (signal !== null) return createSignalResult(signal)
-  // A real-time signal, which has a number but no name.
+  // A real-time signal has a number but no name.
   return { code: signalNumber === 0 ? (code ?? 0) : EXIT.signalBase + signalNumber, signal: undefined }
 }

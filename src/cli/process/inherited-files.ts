@@ -1,24 +1,21 @@
-/**
- * The command gets all open files that this process was given, such as those that a shell makes for `<(command)`. By default, Node.js would
- * not pass them on.
- */
+/** Passes inherited file descriptors, such as those of a shell's `<(command)`, to the command. By default, Node.js passes only 0 to 2. */
 
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 
 type StdioConfig = ('inherit' | 'ignore' | number)[]
 const inherited: StdioConfig = ['inherit', 'inherit', 'inherit']
 
-/** Notes these files. Call this first, while only they and those of Node.js are open. */
+/** Records the inherited descriptors. Call this at startup, while the only other open descriptors are those of Node.js itself. */
 export function recordInheritedFiles(): void {
   if (process.platform !== 'linux') return
-  const files = readdirSync('/proc/self/fd').flatMap(openFile)
-  // Files of Node.js are `/dev/null`, files without a name, and pipes of which it has both ends.
-  const isNodes = ({ fd: number, target }: OpenFile): boolean =>
+  const files = readdirSync('/proc/self/fd').flatMap(resolveDescriptor)
+  // Node.js itself opens `/dev/null`, anonymous inodes, and pipes of which it has both ends.
+  const isInternal = ({ fd, target }: OpenFile): boolean =>
     target === '/dev/null' ||
     target.startsWith('anon_inode:') ||
-    (target.startsWith('pipe:') && files.some((other) => other.target === target && isWritten(other.fd) !== isWritten(number)))
+    (target.startsWith('pipe:') && files.some((other) => other.target === target && isWritable(other.fd) !== isWritable(fd)))
   for (const file of files) {
-    if (file.fd <= 2 || isNodes(file)) continue
+    if (file.fd <= 2 || isInternal(file)) continue
     while (inherited.length < file.fd) inherited.push('ignore')
     inherited[file.fd] = file.fd
   }
@@ -29,8 +26,8 @@ interface OpenFile {
   readonly target: string
 }
 
-/** Empty: this was the list itself, which is closed by now. */
-function openFile(name: string): OpenFile[] {
+/** Returns nothing for the descriptor that listed the directory, which is already closed. */
+function resolveDescriptor(name: string): OpenFile[] {
   try {
     return [{ fd: Number(name), target: readlinkSync(`/proc/self/fd/${name}`) }]
   } catch {
@@ -38,8 +35,8 @@ function openFile(name: string): OpenFile[] {
   }
 }
 
-function isWritten(number: number): boolean {
-  const flags = /^flags:\s*(\d+)/m.exec(readFileSync(`/proc/self/fdinfo/${number}`, 'utf8'))?.[1] ?? '0'
+function isWritable(fd: number): boolean {
+  const flags = /^flags:\s*(\d+)/m.exec(readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8'))?.[1] ?? '0'
   return (Number.parseInt(flags, 8) & 3) !== 0
 }
 

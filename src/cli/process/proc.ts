@@ -1,17 +1,17 @@
-/** What the system knows about processes. Without `/proc`, as on macOS, it tells little. */
+/** Inspects and signals other processes. Most information comes from `/proc`, and is unavailable without it, as on macOS. */
 
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { constants } from 'node:os'
 
-/** The place of the exit status in {@link readProcStat}, written as `wait` returns it. */
-const EXIT_CODE = 49
+/** The index of the exit status, in wait(2) format, in the result of {@link readProcStat}. */
+const EXIT_STATUS_INDEX = 49
 
-/** How long a program that looks at processes may take. */
+/** The timeout for synchronous helper programs such as `ps`. */
 export const SPAWN_SYNC_TIMEOUT_MS = 1_000
 
-/** Empty: the process has ended or belongs to another user, or there is no `/proc`. */
-function read(pid: number | 'self', file: string): string {
+/** Returns an empty string if the process has exited or belongs to another user, or if there is no `/proc`. */
+function readProcFile(pid: number | 'self', file: string): string {
   try {
     return readFileSync(`/proc/${pid}/${file}`, 'latin1')
   } catch {
@@ -19,23 +19,21 @@ function read(pid: number | 'self', file: string): string {
   }
 }
 
-/** The fields of `stat` that follow the name, which may contain anything. They begin with state, parent, group and session. */
-export const readProcStat = (pid: number | 'self'): readonly string[] => (read(pid, 'stat').split(') ').pop() ?? '').split(' ')
+/** Returns the fields of `/proc/PID/stat` after the name, which may contain any character: state, ppid, pgrp, session and so on. */
+export const readProcStat = (pid: number | 'self'): readonly string[] => (readProcFile(pid, 'stat').split(') ').pop() ?? '').split(' ')
 
-/** Whether a process runs. A zombie does not. */
+/** Whether a process is running. Zombies count as exited. */
 export function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0)
   } catch (error) {
-    // With EPERM it exists, and belongs to another user.
+    // EPERM means that the process exists and belongs to another user.
     if ((error as NodeJS.ErrnoException).code !== 'EPERM') return false
   }
   return !['Z', 'X'].includes(readProcStat(pid)[0] as string)
 }
 
-/**
- * Sends a signal; 0 only tries whether that is allowed. False: the process belongs to another user. If it has ended, the result is true.
- */
+/** Sends a signal, or with 0 only checks permission. Returns false on EPERM, and true otherwise, even if the process has exited. */
 export function sendSignal(pid: number, signal: NodeJS.Signals | 0): boolean {
   try {
     process.kill(pid, signal)
@@ -45,18 +43,16 @@ export function sendSignal(pid: number, signal: NodeJS.Signals | 0): boolean {
   return true
 }
 
-/**
- * The number of the signal that has ended a process, or is ending it. 0: there is none, or no `/proc` to tell. Undefined: the process runs.
- */
+/** Returns the number of the signal that killed a process, 0 if there was none or `/proc` is missing, or undefined while it is running. */
 export function getExitSignalNumber(pid: number): number | undefined {
   const stat = readProcStat(pid)
   if (stat.length > 1 && !['Z', 'X'].includes(stat[0] as string)) return undefined
-  return Number(stat[EXIT_CODE] ?? 0) & 0x7f
+  return Number(stat[EXIT_STATUS_INDEX] ?? 0) & 0x7f
 }
 
-export const ignoresSignal = (pid: number, signal: NodeJS.Signals): boolean => hasIn('SigIgn', pid, signal)
+export const ignoresSignal = (pid: number, signal: NodeJS.Signals): boolean => isInSignalMask('SigIgn', pid, signal)
 
-/** The process group. Undefined: the process has ended. */
+/** Returns the process group id, or undefined if the process has exited. */
 export function getProcessGroup(pid: number): number | undefined {
   const [, , group] = readProcStat(pid)
   if (group !== undefined || process.platform === 'linux') return group === undefined ? undefined : Number(group)
@@ -64,15 +60,15 @@ export function getProcessGroup(pid: number): number | undefined {
   return Number.parseInt(stdout, 10) || undefined
 }
 
-function hasIn(set: string, pid: number, signal: NodeJS.Signals): boolean {
-  const mask = new RegExp(`^${set}:\\s*([\\da-f]+)`, 'm').exec(read(pid, 'status'))?.[1] ?? '0'
+function isInSignalMask(field: string, pid: number, signal: NodeJS.Signals): boolean {
+  const mask = new RegExp(`^${field}:\\s*([\\da-f]+)`, 'm').exec(readProcFile(pid, 'status'))?.[1] ?? '0'
   return ((BigInt(`0x${mask}`) >> BigInt(constants.signals[signal] - 1)) & 1n) === 1n
 }
 
-/** The processes of our session that have this text in their environment. Empty without `/proc`. */
-export function findMarkedProcesses(mark: string): number[] {
+/** Returns the processes in this session whose environment contains `envMarker`. Finds none without `/proc`. */
+export function findMarkedProcesses(envMarker: string): number[] {
   const [, , , session] = readProcStat('self')
   if (session === undefined) return []
-  const all = readdirSync('/proc').map(Number).filter(Number.isInteger)
-  return all.filter((pid) => read(pid, 'environ').includes(mark) && readProcStat(pid)[3] === session)
+  const pids = readdirSync('/proc').map(Number).filter(Number.isInteger)
+  return pids.filter((pid) => readProcFile(pid, 'environ').includes(envMarker) && readProcStat(pid)[3] === session)
 }

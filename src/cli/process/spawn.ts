@@ -1,65 +1,64 @@
-/** Starts commands, each from a thread of its own: `command-thread.ts` says why. */
+/** Spawns each command from its own worker thread. See `command-thread.ts` for the reason. */
 
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import type { CommandThreadReport, SpawnRequest } from './command-thread.js'
 
-/** How a command has ended, or why it could not be started. Of a real-time signal only the number is known. */
+/** The command's exit status, or the spawn error. A real-time signal is reported only by number. */
 export type ExitReport = Exclude<CommandThreadReport, SpawnReport>
-/** The command's process id, and when it began. */
+/** The command's process id and start time. */
 export type SpawnReport = Extract<CommandThreadReport, { pid: number }>
 
-/** A command that was started, or could not be. */
 export interface SpawnedCommand {
-  /** Resolves when the command has begun. To undefined: it could not be started. */
+  /** Resolves once the command has been spawned, or to undefined if spawning failed. */
   readonly spawned: Promise<SpawnReport | undefined>
   readonly exited: Promise<ExitReport>
 }
 
-/** The thread for the next command. Undefined: there is none yet. */
+/** The thread for the next command, if it has been started. */
 let thread: Worker | undefined
 
-/** Starts the thread for the next command. Call this before the lock is granted, because a thread takes a moment to begin. */
+/** Starts the thread for the next command. Call this before acquiring the lock, so that thread startup overlaps with the wait. */
 export function prestartCommandThread(): Worker {
   if (thread !== undefined) return thread
-  // Counts the child processes that have ended. The thread waits until this changes.
-  const ended = new Int32Array(new SharedArrayBuffer(4))
-  const count = () => {
-    Atomics.add(ended, 0, 1)
-    Atomics.notify(ended, 0)
+  // Counts SIGCHLD signals. The thread blocks until the count changes.
+  const exitCount = new Int32Array(new SharedArrayBuffer(4))
+  const onChildExit = () => {
+    Atomics.add(exitCount, 0, 1)
+    Atomics.notify(exitCount, 0)
   }
-  process.on('SIGCHLD', count)
+  process.on('SIGCHLD', onChildExit)
   thread = new Worker(join(__dirname, '../cli/process/command-thread.js'), {
-    workerData: { ended },
-    // Without NODE_OPTIONS, which may name files that every program of Node.js has to load.
+    workerData: { exitCount },
+    // Omits NODE_OPTIONS, which may preload modules.
     env: {},
     execArgv: [],
-    // The thread prints nothing. By default, Node.js would still open streams for our output, which `terminal.ts` avoids.
+    // The thread prints nothing. By default, Node.js would still open `process.stdout` and `process.stderr`: see `terminal.ts`.
     stdout: true,
     stderr: true,
   })
-  thread.once('exit', () => process.off('SIGCHLD', count)).unref()
+  thread.once('exit', () => process.off('SIGCHLD', onChildExit)).unref()
   return thread
 }
 
-export function spawnCommand(order: SpawnRequest): SpawnedCommand {
+export function spawnCommand(request: SpawnRequest): SpawnedCommand {
   const worker = prestartCommandThread()
   thread = undefined
   worker.ref()
-  let begin = (_?: SpawnReport): void => {}
-  const begun = new Promise<SpawnReport | undefined>((resolve) => {
-    begin = resolve
+  let resolveSpawned = (_?: SpawnReport): void => {}
+  const spawned = new Promise<SpawnReport | undefined>((resolve) => {
+    resolveSpawned = resolve
   })
-  const ended = new Promise<ExitReport>((resolve) => {
-    const end = (ending: ExitReport) => {
-      worker.off('message', hear).off('error', fail).unref()
-      begin()
-      resolve(ending)
+  const exited = new Promise<ExitReport>((resolve) => {
+    const settle = (report: ExitReport) => {
+      worker.off('message', onMessage).off('error', onError).unref()
+      resolveSpawned()
+      resolve(report)
     }
-    const fail = (failure: Error) => end({ failure })
-    const hear = (report: CommandThreadReport) => ('pid' in report ? begin(report) : end(report))
-    worker.on('message', hear).on('error', fail)
+    const onError = (failure: Error) => settle({ failure })
+    const onMessage = (report: CommandThreadReport) => ('pid' in report ? resolveSpawned(report) : settle(report))
+    worker.on('message', onMessage).on('error', onError)
   })
-  worker.postMessage(order)
-  return { spawned: begun, exited: ended }
+  worker.postMessage(request)
+  return { spawned, exited }
 }

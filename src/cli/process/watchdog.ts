@@ -1,4 +1,4 @@
-/** Ends a command with all that it has started: on demand, or when this process was killed, because then nobody renews the lock. */
+/** Terminates a command's process tree, either on request or when this process is killed and can no longer renew the lock. */
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
@@ -7,62 +7,62 @@ import { TRANSFER_ENV_VAR, type TransferredLock } from '../lock/lock-transfer.js
 import { SHELL_SIGNAL_NAMES, SignalLog, TRAP_SIGNALS_SCRIPT } from '../signals/probe.js'
 import { SPAWN_SYNC_TIMEOUT_MS } from './proc.js'
 
-/** The environment of the command, and so of all that it starts, has this variable. */
-const MARK = 'HALOCKSMITH_RUN'
+/** An environment variable that identifies the command and all its descendants. */
+const MARKER_ENV_VAR = 'HALOCKSMITH_RUN'
 
 /**
- * Shell functions that find processes:
+ * Shell functions that take a list of pids:
  *
- * - `tree`: these processes and their descendants. Small containers have no `pgrep`, so `/proc` comes first.
- * - `others`: those of them that belong to other users, and can't be sent signals.
- * - `alive`: those of them that still run. A zombie has ended, even if nobody collects it.
+ * - `tree` prints them and their descendants. It tries `/proc` first, because minimal containers have no `pgrep`.
+ * - `others` prints those that belong to other users and cannot be signaled.
+ * - `alive` prints those that are still running. Zombies count as exited, because they may never be reaped.
  */
-const PROCESSES = `
+const SHELL_FUNCTIONS = `
 LC_ALL=C
 tree() {
-  for one; do
-    echo "$one"
-    tree $(cat /proc/"$one"/task/*/children 2>/dev/null || pgrep -P "$one" 2>/dev/null)
+  for pid; do
+    echo "$pid"
+    tree $(cat /proc/"$pid"/task/*/children 2>/dev/null || pgrep -P "$pid" 2>/dev/null)
   done
 }
 others() {
-  for one; do
-    case "$(kill -0 "$one" 2>&1)" in *ermi*) echo "$one" ;; esac
+  for pid; do
+    case "$(kill -0 "$pid" 2>&1)" in *ermi*) echo "$pid" ;; esac
   done
 }
 alive() {
-  for one; do
-    kill -0 "$one" 2>/dev/null || [ -n "$(others "$one")" ] || continue
-    case "$(cat /proc/"$one"/stat 2>/dev/null)" in *") Z "*) ;; *) echo "$one" ;; esac
+  for pid; do
+    kill -0 "$pid" 2>/dev/null || [ -n "$(others "$pid")" ] || continue
+    case "$(cat /proc/"$pid"/stat 2>/dev/null)" in *") Z "*) ;; *) echo "$pid" ;; esac
   done
 }`
 
 /**
- * The guardian is a shell, because it has to go on when this process is killed. It reads lines from a pipe, which ends with this process:
+ * The watchdog is a separate shell process, so that it survives if this process is killed. It reads lines from a pipe to this process:
  *
- * - process ids: watch these
- * - `done`: the command has ended by itself, so there is nothing to do
- * - `stop`: end the command now
- * - an empty line: answer with an empty line, as every witness does
+ * - a list of pids: watch these processes
+ * - `done`: the command has exited, so exit too
+ * - `stop`: terminate the command now
+ * - an empty line: reply with an empty line, as a signal probe does
  *
- * Meanwhile it reports which signals it gets. After `stop`, or at the end of the pipe, it sends SIGTERM to the command and its descendants,
- * and SIGKILL to those that are left after the grace. It ends when all of them have ended. Those that it can't signal are reported, and
- * waited for. To signal their process group would be simpler, but whoever called us is in that group too.
+ * Meanwhile it reports the signals that it receives. On `stop` or EOF, it sends SIGTERM to the command and its descendants, and SIGKILL to
+ * those that outlast the grace period. It exits when all of them have exited. Processes that it cannot signal are reported and waited for.
+ * Signaling the process group would be simpler, but the caller of `halocksmith` is in that group too.
  *
- * It starts before the command. If this process is killed before it could send the process id, `/proc` shows which processes have the mark.
+ * It starts before the command. If this process is killed before it sends the pid, the watchdog searches `/proc` for the marker variable.
  *
- * The timer for the grace ignores the same signals as the shell, so only SIGKILL ends it.
+ * The `sleep` that times the grace period inherits the ignored signals, so it has to be stopped with SIGKILL.
  *
- * If the lock is in a folder, a stand-in holds it meanwhile: `passed-on.ts`. Its input ends when the command has ended. After `stop` none
- * is needed, because this process still has the lock.
+ * With SQLite, the takeover process holds the lock during termination (see `lock-transfer.ts`). Its stdin closes when the command has
+ * exited. It is not needed after `stop`, because this process still holds the lock.
  */
-const SCRIPT = `${PROCESSES}
+const SCRIPT = `${SHELL_FUNCTIONS}
 trap "" PIPE
 ${TRAP_SIGNALS_SCRIPT}
 marked() {
-  for one in $(grep -lF "$1" /proc/[0-9]*/environ 2>/dev/null); do
-    one=\${one#/proc/}
-    echo "\${one%/environ}"
+  for pid in $(grep -lF "$1" /proc/[0-9]*/environ 2>/dev/null); do
+    pid=\${pid#/proc/}
+    echo "\${pid%/environ}"
   done
 }
 pids=
@@ -104,66 +104,66 @@ if [ -n "$${TRANSFER_ENV_VAR}" ]; then finish "$1" "$2" | "$3" "$4"; else finish
 exit 0`
 
 export class Watchdog {
-  /** For the environment of the command: marks it, and all that it starts. */
-  readonly env = { [MARK]: randomUUID() }
-  /** The same as a text: `NAME=value`. */
-  readonly envMarker = `${MARK}=${this.env[MARK]}`
-  /** Undefined on Windows, which has no shell for this. The command runs all the same. */
+  /** Variables to add to the command's environment, to identify it and its descendants. */
+  readonly env = { [MARKER_ENV_VAR]: randomUUID() }
+  /** The marker variable as `NAME=value`. */
+  readonly envMarker = `${MARKER_ENV_VAR}=${this.env[MARKER_ENV_VAR]}`
+  /** Undefined on Windows, where the command runs without a watchdog. */
   private readonly shell: ChildProcess | undefined
-  private readonly gone: Promise<boolean>
-  /** Which signals the guardian gets. It is outside the process group of the command. */
+  private readonly exited: Promise<boolean>
+  /** The signals that the watchdog receives. It is outside the command's process group. */
   readonly signalLog = new SignalLog()
 
   /**
-   * @param refused called with the id of a process that can't be sent a signal
-   * @param passed the lock, if it is in a folder: see `passed-on.ts`
+   * @param onSignalDenied called with the pid of each process that cannot be signaled
+   * @param transferred the lock, if the store is SQLite: see `lock-transfer.ts`
    */
-  constructor(graceMs: number, refused: (pid: number) => void = () => {}, passed?: TransferredLock) {
+  constructor(graceMs: number, onSignalDenied: (pid: number) => void = () => {}, transferred?: TransferredLock) {
     if (process.platform === 'win32') {
-      this.gone = Promise.resolve(false)
+      this.exited = Promise.resolve(false)
       return
     }
-    // Detached, so that it gets no signal that is sent to the command's group.
+    // Detached, so that signals for the command's process group do not reach it.
     const args = [this.envMarker, String(Math.ceil(graceMs / 1_000)), process.execPath, join(__dirname, '../cli/lock/takeover-process.js')]
     const shell: ChildProcess = spawn('/bin/sh', ['-c', SCRIPT, 'halocksmith', ...args], {
       stdio: ['pipe', 'pipe', 'ignore'],
       detached: true,
-      env: { ...process.env, [TRANSFER_ENV_VAR]: passed && JSON.stringify(passed) },
+      env: { ...process.env, [TRANSFER_ENV_VAR]: transferred && JSON.stringify(transferred) },
     })
-    this.gone = new Promise((resolve) => {
+    this.exited = new Promise((resolve) => {
       shell.once('error', () => resolve(false))
       shell.once('exit', (code) => resolve(code === 0))
     })
-    this.signalLog.attach(shell, (pid) => refused(Number(pid)))
+    this.signalLog.attach(shell, (pid) => onSignalDenied(Number(pid)))
     this.shell = shell
   }
 
-  /** Says which processes to end: the command, or what is left of it when it has ended. */
+  /** Sets the processes to terminate: the command, or its orphans once it has exited. */
   watch(...pids: readonly number[]): void {
     this.shell?.stdin?.write(`${pids.join(' ')}\n`)
   }
 
-  /** The command has ended by itself, or was never started: ends the guardian. */
+  /** Makes the watchdog exit without killing anything. For a command that has exited or was never started. */
   dismiss(): void {
     this.shell?.stdin?.end('done\n')
   }
 
-  /** Ends the command. Resolves when it and its descendants have ended, or to false if there is no shell that could do it. */
+  /** Terminates the command. Resolves to true once it and its descendants have exited, or to false if no shell is available. */
   stop(): Promise<boolean> {
     this.shell?.ref()
     this.shell?.stdin?.end('stop\n')
-    return this.gone
+    return this.exited
   }
 }
 
-/** All descendants of a process. Empty if there is no shell that could tell. */
+/** Returns all descendants of a process. Finds none if no shell is available. */
 export function getDescendants(pid: number): number[] {
-  const { stdout } = spawnSync('/bin/sh', ['-c', `${PROCESSES}\ntree "$1"`, 'halocksmith', String(pid)], {
+  const { stdout } = spawnSync('/bin/sh', ['-c', `${SHELL_FUNCTIONS}\ntree "$1"`, 'halocksmith', String(pid)], {
     encoding: 'utf8',
     timeout: SPAWN_SYNC_TIMEOUT_MS,
   })
   return (stdout ?? '')
     .split('\n')
     .map(Number)
-    .filter((one) => one > 0 && one !== pid)
+    .filter((descendant) => descendant > 0 && descendant !== pid)
 }

@@ -1,16 +1,16 @@
 /**
- * Passes signals on to the command. It has to get each one once, as if it had been started directly. But senders differ:
+ * Forwards signals to the command, which must receive each signal exactly once, as if it had been started directly. Senders differ:
  *
- * - `kill` and Docker send a signal to this process alone.
- * - The keyboard, a closed terminal and `timeout` send it to the whole process group.
- * - systemd and pm2 send it to one process after the other.
+ * - `kill` and Docker signal only this process.
+ * - The terminal (keys and hangup) and `timeout` signal the whole process group.
+ * - systemd and pm2 signal every process individually.
  *
- * So we pass on what the command was not sent. Two witnesses tell us who was sent a signal: one in our process group, and one outside,
- * which is the guardian of the command. What both get was sent to all. What only the first gets was sent to our group, to which the command
- * belongs unless it has left it.
+ * A signal is forwarded only if the command did not receive it. Two probes show who did: one in this process group, and the watchdog
+ * outside it. A signal that both receive was sent to every process. One that only the first receives was sent to the group, which includes the
+ * command unless it has changed groups.
  *
- * Why has the command no group of its own? systemd and pm2 would reach it there too. And it would have to be given the terminal, which
- * Node.js can't do, and be stopped and continued with us.
+ * A separate process group for the command would not help, because systemd and pm2 would still reach it. That group would also have to
+ * become the terminal's foreground group, which Node.js cannot do, and be suspended and resumed with this process.
  */
 
 import { sleep } from '../../util/async/timeout.js'
@@ -19,74 +19,76 @@ import { crossThreadMs } from '../../util/time/native-timers.js'
 import { getProcessGroup } from '../process/proc.js'
 import { FORWARDED_SIGNALS, type SignalLog, SignalProbe } from './probe.js'
 
-/** After this time, a signal that is sent to one process after the other has reached the last one. */
-const ALL_SENT_MS = 100
-/**
- * Some senders, such as `timeout`, and npm after Ctrl-C, send a signal to our group and then to us. Within this time, it is the same one.
- */
-const REPEATED_MS = 50
+/** Time allowed for a sender that signals processes individually to reach the last one. */
+const DELIVERY_WINDOW_MS = 100
+/** `timeout`, and npm after Ctrl-C, signal both the group and this process. Deliveries within this window count as one signal. */
+const DUPLICATE_WINDOW_MS = 50
 
-/** A signal that has arrived, and when by `processMs`. */
+/** A received signal, with its `crossThreadMs` time. */
 export interface ReceivedSignal {
   readonly signal: NodeJS.Signals
   readonly atMs: number
-  /** Whether it was sent to another process too, if that existed by then. */
+  /** Whether the given process received the signal too, provided that it existed at the time. */
   readonly wasAlsoSentTo: (pid: number) => boolean
 }
 
-/** Signals that ask a command to end for good. */
-const TO_END: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGQUIT']
+/** Signals that request permanent termination. */
+const TERMINATION_SIGNALS: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGQUIT']
 
 export class SignalForwarder {
-  /** The last one that asked the command to end. */
+  /** The last termination signal that was received. */
   terminationSignal: NodeJS.Signals | undefined
-  private readonly inGroup: SignalProbe | undefined
+  private readonly groupProbe: SignalProbe | undefined
   private readonly handlers = new Map<NodeJS.Signals, () => void>()
-  /** When our group got the last signal of each kind that was dealt with. */
-  private readonly dealtMs = new Map<NodeJS.Signals, number>()
-  /** Resolves when the last signal was dealt with. The next one waits for that, so that they keep their order. */
-  private last: Promise<void> = Promise.resolve()
+  /** For each signal, when the process group received the last delivery that has been handled. */
+  private readonly lastHandledMs = new Map<NodeJS.Signals, number>()
+  /** Signals are handled one at a time, to preserve their order. */
+  private queue: Promise<void> = Promise.resolve()
 
-  /** @param outside the reports of the witness outside our process group */
+  /** @param outsideLog the signals received by the probe outside this process group */
   constructor(
     command: readonly string[],
-    private readonly outside: SignalLog,
-    private readonly deal: (come: ReceivedSignal) => Promise<void>,
+    private readonly outsideLog: SignalLog,
+    private readonly onSignal: (received: ReceivedSignal) => Promise<void>,
   ) {
     for (const signal of FORWARDED_SIGNALS) {
-      const handler = () => this.come(signal)
+      const handler = () => this.enqueue(signal)
       this.handlers.set(signal, handler)
       process.on(signal, handler)
     }
-    // On Windows only the console sends signals, and always to all its processes.
-    if (process.platform !== 'win32') this.inGroup = new SignalProbe(command)
+    // On Windows, only the console sends signals, and always to all attached processes.
+    if (process.platform !== 'win32') this.groupProbe = new SignalProbe(command)
   }
 
-  /** The command has ended. Signals that arrive within `laterMs` still count as sent to it. Later ones are for this process. */
-  dispose(laterMs: number): void {
-    this.inGroup?.stop()
-    const listenNoMore = () => {
+  /** Call when the command has exited. Signals within `lingerMs` still count as meant for the command; later ones are for this process. */
+  dispose(lingerMs: number): void {
+    this.groupProbe?.stop()
+    const removeHandlers = () => {
       for (const [signal, handler] of this.handlers) process.off(signal, handler)
     }
-    if (laterMs === 0) listenNoMore()
-    else systemClock.after(laterMs, listenNoMore)
+    if (lingerMs === 0) removeHandlers()
+    else systemClock.after(lingerMs, removeHandlers)
   }
 
-  private come(signal: NodeJS.Signals): void {
-    if (TO_END.includes(signal)) this.terminationSignal = signal
+  private enqueue(signal: NodeJS.Signals): void {
+    if (TERMINATION_SIGNALS.includes(signal)) this.terminationSignal = signal
     const atMs = crossThreadMs()
-    this.last = this.last.then(() => this.look(signal, atMs))
+    this.queue = this.queue.then(() => this.dispatch(signal, atMs))
   }
 
-  private async look(signal: NodeJS.Signals, atMs: number): Promise<void> {
-    if (this.inGroup === undefined) return
-    await sleep(systemClock, atMs + ALL_SENT_MS - crossThreadMs())
-    const toGroupMs = await this.inGroup.getReceiptTimes(signal, atMs - REPEATED_MS)
-    if (toGroupMs.length === 0) return this.deal({ signal, atMs, wasAlsoSentTo: () => false })
-    const nextMs = toGroupMs.find((oneMs) => oneMs > (this.dealtMs.get(signal) ?? 0))
+  private async dispatch(signal: NodeJS.Signals, atMs: number): Promise<void> {
+    if (this.groupProbe === undefined) return
+    await sleep(systemClock, atMs + DELIVERY_WINDOW_MS - crossThreadMs())
+    const groupTimesMs = await this.groupProbe.getReceiptTimes(signal, atMs - DUPLICATE_WINDOW_MS)
+    if (groupTimesMs.length === 0) return this.onSignal({ signal, atMs, wasAlsoSentTo: () => false })
+    const nextMs = groupTimesMs.find((timeMs) => timeMs > (this.lastHandledMs.get(signal) ?? 0))
     if (nextMs === undefined) return
-    this.dealtMs.set(signal, nextMs)
-    const toAllMs = await this.outside.getReceiptTimes(signal, atMs - REPEATED_MS)
-    return this.deal({ signal, atMs, wasAlsoSentTo: (pid) => toAllMs.length > 0 || getProcessGroup(pid) === getProcessGroup(process.pid) })
+    this.lastHandledMs.set(signal, nextMs)
+    const outsideTimesMs = await this.outsideLog.getReceiptTimes(signal, atMs - DUPLICATE_WINDOW_MS)
+    return this.onSignal({
+      signal,
+      atMs,
+      wasAlsoSentTo: (pid) => outsideTimesMs.length > 0 || getProcessGroup(pid) === getProcessGroup(process.pid),
+    })
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Finds out whether a signal that this process got was sent to other processes too. Node.js does not say who has sent a signal, and the
- * kernel keeps no record. So a small process beside us, a witness, does nothing but report which signals it gets.
+ * Determines whether a signal was also sent to other processes. Node.js does not expose a signal's sender, and the kernel keeps no record.
+ * A small helper process, the probe, therefore reports every signal that it receives.
  */
 
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
@@ -10,7 +10,7 @@ import { systemClock } from '../../util/time/clock.js'
 import { crossThreadMs } from '../../util/time/native-timers.js'
 import { isTerminal } from '../output/terminal.js'
 
-/** Signals that mean something to a command. Others concern this process alone, such as those that stop it. */
+/** Signals that are meant for the command. Others, such as job control signals, concern only this process. */
 export const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [
   'SIGTERM',
   'SIGINT',
@@ -22,106 +22,106 @@ export const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [
   'SIGWINCH',
 ]
 
-/** The same as shells write them: without `SIG`. */
+/** The same signals without the `SIG` prefix, as `trap` expects them. */
 export const SHELL_SIGNAL_NAMES = FORWARDED_SIGNALS.map((signal) => signal.slice(3)).join(' ')
 /**
- * Makes a shell print the name of each signal that it gets. In some shells a signal ends a `read`, and so does the end of the input. `$hit`
- * is set only after a signal.
+ * Makes a shell print the name of each signal that it receives. In some shells, `read` fails both on a signal and at EOF; `$hit` is set
+ * only by a signal.
  *
- * An empty line asks the witness for an empty line. When that comes, it has reported all earlier signals.
+ * A probe also echoes empty lines. The echo is a barrier: all earlier signals have been reported by then.
  */
-export const TRAP_SIGNALS_SCRIPT = `for one in ${SHELL_SIGNAL_NAMES}; do trap "hit=1; echo $one" $one; done`
-const SHELL = `${TRAP_SIGNALS_SCRIPT}; while :; do hit=; if read -r _; then echo; elif [ -z "$hit" ]; then exit; fi; done`
-/** The same for Node.js, which looks at signals last. So it answers a little later. */
-const PROGRAM = `for (const one of '${SHELL_SIGNAL_NAMES}'.split(' ')) process.on('SIG' + one, () => console.log(one))
+export const TRAP_SIGNALS_SCRIPT = `for name in ${SHELL_SIGNAL_NAMES}; do trap "hit=1; echo $name" $name; done`
+const SHELL_PROBE = `${TRAP_SIGNALS_SCRIPT}; while :; do hit=; if read -r _; then echo; elif [ -z "$hit" ]; then exit; fi; done`
+/** The probe as a Node.js program. The event loop handles signals after I/O, so the echo is deferred. */
+const NODE_PROBE = `for (const name of '${SHELL_SIGNAL_NAMES}'.split(' ')) process.on('SIG' + name, () => console.log(name))
 process.stdin.on('data', () => setImmediate(() => console.log())).on('end', () => process.exit())`
 
-/** How long to wait for an answer if the machine is busy. A process that was stopped never answers. */
-const ANSWER_MS = 2_000
-/** How many signals are remembered. A terminal sends many while somebody changes the size of its window. */
-const REMEMBERED = 100
-/** How much of the command the title has, because the kernel limits the length of an argument. */
-const LONGEST_TITLE = 10_000
+/** How long to wait for the echo on a loaded machine. A suspended probe never replies. */
+const ECHO_TIMEOUT_MS = 2_000
+/** Bounds the log: a terminal sends many SIGWINCH signals while its window is resized. */
+const MAX_LOG_ENTRIES = 100
+/** The command is truncated in the probe's title, because the kernel limits the length of an argument. */
+const MAX_TITLE_LENGTH = 10_000
 
-/** What a process has reported about its signals. */
+/** The signals that a probe process has reported. */
 export class SignalLog {
-  private hits: { readonly signal: string; readonly atMs: number }[] = []
-  private answers: (() => void)[] = []
-  private speaker: ChildProcess | undefined
+  private entries: { readonly signal: string; readonly atMs: number }[] = []
+  private echoWaiters: (() => void)[] = []
+  private child: ChildProcess | undefined
 
-  /** @param other called with every other line that the process prints */
-  attach(speaker: ChildProcess, other: (line: string) => void = () => {}): void {
-    this.speaker = speaker
-    let rest = ''
-    // The process may have ended when we write to it.
-    speaker.stdin?.on('error', () => {})
-    speaker.stdout?.on('data', (chunk) => {
-      const lines = `${rest}${chunk}`.split('\n')
-      rest = lines.pop() ?? ''
+  /** @param onOtherLine called with each line of output that is neither a signal name nor an echo */
+  attach(child: ChildProcess, onOtherLine: (line: string) => void = () => {}): void {
+    this.child = child
+    let partialLine = ''
+    // Writes fail if the process has exited.
+    child.stdin?.on('error', () => {})
+    child.stdout?.on('data', (chunk) => {
+      const lines = `${partialLine}${chunk}`.split('\n')
+      partialLine = lines.pop() ?? ''
       for (const line of lines) {
-        if (line === '') this.answers.shift()?.()
-        else if (/^[A-Z]/.test(line)) this.note(`SIG${line}`)
-        else other(line)
+        if (line === '') this.echoWaiters.shift()?.()
+        else if (/^[A-Z]/.test(line)) this.record(`SIG${line}`)
+        else onOtherLine(line)
       }
     })
-    const end = (signal?: NodeJS.Signals | null) => {
-      // The signal has ended the process before it could report it.
-      if (signal) this.note(signal)
-      if (this.speaker === speaker) this.speaker = undefined
-      for (const answer of this.answers.splice(0)) answer()
+    const onClose = (signal?: NodeJS.Signals | null) => {
+      // The signal killed the process before it could report it.
+      if (signal) this.record(signal)
+      if (this.child === child) this.child = undefined
+      for (const resolve of this.echoWaiters.splice(0)) resolve()
     }
-    speaker.once('error', () => end()).once('close', (_, signal) => end(signal))
+    child.once('error', () => onClose()).once('close', (_, signal) => onClose(signal))
     // In Bun, a child's stdin has no `unref`.
-    for (const one of [speaker, speaker.stdin, speaker.stdout]) (one as Partial<Socket> | null)?.unref?.()
+    for (const handle of [child, child.stdin, child.stdout]) (handle as Partial<Socket> | null)?.unref?.()
   }
 
-  /** When the process got this signal since `sinceMs`, the earliest time first. */
+  /** Returns the times since `sinceMs` at which the process received the signal, in ascending order. */
   async getReceiptTimes(signal: NodeJS.Signals, sinceMs: number): Promise<number[]> {
-    if (this.speaker !== undefined) {
-      const answer = new Promise<void>((resolve) => this.answers.push(resolve))
-      this.speaker.stdin?.write('\n')
-      await withTimeout(ANSWER_MS, systemClock, answer, () => new Error('no answer')).catch(() => undefined)
+    if (this.child !== undefined) {
+      const echoed = new Promise<void>((resolve) => this.echoWaiters.push(resolve))
+      this.child.stdin?.write('\n')
+      await withTimeout(ECHO_TIMEOUT_MS, systemClock, echoed, () => new Error('no answer')).catch(() => undefined)
     }
-    return this.hits.filter((hit) => hit.signal === signal && hit.atMs >= sinceMs).map(({ atMs }) => atMs)
+    return this.entries.filter((entry) => entry.signal === signal && entry.atMs >= sinceMs).map(({ atMs }) => atMs)
   }
 
-  private note(signal: string): void {
-    this.hits = [...this.hits.slice(1 - REMEMBERED), { signal, atMs: crossThreadMs() }]
+  private record(signal: string): void {
+    this.entries = [...this.entries.slice(1 - MAX_LOG_ENTRIES), { signal, atMs: crossThreadMs() }]
   }
 }
 
-/** A witness in our process group: it gets what is sent to the group. */
+/** A probe in this process group, which receives the signals that are sent to the group. */
 export class SignalProbe extends SignalLog {
-  private present: ChildProcess | undefined
-  private isOver = false
+  private current: ChildProcess | undefined
+  private isStopped = false
 
-  /** @param command the witness has this among its arguments, so that `pkill -f` finds both */
+  /** @param command included in the probe's arguments, so that `pkill -f` matches the probe whenever it matches the command */
   constructor(private readonly command: readonly string[]) {
     super()
-    this.begin()
+    this.start()
   }
 
   stop(): void {
-    this.isOver = true
-    this.present?.kill('SIGKILL')
+    this.isStopped = true
+    this.current?.kill('SIGKILL')
   }
 
-  private begin(): void {
+  private start(): void {
     const options: SpawnOptions = { stdio: ['pipe', 'pipe', 'ignore'] }
-    // If our own arguments are hidden, because there may be a password in them, hide these too.
-    const title = process.title.startsWith('halocksmith ') ? 'sh' : this.command.join(' ').slice(0, LONGEST_TITLE)
-    let one = spawn('/bin/sh', ['-c', SHELL, title], options)
-    if (one.pid === undefined) {
-      one.once('error', () => {})
-      // There is no shell, as in many containers. Then only a terminal sends signals to a group.
+    // If `hideArguments` has hidden a possible password, do not expose it here.
+    const title = process.title.startsWith('halocksmith ') ? 'sh' : this.command.join(' ').slice(0, MAX_TITLE_LENGTH)
+    let probe = spawn('/bin/sh', ['-c', SHELL_PROBE, title], options)
+    if (probe.pid === undefined) {
+      probe.once('error', () => {})
+      // There is no shell, as in many containers. In that case, only a terminal is likely to signal the group.
       if (![0, 1, 2].some(isTerminal)) return
-      one = spawn(process.execPath, ['-e', PROGRAM, '--', title], options)
+      probe = spawn(process.execPath, ['-e', NODE_PROBE, '--', title], options)
     }
-    this.present = one
-    this.attach(one)
-    // A signal has ended the witness before it was ready, so start another.
-    one.once('exit', (_, signal) => {
-      if (!this.isOver && signal !== null && signal !== 'SIGKILL') this.begin()
+    this.current = probe
+    this.attach(probe)
+    // Restart the probe if a signal killed it before its handlers were installed.
+    probe.once('exit', (_, signal) => {
+      if (!this.isStopped && signal !== null && signal !== 'SIGKILL') this.start()
     })
   }
 }

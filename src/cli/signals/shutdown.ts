@@ -1,4 +1,4 @@
-/** How this process ends when a signal asks it to, or has ended its command. */
+/** Terminates this process when it receives a termination signal, or when a signal killed its command. */
 
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -8,13 +8,13 @@ import { SPAWN_SYNC_TIMEOUT_MS } from '../process/proc.js'
 import { FORWARDED_SIGNALS } from './probe.js'
 
 /**
- * Signals that end this process while no command runs. The others of {@link FORWARDED_SIGNALS} mean something to a command only, and are
- * ignored. Without a handler, SIGUSR1 would make Node.js open a port for debuggers.
+ * Signals that terminate this process while no command is running. The other {@link FORWARDED_SIGNALS} are meant only for the command, and
+ * are ignored. Without a handler, SIGUSR1 would make Node.js open the inspector port.
  */
-const TO_LEAVE: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']
+const SHUTDOWN_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']
 
-/** Signals by which the kernel ends a process with a core dump. */
-const DUMPING: readonly NodeJS.Signals[] = [
+/** Signals whose default action is a core dump. */
+const CORE_DUMP_SIGNALS: readonly NodeJS.Signals[] = [
   'SIGQUIT',
   'SIGILL',
   'SIGTRAP',
@@ -27,50 +27,50 @@ const DUMPING: readonly NodeJS.Signals[] = [
   'SIGSYS',
 ]
 
-let leavingBy: NodeJS.Signals | undefined
+let shutdownSignal: NodeJS.Signals | undefined
 let close = async (): Promise<void> => {}
 
-/** The signal by which this process is about to end: nothing may be started any more. Undefined: there is none. */
-export const getShutdownSignal = (): NodeJS.Signals | undefined => leavingBy
+/** Returns the signal that started the shutdown, if any. No command may be started after that. */
+export const getShutdownSignal = (): NodeJS.Signals | undefined => shutdownSignal
 
 /**
- * Ends this process at a signal. First `closing` takes waiting claims out of the queue; a second signal ends the process at once. While a
- * command runs, signals are for the command. Returns the function that ends all this.
+ * Shuts down on a termination signal. `onShutdown` first cancels waiting claims; a second signal exits immediately. While a command is
+ * running, signals are left to the forwarder. Returns a function that removes the handlers.
  */
-export function installShutdownHandlers(closing: () => Promise<void>): () => void {
-  close = closing
-  const handlers = FORWARDED_SIGNALS.map((signal) => {
+export function installShutdownHandlers(onShutdown: () => Promise<void>): () => void {
+  close = onShutdown
+  const removers = FORWARDED_SIGNALS.map((signal) => {
     const handler = () => {
-      if (process.listenerCount(signal) > 1 || !TO_LEAVE.includes(signal)) return
-      if (leavingBy === undefined) shutDown(signal)
+      if (process.listenerCount(signal) > 1 || !SHUTDOWN_SIGNALS.includes(signal)) return
+      if (shutdownSignal === undefined) shutDown(signal)
       else exitWithSignal(signal)
     }
     process.on(signal, handler)
     return () => void process.off(signal, handler)
   })
   return () => {
-    for (const off of handlers) off()
+    for (const remove of removers) remove()
   }
 }
 
 export function shutDown(signal: NodeJS.Signals): void {
-  leavingBy = signal
+  shutdownSignal = signal
   void close().finally(() => exitWithSignal(signal))
 }
 
-/** Ends this process by a signal, so that its caller sees what has ended the command. */
+/** Terminates this process by raising a signal, so that the parent sees the same status as for the command itself. */
 export function exitWithSignal(signal: NodeJS.Signals): void {
   process.exitCode = createSignalResult(signal).code
-  // A core dump of this process would take the place of the command's.
-  if (DUMPING.includes(signal) && !isWithoutDump()) process.exit()
+  // A core dump of this process would overwrite that of the command.
+  if (CORE_DUMP_SIGNALS.includes(signal) && !disableCoreDump()) process.exit()
   process.removeAllListeners(signal)
   process.kill(process.pid, signal)
-  // The first process of a container survives its own signals.
+  // PID 1 of a container is not killed by its own signals.
   setTimeout(() => process.exit(), 100)
 }
 
-/** Makes sure that the kernel writes no core dump of this process, if that is possible. False: there may be one. */
-function isWithoutDump(): boolean {
+/** Tries to disable core dumps for this process. Returns false if one may still be written. */
+function disableCoreDump(): boolean {
   if (process.platform !== 'linux')
     return spawnSync('/bin/sh', ['-c', 'ulimit -c'], { encoding: 'utf8', timeout: SPAWN_SYNC_TIMEOUT_MS }).stdout === '0\n'
   try {
@@ -79,6 +79,6 @@ function isWithoutDump(): boolean {
   } catch {
     return false
   }
-  // With a limit of 1 byte there is no dump. A limit of 0 is not enough if dumps go to a program. Node.js can't set limits.
+  // A limit of 1 byte also prevents dumps that are piped to a program, which 0 does not. Node.js has no setrlimit().
   return spawnSync('prlimit', [`--pid=${process.pid}`, '--core=1:'], { stdio: 'ignore', timeout: SPAWN_SYNC_TIMEOUT_MS }).status === 0
 }

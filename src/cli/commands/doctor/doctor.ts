@@ -1,4 +1,4 @@
-/** `halocksmith doctor`: looks for what may go wrong with locks. Each problem comes with its risk and its remedy. */
+/** `halocksmith doctor`: checks the store's connectivity and configuration, and reports each problem with its risk and its fix. */
 
 import type { Locksmith } from '../../../locksmith/locksmith.js'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../../../options/locksmith.js'
@@ -18,52 +18,52 @@ import { checkPostgres } from './postgres.js'
 import { discoverServers } from './redis-discovery.js'
 import { checkRedisClock, checkRedisSettings } from './redis-settings.js'
 
-/** The exit code is that of the worst finding. */
-const CODES = { note: EXIT.success, warning: 1, problem: 2 } as const
-const RIGHTS = 'If a right is missing, grant it: docs/redis.md has the list.'
+/** The most severe finding determines the exit code. */
+const EXIT_CODES = { note: EXIT.success, warning: 1, problem: 2 } as const
+const ACL_REMEDY = 'If a right is missing, grant it: docs/redis.md has the list.'
 const INDENT = ' '.repeat(9)
-const MARKS: Record<Finding['level'], [string, TextStyle]> = {
+const LABELS: Record<Finding['level'], [string, TextStyle]> = {
   note: ['ok', 'green'],
   warning: ['warning', 'yellow'],
   problem: ['problem', 'red'],
 }
-const UNCHECKED_MARK: [string, TextStyle] = ['skipped', 'dim']
+const UNCHECKED_LABEL: [string, TextStyle] = ['skipped', 'dim']
 
 export function validateDoctorArgs({ positionals }: ParsedArgs): void {
   if (positionals.length > 0) throw new UsageError('doctor takes options only: say where the locks are with --url')
 }
 
 export async function doctorCommand(locksmith: Locksmith, { values }: ParsedArgs, options: LocksmithOptions): Promise<CliResult> {
-  // Never a `LockStore`, because the command line has no way to pass one in.
-  const place = resolveLocksmithOptions(options).storeConfig as Exclude<StoreConfig, LockStore>
-  const findings = await lookAt(place, locksmith, options)
-  const code = Math.max(...findings.map(({ level }) => CODES[level]))
-  return { code, output: values.json ? toSafeJson(findings) : findings.map(describe).join('\n') }
+  // Never a `LockStore`, because the CLI cannot be given one.
+  const storeConfig = resolveLocksmithOptions(options).storeConfig as Exclude<StoreConfig, LockStore>
+  const findings = await checkStore(storeConfig, locksmith, options)
+  const code = Math.max(...findings.map(({ level }) => EXIT_CODES[level]))
+  return { code, output: values.json ? toSafeJson(findings) : findings.map(formatFinding).join('\n') }
 }
 
-function lookAt(place: Exclude<StoreConfig, LockStore>, locksmith: Locksmith, options: LocksmithOptions): Promise<Finding[]> {
-  if ('dir' in place) return checkFileStore(locksmith, place.dir, options)
-  return 'table' in place ? checkPostgres(locksmith, place, options) : lookAtServers(locksmith, place)
+function checkStore(storeConfig: Exclude<StoreConfig, LockStore>, locksmith: Locksmith, options: LocksmithOptions): Promise<Finding[]> {
+  if ('dir' in storeConfig) return checkFileStore(locksmith, storeConfig.dir, options)
+  return 'table' in storeConfig ? checkPostgres(locksmith, storeConfig, options) : checkRedis(locksmith, storeConfig)
 }
 
-async function lookAtServers(locksmith: Locksmith, settings: RedisSettings): Promise<Finding[]> {
+async function checkRedis(locksmith: Locksmith, settings: RedisSettings): Promise<Finding[]> {
   const { servers, findings, canLock } = await discoverServers(settings)
   try {
-    const looks = servers.map(async (server) => [
+    const checks = servers.map(async (server) => [
       ...(await checkRedisSettings(server)),
       ...(await checkRedisClock(server)),
       ...(await checkV2Keys(server, settings.prefix)),
     ])
-    findings.push(...(await Promise.all(looks)).flat())
-    if (canLock) findings.push(...(await checkAcquire(locksmith, RIGHTS)), ...(await checkAbandonedLocks(locksmith)))
+    findings.push(...(await Promise.all(checks)).flat())
+    if (canLock) findings.push(...(await checkAcquire(locksmith, ACL_REMEDY)), ...(await checkAbandonedLocks(locksmith)))
     return findings
   } finally {
     await Promise.all(servers.map(({ client }) => client.close()))
   }
 }
 
-function describe({ level, what, risk, remedy, unchecked }: Finding): string {
-  const [mark, style] = unchecked ? UNCHECKED_MARK : MARKS[level]
+function formatFinding({ level, what, risk, remedy, unchecked }: Finding): string {
+  const [label, style] = unchecked ? UNCHECKED_LABEL : LABELS[level]
   const lines = [what, risk, remedy].filter((text) => text !== undefined).map((text) => escapeMultiline(text, INDENT))
-  return `${createStyler(getTerminalInfo())(style, mark.padEnd(7))}  ${lines.join(`\n${INDENT}`)}`
+  return `${createStyler(getTerminalInfo())(style, label.padEnd(7))}  ${lines.join(`\n${INDENT}`)}`
 }

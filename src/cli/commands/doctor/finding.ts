@@ -1,14 +1,14 @@
-/** What `doctor` has found. */
+/** The findings that `halocksmith doctor` reports. `--json` prints them as they are, so the field names are public. */
 
 export interface Finding {
-  /** `note`: nothing to do. `warning`: something may go wrong. `problem`: something is wrong now. */
+  /** A `note` needs no action, a `warning` is a risk, and a `problem` is a current failure. */
   readonly level: 'note' | 'warning' | 'problem'
   readonly what: string
-  /** What may come of it. Absent for notes, unless they are `unchecked`. */
+  /** The possible consequence. Absent for notes, unless they are `unchecked`. */
   readonly risk?: string
-  /** What to do about it. Absent for notes, unless they are `unchecked`. */
+  /** The fix. Absent for notes, unless they are `unchecked`. */
   readonly remedy?: string
-  /** Marks a note about a check that could not be made. */
+  /** Marks a note about a skipped check. */
   readonly unchecked?: true
 }
 
@@ -16,8 +16,8 @@ export const note = (what: string): Finding => ({ level: 'note', what })
 export const warning = (what: string, risk: string, remedy: string): Finding => ({ level: 'warning', what, risk, remedy })
 export const problem = (what: string, risk: string, remedy: string): Finding => ({ level: 'problem', what, risk, remedy })
 /**
- * A check could not be made, for example because a permission is missing. That is no evidence of a fault, so it does not affect the exit
- * code: managed servers forbid many commands that locks do not need.
+ * Reports a skipped check, for example because a permission is missing. That is no evidence of a fault, so it does not affect the exit
+ * code: managed servers deny many commands that locks do not need.
  */
 export const unchecked = (what: string, risk: string, remedy: string): Finding => ({
   ...note(`could not check ${what}`),

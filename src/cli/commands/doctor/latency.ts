@@ -1,4 +1,4 @@
-/** Measures how long locks take. */
+/** The `doctor` check that measures acquire and handoff latency. */
 
 import { onLockEvent } from '../../../events.js'
 import { createLocksmith, type Locksmith } from '../../../locksmith/locksmith.js'
@@ -7,47 +7,51 @@ import { monotonicMs } from '../../../util/time/native-timers.js'
 import { type Finding, note, unchecked } from './finding.js'
 import { createTestLockName } from './locks.js'
 
-/** A waiter that is not woken asks once a second or less often. If it has the lock much sooner, it was woken. */
-const WOKEN_MS = 500
+/** Without notifications, a waiter polls at most once per second. A much faster handoff shows that it was notified. */
+const MAX_WAKEUP_MS = 500
 const WAIT_MS = 10_000
 const MEASUREMENTS = ['how long a lock takes', 'how soon a waiter is woken']
 
 /**
- * Measures how long it takes to lock, and how soon a waiter hears of a release. Returns a finding for each.
+ * Measures an uncontended acquire and release, and the handoff to a waiter. Returns one finding for each.
  *
- * @param notWoken the second finding if that takes long
+ * @param slowWakeup the second finding if the handoff is slow
  */
-export async function measureLatency(locksmith: Locksmith, options: LocksmithOptions, notWoken: Finding): Promise<Finding[]> {
+export async function measureLatency(locksmith: Locksmith, options: LocksmithOptions, slowWakeup: Finding): Promise<Finding[]> {
   const name = createTestLockName()
-  const other = createLocksmith(options)
+  const waiter = createLocksmith(options)
   const findings: Finding[] = []
-  let stop = (): void => {}
+  let unsubscribe = (): void => {}
   try {
-    const beganMs = monotonicMs()
+    const startMs = monotonicMs()
     await locksmith.using(name, { waitMs: WAIT_MS }, () => undefined)
-    findings.push(note(`a lock takes ${showMs(monotonicMs() - beganMs)}`))
+    findings.push(note(`a lock takes ${formatMs(monotonicMs() - startMs)}`))
     const lock = await locksmith.acquire(name, { waitMs: WAIT_MS })
-    const waits = new Promise<void>((resolve) => {
-      stop = onLockEvent('halocksmith:waiting', (claim) => claim.name === name && resolve())
+    const queued = new Promise<void>((resolve) => {
+      unsubscribe = onLockEvent('halocksmith:waiting', (claim) => claim.name === name && resolve())
     })
-    const next = other.acquire(name, { waitMs: WAIT_MS })
-    await Promise.race([waits, next])
+    const next = waiter.acquire(name, { waitMs: WAIT_MS })
+    await Promise.race([queued, next])
     const releasedMs = monotonicMs()
     await lock.release()
     await (await next).release()
-    const tookMs = monotonicMs() - releasedMs
-    if (tookMs < WOKEN_MS) return [...findings, note(`whoever waits is woken within ${showMs(tookMs)}`)]
-    return [...findings, notWoken]
+    const handoffMs = monotonicMs() - releasedMs
+    if (handoffMs < MAX_WAKEUP_MS) return [...findings, note(`whoever waits is woken within ${formatMs(handoffMs)}`)]
+    return [...findings, slowWakeup]
   } catch (error) {
-    // A lock has been taken before. The measurement needs more, such as connections for a second locksmith.
-    const skipped = MEASUREMENTS.slice(findings.length).map((what) =>
-      unchecked(`${what}: ${(error as Error).message}`, 'Locks may be slow.', 'Run doctor again when the cause in the message is gone.'),
+    // An earlier acquire succeeded. The measurement needs more resources, such as connections for a second locksmith.
+    const skipped = MEASUREMENTS.slice(findings.length).map((measurement) =>
+      unchecked(
+        `${measurement}: ${(error as Error).message}`,
+        'Locks may be slow.',
+        'Run doctor again when the cause in the message is gone.',
+      ),
     )
     return [...findings, ...skipped]
   } finally {
-    stop()
-    await other.close()
+    unsubscribe()
+    await waiter.close()
   }
 }
 
-const showMs = (ms: number): string => `${ms.toFixed(ms < 10 ? 1 : 0)} ms`
+const formatMs = (ms: number): string => `${ms.toFixed(ms < 10 ? 1 : 0)} ms`

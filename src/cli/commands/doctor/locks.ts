@@ -1,4 +1,4 @@
-/** Tries to take a lock, and looks for locks that should not be there. */
+/** The `doctor` checks on locks themselves: a test acquire, abandoned locks, and locks of halocksmith 2. */
 
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
@@ -14,30 +14,30 @@ import type { DiscoveredServer } from './redis-discovery.js'
 
 const WAIT_MS = 5_000
 const TTL_MS = 10_000
-/** How much is searched for locks of halocksmith 2: other programs may have very many keys there. */
+/** Bounds the scan for halocksmith 2 locks, because the database may contain very many other keys. */
 const SCAN_ROUNDS = 100
 const SCAN_KEYS = 1_000
-const RISK_OF_V2 = 'Its processes and those of later versions do not exclude each other.'
-/** The place of the start of a process in {@link readProcStat}. */
-const STARTED = 19
-/** Linux counts it in steps of so many ms. */
+const V2_RISK = 'Its processes and those of later versions do not exclude each other.'
+/** The index of the start time in the result of {@link readProcStat}. */
+const START_TIME_INDEX = 19
+/** The unit of that start time. */
 const TICK_MS = 10
-/** A process that is younger than the lock by less may still be the holder, because these times are not exact. */
-const LATE_MS = 2_000
+/** Both times are imprecise, so a process that started up to this long after the acquisition may still be the holder. */
+const START_TOLERANCE_MS = 2_000
 
-/** The name of a lock that nobody else wants. */
+/** Returns a random lock name that no other process uses. */
 export const createTestLockName = (): string => `doctor:${randomBytes(8).toString('hex')}`
 
 /**
- * Takes a lock and releases it. What the library warns of meanwhile is a finding too.
+ * Acquires and releases a lock. Library warnings that are emitted meanwhile become findings too.
  *
- * @param remedy what to do if no lock can be taken
- * @param page what to read if it works, but not well
+ * @param remedy the fix to suggest if the acquire fails
+ * @param page the documentation page to suggest for warnings
  */
 export async function checkAcquire(locksmith: Locksmith, remedy: string, page = 'docs/redis.md'): Promise<Finding[]> {
   const findings: Finding[] = []
-  const stop = onLockEvent('halocksmith:warning', ({ code, message }) => {
-    // `settings.ts` tells of evictions. If the server is unreachable, the lock fails.
+  const unsubscribe = onLockEvent('halocksmith:warning', ({ code, message }) => {
+    // `redis-settings.ts` reports the eviction policy, and an unreachable store makes the acquire fail.
     if (code !== 'EVICTION' && code !== 'UNREACHABLE')
       findings.push(warning(message, 'Locks work, but not as well as they could.', `See ${page}.`))
   })
@@ -47,26 +47,26 @@ export async function checkAcquire(locksmith: Locksmith, remedy: string, page = 
   } catch (error) {
     findings.push(problem(`no lock could be taken: ${(error as Error).message}`, 'Whoever asks for one waits, or fails.', remedy))
   } finally {
-    stop()
+    unsubscribe()
   }
   return findings
 }
 
-/** Finds locks whose process has ended. That can be seen only on this machine. */
+/** Finds locks whose holder process has exited. This works only for processes on this host. */
 export async function checkAbandonedLocks(locksmith: Locksmith): Promise<Finding[]> {
-  const found = await locksmith.query().catch(({ message }: Error) => message)
-  if (typeof found === 'string')
+  const snapshot = await locksmith.query().catch(({ message }: Error) => message)
+  if (typeof snapshot === 'string')
     return [
       unchecked(
-        `which locks are held: ${found}`,
+        `which locks are held: ${snapshot}`,
         'One of a process that has gone would keep others waiting.',
         'The message says what is missing.',
       ),
     ]
   return (
-    found.held
-      // Without an end, the lock is in a folder, and its process lives.
-      .filter((one) => one.expiresInMs !== Number.POSITIVE_INFINITY && isAbandoned(one))
+    snapshot.held
+      // A lock without an expiry is a SQLite lock that is bound to a running process.
+      .filter((holder) => holder.expiresInMs !== Number.POSITIVE_INFINITY && isAbandoned(holder))
       .map(({ name, pid, expiresInMs = 0 }) =>
         warning(
           `the lock ${JSON.stringify(name)} is held by process ${pid}, which has gone`,
@@ -79,23 +79,23 @@ export async function checkAbandonedLocks(locksmith: Locksmith): Promise<Finding
 
 function isAbandoned({ host, pid, heldMs = 0 }: LockInfo): boolean {
   if (host !== hostname() || pid === undefined) return false
-  const ageMs = ageOf(pid)
-  // Another process may have the same id by now. It is younger than the lock.
-  return ageMs !== undefined && ageMs + LATE_MS < heldMs
+  const ageMs = getProcessAgeMs(pid)
+  // The pid may have been reused, in which case the process is newer than the lock.
+  return ageMs !== undefined && ageMs + START_TOLERANCE_MS < heldMs
 }
 
-/** How long ago a process was started. Minus infinity: it has ended. Undefined: it runs, but its age is not known. */
-function ageOf(pid: number): number | undefined {
+/** Returns the age of a process, -Infinity if it has exited, or undefined if it is running and its age is unknown. */
+function getProcessAgeMs(pid: number): number | undefined {
   if (!isAlive(pid)) return Number.NEGATIVE_INFINITY
-  const started = readProcStat(pid)[STARTED]
-  return started === undefined ? undefined : uptimeMs() - Number(started) * TICK_MS
+  const startTicks = readProcStat(pid)[START_TIME_INDEX]
+  return startTicks === undefined ? undefined : uptimeMs() - Number(startTicks) * TICK_MS
 }
 
-/** Looks for locks of halocksmith 2. The key of each is the prefix and the name, and its value is a text with a time. */
-export async function checkV2Keys({ client, label: describe, info }: DiscoveredServer, prefix: string): Promise<Finding[]> {
+/** Finds locks of halocksmith 2: string keys that consist of the prefix and the lock name, and whose value is a timestamp. */
+export async function checkV2Keys({ client, label, info }: DiscoveredServer, prefix: string): Promise<Finding[]> {
   if (typeof info !== 'string' || /^role:slave/m.test(info)) return []
   const pattern = `${prefix.replace(/[\\*?[\]]/g, '\\$&')}*`
-  const found: string[] = []
+  const keys: string[] = []
   let cursor = '0'
   for (let round = 0; round < SCAN_ROUNDS; round++) {
     const reply = await client
@@ -103,24 +103,20 @@ export async function checkV2Keys({ client, label: describe, info }: DiscoveredS
       .catch(() => undefined)
     if (!Array.isArray(reply) || !Array.isArray(reply[1]))
       return [
-        unchecked(
-          `whether ${describe} has locks of halocksmith 2`,
-          RISK_OF_V2,
-          'If there were processes of that version, grant the user +scan.',
-        ),
+        unchecked(`whether ${label} has locks of halocksmith 2`, V2_RISK, 'If there were processes of that version, grant the user +scan.'),
       ]
-    found.push(...reply[1].map(String))
+    keys.push(...reply[1].map(String))
     cursor = String(reply[0])
     if (cursor === '0') break
   }
-  if (found.length === 0) {
-    const seen = `${SCAN_ROUNDS * SCAN_KEYS} keys of ${describe} were searched for locks of halocksmith 2, and it has more`
-    return cursor === '0' ? [] : [note(seen)]
+  if (keys.length === 0) {
+    const summary = `${SCAN_ROUNDS * SCAN_KEYS} keys of ${label} were searched for locks of halocksmith 2, and it has more`
+    return cursor === '0' ? [] : [note(summary)]
   }
   return [
     warning(
-      `${describe} has ${found.length} locks of halocksmith 2: ${found.slice(0, 3).join(', ')}${found.length > 3 ? ', …' : ''}`,
-      RISK_OF_V2,
+      `${label} has ${keys.length} locks of halocksmith 2: ${keys.slice(0, 3).join(', ')}${keys.length > 3 ? ', …' : ''}`,
+      V2_RISK,
       "While they run, use protocol: 'setnx'. When none runs any more, delete these keys.",
     ),
   ]

@@ -1,4 +1,4 @@
-/** Finds out what kind of servers the options name, and connects to those that have the locks. */
+/** Determines the Redis topology for `doctor`, and connects to the servers that store locks. */
 
 import { createBuiltinClient } from '../../../store/redis/clients/builtin/client.js'
 import { ClientError } from '../../../store/redis/clients/client.js'
@@ -14,19 +14,19 @@ import { systemClock } from '../../../util/time/clock.js'
 import { type Finding, note, problem, unchecked, warning } from './finding.js'
 
 export interface DiscoveredServer extends SeedNode {
-  /** Its reply to `INFO`, or why it gave none. */
+  /** The reply to `INFO`, or the error. */
   readonly info: string | ClientError
 }
 
 export interface ServerDiscovery {
   readonly servers: readonly DiscoveredServer[]
   readonly findings: Finding[]
-  /** Whether it is worth trying a lock. */
+  /** Whether a test acquire could succeed. */
   readonly canLock: boolean
 }
 
-const ANSWER_MS = 5_000
-const WHAT: Record<Topology['kind'], string> = {
+const PROBE_TIMEOUT_MS = 5_000
+const TOPOLOGY_NAMES: Record<Topology['kind'], string> = {
   single: 'one server',
   quorum: 'independent servers, of which a majority decides',
   replicas: 'a primary and its replicas',
@@ -36,89 +36,91 @@ const WHAT: Record<Topology['kind'], string> = {
 
 export async function discoverServers({ servers, sentinelName }: RedisSettings): Promise<ServerDiscovery> {
   const { nodes: targets, option } = servers as RedisServers
-  const named = targets.map(connect)
-  const asked = await probeNodes(named, { timeoutMs: ANSWER_MS, graceMs: ANSWER_MS, clock: systemClock, isSufficient: () => false })
-  const found = classifyTopology(asked, option === 'sentinels' ? 1 : majoritySize(named.length))
-  const silent = asked.filter(({ reply: answer }) => answer instanceof ClientError)
-  if (isUnknownTopology(found)) {
-    await closeAll(named)
-    // If the servers refuse nothing but INFO, locks may still work.
-    const mayNotAsk = silent.length > 0 && silent.every(({ reply: answer }) => isCommandDenied(answer as ClientError))
-    const finding = mayNotAsk
-      ? createInfoDeniedFinding(found.reason)
+  const seeds = targets.map(connect)
+  const results = await probeNodes(seeds, {
+    timeoutMs: PROBE_TIMEOUT_MS,
+    graceMs: PROBE_TIMEOUT_MS,
+    clock: systemClock,
+    isSufficient: () => false,
+  })
+  const topology = classifyTopology(results, option === 'sentinels' ? 1 : majoritySize(seeds.length))
+  const failures = results.filter(({ reply }) => reply instanceof ClientError)
+  if (isUnknownTopology(topology)) {
+    await closeAll(seeds)
+    // Locks may still work if the servers only deny INFO.
+    const isInfoDenied = failures.length > 0 && failures.every(({ reply }) => isCommandDenied(reply as ClientError))
+    const finding = isInfoDenied
+      ? createInfoDeniedFinding(topology.reason)
       : problem(
-          `no locks can be had here: ${found.reason}`,
+          `no locks can be had here: ${topology.reason}`,
           'Whoever asks for one waits, or fails.',
           'Look at address, password and network.',
         )
-    return { servers: [], findings: [finding], canLock: mayNotAsk }
+    return { servers: [], findings: [finding], canLock: isInfoDenied }
   }
   const findings = [
-    note(`${WHAT[found.kind]}: ${named.map(({ label: describe }) => describe).join(', ')}`),
-    ...silent.map((one) =>
-      warning(`no answer from ${formatProbeResult(one)}`, 'When more are gone there are no locks.', 'Start it, or look at the network.'),
+    note(`${TOPOLOGY_NAMES[topology.kind]}: ${seeds.map(({ label }) => label).join(', ')}`),
+    ...failures.map((result) =>
+      warning(`no answer from ${formatProbeResult(result)}`, 'When more are gone there are no locks.', 'Start it, or look at the network.'),
     ),
   ]
-  const answering = named.filter((_, i) => !silent.includes(asked[i] as (typeof asked)[number]))
-  await closeAll(named.filter((node) => !answering.includes(node)))
+  const responding = seeds.filter((_, i) => !failures.includes(results[i] as (typeof results)[number]))
+  await closeAll(seeds.filter((node) => !responding.includes(node)))
   const [target] = targets as [RedisTarget]
   try {
-    if (found.kind === 'sentinels') {
+    if (topology.kind === 'sentinels') {
       const { primary } = servers as RedisServers
-      const name = sentinelName ?? (found.monitoredPrimaries[0] as string)
-      const at = (host: string, port: number) => withAddress(primary, host, port)
-      const behind = connect(
-        await new SentinelResolver({ sentinels: answering, primaryName: name, createTarget: at }, systemClock).findPrimary(),
+      const name = sentinelName ?? (topology.monitoredPrimaries[0] as string)
+      const createTarget = (host: string, port: number) => withAddress(primary, host, port)
+      const primaryNode = connect(
+        await new SentinelResolver({ sentinels: responding, primaryName: name, createTarget }, systemClock).findPrimary(),
       )
-      await closeAll(answering)
-      findings.push(note(`the primary ${name} is ${behind.label}`))
-      return { servers: [await withInfo(behind)], findings, canLock: true }
+      await closeAll(responding)
+      findings.push(note(`the primary ${name} is ${primaryNode.label}`))
+      return { servers: [await withInfo(primaryNode)], findings, canLock: true }
     }
-    if (found.kind === 'cluster') {
-      const [first] = answering as [SeedNode]
-      const all = await membersOf(first, target)
-      await closeAll(answering)
-      return { servers: await Promise.all(all.map(withInfo)), findings, canLock: true }
+    if (topology.kind === 'cluster') {
+      const [first] = responding as [SeedNode]
+      const members = await connectToClusterNodes(first, target)
+      await closeAll(responding)
+      return { servers: await Promise.all(members.map(withInfo)), findings, canLock: true }
     }
   } catch (error) {
-    await closeAll(answering)
+    await closeAll(responding)
     return {
       servers: [],
       findings: [...findings, problem((error as Error).message, 'There are no locks.', 'Look at the servers.')],
       canLock: false,
     }
   }
-  return { servers: await Promise.all(answering.map(withInfo)), findings, canLock: true }
+  return { servers: await Promise.all(responding.map(withInfo)), findings, canLock: true }
 }
 
-/** The finding for a server that forbids `INFO`. */
+/** Returns the finding for a server that denies `INFO`. */
 export function createInfoDeniedFinding(reason: string): Finding {
   return unchecked(`the server's settings: ${reason}`, 'It may evict locks, or forget them in a restart.', 'Grant the user +info.')
 }
 
-function connect({ options, label: describe }: RedisTarget): SeedNode {
-  const client = createBuiltinClient({ options, label: describe })
-  // Only a waiting claim would keep the process alive, and there is none yet.
+function connect({ options, label }: RedisTarget): SeedNode {
+  const client = createBuiltinClient({ options, label })
+  // Normally a waiting claim keeps the process alive, but there is none yet.
   client.keepProcessAlive(true)
-  return { client, label: describe }
+  return { client, label }
 }
 
 const closeAll = (nodes: readonly SeedNode[]): Promise<unknown> => Promise.all(nodes.map(({ client }) => client.close()))
 
-/**
- * All nodes of a Cluster that have slots, with their replicas. The command is one that locks need as well, because the user may have no
- * right to others.
- */
-async function membersOf({ client, label: describe }: SeedNode, target: RedisTarget): Promise<SeedNode[]> {
+/** Connects to all Cluster nodes that serve slots, and their replicas. Uses a command that locks need too, since others may be denied. */
+async function connectToClusterNodes({ client, label }: SeedNode, target: RedisTarget): Promise<SeedNode[]> {
   const ranges = (await client.command(['CLUSTER', 'SLOTS'])) as [
     from: number,
     to: number,
     ...nodes: [host: string | null, port: number][],
   ][]
-  const addresses = ranges.flatMap(([, , ...nodes]) => nodes.map(([host, port]) => `${host || getHost(describe)}:${port}`))
+  const addresses = ranges.flatMap(([, , ...nodes]) => nodes.map(([host, port]) => `${host || getHost(label)}:${port}`))
   return [...new Set(addresses)].flatMap((address) => {
-    const at = parseHostPort(address)
-    return at === undefined ? [] : [connect(withAddress(target, at.host, at.port))]
+    const endpoint = parseHostPort(address)
+    return endpoint === undefined ? [] : [connect(withAddress(target, endpoint.host, endpoint.port))]
   })
 }
 
