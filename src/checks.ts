@@ -13,7 +13,7 @@ export function readOption<T>(option: string, value: unknown, read: () => T): T 
     return read()
   } catch (cause) {
     if (cause instanceof LockOptionError) throw cause
-    throw new LockOptionError(option, value, "can't be read: see the cause", { cause })
+    throw new LockOptionError(option, value, 'could not be read because a getter or proxy threw. See error.cause', { cause })
   }
 }
 
@@ -39,8 +39,8 @@ export function rejectUnknownOptions(
     if (known.has(key)) continue
     const value = (options as Record<string, unknown>)[key]
     // No option has such a name. It may be an address with a password, or a part of one.
-    if (!/^[\w$-]{0,40}$/.test(key)) throw new LockOptionError('options', REDACTED, `have a member that is not an option of ${of}`)
-    const instead = Object.hasOwn(meant, key) ? `: write ${meant[key]}` : `; known are ${[...known].sort().join(', ')}`
+    if (!/^[\w$-]{0,40}$/.test(key)) throw new LockOptionError('options', REDACTED, `has a property that is not an option of ${of}`)
+    const instead = Object.hasOwn(meant, key) ? `. Use ${meant[key]}` : `. Valid options: ${[...known].sort().join(', ')}`
     // It is often an option of the client, such as its password.
     throw new LockOptionError(key, typeof value === 'string' ? REDACTED : value, `is not an option of ${of}${instead}`)
   }
@@ -50,8 +50,8 @@ export function checkInteger(option: string, value: unknown, least: number, most
   if (typeof value !== 'number' || !Number.isInteger(value) || value < least || value > most) {
     // Environment variables are texts.
     const isText = typeof value === 'string' && /^\s*\d{1,15}\s*$/.test(value)
-    const instead = isText ? `, and not a text: write Number(${JSON.stringify(value)})` : ''
-    throw new LockOptionError(option, value, `must be a whole number from ${least} to ${most}${orElse}${instead}`)
+    const instead = isText ? `, not a string. Use Number(${JSON.stringify(value)})` : ''
+    throw new LockOptionError(option, value, `must be an integer from ${least} to ${most}${orElse}${instead}`)
   }
   return value
 }
@@ -65,5 +65,5 @@ export function checkBoolean(option: string, value: unknown): boolean {
 export function checkWellFormed(option: string, text: string): void {
   // Every Node that we support has isWellFormed(), but the language version that we compile for has not.
   if (!/[\uD800-\uDFFF]/.test(text) || (text as unknown as { isWellFormed(): boolean }).isWellFormed()) return
-  throw new LockOptionError(option, text, 'must be well-formed text: it has half of a surrogate pair, which has no form in UTF-8')
+  throw new LockOptionError(option, text, 'must be well-formed Unicode: a lone surrogate cannot be encoded as UTF-8')
 }

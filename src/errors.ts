@@ -199,7 +199,7 @@ function withoutLogin(text: string): string {
 /** A value for a message, short and unambiguous. Must not run the caller's code, such as `toString()`. */
 function show(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(short(withoutLogin(value)))
-  if (value === REDACTED) return 'a text that is not shown: it may hold a password'
+  if (value === REDACTED) return '[redacted]'
   if (typeof value === 'bigint') return `${value}n`
   if (typeof value === 'function') return 'a function'
   // Anything else asked of a proxy would run the caller's code, or throw if it was revoked.

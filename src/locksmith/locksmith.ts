@@ -173,13 +173,13 @@ const CLOSE_KEYS = new Set(['drainMs'])
 
 function checkDrainMs(options: CloseOptions): number {
   checkObject('options', options)
-  rejectUnknownOptions(options, CLOSE_KEYS, 'close')
+  rejectUnknownOptions(options, CLOSE_KEYS, 'close()')
   return checkInteger('drainMs', options.drainMs ?? 0, 0, MAX_DURATION_MS)
 }
 
 function checkFilter(filter: QueryFilter): { name?: string; prefix?: string } {
   checkObject('filter', filter)
-  rejectUnknownOptions(filter, FILTER_KEYS, 'a query')
+  rejectUnknownOptions(filter, FILTER_KEYS, 'query()')
   const { name, prefix } = filter
   return {
     ...(name !== undefined && { name: checkName(name) }),

@@ -88,7 +88,7 @@ function resolveGiven(options: AcquireOptions, base: ResolvedAcquireOptions): Re
   checkObject('options', options)
   // A semaphore has taken it out of its options. Anywhere else it would be ignored silently.
   if ('permits' in options) throw new LockOptionError('permits', options.permits, 'is an option of a semaphore only')
-  rejectUnknownOptions(options, ACQUIRE_KEYS, 'an acquire')
+  rejectUnknownOptions(options, ACQUIRE_KEYS, 'a lock request')
   const { isSection, isV2Api: isOfV2 } = base
   const ttlMs = options.ttlMs === undefined ? base.ttlMs : checkTtlMs(options.ttlMs, 'ttlMs', isOfV2)
   const resolved: ResolvedAcquireOptions = Object.freeze({

@@ -52,9 +52,9 @@ const OF_CLIENT = ['host', 'port', 'username', 'password', 'auth_pass', 'db', 'd
 const ELSEWHERE = {
   redisClient: 'client',
   timeout: 'ttlMs, in milliseconds',
-  retries: 'waitMs, for the whole of the wait',
-  retryTimeout: 'waitMs, for the whole of the wait',
-  ...Object.fromEntries(OF_CLIENT.map((option) => [option, `it as a member of redis: { ${option} }`])),
+  retries: 'waitMs, the total time to wait',
+  retryTimeout: 'waitMs, the total time to wait',
+  ...Object.fromEntries(OF_CLIENT.map((option) => [option, `redis: { ${option} }`])),
 }
 /** Larger values gain little: see the measurements in docs/internals/decisions.md. */
 const HAND_OVER_LIMIT = 16
@@ -98,7 +98,7 @@ function placed(given: LocksmithOptions): LocksmithOptions {
 }
 
 function resolveGiven(options: LocksmithOptions): LocksmithSettings {
-  rejectUnknownOptions(options, LOCKSMITH_OPTION_NAMES, 'a locksmith', ELSEWHERE)
+  rejectUnknownOptions(options, LOCKSMITH_OPTION_NAMES, 'createLocksmith()', ELSEWHERE)
   const { ttlMs, waitMs, minReplicas, name, handOverLimit, handOverMs, detectDeadlocks = true } = options
   if (name !== undefined && (typeof name !== 'string' || name.length > 256)) {
     throw new LockOptionError('name', name, 'must be a string of at most 256 characters')

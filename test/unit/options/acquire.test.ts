@@ -15,7 +15,7 @@ describe('numeric acquire options', () => {
     (option, value) => {
       const error = expectOptionError(() => resolve({ [option]: value }))
       expect(error.option).toBe(option)
-      expect(error.message.startsWith(`${option} must be a whole number from `)).toBe(true)
+      expect(error.message.startsWith(`${option} must be an integer from `)).toBe(true)
       expect(error.message).toContain(` to ${YEAR}`)
       const formatted = typeof value === 'string' ? JSON.stringify(value) : Array.isArray(value) ? 'an array of 0' : String(value)
       expect(error.message).toContain(`got ${formatted}`)
@@ -23,16 +23,16 @@ describe('numeric acquire options', () => {
   )
 
   test('suggests Number() for a numeric string, such as an environment variable', () => {
-    expect(expectOptionError(() => resolve({ ttlMs: '30000' })).message).toContain('and not a text: write Number("30000"); got "30000"')
+    expect(expectOptionError(() => resolve({ ttlMs: '30000' })).message).toContain('not a string. Use Number("30000"); got "30000"')
     expect(expectOptionError(() => resolveLocksmithOptions({ waitMs: '5' as never })).message).toContain('Number("5")')
     const { message } = expectOptionError(() => resolve({ ttlMs: '30s' }))
-    expect(message).toContain('ttlMs must be a whole number from 20 to')
+    expect(message).toContain('ttlMs must be an integer from 20 to')
     expect(message).not.toContain('Number(')
   })
 
   test.each([-1_000_001, 1_000_001, 0.5, Number.NaN, Number.POSITIVE_INFINITY, '1', null])('rejects priority: %j', (priority) => {
     const error = expectOptionError(() => resolve({ priority }))
-    expect(error.message).toContain('priority must be a whole number from -1000000 to 1000000')
+    expect(error.message).toContain('priority must be an integer from -1000000 to 1000000')
   })
 
   test.each([
@@ -92,9 +92,9 @@ describe('other acquire options', () => {
     ['signal', {}, 'must be an AbortSignal'],
     ['signal', null, 'must be an AbortSignal'],
     ['signal', new AbortController(), 'must be an AbortSignal'],
-    ['minReplicas', 101, 'must be a whole number from 0 to 100'],
-    ['minReplicas', -1, 'must be a whole number'],
-    ['minReplicas', null, 'must be a whole number'],
+    ['minReplicas', 101, 'must be an integer from 0 to 100'],
+    ['minReplicas', -1, 'must be an integer'],
+    ['minReplicas', null, 'must be an integer'],
     ['metadata', 'x', 'must be an object'],
     ['metadata', ['x'], 'must be an object'],
     ['metadata', null, 'must be an object'],
@@ -106,7 +106,7 @@ describe('other acquire options', () => {
   test('rejects an unknown option and lists the known ones', () => {
     const error = expectOptionError(() => resolve({ tllMs: 5 }))
     expect(error.option).toBe('tllMs')
-    expect(error.message).toContain('tllMs is not an option of an acquire; known are autoExtend, maxHoldMs, metadata')
+    expect(error.message).toContain('tllMs is not an option of a lock request. Valid options: autoExtend, maxHoldMs, metadata')
     expect(error.message).toContain('got 5')
   })
 
@@ -173,7 +173,11 @@ describe('resolveAcquireOptions()', () => {
         },
       }),
     )
-    expect(error).toMatchObject({ option: 'options', message: "options can't be read: see the cause; got an object", cause })
+    expect(error).toMatchObject({
+      option: 'options',
+      message: 'options could not be read because a getter or proxy threw. See error.cause; got an object',
+      cause,
+    })
     const { proxy, revoke } = Proxy.revocable([], {})
     revoke()
     expect(expectOptionError(() => resolve(proxy)).cause).toBeInstanceOf(TypeError)
@@ -195,11 +199,11 @@ describe('resolveAcquireOptions()', () => {
 
 describe('semaphore options', () => {
   test.each([0, -1, 1.5, '2', Number.NaN, Number.POSITIVE_INFINITY, 2 ** 31, undefined])('rejects limit: %j', (limit) => {
-    expect(expectOptionError(() => checkLimit(limit)).message).toContain('limit must be a whole number from 1 to 2147483647')
+    expect(expectOptionError(() => checkLimit(limit)).message).toContain('limit must be an integer from 1 to 2147483647')
   })
 
   test.each([0, -1, 1.5, '2', Number.NaN, Number.POSITIVE_INFINITY, 2 ** 31])('rejects permits: %j', (permits) => {
-    expect(expectOptionError(() => checkPermits(permits, 5)).message).toContain('permits must be a whole number from 1 to 2147483647')
+    expect(expectOptionError(() => checkPermits(permits, 5)).message).toContain('permits must be an integer from 1 to 2147483647')
   })
 
   test('rejects permits greater than the limit and reports both', () => {

@@ -103,11 +103,11 @@ describe('locksmith options', () => {
   })
 
   test.each([
-    [{ redisClient: {} }, 'write client'],
-    [{ timeout: 120 }, 'write ttlMs, in milliseconds'],
-    [{ retries: 3 }, 'write waitMs'],
-    [{ host: 'h' }, 'as a member of redis: { host }'],
-    [{ password: 'secret' }, 'as a member of redis: { password }'],
+    [{ redisClient: {} }, 'Use client'],
+    [{ timeout: 120 }, 'Use ttlMs, in milliseconds'],
+    [{ retries: 3 }, 'Use waitMs'],
+    [{ host: 'h' }, 'Use redis: { host }'],
+    [{ password: 'secret' }, 'Use redis: { password }'],
   ])('are rejected with the correct option name as a hint: %j', (options, hint) => {
     const { message } = expectOptionError(() => setUp(options as object))
     expect(message).toContain(hint)

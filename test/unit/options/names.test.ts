@@ -24,7 +24,7 @@ describe('lock names', () => {
   })
 
   test.each(['\ud800', 'a\udc00b', '\udc00\ud800'])('rejects a lone surrogate: %j', (name) => {
-    expect(expectOptionError(() => checkName(name)).message).toContain('half of a surrogate pair')
+    expect(expectOptionError(() => checkName(name)).message).toContain('lone surrogate')
   })
 
   test('accepts one name or a non-empty array of names', () => {
