@@ -1,9 +1,9 @@
 /**
- * Where all claims wait. Each name has a line, and the server is asked for the first claim in it. That claim is woken by a message from the
- * server, or by the claim of this process that held the lock before it (`handOver`). Messages may be lost, so the server is asked again
- * when the holders' leases end, every few seconds, and when a connection returns.
+ * Owns the pending claims (acquire calls) of a locksmith. Each lock name has a local wait queue, and a request is sent to the store for the
+ * first claim in it. That claim is woken by a store notification, or by a handoff from the previous local holder. Notifications can be
+ * lost, so the store is also polled when a holder's lease expires, every few seconds, and after a reconnect.
  *
- * Every claim is decided in the end: granted, busy until the end of its wait, failed, or aborted.
+ * Every claim eventually settles: it is granted, times out, fails, or is aborted.
  */
 
 import type { SharedGrant } from '../lease/shared-grant.js'
@@ -16,7 +16,7 @@ import { BoundedMap } from '../util/collections/bounded-map.js'
 import { CompactingMap } from '../util/collections/compacting-map.js'
 import type { Clock } from '../util/time/clock.js'
 import { setImmediate } from '../util/time/native-timers.js'
-import * as refusals from './acquire-errors.js'
+import * as errors from './acquire-errors.js'
 import { AcquireRequester, type AcquireResult } from './acquire-requester.js'
 import { type CacheHit, type Claim, type GrantedClaim, isHandoffCompatible, type WaitOptions } from './claim.js'
 import { ClaimCanceller } from './claim-canceller.js'
@@ -27,353 +27,348 @@ import { PendingClaim, QueueSlot, type WaitQueue } from './wait-queue.js'
 import { WaitQueueMap } from './wait-queue-map.js'
 import { WaitTimeouts } from './wait-timeouts.js'
 
-/** How many ids are remembered for {@link AcquireCoordinator.maybeRevoked}. Each matters only until the store has answered one renewal. */
-const MOST_REVOKED = 1_000
+/** The capacity of {@link AcquireCoordinator.maybeRevoked}. An id matters only until the store has replied to one renewal. */
+const MAX_REVOKED_IDS = 1_000
 
 export class AcquireCoordinator {
   /** Ids of grants that the store may have revoked (`forceRelease`, `steal`). They are not handed off. */
-  private readonly maybeRevoked = new BoundedMap<string, true>(MOST_REVOKED)
-  private readonly byId = new CompactingMap<string, QueueSlot>()
-  private readonly lines: WaitQueueMap
-  private readonly takingBack: ClaimCanceller
-  private readonly budget = new HandoffThrottle()
-  private readonly outage: OutageReporter
-  private readonly asking: AcquireRequester
-  private readonly deadlines: WaitTimeouts
+  private readonly maybeRevoked = new BoundedMap<string, true>(MAX_REVOKED_IDS)
+  private readonly slotsById = new CompactingMap<string, QueueSlot>()
+  private readonly queues: WaitQueueMap
+  private readonly canceller: ClaimCanceller
+  private readonly throttle = new HandoffThrottle()
+  private readonly outageReporter: OutageReporter
+  private readonly requester: AcquireRequester
+  private readonly timeouts: WaitTimeouts
   private closed = false
-  private count = 0
+  private lastClaimNumber = 0
 
   constructor(
     private readonly store: LockStore,
     private readonly session: string,
     private readonly clock: Clock,
     private readonly limits: HandoffLimits,
-    messages: NotificationSource,
-    /** Called from time to time for a claim that has waited for a while. */
-    waitsLong: (pending: PendingClaim) => void = () => {},
-    /** Adds to a claimant's text how many claims share its seat. */
-    withClaims: (info: string, claims: number) => string = (info) => info,
+    notifications: NotificationSource,
+    /** Called periodically for a claim that has waited for a while. */
+    onSlowWait: (pending: PendingClaim) => void = () => {},
+    /** Adds the number of claims that share a slot to the claim info. */
+    appendClaimCount: (info: string, count: number) => string = (info) => info,
   ) {
-    this.takingBack = new ClaimCanceller(store, clock)
-    this.lines = new WaitQueueMap(clock, limits.maxCount > 0, (seat) => this.asking.send(seat))
-    this.deadlines = new WaitTimeouts(store, clock, (pending, refusal) =>
-      this.giveUp(pending, () => (refusal === undefined ? pending.resolve(null) : pending.reject(refusal))),
+    this.canceller = new ClaimCanceller(store, clock)
+    this.queues = new WaitQueueMap(clock, limits.maxCount > 0, (slot) => this.requester.send(slot))
+    this.timeouts = new WaitTimeouts(store, clock, (pending, error) =>
+      this.abort(pending, () => (error === undefined ? pending.resolve(null) : pending.reject(error))),
     )
-    this.outage = new OutageReporter(store, clock, () => this.lines.values())
-    this.asking = new AcquireRequester(
+    this.outageReporter = new OutageReporter(store, clock, () => this.queues.values())
+    this.requester = new AcquireRequester(
       store,
       clock,
-      (seat, verdict) => this.decide(seat, verdict),
-      this.lines,
-      this.takingBack,
-      this.outage,
-      messages,
-      waitsLong,
-      withClaims,
+      (slot, result) => this.onResult(slot, result),
+      this.queues,
+      this.canceller,
+      this.outageReporter,
+      notifications,
+      onSlowWait,
+      appendClaimCount,
     )
   }
 
-  /** Waits until a claim is granted. Null: the lock was busy until the end of the wait. */
-  acquire(claim: Claim, patience: WaitOptions): Promise<GrantedClaim | CacheHit | null> {
+  /** Waits until a claim is granted. Resolves to null if the lock was busy for the whole wait. */
+  acquire(claim: Claim, waitOptions: WaitOptions): Promise<GrantedClaim | CacheHit | null> {
     return new Promise((resolve, reject) => {
-      if (this.closed) return reject(refusals.createClosedError(claim.name))
-      const { signal, waitMs } = patience
+      if (this.closed) return reject(errors.createClosedError(claim.name))
+      const { signal, waitMs } = waitOptions
       if (signal?.aborted) return reject(getAbortReason(signal))
-      const pending = new PendingClaim(this.nextId(), claim, patience, this.clock, resolve, reject)
+      const pending = new PendingClaim(this.nextId(), claim, waitOptions, this.clock, resolve, reject)
       if (signal !== undefined)
-        pending.removeAbortListener = addAbortListener(signal, () => this.giveUp(pending, () => pending.reject(getAbortReason(signal))))
-      if (waitMs > 0 && waitMs < Number.POSITIVE_INFINITY) this.deadlines.arm(pending, waitMs)
-      if (waitMs === 0) return this.seat(pending, false)
-      if (!this.store.hasResponded) this.outage.watch()
-      const queue = this.lines.add(pending)
-      if (queue === undefined) return this.seat(pending, true)
+        pending.removeAbortListener = addAbortListener(signal, () => this.abort(pending, () => pending.reject(getAbortReason(signal))))
+      if (waitMs > 0 && waitMs < Number.POSITIVE_INFINITY) this.timeouts.arm(pending, waitMs)
+      if (waitMs === 0) return this.assignSlot(pending, false)
+      if (!this.store.hasResponded) this.outageReporter.watch()
+      const queue = this.queues.add(pending)
+      if (queue === undefined) return this.assignSlot(pending, true)
       this.admit(pending, queue)
       if (pending.slot === undefined) pending.reportWaiting()
     })
   }
 
   /**
-   * Called when a holder releases the lock. True: the next claim of this process has it now, under the same tenure. False: it has to go
-   * back to the server, because no claim here may have it, or others have waited long enough.
+   * Called when a holder releases its lock. Returns true if the next local waiter now holds it under the same shared grant, or false if it
+   * must be released in the store, because no local claim is eligible or other processes have waited long enough.
    */
-  handOff(name: string, tenure: SharedGrant, nowMs = this.clock.now()): boolean {
-    const queue = this.lines.get(name)
-    const heir = queue?.waiters.first
-    // Give up the kept seat before the release, which would otherwise grant it.
-    if (queue?.parkedSlot !== undefined) this.giveFree(queue, queue.parkedSlot)
-    if (queue === undefined || heir === undefined || !isHandoffCompatible(tenure.request, heir.claim)) return false
-    if (this.maybeRevoked.get(tenure.id)) return false
-    const fencingToken = tenure.handOff(nowMs, heir.priority, queue.contendedSinceMs, this.limits, this.store.claimWindowMs)
+  handOff(name: string, sharedGrant: SharedGrant, nowMs = this.clock.now()): boolean {
+    const queue = this.queues.get(name)
+    const nextWaiter = queue?.waiters.first
+    // Cancel the parked slot before the release, which would otherwise grant the lock to that slot.
+    if (queue?.parkedSlot !== undefined) this.abandonParkedSlot(queue, queue.parkedSlot)
+    if (queue === undefined || nextWaiter === undefined || !isHandoffCompatible(sharedGrant.request, nextWaiter.claim)) return false
+    if (this.maybeRevoked.get(sharedGrant.id)) return false
+    const fencingToken = sharedGrant.handOff(nowMs, nextWaiter.priority, queue.contendedSinceMs, this.limits, this.store.claimWindowMs)
     if (fencingToken === undefined) return false
-    heir.reportWaiting()
-    this.settle(heir, () => this.budget.runOrDefer(nowMs, () => heir.grant(tenure, fencingToken, nowMs)))
-    if (heir.slot !== undefined) this.vacate(heir.slot, queue, true)
+    nextWaiter.reportWaiting()
+    this.settle(nextWaiter, () => this.throttle.runOrDefer(nowMs, () => nextWaiter.grant(sharedGrant, fencingToken, nowMs)))
+    if (nextWaiter.slot !== undefined) this.vacate(nextWaiter.slot, queue, true)
     this.advance(queue)
     return true
   }
 
-  /** Whether no claim waits, and no request is under way. */
+  /** Whether no claim is pending and no request is in flight. */
   get isIdle(): boolean {
-    return this.lines.isEmpty && this.byId.size + this.takingBack.size === 0
+    return this.queues.isEmpty && this.slotsById.size + this.canceller.size === 0
   }
 
-  /**
-   * The claims that wait behind others of this process, so that the server does not know them: all, or those for one name. In order for
-   * each name.
-   */
+  /** Returns the claims that wait behind other local claims and are unknown to the store, for one name or all, in queue order. */
   getLocalOnlyClaims(name?: string): PendingClaim[] {
-    const queues = name === undefined ? this.lines.values() : [this.lines.get(name)].filter((queue) => queue !== undefined)
-    return queues.flatMap(({ waiters: line }) => [...line].filter(({ slot: seat }) => seat === undefined))
+    const selected = name === undefined ? this.queues.values() : [this.queues.get(name)].filter((queue) => queue !== undefined)
+    return selected.flatMap(({ waiters }) => [...waiters].filter(({ slot }) => slot === undefined))
   }
 
-  /** Resolves when the requests that wait for messages were sent: all, or those for one name. Undefined: there are none. */
+  /** Resolves when the requests that await the subscription have been sent, for one name or all. Undefined if there are none. */
   whenRequestsSent(name?: string): Promise<unknown> | undefined {
-    return this.asking.gate.whenFlushed(name)
+    return this.requester.gate.whenFlushed(name)
   }
 
-  /** The text about the claimant for a waiter that the server knows by this id. Undefined: it is not of this locksmith. */
+  /** Returns the current claim info for a request id, or undefined if the id is not one of this locksmith's waiters. */
   getWaiterInfo(id: string): string | undefined {
-    return this.byId.get(id)?.pending.currentInfo
+    return this.slotsById.get(id)?.pending.currentInfo
   }
 
-  /** Asks the server for a waiting claim, even if other claims of this process are before it. */
+  /** Sends a request for a pending claim, even if other local claims are ahead of it. */
   sendRequest(pending: PendingClaim): void {
     if (pending.settled) return
-    if (pending.slot === undefined) this.seat(pending, true)
-    else this.asking.resend(pending.slot)
+    if (pending.slot === undefined) this.assignSlot(pending, true)
+    else this.requester.resend(pending.slot)
   }
 
-  /** Ends the wait of a claim. */
   rejectClaim(pending: PendingClaim, reason: Error): void {
-    this.giveUp(pending, () => pending.reject(reason))
+    this.abort(pending, () => pending.reject(reason))
   }
 
-  /** The server has sent a grant. */
+  /** Handles a grant pushed by the store. */
   onGranted(id: string, grant: Grant): void {
-    const seat = this.byId.get(id)
-    if (seat !== undefined) this.asking.handleGrant(seat, grant, true)
-    else this.takingBack.onGranted(id)
+    const slot = this.slotsById.get(id)
+    if (slot !== undefined) this.requester.handleGrant(slot, grant, true)
+    else this.canceller.onGranted(id)
   }
 
-  /** The server has sent word of a change. Asks again if the claim is undecided. False: the message may be about a lock that was just granted. */
+  /** Handles a change notification by resending the pending request. Returns false if it may concern a lock that was just granted. */
   onChanged(id: string): boolean {
-    const seat = this.byId.get(id)
-    const isNews = seat !== undefined && !seat.isInFlight
-    if (!isNews) this.maybeRevoked.set(id, true)
-    if (seat !== undefined) this.asking.resend(seat)
-    return isNews
+    const slot = this.slotsById.get(id)
+    const isHandled = slot !== undefined && !slot.isInFlight
+    if (!isHandled) this.maybeRevoked.set(id, true)
+    if (slot !== undefined) this.requester.resend(slot)
+    return isHandled
   }
 
-  /** The server has sent word that other processes wait for the same name. */
+  /** Handles a notification that other processes wait for the same name. */
   onContended(id: string): void {
-    const seat = this.byId.get(id)
-    if (seat === undefined) return
-    seat.isContended = true
-    this.lines.getForClaim(seat.pending)?.setContended(true)
+    const slot = this.slotsById.get(id)
+    if (slot === undefined) return
+    slot.isContended = true
+    this.queues.getForClaim(slot.pending)?.setContended(true)
   }
 
-  /** The connection is back, and messages may have been missed: asks again for all claims. */
+  /** Resends all requests, because notifications may have been missed while the connection was down. */
   onReconnected(): void {
-    for (const seat of this.byId.values()) this.asking.resend(seat)
+    for (const slot of this.slotsById.values()) this.requester.resend(slot)
   }
 
   onDisconnected(error: Error): void {
-    const problem = new StoreFailure('unreachable', error.message, error)
-    for (const queue of this.lines.values()) queue.lastError ??= problem
+    const failure = new StoreFailure('unreachable', error.message, error)
+    for (const queue of this.queues.values()) queue.lastError ??= failure
   }
 
-  /** Refuses new claims and rejects those that wait. Resolves when the server has none of them any more. */
+  /** Rejects pending and future claims. Resolves when their requests have been canceled in the store. */
   async close(): Promise<void> {
     this.closed = true
-    // Claims that were handed a lock get it now, and give it back.
-    this.budget.flush()
-    for (const queue of this.lines.values()) {
-      const { waiters: line, parkedSlot: free } = queue
-      if (free !== undefined) this.giveFree(queue, free)
-      // Begin with the last, so that no claim takes over a seat.
-      for (const pending of [...line].reverse()) this.giveUp(pending, () => pending.reject(refusals.createClosedError(pending.claim.name)))
+    // Complete deferred handoffs now, so that those claims can release the lock.
+    this.throttle.flush()
+    for (const queue of this.queues.values()) {
+      const { waiters, parkedSlot } = queue
+      if (parkedSlot !== undefined) this.abandonParkedSlot(queue, parkedSlot)
+      // Start with the last claim, so that none takes over a slot.
+      for (const pending of [...waiters].reverse()) this.abort(pending, () => pending.reject(errors.createClosedError(pending.claim.name)))
     }
-    for (const { pending } of this.byId.values()) this.giveUp(pending, () => pending.reject(refusals.createClosedError(pending.claim.name)))
-    this.outage.close()
-    this.lines.close()
-    await this.takingBack.drain()
+    for (const { pending } of this.slotsById.values())
+      this.abort(pending, () => pending.reject(errors.createClosedError(pending.claim.name)))
+    this.outageReporter.close()
+    this.queues.close()
+    await this.canceller.drain()
   }
 
-  /** Gives a claim a seat if the server should be asked for it now. */
+  /** Assigns a slot to a claim if its request should be sent now. */
   private admit(pending: PendingClaim, queue: WaitQueue): void {
-    const due = queue.getRequestKind(pending)
-    if (due !== undefined) this.seat(pending, due === 'place')
+    const requestKind = queue.getRequestKind(pending)
+    if (requestKind !== undefined) this.assignSlot(pending, requestKind === 'enqueue')
   }
 
-  private admitLater(pending: PendingClaim, queue: WaitQueue): void {
-    // In most cases it has taken over the seat of the claim before it.
+  private admitInContext(pending: PendingClaim, queue: WaitQueue): void {
+    // Usually the claim has already taken over its predecessor's slot.
     if (pending.slot === undefined) runInContext(pending.context, () => this.admit(pending, queue))
   }
 
   /**
-   * Called when a claim has left the line: asks the server for the new first one.
+   * Called after a claim has left the queue: sends a request for the new first waiter.
    *
-   * @param hasRoom asks for the claims behind it too, because a semaphore or readers may let in more
-   * @param heir another claim to ask for, see {@link heirOf}
+   * @param hasCapacity also send requests for the claims behind it, because a semaphore or read lock may admit more holders
+   * @param nextWaiter another claim that needs a request, see {@link getNextResultWaiter}
    */
-  private advance(queue: WaitQueue, hasRoom = false, heir?: PendingClaim): void {
+  private advance(queue: WaitQueue, hasCapacity = false, nextWaiter?: PendingClaim): void {
     const { first } = queue.waiters
     if (first === undefined) {
       if (queue.slots.size > 0) return
       queue.close()
-      return this.lines.remove(queue.name)
+      return this.queues.remove(queue.name)
     }
-    this.admitLater(first, queue)
-    if (heir?.settled === false) this.admitLater(heir, queue)
-    if (!hasRoom) return
+    this.admitInContext(first, queue)
+    if (nextWaiter?.settled === false) this.admitInContext(nextWaiter, queue)
+    if (!hasCapacity) return
     queue.isFull = false
     for (const pending of queue.waiters) {
-      this.admitLater(pending, queue)
+      this.admitInContext(pending, queue)
       if (pending.slot === undefined) return
     }
   }
 
-  private seat(pending: PendingClaim, place: boolean): void {
+  private assignSlot(pending: PendingClaim, shouldEnqueue: boolean): void {
     const { queue } = pending
-    if (place && queue?.parkedSlot?.isCompatibleWith(pending)) {
-      const { parkedSlot: free } = queue
+    if (shouldEnqueue && queue?.parkedSlot?.isCompatibleWith(pending)) {
+      const { parkedSlot } = queue
       queue.parkedSlot = undefined
-      this.pass(free, pending)
+      this.transferSlot(parkedSlot, pending)
       return pending.reportWaiting()
     }
-    // Needed for a single attempt too, which has no queue itself.
-    if (pending.claim.strictOrder && !pending.isSoleWaiter) this.lines.get(pending.claim.name)?.retryFailed()
-    const seat = new QueueSlot(pending, place, queue?.estimateTicket(pending))
-    pending.slot = seat
-    this.byId.set(seat.id, seat)
-    queue?.addSlot(seat)
-    this.asking.send(seat)
+    // Looked up by name, because this also applies to a try-acquire, which has no queue of its own.
+    if (pending.claim.strictOrder && !pending.isSoleWaiter) this.queues.get(pending.claim.name)?.retryFailed()
+    const slot = new QueueSlot(pending, shouldEnqueue, queue?.estimateTicket(pending))
+    pending.slot = slot
+    this.slotsById.set(slot.id, slot)
+    queue?.addSlot(slot)
+    this.requester.send(slot)
   }
 
-  private decide(seat: QueueSlot, verdict: AcquireResult): void {
-    const { pending } = seat
+  private onResult(slot: QueueSlot, result: AcquireResult): void {
+    const { pending } = slot
     const { queue } = pending
-    switch (verdict.kind) {
+    switch (result.kind) {
       case 'granted': {
-        const { sharedGrant: tenure, fencingToken, grantedAtMs: atMs, hasCapacity: hasRoom } = verdict
-        return this.end(seat, () => pending.grant(tenure, fencingToken, atMs), hasRoom)
+        const { sharedGrant, fencingToken, grantedAtMs, hasCapacity } = result
+        return this.complete(slot, () => pending.grant(sharedGrant, fencingToken, grantedAtMs), hasCapacity)
       }
       case 'busy':
-        return queue === undefined ? this.end(seat, () => pending.resolve(null)) : this.standBack(seat, queue)
-      case 'known':
-        if (queue !== undefined) this.tellKnown(queue, verdict.cachedResult, pending)
-        return this.end(seat, () => pending.resolve({ cachedResult: verdict.cachedResult }))
-      case 'refused':
-        return this.end(seat, () => pending.reject(verdict.error))
+        return queue === undefined ? this.complete(slot, () => pending.resolve(null)) : this.requeueLocally(slot, queue)
+      case 'cached':
+        if (queue !== undefined) this.shareCachedResult(queue, result.cachedResult, pending)
+        return this.complete(slot, () => pending.resolve({ cachedResult: result.cachedResult }))
+      case 'rejected':
+        return this.complete(slot, () => pending.reject(result.error))
       case 'unclaimed':
-        return this.giveFree(queue as WaitQueue, seat)
+        return this.abandonParkedSlot(queue as WaitQueue, slot)
     }
   }
 
-  /** Gives an outcome to all claims that wait for it. Settles them before their seats go, or the server would be asked for each next one. */
-  private tellKnown({ waiters: line }: WaitQueue, outcome: string, except?: PendingClaim): void {
-    const known = { cachedResult: outcome }
-    const seats: QueueSlot[] = []
-    for (const pending of [...line]) {
+  /** Resolves all claims that accept a cached result. Settles them before closing their slots, or each in turn would send a request. */
+  private shareCachedResult({ waiters }: WaitQueue, cachedResult: string, except?: PendingClaim): void {
+    const cacheHit = { cachedResult }
+    const slots: QueueSlot[] = []
+    for (const pending of [...waiters]) {
       if (pending === except || pending.claim.acceptCachedResult !== true) continue
-      if (pending.slot !== undefined) seats.push(pending.slot)
-      this.settle(pending, () => pending.resolve(known))
+      if (pending.slot !== undefined) slots.push(pending.slot)
+      this.settle(pending, () => pending.resolve(cacheHit))
     }
-    for (const seat of seats) this.leave(seat)
+    for (const slot of slots) this.abandonSlot(slot)
   }
 
-  /** The server had no room for a claim beside the first one. So it waits without a seat. */
-  private standBack(seat: QueueSlot, queue: WaitQueue): void {
-    const { pending } = seat
-    this.forget(seat)
+  /** No permit was free for this additional waiter. Drops its request and keeps it queued locally. */
+  private requeueLocally(slot: QueueSlot, queue: WaitQueue): void {
+    const { pending } = slot
+    this.closeSlot(slot)
     pending.slot = undefined
-    // The request may still reach the server, so its id was withdrawn.
-    if (seat.inDoubt) pending.replacementId = String(this.nextId())
+    // The request may still reach the store, so its id was canceled and cannot be reused.
+    if (slot.inDoubt) pending.replacementId = String(this.nextId())
     queue.isFull = true
     pending.reportWaiting()
     this.admit(pending, queue)
   }
 
-  /** Decides a claim that is given up. The server may have a place in the queue for it, or may grant it at this moment. */
-  private giveUp(pending: PendingClaim, decide: () => void): void {
+  /** Settles a claim that stops waiting. The store may have a queue entry for it, or may be granting it right now. */
+  private abort(pending: PendingClaim, settlePromise: () => void): void {
     if (pending.settled) return
-    const { slot: seat, queue } = pending
-    const heir = heirOf(pending)
-    this.settle(pending, decide)
-    if (seat !== undefined) this.vacate(seat, queue, false, heir)
-    if (queue !== undefined) this.advance(queue, false, heir)
+    const { slot, queue } = pending
+    const nextWaiter = getNextResultWaiter(pending)
+    this.settle(pending, settlePromise)
+    if (slot !== undefined) this.vacate(slot, queue, false, nextWaiter)
+    if (queue !== undefined) this.advance(queue, false, nextWaiter)
   }
 
   /**
-   * The claim of this seat was decided otherwise. The next claim that wants the same takes the seat over; without one, the seat is given
-   * up.
+   * The slot's claim was settled locally. The next compatible claim takes over the slot; if there is none, the slot is abandoned.
    *
-   * @param handedOn the claim was handed the lock. Then the seat is kept for the rest of this turn, because of two claims that take turns
-   * the other comes back soon
+   * @param wasHandoff the claim got the lock by handoff. The slot is then parked for the rest of this tick, because when two callers
+   * alternate, the previous holder is about to acquire again
    */
-  private vacate(seat: QueueSlot, queue: WaitQueue | undefined, handedOn = false, next = queue?.waiters.first): void {
-    if (seat.request.queue && queue !== undefined) {
-      if (next !== undefined && next.slot === undefined && seat.isCompatibleWith(next)) return this.pass(seat, next)
-      if (next === undefined && handedOn) {
-        queue.parkedSlot = seat
-        setImmediate(() => this.giveFree(queue, seat))
+  private vacate(slot: QueueSlot, queue: WaitQueue | undefined, wasHandoff = false, next = queue?.waiters.first): void {
+    if (slot.request.queue && queue !== undefined) {
+      if (next !== undefined && next.slot === undefined && slot.isCompatibleWith(next)) return this.transferSlot(slot, next)
+      if (next === undefined && wasHandoff) {
+        queue.parkedSlot = slot
+        setImmediate(() => this.abandonParkedSlot(queue, slot))
         return
       }
     }
-    this.leave(seat)
+    this.abandonSlot(slot)
   }
 
-  private pass(seat: QueueSlot, next: PendingClaim): void {
-    const { currentInfo: shownInfo, claim } = seat.pending
-    seat.transferTo(next)
-    // The text that the server has is about the other claim.
-    if (shownInfo !== claim.info) this.asking.resend(seat)
+  private transferSlot(slot: QueueSlot, next: PendingClaim): void {
+    const { currentInfo, claim } = slot.pending
+    slot.transferTo(next)
+    // The store's claim info describes the previous claim.
+    if (currentInfo !== claim.info) this.requester.resend(slot)
   }
 
-  /** Gives up a seat that was kept for the next claim. */
-  private giveFree(queue: WaitQueue, seat: QueueSlot): void {
-    if (queue.parkedSlot !== seat) return
+  private abandonParkedSlot(queue: WaitQueue, slot: QueueSlot): void {
+    if (queue.parkedSlot !== slot) return
     queue.parkedSlot = undefined
-    this.leave(seat)
+    this.abandonSlot(slot)
     this.advance(queue)
   }
 
-  private leave(seat: QueueSlot): void {
-    this.forget(seat)
-    this.takingBack.abandon(seat)
+  private abandonSlot(slot: QueueSlot): void {
+    this.closeSlot(slot)
+    this.canceller.abandon(slot)
   }
 
-  /** The server has decided the claim of this seat. */
-  private end(seat: QueueSlot, decide: () => void, hasRoom = false): void {
-    const { pending } = seat
-    const heir = heirOf(pending)
-    this.forget(seat)
-    this.settle(pending, decide)
-    if (pending.queue !== undefined) this.advance(pending.queue, hasRoom, heir)
+  /** Closes a slot and settles its claim with the store's decision. */
+  private complete(slot: QueueSlot, settlePromise: () => void, hasCapacity = false): void {
+    const { pending } = slot
+    const nextWaiter = getNextResultWaiter(pending)
+    this.closeSlot(slot)
+    this.settle(pending, settlePromise)
+    if (pending.queue !== undefined) this.advance(pending.queue, hasCapacity, nextWaiter)
   }
 
-  private forget(seat: QueueSlot): void {
-    seat.isClosed = true
-    this.byId.delete(seat.id)
-    seat.pending.queue?.removeSlot(seat)
+  private closeSlot(slot: QueueSlot): void {
+    slot.isClosed = true
+    this.slotsById.delete(slot.id)
+    slot.pending.queue?.removeSlot(slot)
   }
 
-  private settle(pending: PendingClaim, decide: () => void): void {
+  private settle(pending: PendingClaim, settlePromise: () => void): void {
     pending.settled = true
     pending.timeoutTimer?.cancel()
     pending.removeAbortListener?.()
-    if (pending.isSoleWaiter) this.lines.remove(pending.claim.name)
+    if (pending.isSoleWaiter) this.queues.remove(pending.claim.name)
     pending.isSoleWaiter = false
     pending.queue?.waiters.remove(pending)
-    decide()
+    settlePromise()
   }
 
   private nextId(): ClaimId {
-    return new ClaimId(this.session, ++this.count)
+    return new ClaimId(this.session, ++this.lastClaimNumber)
   }
 }
 
-/** Of claims that wait for the same outcome, one asks for all. Returns the one that asks after this claim has left, or undefined. */
-function heirOf({ claim, next: behind }: PendingClaim): PendingClaim | undefined {
-  return claim.acceptCachedResult === true && behind?.claim.acceptCachedResult === true ? behind : undefined
+/** Consecutive `once` claims share one request. Returns the claim that must send it after this one has left, if any. */
+function getNextResultWaiter({ claim, next }: PendingClaim): PendingClaim | undefined {
+  return claim.acceptCachedResult === true && next?.claim.acceptCachedResult === true ? next : undefined
 }

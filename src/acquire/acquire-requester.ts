@@ -1,202 +1,202 @@
-/** Asks the server for a seat, and says what its answers mean for the claim. */
+/** Sends the acquire requests of queue slots to the store, and turns the replies into results for the `AcquireCoordinator`. */
 
 import { SharedGrant } from '../lease/shared-grant.js'
 import { TokenRanges } from '../lease/token-ranges.js'
 import { type ClaimReply, type Grant, type LockStore, StoreFailure } from '../store/store.js'
 import { type Clock, missedMs } from '../util/time/clock.js'
 import { deadlineMs } from '../util/time/lease-timing.js'
-import * as refusals from './acquire-errors.js'
+import * as errors from './acquire-errors.js'
 import type { ClaimCanceller } from './claim-canceller.js'
 import type { OutageReporter } from './outage-reporter.js'
 import { type NotificationSource, SubscriptionGate } from './subscription-gate.js'
 import type { PendingClaim, QueueSlot, WaitQueue } from './wait-queue.js'
 import type { WaitQueueMap } from './wait-queue-map.js'
 
-/** Claims that have waited for longer than this are reported as long waits, at each answer. */
-const LONG_MS = 1_000
+/** A claim that has waited longer than this is reported as a slow wait on every reply. */
+const SLOW_WAIT_MS = 1_000
 
-/** What an answer of the server means for a claim. There is none while the claim waits. */
+/** The final result of a slot. A `waiting` reply produces none. */
 export type AcquireResult =
   | {
       readonly kind: 'granted'
       readonly sharedGrant: SharedGrant
       readonly fencingToken: number
       readonly grantedAtMs: number
-      /** Other claims that want the same may be let in as well. */
+      /** Other compatible claims may be granted as well. */
       readonly hasCapacity: boolean
     }
-  /** The lock was busy, and the claim has no place in the queue. */
+  /** The lock was busy, and the request did not join the store's queue. */
   | { readonly kind: 'busy' }
-  /** The claim gets the outcome of somebody else's section instead of the lock. */
-  | { readonly kind: 'known'; readonly cachedResult: string }
-  | { readonly kind: 'refused'; readonly error: Error }
-  /** The seat was kept for the next claim, which did not come. */
+  /** The claim receives the result of another caller's callback instead of the lock. */
+  | { readonly kind: 'cached'; readonly cachedResult: string }
+  | { readonly kind: 'rejected'; readonly error: Error }
+  /** The slot was parked, and no claim took it over. */
   | { readonly kind: 'unclaimed' }
 
 export class AcquireRequester {
-  private readonly spares = new TokenRanges()
+  private readonly tokenRanges = new TokenRanges()
   readonly gate: SubscriptionGate
 
   constructor(
     private readonly store: LockStore,
     private readonly clock: Clock,
-    private readonly decide: (seat: QueueSlot, verdict: AcquireResult) => void,
-    private readonly lines: WaitQueueMap,
-    private readonly takingBack: ClaimCanceller,
-    private readonly outage: OutageReporter,
-    messages: NotificationSource,
-    /** Called from time to time for a claim that has waited for a while. */
-    private readonly waitsLong: (pending: PendingClaim) => void,
-    /** Adds to a claimant's text how many claims share the seat. */
-    private readonly withClaims: (info: string, claims: number) => string,
+    private readonly onResult: (slot: QueueSlot, result: AcquireResult) => void,
+    private readonly queues: WaitQueueMap,
+    private readonly canceller: ClaimCanceller,
+    private readonly outageReporter: OutageReporter,
+    notifications: NotificationSource,
+    /** Called periodically for a claim that has waited for a while. */
+    private readonly onSlowWait: (pending: PendingClaim) => void,
+    /** Adds the number of claims that share a slot to the claim info. */
+    private readonly appendClaimCount: (info: string, claimCount: number) => string,
   ) {
     this.gate = new SubscriptionGate(
       store,
-      messages,
-      (seat) => this.request(seat),
-      (seat, error) => this.failed(seat, error),
+      notifications,
+      (slot) => this.sendNow(slot),
+      (slot, error) => this.onFailure(slot, error),
     )
   }
 
-  /** Asks the server for a seat, unless a request is under way. */
-  send(seat: QueueSlot): void {
-    if (seat.isInFlight || seat.isClosed) return
-    seat.isInFlight = true
-    this.gate.submit(seat)
+  /** Sends a slot's request, unless one is in flight. */
+  send(slot: QueueSlot): void {
+    if (slot.isInFlight || slot.isClosed) return
+    slot.isInFlight = true
+    this.gate.submit(slot)
   }
 
-  private request(seat: QueueSlot): void {
-    if (seat.isClosed) return
-    seat.sentAtMs = this.clock.now()
-    seat.isContended = false
-    seat.sentInfo = seat.pending.currentInfo
-    const claims = seat.pending.queue?.reportClaimCount(seat) ?? 1
-    seat.request.info = claims > 1 ? this.withClaims(seat.sentInfo, claims) : seat.sentInfo
-    const { isProbe: isScout } = seat
-    this.store.acquire(isScout ? { ...seat.request, queue: false } : seat.request).then(
+  private sendNow(slot: QueueSlot): void {
+    if (slot.isClosed) return
+    slot.sentAtMs = this.clock.now()
+    slot.isContended = false
+    slot.sentInfo = slot.pending.currentInfo
+    const claimCount = slot.pending.queue?.reportClaimCount(slot) ?? 1
+    slot.request.info = claimCount > 1 ? this.appendClaimCount(slot.sentInfo, claimCount) : slot.sentInfo
+    const { isProbe } = slot
+    this.store.acquire(isProbe ? { ...slot.request, queue: false } : slot.request).then(
       (reply) => {
-        seat.isProbe = false
-        seat.inDoubt ||= reply.isRepeated === true
-        if (isScout && reply.status === 'busy' && seat.request.queue && !seat.isClosed) return this.askForPlace(seat)
-        this.replied(seat, reply)
-        if (isScout) this.gate.onProbeSettled(seat, false)
+        slot.isProbe = false
+        slot.inDoubt ||= reply.isRepeated === true
+        if (isProbe && reply.status === 'busy' && slot.request.queue && !slot.isClosed) return this.enqueueAfterProbe(slot)
+        this.onReply(slot, reply)
+        if (isProbe) this.gate.onProbeSettled(slot, false)
       },
       (error) => {
-        seat.isProbe = false
-        // A refusal is an answer. After any other error, the request may still reach the server.
-        if (!(error instanceof StoreFailure && error.kind === 'refused')) seat.inDoubt = true
-        this.failed(seat, error)
-        if (isScout) this.gate.onProbeSettled(seat, false)
+        slot.isProbe = false
+        // A rejection is a definite reply. After any other error, the request may still reach the store.
+        if (!(error instanceof StoreFailure && error.kind === 'refused')) slot.inDoubt = true
+        this.onFailure(slot, error)
+        if (isProbe) this.gate.onProbeSettled(slot, false)
       },
     )
   }
 
-  /** A scout has found the lock busy. */
-  private askForPlace(seat: QueueSlot): void {
-    this.lines.getForClaim(seat.pending)?.recordReply()
-    // The server has nothing of this seat that would have to be withdrawn.
-    if (!seat.inDoubt) seat.sentAtMs = undefined
-    this.gate.onProbeSettled(seat, true)
+  /** The probe found the lock busy: subscribe, then join the queue. */
+  private enqueueAfterProbe(slot: QueueSlot): void {
+    this.queues.getForClaim(slot.pending)?.recordReply()
+    // The probe left nothing in the store that would have to be canceled.
+    if (!slot.inDoubt) slot.sentAtMs = undefined
+    this.gate.onProbeSettled(slot, true)
   }
 
-  private replied(seat: QueueSlot, reply: ClaimReply): void {
-    seat.isInFlight = false
-    this.takingBack.onReply(seat, reply.status)
-    if (seat.isClosed) return
-    this.answered(seat, reply)
-    if (!seat.needsResend) return
-    seat.needsResend = false
-    this.send(seat)
+  private onReply(slot: QueueSlot, reply: ClaimReply): void {
+    slot.isInFlight = false
+    this.canceller.onReply(slot, reply.status)
+    if (slot.isClosed) return
+    this.handleReply(slot, reply)
+    if (!slot.needsResend) return
+    slot.needsResend = false
+    this.send(slot)
   }
 
-  private answered(seat: QueueSlot, reply: ClaimReply): void {
-    const { pending } = seat
+  private handleReply(slot: QueueSlot, reply: ClaimReply): void {
+    const { pending } = slot
     const { claim } = pending
-    seat.failureCount = 0
-    const queue = reply.status === 'granted' ? pending.queue : this.lines.getForClaim(pending)
+    slot.failureCount = 0
+    const queue = reply.status === 'granted' ? pending.queue : this.queues.getForClaim(pending)
     queue?.recordReply()
-    if (reply.status === 'waiting') return this.wait(seat, reply)
-    if (reply.status === 'granted') return this.handleGrant(seat, reply, false)
-    if (seat.isParked) return this.decide(seat, { kind: 'unclaimed' })
+    if (reply.status === 'waiting') return this.handleWaiting(slot, reply)
+    if (reply.status === 'granted') return this.handleGrant(slot, reply, false)
+    if (slot.isParked) return this.onResult(slot, { kind: 'unclaimed' })
     switch (reply.status) {
       case 'busy':
-        return this.decide(seat, { kind: 'busy' })
+        return this.onResult(slot, { kind: 'busy' })
       case 'known':
-        return this.decide(seat, { kind: 'known', cachedResult: reply.outcome })
+        return this.onResult(slot, { kind: 'cached', cachedResult: reply.outcome })
       case 'conflict':
-        return this.decide(seat, { kind: 'refused', error: refusals.createLimitConflictError(claim, reply.limit) })
+        return this.onResult(slot, { kind: 'rejected', error: errors.createLimitConflictError(claim, reply.limit) })
       case 'withdrawn':
-        return this.decide(seat, { kind: 'refused', error: refusals.createCanceledError(claim.name) })
+        return this.onResult(slot, { kind: 'rejected', error: errors.createCanceledError(claim.name) })
     }
   }
 
-  private wait(
-    seat: QueueSlot,
-    { ticket, nextEndMs, waiters, newTicket, pollMultiplier: patience = 1 }: Extract<ClaimReply, { status: 'waiting' }>,
+  private handleWaiting(
+    slot: QueueSlot,
+    { ticket, nextEndMs, waiters, newTicket, pollMultiplier = 1 }: Extract<ClaimReply, { status: 'waiting' }>,
   ): void {
-    const { pending } = seat
+    const { pending } = slot
     pending.reportWaiting()
-    seat.request.ticket = ticket
+    slot.request.ticket = ticket
     const queue = pending.queue as WaitQueue
-    if (newTicket !== undefined) queue.ticketBaseline = { newTicket, atMs: seat.sentAtMs as number }
+    if (newTicket !== undefined) queue.ticketBaseline = { newTicket, atMs: slot.sentAtMs as number }
     queue.isFull = true
-    queue.setContended(seat.isContended || waiters === undefined || waiters > queue.queuedSlotCount)
+    queue.setContended(slot.isContended || waiters === undefined || waiters > queue.queuedSlotCount)
     queue.pollTimer.pollAtLeaseExpiry(nextEndMs)
-    queue.pollTimer.pollPeriodically(patience * this.store.checkEveryMs, patience * pending.claim.ttlMs)
-    if (this.clock.now() - pending.startedAtMs > LONG_MS) this.waitsLong(pending)
+    queue.pollTimer.pollPeriodically(pollMultiplier * this.store.checkEveryMs, pollMultiplier * pending.claim.ttlMs)
+    if (this.clock.now() - pending.startedAtMs > SLOW_WAIT_MS) this.onSlowWait(pending)
   }
 
-  /** The server has granted the lock. @param pushed in a message, and not as an answer */
-  handleGrant(seat: QueueSlot, grant: Grant, pushed: boolean): void {
-    const { pending, request } = seat
+  /** @param pushed the grant arrived in a notification, not in a reply */
+  handleGrant(slot: QueueSlot, grant: Grant, pushed: boolean): void {
+    const { pending, request } = slot
     const { queue, claim } = pending
-    if (seat.isParked) return this.decide(seat, { kind: 'unclaimed' })
+    if (slot.isParked) return this.onResult(slot, { kind: 'unclaimed' })
     if (pushed) pending.reportWaiting()
-    // A pushed grant may lack something: confirmation by replicas, a look for a known outcome, or a sign that this process lives. Asking
-    // again does all of this, and renews the grant.
-    if (pushed && (request.minReplicas || request.acceptCachedResult || this.store.detectsProcessExit)) return this.resend(seat)
+    // A pushed grant may lack replica acknowledgment, a check for a cached result, or proof that this process is alive. Resending the
+    // request provides all three, and renews the grant.
+    if (pushed && (request.minReplicas || request.acceptCachedResult || this.store.detectsProcessExit)) return this.resend(slot)
     const nowMs = this.clock.now()
     if (deadlineMs(grant.validUntilMs, claim.ttlMs) <= nowMs + missedMs(this.clock, grant.validUntilMs - claim.ttlMs)) {
-      // The grant is too old to be used. Asking again renews it, or puts the claim back into the queue.
-      const problem = new StoreFailure('unreachable', `the grant took longer to arrive than its lease of ${claim.ttlMs} ms lasts`)
-      if (pushed) this.resend(seat)
-      else this.failed(seat, problem)
+      // The grant is too old to use. Resending the request renews it, or puts the claim back into the queue.
+      const failure = new StoreFailure('unreachable', `the grant took longer to arrive than its lease of ${claim.ttlMs} ms lasts`)
+      if (pushed) this.resend(slot)
+      else this.onFailure(slot, failure)
       return
     }
-    const spare = claim.mode === 'counted' ? this.spares.addGrant(claim.name, grant.fencingToken) : undefined
-    const tenure = new SharedGrant(request, grant, pushed, seat.inDoubt, seat.sentInfo, nowMs, spare)
-    // The next claim in the server's queue goes first, whatever process it is of.
-    if (claim.strictOrder) tenure.disableHandoff()
-    seat.sharedGrant = tenure
+    const tokenRange = claim.mode === 'counted' ? this.tokenRanges.addGrant(claim.name, grant.fencingToken) : undefined
+    const sharedGrant = new SharedGrant(request, grant, pushed, slot.inDoubt, slot.sentInfo, nowMs, tokenRange)
+    // The next waiter in the store's queue goes first, whichever process it belongs to.
+    if (claim.strictOrder) sharedGrant.disableHandoff()
+    slot.sharedGrant = sharedGrant
     queue?.setContended(grant.othersWait !== false)
-    // All readers enter together. A semaphore may have more permits left if this claim did not have to wait.
-    const hasRoom = claim.mode === 'counted' && queue?.isFull === true && (claim.limit === 0 || !pushed)
-    this.decide(seat, { kind: 'granted', sharedGrant: tenure, fencingToken: grant.fencingToken, grantedAtMs: nowMs, hasCapacity: hasRoom })
+    // All readers are admitted together. A semaphore may have permits left if this claim did not have to wait.
+    const hasCapacity = claim.mode === 'counted' && queue?.isFull === true && (claim.limit === 0 || !pushed)
+    this.onResult(slot, { kind: 'granted', sharedGrant, fencingToken: grant.fencingToken, grantedAtMs: nowMs, hasCapacity })
   }
 
-  private failed(seat: QueueSlot, error: unknown): void {
-    seat.isInFlight = false
-    if (seat.isClosed) return this.takingBack.onFailure(seat)
-    if (seat.isParked) return this.decide(seat, { kind: 'unclaimed' })
+  private onFailure(slot: QueueSlot, error: unknown): void {
+    slot.isInFlight = false
+    if (slot.isClosed) return this.canceller.onFailure(slot)
+    if (slot.isParked) return this.onResult(slot, { kind: 'unclaimed' })
     const failure = error instanceof StoreFailure ? error : new StoreFailure('refused', String(error), error)
-    const { claim } = seat.pending
-    const queue = this.lines.getForClaim(seat.pending)
+    const { claim } = slot.pending
+    const queue = this.queues.getForClaim(slot.pending)
     if (failure.kind === 'conflict')
-      return this.decide(seat, { kind: 'refused', error: refusals.createDataConflictError(claim.name, failure) })
+      return this.onResult(slot, { kind: 'rejected', error: errors.createDataConflictError(claim.name, failure) })
     if (failure.kind === 'refused' || queue === undefined) {
-      // The next claim must not take over this seat, because the server refuses this id.
-      this.decide(seat, { kind: 'refused', error: refusals.createUnavailableError(claim.name, failure) })
-      return this.takingBack.cancel(seat)
+      // The next claim must not take over this slot, because the store rejects its id.
+      this.onResult(slot, { kind: 'rejected', error: errors.createUnavailableError(claim.name, failure) })
+      return this.canceller.cancel(slot)
     }
     queue.recordFailure(failure)
-    this.outage.watch()
-    queue.pollTimer.scheduleRetry(this.store.checkEveryMs, seat.failureCount)
-    seat.failureCount += 1
+    this.outageReporter.watch()
+    queue.pollTimer.scheduleRetry(this.store.checkEveryMs, slot.failureCount)
+    slot.failureCount += 1
   }
 
-  /** Asks again, because something has changed since the last request. */
-  resend(seat: QueueSlot): void {
-    if (seat.isInFlight) seat.needsResend = true
-    else this.send(seat)
+  /** Sends the request again, because something has changed since the last one. */
+  resend(slot: QueueSlot): void {
+    if (slot.isInFlight) slot.needsResend = true
+    else this.send(slot)
   }
 }

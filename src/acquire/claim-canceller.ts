@@ -1,4 +1,4 @@
-/** Withdraws claims that were given up: the server may still have a place in the queue for them, or a grant. */
+/** Cancels abandoned acquire requests, for which the store may still have a queue entry or a grant. */
 
 import { releaseWithRetry } from '../store/release-with-retry.js'
 import type { ClaimReply, LockStore, ReleaseOptions } from '../store/store.js'
@@ -6,80 +6,79 @@ import { BoundedMap } from '../util/collections/bounded-map.js'
 import type { Clock } from '../util/time/clock.js'
 import type { QueueSlot } from './wait-queue.js'
 
-/** How many given-up claims are remembered, in case a grant arrives late. */
-const REMEMBERED = 1_000
+/** How many canceled request ids are remembered, in case a grant for one arrives late. */
+const CACHE_SIZE = 1_000
 
 export class ClaimCanceller {
-  private readonly names = new BoundedMap<string, string>(REMEMBERED)
-  private readonly underWay = new Set<Promise<unknown>>()
-  /** Single attempts that nobody wants any more. If the answer is a grant, it goes back. */
-  private readonly unwanted = new Set<QueueSlot>()
+  private readonly namesById = new BoundedMap<string, string>(CACHE_SIZE)
+  private readonly inFlight = new Set<Promise<unknown>>()
+  /** Abandoned try-acquires that are still in flight. If the reply is a grant, it is released. */
+  private readonly abandoned = new Set<QueueSlot>()
 
   constructor(
     private readonly store: LockStore,
     private readonly clock: Clock,
   ) {}
 
-  /** How many requests are under way. */
+  /** The number of requests in flight. */
   get size(): number {
-    return this.underWay.size + this.unwanted.size
+    return this.inFlight.size + this.abandoned.size
   }
 
-  /** Gives up a seat that no claim needs any more. */
-  abandon(seat: QueueSlot): void {
-    // A single attempt leaves nothing on the server unless it succeeds. So wait for its answer: a withdrawal now would leave a mark for the id.
-    if (seat.isInFlight && seat.sentAtMs !== undefined && (seat.isProbe || !seat.request.queue)) this.unwanted.add(seat)
-    else this.cancel(seat)
+  /** Abandons a slot that no claim needs anymore. */
+  abandon(slot: QueueSlot): void {
+    // A try-acquire leaves nothing in the store unless it succeeds. Wait for its reply: canceling now would leave a tombstone for the id.
+    if (slot.isInFlight && slot.sentAtMs !== undefined && (slot.isProbe || !slot.request.queue)) this.abandoned.add(slot)
+    else this.cancel(slot)
   }
 
-  /** The server has answered a request for a seat. */
-  onReply(seat: QueueSlot, status: ClaimReply['status']): void {
-    const isLeft = this.unwanted.delete(seat) && status === 'granted'
-    if (isLeft || (seat.inDoubt && status === 'busy')) this.cancel(seat)
+  onReply(slot: QueueSlot, status: ClaimReply['status']): void {
+    const isUnwantedGrant = this.abandoned.delete(slot) && status === 'granted'
+    if (isUnwantedGrant || (slot.inDoubt && status === 'busy')) this.cancel(slot)
   }
 
-  /** Takes back whatever the server has for a seat. */
-  cancel({ sentAtMs: askedAtMs, inDoubt: stray, request: { name, id, ttlMs } }: QueueSlot): void {
-    if (askedAtMs === undefined) return
-    this.names.set(id, name)
-    const withinMs = Math.max(ttlMs, this.store.claimWindowMs)
-    this.release(name, id, withinMs, { withdraw: true })
-    // An unanswered request may still reach the server after this. The first withdrawal removes a place or a grant. Only a withdrawal that
-    // finds nothing leaves the mark that refuses a late request.
-    if (stray) this.release(name, id, withinMs, { withdraw: true })
+  /** Removes the slot's queue entry or grant from the store. */
+  cancel({ sentAtMs, inDoubt, request: { name, id, ttlMs } }: QueueSlot): void {
+    if (sentAtMs === undefined) return
+    this.namesById.set(id, name)
+    const timeoutMs = Math.max(ttlMs, this.store.claimWindowMs)
+    this.release(name, id, timeoutMs, { withdraw: true })
+    // An in-doubt request may still arrive after this. The first cancellation removes a queue entry or grant; only one that finds nothing
+    // leaves the tombstone that rejects a late request.
+    if (inDoubt) this.release(name, id, timeoutMs, { withdraw: true })
   }
 
   /**
-   * A request has failed after its claim was decided, and may still reach the server. If the lock is held, its release will take care of
-   * that. Otherwise the claim is withdrawn again, because the withdrawal before may have found a place or a grant, and left no mark.
+   * A request failed after its slot was closed, and may still reach the store. If the lock is held, its release handles that. Otherwise
+   * cancel again, because the earlier cancellation may have found a queue entry or grant and left no tombstone.
    */
-  onFailure(seat: QueueSlot): void {
-    if (this.unwanted.delete(seat)) return this.cancel(seat)
-    const { inDoubt: stray, sharedGrant: tenure } = seat
-    if (!stray) return
-    if (tenure?.isFinished === false) tenure.inDoubt = true
-    else this.cancel(seat)
+  onFailure(slot: QueueSlot): void {
+    if (this.abandoned.delete(slot)) return this.cancel(slot)
+    const { inDoubt, sharedGrant } = slot
+    if (!inDoubt) return
+    if (sharedGrant?.isFinished === false) sharedGrant.inDoubt = true
+    else this.cancel(slot)
   }
 
-  /** A grant was pushed to an unknown claim. If it is one that was given up, gives the lock back. */
+  /** A grant was pushed for an id without a slot. Releases the lock if the id was canceled. */
   onGranted(id: string): void {
-    const name = this.names.get(id)
-    // Only a release: the claim has been withdrawn already, and another withdrawal might leave a mark for nothing.
+    const name = this.namesById.get(id)
+    // A plain release: the id has already been canceled, and another cancellation might leave a needless tombstone.
     if (name !== undefined) this.release(name, id, this.store.claimWindowMs)
   }
 
-  /** Withdraws all single attempts, and resolves when nothing is under way any more. */
+  /** Cancels all abandoned try-acquires, and resolves when no cancellation is in flight. */
   async drain(): Promise<void> {
-    for (const seat of this.unwanted) this.cancel(seat)
-    this.unwanted.clear()
-    await Promise.allSettled(this.underWay)
+    for (const slot of this.abandoned) this.cancel(slot)
+    this.abandoned.clear()
+    await Promise.allSettled(this.inFlight)
   }
 
-  private release(name: string, id: string, withinMs: number, options?: ReleaseOptions): void {
-    const done = releaseWithRetry(this.store, this.clock, name, id, this.clock.now() + withinMs, options)
-      // If the server refuses, a grant ends with its lease, and a place in the queue when the claim does not ask again.
+  private release(name: string, id: string, timeoutMs: number, options?: ReleaseOptions): void {
+    const done = releaseWithRetry(this.store, this.clock, name, id, this.clock.now() + timeoutMs, options)
+      // If the store rejects the release, a grant expires with its lease, and a queue entry expires because nothing polls for it.
       .catch(() => undefined)
-      .finally(() => this.underWay.delete(done))
-    this.underWay.add(done)
+      .finally(() => this.inFlight.delete(done))
+    this.inFlight.add(done)
   }
 }

@@ -1,37 +1,37 @@
 /**
- * Lets other work of the process go on. A lock could be handed off from claim to claim for ever, within one turn of the event loop: no
- * timer would fire, and no message would be read. So after a few steps the rest waits for the next turn.
+ * Prevents local handoffs from starving the event loop. A lock could pass from claim to claim indefinitely within one tick, so that no
+ * timer fires and no I/O is processed. After a few handoffs, the rest are deferred to the next tick.
  */
 
 import { setImmediate } from '../util/time/native-timers.js'
 
-const MOST_STEPS = 32
-const LONGEST_MS = 1
+const MAX_STEPS_PER_TICK = 32
+const MAX_TICK_MS = 1
 
 export class HandoffThrottle {
-  private steps = 0
-  private sinceMs = 0
-  private later: (() => void)[] = []
-  private readonly renew = () => {
-    this.steps = 0
+  private stepCount = 0
+  private startedAtMs = 0
+  private deferred: (() => void)[] = []
+  private readonly onNextTick = () => {
+    this.stepCount = 0
     this.flush()
   }
 
-  /** Takes a step now, or in the next turn if this one has had enough. */
+  /** Runs a step now, or in the next tick if this tick's budget is used up. */
   runOrDefer(nowMs: number, step: () => void): void {
-    if (this.steps === 0) {
-      this.sinceMs = nowMs
-      setImmediate(this.renew)
+    if (this.stepCount === 0) {
+      this.startedAtMs = nowMs
+      setImmediate(this.onNextTick)
     }
-    this.steps += 1
-    if (this.steps <= MOST_STEPS && nowMs - this.sinceMs < LONGEST_MS) step()
-    else this.later.push(step)
+    this.stepCount += 1
+    if (this.stepCount <= MAX_STEPS_PER_TICK && nowMs - this.startedAtMs < MAX_TICK_MS) step()
+    else this.deferred.push(step)
   }
 
-  /** Takes now all steps that wait for the next turn. */
+  /** Runs all deferred steps now. */
   flush(): void {
-    const due = this.later
-    this.later = []
-    for (const step of due) step()
+    const steps = this.deferred
+    this.deferred = []
+    for (const step of steps) step()
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Warns if claims wait for a server that can't be reached: they may wait for ever, and the program would not say why it does not go on.
- * Warns once for each cause, until the server answers again.
+ * Emits a warning when claims wait for an unreachable store. They may wait forever, and the application would otherwise hang without an
+ * explanation. Each cause is reported once per outage.
  */
 
 import type { LockStore } from '../store/store.js'
@@ -8,38 +8,37 @@ import { type Clock, STALL_THRESHOLD_MS, type Timer } from '../util/time/clock.j
 import { warn } from '../warnings.js'
 import type { WaitQueue } from './wait-queue.js'
 
-/** No warning for shorter outages, such as a restart of the server. */
-const PATIENCE_MS = 2_000
+/** Shorter outages, such as a server restart, are not reported. */
+const WARN_AFTER_MS = 2_000
 /**
- * The time is counted in steps of this length. A step does not count if the event loop was late at its end: then the answer may have
- * arrived, and not been read yet.
+ * The duration of an outage is counted in steps of this length. A step does not count if its timer fired late, because a reply may then
+ * have arrived without being read yet.
  */
 const STEP_MS = 250
-/** How many causes are told. Some texts differ each time. */
-const MOST_CAUSES = 10
+/** Limits the warnings per outage, because some error messages differ on every attempt. */
+const MAX_CAUSES = 10
 
 export class OutageReporter {
-  private readonly told = new Set<string>()
+  private readonly reportedCauses = new Set<string>()
   private timer: Timer | undefined
-  /** How long the outage has lasted. */
-  private lastedMs = 0
+  private outageMs = 0
   private closed = false
 
   constructor(
     private readonly store: Pick<LockStore, 'hasResponded' | 'lastError' | 'load'>,
     private readonly clock: Clock,
-    /** The queues of all names for which claims wait. */
-    private readonly queues: () => readonly WaitQueue[],
+    /** Returns the wait queues of all lock names. */
+    private readonly getQueues: () => readonly WaitQueue[],
   ) {}
 
-  /** To be called when a claim waits and the server has not answered. Calling it again costs nothing. */
+  /** Called when a claim waits and the store has not replied. Repeated calls are cheap. */
   watch(): void {
     if (this.timer !== undefined || this.closed) return
     const dueMs = this.clock.now() + STEP_MS
     this.timer = this.clock.after(STEP_MS, () => {
       this.timer = undefined
       const onTime = this.clock.now() < dueMs + STALL_THRESHOLD_MS && this.store.load?.() === undefined
-      this.look(onTime ? STEP_MS : 0)
+      this.check(onTime ? STEP_MS : 0)
     })
   }
 
@@ -48,29 +47,28 @@ export class OutageReporter {
     this.timer?.cancel()
   }
 
-  private look(stepMs: number): void {
-    // If the server has answered other claims, it will soon answer these too, or the request will fail.
+  private check(stepMs: number): void {
+    // If the store has replied to other claims, these will soon get a reply too, or their requests will fail.
     const isSilent = !this.store.hasResponded
-    const stranded = this.queues().filter(
-      ({ waiters: line, hasResponded: answered, lastError: problem }) =>
-        line.first !== undefined && (problem !== undefined || (isSilent && !answered)),
+    const blockedQueues = this.getQueues().filter(
+      ({ waiters, hasResponded, lastError }) => waiters.first !== undefined && (lastError !== undefined || (isSilent && !hasResponded)),
     )
-    if (stranded.length === 0) {
-      this.lastedMs = 0
-      return this.told.clear()
+    if (blockedQueues.length === 0) {
+      this.outageMs = 0
+      return this.reportedCauses.clear()
     }
-    this.lastedMs += stepMs
-    if (this.lastedMs >= PATIENCE_MS) this.tell(stranded)
+    this.outageMs += stepMs
+    if (this.outageMs >= WARN_AFTER_MS) this.report(blockedQueues)
     this.watch()
   }
 
-  private tell(queues: readonly WaitQueue[]): void {
-    const [{ name, lastError: problem }] = queues as [WaitQueue]
-    const cause = (this.store.lastError ?? problem)?.message ?? 'no answer'
-    if (this.told.has(cause) || this.told.size >= MOST_CAUSES) return
-    this.told.add(cause)
-    const others = queues.reduce((count, { waiters: line }) => count + line.size, -1)
-    const more = others > 0 ? `, and ${others} more` : ''
+  private report(queues: readonly WaitQueue[]): void {
+    const [{ name, lastError }] = queues as [WaitQueue]
+    const cause = (this.store.lastError ?? lastError)?.message ?? 'no answer'
+    if (this.reportedCauses.has(cause) || this.reportedCauses.size >= MAX_CAUSES) return
+    this.reportedCauses.add(cause)
+    const otherCount = queues.reduce((count, { waiters }) => count + waiters.size, -1)
+    const more = otherCount > 0 ? `, and ${otherCount} more` : ''
     warn('UNREACHABLE', `the server can't be reached: ${cause}. Waiting for it: the lock ${JSON.stringify(name)}${more}`, name)
   }
 }

@@ -1,97 +1,97 @@
 /**
- * Holds requests back until messages arrive. Without them a grant could be missed, and the server could not tell a waiter from one whose
- * process has ended.
+ * Defers acquire requests until the session is subscribed to the store's notifications. Without a subscription a grant could be missed, and
+ * the store could not distinguish a live waiter from one whose process has exited.
  *
- * A free lock needs none. So the first request for a name may go ahead as a *scout*, which asks for the lock without a place in the queue.
- * Later ones for that name stay behind it.
+ * A free lock needs no notification, so the first request for a name may be sent early as a probe: a try-acquire that does not join the
+ * store's queue. Later requests for that name wait behind the probe.
  */
 
 import type { LockStore } from '../store/store.js'
 import type { QueueSlot } from './wait-queue.js'
 
-/** The store's messages for this session. */
+/** The session's subscription to the store's notifications. */
 export interface NotificationSource {
-  /** Whether they arrive. */
   readonly isReady: boolean
-  /** Subscribes, and resolves when they arrive. Undefined: they do already. */
+  /** Subscribes, and resolves when notifications are being delivered. Returns undefined if they already are. */
   ready(): Promise<void> | undefined
 }
 
-/** What is held back for one name. */
+/** The deferred requests for one name. */
 interface DeferredRequests {
-  /** In their order. Empty while only a scout is under way. */
+  /** In arrival order. Empty if there is only a probe in flight. */
   readonly slots: QueueSlot[]
-  /** To be called when nothing is held back any more. */
+  /** Called after the deferred requests have been sent or have failed. */
   readonly listeners: (() => void)[]
 }
 
 export class SubscriptionGate {
-  private readonly held = new Map<string, DeferredRequests>()
+  private readonly deferredByName = new Map<string, DeferredRequests>()
 
   constructor(
     private readonly store: Pick<LockStore, 'canAcquireBeforeSubscribe'>,
-    private readonly messages: NotificationSource,
-    private readonly request: (seat: QueueSlot) => void,
-    private readonly failed: (seat: QueueSlot, error: unknown) => void,
+    private readonly notifications: NotificationSource,
+    private readonly request: (slot: QueueSlot) => void,
+    private readonly onFailure: (slot: QueueSlot, error: unknown) => void,
   ) {}
 
-  /** Sends the request of a seat, now or when messages arrive. */
-  submit(seat: QueueSlot): void {
-    const { name } = seat.request
-    const others = this.held.size === 0 ? undefined : this.held.get(name)
-    if (others !== undefined) return void others.slots.push(seat)
-    if (this.messages.isReady) return this.request(seat)
-    seat.isProbe = this.mayScout(seat)
-    this.held.set(name, { slots: seat.isProbe ? [] : [seat], listeners: [] })
-    if (seat.isProbe) this.request(seat)
-    else this.openLater(name)
+  /** Sends a slot's request, now or when the subscription is ready. */
+  submit(slot: QueueSlot): void {
+    const { name } = slot.request
+    const deferred = this.deferredByName.size === 0 ? undefined : this.deferredByName.get(name)
+    if (deferred !== undefined) return void deferred.slots.push(slot)
+    if (this.notifications.isReady) return this.request(slot)
+    slot.isProbe = this.canProbe(slot)
+    this.deferredByName.set(name, { slots: slot.isProbe ? [] : [slot], listeners: [] })
+    if (slot.isProbe) this.request(slot)
+    else this.flushWhenReady(name)
   }
 
-  /** A scout was answered, or has failed. @param needsPlace the lock was busy, and its claim waits */
-  onProbeSettled(scout: QueueSlot, needsPlace: boolean): void {
-    const { name } = scout.request
-    const { slots: seats } = this.held.get(name) as DeferredRequests
-    if (needsPlace) seats.unshift(scout)
-    if (seats.length === 0) this.open(name, () => {})
-    else this.openLater(name)
+  /** Called when a probe got a reply or failed. @param shouldEnqueue the lock was busy, and the claim waits for it */
+  onProbeSettled(probe: QueueSlot, shouldEnqueue: boolean): void {
+    const { name } = probe.request
+    const { slots } = this.deferredByName.get(name) as DeferredRequests
+    if (shouldEnqueue) slots.unshift(probe)
+    if (slots.length === 0) this.flush(name, () => {})
+    else this.flushWhenReady(name)
   }
 
-  /** Resolves when the present requests for a name, or for all, were sent or have failed. Undefined: none is held back. */
+  /** Resolves when the deferred requests for a name, or for all names, have been sent or have failed. Undefined if there are none. */
   whenFlushed(name: string | undefined): Promise<unknown> | undefined {
-    const all = name === undefined ? [...this.held.values()] : [this.held.get(name)].filter((held) => held !== undefined)
+    const all =
+      name === undefined ? [...this.deferredByName.values()] : [this.deferredByName.get(name)].filter((deferred) => deferred !== undefined)
     if (all.length === 0) return undefined
     return Promise.all(all.map(({ listeners }) => new Promise<void>((resolve) => listeners.push(resolve))))
   }
 
   /**
-   * Not for `once`: its other callers here need their place before the function has ended, or they would miss its outcome. Not for claims
-   * whose order is promised. And not after a failure, because messages also tell when the server is back.
+   * No probe for `once`: other local callers must join the queue before the callback finishes, or they would miss its result. None for
+   * claims with strict ordering. None after a failure, because the subscription also reports when the store is reachable again.
    */
-  private mayScout({ pending: { claim }, failureCount: failures }: QueueSlot): boolean {
+  private canProbe({ pending: { claim }, failureCount }: QueueSlot): boolean {
     return (
-      this.store.canAcquireBeforeSubscribe === true && claim.acceptCachedResult !== true && claim.strictOrder !== true && failures === 0
+      this.store.canAcquireBeforeSubscribe === true && claim.acceptCachedResult !== true && claim.strictOrder !== true && failureCount === 0
     )
   }
 
-  private openLater(name: string): void {
-    const send = (seat: QueueSlot): void => {
+  private flushWhenReady(name: string): void {
+    const send = (slot: QueueSlot): void => {
       try {
-        this.request(seat)
+        this.request(slot)
       } catch (error) {
-        // Somebody else's store may throw instead of rejecting.
-        this.failed(seat, error)
+        // A custom store may throw instead of rejecting.
+        this.onFailure(slot, error)
       }
     }
-    void Promise.resolve(this.messages.ready()).then(
-      () => this.open(name, send),
-      (error) => this.open(name, (seat) => this.failed(seat, error)),
+    void Promise.resolve(this.notifications.ready()).then(
+      () => this.flush(name, send),
+      (error) => this.flush(name, (slot) => this.onFailure(slot, error)),
     )
   }
 
-  private open(name: string, each: (seat: QueueSlot) => void): void {
-    const { slots: seats, listeners } = this.held.get(name) as DeferredRequests
-    this.held.delete(name)
-    for (const seat of seats) each(seat)
+  private flush(name: string, callback: (slot: QueueSlot) => void): void {
+    const { slots, listeners } = this.deferredByName.get(name) as DeferredRequests
+    this.deferredByName.delete(name)
+    for (const slot of slots) callback(slot)
     for (const listener of listeners) listener()
   }
 }

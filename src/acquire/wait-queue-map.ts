@@ -1,6 +1,6 @@
 /**
- * The lines of waiting claims, one for each name. Most claims meet nobody and are granted at their first request. So a claim that is alone
- * gets its line only when that is needed: when another one comes for its name, or the answer is anything but a grant.
+ * The local wait queues of a locksmith, one per lock name. Most claims are uncontended and granted by their first request, so a sole waiter
+ * is stored without a `WaitQueue`. The queue is created when a second claim arrives, or when the reply is anything but a grant.
  */
 
 import { CompactingMap } from '../util/collections/compacting-map.js'
@@ -11,24 +11,24 @@ import { PendingClaim, type QueueSlot, WaitQueue } from './wait-queue.js'
 
 export class WaitQueueMap {
   private readonly byName = new CompactingMap<string, WaitQueue | PendingClaim>()
-  private readonly checks: PollScheduler
-  /** A waiting claim keeps the process alive. Otherwise a script could end without having done its work, and say nothing. */
+  private readonly scheduler: PollScheduler
+  /** A pending claim keeps the process alive. Otherwise a script could exit silently without having done its work. */
   private readonly keepAlive = new KeepAlive(systemClock, createKeepAliveToggle())
 
   constructor(
     clock: Clock,
-    /** Whether the claims of a line share one place in the server's queue. */
-    private readonly shared: boolean,
-    private readonly ask: (seat: QueueSlot) => void,
+    /** Whether compatible claims share one slot. */
+    private readonly sharesSlots: boolean,
+    private readonly send: (slot: QueueSlot) => void,
   ) {
-    this.checks = new PollScheduler(clock)
+    this.scheduler = new PollScheduler(clock)
   }
 
   get isEmpty(): boolean {
     return this.byName.size === 0
   }
 
-  /** Adds a claim, and returns its line. Undefined: it is alone. */
+  /** Adds a claim and returns its queue, or undefined if it is the sole waiter. */
   add(pending: PendingClaim): WaitQueue | undefined {
     const { name } = pending.claim
     const queue = this.get(name)
@@ -42,36 +42,36 @@ export class WaitQueueMap {
     return undefined
   }
 
-  /** The line of a name. Undefined: no claim waits for it. */
+  /** Returns undefined if no claim waits for the name. */
   get(name: string): WaitQueue | undefined {
-    const found = this.byName.get(name)
-    return found instanceof PendingClaim ? this.lineUp(found) : found
+    const entry = this.byName.get(name)
+    return entry instanceof PendingClaim ? this.createQueue(entry) : entry
   }
 
   values(): WaitQueue[] {
-    return this.byName.values().map((found) => (found instanceof PendingClaim ? this.lineUp(found) : found))
+    return this.byName.values().map((entry) => (entry instanceof PendingClaim ? this.createQueue(entry) : entry))
   }
 
-  /** The line of a claim. Undefined: it is a single attempt, or was decided while it was alone. */
+  /** Returns undefined for a try-acquire, and for a claim that settled as the sole waiter. */
   getForClaim(pending: PendingClaim): WaitQueue | undefined {
-    return pending.isSoleWaiter ? this.lineUp(pending) : pending.queue
+    return pending.isSoleWaiter ? this.createQueue(pending) : pending.queue
   }
 
-  /** To be called when no claim waits for a name any more. */
+  /** Called when the last waiter for a name has left. */
   remove(name: string): void {
     this.byName.delete(name)
     if (this.byName.size > 0) return
-    this.checks.stopIfEmpty()
+    this.scheduler.stopIfEmpty()
     this.keepAlive.set(false)
   }
 
   close(): void {
-    this.checks.close()
+    this.scheduler.close()
     this.keepAlive.close()
   }
 
-  private lineUp(pending: PendingClaim): WaitQueue {
-    const queue = new WaitQueue(pending.claim.name, this.checks, this.shared, this.ask)
+  private createQueue(pending: PendingClaim): WaitQueue {
+    const queue = new WaitQueue(pending.claim.name, this.scheduler, this.sharesSlots, this.send)
     pending.isSoleWaiter = false
     queue.add(pending)
     if (pending.slot !== undefined) queue.addSlot(pending.slot)

@@ -1,4 +1,4 @@
-/** The claims of this process that wait for one name, and what is known of the server's queue for it. */
+/** The local wait queue of one lock name: this locksmith's pending claims, and their requests in the store's queue (queue slots). */
 
 import { hasSubscribers, type LockEvents, publish } from '../events.js'
 import type { SharedGrant } from '../lease/shared-grant.js'
@@ -10,55 +10,54 @@ import type { Clock, Timer } from '../util/time/clock.js'
 import { type CacheHit, type Claim, type GrantedClaim, isHandoffCompatible, type WaitOptions } from './claim.js'
 import { type PollScheduler, PollTimer } from './poll-timer.js'
 
-/** If many more claims wait, the server is told after this time. */
-const TELL_CLAIMS_MS = 1_000
+/** When the number of local waiters has doubled, the store is updated within this time. */
+const REPORT_CLAIMS_MS = 1_000
 
 export class WaitQueue {
   readonly waiters = new PriorityQueue<PendingClaim>()
-  /** What the server is asked for. */
   readonly slots = new Set<QueueSlot>()
-  /** How many seats have a place in the server's queue, or ask for one. */
+  /** The number of slots that are in the store's queue, or have requested to join it. */
   queuedSlotCount = 0
-  /** A seat whose claim was handed the lock, and that no other claim needs. Kept for one turn of the event loop, in case one comes. */
+  /** A slot whose claim got the lock by handoff, and that no other claim needs. Kept for one event loop tick, in case one arrives. */
   parkedSlot: QueueSlot | undefined
   private timer: PollTimer | undefined
-  /** The server has answered a request for this name. */
+  /** The store has replied to a request for this name. */
   hasResponded = false
-  /** Why the last request failed; undefined after an answer. */
+  /** Why the last request failed. A reply clears it. */
   lastError: StoreFailure | undefined
-  /** A request for one of the seats has failed, and was perhaps not repeated yet. */
+  /** A request has failed and may not have been retried yet. */
   private hasFailed = false
-  /** The server has told one of these claims to wait. To ask for those behind it would only make the server's queue longer. */
+  /** The store had no permit for one of these claims. Requests for the claims behind it would only lengthen the store's queue. */
   isFull = false
-  /** Since when claims of other processes wait. Infinity: none do. Undefined: not known. */
+  /** When other processes started waiting. Infinity if none wait, undefined if unknown. */
   contendedSinceMs: number | undefined
-  /** The ticket that a new claim would have got at the last reply, and a moment no later than that. */
+  /** The ticket that a new claim would have received at the last reply, and a local time no later than that reply. */
   ticketBaseline: { readonly newTicket: number; readonly atMs: number } | undefined
-  /** How many claims the server was told of at the last request for the first seat. */
-  private toldClaims = 1
+  /** The number of claims reported in the first slot's last request. */
+  private reportedClaimCount = 1
   /** The limit of the first semaphore or reader claim. */
   private limit: number | undefined
 
   constructor(
     readonly name: string,
-    private readonly checks: PollScheduler,
-    /** Whether the claims share one place in the server's queue. */
-    private readonly shared: boolean,
-    private readonly ask: (seat: QueueSlot) => void,
+    private readonly scheduler: PollScheduler,
+    /** Whether compatible claims share one slot. */
+    private readonly sharesSlots: boolean,
+    private readonly send: (slot: QueueSlot) => void,
   ) {}
 
-  /** Made at its first use, because most claims get their lock at once. */
+  /** Created lazily, because most claims are granted immediately. */
   get pollTimer(): PollTimer {
-    this.timer ??= new PollTimer(this.checks, (whom) => {
-      for (const seat of this.slots) {
-        this.ask(seat)
-        if (whom === 'one') break
+    this.timer ??= new PollTimer(this.scheduler, (scope) => {
+      for (const slot of this.slots) {
+        this.send(slot)
+        if (scope === 'one') break
       }
     })
     return this.timer
   }
 
-  /** To be called when nobody waits any more. */
+  /** Called when the last waiter has left. */
   close(): void {
     this.timer?.stop()
   }
@@ -66,58 +65,58 @@ export class WaitQueue {
   add(pending: PendingClaim): void {
     pending.queue = this
     this.waiters.add(pending)
-    // `query` shows how many claims wait. Tell the server soon only if their number has doubled since it was last told.
-    if (this.isFull && this.unseated >= 2 * this.toldClaims) this.pollTimer.pollWithin(TELL_CLAIMS_MS)
+    // `query` shows the number of waiters. To save requests, update the store early only if the number has doubled since the last update.
+    if (this.isFull && this.localOnlyCount >= 2 * this.reportedClaimCount) this.pollTimer.pollWithin(REPORT_CLAIMS_MS)
     if (pending.claim.mode === 'counted') this.limit ??= pending.claim.limit
   }
 
-  /** How many claims have no seat. */
-  private get unseated(): number {
+  /** The number of claims without a slot. */
+  private get localOnlyCount(): number {
     return this.waiters.size - this.slots.size
   }
 
-  /** How many claims a seat stands for. The first one also stands for all claims without a seat. */
-  reportClaimCount(seat: QueueSlot): number {
+  /** Returns the number of claims that a slot represents. The first slot also represents all claims without a slot. */
+  reportClaimCount(slot: QueueSlot): number {
     const [first] = this.slots
-    if (seat !== first) return 1
-    this.toldClaims = Math.max(0, this.unseated) + 1
-    return this.toldClaims
+    if (slot !== first) return 1
+    this.reportedClaimCount = Math.max(0, this.localOnlyCount) + 1
+    return this.reportedClaimCount
   }
 
-  addSlot(seat: QueueSlot): void {
-    this.slots.add(seat)
-    if (seat.request.queue) this.queuedSlotCount += 1
+  addSlot(slot: QueueSlot): void {
+    this.slots.add(slot)
+    if (slot.request.queue) this.queuedSlotCount += 1
   }
 
-  removeSlot(seat: QueueSlot): void {
-    if (this.slots.delete(seat) && seat.request.queue) this.queuedSlotCount -= 1
+  removeSlot(slot: QueueSlot): void {
+    if (this.slots.delete(slot) && slot.request.queue) this.queuedSlotCount -= 1
   }
 
   /**
-   * How to ask the server for a claim that has no seat yet: for the lock or a place in the queue, for the lock only, or not yet. Claims are
-   * served in the order in which they came, so only those that could be granted together with the first are asked for.
+   * Selects the request for a claim without a slot: acquire or join the store's queue (`enqueue`), acquire only (`try`), or none yet.
+   * Claims are served in arrival order, so requests are sent only for those that could be granted together with the first.
    */
-  getRequestKind(pending: PendingClaim): 'place' | 'attempt' | undefined {
-    const { claim, prev: before } = pending
-    if (this.waiters.first === pending) return 'place'
-    // A claim of `once` needs a place to learn the outcome when the section ends, even behind claims that want the lock. One place is
-    // enough for all of them.
-    if (claim.acceptCachedResult === true) return before?.claim.acceptCachedResult === true ? undefined : 'place'
-    if (!this.shared || claim.strictOrder) return 'place'
+  getRequestKind(pending: PendingClaim): 'enqueue' | 'try' | undefined {
+    const { claim, prev } = pending
+    if (this.waiters.first === pending) return 'enqueue'
+    // A `once` claim must be in the store's queue to receive the holder's result, even behind claims that want the lock itself. One slot is
+    // enough for consecutive `once` claims.
+    if (claim.acceptCachedResult === true) return prev?.claim.acceptCachedResult === true ? undefined : 'enqueue'
+    if (!this.sharesSlots || claim.strictOrder) return 'enqueue'
     if (claim.mode !== 'counted') return undefined
-    // The server admits each claim by its own limit.
-    if (claim.limit !== this.limit) return 'place'
-    if (this.isFull || before?.slot === undefined || !isHandoffCompatible(before.claim, claim)) return undefined
-    const hasRoom = claim.limit === 0 || (this.slots.size + 1) * claim.permits <= claim.limit
-    return hasRoom ? 'attempt' : undefined
+    // The store admits each claim by that claim's own limit.
+    if (claim.limit !== this.limit) return 'enqueue'
+    if (this.isFull || prev?.slot === undefined || !isHandoffCompatible(prev.claim, claim)) return undefined
+    const hasCapacity = claim.limit === 0 || (this.slots.size + 1) * claim.permits <= claim.limit
+    return hasCapacity ? 'try' : undefined
   }
 
   /**
-   * The ticket that a claim would have got if the server had been asked when the claim came, or a slightly later one. 0: it gets a new one.
-   * So readers that waited here behind another reader enter together with it, and not behind a writer of another process that came later.
+   * Estimates the ticket that a claim would have received on arrival, erring on the late side. 0 requests a new ticket. Readers that waited
+   * locally behind another reader are thus granted together with it, and not after a remote writer that arrived later.
    */
-  estimateTicket({ claim, startedAtMs, isWaitReported: announced }: PendingClaim): number {
-    if (this.ticketBaseline === undefined || !announced || claim.mode !== 'counted' || claim.limit !== 0) return 0
+  estimateTicket({ claim, startedAtMs, isWaitReported }: PendingClaim): number {
+    if (this.ticketBaseline === undefined || !isWaitReported || claim.mode !== 'counted' || claim.limit !== 0) return 0
     const { newTicket, atMs } = this.ticketBaseline
     return newTicket + Math.ceil((startedAtMs - atMs) * 1_000)
   }
@@ -127,47 +126,46 @@ export class WaitQueue {
     this.lastError = undefined
   }
 
-  /** A request for one of the seats has failed. */
-  recordFailure(problem: StoreFailure): void {
-    this.lastError = problem
+  recordFailure(failure: StoreFailure): void {
+    this.lastError = failure
     this.hasFailed = true
   }
 
-  /** Repeats failed requests. Called before the server is asked for a claim that must not overtake the others. */
+  /** Retries failed requests. Called before sending the request of a claim that must not overtake them. */
   retryFailed(): void {
     if (!this.hasFailed) return
     this.hasFailed = false
-    for (const seat of this.slots) if (seat.failureCount > 0) this.ask(seat)
+    for (const slot of this.slots) if (slot.failureCount > 0) this.send(slot)
   }
 
-  /** The server has said whether claims of other processes wait. */
-  setContended(crowded: boolean): void {
-    if (!crowded) this.contendedSinceMs = Number.POSITIVE_INFINITY
-    else this.contendedSinceMs = Math.min(this.contendedSinceMs ?? Number.POSITIVE_INFINITY, this.checks.clock.now())
+  /** Records whether, according to the store, other processes are waiting. */
+  setContended(isContended: boolean): void {
+    if (!isContended) this.contendedSinceMs = Number.POSITIVE_INFINITY
+    else this.contendedSinceMs = Math.min(this.contendedSinceMs ?? Number.POSITIVE_INFINITY, this.scheduler.clock.now())
   }
 }
 
-/** A claim of this process that has not been decided yet. */
+/** An acquire call whose promise has not settled yet. */
 export class PendingClaim implements PriorityQueueEntry<PendingClaim> {
   prev: PendingClaim | undefined
   next: PendingClaim | undefined
-  /** What the server is asked for this claim. Undefined while a claim before it in the line wants the same. */
+  /** The claim's request in the store. Undefined while it waits behind another local claim. */
   slot: QueueSlot | undefined
-  /** The queue in which it waits. Undefined for a single attempt, and while it is alone. */
+  /** Undefined for a try-acquire, and while `isSoleWaiter`. */
   queue: WaitQueue | undefined
-  /** It is undecided, and has needed no queue so far: see `lines.ts`. */
+  /** The claim is pending and has not needed a `WaitQueue` yet. See `WaitQueueMap`. */
   isSoleWaiter = false
   settled = false
-  /** The caller was told that the claim waits. */
+  /** The caller has been notified that the claim is waiting. */
   isWaitReported = false
   timeoutTimer: Timer | undefined
   readonly startedAtMs: number
-  /** The text about the claimant that the server gets. It says more if the claim waits for long. */
+  /** The claim info to send to the store. Deadlock detection adds to it during a long wait. */
   currentInfo: string
-  /** The async context of the caller. Another claim may let this one go on, and its events still belong to this context. */
+  /** The caller's async context. Events about this claim are published in it, even when another claim triggers them. */
   readonly context = captureContext()
   removeAbortListener: (() => void) | undefined
-  /** The id of its next seat, if the server refuses its own. */
+  /** The id for the claim's next slot, if the store would reject its own id. */
   replacementId: string | undefined
 
   constructor(
@@ -175,7 +173,7 @@ export class PendingClaim implements PriorityQueueEntry<PendingClaim> {
     readonly claim: Claim,
     readonly waitOptions: WaitOptions,
     private readonly clock: Pick<Clock, 'now'>,
-    private readonly settleWith: (found: GrantedClaim | CacheHit | null) => void,
+    private readonly settleWith: (result: GrantedClaim | CacheHit | null) => void,
     private readonly failWith: (reason: unknown) => void,
   ) {
     this.startedAtMs = clock.now()
@@ -183,7 +181,7 @@ export class PendingClaim implements PriorityQueueEntry<PendingClaim> {
   }
 
   get id(): string {
-    // Replaces the object by its text, which is made only once.
+    // Replace the object with its string, so that the string is built only once.
     this.claimId = String(this.claimId)
     return this.claimId
   }
@@ -192,33 +190,32 @@ export class PendingClaim implements PriorityQueueEntry<PendingClaim> {
     return this.claim.priority
   }
 
-  /** Decides the claim: it gets the lock. */
-  grant(tenure: SharedGrant, fencingToken: number, grantedAtMs: number): void {
+  grant(sharedGrant: SharedGrant, fencingToken: number, grantedAtMs: number): void {
     const { claimId, startedAtMs, context } = this
-    this.settleWith({ claimId, sharedGrant: tenure, fencingToken, startedAtMs, grantedAtMs, context })
+    this.settleWith({ claimId, sharedGrant, fencingToken, startedAtMs, grantedAtMs, context })
   }
 
-  /** Decides the claim without a lock. Null: the lock was busy until the end of the wait. Otherwise it gets an outcome. */
-  resolve(found: CacheHit | null): void {
-    this.tellUngranted(found !== null ? 'result' : this.waitOptions.waitMs === 0 ? 'busy' : 'timeout')
-    this.settleWith(found)
+  /** Resolves the claim without a lock: with a cached result, or with null if the lock was busy for the whole wait. */
+  resolve(result: CacheHit | null): void {
+    this.publishUngranted(result !== null ? 'result' : this.waitOptions.waitMs === 0 ? 'busy' : 'timeout')
+    this.settleWith(result)
   }
 
   reject(reason: unknown): void {
     const { signal } = this.waitOptions
-    // Some signals don't say why they aborted.
+    // Some signals have no abort reason.
     const isAborted = signal?.aborted === true && (signal.reason ?? reason) === reason
-    this.tellUngranted(isAborted ? 'aborted' : 'failed', reason)
+    this.publishUngranted(isAborted ? 'aborted' : 'failed', reason)
     this.failWith(reason)
   }
 
-  private tellUngranted(reason: LockEvents['halocksmith:ungranted']['reason'], error?: unknown): void {
+  private publishUngranted(reason: LockEvents['halocksmith:ungranted']['reason'], error?: unknown): void {
     if (!hasSubscribers('halocksmith:ungranted')) return
     const message = { name: this.claim.name, id: this.id, reason, waitedMs: this.clock.now() - this.startedAtMs, error }
     runInContext(this.context, () => publish('halocksmith:ungranted', message))
   }
 
-  /** Tells the caller once that the claim waits. */
+  /** Notifies the caller, once, that the claim is waiting. */
   reportWaiting(): void {
     if (this.isWaitReported || this.settled) return
     this.isWaitReported = true
@@ -232,53 +229,38 @@ export class PendingClaim implements PriorityQueueEntry<PendingClaim> {
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
 /**
- * One request to the server, with its own id. If the claim has to wait, the seat has a place in the server's queue. Claims of this process
- * that want the same lock share a seat. It belongs to the first of them, and when that one is decided, the next takes it over with its
- * place.
+ * One request id in the store, with an entry in the store's queue if the lock is busy. Compatible local claims share a slot: it belongs to
+ * the first of them, and when that claim settles, the next one takes it over together with its queue position.
  */
 export class QueueSlot {
-  /** What the store is asked for: the same object each time. */
+  /** Reused for every request. */
   readonly request: Mutable<ClaimRequest>
-  /** A request is under way. */
   isInFlight = false
-  /** The request under way asks for no place in the queue, because messages do not arrive yet: see `gate.ts`. */
+  /** The request in flight does not join the store's queue, because the subscription is not ready. See `SubscriptionGate`. */
   isProbe = false
-  /** When the last request was sent. Undefined: none was that can have left something on the server. */
+  /** When the last request was sent. Undefined if no request can have left state in the store. */
   sentAtMs: number | undefined
-  /** Something has changed while a request was under way, and its answer may be older than that. */
+  /** Something changed while a request was in flight, so its reply may be stale. */
   needsResend = false
-  /** A request was never answered, and may still reach the server. */
+  /** A request got no reply and may still reach the store. */
   inDoubt = false
-  /** The grant. */
   sharedGrant: SharedGrant | undefined
-  /** The seat was granted, given up or refused. The server is not asked again under this id. */
+  /** The slot was granted, abandoned or rejected. No further acquire request is sent with this id. */
   isClosed = false
-  /** Since the last request, a message has said that others wait. The answer may be older than that. */
+  /** A notification since the last request said that other processes wait. The reply may be older than that notification. */
   isContended = false
-  /** How many requests have failed since the last answer. */
+  /** The number of failed requests since the last reply. */
   failureCount = 0
-  /** The text about the claimant in the last request. */
+  /** The claim info in the last request. */
   sentInfo = ''
 
   constructor(
-    /** The claim that gets the grant. */
+    /** The claim that receives the grant. */
     public pending: PendingClaim,
     queue: boolean,
     ticket = 0,
   ) {
-    const {
-      name,
-      mode,
-      permits,
-      limit,
-      ttlMs,
-      priority,
-      info,
-      minReplicas,
-      acceptCachedResult: orOutcome,
-      steal,
-      keepForMs,
-    } = pending.claim
+    const { name, mode, permits, limit, ttlMs, priority, info, minReplicas, acceptCachedResult, steal, keepForMs } = pending.claim
     this.request = {
       name,
       id: pending.replacementId ?? pending.id,
@@ -291,7 +273,7 @@ export class QueueSlot {
       queue,
       info,
       minReplicas,
-      acceptCachedResult: orOutcome,
+      acceptCachedResult,
       steal,
       keepForMs,
     }
@@ -301,17 +283,16 @@ export class QueueSlot {
     return this.request.id
   }
 
-  /** Whether it is kept for the next claim: see {@link WaitQueue.parkedSlot}. */
+  /** See {@link WaitQueue.parkedSlot}. */
   get isParked(): boolean {
     return this.pending.queue?.parkedSlot === this
   }
 
-  /** Whether a claim can take it over: it wants the same, with the same priority. */
+  /** Whether a claim can take over this slot: its parameters and priority must match. */
   isCompatibleWith({ claim }: PendingClaim): boolean {
     return this.request.priority === claim.priority && isHandoffCompatible(this.request, claim)
   }
 
-  /** Gives the seat to another claim that wants the same. */
   transferTo(pending: PendingClaim): void {
     this.pending = pending
     pending.slot = this

@@ -1,4 +1,4 @@
-/** Ends the wait of claims when their `waitMs` is over. */
+/** Times out pending claims when their `waitMs` has elapsed. */
 
 import type { LockStore } from '../store/store.js'
 import { type Clock, STALL_THRESHOLD_MS } from '../util/time/clock.js'
@@ -6,40 +6,42 @@ import { createUnavailableError } from './acquire-errors.js'
 import type { PendingClaim } from './wait-queue.js'
 
 /**
- * How long claims wait for the server's very first answer, at least. With a shorter `waitMs`, the first connection could not be made in
- * time, and the error would say that a good server can't be reached.
+ * The minimum time that claims wait for the store's very first reply. A shorter `waitMs` could elapse while the first connection is being
+ * established, and the error would report a healthy store as unreachable.
  */
-const FIRST_ANSWER_MS = 250
-/** Until then, claims with a shorter `waitMs` are checked this often. */
-const LOOK_MS = 25
+const FIRST_REPLY_GRACE_MS = 250
+/** During that time, claims with a shorter `waitMs` are checked at this interval. */
+const RECHECK_MS = 25
 
 export class WaitTimeouts {
-  private firstAnswerByMs: number | undefined
+  private firstReplyDeadlineMs: number | undefined
 
   constructor(
     private readonly store: Pick<LockStore, 'hasResponded' | 'lastError'>,
     private readonly clock: Clock,
-    /** Called when the wait is over. `refusal`: the lock was not busy, but the server could not be asked. */
-    private readonly over: (pending: PendingClaim, refusal: Error | undefined) => void,
+    /** `error` is set if the wait timed out because the store was unreachable, and not because the lock was busy. */
+    private readonly onTimeout: (pending: PendingClaim, error: Error | undefined) => void,
   ) {}
 
   arm(pending: PendingClaim, delayMs: number, isLast = false): void {
     const dueMs = this.clock.now() + delayMs
-    this.firstAnswerByMs ??= this.clock.now() + FIRST_ANSWER_MS
+    this.firstReplyDeadlineMs ??= this.clock.now() + FIRST_REPLY_GRACE_MS
     pending.timeoutTimer = this.clock.after(delayMs, () => {
       const nowMs = this.clock.now()
-      const { hasResponded: answered, lastError: problem } = pending.queue ?? {}
-      const moreMs = this.store.hasResponded || problem !== undefined ? 0 : (this.firstAnswerByMs as number) - nowMs
-      if (moreMs > 0) this.arm(pending, Math.min(moreMs, Math.max(pending.waitOptions.waitMs, LOOK_MS)))
-      // The event loop was blocked, so the first answer may have arrived and not been read yet. Wait for one more turn.
-      else if (!isLast && answered !== true && nowMs > dueMs + STALL_THRESHOLD_MS) this.arm(pending, 0, true)
-      else this.over(pending, this.refusalOf(pending))
+      const { hasResponded, lastError } = pending.queue ?? {}
+      const graceMs = this.store.hasResponded || lastError !== undefined ? 0 : (this.firstReplyDeadlineMs as number) - nowMs
+      if (graceMs > 0) this.arm(pending, Math.min(graceMs, Math.max(pending.waitOptions.waitMs, RECHECK_MS)))
+      // The event loop was blocked, so the first reply may have arrived without being read yet. Wait one more tick.
+      else if (!isLast && hasResponded !== true && nowMs > dueMs + STALL_THRESHOLD_MS) this.arm(pending, 0, true)
+      else this.onTimeout(pending, this.getUnavailableError(pending))
     })
   }
 
-  /** The error if the server could not be asked. Undefined: it said that the lock is busy, and no request has failed since. */
-  private refusalOf({ claim, queue }: PendingClaim): Error | undefined {
-    const { hasResponded: answered, lastError: problem } = queue ?? {}
-    return answered === true && problem === undefined ? undefined : createUnavailableError(claim.name, this.store.lastError ?? problem)
+  /** Returns undefined if the store reported the lock as busy and no request has failed since. */
+  private getUnavailableError({ claim, queue }: PendingClaim): Error | undefined {
+    const { hasResponded, lastError } = queue ?? {}
+    return hasResponded === true && lastError === undefined
+      ? undefined
+      : createUnavailableError(claim.name, this.store.lastError ?? lastError)
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The program of the thread that `thread.ts` starts. It renews leases for that other thread, over connections of its own. `thread.ts` finds
- * it by the name of this file, so do not rename it.
+ * The entry point of the worker thread for `renewInThread`, which renews the main thread's leases over its own connections. Do not rename
+ * this file: `renewal-worker-client.ts` looks it up by name, and applications bundle it by path.
  */
 
 import { type MessagePort, workerData } from 'node:worker_threads'
@@ -11,13 +11,12 @@ import { systemClock } from '../util/time/clock.js'
 import { elapsedSinceMs, type Timestamp } from '../util/time/native-timers.js'
 import { type RenewalReport, RenewalWorker, type TrackedLease } from './renewal-worker.js'
 
-/** What the thread is given. */
 export interface RenewalWorkerData {
   readonly source: WorkerStoreConfig
-  /** The session of the locks' claims. */
+  /** The session that owns the locks. */
   readonly session: string
   readonly port: MessagePort
-  /** When the other thread started this one: as a timestamp, and by its own clock, which may have a different origin. */
+  /** When the main thread started the worker: as a timestamp, and on the main thread's clock, which may have a different origin. */
   readonly startedAt: Timestamp
   readonly startedAtMs: number
   /** The version of halocksmith. */
@@ -25,23 +24,25 @@ export interface RenewalWorkerData {
 }
 
 const { source, session, port, startedAt, startedAtMs, version } = workerData as RenewalWorkerData
-// Beside a bundle there may still be the file of an earlier one.
+// A worker script from an earlier build may have been left next to a bundle.
 if (version !== LIBRARY.version) throw new Error(`its program is of version ${LIBRARY.version}, and not of ${version}: bundle it again`)
 const { store } = openStore('servers' in source ? source : resolveStoreOptions(source))
 
-/** How far this thread's clock is behind the other's. That stays the same, even if the machine sleeps. */
-const laterMs = startedAtMs + elapsedSinceMs(startedAt) - systemClock.now()
+/** How far the worker's clock is behind the main thread's. The offset is constant, even if the machine is suspended. */
+const clockOffsetMs = startedAtMs + elapsedSinceMs(startedAt) - systemClock.now()
 
-const renewer = new RenewalWorker(store, session, systemClock, (report) => {
+const worker = new RenewalWorker(store, session, systemClock, (report) => {
   const { renewed } = report
-  const moved: RenewalReport = renewed ? { ...report, renewed: { ...renewed, validUntilMs: renewed.validUntilMs + laterMs } } : report
-  port.postMessage(moved)
+  const adjusted: RenewalReport = renewed
+    ? { ...report, renewed: { ...renewed, validUntilMs: renewed.validUntilMs + clockOffsetMs } }
+    : report
+  port.postMessage(adjusted)
 })
 
 port.on('message', (message: TrackedLease | readonly string[]) => {
   if ('id' in message) {
-    renewer.track({ ...message, validUntilMs: message.validUntilMs - laterMs, endsMs: message.endsMs - laterMs })
+    worker.track({ ...message, validUntilMs: message.validUntilMs - clockOffsetMs, endsMs: message.endsMs - clockOffsetMs })
   } else {
-    for (const id of message) renewer.untrack(id)
+    for (const id of message) worker.untrack(id)
   }
 })

@@ -1,9 +1,9 @@
 /**
- * Keeps the held locks of a locksmith: renews their leases, with one timer for all, and tells holders in time when a lock may be lost.
+ * Renews the leases of a locksmith's held locks, using one timer for all, and notifies holders in time when a lock may be lost.
  *
  * ```text
- * held ──renewal failed or unanswered──▶ unknown ──the server says gone, or the deadline──▶ lost
- *   ◀──────────renewal succeeded────────────┘
+ * held ──renewal failed or timed out──▶ unknown ──not in the store, or deadline passed──▶ lost
+ *   ◀──────────renewal succeeded───────────┘
  * ```
  */
 
@@ -19,44 +19,42 @@ import { isError } from '../util/time/native-timers.js'
 import type { Lease, RenewalSupport } from './lease.js'
 import type { RenewalWorkerClient } from './renewal-worker-client.js'
 
-/** A pushed grant is confirmed after this time. Critical sections that are shorter need no request for it. */
+/** A pushed grant is confirmed after this time. Shorter critical sections save that request. */
 const CONFIRM_AFTER_MS = 50
 
-/** If the clock may have missed time since the request was sent, ask again after this time. */
-const ASK_AGAIN_MS = 25
+/** The delay before renewing again if the clock may have missed time since the request was sent. */
+const RECHECK_MS = 25
 
-/** Near the end of `maxHoldMs`, a lease is renewed only if that adds more than this. */
-const LEAST_GAIN_MS = 50
+/** Near the end of `maxHoldMs`, a lease is renewed only if that extends it by more than this. */
+const MIN_GAIN_MS = 50
 
-/** Leases that are due within this time of each other are renewed together. */
-const TOGETHER_MS = 10
+/** Leases that are due within this time of each other are renewed in one batch. */
+const BATCH_MS = 10
 
-/** How many hints about unknown locks are remembered. */
-const REMEMBERED = 1_000
+const MAX_EARLY_NOTIFICATIONS = 1_000
 
 export class LeaseManager {
-  private readonly due: DeadlineTimer<Lease>
+  private readonly timer: DeadlineTimer<Lease>
   private readonly byId = new CompactingMap<string, Lease>()
-  /** Hints about locks that are not kept here yet: a lock may be taken away at the moment in which it is granted. */
-  private readonly early = new BoundedMap<string, true>(REMEMBERED)
+  /** Ids to verify as soon as they are tracked: a lock may be revoked at the moment it is granted. */
+  private readonly earlyNotifications = new BoundedMap<string, true>(MAX_EARLY_NOTIFICATIONS)
   private tickedAtMs: number
-  /** Called whenever a lease is dropped. */
-  private dropped: () => void = () => {}
+  private onUntrack: () => void = () => {}
   private readonly support: RenewalSupport
 
   constructor(
     private readonly store: LockStore,
     private readonly clock: Clock,
-    /** The session of all its locks, except restored ones. */
+    /** The session that owns all locks except restored ones. */
     private readonly session = '',
-    /** Renews leases that are late, because this thread is busy. */
-    private readonly thread?: RenewalWorkerClient,
-    /** For errors: how to keep locks while the event loop is blocked. */
-    remedy = '',
+    /** Renews overdue leases while the event loop is blocked. */
+    private readonly worker?: RenewalWorkerClient,
+    /** See {@link RenewalSupport.stallHint}. */
+    stallHint = '',
   ) {
-    this.support = { stallHint: remedy, applyWorkerReports: thread === undefined ? undefined : () => this.hear(thread) }
+    this.support = { stallHint, applyWorkerReports: worker === undefined ? undefined : () => this.applyWorkerReports(worker) }
     this.tickedAtMs = clock.now()
-    this.due = new DeadlineTimer(clock, () => this.tick(), true)
+    this.timer = new DeadlineTimer(clock, () => this.tick(), true)
   }
 
   get leases(): Iterable<Lease> {
@@ -79,70 +77,70 @@ export class LeaseManager {
     return this.byId.get(lease.id) === lease
   }
 
-  /** Begins to keep a lease. */
+  /** Starts renewing a lease and watching its deadline. */
   track(lease: Lease): void {
-    // The lock was passed on, and has come back to the same locksmith.
-    const former = this.byId.get(lease.id)
-    if (former !== undefined) this.untrack(former)
+    // A serialized lock may be restored by the locksmith that serialized it.
+    const previous = this.byId.get(lease.id)
+    if (previous !== undefined) this.untrack(previous)
     this.byId.set(lease.id, lease)
     lease.renewalSupport = this.support
-    this.thread?.track(lease)
-    const mayBeOld = missedMs(this.clock, lease.sharedGrant.validFromMs) > 0
-    this.schedule(lease, mayBeOld ? this.clock.now() : this.firstDueMs(lease))
-    if (this.early.delete(lease.id)) this.verify(lease.id)
+    this.worker?.track(lease)
+    const mayBeStale = missedMs(this.clock, lease.sharedGrant.validFromMs) > 0
+    this.schedule(lease, mayBeStale ? this.clock.now() : this.firstDueMs(lease))
+    if (this.earlyNotifications.delete(lease.id)) this.verify(lease.id)
   }
 
-  /** Stops keeping a lease. Does nothing if it is not kept. */
+  /** Stops managing a lease. Does nothing if it is not tracked. */
   untrack(lease: Lease): void {
-    // Another claim may hold the lock under the same id by now.
+    // After a handoff, another lease may be tracked under the same id.
     if (!this.isTracking(lease)) return
     this.byId.delete(lease.id)
-    this.dropped()
-    this.thread?.untrack(lease.id)
-    // Leave the timer alone, even if this was the last lease. To cancel it, and to set it for the next lease, would take longer than all else here.
-    this.due.remove(lease)
+    this.onUntrack()
+    this.worker?.untrack(lease.id)
+    // The timer stays armed, even for the last lease: canceling and re-arming it would cost more than everything else here.
+    this.timer.remove(lease)
   }
 
-  /** Leaves a lease to the process that will restore it. Renews it once more, so that it lasts as long as possible. */
+  /** Leaves a lease to the process that will restore it. Renews it one last time, so that it lasts as long as possible. */
   detach(lease: Lease): void {
     lease.detach()
-    this.thread?.track(lease)
+    this.worker?.track(lease)
     if (!lease.willRenew && this.store.detectsProcessExit !== true) return
     const ttlMs = lease.renewalTtlMs()
-    const tell = () => void this.renew(lease, ttlMs)
-    // A renewal under way still says that the lock depends on this process. So tell the store after that.
-    if (lease.pendingRenewal === undefined) tell()
-    else void lease.pendingRenewal.then(tell)
+    const renewOnce = () => void this.renew(lease, ttlMs)
+    // A renewal in flight still binds the lock to this process, so the last renewal must follow it.
+    if (lease.pendingRenewal === undefined) renewOnce()
+    else void lease.pendingRenewal.then(renewOnce)
   }
 
-  /** Resolves when no such lease is kept any more, and after `limitMs` at the latest. */
-  async waitUntilDrained(limitMs: number, which: (lease: Lease) => boolean): Promise<void> {
-    const isGone = () => !this.byId.values().some(which)
-    if (isGone()) return
-    const ended = new Promise<void>((resolve) => {
-      this.dropped = () => isGone() && resolve()
+  /** Resolves when no tracked lease matches the filter, or after `timeoutMs`. */
+  async waitUntilDrained(timeoutMs: number, filter: (lease: Lease) => boolean): Promise<void> {
+    const isDrained = () => !this.byId.values().some(filter)
+    if (isDrained()) return
+    const drained = new Promise<void>((resolve) => {
+      this.onUntrack = () => isDrained() && resolve()
     })
-    await withTimeout(limitMs, this.clock, ended, () => new Error('late')).catch(() => undefined)
-    this.dropped = () => {}
+    await withTimeout(timeoutMs, this.clock, drained, () => new Error('late')).catch(() => undefined)
+    this.onUntrack = () => {}
   }
 
-  /** Stops the timer and the thread. Resolves when the thread has ended. */
+  /** Stops the timer and the worker. Resolves when the worker has exited. */
   close(): Promise<void> | undefined {
-    this.due.close()
-    return this.thread?.close()
+    this.timer.close()
+    return this.worker?.close()
   }
 
   /**
-   * The connection was lost. Leases with a renewal under way become `unknown`, because its answer is lost too.
+   * Called when the connection was lost. Leases with a renewal in flight become `unknown`, because the reply is lost too.
    *
-   * @param all all leases become `unknown`: another server may answer next, and perhaps does not know them
+   * @param all mark every lease `unknown`, because a failover may follow and the new server may not have them
    */
   markUnknown(error: Error, all: boolean): void {
     const failure = new StoreFailure('unreachable', error.message, error)
     for (const lease of this.byId.values()) if (all || lease.pendingRenewal !== undefined) lease.markUnknown(failure)
   }
 
-  /** The server is back, or messages were missed: renews all leases that are `unknown`. */
+  /** Renews all `unknown` leases. Called after a reconnect, or when notifications were missed. */
   renewUnknown(): void {
     for (const lease of this.byId.values()) {
       if (lease.state === 'unknown') void this.renew(lease, lease.renewalTtlMs())
@@ -150,12 +148,12 @@ export class LeaseManager {
   }
 
   /**
-   * Follows a hint that the lock may have been taken away: asks the server. A renewal for 1 ms does not change a lease that still exists; one that is
-   * `unknown` waits to be renewed anyway.
+   * Checks with the store whether a lock has been revoked. A 1 ms renewal leaves an existing lease unchanged. An `unknown` lease gets a
+   * full renewal, which it needs anyway.
    */
   verify(id: string): void {
     const lease = this.byId.get(id)
-    if (lease === undefined) this.early.set(id, true)
+    if (lease === undefined) this.earlyNotifications.set(id, true)
     else if (lease.pendingRenewal !== undefined) lease.needsVerification = true
     else this.verifyNow(lease)
   }
@@ -164,21 +162,21 @@ export class LeaseManager {
     void this.renew(lease, lease.state === 'unknown' ? lease.renewalTtlMs() : 1)
   }
 
-  /** A renewal has succeeded. */
+  /** Applies a successful renewal and schedules the next one. */
   confirm(lease: Lease, validUntilMs: number, leaseMs: number): void {
     lease.confirm(validUntilMs, leaseMs)
     if (!lease.isActive || !this.isTracking(lease)) return
     this.schedule(lease, this.nextDueMs(lease))
-    this.thread?.track(lease)
+    this.worker?.track(lease)
   }
 
-  /** Takes over what the other thread did while this one was busy: it may have renewed a lease, or found a lock lost. */
-  private hear(thread: RenewalWorkerClient): void {
-    for (const { id, renewed, problem } of thread.drainReports()) {
+  /** Applies the renewal results queued by the worker thread, which may have renewed a lease or found it lost. */
+  private applyWorkerReports(worker: RenewalWorkerClient): void {
+    for (const { id, renewed, problem } of worker.drainReports()) {
       const lease = this.byId.get(id)
       if (lease === undefined) continue
       if (renewed === undefined && problem === undefined) this.handleLost(lease)
-      // By now another claim may hold the lock under the same id, and want a lease of a fixed length.
+      // After a handoff, the id may belong to a claim with a fixed-length lease.
       if (!lease.isActive || !lease.willRenew || lease.isDetached) continue
       if (problem !== undefined) lease.setUnknown(new StoreFailure('unreachable', problem))
       if (renewed === undefined) continue
@@ -187,17 +185,17 @@ export class LeaseManager {
     }
   }
 
-  /** The server does not have the lock any more. That is a loss for the claim that holds it now, which may be another one under the same id. */
+  /** The store no longer has the lock. The loss also applies to the current holder, which after a handoff is another lease with this id. */
   handleLost(lease: Lease): void {
-    for (const one of new Set([lease, this.byId.get(lease.id) ?? lease])) {
-      one.markLost('the server no longer has it')
-      this.untrack(one)
+    for (const affected of new Set([lease, this.byId.get(lease.id) ?? lease])) {
+      affected.markLost('the server no longer has it')
+      this.untrack(affected)
     }
-    const { sharedGrant: tenure, terms } = lease
-    if (tenure.isFinished) return
-    tenure.isFinished = true
-    if (!tenure.inDoubt) return
-    // The holder may never release a lost lock. So withdraw the claim here: an unanswered request that arrives now would lock the name for nobody.
+    const { sharedGrant, terms } = lease
+    if (sharedGrant.isFinished) return
+    sharedGrant.isFinished = true
+    if (!sharedGrant.inDoubt) return
+    // The holder may never release a lost lock, so cancel the id here: a late in-doubt request would create a lock without an owner.
     const untilMs = this.clock.now() + terms.ttlMs
     releaseWithRetry(this.store, this.clock, terms.name, lease.id, untilMs, { withdraw: true }).catch(() => undefined)
   }
@@ -209,37 +207,37 @@ export class LeaseManager {
   }
 
   private nextDueMs(lease: Lease): number {
-    if (lease.mayHaveExpired) return this.clock.now() + ASK_AGAIN_MS
+    if (lease.mayHaveExpired) return this.clock.now() + RECHECK_MS
     if (lease.isProvisional) return this.firstDueMs(lease)
     const { deadlineMs, grantedAtMs } = lease
     const { ttlMs, maxHoldMs } = lease.terms
     const dueMs = renewalDueMs(deadlineMs, ttlMs)
-    // `maxHoldMs` cuts the last renewal short. One more would be due at once, and add next to nothing.
-    const leftMs = grantedAtMs + maxHoldMs - deadlineMs
-    const extendable = lease.willRenew && leftMs > (dueMs > this.clock.now() ? LEAST_GAIN_MS : ttlMs / 3)
+    // `maxHoldMs` truncates the last renewal. Another one would be due immediately and gain almost nothing.
+    const gainMs = grantedAtMs + maxHoldMs - deadlineMs
+    const extendable = lease.willRenew && gainMs > (dueMs > this.clock.now() ? MIN_GAIN_MS : ttlMs / 3)
     return extendable ? dueMs : deadlineMs
   }
 
   private schedule(lease: Lease, dueMs: number): void {
-    // A lock without an end may have been taken away too, and the message may be lost. So check it from time to time.
-    const lookMs = lease.deadlineMs === Number.POSITIVE_INFINITY ? this.clock.now() + lease.terms.ttlMs / 2 : lease.deadlineMs
-    this.due.set(lease, Math.min(dueMs, lookMs))
+    // A lock without expiry can be revoked too, and the notification can be lost, so verify it periodically.
+    const latestDueMs = lease.deadlineMs === Number.POSITIVE_INFINITY ? this.clock.now() + lease.terms.ttlMs / 2 : lease.deadlineMs
+    this.timer.set(lease, Math.min(dueMs, latestDueMs))
   }
 
-  /** Renews all leases that are due. The loop ends, because each of them is due later then, or is dropped. */
+  /** Renews all due leases. The loop terminates because each one is rescheduled or removed. */
   private tick(): void {
     const nowMs = this.clock.now()
-    // The clock may have missed time, and only the server knows which leases have ended. So ask for all.
-    if (missedMs(this.clock, this.tickedAtMs) > 0) for (const lease of this.byId.values()) this.due.set(lease, nowMs)
+    // If the clock may have missed time, only the store knows which leases have expired, so renew all of them.
+    if (missedMs(this.clock, this.tickedAtMs) > 0) for (const lease of this.byId.values()) this.timer.set(lease, nowMs)
     this.tickedAtMs = nowMs
-    for (let lease = this.due.first; lease !== undefined && lease.dueMs <= nowMs + TOGETHER_MS; lease = this.due.first) {
+    for (let lease = this.timer.first; lease !== undefined && lease.dueMs <= nowMs + BATCH_MS; lease = this.timer.first) {
       if (lease.state === 'lost') {
         this.untrack(lease)
       } else if (lease.dueMs >= lease.deadlineMs) {
-        // Nothing to renew: the lease is due because it ends, and that is handled at its exact time.
+        // The lease is due for expiry, not for renewal, and expiry is handled at its exact time.
         break
       } else {
-        this.due.set(lease, lease.deadlineMs)
+        this.timer.set(lease, lease.deadlineMs)
         lease.registerFinalizer()
         void this.renew(lease, lease.renewalTtlMs())
       }
@@ -258,28 +256,28 @@ export class LeaseManager {
   }
 
   private async renewNow(lease: Lease, ttlMs: number): Promise<void> {
-    const askedAtMs = this.clock.now()
+    const sentAtMs = this.clock.now()
     try {
-      const { holderUpdate: successor } = lease
-      const life = this.store.detectsProcessExit === true ? [lease.getOwnerBinding(this.session)] : []
-      const reply = await this.store.renew(lease.terms.name, lease.id, ttlMs, successor, lease.terms.minReplicas, ...life)
+      const { holderUpdate } = lease
+      const ownerBinding = this.store.detectsProcessExit === true ? [lease.getOwnerBinding(this.session)] : []
+      const reply = await this.store.renew(lease.terms.name, lease.id, ttlMs, holderUpdate, lease.terms.minReplicas, ...ownerBinding)
       if (reply.status === 'lost') {
         this.handleLost(lease)
       } else {
-        if (lease.holderUpdate === successor) lease.holderUpdate = undefined
+        if (lease.holderUpdate === holderUpdate) lease.holderUpdate = undefined
         this.confirm(lease, reply.validUntilMs, ttlMs)
         if (lease.state === 'lost') this.untrack(lease)
-        // Tell only real renewals: asking for 1 ms is none, nor is confirming a lease of a fixed length.
+        // Publish only real renewals: not a 1 ms verification, and not the confirmation of a fixed-length lease.
         else if (ttlMs > 1 && lease.terms.autoExtend && lease.isActive) {
-          lease.emit('halocksmith:renewed', { tookMs: this.clock.now() - askedAtMs })
+          lease.emit('halocksmith:renewed', { tookMs: this.clock.now() - sentAtMs })
         }
       }
     } catch (error) {
-      this.failed(lease, isError(error) ? error : new StoreFailure('unreachable', String(error)))
+      this.onRenewalFailure(lease, isError(error) ? error : new StoreFailure('unreachable', String(error)))
     }
   }
 
-  private failed(lease: Lease, error: Error): void {
+  private onRenewalFailure(lease: Lease, error: Error): void {
     if (!lease.isActive) return
     lease.markUnknown(error)
     if (lease.state === 'lost') this.untrack(lease)

@@ -1,4 +1,4 @@
-/** The state of one held lock. Time turns into loss here, and nowhere else: see `checkDeadline`. */
+/** The state of one held lock: its deadline, abort signal and events. Only `checkDeadline` marks a lease lost on expiry. */
 
 import { LockLostError } from '../errors.js'
 import { hasSubscribers, type LockEvents, publish } from '../events.js'
@@ -11,68 +11,67 @@ import { AbortController } from '../util/time/native-timers.js'
 import type { SharedGrant } from './shared-grant.js'
 import { describeStall } from './stall-diagnosis.js'
 
-/** `unknown`: a renewal failed, or this machine may have been paused. The lock is still ours for `remainingMs`, which may be 0. */
+/** `unknown`: a renewal failed, or the machine may have been suspended. The lock is still held for `remainingMs`, which may be 0. */
 export type LeaseState = 'held' | 'unknown' | 'lost' | 'released'
 
-/** What the claim asked for, as far as it matters while the lock is held. */
+/** The parameters of a claim that still apply while the lock is held. */
 export interface LeaseTerms {
   readonly name: string
-  /** The claim's own id, for events. The server knows the lock by the id of its tenure, which may be that of an earlier claim. */
+  /** The claim's own id, for events. The store uses the id of the shared grant, which may be that of an earlier claim. */
   readonly claimId: string | ClaimId
-  /** The text about the claimant that `query` shows. */
+  /** The claim info that `query` shows. */
   readonly info: string
   readonly ttlMs: number
   readonly autoExtend: boolean
-  /** Renewals never make the lease last longer than this after the grant. Infinity: no limit. */
+  /** Renewals never extend the lease beyond this time after the grant. Infinity means no limit. */
   readonly maxHoldMs: number
-  /** Nobody else gets the name sooner than this after the grant, even if the lock is released before. */
+  /** The lock is not granted again sooner than this after the grant, even if it is released earlier. */
   readonly minHoldMs: number
-  /** How many replicas must have each renewal. Absent or 0: replicas are not asked. */
+  /** The number of replicas that must acknowledge each renewal. Default: 0. */
   readonly minReplicas?: number | undefined
-  /** Whether a function runs under the lock, as with `using`. */
+  /** Whether the lock is scoped to a callback, as with `using`. */
   readonly isSection?: boolean | undefined
 }
 
-/** What the keeper adds to a lease. */
+/** Hooks that the `LeaseManager` installs on a lease. */
 export interface RenewalSupport {
-  /** Reads the reports of the renewing thread. Undefined: there is none. */
+  /** Applies the renewal results queued by the worker thread. Undefined without a worker. */
   readonly applyWorkerReports: (() => void) | undefined
-  /** For errors: how to keep locks while the event loop is blocked. Empty: that is not possible. */
+  /** Advice for error messages on how to keep locks while the event loop is blocked. Empty if there is no way. */
   readonly stallHint: string
 }
 
 type LeaseEvent = `halocksmith:${'held' | 'unknown' | 'lost' | 'released' | 'renewed' | 'dropped'}`
 
-/** If less than this part of the lease is left when a lock is handed off, it is renewed soon. */
-const NEARLY_WHOLE = 0.9
+/** After a handoff, a lease with less than this fraction remaining is renewed early. */
+const NEARLY_FULL_FRACTION = 0.9
 
 export class Lease implements HeapEntry {
   dueMs = 0
   heapIndex = -1
-  /** The renewal that is under way. */
   pendingRenewal: Promise<void> | undefined
-  /** While a renewal was under way, a hint came that the lock was taken away. The renewal's answer may be older than that. */
+  /** A notification that the lock may have been revoked arrived while a renewal was in flight, whose reply may be stale. */
   needsVerification = false
   renewalSupport: RenewalSupport | undefined
   /**
-   * The object that the caller has, and how to watch whether it is collected. Watching costs time, so it begins at the first renewal. Until then this
-   * reference keeps the object.
+   * The caller's lock object, and the function that registers its finalizer. Registration is expensive, so it is deferred until the first
+   * renewal. Until then, this reference keeps the object alive.
    */
   private handle: object | undefined
-  private watch: ((handle: object) => void) | undefined
-  /** The common token of several locks that are held as one. */
-  private largerToken: number | undefined
-  /** The holder that the server should show, if it does not know it yet. */
+  private register: ((handle: object) => void) | undefined
+  /** The shared token of several locks that are held as one. */
+  private sharedToken: number | undefined
+  /** The current holder, if it has not been reported to the store yet. */
   holderUpdate: HolderUpdate | undefined
-  /** Until a renewal succeeds, the lease may be shorter than was asked for. */
+  /** Until a renewal succeeds, the lease may be shorter than requested. */
   private readonly provisional: boolean
-  private current: LeaseState = 'held'
+  private currentState: LeaseState = 'held'
   private confirmed = false
   private controller: AbortController | undefined
   private loss: LockLostError | undefined
-  /** The reason why the holder was told to stop. */
-  private notice: LockLostError | undefined
-  /** `serialize()` has passed the lock on. This process does not know any more how it ends. */
+  /** The abort reason set by `requestStop`. */
+  private stopReason: LockLostError | undefined
+  /** `serialize()` has transferred the lock. This process can no longer know whether it is held. */
   isDetached = false
   private renewalsLeft: number
 
@@ -82,23 +81,23 @@ export class Lease implements HeapEntry {
     readonly fencingToken: number,
     private readonly clock: Clock,
     readonly grantedAtMs = clock.now(),
-    /** The async context of the acquire. All events about the lock are published in it. */
+    /** The async context of the acquire call. All events about the lock are published in it. */
     private context: AsyncContext = captureContext(),
   ) {
     const { ttlMs, autoExtend, info } = terms
-    const handedOn = fencingToken !== sharedGrant.firstToken
-    const isWhole = sharedGrant.validUntilMs - this.grantedAtMs >= ttlMs * NEARLY_WHOLE
-    this.provisional = sharedGrant.isProvisional || (handedOn && !(autoExtend && isWhole))
-    if (handedOn || info !== sharedGrant.info) this.holderUpdate = { fencingToken, info }
+    const isHandoff = fencingToken !== sharedGrant.firstToken
+    const isNearlyFull = sharedGrant.validUntilMs - this.grantedAtMs >= ttlMs * NEARLY_FULL_FRACTION
+    this.provisional = sharedGrant.isProvisional || (isHandoff && !(autoExtend && isNearlyFull))
+    if (isHandoff || info !== sharedGrant.info) this.holderUpdate = { fencingToken, info }
     this.renewalsLeft = autoExtend ? Number.POSITIVE_INFINITY : 0
   }
 
-  /** Whether it is renewed before it ends. */
+  /** Whether the lease will be renewed before it expires. */
   get willRenew(): boolean {
     return this.renewalsLeft > 0
   }
 
-  /** Allows one more renewal, so that a whole lease is left to the process that restores the lock. */
+  /** Allows one last renewal, so that the process that restores the lock gets a full lease. */
   detach(): void {
     this.isDetached = true
     this.renewalsLeft = Math.min(1, this.renewalsLeft)
@@ -106,42 +105,42 @@ export class Lease implements HeapEntry {
     this.sharedGrant.capValidity(this.clock.now() + ttlMs, ttlMs)
   }
 
-  /** For a store that notices when a process ends: on which one the lock depends. */
+  /** For stores that detect process exit: returns the session that the lock is bound to. */
   getOwnerBinding(session: string): OwnerBinding {
     if (this.isDetached) return { session: undefined }
     return { session, keepForMs: this.willRenew ? this.clampToMaxHold(Number.POSITIVE_INFINITY) : undefined }
   }
 
-  /** The id by which the server knows the lock. */
+  /** The lock's id in the store. */
   get id(): string {
     return this.sharedGrant.id
   }
 
-  /** From this moment on, the lock may be somebody else's. */
+  /** From this time on, another holder may have the lock. */
   get deadlineMs(): number {
     return this.sharedGrant.deadlineMs
   }
 
-  /** The fencing token that the holder sends along with its writes: its own, or the common one of several locks. */
+  /** The fencing token that the holder sends with its writes: its own, or the shared token of several locks. */
   get effectiveToken(): number {
-    return this.largerToken ?? this.fencingToken
+    return this.sharedToken ?? this.fencingToken
   }
 
   get state(): LeaseState {
     return this.stateAt(this.clock.now())
   }
 
-  /** @param nowMs the clock's time at this moment */
+  /** @param nowMs the current time */
   stateAt(nowMs: number): LeaseState {
     this.checkDeadline(nowMs)
-    return this.current
+    return this.currentState
   }
 
-  /** Made at its first use, because most locks are released without one. */
+  /** Created lazily, because most holders never read it. */
   get signal(): AbortSignal {
     this.checkDeadline()
     this.controller ??= new AbortController()
-    const reason = this.notice ?? this.loss
+    const reason = this.stopReason ?? this.loss
     if (reason !== undefined && !this.controller.signal.aborted) this.controller.abort(reason)
     return this.controller.signal
   }
@@ -149,19 +148,19 @@ export class Lease implements HeapEntry {
   get remainingMs(): number {
     const nowMs = this.clock.now()
     this.checkDeadline(nowMs)
-    return this.isActive ? Math.max(0, this.deadlineMs - this.latestMs(nowMs)) : 0
+    return this.isActive ? Math.max(0, this.deadlineMs - this.getLatestPossibleNowMs(nowMs)) : 0
   }
 
-  /** Whether the lease may have ended, because the clock may have missed time since the server was last asked. */
+  /** Whether the lease may have expired, counting time that the clock may have missed since the last renewal. */
   get mayHaveExpired(): boolean {
-    return this.isDoubtfulAt(this.clock.now())
+    return this.mayHaveExpiredAt(this.clock.now())
   }
 
-  private isDoubtfulAt(nowMs: number): boolean {
-    return this.isActive && this.latestMs(nowMs) >= this.deadlineMs
+  private mayHaveExpiredAt(nowMs: number): boolean {
+    return this.isActive && this.getLatestPossibleNowMs(nowMs) >= this.deadlineMs
   }
 
-  private latestMs(nowMs: number): number {
+  private getLatestPossibleNowMs(nowMs: number): number {
     return nowMs + missedMs(this.clock, this.sharedGrant.validFromMs)
   }
 
@@ -172,65 +171,61 @@ export class Lease implements HeapEntry {
   }
 
   get isActive(): boolean {
-    return this.current === 'held' || this.current === 'unknown'
+    return this.currentState === 'held' || this.currentState === 'unknown'
   }
 
-  /** Whether no renewal has succeeded yet, and the server may keep the lock for a shorter time than was asked for, such as a claim window. */
+  /** Whether no renewal has succeeded yet and the store may keep the lock for less than `ttlMs`, for example only for the claim window. */
   get isProvisional(): boolean {
     return this.provisional && !this.confirmed
   }
 
-  /** Since when the lease is provisional. */
   get provisionalSinceMs(): number {
     return this.sharedGrant.isProvisional ? this.sharedGrant.receivedAtMs : this.grantedAtMs
   }
 
-  /** Calls `watch` with the handle at the first renewal. */
-  deferFinalizer(handle: object, watch: (handle: object) => void): void {
+  /** Calls `register` with the handle at the first renewal. */
+  deferFinalizer(handle: object, register: (handle: object) => void): void {
     this.handle = handle
-    this.watch = watch
+    this.register = register
   }
 
-  /** The lock is held for long. From now on its handle can be collected. */
+  /** Called once the lock is long-lived. From now on, its handle can be garbage collected. */
   registerFinalizer(): void {
     if (this.handle === undefined) return
-    this.watch?.(this.handle)
-    // The async context may refer to the lock. If this object kept the context, neither would ever be collected.
+    this.register?.(this.handle)
+    // The async context may reference the handle. If this lease retained the context, neither would ever be collected.
     this.context = tieContextTo(this.handle, this.context)
     this.handle = undefined
-    this.watch = undefined
+    this.register = undefined
   }
 
-  /** How long a lease the next renewal should ask for. 1 ms only asks whether the lock is still held, because a renewal never shortens a lease. */
+  /** Returns the TTL for the next renewal. 1 ms only verifies that the lock is still held, because a renewal never shortens a lease. */
   renewalTtlMs(): number {
     const { ttlMs } = this.terms
     if (this.sharedGrant.validUntilMs === Number.POSITIVE_INFINITY) return 1
     if (this.willRenew) return this.clampToMaxHold(ttlMs)
-    // This does not make the lease longer either, but the answer says how long it lasts.
+    // This does not extend the lease either, but the reply confirms how long it lasts.
     if (this.mayHaveExpired) return Math.max(1, Math.floor(this.sharedGrant.validUntilMs - this.clock.now()))
     return this.isProvisional ? Math.max(1, Math.floor(ttlMs - (this.clock.now() - this.grantedAtMs))) : 1
   }
 
-  /** Cuts a lease to what `maxHoldMs` still allows. At least 1 ms, which does not change the present lease. */
+  /** Limits a TTL to what `maxHoldMs` still allows. The minimum is 1 ms, which leaves the current lease unchanged. */
   clampToMaxHold(leaseMs: number): number {
     return Math.max(1, Math.floor(Math.min(leaseMs, this.grantedAtMs + this.terms.maxHoldMs - this.clock.now())))
   }
 
   /**
-   * Sets the common token of several locks. The server learns of it at the next renewal or at the release. If this process dies before, the
-   * name stays locked until the lease ends, and by then the server's clock has passed that token.
+   * Sets the shared token of several locks. The next renewal or the release reports it to the store. If this process crashes first, the
+   * lock stays held until the lease expires, and by then the store's clock has passed that token.
    */
   raiseToken(fencingToken: number): void {
     if (fencingToken <= this.effectiveToken) return
-    this.largerToken = fencingToken
+    this.sharedToken = fencingToken
     this.sharedGrant.raiseToken(fencingToken)
     this.holderUpdate = { fencingToken, info: this.terms.info }
   }
 
-  /**
-   * The server has confirmed the lease. Answers may arrive in another order: an older one changes nothing, because renewals never shorten a
-   * lease.
-   */
+  /** Applies a successful renewal. An older reply that arrives late changes nothing, because renewals never shorten a lease. */
   confirm(validUntilMs: number, leaseMs: number): void {
     this.sharedGrant.confirm(validUntilMs, leaseMs, (sinceMs) => missedMs(this.clock, sinceMs))
     if (!this.isActive) return
@@ -238,84 +233,84 @@ export class Lease implements HeapEntry {
       this.confirmed = true
       this.renewalsLeft -= 1
     }
-    if (this.current === 'unknown' && !this.mayHaveExpired) {
-      this.current = 'held'
+    if (this.currentState === 'unknown' && !this.mayHaveExpired) {
+      this.currentState = 'held'
       this.emit('halocksmith:held', {})
     }
   }
 
-  /** A renewal failed or was not answered. */
+  /** Called when a renewal failed or got no reply. */
   markUnknown(error: Error): void {
     this.checkDeadline()
     this.setUnknown(error)
   }
 
-  /** The same without checking the deadline. */
+  /** Like `markUnknown`, but does not check the deadline. */
   setUnknown(error: Error): void {
-    if (this.current !== 'held') return
-    this.current = 'unknown'
+    if (this.currentState !== 'held') return
+    this.currentState = 'unknown'
     this.emit('halocksmith:unknown', { error })
   }
 
-  /** Aborts the signal, although the lock is still ours: it will be given away soon. */
+  /** Aborts the signal while the lock is still held, because it is about to be released. */
   requestStop(reason: string, cause: unknown): void {
     if (!this.isActive) return
     const { name } = this.terms
-    const what = this.isDetached ? 'was passed on, and is not watched here any more' : 'is about to be released'
-    this.notice = new LockLostError(`the lock ${JSON.stringify(name)} ${what}: ${reason}`, { key: name, cause })
-    runInContext(this.context, () => this.controller?.abort(this.notice))
+    const status = this.isDetached ? 'was passed on, and is not watched here any more' : 'is about to be released'
+    this.stopReason = new LockLostError(`the lock ${JSON.stringify(name)} ${status}: ${reason}`, { key: name, cause })
+    runInContext(this.context, () => this.controller?.abort(this.stopReason))
   }
 
-  /** The lock is not ours any more. Aborts the signal. */
+  /** Marks an active lease as lost and aborts its signal. */
   markLost(reason: string, cause?: unknown): void {
-    if (this.current === 'lost' || this.current === 'released') return
+    if (this.currentState === 'lost' || this.currentState === 'released') return
     this.setLost(reason, cause)
   }
 
-  /** The holder releases the lock. From now on, the end of the lease is no loss. */
+  /** Called when the holder releases the lock. From now on, expiry does not count as a loss. */
   markReleased(): void {
-    this.current = 'released'
+    this.currentState = 'released'
   }
 
-  /** The release found that the lock had been lost while it was held. */
+  /** Called when the release found that the lock had already been lost. */
   markLostOnRelease(reason: string): void {
-    if (this.current !== 'lost') this.setLost(reason)
+    if (this.currentState !== 'lost') this.setLost(reason)
   }
 
-  /** Turns time into loss. Called at each look at the lock, because no timer can fire while the process is stopped or the event loop is blocked. */
+  /** Marks an expired lease as lost. Runs on every access: no timer fires while the process is paused or the event loop is blocked. */
   private checkDeadline(nowMs = this.clock.now()): void {
     this.renewalSupport?.applyWorkerReports?.()
-    if (!this.isDoubtfulAt(nowMs)) return
+    if (!this.mayHaveExpiredAt(nowMs)) return
     if (nowMs < this.deadlineMs) return this.setUnknown(new Error('this machine may have been paused: its wall clock went on'))
     if (this.isDetached) return this.setLost('it was passed on by serialize(), and only who restored it can know whether it is still held')
-    const cause = this.current === 'unknown' ? ', and no renewal got through' : this.whyNotRenewed(nowMs)
+    const cause = this.currentState === 'unknown' ? ', and no renewal got through' : this.explainMissedRenewal(nowMs)
     this.setLost(`its lease of ${this.terms.ttlMs} ms has ended${cause}`)
   }
 
-  private whyNotRenewed(nowMs: number): string {
-    const { grantedAtMs, deadlineMs, renewalSupport: support } = this
+  private explainMissedRenewal(nowMs: number): string {
+    const { grantedAtMs, deadlineMs, renewalSupport } = this
     const { ttlMs, maxHoldMs } = this.terms
-    const isAtItsEnd = !this.willRenew || deadlineMs + ttlMs / 3 >= grantedAtMs + maxHoldMs
-    if (isAtItsEnd || support === undefined) return ''
-    const ended = { dueMs: Math.min(this.dueMs, deadlineMs), grantedAtMs, ttlMs, stallHint: support.stallHint }
-    return describeStall(ended, nowMs, this.clock)
+    const isExpectedExpiry = !this.willRenew || deadlineMs + ttlMs / 3 >= grantedAtMs + maxHoldMs
+    if (isExpectedExpiry || renewalSupport === undefined) return ''
+    const expired = { dueMs: Math.min(this.dueMs, deadlineMs), grantedAtMs, ttlMs, stallHint: renewalSupport.stallHint }
+    return describeStall(expired, nowMs, this.clock)
   }
 
   private setLost(reason: string, cause?: unknown): void {
-    this.current = 'lost'
+    this.currentState = 'lost'
     const { name } = this.terms
     this.loss = new LockLostError(`the lock ${JSON.stringify(name)} was lost: ${reason}`, { key: name, cause })
     runInContext(this.context, () => this.controller?.abort(this.loss))
-    // Another process has the lock, and tells its loss. Most such locks have been released by then.
+    // A transferred lock belongs to another process, which reports any loss itself. Usually it has been released by now.
     if (this.isDetached) this.emit('halocksmith:dropped', {})
     else this.emit('halocksmith:lost', { error: this.loss })
   }
 
   /** Publishes an event about the lock. */
-  emit<K extends LeaseEvent>(event: K, more: Omit<LockEvents[K], 'name' | 'id' | 'fencingToken'>): void {
+  emit<K extends LeaseEvent>(event: K, fields: Omit<LockEvents[K], 'name' | 'id' | 'fencingToken'>): void {
     if (!hasSubscribers(event)) return
     const { name, claimId } = this.terms
-    const message = { name, id: String(claimId), fencingToken: this.fencingToken, ...more } as LockEvents[K]
+    const message = { name, id: String(claimId), fencingToken: this.fencingToken, ...fields } as LockEvents[K]
     runInContext(this.context, () => publish(event, message))
   }
 }

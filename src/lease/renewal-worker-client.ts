@@ -1,6 +1,6 @@
 /**
- * Starts a thread that renews leases while this one is busy. It is told of each held lock, and renews those that are overdue. Its reports
- * are read whenever somebody looks at a lock, so that code that has blocked the event loop gets the right answer.
+ * The main-thread side of `renewInThread`: starts a worker thread that renews overdue leases while the event loop is blocked, and sends it
+ * every held lock. The worker's reports are read synchronously whenever a lock is inspected, so that blocking code sees the current state.
  */
 
 import { existsSync, readFileSync } from 'node:fs'
@@ -18,18 +18,18 @@ import type { RenewalWorkerData } from './halocksmith-thread.js'
 import type { Lease } from './lease.js'
 import type { RenewalReport, TrackedLease } from './renewal-worker.js'
 
-const NAME = 'halocksmith-thread'
-/** Without a lock for so long, the thread ends. The next lock starts another. */
+const WORKER_NAME = 'halocksmith-thread'
+/** The worker is stopped after this long without a lock. The next lock starts a new one. */
 const IDLE_MS = 60_000
-/** Locks that are released within this time are reported together. */
-const TOGETHER_MS = 100
-/** How many threads in a row are replaced after they have failed. */
-const MOST_REPLACED = 3
-/** A thread that has run for so long begins a new row. */
-const STEADY_MS = 60_000
+/** Releases within this time are sent to the worker in one message. */
+const BATCH_MS = 100
+/** The maximum number of consecutive restarts after the worker has failed. */
+const MAX_RESTARTS = 3
+/** A worker that has run this long resets the count of consecutive failures. */
+const STABLE_MS = 60_000
 
-/** Node's options that concern connections. */
-const OF_CONNECTIONS = /^--(dns-result-order=|(no-)?network-family-autoselection|tls-(min|max)-)/
+/** The Node.js options that affect connections. */
+const CONNECTION_OPTIONS = /^--(dns-result-order=|(no-)?network-family-autoselection|tls-(min|max)-)/
 
 interface RunningWorker {
   readonly worker: Worker
@@ -37,18 +37,18 @@ interface RunningWorker {
   readonly startedAtMs: number
 }
 
-let warned = false
+let hasWarned = false
 
 export class RenewalWorkerClient {
   private running: RunningWorker | undefined
-  private readonly listed = new CompactingMap<string, TrackedLease>()
-  /** Locks that were released a moment ago. Often the next claim of this process holds the lock under the same id. */
-  private readonly left = new CompactingSet<string>()
-  private ended = 0
-  private isOver = false
+  private readonly tracked = new CompactingMap<string, TrackedLease>()
+  /** Recently released ids that the worker still tracks. After a handoff, the next holder uses the same id. */
+  private readonly releasedIds = new CompactingSet<string>()
+  private failureCount = 0
+  private isDisabled = false
   private wasNeeded = false
-  private idle: Timer | undefined
-  private leaving: Timer | undefined
+  private idleTimer: Timer | undefined
+  private releaseTimer: Timer | undefined
 
   constructor(
     private readonly source: WorkerStoreConfig,
@@ -56,61 +56,61 @@ export class RenewalWorkerClient {
     private readonly clock: Clock,
   ) {}
 
-  /** A lock was acquired or renewed. If it is not to be renewed any more, the thread forgets it. */
-  track({ id, terms, sharedGrant: tenure, willRenew: isExtended, isDetached: isPassedOn, grantedAtMs }: Lease): void {
-    if (this.isOver) return
-    if (!isExtended || isPassedOn) return this.forget([id])
+  /** Called when a lock was acquired or renewed. Removes the lock from the worker if it is no longer to be renewed. */
+  track({ id, terms, sharedGrant, willRenew, isDetached, grantedAtMs }: Lease): void {
+    if (this.isDisabled) return
+    if (!willRenew || isDetached) return this.removeFromWorker([id])
     const { name, ttlMs, maxHoldMs, minReplicas } = terms
-    const listed: TrackedLease = { id, name, ttlMs, validUntilMs: tenure.validUntilMs, endsMs: grantedAtMs + maxHoldMs, minReplicas }
-    const before = this.listed.get(id)
-    this.left.delete(id)
-    if (before !== undefined && isEqual(before, listed)) return
-    this.listed.set(id, listed)
+    const lease: TrackedLease = { id, name, ttlMs, validUntilMs: sharedGrant.validUntilMs, endsMs: grantedAtMs + maxHoldMs, minReplicas }
+    const previous = this.tracked.get(id)
+    this.releasedIds.delete(id)
+    if (previous !== undefined && isEqual(previous, lease)) return
+    this.tracked.set(id, lease)
     this.wasNeeded = true
     if (this.running === undefined) this.start()
-    else this.running.port.postMessage(listed)
+    else this.running.port.postMessage(lease)
   }
 
-  /** A lock is not held any more. The thread may learn that late, because a renewal never brings a lock back. */
+  /** Called when a lock is no longer held. The worker can be notified late, because a renewal never recreates a lock. */
   untrack(id: string): void {
-    if (!this.listed.has(id)) return
-    this.left.add(id)
-    this.leaving ??= this.clock.after(TOGETHER_MS, () => {
-      this.leaving = undefined
-      this.forget(this.left.values())
+    if (!this.tracked.has(id)) return
+    this.releasedIds.add(id)
+    this.releaseTimer ??= this.clock.after(BATCH_MS, () => {
+      this.releaseTimer = undefined
+      this.removeFromWorker(this.releasedIds.values())
     })
   }
 
-  /** What the thread has done since the last call. */
+  /** Yields the reports that the worker has posted since the last call. */
   *drainReports(): Generator<RenewalReport> {
     for (let { running } = this; running !== undefined; ) {
-      const found = receiveMessageOnPort(running.port)
-      if (found === undefined) return
-      yield found.message as RenewalReport
+      const received = receiveMessageOnPort(running.port)
+      if (received === undefined) return
+      yield received.message as RenewalReport
     }
   }
 
-  /** Ends the thread and its connections. */
+  /** Terminates the worker and its connections. */
   async close(): Promise<void> {
-    this.isOver = true
-    await this.end()
+    this.isDisabled = true
+    await this.stop()
   }
 
-  private forget(ids: readonly string[]): void {
-    for (const id of ids) this.left.delete(id)
-    const known = ids.filter((id) => this.listed.has(id))
-    for (const id of known) this.listed.delete(id)
-    if (known.length > 0) this.running?.port.postMessage(known)
+  private removeFromWorker(ids: readonly string[]): void {
+    for (const id of ids) this.releasedIds.delete(id)
+    const trackedIds = ids.filter((id) => this.tracked.has(id))
+    for (const id of trackedIds) this.tracked.delete(id)
+    if (trackedIds.length > 0) this.running?.port.postMessage(trackedIds)
   }
 
   private start(): void {
     try {
       this.running = runOutsideContext(() => this.startWorker())
     } catch (error) {
-      return this.giveUp((error as Error).message)
+      return this.disable((error as Error).message)
     }
-    for (const listed of this.listed.values()) this.running.port.postMessage(listed)
-    this.idle ??= this.clock.after(IDLE_MS, () => this.endIfIdle())
+    for (const lease of this.tracked.values()) this.running.port.postMessage(lease)
+    this.idleTimer ??= this.clock.after(IDLE_MS, () => this.stopIfIdle())
   }
 
   private startWorker(): RunningWorker {
@@ -125,95 +125,92 @@ export class RenewalWorkerClient {
       startedAtMs: nowMs,
       version: LIBRARY.version,
     }
-    const worker = new Worker(findCode(), { workerData, transferList: [port2], name: NAME, ...nodeOptions() })
+    const worker = new Worker(findWorkerScript(), { workerData, transferList: [port2], name: WORKER_NAME, ...getNodeOptions() })
     worker.unref()
     let reason = 'it ended'
     worker.on('error', (error) => {
       reason = error.message
     })
     worker.on('exit', () => {
-      if (this.running?.worker === worker) this.replace(reason)
+      if (this.running?.worker === worker) this.restart(reason)
     })
     return { worker, port: port1, startedAtMs: nowMs }
   }
 
-  private replace(reason: string): void {
-    const { startedAtMs: sinceMs = 0 } = this.running ?? {}
+  private restart(reason: string): void {
+    const { startedAtMs = 0 } = this.running ?? {}
     this.running?.port.close()
     this.running = undefined
-    this.ended = this.clock.now() - sinceMs > STEADY_MS ? 1 : this.ended + 1
-    if (this.ended > MOST_REPLACED) this.giveUp(reason)
-    else if (this.listed.size > 0) this.start()
+    this.failureCount = this.clock.now() - startedAtMs > STABLE_MS ? 1 : this.failureCount + 1
+    if (this.failureCount > MAX_RESTARTS) this.disable(reason)
+    else if (this.tracked.size > 0) this.start()
   }
 
-  private giveUp(reason: string): void {
-    this.isOver = true
-    if (warned) return
-    warned = true
+  private disable(reason: string): void {
+    this.isDisabled = true
+    if (hasWarned) return
+    hasWarned = true
     warn('NO_THREAD', `renewInThread has no effect, and a blocked event loop can lose locks: the thread can't run: ${reason}`)
   }
 
-  private endIfIdle(): void {
-    this.idle = undefined
-    if (!this.wasNeeded && this.listed.size === 0) return void this.end()
+  private stopIfIdle(): void {
+    this.idleTimer = undefined
+    if (!this.wasNeeded && this.tracked.size === 0) return void this.stop()
     this.wasNeeded = false
-    this.idle = this.clock.after(IDLE_MS, () => this.endIfIdle())
+    this.idleTimer = this.clock.after(IDLE_MS, () => this.stopIfIdle())
   }
 
-  private async end(): Promise<void> {
+  private async stop(): Promise<void> {
     const { running } = this
     this.running = undefined
-    this.idle?.cancel()
-    this.idle = undefined
-    this.leaving?.cancel()
-    this.leaving = undefined
+    this.idleTimer?.cancel()
+    this.idleTimer = undefined
+    this.releaseTimer?.cancel()
+    this.releaseTimer = undefined
     running?.port.close()
     await running?.worker.terminate()
   }
 }
 
-/** Node's options for the thread. Modules that the program preloads, such as instrumentation, should not run twice. */
-function nodeOptions(): { execArgv?: string[]; env?: NodeJS.ProcessEnv } {
-  // With Yarn's Plug'n'Play, a preloaded module finds all others.
+/** Returns the worker's Node.js options. Modules that the application preloads, such as instrumentation, should not run twice. */
+function getNodeOptions(): { execArgv?: string[]; env?: NodeJS.ProcessEnv } {
+  // With Yarn Plug'n'Play, module resolution depends on a preloaded module.
   if (process.versions.pnp !== undefined) return {}
-  const all = [...process.execArgv, ...(process.env.NODE_OPTIONS ?? '').split(/\s+/)]
-  return { execArgv: all.filter((option) => OF_CONNECTIONS.test(option)), env: { ...process.env, NODE_OPTIONS: '' } }
+  const options = [...process.execArgv, ...(process.env.NODE_OPTIONS ?? '').split(/\s+/)]
+  return { execArgv: options.filter((option) => CONNECTION_OPTIONS.test(option)), env: { ...process.env, NODE_OPTIONS: '' } }
 }
 
-function isEqual(one: TrackedLease, other: TrackedLease): boolean {
-  return (
-    one.validUntilMs === other.validUntilMs &&
-    one.endsMs === other.endsMs &&
-    one.ttlMs === other.ttlMs &&
-    one.minReplicas === other.minReplicas
-  )
+function isEqual(a: TrackedLease, b: TrackedLease): boolean {
+  return a.validUntilMs === b.validUntilMs && a.endsMs === b.endsMs && a.ttlMs === b.ttlMs && a.minReplicas === b.minReplicas
 }
 
 /**
- * Finds the thread's program: beside this code if it is bundled, in this package, beside the main program, or in the installed package.
+ * Finds the worker script: next to this file (in a bundle), in this package, next to the main script, or in the installed package.
  *
- * @throws Error it is in none of these places
+ * @throws Error if the script is in none of these directories
  */
-function findCode(): string {
-  const program = resolve(process.argv[1] ?? 'program.js')
-  const folders = [
+function findWorkerScript(): string {
+  const mainScript = resolve(process.argv[1] ?? 'program.js')
+  const dirs = [
     ...(typeof __dirname === 'string' ? [__dirname, join(__dirname, '../lease')] : []),
-    dirname(program),
-    installedIn(program),
-    installedIn(resolve('program.js')),
+    dirname(mainScript),
+    findInstalledDir(mainScript),
+    findInstalledDir(resolve('program.js')),
   ]
-  for (const folder of folders) {
-    const file = ['js', 'cjs', 'mjs'].map((extension) => join(folder, `${NAME}.${extension}`)).find(existsSync)
-    if (folder !== '' && file !== undefined) return file
+  for (const dir of dirs) {
+    const file = ['js', 'cjs', 'mjs'].map((extension) => join(dir, `${WORKER_NAME}.${extension}`)).find(existsSync)
+    if (dir !== '' && file !== undefined) return file
   }
-  throw new Error(`its program is not in the bundle. Bundle halocksmith/dist/lease/${NAME}.js too, as ${NAME}.js beside your program`)
+  throw new Error(
+    `its program is not in the bundle. Bundle halocksmith/dist/lease/${WORKER_NAME}.js too, as ${WORKER_NAME}.js beside your program`,
+  )
 }
 
-/** The folder of the thread's program in the package that `program` would load. Empty: there is none, or it has another version. */
-function installedIn(program: string): string {
+/** Returns the worker script's directory in the package that `mainScript` would load, or '' if there is none or its version differs. */
+function findInstalledDir(mainScript: string): string {
   try {
-    const found = createRequire(program).resolve('halocksmith/package.json')
-    return JSON.parse(readFileSync(found, 'utf8')).version === LIBRARY.version ? join(dirname(found), 'dist/lease') : ''
+    const manifestPath = createRequire(mainScript).resolve('halocksmith/package.json')
+    return JSON.parse(readFileSync(manifestPath, 'utf8')).version === LIBRARY.version ? join(dirname(manifestPath), 'dist/lease') : ''
   } catch {
     return ''
   }

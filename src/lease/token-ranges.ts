@@ -1,14 +1,14 @@
 /**
- * Spare fencing tokens, which come with the grants of semaphores and readers. A holder takes one when permits are handed off to it (see
- * `Grant.canHandOn`). All holders of one name in this locksmith take from the newest grant, whoever it was for. So tokens grow from holder
- * to holder here. They have no order with those of other processes.
+ * Fencing tokens that the store reserves with each semaphore or read grant, for holders that get their permits by local handoff (see
+ * `Grant.allowsHandoff`). All local holders of a name draw from the newest grant, whichever claim it was for, so tokens increase from
+ * holder to holder within a locksmith. They are not ordered relative to those of other processes.
  */
 
 import { SPARE_TOKENS } from '../store/store.js'
 import { BoundedMap } from '../util/collections/bounded-map.js'
 
-/** How many names are remembered. The others begin anew with their next grant, whose tokens are larger. */
-const REMEMBERED = 1_000
+/** The number of names to remember. An evicted name starts over with its next grant, whose tokens are larger. */
+const CACHE_SIZE = 1_000
 
 export class TokenRange {
   private next: number
@@ -19,14 +19,14 @@ export class TokenRange {
     this.last = fencingToken + SPARE_TOKENS
   }
 
-  /** Takes the spare tokens of a newer grant. */
+  /** Switches to the reserved tokens of a newer grant. */
   refill(fencingToken: number): void {
     if (fencingToken < this.next) return
     this.next = fencingToken + 1
     this.last = fencingToken + SPARE_TOKENS
   }
 
-  /** Takes the next token. Undefined: none is left. */
+  /** Returns the next token, or undefined if the range is exhausted. */
   take(): number | undefined {
     if (this.next > this.last) return undefined
     this.next += 1
@@ -35,17 +35,17 @@ export class TokenRange {
 }
 
 export class TokenRanges {
-  private readonly byName = new BoundedMap<string, TokenRange>(REMEMBERED)
+  private readonly byName = new BoundedMap<string, TokenRange>(CACHE_SIZE)
 
-  /** Returns the spare tokens of a name, with those of a new grant. */
+  /** Returns the name's token range, refilled from a new grant. */
   addGrant(name: string, fencingToken: number): TokenRange {
-    const known = this.byName.get(name)
-    if (known !== undefined) {
-      known.refill(fencingToken)
-      return known
+    const existing = this.byName.get(name)
+    if (existing !== undefined) {
+      existing.refill(fencingToken)
+      return existing
     }
-    const spare = new TokenRange(fencingToken)
-    this.byName.set(name, spare)
-    return spare
+    const range = new TokenRange(fencingToken)
+    this.byName.set(name, range)
+    return range
   }
 }

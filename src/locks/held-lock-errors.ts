@@ -1,13 +1,13 @@
-/** Errors and error texts of a held lock. */
+/** Creates the errors thrown by the methods of a held lock. */
 
 import { LockConflictError, LockLostError } from '../errors.js'
 import type { LeaseState } from '../lease/lease.js'
 import { StoreFailure } from '../store/store.js'
 
 export function createNotHeldError(name: string, state: LeaseState): LockLostError {
-  const what =
+  const status =
     state === 'released' ? 'was released' : 'may have been lost while this machine was paused, and the server has not answered yet'
-  return new LockLostError(`the lock ${JSON.stringify(name)} ${what}`, { key: name })
+  return new LockLostError(`the lock ${JSON.stringify(name)} ${status}`, { key: name })
 }
 
 export function createDowngradeConflictError(name: string, limit: number): LockConflictError {

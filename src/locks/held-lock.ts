@@ -1,4 +1,4 @@
-/** What a successful acquire returns: the part of a lock that callers use. The lease behind it does the work. */
+/** The lock handle that a successful acquire returns. It implements release, and delegates state and renewal to its `Lease`. */
 
 import { isLockError, LockOptionError, LockUnavailableError, REDACTED } from '../errors.js'
 import type { Lease, LeaseState } from '../lease/lease.js'
@@ -13,121 +13,119 @@ import { buildReleaseOptions } from './release-options.js'
 import { serializeLock } from './serialization.js'
 import { GUARDED, type GuardTarget, prepareGuardTarget, waitForWriterCommit, waitUntilUnguarded } from './transaction-guard.js'
 
-/** What came of a release. */
+/** The result of `release()`. */
 export interface ReleaseOutcome {
-  /** Whether the lock was held until now. */
+  /** Whether the lock was still held when it was released. */
   released: boolean
-  /** Why `released` is false. `lost`: the lock had been lost before, or may have been. Absent if `released` is true. */
+  /** Why `released` is false. `lost` means that the lock was, or may have been, lost earlier. Absent if `released` is true. */
   reason?: 'lost' | 'already released'
 }
 
-/** A lock that is held, until it is released or lost. With `await using` it is released at the end of the block. */
+/** An acquired lock, held until it is released or lost. With `await using`, it is released at the end of the block. */
 export interface HeldLock extends AsyncDisposable {
-  /** The lock's name. Of a lock on several names: all of them, joined by `, `. */
+  /** The lock name. For a lock on several names, all names joined by `, `. */
   readonly name: string
-  /** The lock's name, or its names in the order in which they were acquired. */
+  /** The lock names, in the order in which they were acquired. */
   readonly names: readonly string[]
   /**
-   * A number that is larger than that of every earlier holder of the name. Send it along with what you write, and let the storage refuse
-   * smaller ones. Holders at the same time (of a semaphore's permits, or readers) each have their own: those of one locksmith grow, those
-   * of different locksmiths are in no order.
+   * A number larger than the token of every earlier holder of this lock. Send it with each write, and have the storage reject smaller
+   * tokens. Concurrent holders (semaphore holders or readers) each have their own: increasing within one `Locksmith`, otherwise unordered.
    */
   readonly fencingToken: number
   /**
-   * Aborts with a {@link LockLostError} when the lock is lost, and at the latest when its lease may end: unless the server lost its data, that
-   * is before anybody else can hold it. Not aborted by a release.
+   * Aborts with a {@link LockLostError} when the lock is lost, at the latest just before its lease can expire. Unless the store has lost
+   * data, that is before another caller can acquire the lock. Releasing the lock does not abort the signal.
    */
   readonly signal: AbortSignal
   /**
-   * `held`; `unknown`: the lock is still yours for `remainingMs`, but a renewal failed, or this machine may have been paused; `lost`; or
-   * `released`. Checks the clocks, so it is also right after the process was paused or the machine slept.
+   * `held`, `unknown`, `lost` or `released`. `unknown` means that a renewal failed or the machine may have been suspended; the lock is
+   * still held for `remainingMs`. Reading the state checks the clocks, so it is accurate even after a process pause or system sleep.
    */
   readonly state: LeaseState
-  /** How long the lock is certainly still yours without another renewal, in ms. 0 if it was released or lost, or may have been lost. */
+  /** How long the lock is guaranteed to stay held without another renewal, in ms. 0 if it was released or lost, or may have been lost. */
   readonly remainingMs: number
   /**
-   * Checks that the lock is still held, by the clocks as well. Call it right before something that must not happen without the lock.
+   * Throws unless the lock is still held, also checking the clocks. Call it right before an action that must not run without the lock.
    *
-   * @throws LockLostError the lock was lost or released. Or it may have been lost while this machine was paused: then the server is asked, and
-   * if it still has the lock, `state` becomes `held` again
+   * @throws LockLostError if the lock was lost or released, or may have expired while the machine was suspended. In the last case the store
+   * is checked, and `state` returns to `held` if it still has the lock
    */
   assertHeld(): void
   /**
-   * Makes the lease last `ttlMs` from now, in ms. Default: the `ttlMs` that the lock was acquired with. Never shortens the lease, and never
-   * makes it last beyond `maxHoldMs`.
+   * Extends the lease to `ttlMs` from now. Never shortens the lease, and never extends it beyond `maxHoldMs`.
    *
-   * @throws LockLostError the lock was lost or released; it is not acquired again
-   * @throws LockUnavailableError the server did not answer; the lock is still held for `remainingMs`
+   * @param ttlMs defaults to the `ttlMs` that the lock was acquired with
+   * @throws LockLostError if the lock was lost or released. It is not acquired again
+   * @throws LockUnavailableError if the store did not respond. The lock is still held for `remainingMs`
+   * @example await lock.extend(60_000)
    */
   extend(ttlMs?: number): Promise<void>
   /**
-   * Makes the writer of a read-write lock a reader. Nobody else can write in between, and waiting readers may enter. Does nothing to a reader.
+   * Atomically converts a write lock into a read lock, and admits waiting readers. Does nothing on a read lock.
    *
-   * @throws LockLostError the lock was lost or released
-   * @throws LockUnavailableError the server did not answer, or a transaction that called `guard()` stayed open for 5 seconds: you still
-   * have the lock, as a writer or as a reader
-   * @throws LockConflictError somebody uses the name as a semaphore
-   * @throws LockOptionError the lock is a semaphore, or is on several independent servers
+   * @throws LockLostError if the lock was lost or released
+   * @throws LockUnavailableError if the store did not respond, or a transaction that called `guard()` stayed open for 5 seconds. The lock
+   * is still held, as either a write lock or a read lock
+   * @throws LockConflictError if the name is in use as a semaphore
+   * @throws LockOptionError if the lock is a semaphore, or is held on a quorum of independent servers
    */
   downgrade(): Promise<void>
   /**
-   * Releases the lock, so that the next waiter gets it. Does not throw if the lock was lost: the outcome says so. If the server can't be
-   * reached, it tries for 5 seconds, resolves with the reason `lost`, and goes on trying in the background until the lease has ended.
+   * Releases the lock to the next waiter. A lost lock does not throw: the result reports it. If the store is unreachable, retries for
+   * 5 seconds, then resolves with the reason `lost` and keeps retrying in the background until the lease expires.
    *
-   * @throws LockUnavailableError the server refused; the lock ends with its lease
+   * @throws LockUnavailableError if the store rejected the release. The lock then expires with its lease
+   * @example const { released } = await lock.release()
    */
   release(): Promise<ReleaseOutcome>
   /**
-   * Returns a text with which another process can take over the lock, see {@link Locksmith.restore}. The lock is renewed once more, so that
-   * `ttlMs` is left for that. From then on, neither the end of this section or block nor `close()` releases it, but `release()` still does.
-   * Keep the text secret: whoever has it can use the lock.
+   * Returns a string that another process can pass to {@link Locksmith.restore} to take over the lock. The lease is renewed one last time,
+   * which leaves `ttlMs` for the transfer. Afterwards only an explicit `release()` releases the lock here: the end of the callback or
+   * block does not, nor does `close()`. Keep the string secret, because it gives full control of the lock.
    *
-   * @throws LockLostError the lock was lost or released
+   * @throws LockLostError if the lock was lost or released
    */
   serialize(): string
 }
 
-/** A held lock, as the code that runs sections sees it. */
+/** The internal view of a held lock, for the code that runs critical sections. */
 export interface ManagedLock extends HeldLock {
-  /** Called when the section or block has ended, or the locksmith is closed: releases the lock, unless `serialize()` has passed it on. */
+  /** Releases the lock unless `serialize()` has transferred it. Called at the end of a callback or block, and when the locksmith closes. */
   releaseUnlessDetached(): Promise<ReleaseOutcome>
 }
 
-/** How long a caller waits for a release if the server does not answer. */
-const RELEASE_PATIENCE_MS = 5_000
+/** How long `release()` waits for an unresponsive store. */
+const RELEASE_TIMEOUT_MS = 5_000
 
-/** What held locks of one locksmith share. */
+/** The collaborators shared by all held locks of a locksmith. */
 export interface LockServices {
-  /** Where the locks are. */
   readonly store: LockStore
-  /** The clock by which leases end. */
   readonly clock: Clock
-  /** Renews them. */
   readonly leaseManager: LeaseManager
-  /** Hands the lock off to the next claim of this process. False: there is none that may have it, and the lock goes back to the server. */
-  handOff(name: string, tenure: SharedGrant, nowMs: number): boolean
-  /** The locks whose release is under way: `close()` waits for them. */
+  /** Hands the lock off to the next local waiter. Returns false if none is eligible, and the lock must be released in the store. */
+  handOff(name: string, sharedGrant: SharedGrant, nowMs: number): boolean
+  /** The locks with a release in flight, which `close()` waits for. */
   readonly pendingReleases: { add(lock: SingleHeldLock): unknown; delete(lock: SingleHeldLock): unknown }
 }
 
 /** A lock on one name. */
 export class SingleHeldLock implements ManagedLock {
-  // Private, so that printing a lock does not show the client's password.
+  // Private fields, so that logging a lock does not reveal the client's password.
   readonly #lease: Lease
-  readonly #holding: LockServices
+  readonly #services: LockServices
   private releasing: Promise<ReleaseOutcome> | undefined
-  private lostReleased = false
-  private toTell: CachedResult | undefined
-  /** No caller ever got this lock, so `minHoldMs` does not apply. */
-  private unused = false
-  /** The server did not answer the release, so it is not known whether the lock was held until then. */
+  private isReleasedAfterLoss = false
+  private cachedResult: CachedResult | undefined
+  /** No caller ever received this lock, so `minHoldMs` does not apply. */
+  private isUnused = false
+  /** The store did not reply to the release, so it is unknown whether the lock was held until then. */
   isReleaseUnconfirmed = false
-  /** How often `guard()` was called with this lock. */
+  /** The number of `guard()` calls with this lock. */
   guardCount = 0
 
-  constructor(lease: Lease, holding: LockServices) {
+  constructor(lease: Lease, services: LockServices) {
     this.#lease = lease
-    this.#holding = holding
+    this.#services = services
   }
 
   get name(): string {
@@ -164,9 +162,9 @@ export class SingleHeldLock implements ManagedLock {
     const { name, minReplicas } = this.#lease.terms
     const leaseMs = this.#lease.clampToMaxHold(ttlMs)
     try {
-      const reply = await this.#holding.store.renew(name, this.#lease.id, leaseMs, undefined, minReplicas)
-      if (reply.status === 'lost') this.#holding.leaseManager.handleLost(this.#lease)
-      else this.#holding.leaseManager.confirm(this.#lease, reply.validUntilMs, leaseMs)
+      const reply = await this.#services.store.renew(name, this.#lease.id, leaseMs, undefined, minReplicas)
+      if (reply.status === 'lost') this.#services.leaseManager.handleLost(this.#lease)
+      else this.#services.leaseManager.confirm(this.#lease, reply.validUntilMs, leaseMs)
     } catch (error) {
       this.assertNotLost()
       throw new LockUnavailableError(`the lock ${JSON.stringify(name)} could not be extended: ${describeError(error)}`, {
@@ -179,24 +177,24 @@ export class SingleHeldLock implements ManagedLock {
 
   async downgrade(): Promise<void> {
     this.assertNotLost()
-    const { sharedGrant: tenure, terms } = this.#lease
+    const { sharedGrant, terms } = this.#lease
     const { name } = terms
-    if (tenure.request.mode === 'counted') {
-      if (tenure.request.limit === 0) return
+    if (sharedGrant.request.mode === 'counted') {
+      if (sharedGrant.request.limit === 0) return
       throw new LockOptionError(
         'downgrade',
-        tenure.request.limit,
+        sharedGrant.request.limit,
         'is for the writer of a read-write lock, and this is a semaphore with a limit',
       )
     }
-    const { store, clock } = this.#holding
+    const { store, clock } = this.#services
     if (store.downgrade === undefined) throw new LockOptionError('store', REDACTED, 'must have downgrade(): without it, a writer stays one')
     try {
       if (store.guardRow !== undefined) await waitForWriterCommit(store.guardRow(name), clock)
-      const reply = await store.downgrade(name, this.#lease.id, tenure.lastToken)
+      const reply = await store.downgrade(name, this.#lease.id, sharedGrant.lastToken)
       if (reply.status === 'conflict') throw createDowngradeConflictError(name, reply.limit)
-      if (reply.status === 'lost') this.#holding.leaseManager.handleLost(this.#lease)
-      else tenure.downgrade()
+      if (reply.status === 'lost') this.#services.leaseManager.handleLost(this.#lease)
+      else sharedGrant.downgrade()
     } catch (error) {
       if (isLockError(error)) throw error
       this.assertNotLost()
@@ -210,20 +208,20 @@ export class SingleHeldLock implements ManagedLock {
   }
 
   release(): Promise<ReleaseOutcome> {
-    // Calls that come while a release is under way get its answer.
+    // Concurrent calls share the release in flight.
     if (this.releasing !== undefined) return this.releasing
-    const { clock, handOff: handOver } = this.#holding
-    // Read the clocks only once: handing off a lock inside a process takes little longer than that.
+    const { clock, handOff } = this.#services
+    // Read the clock only once: a whole local handoff costs little more than a clock read.
     const nowMs = clock.now()
     const state = this.#lease.stateAt(nowMs)
     if (state === 'released') return Promise.resolve({ released: false, reason: 'already released' })
-    // Only the server knows whether a lock that was passed on is still held.
+    // Only the store knows whether a transferred lock is still held.
     if (state === 'lost' && !this.#lease.isDetached) return this.releaseLost()
     const isCertain = state === 'held' && this.missedMs === 0
-    const { terms, sharedGrant: tenure } = this.#lease
-    if (isCertain && this.keepMs === 0 && this.toTell === undefined && handOver(terms.name, tenure, nowMs)) {
-      this.giveUp()
-      return Promise.resolve(this.outcome(true, 'released'))
+    const { terms, sharedGrant } = this.#lease
+    if (isCertain && this.keepMs === 0 && this.cachedResult === undefined && handOff(terms.name, sharedGrant, nowMs)) {
+      this.markReleased()
+      return Promise.resolve(this.finishRelease(true, 'released'))
     }
     this.releasing = this.releaseHeld(nowMs)
     return this.releasing
@@ -233,114 +231,114 @@ export class SingleHeldLock implements ManagedLock {
     const lease = this.#lease
     if (!lease.isDetached || lease.state === 'released') return this.release()
     await lease.pendingRenewal
-    this.#holding.leaseManager.untrack(lease)
+    this.#services.leaseManager.untrack(lease)
     if (lease.isActive) lease.emit('halocksmith:dropped', {})
     return { released: false, reason: 'already released' }
   }
 
-  /** Whether it is a mutex, or the writer of a read-write lock. */
+  /** Whether this is a mutex or a write lock. */
   get isExclusive(): boolean {
     return this.#lease.sharedGrant.request.mode === 'exclusive'
   }
 
-  /** The id of the claim that holds it. The server may know the lock by another id: see {@link LeaseTerms}. */
+  /** The id of the holding claim. The store may use a different id: see {@link LeaseTerms}. */
   get claimId(): string {
     return String(this.#lease.terms.claimId)
   }
 
-  /** Aborts the lock's signal, which tells the holder to stop. The lock is kept until it is released. */
+  /** Aborts the lock's signal, so that the holder stops. The lock stays held until it is released. */
   requestStop(reason: string, cause: unknown): void {
     this.#lease.requestStop(reason, cause)
   }
 
-  /** Releases the lock, and tells the other callers of `once` the outcome. They are not told if the lock was released or lost before. */
-  releaseWithResult(outcome: CachedResult): Promise<ReleaseOutcome> {
-    this.toTell = outcome
+  /** Releases the lock and shares a result with the other `once` callers, unless the lock was already released or lost. */
+  releaseWithResult(result: CachedResult): Promise<ReleaseOutcome> {
+    this.cachedResult = result
     return this.release()
   }
 
-  /** Called when it is held together with other locks: all of them have this token. */
+  /** Sets the token shared by several locks that are held as one. */
   raiseToken(fencingToken: number): void {
     this.#lease.raiseToken(fencingToken)
   }
 
-  /** Releases a lock that no caller got. */
+  /** Releases a lock that no caller received. */
   releaseUnused(): Promise<ReleaseOutcome> {
-    this.unused = true
+    this.isUnused = true
     return this.release()
   }
 
   serialize(): string {
     this.assertHeld()
-    const { terms, sharedGrant: tenure, id, effectiveToken: usedToken, grantedAtMs } = this.#lease
-    // From now on somebody else may use this id too, so no other claim may hold the lock under it.
-    tenure.disableHandoff()
-    this.#holding.leaseManager.detach(this.#lease)
-    return serializeLock(terms, id, usedToken, this.#holding.clock.now() - grantedAtMs)
+    const { terms, sharedGrant, id, effectiveToken, grantedAtMs } = this.#lease
+    // Another process may use this id from now on, so no other local claim may hold the lock under it.
+    sharedGrant.disableHandoff()
+    this.#services.leaseManager.detach(this.#lease)
+    return serializeLock(terms, id, effectiveToken, this.#services.clock.now() - grantedAtMs)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.releaseUnlessDetached()
   }
 
-  /** @throws LockLostError the lock was lost or released; and the errors of {@link prepareGuardTarget} */
+  /** @throws LockLostError if the lock was lost or released. See also {@link prepareGuardTarget} */
   [GUARDED](): GuardTarget | undefined {
     this.assertNotLost()
     this.guardCount += 1
-    return prepareGuardTarget(this.#lease, this.#holding.store)
+    return prepareGuardTarget(this.#lease, this.#services.store)
   }
 
   /** See {@link waitUntilUnguarded}. */
   waitUntilUnguarded(shouldWait: () => boolean): Promise<boolean> {
-    const { store, clock } = this.#holding
+    const { store, clock } = this.#services
     return waitUntilUnguarded(store.guardRow?.(this.name), clock, shouldWait)
   }
 
-  /** How much of `minHoldMs` is left: nobody else may have the name for so long. */
+  /** The remainder of `minHoldMs`, during which the lock must not be granted again. */
   private get keepMs(): number {
     const { minHoldMs } = this.#lease.terms
-    return minHoldMs === 0 || this.unused ? 0 : Math.max(0, Math.ceil(this.#lease.grantedAtMs + minHoldMs - this.#holding.clock.now()))
+    return minHoldMs === 0 || this.isUnused ? 0 : Math.max(0, Math.ceil(this.#lease.grantedAtMs + minHoldMs - this.#services.clock.now()))
   }
 
-  /** How much time the clock may have missed since the server last confirmed the lease. */
+  /** How much time the clock may have missed since the last renewal. `guard()` reads this by name, also across package copies. */
   private get missedMs(): number {
-    return missedMs(this.#holding.clock, this.#lease.sharedGrant.validFromMs)
+    return missedMs(this.#services.clock, this.#lease.sharedGrant.validFromMs)
   }
 
-  /** Stops renewing the lease, and ignores its end. */
-  private giveUp(): void {
-    this.#holding.leaseManager.untrack(this.#lease)
+  /** Stops renewing the lease, and ignores its expiry. */
+  private markReleased(): void {
+    this.#services.leaseManager.untrack(this.#lease)
     this.#lease.markReleased()
   }
 
   private releaseHeld(nowMs: number): Promise<ReleaseOutcome> {
     const lease = this.#lease
     const { keepMs } = this
-    const { store, clock } = this.#holding
-    const { terms, sharedGrant: tenure } = lease
+    const { store, clock } = this.#services
+    const { terms, sharedGrant } = lease
     const { name } = terms
-    const { id } = tenure
-    this.giveUp()
-    this.#holding.pendingReleases.add(this)
-    tenure.isFinished = true
-    const options = buildReleaseOptions(keepMs, tenure, this.toTell)
+    const { id } = sharedGrant
+    this.markReleased()
+    this.#services.pendingReleases.add(this)
+    sharedGrant.isFinished = true
+    const options = buildReleaseOptions(keepMs, sharedGrant, this.cachedResult)
     const endMs = lease.isDetached ? Number.POSITIVE_INFINITY : lease.deadlineMs
-    const releasing = releaseWithRetry(store, clock, name, id, Math.min(endMs, nowMs + RELEASE_PATIENCE_MS), options, true)
-    this.refuseLateRequest(lease.deadlineMs)
+    const releasing = releaseWithRetry(store, clock, name, id, Math.min(endMs, nowMs + RELEASE_TIMEOUT_MS), options, true)
+    this.cancelInDoubtRequest(lease.deadlineMs)
     return releasing.then(
-      ({ status, isInDoubt: uncertain }) => {
-        this.releaseEnded()
+      ({ status, isInDoubt }) => {
+        this.onReleaseSettled()
         if (status === 'unanswered') inBackground(releaseWithRetry(store, clock, name, id, lease.deadlineMs, options))
-        // Absent, although the lock was certainly ours until now: an earlier attempt released it, and its reply was lost.
-        return this.outcome(
-          status === 'released' || (status === 'absent' && uncertain && clock.now() + this.missedMs < lease.deadlineMs),
+        // If the lock is absent although its lease is certainly still valid, an earlier attempt released it and the reply was lost.
+        return this.finishRelease(
+          status === 'released' || (status === 'absent' && isInDoubt && clock.now() + this.missedMs < lease.deadlineMs),
           status,
         )
       },
       (error) => {
-        this.releaseEnded()
-        // Other data is in the lock's place, so the lock is gone.
-        if (error instanceof StoreFailure && error.kind === 'conflict') return this.outcome(false, 'absent')
+        this.onReleaseSettled()
+        // The lock's key contains other data, so the lock no longer exists.
+        if (error instanceof StoreFailure && error.kind === 'conflict') return this.finishRelease(false, 'absent')
         lease.emit('halocksmith:dropped', {})
         const message = `the lock ${JSON.stringify(name)} could not be released, it ends with its lease: ${describeError(error)}`
         throw new LockUnavailableError(message, { key: name, cause: error })
@@ -349,21 +347,21 @@ export class SingleHeldLock implements ManagedLock {
   }
 
   /**
-   * A request of this claim that was never answered may still reach the server, which must then refuse it. A withdrawal leaves a mark for that, but
-   * only if it finds no lock. So the release is a withdrawal too, and this is the second. Either may have to be repeated, and so come last.
+   * An in-doubt acquire request may still reach the store, which must then reject it. A cancellation leaves a tombstone for that, but only
+   * if it finds no lock. So the release is also a cancellation, and this is a second one. Either may be retried and thus arrive last.
    */
-  private refuseLateRequest(untilMs: number): void {
-    const { store, clock } = this.#holding
-    const { terms, sharedGrant: tenure } = this.#lease
-    if (tenure.inDoubt) inBackground(releaseWithRetry(store, clock, terms.name, tenure.id, untilMs, { withdraw: true }))
+  private cancelInDoubtRequest(untilMs: number): void {
+    const { store, clock } = this.#services
+    const { terms, sharedGrant } = this.#lease
+    if (sharedGrant.inDoubt) inBackground(releaseWithRetry(store, clock, terms.name, sharedGrant.id, untilMs, { withdraw: true }))
   }
 
-  private releaseEnded(): void {
+  private onReleaseSettled(): void {
     this.releasing = undefined
-    this.#holding.pendingReleases.delete(this)
+    this.#services.pendingReleases.delete(this)
   }
 
-  private outcome(released: boolean, status: string): ReleaseOutcome {
+  private finishRelease(released: boolean, status: string): ReleaseOutcome {
     const lease = this.#lease
     lease.emit('halocksmith:released', { released })
     if (released) return { released }
@@ -372,29 +370,29 @@ export class SingleHeldLock implements ManagedLock {
     return { released, reason: 'lost' }
   }
 
-  /** The server may keep the lease for the rest of its safety margin. Releases it there, so that others need not wait; nor does the caller. */
+  /** The store may keep a lost lease for the rest of its safety margin. Releases it in the background, so that waiters are not delayed. */
   private releaseLost(): Promise<ReleaseOutcome> {
-    const { store, clock, leaseManager: keeper } = this.#holding
-    const { terms, sharedGrant: tenure } = this.#lease
-    keeper.untrack(this.#lease)
-    if (!this.lostReleased) {
-      this.lostReleased = true
-      tenure.isFinished = true
-      const untilMs = clock.now() + RELEASE_PATIENCE_MS
-      inBackground(releaseWithRetry(store, clock, terms.name, tenure.id, untilMs, buildReleaseOptions(0, tenure)))
-      this.refuseLateRequest(untilMs)
+    const { store, clock, leaseManager } = this.#services
+    const { terms, sharedGrant } = this.#lease
+    leaseManager.untrack(this.#lease)
+    if (!this.isReleasedAfterLoss) {
+      this.isReleasedAfterLoss = true
+      sharedGrant.isFinished = true
+      const untilMs = clock.now() + RELEASE_TIMEOUT_MS
+      inBackground(releaseWithRetry(store, clock, terms.name, sharedGrant.id, untilMs, buildReleaseOptions(0, sharedGrant)))
+      this.cancelInDoubtRequest(untilMs)
     }
     return Promise.resolve({ released: false, reason: 'lost' })
   }
 
-  /** Does not throw if the lock may have been lost: then the server has to say. */
+  /** Unlike `assertHeld`, does not throw if the lock only may have been lost: the store decides in that case. */
   private assertNotLost(): void {
     const { state } = this.#lease
     if (state === 'lost' || state === 'released') throw this.#lease.lossError ?? createNotHeldError(this.name, this.state)
   }
 }
 
-/** Nobody waits for the task. If it fails, the lease ends by itself. */
+/** Ignores the failure of a release that nothing awaits: the lease then expires by itself. */
 function inBackground(task: Promise<unknown>): void {
   task.catch(() => undefined)
 }

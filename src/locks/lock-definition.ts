@@ -1,6 +1,6 @@
 /**
- * What mutex, semaphore and read-write lock have in common. Each is a *recipe*: it describes a lock, and holds nothing itself. They differ
- * only in the shape of their claims.
+ * The common implementation of mutexes, semaphores and read-write locks. Each is a lock definition: a name with default options, which
+ * holds nothing until it is acquired. They differ only in their `LockMode`.
  */
 
 import { checkObject, readOption } from '../checks.js'
@@ -9,59 +9,63 @@ import type { AcquireOptions } from '../options/acquire.js'
 import type { HeldLock } from './held-lock.js'
 import type { SkippedResult } from './lock-info.js'
 
-/** What a claim wants of a name. */
+/** The kind of access that a claim requests. */
 export interface LockMode {
-  /** `exclusive`: the name to itself. `counted`: some of its permits. */
+  /** `exclusive` for sole access, `counted` for some of the lock's permits. */
   readonly mode: 'exclusive' | 'counted'
-  /** How many permits; 1 if exclusive. */
+  /** The number of permits; 1 if exclusive. */
   readonly permits: number
-  /** How many permits there are in all; 0: no limit, as for readers and exclusive claims. */
+  /** The total number of permits. 0 means no limit, as for readers and exclusive claims. */
   readonly limit: number
-  /** For `once`: takes the outcome of somebody else's section instead of the lock, if there is one. Absent: false. */
+  /** For `once`: accept another caller's cached result, if there is one, instead of the lock. Default: false. */
   readonly acceptCachedResult?: boolean
-  /**
-   * Keeps the order of arrival between processes: the claim has a place of its own in the server's queue, and the lock is not handed off inside the
-   * process. Absent: false.
-   */
+  /** Preserves arrival order across processes: the claim gets its own queue slot, and local handoff is disabled. Default: false. */
   readonly strictOrder?: boolean
-  /** Takes the lock from its holder, and goes before all waiters. Absent: false. */
+  /** Takes the lock from its holder, ahead of all waiters. Default: false. */
   readonly steal?: boolean
 }
 
-/** A function that runs while a lock is held. It gets the lock, whose `signal` says when to stop. Send its `fencingToken` along with each write. */
+/** A callback that runs while a lock is held. Stop when `lock.signal` aborts, and send `lock.fencingToken` with each write. */
 export type CriticalSection<T> = (lock: HeldLock) => T | Promise<T>
 
-/** The result of `tryUsing` and `tryOnce`: that of the function, or that it was skipped. */
+/** The result of `tryUsing` and `tryOnce`: the callback's value, or `ran: false` if it was skipped. */
 export type TryResult<T> = { ran: true; value: T } | SkippedResult
 
-/** A lock that can be acquired in several ways. Making one sends nothing, so a program can make as many with the same name as it likes. */
+/** A named lock with default options. Creating one does not contact the store, and any number of them can share a name. */
 export interface LockDefinition<Options extends AcquireOptions = AcquireOptions> {
-  /** The name that it locks. */
+  /** The lock name. */
   readonly name: string
-  /** Waits until the lock is granted. The errors are those of {@link Locksmith.acquire}. */
+  /**
+   * Waits for the lock and resolves to a handle, which the caller must release.
+   * @throws LockTimeoutError if the lock is still busy after `waitMs`. See {@link Locksmith.acquire} for the other errors
+   * @example await using lock = await locksmith.mutex('report').acquire({ waitMs: 5_000 })
+   */
   acquire(this: void, options?: Options): Promise<HeldLock>
-  /** Makes one attempt. Resolves to null if somebody else holds the lock. */
+  /** Acquires the lock without waiting. Resolves to null if it is busy. */
   tryAcquire(this: void, options?: Options): Promise<HeldLock | null>
-  /** Waits for the lock, holds it while `fn` runs, and resolves to the result of `fn`. See {@link Locksmith.using}. */
+  /**
+   * Acquires the lock, runs `fn`, then releases the lock, even if `fn` throws. Resolves to the result of `fn`. See {@link Locksmith.using}.
+   * @example await locksmith.semaphore('api', 5).using(({ signal }) => fetch('https://example.com', { signal }))
+   */
   using<T>(this: void, fn: CriticalSection<T>): Promise<T>
-  /** The same with options for this one acquire. They take precedence over those that the lock was made with. */
+  /** Acquires the lock, runs `fn`, then releases the lock, even if `fn` throws. `options` override the lock's defaults for this call. */
   using<T>(this: void, options: Options, fn: CriticalSection<T>): Promise<T>
-  /** Runs `fn` if the lock is free at this moment, and skips it otherwise. See {@link Locksmith.tryUsing}. */
+  /** Runs `fn` under the lock if it is free, and skips `fn` otherwise. See {@link Locksmith.tryUsing}. */
   tryUsing<T>(this: void, fn: CriticalSection<T>): Promise<TryResult<T>>
-  /** The same with options for this one acquire. */
+  /** Runs `fn` under the lock if it is free, and skips `fn` otherwise. `options` override the lock's defaults for this call. */
   tryUsing<T>(this: void, options: Options, fn: CriticalSection<T>): Promise<TryResult<T>>
 }
 
-/** How recipes reach the claims of their locksmith. */
+/** The locksmith operations that lock definitions delegate to. */
 export interface ClaimRunner {
-  /** As {@link Locksmith.acquire}, for any shape of claim. */
-  acquire(names: string | readonly string[], shape: LockMode, options: AcquireOptions | undefined, isTry?: false): Promise<HeldLock>
-  /** As {@link Locksmith.tryAcquire}. */
-  acquire(names: string | readonly string[], shape: LockMode, options: AcquireOptions | undefined, isTry: true): Promise<HeldLock | null>
-  /** Runs `fn` under the lock, as {@link Locksmith.using} and, if `isTry`, {@link Locksmith.tryUsing}. */
+  /** Like {@link Locksmith.acquire}, for any lock mode. */
+  acquire(names: string | readonly string[], mode: LockMode, options: AcquireOptions | undefined, isTry?: false): Promise<HeldLock>
+  /** Like {@link Locksmith.tryAcquire}, for any lock mode. */
+  acquire(names: string | readonly string[], mode: LockMode, options: AcquireOptions | undefined, isTry: true): Promise<HeldLock | null>
+  /** Runs `fn` under the lock, like {@link Locksmith.using}, or like {@link Locksmith.tryUsing} if `isTry`. */
   run<T>(
     names: string | readonly string[],
-    shape: LockMode,
+    mode: LockMode,
     options: AcquireOptions | undefined,
     fn: CriticalSection<T>,
     isTry?: boolean,
@@ -69,9 +73,9 @@ export interface ClaimRunner {
 }
 
 /**
- * Reads the arguments of `using(fn)` and `using(options, fn)`.
+ * Parses the arguments of `using(fn)` and `using(options, fn)`.
  *
- * @throws LockOptionError the function comes first: the options behind it would be ignored
+ * @throws LockOptionError if options follow the callback, where they would be ignored
  */
 export function parseSectionArgs<Options, T>(
   first: Options | CriticalSection<T>,
@@ -83,25 +87,23 @@ export function parseSectionArgs<Options, T>(
 }
 
 /**
- * Makes a recipe.
- *
- * @param defaults options for all calls; each call may override them
- * @param claim makes the shape and the options of a claim from the merged options
+ * @param defaults options for all calls, which each call may override
+ * @param toClaim derives the lock mode and the acquire options from the merged options
  */
 export function createLockDefinition<Options extends AcquireOptions>(
   runner: ClaimRunner,
   name: string,
   defaults: AcquireOptions | undefined,
-  claim: (options: Options | undefined) => [LockMode, AcquireOptions | undefined],
+  toClaim: (options: Options | undefined) => [LockMode, AcquireOptions | undefined],
 ): LockDefinition<Options> {
   const merge = (options: Options | undefined): [LockMode, AcquireOptions | undefined] =>
     readOption('options', options, () => {
       if (defaults !== undefined) checkObject('options', defaults)
-      if (options === undefined) return claim(defaults as Options | undefined)
+      if (options === undefined) return toClaim(defaults as Options | undefined)
       checkObject('options', options)
-      return claim(defaults === undefined ? options : { ...defaults, ...options })
+      return toClaim(defaults === undefined ? options : { ...defaults, ...options })
     })
-  // These are async, so that wrong options reject, as all other failures do.
+  // These are async, so that invalid options reject like all other failures.
   return Object.freeze({
     name,
     acquire: async (options?: Options) => runner.acquire(name, ...merge(options)),

@@ -1,73 +1,70 @@
 /**
- * What `query` shows of holders and waiters, and the text about a claimant that the server keeps with each claim. Anybody may have written
- * such a text, so it is checked.
+ * The `LockInfo` entries that `query` returns, and the claim info they are built from: a JSON string about the caller that the store keeps
+ * with each claim. Any client of the store may have written that string, so it is validated when parsed.
  */
 
 import type { ClaimRecord, HolderRecord, WaiterRecord } from '../store/store.js'
 import { getClientId } from '../util/claim-id.js'
 
-/**
- * One holder of a lock, or one waiter for it, as {@link Locksmith.query} lists them. A lock that was released before its `minHoldMs` was over is
- * still listed as held until then.
- */
+/** A holder or waiter, as listed by {@link Locksmith.query}. A released lock is still listed as held until its `minHoldMs` has elapsed. */
 export interface LockInfo {
-  /** The lock's name, without the locksmith's prefix. */
+  /** The lock name, without the `prefix` of the `Locksmith`. */
   name: string
-  /** `exclusive`: a mutex, or the writer of a read-write lock. `shared`: permits of a semaphore, or a reader. */
+  /** `exclusive` for a mutex or write lock, `shared` for a semaphore or read lock. */
   mode: 'exclusive' | 'shared'
-  /** How many permits it holds, or waits for. Always 1, except for a semaphore. */
+  /** The number of permits held or requested. Always 1, except for a semaphore. */
   permits: number
-  /** How many permits the name has in all: 1 if `exclusive`, the limit of a semaphore, null for readers, who have no limit. */
+  /** The lock's total number of permits: 1 if `exclusive`, the limit for a semaphore, and null (unlimited) for readers. */
   limit: number | null
-  /** Identifies the locksmith that made the claim: the same for all of its claims. Not a secret: nothing can be done with it. */
+  /** Identifies the `Locksmith` instance that requested the lock. It is not a secret and gives no control over locks. */
   clientId: string
-  /** The `name` option of that locksmith. Absent if it has none. */
+  /** The `name` option of the `Locksmith` that requested the lock, if set. */
   label?: string
-  /** The name of the machine on which its process runs. Absent only if the entry in Redis can't be read. */
+  /** The host name of the requesting process. Absent only if the store's entry is unreadable. */
   host?: string
-  /** The id of its process on that machine. Absent only if the entry in Redis can't be read. */
+  /** The id of the requesting process. Absent only if the store's entry is unreadable. */
   pid?: number
-  /** The `metadata` option of the acquire. Absent if it had none. */
+  /** The `metadata` option of the lock request, if set. */
   metadata?: Record<string, string>
   /** The holder's fencing token. Absent for a waiter. */
   fencingToken?: number
   /** How long the lock has been held, in ms. Absent for a waiter. */
   heldMs?: number
-  /** How long the lease still lasts if it is not renewed, in ms. Absent for a waiter. */
+  /** The time until the lease expires unless it is renewed, in ms. Absent for a waiter. */
   expiresInMs?: number
-  /** How long the claim has waited, in ms. Absent for a holder. */
+  /** How long the request has been waiting, in ms. Absent for a holder. */
   waitingMs?: number
-  /** The place in the queue: 1 is next. Absent for a holder. */
+  /** The position in the queue, starting at 1. Absent for a holder. */
   position?: number
-  /** The `priority` option of the acquire: higher goes first. Absent for a holder. */
+  /** The `priority` option of the lock request. Higher priorities are served first. Absent for a holder. */
   priority?: number
-  /** How many claims of its process wait at this place, if there are more than this one. Absent for a holder. */
+  /** The number of lock requests from the same process that share this queue position, if more than one. Absent for a holder. */
   claims?: number
 }
 
 declare module '../errors.js' {
   interface LockTimeoutError {
-    /** Who had the lock when the wait was over. Empty if the server did not answer, or the lock had just been released. */
+    /** The lock's holders when the wait timed out. Empty if the store did not respond, or the lock had just been released. */
     readonly holders: readonly LockInfo[]
   }
   interface LockDeadlockError {
     /**
-     * The locks of the circle with their holders. The first is the lock that was waited for; the holder of each waits for the next one; the
-     * last is held by the section that the claim was made in.
+     * The locks in the deadlock cycle, with their holders. The first is the requested lock, the holder of each lock waits for the next one,
+     * and the last is held by the callback that made the request.
      */
     readonly cycle: readonly LockInfo[]
   }
 }
 
-/** The result of `tryUsing` and `tryOnce` when the function was skipped. */
+/** The result of `tryUsing` and `tryOnce` when the callback was skipped. */
 export interface SkippedResult {
-  /** The function did not run. */
+  /** The callback did not run. */
   ran: false
-  /** There is no result. */
+  /** A skipped callback has no result. */
   value?: undefined
   /**
-   * Who has the lock. Empty if it has just been released, or the server did not answer. Not enumerable, so that results can be compared, and sent to
-   * browsers without it.
+   * The lock's current holders. Empty if the lock has just been released, or the store did not respond. Not enumerable, so that results can
+   * be compared, and sent to browsers without exposing it.
    */
   holders?: readonly LockInfo[]
 }
@@ -76,63 +73,59 @@ export function createSkippedResult(holders: readonly LockInfo[]): SkippedResult
   return Object.defineProperty({ ran: false }, 'holders', { value: holders }) as SkippedResult
 }
 
-/** What each claim says about its locksmith. */
+/** Identifies the locksmith in the info of each claim. */
 export interface ClientIdentity {
   /** The locksmith's `name` option. */
   readonly label: string | undefined
-  /** The name of this machine. */
   readonly host: string
-  /** The id of this process. */
   readonly pid: number
 }
 
 /**
- * The text about a claimant: `[host, pid, label, metadata]` as JSON, without missing parts at its end. It is short, because Redis needs half the
- * memory for texts of up to 63 bytes.
+ * Encodes the claim info as the JSON array `[host, pid, label, metadata]`, omitting missing trailing elements. It is compact because Redis
+ * needs half the memory for strings of up to 63 bytes.
  */
 export function encodeClaimInfo({ host, pid, label }: ClientIdentity, metadata?: Readonly<Record<string, string>>): string {
   if (metadata !== undefined) return JSON.stringify([host, pid, label ?? null, metadata])
   return JSON.stringify(label === undefined ? [host, pid] : [host, pid, label])
 }
 
-/** What a claim tells about itself when it has waited for a while inside a section. Deadlocks are found by it. */
+/** Added to the info of a claim that has waited for a while inside a critical section. Used for deadlock detection. */
 export interface NestedWait {
-  /** When the wait began, in ms since 1970. */
+  /** When the wait began, in ms since the Unix epoch. */
   readonly sinceMs: number
-  /** The locks that the sections around the claim hold, with their ids as {@link shownId} shortens them. */
+  /** The locks held by the enclosing critical sections, with their ids as returned by `toPublicId`. */
   readonly heldLocks: readonly { readonly name: string; readonly id: string }[]
 }
 
-/** Appends it to a claimant's text. Older versions ignore it. */
-export function appendNestedWait(info: string, { sinceMs, heldLocks: holds }: NestedWait): string {
+/** Appends a nested wait to the claim info. Older versions ignore it. */
+export function appendNestedWait(info: string, { sinceMs, heldLocks }: NestedWait): string {
   const [host, pid, label = null, metadata = null] = JSON.parse(info)
-  return JSON.stringify([host, pid, label, metadata, [sinceMs, ...holds.flatMap(({ name, id }) => [name, id])]])
+  return JSON.stringify([host, pid, label, metadata, [sinceMs, ...heldLocks.flatMap(({ name, id }) => [name, id])]])
 }
 
-/** Appends how many claims wait at one place in the queue. */
+/** Appends the number of claims that share a queue slot. */
 export function appendClaimCount(info: string, claims: number): string {
   const [host, pid, label = null, metadata = null, wait = null] = JSON.parse(info)
   return JSON.stringify([host, pid, label, metadata, wait, claims])
 }
 
 export function parseNestedWait(info: string): NestedWait | undefined {
-  const wait = partsOf(info)[4]
+  const wait = parseInfoFields(info)[4]
   if (!Array.isArray(wait)) return undefined
-  const [sinceMs, ...texts] = wait as unknown[]
-  if (typeof sinceMs !== 'number' || !texts.every((text) => typeof text === 'string')) return undefined
-  return { sinceMs, heldLocks: texts.flatMap((name, i) => (i % 2 === 0 ? [{ name, id: texts[i + 1] ?? '' }] : [])) }
+  const [sinceMs, ...fields] = wait as unknown[]
+  if (typeof sinceMs !== 'number' || !fields.every((field) => typeof field === 'string')) return undefined
+  return { sinceMs, heldLocks: fields.flatMap((name, i) => (i % 2 === 0 ? [{ name, id: fields[i + 1] ?? '' }] : [])) }
 }
 
-/** What `query` shows of a holder. */
 export function toHolderInfo(record: HolderRecord): LockInfo {
-  return { ...common(record), fencingToken: record.fencingToken, heldMs: record.ageMs, expiresInMs: record.expiresInMs }
+  return { ...toCommonInfo(record), fencingToken: record.fencingToken, heldMs: record.ageMs, expiresInMs: record.expiresInMs }
 }
 
-/** What `query` shows of a waiter. */
 export function toWaiterInfo(record: WaiterRecord): LockInfo {
-  const claims = partsOf(record.info)[5]
+  const claims = parseInfoFields(record.info)[5]
   return {
-    ...common(record),
+    ...toCommonInfo(record),
     waitingMs: record.ageMs,
     position: record.position,
     priority: record.priority,
@@ -140,7 +133,7 @@ export function toWaiterInfo(record: WaiterRecord): LockInfo {
   }
 }
 
-function common(record: ClaimRecord): LockInfo {
+function toCommonInfo(record: ClaimRecord): LockInfo {
   const exclusive = record.mode === 'exclusive'
   return {
     name: record.name,
@@ -152,7 +145,7 @@ function common(record: ClaimRecord): LockInfo {
   }
 }
 
-function partsOf(info: string): unknown[] {
+function parseInfoFields(info: string): unknown[] {
   try {
     const parsed: unknown = JSON.parse(info)
     return Array.isArray(parsed) ? parsed : []
@@ -162,17 +155,17 @@ function partsOf(info: string): unknown[] {
 }
 
 function parseInfo(info: string): Pick<LockInfo, 'label' | 'host' | 'pid' | 'metadata'> {
-  const [host, pid, label, metadata] = partsOf(info)
+  const [host, pid, label, metadata] = parseInfoFields(info)
   return {
     ...(typeof label === 'string' && { label }),
     ...(typeof host === 'string' && { host }),
     ...(typeof pid === 'number' && { pid }),
-    ...(isTexts(metadata) && { metadata }),
+    ...(isStringRecord(metadata) && { metadata }),
   }
 }
 
-function isTexts(value: unknown): value is Record<string, string> {
+function isStringRecord(value: unknown): value is Record<string, string> {
   return (
-    typeof value === 'object' && value !== null && !Array.isArray(value) && Object.values(value).every((text) => typeof text === 'string')
+    typeof value === 'object' && value !== null && !Array.isArray(value) && Object.values(value).every((field) => typeof field === 'string')
   )
 }

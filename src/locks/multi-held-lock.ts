@@ -1,14 +1,11 @@
-/**
- * Several locks that are held as one. All processes acquire them in the same order, so that two claims on overlapping names can't block
- * each other.
- */
+/** Several locks held as one. All processes acquire them in the same order, so that claims on overlapping names cannot deadlock. */
 
 import type { LeaseState } from '../lease/lease.js'
 import { AbortController } from '../util/time/native-timers.js'
 import type { ManagedLock, ReleaseOutcome } from './held-lock.js'
 import { mergeSerializedLocks } from './serialization.js'
 
-/** The order in which several names are acquired: by code units, without duplicates. */
+/** Returns the names in acquisition order: sorted by UTF-16 code units, without duplicates. */
 export function acquisitionOrder(names: readonly string[]): string[] {
   return [...new Set(names)].sort()
 }
@@ -19,7 +16,7 @@ export class MultiHeldLock implements ManagedLock {
 
   constructor(readonly locks: readonly ManagedLock[]) {
     this.names = Object.freeze(locks.map((lock) => lock.name))
-    // Not AbortSignal.any(): Node 20 never collects a combined signal that somebody listens to.
+    // Not AbortSignal.any(): Node.js 20 never garbage collects a composite signal that has a listener.
     const controller = new AbortController()
     this.signal = controller.signal
     for (const { signal } of locks) {
@@ -34,12 +31,12 @@ export class MultiHeldLock implements ManagedLock {
     return this.names.join(', ')
   }
 
-  /** The largest token of the locks. So it is larger than that of every earlier claim on the same names. */
+  /** The largest token of the locks, which is larger than that of every earlier claim on the same names. */
   get fencingToken(): number {
     return Math.max(...this.locks.map((lock) => lock.fencingToken))
   }
 
-  /** The worst state of the locks: if one is lost, the whole is. */
+  /** The worst state of the locks: if one is lost, all count as lost. */
   get state(): LeaseState {
     const states = this.locks.map((lock) => lock.state)
     for (const worst of ['lost', 'released', 'unknown'] as const) if (states.includes(worst)) return worst
@@ -62,19 +59,19 @@ export class MultiHeldLock implements ManagedLock {
     for (const lock of this.locks) await lock.downgrade()
   }
 
-  /** Releases all, the last acquired first. `released` is true only if each of them was released. */
+  /** Releases the locks in reverse order. `released` is true only if every one of them was released. */
   release(): Promise<ReleaseOutcome> {
-    return this.endEach((lock) => lock.release())
+    return this.releaseEach((lock) => lock.release())
   }
 
   releaseUnlessDetached(): Promise<ReleaseOutcome> {
-    return this.endEach((lock) => lock.releaseUnlessDetached())
+    return this.releaseEach((lock) => lock.releaseUnlessDetached())
   }
 
-  private async endEach(end: (lock: ManagedLock) => Promise<ReleaseOutcome>): Promise<ReleaseOutcome> {
-    const settled = await Promise.allSettled(this.locks.toReversed().map(end))
-    for (const one of settled) if (one.status === 'rejected') throw one.reason
-    const outcomes = settled.map((one) => (one as PromiseFulfilledResult<ReleaseOutcome>).value)
+  private async releaseEach(release: (lock: ManagedLock) => Promise<ReleaseOutcome>): Promise<ReleaseOutcome> {
+    const settled = await Promise.allSettled(this.locks.toReversed().map(release))
+    for (const result of settled) if (result.status === 'rejected') throw result.reason
+    const outcomes = settled.map((result) => (result as PromiseFulfilledResult<ReleaseOutcome>).value)
     return outcomes.find((outcome) => outcome.reason === 'lost') ?? outcomes.find((outcome) => !outcome.released) ?? { released: true }
   }
 

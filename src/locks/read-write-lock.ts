@@ -1,23 +1,22 @@
-/** Many readers or one writer. */
+/** The read-write lock: two lock definitions on one name, one shared and one exclusive. */
 
 import type { AcquireOptions } from '../options/acquire.js'
 import { type ClaimRunner, createLockDefinition, type LockMode } from './lock-definition.js'
 import { createMutex, type Mutex } from './mutex.js'
 
-/** A reader: one permit, of which there is no limit. */
+/** The mode of a reader: one permit out of an unlimited number. */
 export const READER: LockMode = Object.freeze({ mode: 'counted', permits: 1, limit: 0 })
 
-/** A lock with many readers or one writer at a time. First come, first served: readers who come after a waiting writer wait behind it. */
+/** A lock held by many readers or one writer. Requests are served in order: readers that arrive after a waiting writer wait behind it. */
 export interface ReadWriteLock {
-  /** The name that it locks. */
+  /** The lock name. */
   readonly name: string
-  /** The readers' side: held by any number of readers at a time, while nobody writes. */
+  /** The read lock. Any number of readers can hold it while there is no writer. */
   readonly read: Mutex
-  /** The writer's side: held by one writer at a time, while nobody reads. */
+  /** The write lock. One writer can hold it while there are no readers. */
   readonly write: Mutex
 }
 
-/** A pair of recipes on one name: readers have no limit, writers are exclusive. */
 export function createReadWriteLock(runner: ClaimRunner, name: string, defaults?: AcquireOptions): ReadWriteLock {
   const read = createLockDefinition<AcquireOptions>(runner, name, defaults, (options) => [READER, options])
   return Object.freeze({ name, read, write: createMutex(runner, name, defaults) })

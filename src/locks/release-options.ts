@@ -1,15 +1,19 @@
-/** What the store is told with a release, besides the name and the id. */
+/** Builds the options of a store's `release` call. */
 
 import type { SharedGrant } from '../lease/shared-grant.js'
 import type { CachedResult, ReleaseOptions } from '../store/store.js'
 
-/** @returns undefined: nothing else, as with most releases, which need no object then */
+/** Returns undefined if no option applies, which saves an allocation for most releases. */
 export function buildReleaseOptions(
   keepMs: number,
-  { hasUnreportedToken: hasLaterToken, lastToken, inDoubt: stray }: SharedGrant,
+  { hasUnreportedToken, lastToken, inDoubt }: SharedGrant,
   outcome?: CachedResult,
 ): ReleaseOptions | undefined {
-  if (keepMs === 0 && !hasLaterToken && !stray && outcome === undefined) return undefined
-  const options = { ...(keepMs > 0 && { keepMs }), ...(hasLaterToken && { fencingToken: lastToken }), ...(stray && { withdraw: true }) }
+  if (keepMs === 0 && !hasUnreportedToken && !inDoubt && outcome === undefined) return undefined
+  const options = {
+    ...(keepMs > 0 && { keepMs }),
+    ...(hasUnreportedToken && { fencingToken: lastToken }),
+    ...(inDoubt && { withdraw: true }),
+  }
   return outcome === undefined ? options : { ...options, outcome }
 }

@@ -1,26 +1,29 @@
-/** Several holders at a time, within a limit. */
+/** The semaphore: a lock with a limited number of concurrent holders. */
 
 import { type AcquireOptions, checkLimit, checkPermits } from '../options/acquire.js'
 import { type ClaimRunner, createLockDefinition, type LockDefinition } from './lock-definition.js'
 
-/** Options of one acquire of a semaphore. */
+/** Options for acquiring a semaphore. */
 export interface SemaphoreOptions extends AcquireOptions {
-  /** How many permits to take at once, from 1 to the semaphore's limit. Default 1. */
+  /**
+   * The number of permits to acquire, from 1 to the semaphore's limit.
+   * @default 1
+   */
   permits?: number | undefined
 }
 
-/** A lock with several holders at a time, which have at most `limit` permits in all. */
+/** A lock with several concurrent holders, which together hold at most `limit` permits. */
 export interface Semaphore extends LockDefinition<SemaphoreOptions> {
-  /** How many permits there are, in all processes together. */
+  /** The total number of permits, across all processes. */
   readonly limit: number
 }
 
-/** @throws LockOptionError the limit is not a whole number from 1 up */
+/** @throws LockOptionError if the limit is not a positive integer */
 export function createSemaphore(runner: ClaimRunner, name: string, limit: number, defaults?: AcquireOptions): Semaphore {
   checkLimit(limit)
-  const recipe = createLockDefinition<SemaphoreOptions>(runner, name, defaults, (options) => {
+  const definition = createLockDefinition<SemaphoreOptions>(runner, name, defaults, (options) => {
     const { permits = 1, ...rest } = options ?? {}
     return [{ mode: 'counted', permits: checkPermits(permits, limit), limit }, rest]
   })
-  return Object.freeze({ ...recipe, limit })
+  return Object.freeze({ ...definition, limit })
 }

@@ -1,4 +1,4 @@
-/** The text form of held locks, with which another process takes them over. */
+/** The JSON format of `lock.serialize()`, which `restore()` parses to take over a lock in another process. */
 
 import { checkInteger, MAX_DURATION_MS } from '../checks.js'
 import { LockOptionError, REDACTED } from '../errors.js'
@@ -9,16 +9,16 @@ import { checkName } from '../options/names.js'
 export interface SerializedLock extends Pick<LeaseTerms, 'name' | 'ttlMs' | 'autoExtend' | 'minReplicas'> {
   readonly id: string
   readonly fencingToken: number
-  /** How much of `maxHoldMs` was left. Absent: there is no limit. */
+  /** The remainder of `maxHoldMs`. Absent if there is no limit. */
   readonly maxHoldMs?: number
-  /** How much of `minHoldMs` was left. Absent: nothing. */
+  /** The remainder of `minHoldMs`. Absent if it has elapsed. */
   readonly minHoldMs?: number
 }
 
-/** To be raised when older versions of this library can't read the text any more. */
+/** Increment this when older versions of the library can no longer read the format. */
 const VERSION = 1
 
-/** @param heldMs for how long the lock has been held. The text says how much time is left, because the clocks of two processes can't be compared */
+/** @param heldMs how long the lock has been held. Limits are stored as remaining durations, because clocks differ between processes */
 export function serializeLock(terms: LeaseTerms, id: string, fencingToken: number, heldMs: number): string {
   const { name, ttlMs, autoExtend, minReplicas = 0, maxHoldMs, minHoldMs } = terms
   const limits = {
@@ -30,28 +30,28 @@ export function serializeLock(terms: LeaseTerms, id: string, fencingToken: numbe
   return JSON.stringify({ version: VERSION, locks: [lock] })
 }
 
-/** Several serialized locks as one text. */
-export function mergeSerializedLocks(texts: readonly string[]): string {
-  return JSON.stringify({ version: VERSION, locks: texts.flatMap(parseSerializedLocks) })
+/** Combines several serialized locks into one string. */
+export function mergeSerializedLocks(serializedLocks: readonly string[]): string {
+  return JSON.stringify({ version: VERSION, locks: serializedLocks.flatMap(parseSerializedLocks) })
 }
 
-/** @throws LockOptionError the text is not from `serialize()` */
-export function parseSerializedLocks(text: unknown): SerializedLock[] {
-  // Whoever has the text can use the lock, so errors don't show it.
-  const refuse = (reason: string) => new LockOptionError('serialized', typeof text === 'string' ? REDACTED : text, reason)
-  if (typeof text !== 'string') throw refuse('must be the text that serialize() returned')
+/** @throws LockOptionError if the value did not come from `serialize()` */
+export function parseSerializedLocks(serialized: unknown): SerializedLock[] {
+  // The string gives full control of the lock, so errors must not include it.
+  const createError = (reason: string) => new LockOptionError('serialized', typeof serialized === 'string' ? REDACTED : serialized, reason)
+  if (typeof serialized !== 'string') throw createError('must be the text that serialize() returned')
   let parsed: { version?: unknown; locks?: unknown }
   try {
-    parsed = JSON.parse(text) ?? {}
+    parsed = JSON.parse(serialized) ?? {}
   } catch {
-    throw refuse('must be the text that serialize() returned: it is not JSON')
+    throw createError('must be the text that serialize() returned: it is not JSON')
   }
-  if (parsed.version !== VERSION) throw refuse(`must be of version ${VERSION}`)
-  if (!Array.isArray(parsed.locks) || parsed.locks.length === 0) throw refuse('must hold at least one lock')
+  if (parsed.version !== VERSION) throw createError(`must be of version ${VERSION}`)
+  if (!Array.isArray(parsed.locks) || parsed.locks.length === 0) throw createError('must hold at least one lock')
   return parsed.locks.map((lock: Record<string, unknown>) => {
     const { name, id, ttlMs, autoExtend, fencingToken, minReplicas, maxHoldMs, minHoldMs } = lock ?? {}
-    if (typeof id !== 'string' || !/^[\w-]{22}\.[0-9a-z]{1,16}$/.test(id)) throw refuse('must have the id of each lock')
-    if (typeof autoExtend !== 'boolean' || !Number.isSafeInteger(fencingToken)) throw refuse('must be complete')
+    if (typeof id !== 'string' || !/^[\w-]{22}\.[0-9a-z]{1,16}$/.test(id)) throw createError('must have the id of each lock')
+    if (typeof autoExtend !== 'boolean' || !Number.isSafeInteger(fencingToken)) throw createError('must be complete')
     return {
       name: checkName(name),
       id,

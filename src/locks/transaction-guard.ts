@@ -1,4 +1,4 @@
-/** For `guard()` of `halocksmith/fence`: says which row of the database tells whether a lock is still held. */
+/** The lock's side of `guard()` in `halocksmith/fence`: identifies the database row that shows whether a lock is still held. */
 
 import { LockOptionError } from '../errors.js'
 import type { Lease } from '../lease/lease.js'
@@ -8,36 +8,36 @@ import { sleep } from '../util/async/timeout.js'
 import { createKeepAliveToggle } from '../util/process/keep-alive.js'
 import type { Clock } from '../util/time/clock.js'
 
-/** How often to check whether a guarded transaction has ended. */
+/** How often to check whether a guarded transaction has finished. */
 const POLL_MS = 20
-/** How long a downgrade waits for that. */
+/** How long a downgrade waits for a guarded transaction. */
 const DOWNGRADE_WAIT_MS = 5_000
 
 /**
- * The method of a lock that says it. All copies of this library share this symbol, because a program may have the lock from one of them and `guard()`
- * from another.
+ * The key of the lock method that returns its {@link GuardTarget}. A registered symbol, because the lock and `guard()` may come from
+ * different copies of this package.
  */
 export const GUARDED = Symbol.for('halocksmith.guarded')
 
-/** The lock is still held while the row's number is not larger than the token. */
+/** The lock is still held while the row's `number` column is not larger than the token. */
 export interface GuardTarget extends GuardRow {
   /**
-   * The token that the database granted. A lock on several names has a larger one, and so has a lock after a local handoff; the token of a
-   * later holder could lie between the two.
+   * The token that the database granted. The holder's own token is larger after a local handoff or for a lock on several names, and the
+   * token of a later holder could lie between the two.
    */
   readonly fencingToken: number
-  /** Tells `guard()` that this lock has disabled its local handoff. Locks of earlier versions do not. */
+  /** Signals to `guard()` that this lock has disabled local handoff, which locks of earlier versions do not. */
   readonly isSealed: true
 }
 
 /**
- * Disables the local handoff, because only the database knows when the transaction ends.
+ * Disables local handoff, because only the database knows when the transaction finishes.
  *
- * @returns undefined: the store has no such row
- * @throws LockOptionError the lock is a semaphore with a limit above 1
+ * @returns undefined if the store has no guard row
+ * @throws LockOptionError if the lock is a semaphore with a limit above 1
  */
-export function prepareGuardTarget({ sharedGrant: tenure, terms }: Lease, store: LockStore): GuardTarget | undefined {
-  const { mode, limit } = tenure.request
+export function prepareGuardTarget({ sharedGrant, terms }: Lease, store: LockStore): GuardTarget | undefined {
+  const { mode, limit } = sharedGrant.request
   if (mode === 'counted' && limit > 1) {
     throw new LockOptionError(
       'lock',
@@ -50,16 +50,16 @@ export function prepareGuardTarget({ sharedGrant: tenure, terms }: Lease, store:
   }
   const row = store.guardRow?.(terms.name)
   if (row === undefined) return undefined
-  tenure.disableHandoff()
-  return { table: row.table, key: row.key, fencingToken: tenure.firstToken, isSealed: true }
+  sharedGrant.disableHandoff()
+  return { table: row.table, key: row.key, fencingToken: sharedGrant.firstToken, isSealed: true }
 }
 
 /**
- * Waits until no transaction guards the name. The database checks this by itself only when it grants the name to a new holder.
+ * Waits until no transaction guards the lock. The database enforces this itself only when it grants the lock to a new holder.
  *
  * @param shouldWait called after each check that found a transaction
- * @returns false: a transaction still guards the name
- * @throws StoreFailure the database did not answer
+ * @returns false if a transaction still guards the lock
+ * @throws StoreFailure if the database did not respond
  */
 export async function waitUntilUnguarded(row: LockableRow | undefined, clock: Clock, shouldWait: () => boolean): Promise<boolean> {
   const keepAlive = createKeepAliveToggle()
@@ -75,7 +75,7 @@ export async function waitUntilUnguarded(row: LockableRow | undefined, clock: Cl
   }
 }
 
-/** For a downgrade: readers must not enter before the writer's commit. @throws StoreFailure the transaction stays open */
+/** For a downgrade: readers must not be admitted before the writer commits. @throws StoreFailure if the transaction stays open */
 export async function waitForWriterCommit(row: LockableRow, clock: Clock): Promise<void> {
   const untilMs = clock.now() + DOWNGRADE_WAIT_MS
   if (await waitUntilUnguarded(row, clock, () => clock.now() < untilMs)) return

@@ -21,7 +21,7 @@ export function createSharedGrant(nowMs: number, overrides: SharedGrantOverrides
     inDoubt = false,
     info = '',
   } = overrides
-  const { fencingToken = 7, validUntilMs = nowMs + ttlMs, othersWait, allowsHandoff: canHandOn } = overrides
-  const grant = { fencingToken, validUntilMs, othersWait, allowsHandoff: canHandOn }
+  const { fencingToken = 7, validUntilMs = nowMs + ttlMs, othersWait, allowsHandoff } = overrides
+  const grant = { fencingToken, validUntilMs, othersWait, allowsHandoff }
   return new SharedGrant({ id, mode, permits, limit, ttlMs, priority }, grant, pushed, inDoubt, info, nowMs)
 }

@@ -52,45 +52,45 @@ function enqueueAll(...claims: Claim[]): (string | undefined)[] {
 
 describe('request selection', () => {
   test('selects only the first of several exclusive claims', () => {
-    expect(enqueueAll(CLAIM, CLAIM, CLAIM)).toEqual(['place', undefined, undefined])
+    expect(enqueueAll(CLAIM, CLAIM, CLAIM)).toEqual(['enqueue', undefined, undefined])
   })
 
   test('selects a new highest-priority claim even if another claim has a slot', () => {
-    expect(enqueueAll(CLAIM, { ...CLAIM, priority: -1 }, { ...CLAIM, priority: 1 })).toEqual(['place', undefined, 'place'])
+    expect(enqueueAll(CLAIM, { ...CLAIM, priority: -1 }, { ...CLAIM, priority: 1 })).toEqual(['enqueue', undefined, 'enqueue'])
   })
 
   test('selects as many semaphore claims as fit within the limit', () => {
-    expect(enqueueAll(PERMIT, PERMIT, PERMIT, PERMIT)).toEqual(['place', 'attempt', 'attempt', undefined])
-    expect(enqueueAll({ ...PERMIT, priority: 1, permits: 2 })).toEqual(['place'])
+    expect(enqueueAll(PERMIT, PERMIT, PERMIT, PERMIT)).toEqual(['enqueue', 'try', 'try', undefined])
+    expect(enqueueAll({ ...PERMIT, priority: 1, permits: 2 })).toEqual(['enqueue'])
   })
 
   test('selects all readers', () => {
-    expect(enqueueAll(READER, READER, READER, READER)).toEqual(['place', 'attempt', 'attempt', 'attempt'])
+    expect(enqueueAll(READER, READER, READER, READER)).toEqual(['enqueue', 'try', 'try', 'try'])
   })
 
   test('selects only the first claim once the store has reported that no permit is free', () => {
     queue.isFull = true
-    expect(enqueueAll(READER, READER)).toEqual(['place', undefined])
+    expect(enqueueAll(READER, READER)).toEqual(['enqueue', undefined])
   })
 
   test('selects no claim behind one that has different parameters or no slot', () => {
-    expect(enqueueAll(READER, CLAIM, READER, READER)).toEqual(['place', undefined, undefined, undefined])
+    expect(enqueueAll(READER, CLAIM, READER, READER)).toEqual(['enqueue', undefined, undefined, undefined])
     queue = new WaitQueue('a', new PollScheduler(clock), true, () => undefined)
-    expect(enqueueAll(PERMIT, { ...PERMIT, permits: 2 }, PERMIT)).toEqual(['place', undefined, undefined])
+    expect(enqueueAll(PERMIT, { ...PERMIT, permits: 2 }, PERMIT)).toEqual(['enqueue', undefined, undefined])
     queue = new WaitQueue('a', new PollScheduler(clock), true, () => undefined)
-    expect(enqueueAll(PERMIT, { ...PERMIT, ttlMs: 5 }, PERMIT)).toEqual(['place', undefined, undefined])
+    expect(enqueueAll(PERMIT, { ...PERMIT, ttlMs: 5 }, PERMIT)).toEqual(['enqueue', undefined, undefined])
     queue = new WaitQueue('a', new PollScheduler(clock), true, () => undefined)
-    expect(enqueueAll(PERMIT, { ...PERMIT, minReplicas: 1 }, PERMIT)).toEqual(['place', undefined, undefined])
+    expect(enqueueAll(PERMIT, { ...PERMIT, minReplicas: 1 }, PERMIT)).toEqual(['enqueue', undefined, undefined])
   })
 
   test('selects a claim with a different limit at any position, so that the conflict is reported immediately', () => {
-    expect(enqueueAll(CLAIM, PERMIT, { ...PERMIT, limit: 4 }, READER)).toEqual(['place', undefined, 'place', 'place'])
+    expect(enqueueAll(CLAIM, PERMIT, { ...PERMIT, limit: 4 }, READER)).toEqual(['enqueue', undefined, 'enqueue', 'enqueue'])
   })
 })
 
 test('selects every claim when handoff is disabled', () => {
   queue = new WaitQueue('a', new PollScheduler(clock), false, () => undefined)
-  expect(enqueueAll(CLAIM, CLAIM, PERMIT, READER)).toEqual(['place', 'place', 'place', 'place'])
+  expect(enqueueAll(CLAIM, CLAIM, PERMIT, READER)).toEqual(['enqueue', 'enqueue', 'enqueue', 'enqueue'])
 })
 
 describe('polling', () => {
