@@ -161,7 +161,11 @@ export class Postgres {
   /** Opens a connection, which the caller must close. @param {Parameters<Postgres['url']>[0]} [login] */
   async connect(login) {
     const { default: pg } = await import('pg')
-    const client = new pg.Client({ connectionString: this.url(login), connectionTimeoutMillis: START_TIMEOUT_MS, application_name: 'the test' })
+    const client = new pg.Client({
+      connectionString: this.url(login),
+      connectionTimeoutMillis: START_TIMEOUT_MS,
+      application_name: 'the test',
+    })
     // A pending query rejects with the same error.
     client.on('error', () => {})
     await client.connect()
@@ -191,7 +195,12 @@ export class Postgres {
     const log = openSync(join(this.dir, 'log'), 'a')
     const args = ['-D', this.dataDir, '-h', HOST, '-p', `${this.port}`, ...settings]
     // A separate process group shields the server from Ctrl-C. Only this process or the watchdog stops it.
-    const child = spawn(findBinary('postgres'), args, { ...getUnprivilegedUser(), cwd: this.dir, stdio: ['ignore', log, log], detached: true })
+    const child = spawn(findBinary('postgres'), args, {
+      ...getUnprivilegedUser(),
+      cwd: this.dir,
+      stdio: ['ignore', log, log],
+      detached: true,
+    })
     closeSync(log)
     const watchdog = child.pid === undefined ? undefined : spawnWatchdog(child.pid, this.dir)
     // The test run uses this pid file to find leaked processes.

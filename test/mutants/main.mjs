@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { installPackages } from '../../scripts/nested-packages.mjs'
-import { describeResult, reportPage, getScore, scoreTable } from './report.mjs'
+import { describeResult, getScore, reportPage, scoreTable } from './report.mjs'
 
 /** @typedef {import('./mutant.mjs').Result} Result */
 

@@ -1,6 +1,6 @@
 import { mkdtempSync } from 'node:fs'
 import { afterAll, beforeAll, describe, inject, type TestContext, test, vi } from 'vitest'
-import { getRuntimeCommand, RUNTIMES, getSqliteDriver } from './command.js'
+import { getRuntimeCommand, getSqliteDriver, RUNTIMES } from './command.js'
 import type { Runtime } from './install-runtimes.js'
 import { createProject } from './project.js'
 import { HOLDER_UPTIME_MS, Remote, WAIT_MS } from './remote.js'

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { copyFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { HOST, chownToServerUser, Postgres, runProgram, START_TIMEOUT_MS } from '../../../scripts/postgres-server.mjs'
+import { chownToServerUser, HOST, Postgres, runProgram, START_TIMEOUT_MS } from '../../../scripts/postgres-server.mjs'
 import { isPortFree } from '../../../scripts/redis-server.mjs'
 import { isAlive } from '../../../src/cli/process/proc.js'
 import { getDescendants } from '../../../src/cli/process/watchdog.js'
@@ -38,7 +38,7 @@ export class PostgresServer extends Postgres {
 
   /** Starts a streaming replica of this server. If `synchronous`, every later commit also reaches the replica. */
   async startReplica({ synchronous = false, ...options }: ServerOptions & { synchronous?: boolean } = {}): Promise<PostgresServer> {
-    const replica = await PostgresServer.launch(options, async ({ dir: dir, dataDir: data }) => {
+    const replica = await PostgresServer.launch(options, async ({ dir, dataDir: data }) => {
       const connectionArgs = ['-h', HOST, '-p', `${this.port}`, '-U', 'postgres']
       await runProgram('pg_basebackup', ['-D', data, ...connectionArgs, '-R', '-c', 'fast', '--no-sync'], dir, {
         PGPASSWORD: PASSWORD,
