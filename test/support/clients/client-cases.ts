@@ -14,13 +14,13 @@ export interface ClientTarget<Address> {
 /** Runs the client adapter conformance suite on each library. */
 export function testClients<Address>(
   libraries: readonly Library<Address>[],
-  { getAddress: where, command, isCluster }: ClientTarget<Address>,
+  { getAddress, command, isCluster }: ClientTarget<Address>,
 ): void {
-  describe.each(libraries)('$name', ({ name, clientId: of, connect, resends, silent, unordered, wake, skip }) => {
-    const create = () => connect(where())
+  describe.each(libraries)('$name', ({ name, clientId, connect, resends, silent, unordered, wake, skip }) => {
+    const create = () => connect(getAddress())
     const selectByMethod = getSelectMethods(name)['its method'] as SelectDatabase
     const select =
-      of === undefined || isCluster
+      clientId === undefined || isCluster
         ? undefined
         : (underTest: ClientUnderTest, database: number) => selectByMethod((underTest as ConnectedClient).raw, database)
     for (const testCase of clientConformance({ make: create, command, select, resends, silent, unordered, isCluster }, wake)) {

@@ -69,12 +69,12 @@ function getLast(transports: FakeTransport[]): FakeTransport {
   return transport
 }
 
-export async function openConnection({ connection, lastTransport: last, settled }: ConnectionFixture): Promise<FakeTransport> {
+export async function openConnection({ connection, lastTransport, settled }: ConnectionFixture): Promise<FakeTransport> {
   connection.start()
   await settled()
-  last().accept()
+  lastTransport().accept()
   await settled()
-  return last()
+  return lastTransport()
 }
 
 export const recordingListener = (received: string[]) => ({

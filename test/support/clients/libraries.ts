@@ -223,7 +223,7 @@ const getModuleName = (id: string): string => (id === 'GLIDE' ? '@valkey/valkey-
 
 /** Preloads libraries, for tests with request timeouts: loading one blocks the event loop, for seconds on a busy machine. */
 export function preloadLibraries(libraries: readonly Library<never>[]): void {
-  for (const { clientId: of, skip } of libraries) if (of !== undefined && skip === undefined) require(getModuleName(of))
+  for (const { clientId, skip } of libraries) if (clientId !== undefined && skip === undefined) require(getModuleName(clientId))
 }
 
 function builtinServerClient(variant = '', options: object = {}): Library<number> {
@@ -257,7 +257,7 @@ export const LIBRARIES: readonly Library<number>[] = [
 
 /** External clients that can be duplicated, so that a fallback connection can replace theirs. */
 export const FALLBACK_LIBRARIES = LIBRARIES.filter(
-  ({ clientId: of, skip, wake }) => of !== undefined && skip === undefined && wake !== 'none',
+  ({ clientId, skip, wake }) => clientId !== undefined && skip === undefined && wake !== 'none',
 )
 
 /** Whether `npm test` already covers this library. The cases of the other libraries take a minute. */
@@ -277,11 +277,11 @@ export const REPRESENTATIVE_CLUSTER_LIBRARIES: readonly Library<readonly Seed[]>
   builtinClusterClient(', RESP2', { RESP: 2 }),
   ...librariesOn('cluster', {
     'redis 6': { RESP2: { RESP: 2 }, minimizeConnections: { minimizeConnections: true } },
-  }).filter(({ clientId: of }) => of?.startsWith('redis')),
+  }).filter(({ clientId }) => clientId?.startsWith('redis')),
 ]
 
 /** Finds a library by name in one of these lists. */
-export function getLibrary<Where>(libraries: readonly Library<Where>[], name: string): Library<Where> {
+export function getLibrary<Address>(libraries: readonly Library<Address>[], name: string): Library<Address> {
   const library = libraries.find((candidate) => candidate.name === name)
   if (!library) throw new Error(`no library ${name}`)
   return library

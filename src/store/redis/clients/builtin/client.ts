@@ -1,4 +1,4 @@
-/** A client on connections that halocksmith opens itself. If the server speaks RESP3, commands and messages share one connection. */
+/** The built-in client for one Redis server, used when the options give an address. With RESP3, commands and Pub/Sub share a connection. */
 
 import { type Clock, systemClock } from '../../../../util/time/clock.js'
 import type { ChannelListener, ClientError, ConnectionListener, NodeCommand, RedisClient } from '../client.js'
@@ -10,52 +10,51 @@ import { ProxyDetector } from './proxy-detector.js'
 import { withServerName } from './tls-names.js'
 import { type BuiltinTransport, RespTransport } from './transport.js'
 
-/** What {@link createBuiltinClient} needs to know. */
+/** The options of {@link createBuiltinClient}. */
 export interface BuiltinClientOptions {
   /**
-   * Options of node-redis' `createClient`. The default address is localhost:6379. These options differ from node-redis:
+   * Options in the format of node-redis' `createClient`. The default address is localhost:6379. Differences from node-redis:
    *
-   * - `socket.connectTimeout`, default 5000 ms, includes the server's answer to the login
-   * - `socket.reconnectStrategy`: with `false`, or an Error from the function, the client connects again only at the next call of `connect`
-   *   or `command`
-   * - `commandOptions`, `pingInterval`, `socket.socketTimeout`, `disableOfflineQueue`, `maintNotifications` and client-side caching have no
-   *   effect
+   * - `socket.connectTimeout` (default 5000 ms) includes the handshake
+   * - if `socket.reconnectStrategy` is `false` or returns an Error, the client reconnects on the next call of `connect` or `command`
+   * - `commandOptions`, `pingInterval`, `socket.socketTimeout`, `disableOfflineQueue`, `maintNotifications` and client-side caching are
+   *   ignored
    */
   readonly options: NodeRedisOptions
-  /** Where it connects, for errors: `host:port` or a path, without credentials. */
+  /** Identifies the server in errors: `host:port` or a socket path, without credentials. */
   readonly label: string
-  /** Called before each attempt to connect, if the address may change: returns the options to use. Must settle within some time. */
+  /** For an address that may change: returns the options for the next connection attempt. Must settle in bounded time. */
   resolveOptions?(): Promise<NodeRedisOptions>
-  /** Checks a new connection before it is used. If this rejects, the attempt to connect has failed. */
+  /** Checks a new connection before it is used. A rejection fails the connection attempt. */
   validateConnection?(send: NodeCommand): Promise<unknown>
-  /** Called when the server shows that it is no primary. */
+  /** Called when a reply shows that the server is not the primary. */
   onDemoted?(): void
-  /** Further passwords that must not appear in errors. */
+  /** Additional passwords to redact from errors. */
   readonly secrets?: readonly string[]
-  /** Default: the system's. */
+  /** Defaults to the system clock. */
   readonly clock?: Clock
-  /** For a node of a Cluster: called when it does not have a sharded channel any more. */
+  /** For a cluster node: called when the node no longer serves a sharded channel. */
   readonly onChannelMoved?: (channel: string) => void
 }
 
 const CONNECT_TIMEOUT_MS = 5_000
 
-/** A client with a connection of our own. */
+/** The built-in client, with the additional members that the cluster client and the topology code need. */
 export interface BuiltinRedisClient extends RedisClient {
-  /** Resolves when commands can be sent. Rejects when the present attempt to connect fails, and at once if there is none. */
+  /** Resolves when commands can be sent. Rejects if the current connection attempt fails, and immediately between attempts. */
   whenOpen(): Promise<unknown>
   sendOnExit(args: readonly string[]): void
-  /** Connects anew at once, because `locate` returns another address now. */
+  /** Reconnects immediately, because `resolveOptions` now returns a different address. */
   redirect(reason: string): void
-  /** Whether the server can't be reached: more than one attempt has failed. */
+  /** Whether more than one consecutive connection attempt has failed. */
   readonly isUnreachable: boolean
-  /** Checks the connection. To be called while messages are expected on it, but no commands are sent. */
+  /** Checks that the connection is alive. Call it while messages are expected but no commands are sent. */
   checkLiveness(): void
-  /** On a node of a Cluster: subscribes to a sharded channel. */
+  /** Subscribes to a sharded channel. Only for a cluster node. */
   subscribeSharded(channel: string, listener: ChannelListener): Promise<() => Promise<void>>
 }
 
-/** Makes a client, which connects at its first use: at `connect`, `command` or `subscribe`. */
+/** Creates a client that connects lazily, on the first call of `connect`, `command` or `subscribe`. */
 export function createBuiltinClient(options: BuiltinClientOptions): BuiltinRedisClient {
   return new BuiltinClient(options)
 }
@@ -65,35 +64,37 @@ class BuiltinClient implements BuiltinRedisClient {
   readonly wake = 'publish'
   readonly warnings = []
   private readonly connection: RedisConnection<BuiltinTransport>
-  /** The connection for messages, if the server speaks only RESP2. */
-  private inbox: RedisConnection<BuiltinTransport> | undefined
+  /** The separate Pub/Sub connection, needed only with RESP2. */
+  private subscriber: RedisConnection<BuiltinTransport> | undefined
   private protocol: number
-  /** The server has shown that it is no primary, and the next connection may lead to another one. */
-  private isMoving = false
-  private readonly hangUps = new ProxyDetector()
-  /** The options of the last attempt to connect. */
+  /** The server has shown that it is not the primary, so the next connection may reach another server. */
+  private isDemoted = false
+  private readonly proxyDetector = new ProxyDetector()
+  /** The options of the latest connection attempt. */
   private target: NodeRedisOptions
 
-  constructor(private readonly given: BuiltinClientOptions) {
-    this.protocol = given.options.RESP ?? 3
-    this.target = given.options
-    const { resolveOptions: locate, validateConnection: inspect, onChannelMoved: misplaced } = given
-    const isPlain = locate === undefined && inspect === undefined && misplaced === undefined
-    this.connection = this.makeConnection((error) => this.withoutHello(error) || (isPlain && this.hangUps.recordConnectFailure(error)))
+  constructor(private readonly config: BuiltinClientOptions) {
+    this.protocol = config.options.RESP ?? 3
+    this.target = config.options
+    const { resolveOptions, validateConnection, onChannelMoved } = config
+    const mayBeProxy = resolveOptions === undefined && validateConnection === undefined && onChannelMoved === undefined
+    this.connection = this.createConnection(
+      (error) => this.fallBackToResp2(error) || (mayBeProxy && this.proxyDetector.recordConnectFailure(error)),
+    )
     this.connection.watch({
       up: () => {
-        this.isMoving = false
+        this.isDemoted = false
       },
       down: () => {},
     })
   }
 
   get followsPrimary(): boolean {
-    return this.isMoving
+    return this.isDemoted
   }
 
   get isShardingProxy(): boolean {
-    return this.hangUps.isDetected
+    return this.proxyDetector.isDetected
   }
 
   get isUp(): boolean {
@@ -106,9 +107,9 @@ class BuiltinClient implements BuiltinRedisClient {
 
   get lastError(): ClientError | undefined {
     if (this.isUp) return undefined
-    const { hasConnected: everUp, downReason: reason } = this.connection
-    // No advice about the address if it was right before.
-    return everUp ? reason : diagnoseConnectError(reason, this.given.label, Boolean(this.given.options.socket?.tls))
+    const { hasConnected, downReason } = this.connection
+    // Give no advice about an address that has worked before.
+    return hasConnected ? downReason : diagnoseConnectError(downReason, this.config.label, Boolean(this.config.options.socket?.tls))
   }
 
   connect(): void {
@@ -117,7 +118,7 @@ class BuiltinClient implements BuiltinRedisClient {
 
   reconnect(): void {
     this.connection.reconnect()
-    this.inbox?.reconnect()
+    this.subscriber?.reconnect()
   }
 
   whenOpen(): Promise<unknown> {
@@ -125,28 +126,27 @@ class BuiltinClient implements BuiltinRedisClient {
   }
 
   refreshTopology(replyCode = 'that it is no primary'): void {
-    this.given.onDemoted?.()
-    // The server only loads its data, and will be a primary again.
+    this.config.onDemoted?.()
+    // The server is only loading its dataset and will serve as the primary again.
     if (replyCode === 'LOADING') return
-    this.isMoving = true
-    for (const connection of [this.connection, this.inbox]) connection?.scheduleReconnect(`it says ${replyCode}, connecting anew`)
+    this.isDemoted = true
+    for (const connection of [this.connection, this.subscriber]) connection?.scheduleReconnect(`it says ${replyCode}, connecting anew`)
   }
 
-  /** See {@link RedisConnection.checkLiveness}. */
   checkLiveness(): void {
-    const messages = this.inbox ?? this.connection
-    messages.checkLiveness()
+    const connection = this.subscriber ?? this.connection
+    connection.checkLiveness()
   }
 
   redirect(reason: string): void {
     this.connection.redirect(reason)
-    this.inbox?.redirect(reason)
+    this.subscriber?.redirect(reason)
   }
 
   command(args: readonly string[]): Promise<unknown> {
-    const refusal = this.hangUps.getUnsupportedCommandError(args[0])
-    if (refusal !== undefined) return Promise.reject(refusal)
-    this.inbox?.checkLiveness()
+    const unsupported = this.proxyDetector.getUnsupportedCommandError(args[0])
+    if (unsupported !== undefined) return Promise.reject(unsupported)
+    this.subscriber?.checkLiveness()
     return this.connection.send(args)
   }
 
@@ -155,11 +155,11 @@ class BuiltinClient implements BuiltinRedisClient {
   }
 
   async subscribe(channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
-    return (await this.messages()).subscribe(channel, listener)
+    return (await this.getPubSubConnection()).subscribe(channel, listener)
   }
 
   async subscribeSharded(channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
-    return (await this.messages()).subscribe(channel, listener, true)
+    return (await this.getPubSubConnection()).subscribe(channel, listener, true)
   }
 
   watch(listener: ConnectionListener): () => void {
@@ -172,58 +172,57 @@ class BuiltinClient implements BuiltinRedisClient {
 
   async close(): Promise<void> {
     this.connection.close()
-    this.inbox?.close()
+    this.subscriber?.close()
   }
 
-  /** The connection for messages. */
-  private async messages(): Promise<RedisConnection<BuiltinTransport>> {
-    // Only then it is known whether the server speaks RESP3.
+  private async getPubSubConnection(): Promise<RedisConnection<BuiltinTransport>> {
+    // The protocol version is known only after the handshake.
     await this.connection.whenOpen()
-    const refusal = this.hangUps.getUnsupportedCommandError('SUBSCRIBE')
-    if (refusal !== undefined) throw refusal
+    const unsupported = this.proxyDetector.getUnsupportedCommandError('SUBSCRIBE')
+    if (unsupported !== undefined) throw unsupported
     if (this.protocol === 3) return this.connection
-    this.inbox ??= this.makeConnection()
-    return this.inbox
+    this.subscriber ??= this.createConnection()
+    return this.subscriber
   }
 
-  private makeConnection(mend?: (error: ClientError) => boolean): RedisConnection<BuiltinTransport> {
-    const { options, clock = systemClock, onChannelMoved: misplaced } = this.given
-    const { given } = this
+  private createConnection(recover?: (error: ClientError) => boolean): RedisConnection<BuiltinTransport> {
+    const { options, clock = systemClock, onChannelMoved } = this.config
+    const { config } = this
     return new RedisConnection({
-      createTransport: (events) => this.makeWire(events),
-      createProbeTransport: (events) => this.wireTo(this.target, events),
+      createTransport: (events) => this.createTransport(events),
+      createProbeTransport: (events) => this.createTransportTo(this.target, events),
       get label() {
-        return given.label
+        return config.label
       },
       connectTimeoutMs: options.socket?.connectTimeout ?? CONNECT_TIMEOUT_MS,
       clock,
-      secrets: [...getSecrets(options), ...(this.given.secrets ?? [])],
-      getRetryDelayMs: delayOf(options),
-      recover: mend,
-      onChannelMoved: misplaced,
+      secrets: [...getSecrets(options), ...(this.config.secrets ?? [])],
+      getRetryDelayMs: toRetryDelay(options),
+      recover,
+      onChannelMoved,
     })
   }
 
-  private async makeWire(events: TransportEvents): Promise<BuiltinTransport> {
-    const { resolveOptions: locate, validateConnection: inspect } = this.given
-    if (locate !== undefined) this.target = await locate()
-    const wire = await this.wireTo(this.target, events)
-    return inspect === undefined ? wire : inspected(wire, inspect)
+  private async createTransport(events: TransportEvents): Promise<BuiltinTransport> {
+    const { resolveOptions, validateConnection } = this.config
+    if (resolveOptions !== undefined) this.target = await resolveOptions()
+    const transport = await this.createTransportTo(this.target, events)
+    return validateConnection === undefined ? transport : withValidation(transport, validateConnection)
   }
 
-  private wireTo(to: NodeRedisOptions, events: TransportEvents): BuiltinTransport {
-    if (!this.hangUps.isSuspected) return new RespTransport(withServerName(to), this.protocol, events)
-    const wire = new RespTransport(withServerName({ ...to, name: undefined, disableClientInfo: true }), 2, events)
-    const connect = wire.connect.bind(wire)
-    wire.connect = () => connect().then(() => this.hangUps.probe(wire))
-    return wire
+  private createTransportTo(target: NodeRedisOptions, events: TransportEvents): BuiltinTransport {
+    if (!this.proxyDetector.isSuspected) return new RespTransport(withServerName(target), this.protocol, events)
+    const transport = new RespTransport(withServerName({ ...target, name: undefined, disableClientInfo: true }), 2, events)
+    const connect = transport.connect.bind(transport)
+    transport.connect = () => connect().then(() => this.proxyDetector.probe(transport))
+    return transport
   }
 
   /**
-   * Falls back to RESP2 if the server does not know HELLO, such as servers older than 6 and some proxies. Returns whether that is worth an
-   * attempt. Before the login, Valkey does not say that a command is unknown, but only that a login is needed.
+   * Falls back to RESP2 if the server does not support HELLO, like Redis before version 6 and some proxies. Returns whether to retry.
+   * Before authentication, Valkey replies to an unknown command with NOAUTH instead of "unknown command".
    */
-  private withoutHello({ replyCode, message }: ClientError): boolean {
+  private fallBackToResp2({ replyCode, message }: ClientError): boolean {
     const isUnknown =
       replyCode === 'ERR'
         ? /\bhello\b/i.test(message)
@@ -234,30 +233,30 @@ class BuiltinClient implements BuiltinRedisClient {
   }
 }
 
-/** Changes a wire so that it is open only after its server was checked. */
-function inspected(wire: BuiltinTransport, inspect: (send: NodeCommand) => Promise<unknown>): BuiltinTransport {
-  const connect = wire.connect.bind(wire)
-  wire.connect = () => connect().then(() => inspect((args) => wire.send(args)))
-  return wire
+/** Extends a transport's `connect()` so that it resolves only after the server has been validated. */
+function withValidation(transport: BuiltinTransport, validateConnection: (send: NodeCommand) => Promise<unknown>): BuiltinTransport {
+  const connect = transport.connect.bind(transport)
+  transport.connect = () => connect().then(() => validateConnection((args) => transport.send(args)))
+  return transport
 }
 
-/** Converts `socket.reconnectStrategy` to the connection's `delayMs`. */
-function delayOf(options: NodeRedisOptions): (failures: number, error: ClientError) => number | null {
+/** Converts `socket.reconnectStrategy` to the `getRetryDelayMs` option of {@link RedisConnection}. */
+function toRetryDelay(options: NodeRedisOptions): (failures: number, error: ClientError) => number | null {
   const strategy = options.socket?.reconnectStrategy
   if (strategy === false) return () => null
   if (typeof strategy === 'number') return () => strategy
   if (typeof strategy !== 'function') return defaultRetryDelayMs
   return (failures, error) => {
     try {
-      const delay = strategy(failures, error)
-      return typeof delay === 'number' ? delay : null
+      const delayMs = strategy(failures, error)
+      return typeof delayMs === 'number' ? delayMs : null
     } catch {
       return defaultRetryDelayMs(failures, error)
     }
   }
 }
 
-/** The passwords in the options. */
+/** Returns the passwords in the options, for redaction. */
 export function getSecrets({ password = '' }: NodeRedisOptions): string[] {
   return password === '' ? [] : [password]
 }

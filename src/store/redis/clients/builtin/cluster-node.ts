@@ -1,4 +1,4 @@
-/** Our own connection to one node of a Cluster. */
+/** One node of the built-in Redis Cluster client: a built-in client for that node's address, with timeouts for topology discovery. */
 
 import { withTimeout } from '../../../../util/async/timeout.js'
 import type { Clock } from '../../../../util/time/clock.js'
@@ -8,10 +8,9 @@ import type { ClusterNode } from '../shared/cluster/cluster-map.js'
 import { type BuiltinRedisClient, createBuiltinClient } from './client.js'
 import { getDiscoveredSocketOptions } from './tls-names.js'
 
-/** How long to wait for a connection to a node. */
-const OPENING_MS = 1_500
-/** How long to wait for a node's answer about the map. Then another node is asked. */
-const ANSWER_MS = 500
+const CONNECT_TIMEOUT_MS = 1_500
+/** The timeout for a node's reply to a slot map query. The next node is queried after that. */
+const REPLY_TIMEOUT_MS = 500
 
 export interface ClusterNodeEvents {
   up(): void
@@ -25,8 +24,8 @@ export class BuiltinClusterNode implements ClusterNode {
   constructor(
     readonly address: string,
     options: NodeRedisOptions,
-    /** The hosts in the options. */
-    named: readonly string[],
+    /** The hosts of the configured seed nodes. */
+    seedHosts: readonly string[],
     private readonly clock: Clock,
     events: ClusterNodeEvents,
   ) {
@@ -34,7 +33,7 @@ export class BuiltinClusterNode implements ClusterNode {
     const host = address.slice(0, address.lastIndexOf(':')).replace(/^\[(.*)\]$/, '$1')
     const port = Number(address.slice(address.lastIndexOf(':') + 1))
     this.client = createBuiltinClient({
-      options: { ...rest, socket: getDiscoveredSocketOptions(host, port, socket, named) },
+      options: { ...rest, socket: getDiscoveredSocketOptions(host, port, socket, seedHosts) },
       label: address,
       clock,
       onChannelMoved: (channel) => events.onChannelMoved(channel),
@@ -50,29 +49,29 @@ export class BuiltinClusterNode implements ClusterNode {
     return this.client.command(args)
   }
 
-  /** Waits for the connection and sends a command, both with a time limit. */
+  /** Waits for the connection and then sends a command, each with a timeout. */
   async sendWhenUp(args: readonly string[]): Promise<unknown> {
     await this.whenUp()
-    return this.inTime(ANSWER_MS, this.send(args))
+    return this.withNodeTimeout(REPLY_TIMEOUT_MS, this.send(args))
   }
 
-  /** Resolves when the node is connected. Rejects if the attempt fails or takes too long. */
-  async whenUp(limitMs = OPENING_MS): Promise<void> {
+  /** Resolves when the node is connected. Rejects if the attempt fails or times out. */
+  async whenUp(timeoutMs = CONNECT_TIMEOUT_MS): Promise<void> {
     if (this.isUp) return
     let unwatch = (): void => {}
     const opened = new Promise<void>((resolve, reject) => {
       unwatch = this.client.watch({ up: resolve, down: reject })
       this.client.connect()
     })
-    await this.inTime(limitMs, opened).finally(unwatch)
+    await this.withNodeTimeout(timeoutMs, opened).finally(unwatch)
   }
 
   close(): void {
     void this.client.close()
   }
 
-  private inTime<T>(limitMs: number, request: Promise<T>): Promise<T> {
-    const late = () => new ClientError('CONNECTION', `${this.address}: no answer within ${limitMs} ms`)
-    return withTimeout(limitMs, this.clock, request, late)
+  private withNodeTimeout<T>(timeoutMs: number, request: Promise<T>): Promise<T> {
+    const createError = () => new ClientError('CONNECTION', `${this.address}: no answer within ${timeoutMs} ms`)
+    return withTimeout(timeoutMs, this.clock, request, createError)
   }
 }

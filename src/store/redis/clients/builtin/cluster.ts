@@ -1,6 +1,6 @@
 /**
- * A client of a Cluster, with a connection of our own to each primary (`client.ts`). node-redis' `createCluster` would not do: its timers
- * keep a process alive, and it carries out commands after they were given up.
+ * The built-in Redis Cluster client, with one built-in client (`client.ts`) per primary. node-redis' `createCluster` is unsuitable: its
+ * timers keep the process alive, and it sends commands after the store has abandoned them.
  */
 
 import { sleep } from '../../../../util/async/timeout.js'
@@ -14,24 +14,24 @@ import { BuiltinClusterNode } from './cluster-node.js'
 
 /** Options of {@link createBuiltinClusterClient}. */
 export interface BuiltinClusterOptions {
-  /** Nodes to ask for all others. One that answers is enough. */
+  /** The nodes from which all others are discovered. One reachable seed is enough. */
   readonly seeds: readonly { readonly host: string; readonly port: number }[]
-  /** Options for the connection to each node. `socket.host`, `socket.port` and `socket.path` have no effect. */
+  /** The options for each node's connection. `socket.host`, `socket.port` and `socket.path` are ignored. */
   readonly options: NodeRedisOptions
-  /** Where it connects, for errors, without credentials. */
+  /** Identifies the cluster in errors, without credentials. */
   readonly label: string
-  /** Default: the system's. */
+  /** Defaults to the system clock. */
   readonly clock?: Clock
 }
 
-/** The map is read no more often than this. */
-const LOOK_EVERY_MS = 50
-/** How long to wait for connections to all primaries at the beginning. Less than the time limit of the first request. */
-const FIRST_OPENING_MS = 3_500
-/** How often the map is read while there is none, or a primary is away. */
-const SEEK_EVERY_MS = 250
+/** The minimum interval between reloads of the slot map. */
+const MIN_REFRESH_INTERVAL_MS = 50
+/** How long to wait for the initial connections to all primaries. Shorter than the timeout of the first request. */
+const INITIAL_CONNECT_TIMEOUT_MS = 3_500
+/** The reload interval while there is no slot map or a primary is unreachable. */
+const RETRY_INTERVAL_MS = 250
 
-/** Makes a client, which connects at its first use: at `connect`, `command` or `subscribe`. */
+/** Creates a client that connects lazily, on the first call of `connect`, `command` or `subscribe`. */
 export function createBuiltinClusterClient(options: BuiltinClusterOptions): RedisClient {
   return new BuiltinClusterClient(options)
 }
@@ -44,35 +44,35 @@ class BuiltinClusterClient implements RedisClient, SubscriptionNodes {
   private readonly clock: Clock
   private readonly nodes = new Map<string, BuiltinClusterNode>()
   private owners: SlotOwners = []
-  /** The primaries of the last map. */
-  private present: BuiltinClusterNode[] = []
+  /** The primaries in the latest slot map. */
+  private primaryNodes: BuiltinClusterNode[] = []
   readonly map: ClusterMap
-  private readonly plain: ClusterSubscriptions
+  private readonly unsharded: ClusterSubscriptions
   private readonly sharded: ClusterSubscriptions
-  private readonly watchers = new Set<ConnectionListener>()
+  private readonly listeners = new Set<ConnectionListener>()
   private refreshing: Promise<void> | undefined
-  private lookedAtMs = Number.NEGATIVE_INFINITY
-  private timer: Timer | undefined
+  private lastRefreshMs = Number.NEGATIVE_INFINITY
+  private refreshTimer: Timer | undefined
   private lastNodeError: ClientError | undefined
-  private holding = false
+  private keepsAlive = false
   private started = false
   private closed = false
 
-  constructor(private readonly given: BuiltinClusterOptions) {
-    this.clock = given.clock ?? systemClock
+  constructor(private readonly config: BuiltinClusterOptions) {
+    this.clock = config.clock ?? systemClock
     this.map = {
-      getPrimary: (slot) => this.ownerOf(slot),
-      getNode: (address) => (this.closed ? undefined : this.open(address)),
-      primaries: () => this.present,
+      getPrimary: (slot) => this.getPrimary(slot),
+      getNode: (address) => (this.closed ? undefined : this.getOrCreateNode(address)),
+      primaries: () => this.primaryNodes,
       refresh: () => this.refresh(),
     }
-    this.plain = new ClusterSubscriptions(false, this, this.clock)
+    this.unsharded = new ClusterSubscriptions(false, this, this.clock)
     this.sharded = new ClusterSubscriptions(true, this, this.clock)
   }
 
-  /** Whether any primary is connected. If a single node is away, only the commands for that node fail. */
+  /** Whether any primary is connected. If one node is unreachable, only the commands for that node fail. */
   get isUp(): boolean {
-    return !this.closed && this.present.some(({ isUp }) => isUp)
+    return !this.closed && this.primaryNodes.some(({ isUp }) => isUp)
   }
 
   connect(): void {
@@ -81,7 +81,7 @@ class BuiltinClusterClient implements RedisClient, SubscriptionNodes {
     void this.refresh()
   }
 
-  /** Only reads the map again, because another node may have the slots by now. Each connection finds out by itself whether it is dead. */
+  /** Only reloads the slot map, because the slots may have moved. Each connection has its own watchdog to detect that it is dead. */
   reconnect(): void {
     void this.refresh()
   }
@@ -89,15 +89,15 @@ class BuiltinClusterClient implements RedisClient, SubscriptionNodes {
   command(args: readonly string[], key?: string): Promise<unknown> {
     if (this.closed || !this.isUp) {
       this.connect()
-      return Promise.reject(this.reason)
+      return Promise.reject(this.downReason)
     }
-    // Check the node for messages too, because it may get no commands.
-    this.nodes.get(this.plain.lastAddress ?? '')?.client.checkLiveness()
+    // Check the Pub/Sub node too, because it may receive no commands.
+    this.nodes.get(this.unsharded.lastAddress ?? '')?.client.checkLiveness()
     return sendRouted(this.map, args, key)
   }
 
   sendOnExit(args: readonly string[], key = ''): void {
-    this.ownerOf(slotOf(key))?.client.sendOnExit(args)
+    this.getPrimary(slotOf(key))?.client.sendOnExit(args)
   }
 
   primaries(): readonly NodeCommand[] {
@@ -105,12 +105,12 @@ class BuiltinClusterClient implements RedisClient, SubscriptionNodes {
   }
 
   async subscribe(channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
-    await this.opened()
-    return this.plain.subscribe(channel, listener)
+    await this.whenOpen()
+    return this.unsharded.subscribe(channel, listener)
   }
 
   async subscribeSharded(channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
-    await this.opened()
+    await this.whenOpen()
     return this.sharded.subscribe(channel, listener)
   }
 
@@ -119,120 +119,120 @@ class BuiltinClusterClient implements RedisClient, SubscriptionNodes {
   }
 
   subscribeAt(address: string, channel: string, listener: ChannelListener, isSharded: boolean): Promise<() => Promise<void>> {
-    const { client } = this.open(address)
+    const { client } = this.getOrCreateNode(address)
     return isSharded ? client.subscribeSharded(channel, listener) : client.subscribe(channel, listener)
   }
 
   watch(listener: ConnectionListener): () => void {
-    this.watchers.add(listener)
-    return () => void this.watchers.delete(listener)
+    this.listeners.add(listener)
+    return () => void this.listeners.delete(listener)
   }
 
   keepProcessAlive(active: boolean): void {
-    this.holding = active
+    this.keepsAlive = active
     for (const node of this.nodes.values()) node.client.keepProcessAlive(active)
   }
 
   async close(): Promise<void> {
     this.closed = true
-    this.timer?.cancel()
-    this.watchers.clear()
-    this.plain.close()
+    this.refreshTimer?.cancel()
+    this.listeners.clear()
+    this.unsharded.close()
     this.sharded.close()
     for (const node of this.nodes.values()) node.close()
     this.nodes.clear()
-    this.present = []
+    this.primaryNodes = []
   }
 
   get lastError(): ClientError | undefined {
-    return this.isUp ? undefined : this.reason
+    return this.isUp ? undefined : this.downReason
   }
 
-  private get reason(): ClientError {
-    if (this.closed) return new ClientError('CLOSED', `${this.given.label}: the client was closed`)
-    return this.lastNodeError ?? new ClientError('CONNECTION', `${this.given.label}: not connected yet`)
+  private get downReason(): ClientError {
+    if (this.closed) return new ClientError('CLOSED', `${this.config.label}: the client was closed`)
+    return this.lastNodeError ?? new ClientError('CONNECTION', `${this.config.label}: not connected yet`)
   }
 
-  /** Resolves when the client is up. Rejects if that fails. */
-  private async opened(): Promise<void> {
+  /** Resolves when the client is up. Rejects if connecting fails. */
+  private async whenOpen(): Promise<void> {
     if (!this.isUp && !this.closed) await this.refresh()
-    if (!this.isUp) throw this.reason
+    if (!this.isUp) throw this.downReason
   }
 
-  private ownerOf(slot: number): BuiltinClusterNode | undefined {
+  private getPrimary(slot: number): BuiltinClusterNode | undefined {
     const address = this.owners[slot]
     return address === undefined ? undefined : this.nodes.get(address)
   }
 
-  private open(address: string): BuiltinClusterNode {
-    const present = this.nodes.get(address)
-    if (present !== undefined) return present
-    if (this.closed) throw this.reason
-    const { options, seeds } = this.given
-    const named = seeds.map(({ host }) => host)
-    const node = new BuiltinClusterNode(address, options, named, this.clock, {
-      up: () => this.nodeUp(),
-      down: (error) => this.nodeDown(error),
+  private getOrCreateNode(address: string): BuiltinClusterNode {
+    const existing = this.nodes.get(address)
+    if (existing !== undefined) return existing
+    if (this.closed) throw this.downReason
+    const { options, seeds } = this.config
+    const seedHosts = seeds.map(({ host }) => host)
+    const node = new BuiltinClusterNode(address, options, seedHosts, this.clock, {
+      up: () => this.onNodeUp(),
+      down: (error) => this.onNodeDown(error),
       onChannelMoved: (channel) => this.sharded.onChannelMoved(channel),
     })
     this.nodes.set(address, node)
-    node.client.keepProcessAlive(this.holding)
+    node.client.keepProcessAlive(this.keepsAlive)
     node.client.connect()
     return node
   }
 
-  /** A node is connected again. Claims on its names may have failed, and channels may have no home. So all of them try again. */
-  private nodeUp(): void {
-    this.plain.relocate()
+  /** Claims on a reconnected node may have failed, and channels may be without a node, so this makes all of them retry. */
+  private onNodeUp(): void {
+    this.unsharded.relocate()
     this.sharded.relocate()
-    if (this.isUp) for (const watcher of this.watchers) watcher.up()
+    if (this.isUp) for (const listener of this.listeners) listener.up()
   }
 
-  private nodeDown(error: ClientError): void {
+  private onNodeDown(error: ClientError): void {
     this.lastNodeError = error
-    if (this.present.length > 0 && !this.isUp) this.tellDown()
-    this.plain.relocate()
+    if (this.primaryNodes.length > 0 && !this.isUp) this.emitDown()
+    this.unsharded.relocate()
     void this.refresh()
   }
 
-  private tellDown(): void {
-    for (const watcher of this.watchers) watcher.down(this.reason)
+  private emitDown(): void {
+    for (const listener of this.listeners) listener.down(this.downReason)
   }
 
   private refresh(): Promise<void> {
     if (this.closed) return Promise.resolve()
-    this.refreshing ??= this.look().finally(() => {
+    this.refreshing ??= this.reloadSlots().finally(() => {
       this.refreshing = undefined
-      if (!this.isUp) this.tellDown()
-      this.seekLater()
+      if (!this.isUp) this.emitDown()
+      this.scheduleRefresh()
     })
     return this.refreshing
   }
 
-  /** Reads the map again after a while, until every slot has an owner and every owner is connected. */
-  private seekLater(): void {
-    if (this.closed || this.timer !== undefined) return
-    if (this.present.length > 0 && this.present.every(({ isUp }) => isUp) && !this.owners.includes(undefined)) return
-    this.timer = this.clock.after(SEEK_EVERY_MS, () => {
-      this.timer = undefined
+  /** Keeps reloading the slot map until every slot has a primary and every primary is connected. */
+  private scheduleRefresh(): void {
+    if (this.closed || this.refreshTimer !== undefined) return
+    if (this.primaryNodes.length > 0 && this.primaryNodes.every(({ isUp }) => isUp) && !this.owners.includes(undefined)) return
+    this.refreshTimer = this.clock.after(RETRY_INTERVAL_MS, () => {
+      this.refreshTimer = undefined
       void this.refresh()
     })
   }
 
-  private async look(): Promise<void> {
-    const pauseMs = this.lookedAtMs + LOOK_EVERY_MS - this.clock.now()
-    if (pauseMs > 0) await sleep(this.clock, pauseMs)
-    this.lookedAtMs = this.clock.now()
-    const seeds = this.given.seeds.map(({ host, port }) => `${host}:${port}`)
-    const asked = new Set([...this.present.filter(({ isUp }) => isUp).map(({ address }) => address), ...seeds])
-    for (const address of asked) {
+  private async reloadSlots(): Promise<void> {
+    const delayMs = this.lastRefreshMs + MIN_REFRESH_INTERVAL_MS - this.clock.now()
+    if (delayMs > 0) await sleep(this.clock, delayMs)
+    this.lastRefreshMs = this.clock.now()
+    const seeds = this.config.seeds.map(({ host, port }) => `${host}:${port}`)
+    const candidates = new Set([...this.primaryNodes.filter(({ isUp }) => isUp).map(({ address }) => address), ...seeds])
+    for (const address of candidates) {
       if (this.closed) return
-      const owners = await this.ask(this.open(address))
-      if (owners !== undefined) return this.takeOver(owners)
+      const owners = await this.fetchSlotOwners(this.getOrCreateNode(address))
+      if (owners !== undefined) return this.applySlotOwners(owners)
     }
   }
 
-  private async ask(node: BuiltinClusterNode): Promise<SlotOwners | undefined> {
+  private async fetchSlotOwners(node: BuiltinClusterNode): Promise<SlotOwners | undefined> {
     try {
       return parseClusterSlots(await node.sendWhenUp(['CLUSTER', 'SLOTS']), getHost(node.address))
     } catch (error) {
@@ -241,23 +241,23 @@ class BuiltinClusterClient implements RedisClient, SubscriptionNodes {
     }
   }
 
-  /** Uses a new map. Resolves when its primaries are connected, or that has failed. */
-  private async takeOver(owners: SlotOwners): Promise<void> {
+  /** Applies a new slot map. Resolves when each of its primaries has connected or failed to. */
+  private async applySlotOwners(owners: SlotOwners): Promise<void> {
     if (this.closed) return
     const changed = owners.some((owner, slot) => owner !== this.owners[slot])
     this.owners = owners
     const addresses = new Set(owners.filter((owner) => owner !== undefined))
-    const primaries = [...addresses].map((address) => this.open(address))
-    // At the beginning, wait longer, so that all primaries are there. Later that would hold up requests to other nodes.
-    const limitMs = this.present.length === 0 ? FIRST_OPENING_MS : undefined
-    await Promise.all(primaries.map((node) => node.whenUp(limitMs).catch(() => {})))
+    const primaries = [...addresses].map((address) => this.getOrCreateNode(address))
+    // Wait longer initially, so that all primaries are connected. Later, a long wait would delay requests to other nodes.
+    const timeoutMs = this.primaryNodes.length === 0 ? INITIAL_CONNECT_TIMEOUT_MS : undefined
+    await Promise.all(primaries.map((node) => node.whenUp(timeoutMs).catch(() => {})))
     if (this.closed) return
-    this.present = primaries
+    this.primaryNodes = primaries
     for (const [address, node] of this.nodes) {
       if (addresses.has(address)) continue
       this.nodes.delete(address)
       node.close()
     }
-    if (changed) this.nodeUp()
+    if (changed) this.onNodeUp()
   }
 }

@@ -1,4 +1,4 @@
-/** Logins from node-redis' option `credentialsProvider`, which may renew the password while the connection is open. */
+/** The built-in client's support for node-redis' `credentialsProvider` option, which can rotate the password on an open connection. */
 
 import type { NodeRedisOptions } from '../node-redis/transport.js'
 
@@ -21,47 +21,47 @@ type CredentialsProvider =
     }
 
 export interface ProvidedCredentials extends Credentials {
-  /** Ends the renewal of the login. */
+  /** Stops receiving new credentials. */
   dispose(): void
 }
 
 /**
- * Asks the provider for the login. Undefined: there is no provider, and the options have the login.
+ * Gets the credentials from the provider. Returns undefined if there is no provider, in which case the options contain the credentials.
  *
- * @param renew logs in again, on the open connection
+ * @param reauthenticate authenticates the open connection with new credentials
  */
 export function getProvidedCredentials(
   { credentialsProvider }: NodeRedisOptions,
-  renew: (credentials: Credentials) => Promise<unknown>,
+  reauthenticate: (credentials: Credentials) => Promise<unknown>,
 ): Promise<ProvidedCredentials> | undefined {
   const provider = credentialsProvider as CredentialsProvider | undefined
-  if (provider?.type === 'async-credentials-provider') return ask(provider)
-  return provider?.type === 'streaming-credentials-provider' ? follow(provider, renew) : undefined
+  if (provider?.type === 'async-credentials-provider') return fetchCredentials(provider)
+  return provider?.type === 'streaming-credentials-provider' ? subscribeToCredentials(provider, reauthenticate) : undefined
 }
 
-async function ask(provider: Extract<CredentialsProvider, { credentials: unknown }>): Promise<ProvidedCredentials> {
+async function fetchCredentials(provider: Extract<CredentialsProvider, { credentials: unknown }>): Promise<ProvidedCredentials> {
   const { username, password } = await provider.credentials()
   return { username, password, dispose: () => {} }
 }
 
-async function follow(
+async function subscribeToCredentials(
   provider: Extract<CredentialsProvider, { subscribe: unknown }>,
-  renew: (credentials: Credentials) => Promise<unknown>,
+  reauthenticate: (credentials: Credentials) => Promise<unknown>,
 ): Promise<ProvidedCredentials> {
-  const tell = (name: string, what: string, error: unknown): void => {
+  const report = (name: string, summary: string, error: unknown): void => {
     const message = error instanceof Error ? error.message : String(error)
-    provider.onReAuthenticationError(Object.assign(new Error(`${what}: ${message}`), { name }))
+    provider.onReAuthenticationError(Object.assign(new Error(`${summary}: ${message}`), { name }))
   }
-  const refused = (error: unknown) => tell('CredentialsError', 'Re-authentication with latest credentials failed', error)
+  const onRejected = (error: unknown) => report('CredentialsError', 'Re-authentication with latest credentials failed', error)
   const [{ username, password }, subscription] = await provider.subscribe({
-    onNext: (credentials) => void renew(credentials).catch(refused),
-    onError: (error) => tell('UnableToObtainNewCredentialsError', 'Unable to obtain new credentials', error),
+    onNext: (credentials) => void reauthenticate(credentials).catch(onRejected),
+    onError: (error) => report('UnableToObtainNewCredentialsError', 'Unable to obtain new credentials', error),
   })
   const dispose = (): void => {
     try {
       subscription.dispose()
     } catch {
-      // The connection has ended anyway, and that must still be reported.
+      // The connection is closed anyway, and an exception here would prevent reporting that.
     }
   }
   return { username, password, dispose }

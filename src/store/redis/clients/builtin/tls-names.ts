@@ -1,10 +1,10 @@
-/** Host names for TLS: the one that is sent to the server, and those that its certificate may be for. */
+/** TLS hostnames for the built-in client: the SNI name that is sent to a server, and the names that its certificate may match. */
 
 import { isIP } from 'node:net'
 import type { PeerCertificate } from 'node:tls'
 import type { NodeRedisOptions, NodeRedisSocketOptions } from '../node-redis/transport.js'
 
-/** Adds the host name that is sent to the server, which Node leaves out. Proxies find the right server by it. */
+/** Sets the SNI name, which Node.js omits by default. Proxies use it to route the connection. */
 export function withServerName(options: NodeRedisOptions): NodeRedisOptions {
   const { socket } = options
   const { host, servername } = (socket ?? {}) as { host?: string; servername?: string }
@@ -13,27 +13,27 @@ export function withServerName(options: NodeRedisOptions): NodeRedisOptions {
 }
 
 /**
- * The socket options for a node that another node has named. If that is an IP address, its certificate may also be for one of the hosts in
- * the options.
+ * Returns the socket options for a node that another node announced. If it was announced by IP address, its certificate may match a seed
+ * hostname instead.
  *
- * @param socket the options for the nodes that the caller has named. If they say something about certificates, that counts
- * @param named the hosts of these nodes
+ * @param socket the socket options of the seed nodes. Their `servername` or `checkServerIdentity` takes precedence
+ * @param seedHosts the hosts of the seed nodes
  */
 export function getDiscoveredSocketOptions(
   host: string,
   port: number,
   socket: NodeRedisSocketOptions,
-  named: readonly string[],
+  seedHosts: readonly string[],
 ): NodeRedisSocketOptions {
-  const names = named.filter((name) => isIP(name) === 0)
-  const [servername] = names
-  const isDecided = socket.servername !== undefined || socket.checkServerIdentity !== undefined
-  if (!socket.tls || isDecided || isIP(host) === 0 || servername === undefined) return { ...socket, host, port }
+  const hostnames = seedHosts.filter((name) => isIP(name) === 0)
+  const [servername] = hostnames
+  const isConfigured = socket.servername !== undefined || socket.checkServerIdentity !== undefined
+  if (!socket.tls || isConfigured || isIP(host) === 0 || servername === undefined) return { ...socket, host, port }
   const check = (_: string, certificate: PeerCertificate): Error | undefined => {
-    // Loaded only here, so that programs without TLS don't load it.
+    // Loaded lazily, so that applications without TLS do not load node:tls.
     const { checkServerIdentity } = process.getBuiltinModule('node:tls')
-    const problems = [...names, host].map((name) => checkServerIdentity(name, certificate))
-    return problems.includes(undefined) ? undefined : problems[0]
+    const errors = [...hostnames, host].map((name) => checkServerIdentity(name, certificate))
+    return errors.includes(undefined) ? undefined : errors[0]
   }
   return { ...socket, host, port, servername, checkServerIdentity: check }
 }

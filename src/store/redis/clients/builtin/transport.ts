@@ -1,4 +1,4 @@
-/** A connection on a socket of Node's, without a client library. */
+/** The built-in client's transport: RESP over a TCP, TLS or Unix domain socket, without a client library. */
 
 import { connect, type Socket, type TcpNetConnectOpts } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
@@ -13,36 +13,36 @@ import { encodeCommand, RespDecoder } from './resp.js'
 /** Shown in a server's list of clients. The version is that of package.json. */
 export const LIBRARY = { name: 'halocksmith', version: '3.0.0' }
 
-/** A wire that can still write when the process ends. */
+/** A transport that can still write while the process exits. */
 export type BuiltinTransport = Transport & Required<Pick<Transport, 'writeOnExit'>>
 
-/** A request to the server. It answers requests in their order. */
+/** A request that awaits its reply, in a linked queue. The server replies in request order. */
 interface PendingRequest {
   resolve(reply: unknown): void
   reject(error: Error): void
-  /** For subscribing and unsubscribing: the word by which the server confirms it, and the channels that it has not confirmed yet. */
+  /** For subscribe and unsubscribe requests: the kind of push message that confirms a channel, and the channels not yet confirmed. */
   readonly confirmationKind?: string
   readonly channels?: Set<string>
-  /** A HELLO was sent after it, whose answer ends the request. */
+  /** Whether the request was followed by a HELLO, whose reply completes it. */
   readonly endsWithHello?: boolean
   next: PendingRequest | undefined
 }
 
 export class RespTransport implements BuiltinTransport {
-  /** The socket. With TLS there are two, and this is the second. */
+  /** The outermost socket: with TLS, the TLS socket once it exists. */
   private socket: Socket | undefined
   private isOpen = false
-  private active = false
+  private keepsAlive = false
   private failure: Error | undefined
-  /** What will be written at the end of this turn of the event loop. */
-  private text = ''
-  private first: PendingRequest | undefined
-  private last: PendingRequest | undefined
-  private unanswered = 0
-  private login: ProvidedCredentials | undefined
-  /** It has subscribed. In RESP2 messages look like replies, so such a connection is used for nothing else. */
-  private listens = false
-  private readonly decoder = new RespDecoder((reply, isPush) => this.heard(reply, isPush))
+  /** The encoded commands to write at the end of the current tick. */
+  private writeBuffer = ''
+  private head: PendingRequest | undefined
+  private tail: PendingRequest | undefined
+  private pendingCount = 0
+  private credentials: ProvidedCredentials | undefined
+  /** Whether the connection has subscribed. In RESP2, messages look like replies, so such a connection is used for nothing else. */
+  private hasSubscribed = false
+  private readonly decoder = new RespDecoder((reply, isPush) => this.onReply(reply, isPush))
 
   constructor(
     private readonly options: NodeRedisOptions,
@@ -51,23 +51,23 @@ export class RespTransport implements BuiltinTransport {
   ) {}
 
   async connect(): Promise<void> {
-    const provided = getProvidedCredentials(this.options, (renewed) => this.renewLogin(renewed))
-    if (provided !== undefined) this.login = await provided
-    // The connection was given up meanwhile.
-    if (this.failure !== undefined) this.login?.dispose()
+    const provided = getProvidedCredentials(this.options, (renewed) => this.reauthenticate(renewed))
+    if (provided !== undefined) this.credentials = await provided
+    // The transport may have been destroyed meanwhile.
+    if (this.failure !== undefined) this.credentials?.dispose()
     if (this.failure !== undefined) throw this.failure
-    // These commands are written as soon as the socket is open.
-    const steps = this.logIn(this.login ?? this.options)
-    this.guard(() => withNativeTimers(() => this.open()))
-    await Promise.all(steps)
+    // These commands are buffered until the socket is open.
+    const handshake = this.sendHandshake(this.credentials ?? this.options)
+    this.runOrFail(() => withNativeTimers(() => this.openSocket()))
+    await Promise.all(handshake)
     if (this.failure !== undefined) throw this.failure
   }
 
   send(args: readonly string[]): Promise<unknown> {
-    const { commandsQueueMaxLength: most } = this.options
-    if (typeof most === 'number' && most > 0 && this.isOpen && this.unanswered >= most)
+    const { commandsQueueMaxLength: maxLength } = this.options
+    if (typeof maxLength === 'number' && maxLength > 0 && this.isOpen && this.pendingCount >= maxLength)
       return Promise.reject(new Error('The queue is full'))
-    return new Promise((resolve, reject) => this.ask(encodeCommand(args), { resolve, reject, next: undefined }))
+    return new Promise((resolve, reject) => this.enqueue(encodeCommand(args), { resolve, reject, next: undefined }))
   }
 
   writeOnExit(args: readonly string[]): void {
@@ -75,178 +75,178 @@ export class RespTransport implements BuiltinTransport {
   }
 
   subscribe(channels: string[]): Promise<unknown> {
-    return this.change('subscribe', channels)
+    return this.changeSubscription('subscribe', channels)
   }
 
   unsubscribe(channels: string[]): Promise<unknown> {
-    return this.change('unsubscribe', channels)
+    return this.changeSubscription('unsubscribe', channels)
   }
 
   subscribeSharded(channel: string): Promise<unknown> {
-    return this.change('ssubscribe', [channel])
+    return this.changeSubscription('ssubscribe', [channel])
   }
 
   /**
-   * If the channel's slot leaves the node at this moment, the server ends the subscription itself, with the same words that confirm our
-   * request. Then it refuses our request. That refusal would be taken for the answer to the next request, and all later answers would be
-   * wrong. So a HELLO, which the server always answers, marks the end of this request.
+   * If the channel's slot migrates at this moment, the server ends the subscription itself, with a push message identical to the
+   * confirmation, and then rejects this request. That error would be matched with the next request, and all later replies would be off by
+   * one. A trailing HELLO, which always gets a reply, therefore marks the end of this request.
    */
   unsubscribeSharded(channel: string): Promise<unknown> {
-    // In RESP2 no other command is allowed on a connection with subscriptions.
-    return this.change('sunsubscribe', [channel], this.protocol === 3)
+    // RESP2 allows no other command on a subscribed connection.
+    return this.changeSubscription('sunsubscribe', [channel], this.protocol === 3)
   }
 
   keepProcessAlive(active: boolean): void {
-    this.active = active
+    this.keepsAlive = active
     if (active) this.socket?.ref()
     else this.socket?.unref()
   }
 
   destroy(): void {
-    this.end(new Error('the connection was given up'))
+    this.close(new Error('the connection was given up'))
   }
 
-  /** Sends the login and the settings of the connection. All must succeed, except the last two commands. */
-  private logIn({ username, password }: Credentials): Promise<unknown>[] {
+  /** Sends the credentials and connection settings. All commands except CLIENT SETINFO must succeed. */
+  private sendHandshake({ username, password }: Credentials): Promise<unknown>[] {
     const { name, database, readonly, clientInfoTag, disableClientInfo } = this.options
-    const steps: (readonly unknown[])[] = []
+    const commands: (readonly unknown[])[] = []
     if (this.protocol === 3) {
-      const login = password ? ['AUTH', username || 'default', password] : []
-      steps.push(['HELLO', '3', ...login, ...(name ? ['SETNAME', name] : [])])
+      const auth = password ? ['AUTH', username || 'default', password] : []
+      commands.push(['HELLO', '3', ...auth, ...(name ? ['SETNAME', name] : [])])
     } else {
-      // Servers older than 6 have no user names.
-      if (username || password) steps.push(['AUTH', ...(username ? [username] : []), password ?? ''])
-      if (name) steps.push(['CLIENT', 'SETNAME', name])
+      // Redis before version 6 has no usernames.
+      if (username || password) commands.push(['AUTH', ...(username ? [username] : []), password ?? ''])
+      if (name) commands.push(['CLIENT', 'SETNAME', name])
     }
-    if (database) steps.push(['SELECT', `${database}`])
-    if (readonly) steps.push(['READONLY'])
-    const about = [
+    if (database) commands.push(['SELECT', `${database}`])
+    if (readonly) commands.push(['READONLY'])
+    const libraryInfo = [
       ['LIB-NAME', clientInfoTag ? `${LIBRARY.name}(${clientInfoTag})` : LIBRARY.name],
       ['LIB-VER', LIBRARY.version],
     ]
     return [
-      ...steps.map((step) => this.send(step as string[])),
-      ...(disableClientInfo ? [] : about).map((what) => this.send(['CLIENT', 'SETINFO', ...what]).catch(() => {})),
+      ...commands.map((command) => this.send(command as string[])),
+      ...(disableClientInfo ? [] : libraryInfo).map((attribute) => this.send(['CLIENT', 'SETINFO', ...attribute]).catch(() => {})),
     ]
   }
 
-  private async renewLogin({ username, password = '' }: Credentials): Promise<void> {
-    // In RESP2 a connection with subscriptions can't log in again, and need not.
-    if (this.protocol === 3 || !this.listens) await this.send(['AUTH', ...(username ? [username] : []), password])
+  private async reauthenticate({ username, password = '' }: Credentials): Promise<void> {
+    // In RESP2, a subscribed connection cannot reauthenticate, and does not need to.
+    if (this.protocol === 3 || !this.hasSubscribed) await this.send(['AUTH', ...(username ? [username] : []), password])
   }
 
-  private open(): void {
+  private openSocket(): void {
     const { socket = {} } = this.options
-    // With these options somebody else would read the socket, or nobody.
-    const others = { timeout: undefined, onread: undefined, readable: true, writable: true, allowHalfOpen: false }
-    const options = { noDelay: true, ...TCP_KEEP_ALIVE_OPTIONS, ...socket, port: socket.port ?? 6379, ...others }
-    const plain = this.follow(connect(options as unknown as TcpNetConnectOpts))
-    // Node forgets unref() when it tries the next address of a host.
-    plain.on('connectionAttempt', () => this.keepProcessAlive(this.active))
-    if (!socket.tls) return this.talk(plain, 'connect')
-    // Make the TCP socket here too: Node's own socket for TLS ignores the option `keepAlive`. The module is loaded only for programs with TLS.
+    // Override user options that would stop this transport from reading the socket.
+    const overrides = { timeout: undefined, onread: undefined, readable: true, writable: true, allowHalfOpen: false }
+    const options = { noDelay: true, ...TCP_KEEP_ALIVE_OPTIONS, ...socket, port: socket.port ?? 6379, ...overrides }
+    const tcp = this.adoptSocket(connect(options as unknown as TcpNetConnectOpts))
+    // Node.js loses the effect of unref() when it tries a host's next address.
+    tcp.on('connectionAttempt', () => this.keepProcessAlive(this.keepsAlive))
+    if (!socket.tls) return this.startIo(tcp, 'connect')
+    // Wrap the TCP socket, because tls.connect() ignores `keepAlive` on a socket that it creates. node:tls is loaded only when needed.
     const tls = process.getBuiltinModule('node:tls')
-    const secure = () => this.follow(tls.connect({ ...options, socket: plain } as unknown as ConnectionOptions))
-    plain.once('connect', () => this.guard(() => withNativeTimers(() => this.talk(secure(), 'secureConnect'))))
+    const startTls = () => this.adoptSocket(tls.connect({ ...options, socket: tcp } as unknown as ConnectionOptions))
+    tcp.once('connect', () => this.runOrFail(() => withNativeTimers(() => this.startIo(startTls(), 'secureConnect'))))
   }
 
-  /** Uses this socket from now on, and reports when it fails or ends. */
-  private follow(socket: Socket): Socket {
+  /** Makes `socket` the current socket, and reports its errors and its closing. */
+  private adoptSocket(socket: Socket): Socket {
     this.socket = socket
-    this.keepProcessAlive(this.active)
-    const isLatest = (): boolean => socket === this.socket
-    socket.on('error', (error) => isLatest() && this.lose(error))
-    return socket.on('close', () => isLatest() && this.lose(new Error('the connection was closed unexpectedly')))
+    this.keepProcessAlive(this.keepsAlive)
+    const isCurrent = (): boolean => socket === this.socket
+    socket.on('error', (error) => isCurrent() && this.onConnectionLost(error))
+    return socket.on('close', () => isCurrent() && this.onConnectionLost(new Error('the connection was closed unexpectedly')))
   }
 
-  private talk(socket: Socket, opened: string): void {
-    socket.once(opened, () => {
+  private startIo(socket: Socket, readyEvent: string): void {
+    socket.once(readyEvent, () => {
       this.isOpen = true
       this.flush()
     })
-    socket.on('data', (chunk) => this.guard(() => this.decoder.write(chunk)))
+    socket.on('data', (chunk) => this.runOrFail(() => this.decoder.write(chunk)))
   }
 
-  /** Ends the connection if the work throws: Node can't use the options, or the replies are not RESP. */
-  private guard(work: () => void): void {
+  /** Fails the connection if `action` throws, which happens on invalid socket options and on data that is not RESP. */
+  private runOrFail(action: () => void): void {
     try {
-      work()
+      action()
     } catch (error) {
-      this.lose(error as Error)
+      this.onConnectionLost(error as Error)
     }
   }
 
-  private ask(text: string, request: PendingRequest): void {
+  private enqueue(encoded: string, request: PendingRequest): void {
     if (this.failure !== undefined) return request.reject(this.failure)
-    if (this.last === undefined) this.first = request
-    else this.last.next = request
-    this.last = request
-    this.unanswered += 1
-    // Write at the end of this turn of the event loop, together with later commands: a write takes longer than a command.
-    if (this.text === '' && this.isOpen) nextTick(this.flush)
-    this.text += text
+    if (this.tail === undefined) this.head = request
+    else this.tail.next = request
+    this.tail = request
+    this.pendingCount += 1
+    // Batch all commands of this tick into one write, because a write costs more than a command.
+    if (this.writeBuffer === '' && this.isOpen) nextTick(this.flush)
+    this.writeBuffer += encoded
   }
 
   private readonly flush = (): void => {
-    const { text } = this
-    this.text = ''
-    if (text !== '') this.socket?.write(text)
+    const { writeBuffer } = this
+    this.writeBuffer = ''
+    if (writeBuffer !== '') this.socket?.write(writeBuffer)
   }
 
-  private change(confirmed: string, channels: string[], isMarked = false): Promise<unknown> {
-    this.listens = true
-    // The server returns half a character (a lone surrogate) as another one.
-    const named = new Set(channels.map((channel) => Buffer.from(channel).toString()))
-    const text = encodeCommand([confirmed, ...channels]) + (isMarked ? encodeCommand(['HELLO']) : '')
+  private changeSubscription(command: string, channels: string[], endsWithHello = false): Promise<unknown> {
+    this.hasSubscribed = true
+    // Match the names that the server will echo: encoding replaces a lone surrogate with U+FFFD.
+    const unconfirmed = new Set(channels.map((channel) => Buffer.from(channel).toString()))
+    const encoded = encodeCommand([command, ...channels]) + (endsWithHello ? encodeCommand(['HELLO']) : '')
     return new Promise((resolve, reject) =>
-      this.ask(text, { resolve, reject, next: undefined, confirmationKind: confirmed, channels: named, endsWithHello: isMarked }),
+      this.enqueue(encoded, { resolve, reject, next: undefined, confirmationKind: command, channels: unconfirmed, endsWithHello }),
     )
   }
 
-  private heard(reply: unknown, isPush: boolean): void {
-    if (isPush || (this.listens && this.protocol === 2 && Array.isArray(reply))) return this.pushed(reply as unknown[])
+  private onReply(reply: unknown, isPush: boolean): void {
+    if (isPush || (this.hasSubscribed && this.protocol === 2 && Array.isArray(reply))) return this.onPush(reply as unknown[])
     const isError = reply instanceof ClientError
-    if (isError && this.first?.endsWithHello) return
-    const request = this.answered()
+    if (isError && this.head?.endsWithHello) return
+    const request = this.dequeue()
     if (isError) request.reject(reply)
     else request.resolve(reply)
   }
 
-  private pushed([kind, channel, payload]: unknown[]): void {
+  private onPush([kind, channel, payload]: unknown[]): void {
     if (typeof channel !== 'string') return
     if (kind === 'message' || kind === 'smessage') {
       if (typeof payload === 'string') this.events.onMessage(channel, payload)
-    } else if (this.first?.confirmationKind === kind && this.first?.channels?.delete(channel)) {
-      if (this.first.channels.size === 0 && !this.first.endsWithHello) this.answered().resolve(undefined)
+    } else if (this.head?.confirmationKind === kind && this.head?.channels?.delete(channel)) {
+      if (this.head.channels.size === 0 && !this.head.endsWithHello) this.dequeue().resolve(undefined)
     } else if (kind === 'sunsubscribe') {
       this.events.onChannelMoved(channel)
     }
   }
 
-  private answered(): PendingRequest {
-    const { first } = this
-    if (first === undefined) throw new Error('the server answers what nobody asked')
-    this.first = first.next
-    this.unanswered -= 1
-    if (first.next === undefined) this.last = undefined
-    // Otherwise a request in the old part of the heap would keep all later ones from being collected.
-    first.next = undefined
-    return first
+  private dequeue(): PendingRequest {
+    const { head } = this
+    if (head === undefined) throw new Error('the server answers what nobody asked')
+    this.head = head.next
+    this.pendingCount -= 1
+    if (head.next === undefined) this.tail = undefined
+    // Otherwise a request in V8's old generation would keep all later requests from being collected.
+    head.next = undefined
+    return head
   }
 
-  private lose(error: Error): void {
+  private onConnectionLost(error: Error): void {
     if (this.failure === undefined) this.events.onConnectionLost(error)
-    this.end(error)
+    this.close(error)
   }
 
-  private end(error: Error): void {
+  private close(error: Error): void {
     if (this.failure !== undefined) return
     this.failure = error
-    this.text = ''
-    this.login?.dispose()
+    this.writeBuffer = ''
+    this.credentials?.dispose()
     this.socket?.destroy()
-    for (let { first } = this; first !== undefined; first = first.next) first.reject(error)
-    this.first = undefined
-    this.last = undefined
+    for (let { head } = this; head !== undefined; head = head.next) head.reject(error)
+    this.head = undefined
+    this.tail = undefined
   }
 }

@@ -1,7 +1,6 @@
 /**
- * The adapter to a caller's Valkey GLIDE client of a Cluster. GLIDE finds the node of a key by itself, and follows redirections and
- * failovers, but does not report any of that. So after a failed command, this asks the node of its key until it answers. Then claims ask
- * again.
+ * The adapter for an external Valkey GLIDE cluster client. GLIDE routes by key and follows redirections and failovers, but reports none of
+ * it. After a failed command, this adapter therefore probes the key's node until it replies, and then makes waiting claims retry.
  */
 
 import type { ChannelListener, ClientError, NodeCommand } from '../client.js'
@@ -9,25 +8,25 @@ import { parseClusterSlots } from '../shared/cluster/cluster-slots.js'
 import { decodeReply, GlideAdapter, type ProbeCommand } from './client.js'
 import { BYTES_DECODER, translateGlideError } from './library.js'
 
-const ANY = 'randomNode'
+const RANDOM_NODE = 'randomNode'
 
 export class GlideClusterAdapter extends GlideAdapter {
   override readonly library = 'glide cluster'
   readonly isCluster = true
 
-  /** Does nothing, because a Cluster has only one database. */
+  /** Does nothing, because a cluster has only one database. */
   override pinDatabase(): void {}
 
   override command(args: readonly string[], key?: string): Promise<unknown> {
-    const options = { decoder: BYTES_DECODER, route: routeTo(key) }
+    const options = { decoder: BYTES_DECODER, route: getRoute(key) }
     return this.send(args, options, (error) => {
-      throw this.translateError(error, questionTo(key))
+      throw this.translateError(error, createProbeCommand(key))
     })
   }
 
-  /** Asks the Cluster, because GLIDE does not show its own list. */
+  /** Queries the cluster, because GLIDE does not expose its node list. */
   async primaries(): Promise<readonly NodeCommand[]> {
-    const owners = parseClusterSlots(await this.command(['CLUSTER', 'SLOTS']), this.seed)
+    const owners = parseClusterSlots(await this.command(['CLUSTER', 'SLOTS']), this.seedHost)
     const addresses = new Set(owners?.filter((owner) => owner !== undefined))
     return Array.from(addresses, (address) => {
       const [host, port] = [address.slice(0, address.lastIndexOf(':')), Number(address.slice(address.lastIndexOf(':') + 1))]
@@ -41,38 +40,38 @@ export class GlideClusterAdapter extends GlideAdapter {
   }
 
   override reconnect(key?: string): void {
-    this.startProbing(questionTo(key))
+    this.startProbing(createProbeCommand(key))
   }
 
-  /** Ignores a reported loss, which is about one node only. GLIDE goes on with the others. */
-  protected override startProbing(question: ProbeCommand = questionTo()): void {
-    super.startProbing(question)
+  /** Ignores a reported connection loss, which affects only one node. GLIDE continues to use the others. */
+  protected override startProbing(probeCommand: ProbeCommand = createProbeCommand()): void {
+    super.startProbing(probeCommand)
   }
 
-  /** Asks any node, because the others may be up. */
+  /** Marks the client as down only if a random node does not reply either. */
   protected override onProbeFailed(error: ClientError): void {
-    this.client.customCommand(['PING'], { route: ANY }).then(
+    this.client.customCommand(['PING'], { route: RANDOM_NODE }).then(
       () => {},
-      (alike) => (translateGlideError(alike).code === 'REPLY' ? undefined : this.markDown(error)),
+      (pingError) => (translateGlideError(pingError).code === 'REPLY' ? undefined : this.markDown(error)),
     )
   }
 
-  /** Always tells the watchers: claims on that node may have missed messages, although the Cluster was never down. */
+  /** Always notifies the listeners: claims on the recovered node may have missed messages, even if the cluster was never down. */
   protected override markUp(): void {
     super.markUp(true)
   }
 
-  private get seed(): string {
+  private get seedHost(): string {
     const [first] = (this.client.config?.addresses ?? []) as { readonly host?: string }[]
     return first?.host ?? ''
   }
 }
 
-/** A command with a key, if there is one: only then GLIDE finds out which node has taken the place of a lost one. */
-function questionTo(key?: string): ProbeCommand {
-  return { args: key === undefined ? ['PING'] : ['TYPE', key], options: { route: routeTo(key) } }
+/** Uses a command with a key if possible: only such a command makes GLIDE discover the node that replaced a failed one. */
+function createProbeCommand(key?: string): ProbeCommand {
+  return { args: key === undefined ? ['PING'] : ['TYPE', key], options: { route: getRoute(key) } }
 }
 
-function routeTo(key: string | undefined): unknown {
-  return key === undefined ? ANY : { type: 'primarySlotKey', key }
+function getRoute(key: string | undefined): unknown {
+  return key === undefined ? RANDOM_NODE : { type: 'primarySlotKey', key }
 }

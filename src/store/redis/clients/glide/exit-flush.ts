@@ -1,29 +1,29 @@
-/** When the process ends, GLIDE's thread ends too, which writes commands to the server. So this waits until the last commands were sent. */
+/** Delays process exit until GLIDE has sent the final commands. GLIDE sends them from a native thread, which ends with the process. */
 
 import { readSync } from 'node:fs'
 import type { GlideClient } from './library.js'
 
-/** How often to look for answers, every millisecond. The end of the process is delayed by no more than that. */
-const LOOKS = 500
-/** After so many looks in a row without another answer, no more are expected. The first answer may be to an earlier command. */
-const QUIET_LOOKS = 10
+/** The maximum number of polls for replies, one per millisecond. This bounds the delay of the exit. */
+const MAX_POLLS = 500
+/** After this many consecutive polls without a further reply, no more are expected. The first reply may belong to an earlier command. */
+const MAX_IDLE_POLLS = 10
 
-/** Blocks the process until answers have come and no more follow. Only answers show that the commands were sent. They are thrown away. */
+/** Blocks until replies have arrived and then stopped, and discards them. Only a reply proves that a command was sent. */
 export function drainRepliesSync({ socket }: GlideClient): void {
-  const pipe = socket?._handle?.fd
-  // On Windows Node has no such number, but there is no GLIDE either.
-  if (pipe === undefined || pipe < 0) return
-  const answers = Buffer.allocUnsafe(65_536)
-  const never = new Int32Array(new SharedArrayBuffer(4))
-  let quietLooks = Number.NEGATIVE_INFINITY
-  for (let look = 0; look < LOOKS && quietLooks < QUIET_LOOKS; look++) {
-    Atomics.wait(never, 0, 0, 1)
+  const fd = socket?._handle?.fd
+  // On Windows the handle has no file descriptor, but GLIDE does not run there anyway.
+  if (fd === undefined || fd < 0) return
+  const buffer = Buffer.allocUnsafe(65_536)
+  const sleepCell = new Int32Array(new SharedArrayBuffer(4))
+  let idlePolls = Number.NEGATIVE_INFINITY
+  for (let poll = 0; poll < MAX_POLLS && idlePolls < MAX_IDLE_POLLS; poll++) {
+    Atomics.wait(sleepCell, 0, 0, 1)
     try {
-      if (readSync(pipe, answers) === 0) return
-      quietLooks = 0
+      if (readSync(fd, buffer) === 0) return
+      idlePolls = 0
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') return
-      quietLooks += 1
+      idlePolls += 1
     }
   }
 }

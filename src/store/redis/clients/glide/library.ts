@@ -1,19 +1,19 @@
-/** The parts of a Valkey GLIDE client that are used here, and its errors. */
+/** The type of a Valkey GLIDE client, and helpers for the GLIDE adapters: duplicating a client and translating its errors. */
 
 import { ClientError, replyError } from '../client.js'
 import { toClientError } from '../shared/library-errors.js'
 
-/** The part of a `GlideClient` or `GlideClusterClient` that is used here. */
+/** The subset of `GlideClient` and `GlideClusterClient` that the adapters use. */
 export interface GlideClient {
-  /** Not documented: whether the client was closed, and its options. */
+  /** Undocumented: whether the client is closed, and its options. */
   readonly isClosed?: boolean
   readonly config?: GlideOptions
-  /** Not documented: the pipe to GLIDE's thread, and a method that writes waiting commands to it. */
+  /** Undocumented: the pipe to GLIDE's native thread, and the method that flushes buffered commands to it. */
   readonly socket?: { unref?(): unknown; readonly _handle?: { readonly fd?: number } | null }
   writeBufferedRequestsToSocket?(): void
   readonly constructor: { createClient(options: GlideOptions): Promise<GlideClient> }
   customCommand(args: readonly string[], options?: GlideCommandOptions): Promise<unknown>
-  /** Only clients of a Cluster have this method and the two for sharded channels. */
+  /** Only cluster clients have this method, `ssubscribe` and `sunsubscribe`. */
   readonly invokeScriptWithRoute?: unknown
   subscribe(channels: readonly string[], timeoutMs: number): Promise<unknown>
   unsubscribe(channels: readonly string[], timeoutMs: number): Promise<unknown>
@@ -22,7 +22,7 @@ export interface GlideClient {
   close(): void
 }
 
-/** The options of `createClient` that matter here. */
+/** The options of `createClient` that halocksmith reads. */
 export interface GlideOptions {
   readonly requestTimeout?: number
   readonly [other: string]: unknown
@@ -33,21 +33,18 @@ export interface GlideCommandOptions {
   readonly route?: unknown
 }
 
-/** GLIDE's number for this protocol. */
+/** The value of GLIDE's `ProtocolVersion.RESP3`. */
 const RESP3 = 0
-/** GLIDE's number for replies as bytes. Its own conversion to text loses a whole reply if a single name in it is no valid text. */
+/** The value of GLIDE's `Decoder.Bytes`. The string decoder loses a whole reply if a single name in it is not valid UTF-8. */
 export const BYTES_DECODER = 0
 
-/**
- * Makes another client like the caller's. It connects only at its first command, because nobody could stop a client that fails to connect
- * while it is made.
- */
-export async function duplicateClient(owner: GlideClient, options: GlideOptions): Promise<GlideClient> {
-  const client = await owner.constructor.createClient({
-    ...owner.config,
+/** Creates a client with the external client's options. It connects lazily: a failing connect in `createClient` cannot be canceled. */
+export async function duplicateClient(external: GlideClient, options: GlideOptions): Promise<GlideClient> {
+  const client = await external.constructor.createClient({
+    ...external.config,
     lazyConnect: true,
     protocol: RESP3,
-    // With text, a message of somebody else that is no valid text would end the process.
+    // With the string decoder, a foreign message that is not valid UTF-8 would crash the process.
     defaultDecoder: BYTES_DECODER,
     readFrom: 'primary',
     readOnly: undefined,
@@ -56,12 +53,12 @@ export async function duplicateClient(owner: GlideClient, options: GlideOptions)
     pubsubSubscriptions: undefined,
     ...options,
   })
-  // The caller's own connection decides how long the process lives.
+  // The application's connection determines how long the process lives.
   client.socket?.unref?.()
   return client
 }
 
-/** Whether the server answers a command. A refusal is an answer too. */
+/** Whether the server replies to a command. An error reply counts too. */
 export function isResponding(client: GlideClient, args: readonly string[], options?: GlideCommandOptions): Promise<boolean> {
   return client.customCommand(args, options).then(
     () => true,
@@ -69,8 +66,8 @@ export function isResponding(client: GlideClient, args: readonly string[], optio
   )
 }
 
-/** GLIDE's names for some of the server's error codes. */
-const CODES: Readonly<Record<string, string>> = {
+/** Maps GLIDE's error names back to Redis error codes. */
+const REPLY_CODES: Readonly<Record<string, string>> = {
   Ask: 'ASK',
   BusyLoadingError: 'LOADING',
   ClusterDown: 'CLUSTERDOWN',
@@ -85,15 +82,15 @@ const CODES: Readonly<Record<string, string>> = {
   ResponseError: 'ERR',
   TryAgain: 'TRYAGAIN',
 }
-const SIGNALLED = /^An error was signalled by the server: - (\w+): /
+const SERVER_ERROR_PREFIX = /^An error was signalled by the server: - (\w+): /
 
-/** Turns an error of GLIDE into ours. */
+/** Converts a GLIDE error to a {@link ClientError}. */
 export function translateGlideError(error: unknown): ClientError {
   if (error instanceof ClientError) return error
   const { name, message } = error as Error
   if (name === 'TimeoutError') return new ClientError('CONNECTION', "no answer within the client's requestTimeout")
-  const known = SIGNALLED.exec(message)
-  if (known === null) return toClientError(error)
-  const [prefix, word = ''] = known
-  return replyError(`${CODES[word] ?? word} ${message.slice(prefix.length)}`)
+  const match = SERVER_ERROR_PREFIX.exec(message)
+  if (match === null) return toClientError(error)
+  const [prefix, kind = ''] = match
+  return replyError(`${REPLY_CODES[kind] ?? kind} ${message.slice(prefix.length)}`)
 }

@@ -1,18 +1,21 @@
 /**
- * Receives messages for a GLIDE client. That needs a second client with the same configuration, because a GLIDE client passes all messages
- * to the one callback that it was made with. GLIDE connects and subscribes again by itself, but does not report it. So this asks regularly
- * whether the connection is still the same.
+ * Pub/Sub for the GLIDE adapters. It needs a second client with the same configuration, because a GLIDE client delivers all messages to the
+ * one callback that it was created with. GLIDE reconnects and resubscribes without reporting it, so this class periodically checks whether
+ * the connection has changed.
  */
 
 import { type Clock, systemClock, type Timer } from '../../../../util/time/clock.js'
 import { type ChannelListener, ClientError, replyError } from '../client.js'
 import { BYTES_DECODER, duplicateClient, type GlideClient, type GlideCommandOptions, isResponding, translateGlideError } from './library.js'
 
-/** How long a subscription may take, including the connection. */
-const SUBSCRIBE_MS = 5_000
+/** The timeout for subscribing, including connecting. */
+const SUBSCRIBE_TIMEOUT_MS = 5_000
 
-/** How often to ask whether the connection is still the same, and how long an answer may take. */
-const PULSE_MS = 1_000
+/** The interval of the connection check, and the timeout for its reply. */
+const CHECK_INTERVAL_MS = 1_000
+
+/** The connection id if the server replies but does not report an id. */
+const UNIDENTIFIED = 'unidentified'
 
 export type GlideChannelKind = 'exact' | 'sharded'
 
@@ -20,22 +23,22 @@ interface GlideChannel {
   readonly name: string
   readonly kind: GlideChannelKind
   readonly listeners: Set<ChannelListener>
-  /** The connection on which the subscription was confirmed. Undefined: not known. */
+  /** The connection on which the subscription was confirmed, if known. */
   connectionId: string | undefined
 }
 
-/** See the top of this file. It opens no connection before the first `subscribe()`. */
+/** Opens no connection before the first call of `subscribe()`. */
 export class GlideSubscriber {
   private client: Promise<GlideClient> | undefined
   private readonly channels = new Map<string, GlideChannel>()
-  /** Subscriptions that are under way. Closing waits for them, because GLIDE would go on with them on a connection that nobody can close. */
-  private readonly under = new Set<Promise<unknown>>()
+  /** Subscriptions in flight. Closing waits for them, because GLIDE would complete them on a connection that can no longer be closed. */
+  private readonly inFlight = new Set<Promise<unknown>>()
   private timer: Timer | undefined
-  private renewing = false
+  private replacing = false
   private closed = false
 
   constructor(
-    private readonly owner: GlideClient,
+    private readonly external: GlideClient,
     private readonly clock: Clock = systemClock,
   ) {}
 
@@ -44,37 +47,34 @@ export class GlideSubscriber {
     const channel = this.channels.get(name) ?? { name, kind, listeners: new Set(), connectionId: undefined }
     this.channels.set(name, channel)
     channel.listeners.add(listener)
-    const attempt = this.join(channel)
-    this.under.add(attempt)
+    const attempt = this.subscribeChannel(channel)
+    this.inFlight.add(attempt)
     try {
       await attempt
     } catch (error) {
       await this.unsubscribe(channel, listener)
       throw translateGlideError(error)
     } finally {
-      this.under.delete(attempt)
+      this.inFlight.delete(attempt)
     }
     if (this.closed) throw new ClientError('CLOSED', 'the client was closed')
-    this.schedule()
+    this.scheduleCheck()
     return () => this.unsubscribe(channel, listener)
   }
 
-  /**
-   * Uses another client from now on, if that is answered. GLIDE does not notice a dead connection, and does not leave a server that is no
-   * primary any more.
-   */
+  /** Switches to a new client if that gets a reply. GLIDE neither detects a dead connection nor disconnects from a demoted primary. */
   async replaceClient(): Promise<void> {
-    if (this.closed || this.client === undefined || this.renewing) return
-    this.renewing = true
-    const next = await this.open()
-    const isAnswered = await isResponding(next, ['PING'])
-    this.renewing = false
-    if (!isAnswered || this.closed) return next.close()
-    const former = this.client
-    this.client = Promise.resolve(next)
+    if (this.closed || this.client === undefined || this.replacing) return
+    this.replacing = true
+    const candidate = await this.createClient()
+    const hasResponded = await isResponding(candidate, ['PING'])
+    this.replacing = false
+    if (!hasResponded || this.closed) return candidate.close()
+    const previous = this.client
+    this.client = Promise.resolve(candidate)
     for (const channel of this.channels.values()) channel.connectionId = undefined
-    void discard(former, [...this.channels.values()])
-    await this.pulse()
+    void discard(previous, [...this.channels.values()])
+    await this.checkConnections()
   }
 
   close(): void {
@@ -83,31 +83,34 @@ export class GlideSubscriber {
     this.timer?.cancel()
     const channels = [...this.channels.values()]
     this.channels.clear()
-    void this.end(channels)
+    void this.closeClient(channels)
   }
 
-  private async end(channels: GlideChannel[]): Promise<void> {
-    await Promise.allSettled(this.under)
+  private async closeClient(channels: GlideChannel[]): Promise<void> {
+    await Promise.allSettled(this.inFlight)
     if (this.client !== undefined) await discard(this.client, channels)
   }
 
-  private async join(channel: GlideChannel): Promise<void> {
-    this.client ??= this.open()
+  private async subscribeChannel(channel: GlideChannel): Promise<void> {
+    this.client ??= this.createClient()
     const client = await this.client.catch((error: unknown) => {
       this.client = undefined
       throw error
     })
     if (this.closed) return
-    if (channel.connectionId === undefined) await expectRight(client, channel)
-    await enter(client, channel, SUBSCRIBE_MS)
-    channel.connectionId = await connectionOf(client, channel)
+    if (channel.connectionId === undefined) await checkPermission(client, channel)
+    await sendSubscribe(client, channel, SUBSCRIBE_TIMEOUT_MS)
+    channel.connectionId = await getConnectionId(client, channel)
   }
 
-  private open(): Promise<GlideClient> {
-    return duplicateClient(this.owner, { requestTimeout: PULSE_MS, pubsubSubscriptions: { channelsAndPatterns: {}, callback: this.hear } })
+  private createClient(): Promise<GlideClient> {
+    return duplicateClient(this.external, {
+      requestTimeout: CHECK_INTERVAL_MS,
+      pubsubSubscriptions: { channelsAndPatterns: {}, callback: this.onMessage },
+    })
   }
 
-  private readonly hear = ({ channel, message }: { channel: unknown; message: unknown }): void => {
+  private readonly onMessage = ({ channel, message }: { channel: unknown; message: unknown }): void => {
     for (const listener of this.channels.get(String(channel))?.listeners ?? []) listener.message(String(message))
   }
 
@@ -119,96 +122,96 @@ export class GlideSubscriber {
     if (this.channels.size === 0) this.timer?.cancel()
     const client = await this.client?.catch(() => undefined)
     if (client === undefined || this.closed) return
-    await leave(client, channel).catch(() => {})
+    await sendUnsubscribe(client, channel).catch(() => {})
   }
 
-  private schedule(): void {
+  private scheduleCheck(): void {
     this.timer?.cancel()
     if (this.closed || this.channels.size === 0) return
-    this.timer = this.clock.after(PULSE_MS, () => void this.pulse().finally(() => this.schedule()))
+    this.timer = this.clock.after(CHECK_INTERVAL_MS, () => void this.checkConnections().finally(() => this.scheduleCheck()))
   }
 
-  /** Checks one channel for each connection, a random one each time. Channels without a known connection are all checked. */
-  private async pulse(): Promise<void> {
+  /** Checks one random channel per connection, and every channel whose connection is unknown. */
+  private async checkConnections(): Promise<void> {
     const client = await this.client?.catch(() => undefined)
     if (client === undefined) return
     const groups = new Map<string, GlideChannel[]>()
     for (const channel of this.channels.values()) {
-      const { connectionId: connection, name } = channel
-      const key = connection ?? `none: ${name}`
+      const { connectionId, name } = channel
+      const key = connectionId ?? `none: ${name}`
       const group = groups.get(key)
       if (group === undefined) groups.set(key, [channel])
       else group.push(channel)
     }
     const checks = Array.from(groups.values(), (group) =>
-      this.check(client, group, group[Math.floor(Math.random() * group.length)] as GlideChannel),
+      this.checkGroup(client, group, group[Math.floor(Math.random() * group.length)] as GlideChannel),
     )
     await Promise.all(checks)
   }
 
-  /** If the connection is another one, messages may have been missed. Tells the listeners as soon as the new subscription is confirmed. */
-  private async check(client: GlideClient, group: readonly GlideChannel[], channel: GlideChannel): Promise<void> {
-    const connection = await connectionOf(client, channel)
-    if (connection !== undefined && connection === channel.connectionId) return
-    // There was no answer, or the connection is new and may not have the subscriptions yet.
-    for (const each of group) each.connectionId = undefined
-    if (connection === undefined) return void this.replaceClient()
-    const stands = await enter(client, channel, PULSE_MS).then(
+  /** If the connection has changed, messages may have been missed: calls `restored` once the new subscription is confirmed. */
+  private async checkGroup(client: GlideClient, group: readonly GlideChannel[], channel: GlideChannel): Promise<void> {
+    const connectionId = await getConnectionId(client, channel)
+    if (connectionId !== undefined && connectionId === channel.connectionId) return
+    // Either there was no reply, or the connection is new and may not have the subscriptions yet.
+    for (const member of group) member.connectionId = undefined
+    if (connectionId === undefined) return void this.replaceClient()
+    const isSubscribed = await sendSubscribe(client, channel, CHECK_INTERVAL_MS).then(
       () => true,
       () => false,
     )
-    if (!stands || this.channels.get(channel.name) !== channel) return
-    channel.connectionId = connection
+    if (!isSubscribed || this.channels.get(channel.name) !== channel) return
+    channel.connectionId = connectionId
     for (const listener of channel.listeners) listener.restored()
   }
 }
 
-/** Unsubscribes and closes a client. A closed GLIDE client keeps its connection for some time, so its subscriptions must end before. */
-async function discard(made: Promise<GlideClient>, channels: readonly GlideChannel[]): Promise<void> {
-  const client = await made.catch(() => undefined)
+/** Unsubscribes and closes a client. A closed GLIDE client keeps its connection for a while, so the subscriptions must end first. */
+async function discard(pendingClient: Promise<GlideClient>, channels: readonly GlideChannel[]): Promise<void> {
+  const client = await pendingClient.catch(() => undefined)
   if (client === undefined) return
-  await Promise.allSettled(channels.map((channel) => leave(client, channel)))
+  await Promise.allSettled(channels.map((channel) => sendUnsubscribe(client, channel)))
   client.close()
 }
 
-function enter(client: GlideClient, { name, kind }: GlideChannel, withinMs: number): Promise<unknown> {
-  return kind === 'sharded' ? client.ssubscribe([name], withinMs) : client.subscribe([name], withinMs)
+function sendSubscribe(client: GlideClient, { name, kind }: GlideChannel, timeoutMs: number): Promise<unknown> {
+  return kind === 'sharded' ? client.ssubscribe([name], timeoutMs) : client.subscribe([name], timeoutMs)
 }
 
-function leave(client: GlideClient, { name, kind }: GlideChannel): Promise<unknown> {
-  return kind === 'sharded' ? client.sunsubscribe([name], SUBSCRIBE_MS) : client.unsubscribe([name], SUBSCRIBE_MS)
+function sendUnsubscribe(client: GlideClient, { name, kind }: GlideChannel): Promise<unknown> {
+  return kind === 'sharded' ? client.sunsubscribe([name], SUBSCRIBE_TIMEOUT_MS) : client.unsubscribe([name], SUBSCRIBE_TIMEOUT_MS)
 }
 
 /**
- * Checks the right to subscribe, because GLIDE does not report a refused subscription and tries for ever. It publishes an empty message: a
- * user who may not do that may not subscribe either, and a server without one of the two commands does not have the other.
+ * Checks the permission to subscribe, because GLIDE silently retries a rejected subscription forever. Publishes an empty message: a user
+ * who may not publish may not subscribe either, and a server that lacks one of the two commands lacks both.
  */
-async function expectRight(client: GlideClient, { name, kind }: GlideChannel): Promise<void> {
+async function checkPermission(client: GlideClient, { name, kind }: GlideChannel): Promise<void> {
   const command = kind === 'sharded' ? 'SPUBLISH' : 'PUBLISH'
-  const error = await client.customCommand([command, name, ''], placeOf(client, name)).then(() => undefined, translateGlideError)
+  const error = await client.customCommand([command, name, ''], getRouteOptions(client, name)).then(() => undefined, translateGlideError)
   if (error?.code === 'REPLY') throw error
-  // A refused login is in the middle of the text that explains why there is no connection.
-  const [refusal] = /\b(?:NOAUTH|WRONGPASS)\b.*/.exec(error?.message ?? '') ?? []
-  if (refusal !== undefined) throw replyError(refusal)
+  // GLIDE embeds an authentication failure in the message of its connection error.
+  const [authFailure] = /\b(?:NOAUTH|WRONGPASS)\b.*/.exec(error?.message ?? '') ?? []
+  if (authFailure !== undefined) throw replyError(authFailure)
 }
 
-/** On a Cluster: options for a command to the node on which GLIDE subscribes. */
-function placeOf(client: GlideClient, name: string): GlideCommandOptions | undefined {
+/** On a cluster, returns the options that route a command to the node on which GLIDE subscribes to the channel. */
+function getRouteOptions(client: GlideClient, name: string): GlideCommandOptions | undefined {
   if (client.invokeScriptWithRoute === undefined) return undefined
   return { route: { type: 'primarySlotKey', key: name }, decoder: BYTES_DECODER }
 }
 
-/** The id of this client's connection on the channel's node. Undefined: there was no answer. */
-async function connectionOf(client: GlideClient, { name }: GlideChannel): Promise<string | undefined> {
-  const place = placeOf(client, name)
+/** Returns the id of the client's connection to the channel's node, or undefined if there was no reply. */
+async function getConnectionId(client: GlideClient, { name }: GlideChannel): Promise<string | undefined> {
+  const options = getRouteOptions(client, name)
   try {
-    const info = String(await client.customCommand(['CLIENT', 'INFO'], place))
-    return /\bid=\d+ addr=\S+/.exec(info)?.[0] ?? 'one that answers'
+    const info = String(await client.customCommand(['CLIENT', 'INFO'], options))
+    return /\bid=\d+ addr=\S+/.exec(info)?.[0] ?? UNIDENTIFIED
   } catch (error) {
-    // The server does not have this command, or the user may not use it. Then only a missing answer can be noticed.
-    if (translateGlideError(error).code === 'REPLY') return 'one that answers'
-    // The node may be gone. Only by a command with a key GLIDE finds out which node has taken its place.
-    if (place !== undefined) await client.customCommand(['TYPE', name], place).catch(() => {})
+    // CLIENT INFO is unavailable or denied, so only a missing reply can be detected.
+    if (translateGlideError(error).code === 'REPLY') return UNIDENTIFIED
+    // The node may have failed. Only a command with a key makes GLIDE discover its replacement.
+    if (options !== undefined) await client.customCommand(['TYPE', name], options).catch(() => {})
     return undefined
   }
 }

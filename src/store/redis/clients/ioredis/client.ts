@@ -1,8 +1,8 @@
 /**
- * The adapter to a caller's client of ioredis, version 5 or 6, or of iovalkey, which is a copy of version 5.
+ * The adapter for an external client of ioredis 5 or 6, or of iovalkey, a fork of ioredis 5.
  *
- * After a lost connection, these libraries send unanswered commands again. That does no harm, because each request has an id. If it is
- * switched off, some promises never settle.
+ * After a reconnect, these libraries resend commands that got no reply. That is harmless, because each request has an id. With resending
+ * disabled, some promises never settle.
  */
 
 import { systemClock } from '../../../../util/time/clock.js'
@@ -12,14 +12,13 @@ import { keyPrefixWarning } from '../shared/external/external-client.js'
 import { ExternalServerClient } from '../shared/external/external-server-client.js'
 import { type IoredisClient, IoredisTransport } from './transport.js'
 
-/** During a failover, a new connection may lead to the old primary again. So tell the library no more often than this. */
-const TELL_EVERY_MS = 1_000
+/** The minimum interval for triggering `reconnectOnError`: during a failover, a new connection may reach the old primary again. */
+const MIN_TRIGGER_INTERVAL_MS = 1_000
 
 export class IoredisAdapter extends ExternalServerClient {
   readonly library = 'ioredis'
   override readonly warnings: readonly ClientWarning[]
-  /** When the library was last told that the server is no primary. */
-  private toldAtMs = Number.NEGATIVE_INFINITY
+  private lastTriggerMs = Number.NEGATIVE_INFINITY
 
   constructor(private readonly client: IoredisClient) {
     super(client, client.options.keyPrefix)
@@ -28,7 +27,7 @@ export class IoredisAdapter extends ExternalServerClient {
     this.listen('error', (error: unknown) => {
       this.lastLibraryError = error
     })
-    // Emitted for each failed attempt, and for each lost connection.
+    // Emitted for each failed attempt and each lost connection.
     this.listen('close', () => this.onDisconnected())
     this.listen('end', () => this.onDisconnected())
   }
@@ -37,29 +36,28 @@ export class IoredisAdapter extends ExternalServerClient {
     return Boolean(this.client.options.sentinels) || super.followsPrimary
   }
 
-  /** Connects a client that was made with `lazyConnect`: the library would do that at its first command. */
+  /** Connects a client that was created with `lazyConnect`, as the library would on its first command. */
   override connect(): void {
     if (this.client.status === 'wait') this.client.connect().catch(() => {})
     else super.connect()
   }
 
   override command(args: readonly string[]): Promise<unknown> {
-    // Don't leave the command to the library's queue, which would carry it out after it was given up.
+    // Bypass the library's offline queue, which would send the command after the store has abandoned it.
     if (!this.isUp) this.connect()
     return super.command(args)
   }
 
   /**
-   * The caller's option `reconnectOnError` decides by the errors of commands. Our scripts report errors in their replies, so the option
-   * never sees them. This sends a command that fails on a replica, and changes nothing on a primary. If the library does not connect anew
-   * after that, we do.
+   * The application's `reconnectOnError` option sees only failed commands, but the scripts report errors inside their replies. This sends
+   * a command that fails on a replica and changes nothing on a primary. If the library does not reconnect then, the fallback takes over.
    */
   override refreshTopology(replyCode?: string, key?: string): void {
     const { options, stream } = this.client
     const nowMs = systemClock.now()
     if (!options.reconnectOnError || key === undefined || !this.isReady) return super.refreshTopology(replyCode, key)
-    if (nowMs < this.toldAtMs + TELL_EVERY_MS) return
-    this.toldAtMs = nowMs
+    if (nowMs < this.lastTriggerMs + MIN_TRIGGER_INTERVAL_MS) return
+    this.lastTriggerMs = nowMs
     this.client.call('HDEL', key, '').catch(() => {
       if (stream?.writableEnded !== true) super.refreshTopology(replyCode, key)
     })
@@ -71,8 +69,8 @@ export class IoredisAdapter extends ExternalServerClient {
 
   protected send(args: readonly string[]): Promise<unknown> {
     const [name] = args as [string]
-    // The library converts the name to small letters several times for each command, which is faster if it has them already. Not with a
-    // key prefix: some versions would add it then, and the same lock would have another key.
+    // The library lowercases the name several times per command, which is faster if it already is lower case. Not with a key prefix:
+    // some versions would then add the prefix, and the same lock would have a different key.
     return this.client.call(name === 'EVALSHA' && this.keyPrefix === undefined ? 'evalsha' : name, ...args.slice(1))
   }
 
@@ -88,8 +86,8 @@ export class IoredisAdapter extends ExternalServerClient {
     return this.client.condition?.select
   }
 
-  protected createTransport(events: TransportEvents, attemptMs: number): Transport {
-    return new IoredisTransport(this.client, events, attemptMs)
+  protected createTransport(events: TransportEvents, connectTimeoutMs: number): Transport {
+    return new IoredisTransport(this.client, events, connectTimeoutMs)
   }
 }
 

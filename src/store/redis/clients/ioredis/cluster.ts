@@ -1,7 +1,7 @@
 /**
- * The adapter to a caller's Cluster of ioredis, version 5 or 6, or of iovalkey. It reads the library's map of slots and sends commands to
- * its clients of single nodes, so that each command goes to the right node and is sent only once. Messages arrive on connections of our own
- * to single nodes, because sharded channels work only with few versions and settings of these libraries.
+ * The adapter for an external Cluster client of ioredis 5 or 6, or of iovalkey. It reads the library's slot map and sends commands directly
+ * to the per-node clients, so that each command reaches the right node and is sent only once. Messages arrive on dedicated connections to
+ * individual nodes, because these libraries support sharded channels only in a few versions and configurations.
  */
 
 import { ClientError, type ClientWarning } from '../client.js'
@@ -11,11 +11,11 @@ import { ExternalClusterClient } from '../shared/external/external-cluster-clien
 import { getIoredisWarnings } from './client.js'
 import { type IoredisClient, IoredisTransport } from './transport.js'
 
-/** The part of an ioredis Cluster that is used here. */
+/** The subset of an ioredis Cluster that the adapter uses. */
 export interface IoredisCluster {
   readonly status: string
   readonly options: { readonly keyPrefix?: string }
-  /** For each slot, the nodes that have it, as `host:port`. The primary is the first. */
+  /** The nodes that serve each slot, as `host:port`, primary first. */
   readonly slots: readonly (readonly string[] | undefined)[]
   nodes(role: 'master'): readonly NodeClient[]
   connect(): Promise<unknown>
@@ -30,16 +30,16 @@ export class IoredisClusterAdapter extends ExternalClusterClient {
   readonly library = 'ioredis cluster'
   override readonly warnings: readonly ClientWarning[]
   readonly map: ClusterMap
-  /** The owners of all slots at the last call of `mapChanged`. */
-  private known = ''
+  /** The result of {@link getMapFingerprint} at the last change of the slot map. */
+  private lastFingerprint = ''
 
   constructor(private readonly cluster: IoredisCluster) {
     super(cluster, cluster.options.keyPrefix)
     this.warnings = getIoredisWarnings(cluster.options)
     this.map = {
-      getPrimary: (slot) => this.nodeAt(cluster.slots[slot]?.[0]),
-      getNode: (address) => this.nodeAt(address),
-      primaries: () => cluster.nodes('master').map((client) => this.nodeOf(client)),
+      getPrimary: (slot) => this.findNode(cluster.slots[slot]?.[0]),
+      getNode: (address) => this.findNode(address),
+      primaries: () => cluster.nodes('master').map((client) => this.toNode(client)),
       refresh: () => this.refresh(),
     }
     this.listen('ready', () => this.onSlotsReloaded())
@@ -52,14 +52,14 @@ export class IoredisClusterAdapter extends ExternalClusterClient {
     })
     this.listen('close', () => this.emitDown())
     this.listen('end', () => this.emitDown())
-    this.known = this.owners()
+    this.lastFingerprint = this.getMapFingerprint()
   }
 
   protected override get isReady(): boolean {
     return this.cluster.status === 'ready'
   }
 
-  /** Connects a Cluster that was made with `lazyConnect`: the library would do that at its first command. */
+  /** Connects a Cluster that was created with `lazyConnect`, as the library would on its first command. */
   override connect(): void {
     if (this.cluster.status === 'wait') this.cluster.connect().catch(() => {})
     else super.connect()
@@ -69,59 +69,59 @@ export class IoredisClusterAdapter extends ExternalClusterClient {
     return this.cluster.status !== 'end'
   }
 
-  protected createTransport(address: string, events: TransportEvents, attemptMs: number): Transport {
-    const client = this.clientAt(address)
+  protected createTransport(address: string, events: TransportEvents, connectTimeoutMs: number): Transport {
+    const client = this.findClient(address)
     if (client === undefined) throw new ClientError('CONNECTION', `${address} is no longer a node of the Cluster`)
-    return new IoredisTransport(client, events, attemptMs)
+    return new IoredisTransport(client, events, connectTimeoutMs)
   }
 
-  private clientAt(address: string): NodeClient | undefined {
-    return this.cluster.nodes('master').find((client) => addressOf(client) === address)
+  private findClient(address: string): NodeClient | undefined {
+    return this.cluster.nodes('master').find((client) => getAddress(client) === address)
   }
 
-  private nodeAt(address: string | undefined): ClusterNode | undefined {
-    const client = address === undefined ? undefined : this.clientAt(address)
-    return client === undefined ? undefined : this.nodeOf(client)
+  private findNode(address: string | undefined): ClusterNode | undefined {
+    const client = address === undefined ? undefined : this.findClient(address)
+    return client === undefined ? undefined : this.toNode(client)
   }
 
-  private nodeOf(client: NodeClient): ClusterNode {
-    return this.getFallbackNode(client, addressOf(client), (one) => new IoredisClusterNode(one))
+  private toNode(client: NodeClient): ClusterNode {
+    return this.getFallbackNode(client, getAddress(client), (nodeClient) => new IoredisClusterNode(nodeClient))
   }
 
-  /** Resolves when the library has read the map. Its event `refresh` leads to `looked`. */
+  /** Resolves when the library has reloaded the slot map. Its `refresh` event calls {@link onSlotsReloaded}. */
   protected reloadSlots(): Promise<void> {
     return new Promise((resolve) => this.cluster.refreshSlotsCache(() => resolve()))
   }
 
-  /** The library reads the map all the time. Claims ask again only after a change. */
+  /** The library reloads the slot map constantly. Waiting claims retry only if the map has changed. */
   protected onSlotsReloaded(): void {
-    const owners = this.owners()
-    if (owners !== this.known) {
-      this.known = owners
+    const fingerprint = this.getMapFingerprint()
+    if (fingerprint !== this.lastFingerprint) {
+      this.lastFingerprint = fingerprint
       this.onMapChanged()
     }
-    if (!this.isWhole()) this.scheduleRefresh()
+    if (!this.hasAllPrimaries()) this.scheduleRefresh()
   }
 
-  private isWhole(): boolean {
+  private hasAllPrimaries(): boolean {
     const { slots } = this.cluster
-    const up = new Set(this.map.primaries().map(({ address }) => address))
-    return slots.every((nodes) => nodes?.[0] === undefined || up.has(nodes[0]))
+    const addresses = new Set(this.map.primaries().map(({ address }) => address))
+    return slots.every((nodes) => nodes?.[0] === undefined || addresses.has(nodes[0]))
   }
 
-  private owners(): string {
-    let text = this.cluster.status
-    let last: string | undefined
+  private getMapFingerprint(): string {
+    let fingerprint = this.cluster.status
+    let lastOwner: string | undefined
     for (const [slot, nodes] of this.cluster.slots.entries()) {
-      if (nodes?.[0] === last) continue
-      last = nodes?.[0]
-      text += ` ${slot}=${last}`
+      if (nodes?.[0] === lastOwner) continue
+      lastOwner = nodes?.[0]
+      fingerprint += ` ${slot}=${lastOwner}`
     }
-    return text + [...this.map.primaries()].map(({ address }) => ` ${address}`).sort()
+    return fingerprint + [...this.map.primaries()].map(({ address }) => ` ${address}`).sort()
   }
 }
 
-function addressOf({ options }: NodeClient): string {
+function getAddress({ options }: NodeClient): string {
   return `${options.host ?? '127.0.0.1'}:${options.port ?? 6379}`
 }
 
@@ -129,10 +129,10 @@ class IoredisClusterNode implements ClusterNode {
   readonly address: string
 
   constructor(private readonly client: NodeClient) {
-    this.address = addressOf(client)
+    this.address = getAddress(client)
   }
 
-  /** Also true while the node's client connects: if that fails, the library throws the client away, and its commands are not sent later. */
+  /** Also true while connecting: if the attempt fails, the library discards the node's client, so its commands are never sent late. */
   get isUp(): boolean {
     return ['wait', 'connecting', 'connect', 'ready'].includes(this.client.status)
   }

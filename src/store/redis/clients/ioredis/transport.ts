@@ -1,10 +1,10 @@
-/** The parts of an ioredis or iovalkey client that are used here, and a wire that uses such a client. */
+/** The type of an ioredis or iovalkey client, and a transport that opens additional connections with that library. */
 
 import { withNativeTimers } from '../../../../util/time/with-native-timers.js'
 import { TCP_KEEP_ALIVE_MS } from '../shared/connection/response-watchdog.js'
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 
-/** The part of an ioredis client that is used here. */
+/** The subset of an ioredis client that the adapters use. */
 export interface IoredisClient {
   readonly status: string
   readonly options: {
@@ -14,7 +14,7 @@ export interface IoredisClient {
     readonly reconnectOnError?: unknown
     readonly db?: number
   }
-  /** Not documented: settings of the connection, which the library makes again after a lost connection. */
+  /** Undocumented: the connection state that the library restores after a reconnect. */
   readonly condition?: { readonly select?: number } | null
   readonly stream?: {
     readonly writableEnded?: boolean
@@ -33,22 +33,22 @@ export interface IoredisClient {
   removeListener(event: string, listener: (...args: never[]) => void): unknown
 }
 
-const TURNED_AWAY = /^-(ERR max number of clients[^\r\n]*)/
+const MAX_CLIENTS_REPLY = /^-(ERR max number of clients[^\r\n]*)/
 
-/** A wire with a duplicate of the caller's client: to the same server, through the same sentinels, or to one node of a Cluster. */
+/** A transport on a duplicate of the external client: to the same server, through the same sentinels, or to one cluster node. */
 export class IoredisTransport implements Transport {
   private readonly client: IoredisClient
   private lastError: unknown
-  /** The server's refusal of the connection. The library takes it for the answer to a command of its own, and does not report it. */
-  private turnedAway: string | undefined
+  /** The server's "max number of clients" error. The library mistakes it for the reply to a handshake command and does not report it. */
+  private maxClientsError: string | undefined
 
-  constructor(owner: IoredisClient, events: TransportEvents, attemptMs: number) {
-    this.client = owner.duplicate({
+  constructor(external: IoredisClient, events: TransportEvents, connectTimeoutMs: number) {
+    this.client = external.duplicate({
       lazyConnect: true,
       keepAlive: TCP_KEEP_ALIVE_MS,
-      connectTimeout: attemptMs,
+      connectTimeout: connectTimeoutMs,
       commandTimeout: undefined,
-      // `connection.ts` does all this. Each client is used for one attempt only.
+      // RedisConnection handles all of this. Each duplicate serves one connection attempt.
       retryStrategy: null,
       sentinelRetryStrategy: null,
       reconnectOnError: null,
@@ -58,18 +58,18 @@ export class IoredisTransport implements Transport {
     })
     this.client.on('message', events.onMessage)
     this.client.on('smessage', events.onMessage)
-    // Version 6 emits this when a slot with a subscription has moved.
+    // Version 6 emits this event when the slot of a subscription has moved.
     this.client.on('moved', () => this.destroy())
     this.client.on('error', (error: unknown) => {
       this.lastError = error
-      // Version 5 takes the server's message about such a slot for an unexpected answer, and can't be used any more.
+      // Version 5 mistakes the server's notification of a moved slot for an unexpected reply, and is unusable afterward.
       if (String(error).includes('Command queue state error')) this.destroy()
     })
     this.client.on('connect', () => {
       const { stream } = this.client
       stream?.unref?.()
       stream?.once?.('data', (chunk) => {
-        this.turnedAway = TURNED_AWAY.exec(`${chunk}`)?.[1]
+        this.maxClientsError = MAX_CLIENTS_REPLY.exec(`${chunk}`)?.[1]
       })
     })
     this.client.on('close', () => events.onConnectionLost(this.lastError ?? 'the connection was closed'))
@@ -80,7 +80,7 @@ export class IoredisTransport implements Transport {
       await withNativeTimers(() => this.client.connect())
     } catch (error) {
       // The library's own error is always "Connection is closed."
-      throw this.turnedAway ?? this.lastError ?? error
+      throw this.maxClientsError ?? this.lastError ?? error
     }
   }
 
@@ -104,7 +104,7 @@ export class IoredisTransport implements Transport {
     return this.client.sunsubscribe(channel)
   }
 
-  /** Does nothing: the caller's own connection decides how long the process lives. */
+  /** Does nothing: the application's connection determines how long the process lives. */
   keepProcessAlive(): void {}
 
   destroy(): void {

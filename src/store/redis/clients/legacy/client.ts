@@ -1,8 +1,8 @@
 /**
- * The adapter to a caller's client of an old library with callbacks: node_redis 2.8 and 3, redis 0.7, and haredis.
+ * The adapter for an external client of an old callback-based library: node_redis 2.8 and 3, redis 0.7, or haredis.
  *
- * The last two can't open a second connection. So they get no messages, and waiting claims poll. (haredis has a connection for messages,
- * but does not subscribe again after losing it.)
+ * redis 0.7 and haredis cannot open a second connection, so they receive no messages and waiting claims poll. (haredis has a Pub/Sub
+ * connection, but does not resubscribe after losing it.)
  */
 
 import { ClientError, type ClientWarning, type WakeKind } from '../client.js'
@@ -13,7 +13,7 @@ import { ExternalServerClient } from '../shared/external/external-server-client.
 
 type Callback = (error: unknown, reply?: unknown) => void
 
-/** The part of an old client that is used here. */
+/** The subset of a legacy client that the adapter uses. */
 export interface LegacyClient {
   readonly ready: boolean
   readonly closing?: boolean
@@ -22,13 +22,13 @@ export interface LegacyClient {
     readonly return_buffers?: boolean
     readonly detect_buffers?: boolean
   }
-  /** The selected database, from the options or the method `select`. A duplicate begins there too. */
+  /** The database chosen by the options or by `select()`. A duplicate starts in it too. */
   readonly selected_db?: number | string | null
-  /** The login, from the options or the method `auth`. A duplicate does not know the latter. */
+  /** The credentials from the options or from `auth()`. A duplicate does not inherit those from `auth()`. */
   readonly auth_pass?: string | null
   readonly auth_user?: string | null
   readonly stream?: { unref?(): unknown; setKeepAlive?(enable: boolean, initialDelayMs?: number): unknown }
-  /** haredis has no such method before it is connected. */
+  /** haredis defines this method only once it is connected. */
   send_command?(command: string, args: readonly string[], callback: Callback): unknown
   subscribe(channels: string[], callback: Callback): unknown
   unsubscribe(channels: string[], callback: Callback): unknown
@@ -44,8 +44,8 @@ export class LegacyAdapter extends ExternalServerClient {
   override readonly wake: WakeKind
   override readonly warnings: readonly ClientWarning[]
   private readonly returnsBuffers: boolean
-  /** Whether the present loss of the connection was reported. */
-  private isTold = false
+  /** Whether the current disconnect has been reported. */
+  private isDisconnectReported = false
 
   constructor(private readonly client: LegacyClient) {
     super(client, client.options?.prefix)
@@ -54,25 +54,26 @@ export class LegacyAdapter extends ExternalServerClient {
     this.warnings = keyPrefixWarning('the redis client has prefix', prefix)
     this.returnsBuffers = Boolean(return_buffers || detect_buffers)
     this.listen('ready', () => {
-      this.isTold = false
+      this.isDisconnectReported = false
       this.onConnected()
     })
     this.listen('error', (error: unknown) => {
       if (client.ready) return
       this.lastLibraryError = error
-      this.tell()
+      this.reportDisconnect()
     })
-    // For losses without an error. haredis then emits only `reconnecting`.
-    for (const event of ['end', 'reconnecting']) this.listen(event, () => this.isTold || client.ready || this.tell())
+    // For disconnects without an error. In that case haredis emits only `reconnecting`.
+    for (const event of ['end', 'reconnecting'])
+      this.listen(event, () => this.isDisconnectReported || client.ready || this.reportDisconnect())
   }
 
-  override async subscribe(...given: Parameters<ExternalServerClient['subscribe']>): Promise<() => Promise<void>> {
+  override async subscribe(...args: Parameters<ExternalServerClient['subscribe']>): Promise<() => Promise<void>> {
     if (this.wake === 'none') throw new ClientError('CONNECTION', 'this client has no second connection to hear messages on')
-    return super.subscribe(...given)
+    return super.subscribe(...args)
   }
 
-  private tell(): void {
-    this.isTold = true
+  private reportDisconnect(): void {
+    this.isDisconnectReported = true
     this.onDisconnected()
   }
 
@@ -82,7 +83,7 @@ export class LegacyAdapter extends ExternalServerClient {
 
   protected send(args: readonly string[]): Promise<unknown> {
     const reply = send(this.client, args)
-    return this.returnsBuffers ? reply.then(asText) : reply
+    return this.returnsBuffers ? reply.then(decodeBuffers) : reply
   }
 
   protected get isOpen(): boolean {
@@ -97,9 +98,9 @@ export class LegacyAdapter extends ExternalServerClient {
     return Number(this.client.selected_db ?? 0)
   }
 
-  protected createTransport(events: TransportEvents, attemptMs: number): Transport {
-    // Without duplicate() `subscribe` does not come this far.
-    return new LegacyTransport(this.client as Required<LegacyClient>, events, attemptMs)
+  protected createTransport(events: TransportEvents, connectTimeoutMs: number): Transport {
+    // `subscribe` rejects earlier if the client has no duplicate().
+    return new LegacyTransport(this.client as Required<LegacyClient>, events, connectTimeoutMs)
   }
 }
 
@@ -109,48 +110,48 @@ function send(client: LegacyClient, [name = '', ...rest]: readonly string[]): Pr
   })
 }
 
-/** Converts the replies of a client that was made with `return_buffers`. */
-function asText(reply: unknown): unknown {
+/** Converts the Buffers in a reply to strings, for clients with `return_buffers`. */
+function decodeBuffers(reply: unknown): unknown {
   if (Buffer.isBuffer(reply)) return reply.toString()
-  return Array.isArray(reply) ? reply.map(asText) : reply
+  return Array.isArray(reply) ? reply.map(decodeBuffers) : reply
 }
 
 class LegacyTransport implements Transport {
   private readonly client: LegacyClient
   private readonly ready: Promise<void>
-  private isOver = false
+  private destroyed = false
 
-  constructor(owner: Required<LegacyClient>, events: TransportEvents, attemptMs: number) {
-    let refuse: (cause: unknown) => void
-    const gone = (cause: unknown): void => {
-      refuse(cause)
+  constructor(external: Required<LegacyClient>, events: TransportEvents, connectTimeoutMs: number) {
+    let rejectReady: (cause: unknown) => void
+    const onLost = (cause: unknown): void => {
+      rejectReady(cause)
       events.onConnectionLost(cause)
     }
-    // The duplicate connects at once.
-    const { auth_pass, auth_user } = owner
-    const client = owner.duplicate({
+    // The duplicate connects immediately.
+    const { auth_pass, auth_user } = external
+    const client = external.duplicate({
       ...(auth_pass ? { auth_pass, auth_user } : {}),
-      connect_timeout: attemptMs,
+      connect_timeout: connectTimeoutMs,
       return_buffers: false,
       detect_buffers: false,
       disable_resubscribing: true,
-      // Don't connect again: `connection.ts` does, with another client. Both versions report the cause of a loss only here.
-      retry_strategy: ({ error }: { error?: Error | null }) => void gone(error ?? 'the connection was closed'),
+      // Do not reconnect: RedisConnection does, with a new client. Versions 2 and 3 report the cause of a disconnect only here.
+      retry_strategy: ({ error }: { error?: Error | null }) => void onLost(error ?? 'the connection was closed'),
     })
     this.client = client
     this.ready = new Promise((resolve, reject) => {
-      refuse = reject
+      rejectReady = reject
       client.on('ready', resolve)
     })
     client.on('ready', () => {
-      // The library has switched it on, with two hours. Node changes that only after it was switched off.
+      // The library has enabled keep-alive with a delay of two hours. Node.js applies a new delay only after keep-alive was disabled.
       client.stream?.setKeepAlive?.(false)
       client.stream?.setKeepAlive?.(true, TCP_KEEP_ALIVE_MS)
     })
     this.ready.catch(() => {})
     client.stream?.unref?.()
     client.on('message', events.onMessage)
-    client.on('error', gone)
+    client.on('error', onLost)
   }
 
   connect(): Promise<void> {
@@ -169,15 +170,15 @@ class LegacyTransport implements Transport {
     return new Promise((resolve, reject) => this.client.unsubscribe(channels, (error) => (error ? reject(error) : resolve(undefined))))
   }
 
-  /** Does nothing: the caller's own connection decides how long the process lives. */
+  /** Does nothing: the application's connection determines how long the process lives. */
   keepProcessAlive(): void {}
 
   destroy(): void {
-    if (this.isOver) return
-    this.isOver = true
+    if (this.destroyed) return
+    this.destroyed = true
     this.client.removeAllListeners()
     this.client.on('error', () => {})
-    // With `true`, it rejects the commands under way.
+    // `true` rejects the commands in flight.
     this.client.end(true)
   }
 }

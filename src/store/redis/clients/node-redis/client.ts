@@ -1,4 +1,4 @@
-/** The adapter to a caller's node-redis client, of version 4, 5 or 6 (`redis` or `@redis/client`). */
+/** The adapter for an external node-redis 4, 5 or 6 client (`redis` or `@redis/client`) of one server. */
 
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { ExternalServerClient } from '../shared/external/external-server-client.js'
@@ -11,8 +11,8 @@ import {
   NodeRedisTransport,
 } from './transport.js'
 
-/** A version 4 client made with `legacyMode: true`: its own methods take callbacks, the real ones are under `v4`. */
-type LegacyMode = NodeRedisClient & { readonly v4: Pick<NodeRedisClient, 'sendCommand'> }
+/** A version 4 client with `legacyMode: true`. Its methods take callbacks, and the promise API is under `v4`. */
+type LegacyModeClient = NodeRedisClient & { readonly v4: Pick<NodeRedisClient, 'sendCommand'> }
 
 export class NodeRedisAdapter extends ExternalServerClient {
   readonly library = 'node-redis'
@@ -21,8 +21,8 @@ export class NodeRedisAdapter extends ExternalServerClient {
 
   constructor(private readonly client: NodeRedisClient) {
     super(getEmitter(client), client._keyPrefix)
-    // Version 6 merges a command's options into the client's. That takes 2 µs unless both have the same shape.
-    if (client.options?.legacyMode) this.sender = (client as LegacyMode).v4
+    // Version 6 merges each command's options into the client's, which takes 2 µs unless both have the same shape.
+    if (client.options?.legacyMode) this.sender = (client as LegacyModeClient).v4
     else this.sender = client.withCommandOptions?.(COMMAND_OPTIONS) ?? client
     this.wasOpen = client.isOpen
     this.listen('connect', () => {
@@ -58,8 +58,8 @@ export class NodeRedisAdapter extends ExternalServerClient {
     return getSelectedDatabase({ options: this.client.options, sendCommand: (...command) => this.sender.sendCommand(...command) })
   }
 
-  protected createTransport(events: TransportEvents, attemptMs: number): Transport {
-    const options = { legacyMode: false, ...createTransportOptions(this.client.options?.socket, attemptMs) }
+  protected createTransport(events: TransportEvents, connectTimeoutMs: number): Transport {
+    const options = { legacyMode: false, ...createTransportOptions(this.client.options?.socket, connectTimeoutMs) }
     return new NodeRedisTransport(this.client.duplicate(options), events)
   }
 }

@@ -1,10 +1,10 @@
 /**
- * The adapter to a caller's node-redis cluster, of version 4, 5 or 6. It reads the library's map of slots and sends commands to its clients
- * of single nodes, which are the same in all versions. A node that is not connected is sent nothing, because the library's queue would
- * carry out the command after it was given up.
+ * The adapter for an external node-redis 4, 5 or 6 cluster client. It reads the library's slot map and sends commands directly to the
+ * per-node clients, which work alike in all versions. It sends nothing to a disconnected node, because the library's offline queue would
+ * send the command after the store has abandoned it.
  *
- * Versions 4 and 5 read the map again only when a node redirects them. So they never notice that a primary has died. This adapter asks the
- * Cluster itself. If the library has an old map, it sends a command that a node redirects.
+ * Versions 4 and 5 reload the slot map only after a redirection, so they never notice that a primary has died. This adapter queries the
+ * cluster itself, and provokes a redirection if the library's map is stale.
  */
 
 import { systemClock } from '../../../../util/time/clock.js'
@@ -23,14 +23,14 @@ import {
   NodeRedisTransport,
 } from './transport.js'
 
-/** A node in the library's map. With the option `minimizeConnections` it has no client before its first use. */
+/** A node in the library's slot map. With `minimizeConnections`, it has no client before its first use. */
 interface LibraryNode {
   readonly address: string
-  /** In version 4 this is a promise while the client is being made. */
+  /** In version 4, a promise while the client is being created. */
   readonly client?: NodeRedisClient | Promise<NodeRedisClient>
 }
 
-/** The part of a node-redis cluster that is used here. */
+/** The subset of a node-redis cluster client that the adapter uses. */
 export interface NodeRedisCluster extends NodeRedisBase<NodeRedisCluster> {
   readonly slots: readonly ({ readonly master: LibraryNode } | undefined)[]
   readonly masters: readonly LibraryNode[]
@@ -39,142 +39,139 @@ export interface NodeRedisCluster extends NodeRedisBase<NodeRedisCluster> {
   sendCommand(firstKey: string | undefined, isReadonly: boolean, args: readonly string[], options?: object): Promise<unknown>
 }
 
-/** How long to wait for a node's answer. */
-const ANSWER_MS = 500
-/** How long to wait for a connection to a node. */
-const OPENING_MS = 1_000
-/** How often the library is given a command that will be redirected. It chooses a random node, which may be the dead one. */
-const MOST_NUDGES = 4
+const REPLY_TIMEOUT_MS = 500
+const NODE_CONNECT_TIMEOUT_MS = 1_000
+/** The maximum number of attempts to provoke a redirection. The library picks a random node, which may be the dead one. */
+const MAX_RELOAD_ATTEMPTS = 4
 
 export class NodeRedisClusterAdapter extends ExternalClusterClient {
   readonly library = 'node-redis cluster'
   readonly map: ClusterMap
-  private readonly openings: NodeClientOpener
+  private readonly opener: NodeClientOpener
 
   constructor(private readonly cluster: NodeRedisCluster) {
     super(getEmitter(cluster), cluster._keyPrefix)
     this.map = {
-      getPrimary: (slot) => this.nodeOf(cluster.slots[slot]?.master),
-      getNode: (address) => this.nodeOf(cluster.nodeByAddress.get(address)),
-      primaries: () => cluster.masters.map((node) => this.nodeOf(node) as ClusterNode),
+      getPrimary: (slot) => this.toNode(cluster.slots[slot]?.master),
+      getNode: (address) => this.toNode(cluster.nodeByAddress.get(address)),
+      primaries: () => cluster.masters.map((node) => this.toNode(node) as ClusterNode),
       refresh: () => this.refresh(),
     }
-    this.openings = new NodeClientOpener(cluster)
+    this.opener = new NodeClientOpener(cluster)
     this.wasOpen = cluster.isOpen
     this.listen('connect', () => {
       this.wasOpen = true
       this.onMapChanged()
     })
     this.listen('node-ready', () => this.onMapChanged())
-    this.listen('node-error', () => this.nodeLost())
-    // Version 4 reports its nodes' errors in this way.
+    this.listen('node-error', () => this.onNodeLost())
+    // Version 4 reports node errors with this event.
     this.listen('error', (error: unknown) => {
       this.lastLibraryError = error
-      this.nodeLost()
+      this.onNodeLost()
     })
     this.listen('disconnect', () => this.emitDown())
   }
 
   override connect(): void {
     super.connect()
-    // Version 4 does not report when it is connected.
+    // Version 4 emits no event when it has connected.
     this.scheduleRefresh()
   }
 
-  /** Also waits for clients that the library is still making. They would stay connected if the caller closed the cluster before. */
+  /** Also waits for node clients that the library is still creating. They would stay connected if the cluster were closed first. */
   override async close(): Promise<void> {
     await super.close()
-    await this.openings.whenSettled()
+    await this.opener.whenSettled()
   }
 
   protected get isOpen(): boolean {
     return this.cluster.isOpen
   }
 
-  protected async createTransport(address: string, events: TransportEvents, attemptMs: number): Promise<Transport> {
+  protected async createTransport(address: string, events: TransportEvents, connectTimeoutMs: number): Promise<Transport> {
     const node = this.cluster.nodeByAddress.get(address)
     if (node === undefined) throw new ClientError('CONNECTION', `${address} is no longer a node of the Cluster`)
-    // Don't wait until the client is connected, which may never happen. It can be duplicated all the same.
-    const client = await (node.client ?? this.openings.open(node))
-    return new NodeRedisTransport(client.duplicate(createTransportOptions(client.options?.socket, attemptMs)), events)
+    // Do not wait for the client to connect, which may never happen. A disconnected client can be duplicated too.
+    const client = await (node.client ?? this.opener.open(node))
+    return new NodeRedisTransport(client.duplicate(createTransportOptions(client.options?.socket, connectTimeoutMs)), events)
   }
 
-  private nodeOf(node: LibraryNode | undefined): ClusterNode | undefined {
-    return node && this.getFallbackNode(node, node.address, (one) => new NodeRedisClusterNode(one, this.openings))
+  private toNode(node: LibraryNode | undefined): ClusterNode | undefined {
+    return node && this.getFallbackNode(node, node.address, (libraryNode) => new NodeRedisClusterNode(libraryNode, this.opener))
   }
 
-  private nodeLost(): void {
+  private onNodeLost(): void {
     if (this.closed) return
     this.wasOpen ||= this.cluster.isOpen
     if (!this.isUp) this.emitDown()
     this.scheduleRefresh()
   }
 
-  /** Looks again until every primary is connected again, or another one has its place. */
+  /** Keeps reloading until every primary has reconnected or been replaced. */
   protected onSlotsReloaded(): void {
     if (this.map.primaries().some(({ isUp }) => !isUp)) this.scheduleRefresh()
     else this.onMapChanged()
   }
 
   protected async reloadSlots(): Promise<void> {
-    const owners = await this.askOwners()
+    const owners = await this.fetchSlotOwners()
     if (owners === undefined) return
-    for (let nudge = 0; nudge < MOST_NUDGES && !this.closed && this.cluster.isOpen; nudge++) {
-      const key = this.keyThatMoved(owners)
-      if (key === undefined) return nudge > 0 ? this.onMapChanged() : undefined
-      // All nodes except the owner redirect this command, and then the library reads the map again. A dead node does not answer.
-      await this.inTime(this.cluster.sendCommand(undefined, true, ['TYPE', key], COMMAND_OPTIONS))
+    for (let attempt = 0; attempt < MAX_RELOAD_ATTEMPTS && !this.closed && this.cluster.isOpen; attempt++) {
+      const key = this.findMovedKey(owners)
+      if (key === undefined) return attempt > 0 ? this.onMapChanged() : undefined
+      // Every node but the slot's owner redirects this command, which makes the library reload its map. A dead node does not reply.
+      await this.tryRequest(this.cluster.sendCommand(undefined, true, ['TYPE', key], COMMAND_OPTIONS))
     }
   }
 
-  /** Asks one node after the other for the map. */
-  private async askOwners(): Promise<SlotOwners | undefined> {
+  /** Queries the primaries in turn until one returns the slot map. */
+  private async fetchSlotOwners(): Promise<SlotOwners | undefined> {
     for (const node of this.map.primaries()) {
       if (!node.isUp) continue
-      const reply = await this.inTime(node.send(['CLUSTER', 'SLOTS']))
+      const reply = await this.tryRequest(node.send(['CLUSTER', 'SLOTS']))
       const owners = parseClusterSlots(reply, getHost(node.address))
       if (owners !== undefined) return owners
     }
     return undefined
   }
 
-  /** A key for which the library has the wrong node. Undefined: its map is right. */
-  private keyThatMoved(owners: SlotOwners): string | undefined {
+  /** Returns a key that the library maps to the wrong node, or undefined if its slot map is correct. */
+  private findMovedKey(owners: SlotOwners): string | undefined {
     const moved = owners.map((owner, slot) => owner !== undefined && this.cluster.slots[slot]?.master.address !== owner)
     if (!moved.includes(true)) return undefined
     for (let i = 0; i < 20 * SLOT_COUNT; i++) if (moved[slotOf(`${i}`)]) return `${i}`
     return undefined
   }
 
-  /** Resolves to undefined if the request fails, or is not answered in time. */
-  private async inTime(request: Promise<unknown>): Promise<unknown> {
-    return withReplyTimeout(ANSWER_MS, systemClock, request).catch(() => undefined)
+  /** Resolves to the reply, or to undefined if the request fails or times out. */
+  private async tryRequest(request: Promise<unknown>): Promise<unknown> {
+    return withReplyTimeout(REPLY_TIMEOUT_MS, systemClock, request).catch(() => undefined)
   }
 }
 
-/** Has the library make clients for single nodes, when they are first needed. */
+/** Makes the library create per-node clients on first use. */
 class NodeClientOpener {
-  /** The clients that are being made. */
-  private readonly underWay = new Map<LibraryNode, Promise<NodeRedisClient>>()
+  private readonly inFlight = new Map<LibraryNode, Promise<NodeRedisClient>>()
 
   constructor(private readonly cluster: NodeRedisCluster) {}
 
   async whenSettled(): Promise<void> {
-    await Promise.allSettled(this.underWay.values())
+    await Promise.allSettled(this.inFlight.values())
   }
 
   isOpening(node: LibraryNode): boolean {
-    return this.underWay.has(node)
+    return this.inFlight.has(node)
   }
 
-  /** Calls that come meanwhile share the result. */
+  /** Concurrent calls for the same node share one attempt. */
   open(node: LibraryNode): Promise<NodeRedisClient> {
-    const present = this.underWay.get(node)
-    if (present !== undefined) return present
-    const opening = withReplyTimeout(OPENING_MS, systemClock, Promise.resolve(this.cluster.nodeClient(node))).finally(() =>
-      this.underWay.delete(node),
+    const existing = this.inFlight.get(node)
+    if (existing !== undefined) return existing
+    const opening = withReplyTimeout(NODE_CONNECT_TIMEOUT_MS, systemClock, Promise.resolve(this.cluster.nodeClient(node))).finally(() =>
+      this.inFlight.delete(node),
     )
-    this.underWay.set(node, opening)
+    this.inFlight.set(node, opening)
     return opening
   }
 }
@@ -182,7 +179,7 @@ class NodeClientOpener {
 class NodeRedisClusterNode implements ClusterNode {
   constructor(
     private readonly node: LibraryNode,
-    private readonly openings: NodeClientOpener,
+    private readonly opener: NodeClientOpener,
   ) {}
 
   get address(): string {
@@ -190,22 +187,22 @@ class NodeRedisClusterNode implements ClusterNode {
   }
 
   get isUp(): boolean {
-    // The first command makes the client if there is none.
-    return this.node.client === undefined || this.openings.isOpening(this.node) || this.ready !== undefined
+    // If the node has no client, the first command creates it.
+    return this.node.client === undefined || this.opener.isOpening(this.node) || this.readyClient !== undefined
   }
 
   send(args: readonly string[]): Promise<unknown> {
-    return this.ready?.sendCommand(args, COMMAND_OPTIONS) ?? this.sendFirst(args)
+    return this.readyClient?.sendCommand(args, COMMAND_OPTIONS) ?? this.openAndSend(args)
   }
 
-  private get ready(): NodeRedisClient | undefined {
+  private get readyClient(): NodeRedisClient | undefined {
     const { client } = this.node
     return client !== undefined && 'isReady' in client && client.isReady ? client : undefined
   }
 
-  private async sendFirst(args: readonly string[]): Promise<unknown> {
-    await this.openings.open(this.node)
-    if (this.ready === undefined) throw new ClientError('CONNECTION', `${this.address}: not connected`)
-    return this.ready.sendCommand(args, COMMAND_OPTIONS)
+  private async openAndSend(args: readonly string[]): Promise<unknown> {
+    await this.opener.open(this.node)
+    if (this.readyClient === undefined) throw new ClientError('CONNECTION', `${this.address}: not connected`)
+    return this.readyClient.sendCommand(args, COMMAND_OPTIONS)
   }
 }

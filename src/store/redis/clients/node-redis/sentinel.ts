@@ -1,7 +1,7 @@
 /**
- * The adapter to a caller's node-redis sentinel, of version 5 or 6. Commands go directly to the library's client of the primary. Otherwise
- * the library would send them again after a lost connection, and keep them while there is no primary. Messages arrive on a connection of
- * our own to the same server. When the sentinels name another primary, both connections lead to that one.
+ * The adapter for an external node-redis 5 or 6 Sentinel client. Commands go directly to the library's client for the primary, because the
+ * library would resend them after a reconnect and queue them while there is no primary. Messages arrive on a dedicated connection to the
+ * same server. After a failover, both connections move to the new primary.
  */
 
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
@@ -17,35 +17,35 @@ import {
   NodeRedisTransport,
 } from './transport.js'
 
-/** The part of a node-redis sentinel that is used here. */
+/** The subset of a node-redis Sentinel client that the adapter uses. */
 export interface NodeRedisSentinel extends NodeRedisBase<NodeRedisSentinel> {
-  /** Not documented: calls the function with the client of the primary, as soon as there is one. */
+  /** Undocumented: calls `use` with the client for the primary as soon as there is one. */
   _execute<T>(isReadonly: boolean, use: (primary: NodeRedisClient) => Promise<T>): Promise<T>
 }
 
-const HEARD = ['ready', 'error', 'end'] as const
+const PRIMARY_EVENTS = ['ready', 'error', 'end'] as const
 
 export class NodeRedisSentinelAdapter extends ExternalServerClient {
   readonly library = 'node-redis sentinel'
   readonly exitUsesSubscriber = true
-  /** The library's client of the primary, while there is one. */
+  /** The library's client for the primary, if there is one. */
   private primary: NodeRedisClient | undefined
-  private unlistenPrimary: (() => void)[] = []
-  private seeking = false
-  /** The library is finding out whether there is another primary. */
-  private asking = false
+  private primaryCleanups: (() => void)[] = []
+  private isResolving = false
+  /** Whether the library is checking for a new primary on behalf of {@link refreshTopology}. */
+  private isRefreshing = false
 
   constructor(private readonly sentinel: NodeRedisSentinel) {
     super(getEmitter(sentinel), sentinel._keyPrefix)
     this.wasOpen = sentinel.isOpen
     this.listen('topology-change', ({ type }: { type?: string }) => {
-      if (type === 'MASTER_CHANGE') this.seek()
+      if (type === 'MASTER_CHANGE') this.resolvePrimary()
     })
     this.listen('error', (error: unknown) => {
       this.lastLibraryError = error
       if (!this.isReady) this.onDisconnected()
     })
-    this.seek()
+    this.resolvePrimary()
   }
 
   override get followsPrimary(): boolean {
@@ -58,19 +58,18 @@ export class NodeRedisSentinelAdapter extends ExternalServerClient {
 
   override connect(): void {
     super.connect()
-    if (this.primary === undefined) this.seek()
+    if (this.primary === undefined) this.resolvePrimary()
   }
 
   /**
-   * The library asks its sentinels again when one of its own commands fails with READONLY. Our commands don't go through it, and scripts
-   * report such errors in their replies. So this sends a command through the library that fails on a replica, and changes nothing on a
-   * primary.
+   * The library queries its sentinels again when one of its commands fails with READONLY. The store's commands bypass it, and scripts report
+   * such errors inside their replies. This sends a command through the library that fails on a replica and changes nothing on a primary.
    */
   override refreshTopology(_replyCode?: string, key?: string): void {
-    if (this.asking || key === undefined || !this.sentinel.isOpen) return
-    this.asking = true
+    if (this.isRefreshing || key === undefined || !this.sentinel.isOpen) return
+    this.isRefreshing = true
     const done = (): void => {
-      this.asking = false
+      this.isRefreshing = false
     }
     this.sentinel._execute(false, (primary) => primary.sendCommand(['HDEL', key, ''], COMMAND_OPTIONS)).then(done, done)
   }
@@ -80,7 +79,7 @@ export class NodeRedisSentinelAdapter extends ExternalServerClient {
   }
 
   override async close(): Promise<void> {
-    this.leave()
+    this.detachPrimary()
     await super.close()
   }
 
@@ -96,52 +95,52 @@ export class NodeRedisSentinelAdapter extends ExternalServerClient {
     return this.primary === undefined ? undefined : getSelectedDatabase(this.primary)
   }
 
-  protected createTransport(events: TransportEvents, attemptMs: number): Transport {
+  protected createTransport(events: TransportEvents, connectTimeoutMs: number): Transport {
     if (this.primary === undefined) throw this.downReason
-    return new NodeRedisTransport(this.primary.duplicate(createTransportOptions(this.primary.options?.socket, attemptMs)), events)
+    return new NodeRedisTransport(this.primary.duplicate(createTransportOptions(this.primary.options?.socket, connectTimeoutMs)), events)
   }
 
-  /** Asks the library for its client of the primary. The answer comes when there is one. */
-  private seek(): void {
-    if (this.seeking || this.closed || !this.sentinel.isOpen) return
-    this.seeking = true
+  /** Requests the library's client for the primary. The request stays pending until there is a primary. */
+  private resolvePrimary(): void {
+    if (this.isResolving || this.closed || !this.sentinel.isOpen) return
+    this.isResolving = true
     this.wasOpen = true
-    // Wrapped in an object, because a promise would look for a method `then` in the client.
-    const found = this.sentinel._execute(false, async (primary) => ({ primary }))
-    found.then(
+    // Wrapped in an object, because promise resolution would look for a `then` method on the client.
+    const lookup = this.sentinel._execute(false, async (primary) => ({ primary }))
+    lookup.then(
       ({ primary }) => {
-        this.seeking = false
-        if (!this.closed) this.follow(primary)
+        this.isResolving = false
+        if (!this.closed) this.attachPrimary(primary)
       },
       (error) => {
-        this.seeking = false
+        this.isResolving = false
         this.lastLibraryError = error
         if (!this.closed) this.emitDown()
       },
     )
   }
 
-  private follow(primary: NodeRedisClient): void {
+  private attachPrimary(primary: NodeRedisClient): void {
     if (primary === this.primary) return
     const isFirst = this.primary === undefined
-    this.leave()
+    this.detachPrimary()
     this.primary = primary
-    this.unlistenPrimary = HEARD.map((event) => addSharedListener(primary, event, this.hear))
+    this.primaryCleanups = PRIMARY_EVENTS.map((event) => addSharedListener(primary, event, this.onPrimaryEvent))
     if (!isFirst) this.reconnect()
     this.onConnected()
   }
 
-  private leave(): void {
-    for (const end of this.unlistenPrimary.splice(0)) end()
+  private detachPrimary(): void {
+    for (const cleanup of this.primaryCleanups.splice(0)) cleanup()
     this.primary = undefined
   }
 
-  /** The connection to the primary was lost, or is open again. */
-  private readonly hear = (error?: unknown): void => {
+  /** Called when the connection to the primary is lost or restored. */
+  private readonly onPrimaryEvent = (error?: unknown): void => {
     if (this.isReady) return this.onConnected()
     if (error !== undefined) this.lastLibraryError = error
-    // Only wait: the client connects again, or the sentinels name another primary. If we asked the library now, it would ask the sentinels
-    // without a pause.
+    // Just wait until the client reconnects or the sentinels name another primary. A request now would make the library query the
+    // sentinels in a tight loop.
     this.onDisconnected()
   }
 }

@@ -1,4 +1,4 @@
-/** The parts of a node-redis client that are used here, for versions 4, 5 and 6, and a wire that uses such a client. */
+/** The type of a node-redis 4, 5 or 6 client, helpers for its adapters, and a transport that opens additional connections with it. */
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { connect, Socket, type TcpNetConnectOpts } from 'node:net'
@@ -7,19 +7,19 @@ import { withNativeTimers } from '../../../../util/time/with-native-timers.js'
 import { TCP_KEEP_ALIVE_MS } from '../shared/connection/response-watchdog.js'
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 
-/** What a client, a sentinel and a cluster have in common. */
+/** The members that client, sentinel and cluster objects have in common. */
 export interface NodeRedisBase<Self> {
   readonly isOpen: boolean
-  /** Since version 5, a client is a view of the real one, which emits the events. */
+  /** Since version 5, a client is a view of this underlying client, which emits the events. */
   readonly _self?: Self
-  /** Since version 6: a text or bytes. `sendCommand` does not add it. */
+  /** Since version 6: a string or a Buffer. `sendCommand` does not add the prefix. */
   readonly _keyPrefix?: unknown
   on(event: string | symbol, listener: (...args: never[]) => void): unknown
   listenerCount(event: string | symbol): number
   removeListener(event: string, listener: (...args: never[]) => void): unknown
 }
 
-/** The part of a node-redis client that is used here. The package's own types differ between versions. */
+/** The subset of a node-redis client that the adapters use. The package's own types differ between versions. */
 export interface NodeRedisClient extends NodeRedisBase<NodeRedisClient> {
   readonly isReady: boolean
   readonly options?: NodeRedisOptions
@@ -36,11 +36,11 @@ export interface NodeRedisClient extends NodeRedisBase<NodeRedisClient> {
   unref(): void
   /** Since version 5. */
   destroy?(): void
-  /** The same in version 4. It rejects if the client is not connected. */
+  /** The equivalent of `destroy` in version 4. Rejects if the client is not connected. */
   disconnect(): Promise<unknown> | undefined
 }
 
-/** The options of `createClient` that matter here. All others are passed on. */
+/** The options of `createClient` that halocksmith reads. All others are passed through. */
 export interface NodeRedisOptions {
   readonly username?: string
   readonly password?: string
@@ -59,54 +59,51 @@ export interface NodeRedisSocketOptions {
   readonly [other: string]: unknown
 }
 
-/** Version 4 takes the time from the first option, later versions from the second. */
+/** Version 4 reads the delay from the first option, later versions from the second. */
 export const TCP_KEEP_ALIVE_OPTIONS = Object.freeze({ keepAlive: TCP_KEEP_ALIVE_MS, keepAliveInitialDelay: TCP_KEEP_ALIVE_MS })
 
 /** The diagnostics channel on which the library reports each command. */
-const COMMANDS = 'tracing:node-redis:command:start'
+const COMMAND_CHANNEL = 'tracing:node-redis:command:start'
 
-/**
- * Options for each command, which replace the caller's defaults: the time limit of version 6, whose timer costs more than the command,
- * other types of replies, and an AbortSignal.
- */
+/** Overrides the application's default command options: version 6's timeout (its timer costs more than a command), type mapping, signal. */
 export const COMMAND_OPTIONS = Object.freeze({ timeout: 0, typeMapping: Object.freeze({}), abortSignal: undefined, asap: false })
 
 /**
- * The database of a client's connection, as far as the library knows. Since version 5.12 it tells that only on its diagnostics channel. For
- * earlier versions, this is the database in the options.
+ * Returns the database of a client's connection according to the library. Version 5.12 and later expose it only on a diagnostics channel.
+ * For earlier versions, returns the database in the options.
  */
 export function getSelectedDatabase(client: Pick<NodeRedisClient, 'options' | 'sendCommand'>): number | undefined {
   let selected = client.options?.database
-  const take = (message: unknown): void => {
+  const onPublish = (message: unknown): void => {
     selected = (message as { readonly database?: number }).database
   }
-  subscribe(COMMANDS, take)
+  subscribe(COMMAND_CHANNEL, onPublish)
   try {
     client.sendCommand(['EVAL', 'return 1', '0'], COMMAND_OPTIONS).catch(() => {})
   } finally {
-    unsubscribe(COMMANDS, take)
+    unsubscribe(COMMAND_CHANNEL, onPublish)
   }
   return selected
 }
 
-/** The options for a client of a {@link NodeRedisTransport}. With TLS this begins to connect, so use them at once. */
-export function createTransportOptions(given: NodeRedisSocketOptions | undefined, connectTimeout: number): NodeRedisOptions {
-  const socket: NodeRedisSocketOptions = { ...given, ...TCP_KEEP_ALIVE_OPTIONS }
+/** Returns the options for the client of a {@link NodeRedisTransport}. With TLS this starts connecting, so use the options immediately. */
+export function createTransportOptions(socketOptions: NodeRedisSocketOptions | undefined, connectTimeout: number): NodeRedisOptions {
+  const socket: NodeRedisSocketOptions = { ...socketOptions, ...TCP_KEEP_ALIVE_OPTIONS }
   return {
-    // No command may be carried out after it was given up.
+    // A command must never be sent after the store has abandoned it.
     disableOfflineQueue: true,
-    // The timer for it would keep the process alive.
+    // The ping timer would keep the process alive.
     pingInterval: undefined,
-    // By default, version 6 gives up a command after 5 s if it was not written. The timer for that costs more than the command.
+    // By default, version 6 aborts a command that is still unwritten after 5 s. The timer costs more than the command.
     commandOptions: { timeout: 0 },
-    // If a server announces maintenance, the library would change its socket by itself. `connection.ts` does that.
+    // On a maintenance notification, the library would replace its socket. RedisConnection is responsible for reconnecting.
     maintNotifications: 'disabled',
     clientSideCache: undefined,
     emitInvalidate: undefined,
-    // No time limit, because a process that only waits has an idle connection. And `connection.ts` connects again.
+    // No idle timeout, because a process that only waits for a lock has an idle connection. RedisConnection reconnects.
     socket: {
       ...socket,
-      ...(socket.tls ? { socket: tcpSocket(socket) } : {}),
+      ...(socket.tls ? { socket: openTcpSocket(socket) } : {}),
       connectTimeout,
       socketTimeout: undefined,
       reconnectStrategy: false,
@@ -114,15 +111,15 @@ export function createTransportOptions(given: NodeRedisSocketOptions | undefined
   }
 }
 
-/** The TCP socket below TLS. If Node makes it itself, it ignores the option `keepAlive`. */
-function tcpSocket(options: NodeRedisSocketOptions): Socket {
+/** Opens the TCP socket underneath TLS. Node.js ignores the `keepAlive` option if it creates this socket itself. */
+function openTcpSocket(options: NodeRedisSocketOptions): Socket {
   const socket = connect({ noDelay: true, ...options } as unknown as TcpNetConnectOpts)
-  // Errors are reported by the socket for TLS.
+  // The TLS socket reports errors.
   return socket.on('error', () => {})
 }
 
-/** Resolves when the socket is connected. Rejects if it fails or is destroyed before. */
-function connected(socket: Socket): Promise<void> {
+/** Resolves when the socket has connected. Rejects if it fails or is destroyed first. */
+function whenConnected(socket: Socket): Promise<void> {
   return new Promise((resolve, reject) => {
     socket.once('connect', resolve)
     socket.once('error', reject)
@@ -131,55 +128,55 @@ function connected(socket: Socket): Promise<void> {
 }
 
 /**
- * Since version 5, all clients are views of the real one, and share its list of listeners. When the last listener is removed, a view gets a
- * list of its own, which nobody reads. So one listener stays for ever, for an event that does not exist.
+ * Since version 5, every client is a view that shares the listener table of the underlying client. Removing the last listener gives the
+ * view a separate table, which is never read. One permanent listener for this unused event prevents that.
  */
-const STAYS = Symbol('halocksmith')
+const PLACEHOLDER_EVENT = Symbol('halocksmith')
 
-/** The object that emits the events of a client. */
+/** Returns the object that emits a client's events. */
 export function getEmitter<Client extends NodeRedisBase<Client>>(client: Client): Client {
   const emitter = client._self ?? client
-  if (emitter !== client && emitter.listenerCount(STAYS) === 0) emitter.on(STAYS, () => {})
+  if (emitter !== client && emitter.listenerCount(PLACEHOLDER_EVENT) === 0) emitter.on(PLACEHOLDER_EVENT, () => {})
   return emitter
 }
 
-/** A wire with a client of its own, which was made with {@link createTransportOptions}. */
+/** A transport on a dedicated node-redis client that was created with {@link createTransportOptions}. */
 export class NodeRedisTransport implements Transport {
-  private active = false
+  private keepsAlive = false
   private hasSocket = false
-  private doomed = false
-  /** The socket, if there is no TLS. node-redis hides it, but Node reports it on a diagnostics channel. */
+  private destroyed = false
+  /** The socket of a connection without TLS. node-redis hides it, but Node.js reports it on a diagnostics channel. */
   private socket: Socket | undefined
 
   constructor(
     readonly client: NodeRedisClient,
     private readonly events: TransportEvents,
   ) {
-    // Without this listener, a lost connection would end the process.
+    // Without this listener, a lost connection would crash the process.
     client.on('error', (error: unknown) => events.onConnectionLost(error))
     client.on('sharded-channel-moved', (channel: string) => events.onChannelMoved(channel))
     client.on('connect', () => {
       this.hasSocket = true
-      // Not at once: version 4 is about to write its first commands, whose rejections nobody would handle.
-      if (this.doomed) setImmediate(() => this.destroy())
-      // Node forgets unref() when it tries the next address of a host.
-      else this.keepProcessAlive(this.active)
+      // Deferred, because version 4 is about to write its handshake commands, whose rejections would be unhandled.
+      if (this.destroyed) setImmediate(() => this.destroy())
+      // Node.js loses the effect of unref() when it tries a host's next address.
+      else this.keepProcessAlive(this.keepsAlive)
     })
   }
 
   async connect(): Promise<unknown> {
     const { tcp } = this
-    // Wait for the TCP socket first. Node crashes if TLS begins while the socket still tries a host's addresses.
-    if (tcp?.connecting) await connected(tcp)
-    const take = (message: unknown) => {
+    // Wait for the TCP socket first. Node.js crashes if TLS starts while the socket is still trying a host's addresses.
+    if (tcp?.connecting) await whenConnected(tcp)
+    const onPublish = (message: unknown) => {
       this.socket = (message as { socket: Socket }).socket
     }
-    subscribe('net.client.socket', take)
+    subscribe('net.client.socket', onPublish)
     try {
-      // No await: the socket is reported at once, and then the subscription can end.
+      // No await: the socket is reported synchronously, so the subscription can end right away.
       return withNativeTimers(() => this.client.connect())
     } finally {
-      unsubscribe('net.client.socket', take)
+      unsubscribe('net.client.socket', onPublish)
     }
   }
 
@@ -193,33 +190,33 @@ export class NodeRedisTransport implements Transport {
   }
 
   subscribe(channels: string[]): Promise<unknown> {
-    return withNativeTimers(() => this.client.subscribe(channels, this.hear))
+    return withNativeTimers(() => this.client.subscribe(channels, this.onMessage))
   }
 
   unsubscribe(channels: string[]): Promise<unknown> {
-    return withNativeTimers(() => this.client.unsubscribe(channels, this.hear))
+    return withNativeTimers(() => this.client.unsubscribe(channels, this.onMessage))
   }
 
   subscribeSharded(channel: string): Promise<unknown> {
-    return withNativeTimers(() => this.client.sSubscribe(channel, this.hear))
+    return withNativeTimers(() => this.client.sSubscribe(channel, this.onMessage))
   }
 
   unsubscribeSharded(channel: string): Promise<unknown> {
-    return withNativeTimers(() => this.client.sUnsubscribe(channel, this.hear))
+    return withNativeTimers(() => this.client.sUnsubscribe(channel, this.onMessage))
   }
 
   keepProcessAlive(active: boolean): void {
-    this.active = active
-    for (const one of [this.client, this.tcp]) {
-      if (active) one?.ref()
-      else one?.unref()
+    this.keepsAlive = active
+    for (const handle of [this.client, this.tcp]) {
+      if (active) handle?.ref()
+      else handle?.unref()
     }
   }
 
   destroy(): void {
-    this.doomed = true
+    this.destroyed = true
     if (!this.hasSocket) {
-      // Not yet: node-redis would forget the socket that it is opening, and leave it open. Only the TCP socket below TLS is ours.
+      // Destroying the client now would leak the socket that node-redis is opening. Only the TCP socket underneath TLS can be destroyed.
       this.tcp?.destroy()
       return
     }
@@ -227,15 +224,15 @@ export class NodeRedisTransport implements Transport {
       if (this.client.destroy) this.client.destroy()
       else this.client.disconnect()?.catch(() => {})
     } catch {
-      // It is closed already.
+      // Already closed.
     }
   }
 
-  /** The TCP socket below TLS. */
+  /** The TCP socket underneath TLS. */
   private get tcp(): Socket | undefined {
     const { socket } = this.client.options?.socket ?? {}
     return socket instanceof Socket ? socket : undefined
   }
 
-  private readonly hear = (payload: string, channel: string): void => this.events.onMessage(channel, payload)
+  private readonly onMessage = (payload: string, channel: string): void => this.events.onMessage(channel, payload)
 }

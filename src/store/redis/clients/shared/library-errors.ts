@@ -1,78 +1,77 @@
-/** Turns the errors of all client libraries into a {@link ClientError}. They throw many classes, and some throw plain texts. */
+/** Converts the errors of client libraries to {@link ClientError}, and classifies them. Libraries throw many classes, or plain strings. */
 
 import { isError } from '../../../../util/time/native-timers.js'
 import { ClientError, replyError } from '../client.js'
 
 /**
- * Makes a {@link ClientError} from a library's error. Takes over only the text, because ioredis and the old node_redis attach the command's
- * arguments to their errors.
+ * Converts a library's error. Copies only the message, because ioredis and the old node_redis attach the command's arguments to errors.
  *
- * @param otherwise the code for errors that are no reply of the server. Default `CONNECTION`
+ * @param fallbackCode the code for errors that are not server replies
  */
-export function toClientError(error: unknown, otherwise: 'CONNECTION' | 'CLOSED' = 'CONNECTION'): ClientError {
+export function toClientError(error: unknown, fallbackCode: 'CONNECTION' | 'CLOSED' = 'CONNECTION'): ClientError {
   if (error instanceof ClientError) return error
-  const text = textOf(error).replace(LOGIN_STEP, '')
-  return isReply(error, text) ? replyError(text) : new ClientError(otherwise, text)
+  const message = getMessage(error).replace(HANDSHAKE_PREFIX, '')
+  return isReply(error, message) ? replyError(message) : new ClientError(fallbackCode, message)
 }
 
-/** The old node_redis puts this before a server's refusal while it connects. */
-const LOGIN_STEP = /^(?:Ready check failed|Auth error|Auth failed): /
+/** The old node_redis adds this prefix to error replies that it receives while connecting. */
+const HANDSHAKE_PREFIX = /^(?:Ready check failed|Auth error|Auth failed): /
 
-/** A server's error reply begins with a word in capitals. Errors such as `connect ECONNREFUSED …` do not. */
-const REPLY_TEXT = /^[A-Z][A-Z0-9_]+:? /
+/** An error reply starts with an upper-case word. System errors such as `connect ECONNREFUSED …` do not. */
+const ERROR_REPLY = /^[A-Z][A-Z0-9_]+:? /
 
-function isReply(error: unknown, text: string): boolean {
+function isReply(error: unknown, message: string): boolean {
   const name = isError(error) ? error.name : ''
   // The old node_redis: "EVALSHA can't be processed. The connection is already closed."
   if (name === 'AbortError') return false
-  return name === 'ReplyError' || REPLY_TEXT.test(text)
+  return name === 'ReplyError' || ERROR_REPLY.test(message)
 }
 
-function textOf(error: unknown): string {
+function getMessage(error: unknown): string {
   if (!isError(error)) return String(error)
   if (error.message !== '') return error.message
-  // If a host has several addresses, Node tries them all and throws an error without a text.
-  if ('errors' in error) return (error as AggregateError).errors.map(textOf).join(', ')
+  // When all addresses of a host fail, Node.js throws an AggregateError with an empty message.
+  if ('errors' in error) return (error as AggregateError).errors.map(getMessage).join(', ')
   return 'code' in error ? String(error.code) : error.name
 }
 
-/** Whether the server refuses our login or our rights. Then trying again does not help. */
+/** Whether the server rejected the credentials or denied permission. Retrying does not help. */
 export function isAuthError(error: ClientError): boolean {
   return error.code === 'REPLY' && /^(?:NOAUTH|WRONGPASS|NOPERM)$/.test(error.replyCode)
 }
 
-/** Whether the server has refused the login of a connection. */
+/** Whether a connection failed to authenticate. */
 export function isLoginError(error: unknown): error is ClientError {
   return error instanceof ClientError && error.code === 'REPLY' && /^(?:NOAUTH|WRONGPASS)$/.test(error.replyCode)
 }
 
 /**
- * The error if the server refuses the connection for messages, but not the client itself. The client got another login after it was made,
- * and its library does not pass that on. Waiting claims then have to poll, as if the user had no right to subscribe.
+ * The error for a Pub/Sub connection that fails to authenticate although the external client works: the client got other credentials after
+ * it was created, and its library does not copy them to duplicates. Reported as NOPERM, so that waiting claims fall back to polling.
  */
 export function toSubscriberLoginError({ message }: ClientError): ClientError {
   const advice = 'A further connection logs in as the client was made: pass the present login to the library as options'
   return new ClientError('REPLY', `${message} ${advice}`, 'NOPERM')
 }
 
-/** How Redis, similar servers, proxies and hosted services refuse a command. */
-const NO_COMMAND =
+/** The messages with which Redis, compatible servers, proxies and hosted services reject an unavailable command. */
+const UNAVAILABLE_COMMAND =
   /\bunknown (?:redis )?(?:sub)?command\b|\bunsupported command\b|\bcommand\b.*\b(?:disabled|not (?:allowed|available|enabled|implemented|permitted|support(?:ed)?))\b/i
 
-/** Whether a command can't be used, because the user has no right to it or the server does not have it. */
+/** Whether a command is unavailable, because an ACL rule denies it or the server does not implement it. */
 export function isCommandDenied({ code, replyCode, message }: ClientError): boolean {
-  return code === 'REPLY' && (replyCode === 'NOPERM' || (replyCode === 'ERR' && NO_COMMAND.test(message)))
+  return code === 'REPLY' && (replyCode === 'NOPERM' || (replyCode === 'ERR' && UNAVAILABLE_COMMAND.test(message)))
 }
 
-/** Whether the connection was lost, or there was none. Then the next one may bring an answer. */
+/** Whether the connection was lost or never established, so that a retry on the next connection may succeed. */
 export function isConnectionError(error: unknown): boolean {
   return error instanceof ClientError && error.code === 'CONNECTION'
 }
 
-/** Codes of errors that a server sends if it is no primary any more, or not yet. */
-const OF_ROLE = new Set(['READONLY', 'MASTERDOWN', 'NOREPLICAS', 'LOADING'])
+/** Error codes of a server that is no longer, or not yet, a working primary. */
+const NOT_PRIMARY_CODES = new Set(['READONLY', 'MASTERDOWN', 'NOREPLICAS', 'LOADING'])
 
-/** Whether an error shows that the server is no primary. @param replyCode the first word of the error */
+/** Whether the code of an error reply shows that the server is not a working primary. */
 export function isNotPrimaryCode(replyCode: string): boolean {
-  return OF_ROLE.has(replyCode)
+  return NOT_PRIMARY_CODES.has(replyCode)
 }

@@ -1,13 +1,13 @@
-/** A time limit for requests to a server. */
+/** A timeout for requests to a Redis server that fails with the error type of the client adapters. */
 
 import { withTimeout } from '../../../../util/async/timeout.js'
 import type { Clock } from '../../../../util/time/clock.js'
 import { ClientError } from '../client.js'
 
-/** Settles as the promise does. Rejects with a {@link ClientError} if that takes longer than `limitMs`. @param late called in that case */
-export function withReplyTimeout<T>(limitMs: number, clock: Clock, promise: Promise<T>, late?: () => void): Promise<T> {
-  return withTimeout(limitMs, clock, promise, () => {
-    late?.()
-    return new ClientError('CONNECTION', `no answer within ${limitMs} ms`)
+/** Settles like `promise`, or calls `onTimeout` and rejects with a {@link ClientError} after `timeoutMs`. */
+export function withReplyTimeout<T>(timeoutMs: number, clock: Clock, promise: Promise<T>, onTimeout?: () => void): Promise<T> {
+  return withTimeout(timeoutMs, clock, promise, () => {
+    onTimeout?.()
+    return new ClientError('CONNECTION', `no answer within ${timeoutMs} ms`)
   })
 }

@@ -1,38 +1,39 @@
-/** Reads the reply to `CLUSTER SLOTS`, which says which primary has which slots. */
+/** Parses the reply to `CLUSTER SLOTS`, which maps the hash slots of a Redis Cluster to primaries. */
 
 import { SLOT_COUNT } from './cluster-map.js'
 
-/** The address of the primary of each slot. Undefined: no node has the slot, or its address is not known yet. */
+/** The address of each slot's primary. Undefined if the slot is unassigned or the address is not known yet. */
 export type SlotOwners = readonly (string | undefined)[]
 
 /**
- * @param reply to CLUSTER SLOTS: `[from, to, [host, port, …], …replicas]` for each range
- * @param asked the host of the node that has answered. A node that does not know its own name leaves it out
- * @returns undefined: this is no such reply
+ * @param reply `[from, to, [host, port, …], …replicas]` for each slot range
+ * @param replyingHost the host of the node that replied. A node that does not know its own hostname omits it
+ * @returns undefined if the reply is malformed
  */
-export function parseClusterSlots(reply: unknown, asked: string): SlotOwners | undefined {
+export function parseClusterSlots(reply: unknown, replyingHost: string): SlotOwners | undefined {
   if (!Array.isArray(reply)) return undefined
   const owners = new Array<string | undefined>(SLOT_COUNT)
   for (const range of reply) {
     if (!Array.isArray(range) || !Array.isArray(range[2])) return undefined
     const [host, ...numbers] = [range[2][0], range[0], range[1], range[2][1]]
-    const [from, to, port] = numbers.map(numberOf) as [number, number, number]
-    if (!isWithin(from, 0, SLOT_COUNT - 1) || !isWithin(to, from, SLOT_COUNT - 1) || !isWithin(port, 1, 65_535)) return undefined
-    // The node should have a name, but has none yet. So its address is not known.
+    const [from, to, port] = numbers.map(toNumber) as [number, number, number]
+    if (!isIntegerInRange(from, 0, SLOT_COUNT - 1) || !isIntegerInRange(to, from, SLOT_COUNT - 1) || !isIntegerInRange(port, 1, 65_535))
+      return undefined
+    // The node is configured to announce a hostname but has none yet.
     if (host === '?') continue
-    const name = typeof host === 'string' && host !== '' ? host : asked
+    const name = typeof host === 'string' && host !== '' ? host : replyingHost
     owners.fill(`${name}:${port}`, from, to + 1)
   }
   return owners
 }
 
-/** Some libraries return numbers as texts. */
-function numberOf(value: unknown): number {
+/** Some libraries return numbers as strings. */
+function toNumber(value: unknown): number {
   return typeof value === 'number' || typeof value === 'string' ? Number(value) : Number.NaN
 }
 
-function isWithin(value: number, least: number, most: number): boolean {
-  return Number.isInteger(value) && value >= least && value <= most
+function isIntegerInRange(value: number, min: number, max: number): boolean {
+  return Number.isInteger(value) && value >= min && value <= max
 }
 
 export function getHost(address: string): string {

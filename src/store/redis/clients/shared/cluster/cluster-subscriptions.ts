@@ -1,22 +1,21 @@
 /**
- * Subscriptions on a Cluster. Each channel is subscribed to on one node, its home. For a sharded channel that is the primary with its slot.
- * For other channels it can be any node, because all nodes pass their messages on. When the map changes, subscriptions move to their new
- * homes.
+ * Pub/Sub subscriptions on a Redis Cluster. Each channel is subscribed to on one node: a sharded channel on the primary for its slot,
+ * any other channel on an arbitrary node, because the cluster broadcasts its messages. Subscriptions move when the slot map changes.
  */
 
 import type { Clock, Timer } from '../../../../../util/time/clock.js'
 import { type ChannelListener, ClientError } from '../../client.js'
 import { type ClusterMap, slotOf } from './cluster-map.js'
 
-/** If a channel has found no home, try again after this time. */
-const RETRY_MS = 250
-/** How many homes are tried before a subscription fails. The map can be wrong while a slot moves. */
-const MOST_TRIES = 3
+/** The retry delay if a subscription could not be moved. */
+const RETRY_DELAY_MS = 250
+/** The number of nodes to try before a subscription fails. The slot map can be wrong during a slot migration. */
+const MAX_ATTEMPTS = 3
 
-/** The nodes on which channels can be subscribed to. */
+/** The cluster client that provides the Pub/Sub connections. */
 export interface SubscriptionNodes {
   readonly map: ClusterMap
-  /** Whether a node can't be reached. A single lost connection does not mean that. */
+  /** Whether a node is unreachable, which takes more than a single lost connection. */
   isUnreachable(address: string): boolean
   subscribeAt(address: string, channel: string, listener: ChannelListener, isSharded: boolean): Promise<() => Promise<void>>
 }
@@ -24,131 +23,131 @@ export interface SubscriptionNodes {
 interface ChannelSubscription {
   readonly channel: string
   readonly listeners: Set<ChannelListener>
-  /** The node on which the subscription is. Undefined: there is none. */
+  /** The address of the node that has the subscription, if any. */
   address: string | undefined
   unsubscribe: (() => Promise<void>) | undefined
   subscribing: Promise<void> | undefined
 }
 
 export class ClusterSubscriptions {
-  private readonly places = new Map<string, ChannelSubscription>()
-  /** The last home. Other channels that can be anywhere go there too, so that they share a connection. */
+  private readonly subscriptions = new Map<string, ChannelSubscription>()
+  /** The node of the latest subscription. Further unsharded channels use it too, so that they share a connection. */
   lastAddress: string | undefined
   private timer: Timer | undefined
   private closed = false
 
   constructor(
     private readonly isSharded: boolean,
-    private readonly homes: SubscriptionNodes,
+    private readonly nodes: SubscriptionNodes,
     private readonly clock: Clock,
   ) {}
 
   async subscribe(channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
     if (this.closed) throw new ClientError('CLOSED', 'the client was closed')
-    const place = this.places.get(channel) ?? {
+    const subscription = this.subscriptions.get(channel) ?? {
       channel,
       listeners: new Set(),
       address: undefined,
       unsubscribe: undefined,
       subscribing: undefined,
     }
-    this.places.set(channel, place)
-    place.listeners.add(listener)
+    this.subscriptions.set(channel, subscription)
+    subscription.listeners.add(listener)
     try {
-      await this.settle(place)
+      await this.ensureSubscribed(subscription)
     } catch (error) {
-      await this.leave(place, listener)
+      await this.removeListener(subscription, listener)
       throw error
     }
-    return () => this.leave(place, listener)
+    return () => this.removeListener(subscription, listener)
   }
 
-  /** The map may have changed: moves subscriptions to their new homes. */
+  /** Moves subscriptions to the right nodes. Call it whenever the slot map may have changed. */
   relocate(): void {
-    for (const place of this.places.values()) {
-      const { address, channel } = place
-      if (place.subscribing !== undefined || (address !== undefined && address === this.homeOf(channel, address))) continue
-      this.settle(place).then(
-        () => place.listeners.forEach((listener) => listener.restored()),
-        () => this.retry(),
+    for (const subscription of this.subscriptions.values()) {
+      const { address, channel } = subscription
+      if (subscription.subscribing !== undefined || (address !== undefined && address === this.chooseNode(channel, address))) continue
+      this.ensureSubscribed(subscription).then(
+        () => subscription.listeners.forEach((listener) => listener.restored()),
+        () => this.scheduleRetry(),
       )
     }
   }
 
-  /** A node has ended the subscription, or refused to renew it. So the channel has another home by now. */
+  /** Called when a node has ended a subscription or rejected a resubscription, which means that the channel's slot has moved. */
   onChannelMoved(channel: string): void {
-    const place = this.places.get(channel)
-    if (place === undefined) return
-    place.address = undefined
-    void this.homes.map.refresh().then(() => this.relocate())
+    const subscription = this.subscriptions.get(channel)
+    if (subscription === undefined) return
+    subscription.address = undefined
+    void this.nodes.map.refresh().then(() => this.relocate())
   }
 
   close(): void {
     this.closed = true
     this.timer?.cancel()
-    this.places.clear()
+    this.subscriptions.clear()
   }
 
-  /** The node for a channel. One that can be anywhere stays where it is, while that node is a primary. */
-  private homeOf(channel: string, present: string | undefined): string | undefined {
-    const { homes } = this
-    const { map } = homes
+  /** Chooses the node for a channel. An unsharded channel stays on its current node as long as that is a reachable primary. */
+  private chooseNode(channel: string, currentAddress: string | undefined): string | undefined {
+    const { nodes } = this
+    const { map } = nodes
     if (this.isSharded) return map.getPrimary(slotOf(channel))?.address
-    const there = map.primaries().filter(({ address }) => !homes.isUnreachable(address))
-    if (present !== undefined && there.some(({ address }) => address === present)) return present
-    const up = there.filter(({ isUp }) => isUp)
-    return up[Math.floor(Math.random() * up.length)]?.address
+    const reachable = map.primaries().filter(({ address }) => !nodes.isUnreachable(address))
+    if (currentAddress !== undefined && reachable.some(({ address }) => address === currentAddress)) return currentAddress
+    const connected = reachable.filter(({ isUp }) => isUp)
+    return connected[Math.floor(Math.random() * connected.length)]?.address
   }
 
-  private settle(place: ChannelSubscription): Promise<void> {
-    place.subscribing ??= this.seek(place).finally(() => {
-      place.subscribing = undefined
+  private ensureSubscribed(subscription: ChannelSubscription): Promise<void> {
+    subscription.subscribing ??= this.subscribeOnNode(subscription).finally(() => {
+      subscription.subscribing = undefined
     })
-    return place.subscribing
+    return subscription.subscribing
   }
 
-  private async seek(place: ChannelSubscription): Promise<void> {
-    const { channel, listeners } = place
-    for (let tries = 1; ; tries++) {
-      const address = this.homeOf(channel, place.address ?? this.lastAddress)
+  private async subscribeOnNode(subscription: ChannelSubscription): Promise<void> {
+    const { channel, listeners } = subscription
+    for (let attempt = 1; ; attempt++) {
+      const address = this.chooseNode(channel, subscription.address ?? this.lastAddress)
       if (address === undefined) throw new ClientError('CONNECTION', 'no node of the Cluster is known to have the channel')
-      if (address === place.address) return
-      place.unsubscribe?.().catch(() => {})
-      place.address = undefined
-      place.unsubscribe = undefined
+      if (address === subscription.address) return
+      subscription.unsubscribe?.().catch(() => {})
+      subscription.address = undefined
+      subscription.unsubscribe = undefined
       try {
-        const all: ChannelListener = {
+        const dispatcher: ChannelListener = {
           message: (payload) => listeners.forEach((listener) => listener.message(payload)),
           restored: () => listeners.forEach((listener) => listener.restored()),
         }
-        const end = await this.homes.subscribeAt(address, channel, all, this.isSharded)
-        if (this.places.get(channel) !== place) return void end().catch(() => {})
-        place.unsubscribe = end
-        place.address = address
+        const unsubscribe = await this.nodes.subscribeAt(address, channel, dispatcher, this.isSharded)
+        if (this.subscriptions.get(channel) !== subscription) return void unsubscribe().catch(() => {})
+        subscription.unsubscribe = unsubscribe
+        subscription.address = address
         this.lastAddress = address
         return
       } catch (error) {
-        // Every other refusal would come from all nodes.
-        const elsewhere = error instanceof ClientError && (error.code === 'CONNECTION' || error.replyCode === 'MOVED')
-        if (tries === MOST_TRIES || !elsewhere || this.closed) throw error
-        await this.homes.map.refresh()
+        // All nodes would return any other error too.
+        const isRetryable = error instanceof ClientError && (error.code === 'CONNECTION' || error.replyCode === 'MOVED')
+        if (attempt === MAX_ATTEMPTS || !isRetryable || this.closed) throw error
+        await this.nodes.map.refresh()
       }
     }
   }
 
-  private async leave(place: ChannelSubscription, listener: ChannelListener): Promise<void> {
-    if (!place.listeners.delete(listener) || place.listeners.size > 0) return
-    if (this.places.get(place.channel) === place) this.places.delete(place.channel)
-    const { unsubscribe: end } = place
-    place.unsubscribe = undefined
-    await end?.().catch(() => {})
+  private async removeListener(subscription: ChannelSubscription, listener: ChannelListener): Promise<void> {
+    if (!subscription.listeners.delete(listener) || subscription.listeners.size > 0) return
+    if (this.subscriptions.get(subscription.channel) === subscription) this.subscriptions.delete(subscription.channel)
+    const { unsubscribe } = subscription
+    subscription.unsubscribe = undefined
+    await unsubscribe?.().catch(() => {})
   }
 
-  private retry(): void {
+  private scheduleRetry(): void {
     if (this.closed || this.timer !== undefined) return
-    this.timer = this.clock.after(RETRY_MS, () => {
+    this.timer = this.clock.after(RETRY_DELAY_MS, () => {
       this.timer = undefined
-      void this.homes.map.refresh().then(() => this.relocate())
+      void this.nodes.map.refresh().then(() => this.relocate())
     })
   }
 }

@@ -1,63 +1,63 @@
-/** The subscriptions of one connection. They are made again whenever that was lost. */
+/** The Pub/Sub subscriptions of one `RedisConnection`. Resubscribes after each reconnect, and checks that the connection is still alive. */
 
 import type { Clock, Timer } from '../../../../../util/time/clock.js'
 import type { ChannelListener } from '../../client.js'
 import type { ResponseWatchdog } from './response-watchdog.js'
 import type { Transport } from './transport.js'
 
-/** If the subscriptions can't be made again on a new connection, try again after this time. */
-const RETRY_MS = 1_000
-/** How often to check whether the connection still works, at most. Less than the time between two requests of a waiting claim. */
-const ASK_EVERY_MS = 1_500
-/** If a message comes within this time, the connection works, and the server need not be asked. */
-const MESSAGE_MS = 100
-/** To ask the server, leave this channel, to which nobody subscribes. That works with all libraries, and needs no further right. */
-const NO_CHANNEL = 'halocksmith: do you answer?'
+/** The retry delay if resubscribing on a new connection fails. */
+const RESUBSCRIBE_DELAY_MS = 1_000
+/** The minimum interval between liveness checks. Shorter than the poll interval of a waiting claim. */
+const CHECK_INTERVAL_MS = 1_500
+/** A message that arrives within this time proves that the connection works, so no ping is needed. */
+const PING_DELAY_MS = 100
+/** A ping is an UNSUBSCRIBE from this unused channel, which works with all libraries and needs no additional ACL permission. */
+const PING_CHANNEL = 'halocksmith: do you answer?'
 
 export class ConnectionSubscriptions {
   private readonly channels = new Map<string, Set<ChannelListener>>()
-  /** Which of them are sharded. */
+  /** The names in `channels` that are sharded channels. */
   private readonly sharded = new Set<string>()
   /** Undefined while there is no connection. */
-  private wire: Transport | undefined
-  private timer: Timer | undefined
-  private askAtMs = 0
-  /** How many checks there were since the last answer. */
-  private looks = 0
-  private patience: Timer | undefined
+  private transport: Transport | undefined
+  private retryTimer: Timer | undefined
+  private nextCheckMs = 0
+  /** The number of liveness checks since the last message or reply. */
+  private pendingChecks = 0
+  private pingTimer: Timer | undefined
 
   constructor(
     private readonly clock: Clock,
-    private readonly silence: ResponseWatchdog,
-    /** Called when the server does not have a sharded channel any more. The subscription has ended by then. */
-    private readonly gone: ((channel: string) => void) | undefined,
+    private readonly watchdog: ResponseWatchdog,
+    /** Called when the node no longer serves a sharded channel. The subscription has already ended. */
+    private readonly emitChannelMoved: ((channel: string) => void) | undefined,
   ) {}
 
-  /** A connection is open. Makes all subscriptions on it. */
-  attach(wire: Transport): void {
-    this.wire = wire
-    this.askAtMs = this.clock.now() + ASK_EVERY_MS
-    this.renew(wire)
+  /** Resubscribes to all channels on a newly opened transport. */
+  attach(transport: Transport): void {
+    this.transport = transport
+    this.nextCheckMs = this.clock.now() + CHECK_INTERVAL_MS
+    this.resubscribe(transport)
   }
 
-  /** The connection was lost. */
+  /** Called when the connection is lost. */
   detach(): void {
-    this.wire = undefined
-    this.timer?.cancel()
-    this.answered()
+    this.transport = undefined
+    this.retryTimer?.cancel()
+    this.completeChecks()
   }
 
   clear(): void {
     this.channels.clear()
   }
 
-  /** Subscribes. Resolves when the server has confirmed, to a function that ends the subscription. Rejects with the library's error. */
-  async add(wire: Transport, channel: string, listener: ChannelListener, isSharded: boolean): Promise<() => Promise<void>> {
+  /** Resolves to an unsubscribe function once the server has confirmed. Rejects with the library's error. */
+  async add(transport: Transport, channel: string, listener: ChannelListener, isSharded: boolean): Promise<() => Promise<void>> {
     const listeners = this.channels.get(channel) ?? new Set()
     this.channels.set(channel, listeners.add(listener))
     if (isSharded) this.sharded.add(channel)
     try {
-      await (isSharded ? wire.subscribeSharded?.(channel) : wire.subscribe([channel]))
+      await (isSharded ? transport.subscribeSharded?.(channel) : transport.subscribe([channel]))
     } catch (error) {
       await this.remove(channel, listener)
       throw error
@@ -66,68 +66,68 @@ export class ConnectionSubscriptions {
   }
 
   deliver(channel: string, payload: string): void {
-    if (this.looks > 0) this.answered()
+    if (this.pendingChecks > 0) this.completeChecks()
     for (const listener of this.channels.get(channel) ?? []) listener.message(payload)
   }
 
   onChannelMoved(channel: string): void {
     if (!this.sharded.delete(channel)) return
     this.channels.delete(channel)
-    this.gone?.(channel)
+    this.emitChannelMoved?.(channel)
   }
 
-  /** Whether `attend` would check the connection now. */
+  /** Whether {@link checkLiveness} would check the connection now. */
   get isCheckDue(): boolean {
-    return this.wire !== undefined && this.channels.size > 0 && this.clock.now() >= this.askAtMs
+    return this.transport !== undefined && this.channels.size > 0 && this.clock.now() >= this.nextCheckMs
   }
 
-  /**
-   * Checks whether the connection still works: if no message comes soon, it asks the server. To be called with every command, so that there
-   * is no traffic and no timer in an idle process.
-   */
+  /** Pings the server unless a message arrives soon. Called with every command, so that an idle process has no traffic and no timer. */
   checkLiveness(): void {
-    const { wire } = this
-    if (wire === undefined || !this.isCheckDue) return
-    this.askAtMs = this.clock.now() + ASK_EVERY_MS
-    this.looks += 1
-    this.silence.recordRequest([])
-    this.patience?.cancel()
-    this.patience = this.clock.after(MESSAGE_MS, () => void wire.unsubscribe([NO_CHANNEL]).then(this.answered, this.answered))
+    const { transport } = this
+    if (transport === undefined || !this.isCheckDue) return
+    this.nextCheckMs = this.clock.now() + CHECK_INTERVAL_MS
+    this.pendingChecks += 1
+    this.watchdog.recordRequest([])
+    this.pingTimer?.cancel()
+    this.pingTimer = this.clock.after(
+      PING_DELAY_MS,
+      () => void transport.unsubscribe([PING_CHANNEL]).then(this.completeChecks, this.completeChecks),
+    )
   }
 
-  private readonly answered = (): void => {
-    this.patience?.cancel()
-    for (; this.looks > 0; this.looks--) this.silence.recordReply()
+  private readonly completeChecks = (): void => {
+    this.pingTimer?.cancel()
+    for (; this.pendingChecks > 0; this.pendingChecks--) this.watchdog.recordReply()
   }
 
-  private renew(wire: Transport): void {
-    for (const channel of this.sharded) this.renewSharded(wire, channel)
+  private resubscribe(transport: Transport): void {
+    for (const channel of this.sharded) this.resubscribeSharded(transport, channel)
     const channels = [...this.channels.keys()].filter((channel) => !this.sharded.has(channel))
     if (channels.length === 0) return
-    wire.subscribe(channels).then(
+    transport.subscribe(channels).then(
       () => {
-        if (wire === this.wire) for (const channel of channels) this.restored(channel)
+        if (transport === this.transport) for (const channel of channels) this.emitRestored(channel)
       },
       () => {
-        // The server has refused. If the connection was lost again, the next one begins anew.
-        if (wire === this.wire) this.timer = this.clock.after(RETRY_MS, () => this.renew(wire))
-      },
-    )
-  }
-
-  /** Each sharded channel needs its own command, because their slots differ, and another node may have some of them by now. */
-  private renewSharded(wire: Transport, channel: string): void {
-    wire.subscribeSharded?.(channel).then(
-      () => {
-        if (wire === this.wire) this.restored(channel)
-      },
-      () => {
-        if (wire === this.wire) this.onChannelMoved(channel)
+        // The server rejected the subscription. If the connection was lost instead, the next connection resubscribes.
+        if (transport === this.transport) this.retryTimer = this.clock.after(RESUBSCRIBE_DELAY_MS, () => this.resubscribe(transport))
       },
     )
   }
 
-  private restored(channel: string): void {
+  /** Each sharded channel needs a separate command, because the slots differ and some may have moved to another node. */
+  private resubscribeSharded(transport: Transport, channel: string): void {
+    transport.subscribeSharded?.(channel).then(
+      () => {
+        if (transport === this.transport) this.emitRestored(channel)
+      },
+      () => {
+        if (transport === this.transport) this.onChannelMoved(channel)
+      },
+    )
+  }
+
+  private emitRestored(channel: string): void {
     for (const listener of this.channels.get(channel) ?? []) listener.restored()
   }
 
@@ -135,8 +135,8 @@ export class ConnectionSubscriptions {
     const listeners = this.channels.get(channel)
     if (!listeners?.delete(listener) || listeners.size > 0) return
     this.channels.delete(channel)
-    const { wire } = this
+    const { transport } = this
     // If this fails, the connection was lost, and the subscription with it.
-    await (this.sharded.delete(channel) ? wire?.unsubscribeSharded?.(channel) : wire?.unsubscribe([channel]))?.catch(() => {})
+    await (this.sharded.delete(channel) ? transport?.unsubscribeSharded?.(channel) : transport?.unsubscribe([channel]))?.catch(() => {})
   }
 }

@@ -1,6 +1,6 @@
 /**
- * A connection that is opened here, and opened again whenever it is lost. The client libraries could do that too, but their timers keep the
- * process alive while a server is down, some of them send commands twice, and all of them report it differently.
+ * A Redis connection that halocksmith opens, and reopens whenever it is lost. The client libraries can reconnect too, but their timers keep
+ * the process alive while a server is down, some of them resend commands, and each reports its state differently.
  */
 
 import { runOutsideContext } from '../../../../../util/async/context.js'
@@ -13,327 +13,333 @@ import { ConnectionSubscriptions } from './connection-subscriptions.js'
 import { ResponseWatchdog } from './response-watchdog.js'
 import type { Transport, TransportEvents } from './transport.js'
 
-export interface RedisConnectionOptions<W extends Transport> {
-  /** Makes a wire, which is not connected yet. */
-  createTransport(events: TransportEvents): W | Promise<W>
-  /** Makes a wire to the same server as the last one. Absent: `makeWire` always does. */
-  createProbeTransport?(events: TransportEvents): W | Promise<W>
-  /** `host:port` for errors, without credentials. */
+export interface RedisConnectionOptions<T extends Transport> {
+  /** Creates an unconnected transport. */
+  createTransport(events: TransportEvents): T | Promise<T>
+  /** Creates a transport to the same server as the previous transport. Defaults to `createTransport`. */
+  createProbeTransport?(events: TransportEvents): T | Promise<T>
+  /** Identifies the connection in errors, such as `host:port`. Contains no credentials. */
   readonly label: string
-  /** How long one attempt may take, until commands can be sent. */
+  /** The timeout of one connection attempt, up to the point where commands can be sent. */
   readonly connectTimeoutMs: number
   readonly clock: Clock
-  /** Passwords, which must not appear in errors. */
+  /** Passwords to redact from errors. */
   readonly secrets?: readonly string[]
   /**
-   * How long to wait before the next attempt. Null: until somebody needs the connection. Default {@link defaultRetryDelayMs}.
+   * Returns the delay before the next attempt, or null to reconnect only on demand. Defaults to {@link defaultRetryDelayMs}.
    *
-   * @param failures how many attempts have failed in a row. 0: a good connection was lost
+   * @param failures the number of consecutive failed attempts, or 0 if a stable connection was lost
    */
   getRetryDelayMs?(failures: number, error: ClientError): number | null
-  /** Called when an attempt fails before there ever was a connection. True: the cause is gone, so try again at once and don't report this. */
+  /** Called when an attempt fails before the first successful one. Returning true retries immediately, without reporting the failure. */
   recover?(error: ClientError): boolean
-  /** Called when this node does not have a sharded channel any more. The subscription has ended by then. */
+  /** Called when the node no longer serves a sharded channel. The subscription has already ended. */
   onChannelMoved?(channel: string): void
 }
 
 const FIRST_DELAY_MS = 20
 const LONGEST_DELAY_MS = 1_000
-/** After a refused password, wait longer: the server writes each attempt into its log. */
-const REFUSED_DELAY_MS = 5_000
-/** If a connection has lasted for so long, the next attempt follows at once. Others may be ended again and again. */
-const GOOD_MS = 1_000
-/** `leave` connects anew no more often than this: during a failover, the address may still lead to the old primary. */
-const LEAVE_EVERY_MS = GOOD_MS
+/** The longer delay after an authentication failure, because the server logs every attempt. */
+const AUTH_RETRY_DELAY_MS = 5_000
+/** A connection that lasted this long is reopened immediately. Shorter ones back off, because the server may keep closing them. */
+const STABLE_MS = 1_000
+/** The minimum interval of `scheduleReconnect`: during a failover, the address may still lead to the old primary. */
+const MIN_RECONNECT_INTERVAL_MS = STABLE_MS
 
-/** The default wait before the next attempt. It is random, so that not all clients come at once after a server's restart. */
+/** Exponential backoff with full jitter, so that clients do not all reconnect at once after a server restart. */
 export function defaultRetryDelayMs(failures: number, error: ClientError): number {
-  if (isAuthError(error)) return REFUSED_DELAY_MS
+  if (isAuthError(error)) return AUTH_RETRY_DELAY_MS
   if (failures === 0) return 0
   return Math.random() * Math.min(LONGEST_DELAY_MS, FIRST_DELAY_MS * 2 ** (failures - 1))
 }
 
-interface ConnectWaiter<W> {
-  resolve(wire: W): void
+interface ConnectWaiter<T> {
+  resolve(transport: T): void
   reject(error: ClientError): void
 }
 
-/** If it takes longer than this to open a connection, the network is slow. */
-const SLOW_MS = 1_000
+/** If connecting takes longer than this, the network counts as slow. */
+const SLOW_CONNECT_MS = 1_000
 
-/** See the top of this file. It connects at the first `start()`, `opened()`, `send()` or `subscribe()`. */
-export class RedisConnection<W extends Transport> {
-  /** The open wire. Undefined: there is none. */
-  transport: W | undefined
+/** Connects lazily, on the first call of `start()`, `whenOpen()`, `send()` or `subscribe()`. */
+export class RedisConnection<T extends Transport> {
+  /** The open transport, if any. */
+  transport: T | undefined
   private state: 'idle' | 'connecting' | 'up' | 'waiting' | 'closed' = 'idle'
-  /** The wire of the attempt under way. */
-  private coming: W | undefined
-  /** Counts attempts, to ignore reports of earlier ones. */
+  /** The transport of the connection attempt in progress. */
+  private pendingTransport: T | undefined
+  /** The number of the current attempt, used to ignore events from earlier attempts. */
   private attempt = 0
   private failures = 0
-  private beganMs = 0
+  private attemptStartMs = 0
   private upSinceMs = 0
-  /** Whether it was ever open. */
   hasConnected = false
   private timer: Timer | undefined
-  private leaving: Timer | undefined
-  private readonly silence: ResponseWatchdog
-  private rival: RedisConnection<W> | undefined
+  private reconnectTimer: Timer | undefined
+  private readonly watchdog: ResponseWatchdog
+  private probe: RedisConnection<T> | undefined
   private lastError: ClientError | undefined
-  private holding = false
-  private readonly anchor = createKeepAliveToggle()
-  private readonly callers: ConnectWaiter<W>[] = []
-  private readonly watchers = new Set<ConnectionListener>()
+  private keepsAlive = false
+  private readonly setKeepAlive = createKeepAliveToggle()
+  private readonly connectWaiters: ConnectWaiter<T>[] = []
+  private readonly listeners = new Set<ConnectionListener>()
   private readonly subscriptions: ConnectionSubscriptions
 
-  constructor(private readonly options: RedisConnectionOptions<W>) {
-    this.silence = new ResponseWatchdog(options.clock, (isOver) => void this.doubt(isOver))
-    this.subscriptions = new ConnectionSubscriptions(options.clock, this.silence, options.onChannelMoved)
+  constructor(private readonly options: RedisConnectionOptions<T>) {
+    this.watchdog = new ResponseWatchdog(options.clock, (hasRecovered) => void this.probeServer(hasRecovered))
+    this.subscriptions = new ConnectionSubscriptions(options.clock, this.watchdog, options.onChannelMoved)
   }
 
-  /** Begins to connect, unless it is connected or will try again by itself. */
+  /** Starts connecting, unless the connection is open or a retry is already scheduled. */
   start(): void {
-    if (this.state === 'idle') this.begin()
+    if (this.state === 'idle') this.startAttempt()
   }
 
-  /** Why there is no wire at the moment. */
+  /** Why there is no open transport. */
   get downReason(): ClientError {
     if (this.state === 'closed') return new ClientError('CLOSED', `${this.options.label}: the client was closed`)
     if (this.lastError === undefined) return new ClientError('CONNECTION', `${this.options.label}: not connected yet`)
     return this.lastError
   }
 
-  /** Whether the server can't be reached: more than one attempt has failed. */
+  /** Whether more than one consecutive attempt has failed. */
   get isUnreachable(): boolean {
     return this.transport === undefined && this.failures > 1
   }
 
-  /** Resolves to the wire as soon as it is open. Rejects if the present attempt fails, and at once between two attempts. */
-  whenOpen(): Promise<W> {
+  /** Resolves to the transport once it is open. Rejects if the current attempt fails, and immediately between attempts. */
+  whenOpen(): Promise<T> {
     if (this.transport !== undefined) return Promise.resolve(this.transport)
     this.start()
     if (this.state !== 'connecting') return Promise.reject(this.downReason)
-    return new Promise((resolve, reject) => this.callers.push({ resolve, reject }))
+    return new Promise((resolve, reject) => this.connectWaiters.push({ resolve, reject }))
   }
 
   watch(listener: ConnectionListener): () => void {
-    this.watchers.add(listener)
-    return () => void this.watchers.delete(listener)
+    this.listeners.add(listener)
+    return () => void this.listeners.delete(listener)
   }
 
-  /** @param active whether the connection keeps the process alive, also while there is no socket but another attempt will follow */
+  /** Sets whether the connection keeps the process alive, including between attempts, when there is no socket. */
   keepProcessAlive(active: boolean): void {
-    this.holding = active
+    this.keepsAlive = active
     this.transport?.keepProcessAlive(active)
-    this.coming?.keepProcessAlive(active)
-    this.fasten()
+    this.pendingTransport?.keepProcessAlive(active)
+    this.updateKeepAlive()
   }
 
   async subscribe(channel: string, listener: ChannelListener, isSharded = false): Promise<() => Promise<void>> {
-    const wire = await this.whenOpen()
-    // The wire was closed or lost in between. node-redis would keep the subscription in its queue for ever.
-    if (wire !== this.transport) throw this.downReason
-    return this.subscriptions.add(wire, channel, listener, isSharded).catch((error) => Promise.reject(this.translateError(error)))
+    const transport = await this.whenOpen()
+    // The transport may have been closed or lost meanwhile. node-redis would then queue the subscription forever.
+    if (transport !== this.transport) throw this.downReason
+    return this.subscriptions.add(transport, channel, listener, isSharded).catch((error) => Promise.reject(this.translateError(error)))
   }
 
-  /** Sends a command. Rejects at once while there is no connection. @throws ClientError for all failures */
+  /** Sends a command. Rejects immediately while disconnected. @throws {ClientError} on every failure */
   send(args: readonly string[]): Promise<unknown> {
-    const { transport: wire } = this
-    if (wire !== undefined) {
-      this.silence.recordRequest(args)
-      return wire.send(args).then(this.answered, this.refused)
+    const { transport } = this
+    if (transport !== undefined) {
+      this.watchdog.recordRequest(args)
+      return transport.send(args).then(this.onReply, this.onCommandError)
     }
     this.start()
     return Promise.reject(this.downReason)
   }
 
-  /** Replaces the open connection. Not on a slow network, before the first answers can have come: the next connection would be as slow. */
+  /** Replaces the open connection, except on a slow network before the first replies are due: a new connection would be just as slow. */
   reconnect(): void {
-    const tookMs = this.upSinceMs - this.beganMs
-    const isFresh = tookMs > SLOW_MS && this.options.clock.now() < this.upSinceMs + tookMs
+    const connectMs = this.upSinceMs - this.attemptStartMs
+    const isFresh = connectMs > SLOW_CONNECT_MS && this.options.clock.now() < this.upSinceMs + connectMs
     if (this.transport !== undefined && !isFresh)
-      this.lost(new ClientError('CONNECTION', `${this.options.label}: no answer, connecting anew`))
+      this.onLost(new ClientError('CONNECTION', `${this.options.label}: no answer, connecting anew`))
   }
 
-  /** Whether `attend` would check the connection now. */
+  /** Whether {@link checkLiveness} would check the connection now. */
   get wantsHeartbeat(): boolean {
     return this.subscriptions.isCheckDue
   }
 
-  /** Checks the connection. To be called while messages are expected on it. */
+  /** Checks that the connection is alive. Call it while messages are expected. */
   checkLiveness(): void {
     this.subscriptions.checkLiveness()
   }
 
-  /** Connects anew, once a second at most, because the address may lead to another server now. */
+  /** Reconnects, at most once per second, because the address may lead to another server by now. */
   scheduleReconnect(reason: string): void {
-    if (this.transport === undefined || this.leaving !== undefined) return
-    const delayMs = this.upSinceMs + LEAVE_EVERY_MS - this.options.clock.now()
-    this.leaving = this.options.clock.after(delayMs, () => this.lost(new ClientError('CONNECTION', `${this.options.label}: ${reason}`)))
+    if (this.transport === undefined || this.reconnectTimer !== undefined) return
+    const delayMs = this.upSinceMs + MIN_RECONNECT_INTERVAL_MS - this.options.clock.now()
+    this.reconnectTimer = this.options.clock.after(delayMs, () =>
+      this.onLost(new ClientError('CONNECTION', `${this.options.label}: ${reason}`)),
+    )
   }
 
-  /** Connects anew at once, because the address has changed. Gives up the open connection, or the present attempt. */
+  /** Reconnects immediately because the address has changed. Abandons the open connection or the attempt in progress. */
   redirect(reason: string): void {
     if (this.state === 'idle') return
-    const { coming, transport: wire } = this
-    if (wire !== undefined) this.lost(new ClientError('CONNECTION', reason))
-    // A watcher may have closed it just now.
+    const { pendingTransport, transport } = this
+    if (transport !== undefined) this.onLost(new ClientError('CONNECTION', reason))
+    // A listener may have just closed this connection.
     if (this.state === 'closed') return
     this.failures = 0
-    this.begin()
-    coming?.destroy()
+    this.startAttempt()
+    pendingTransport?.destroy()
   }
 
   close(): void {
     if (this.state === 'closed') return
-    const wire = this.transport ?? this.coming
-    this.enter('closed')
-    this.rival?.close()
-    this.silence.close()
-    wire?.destroy()
-    this.answer((caller) => caller.reject(this.downReason))
-    this.watchers.clear()
+    const transport = this.transport ?? this.pendingTransport
+    this.setState('closed')
+    this.probe?.close()
+    this.watchdog.close()
+    transport?.destroy()
+    this.settleWaiters((waiter) => waiter.reject(this.downReason))
+    this.listeners.clear()
     this.subscriptions.clear()
   }
 
-  /** Turns a library's error into ours, with the address and without passwords. */
+  /** Converts a library's error to a {@link ClientError} that includes the label and no passwords. */
   translateError(error: unknown): ClientError {
-    const { label: describe, secrets = [] } = this.options
-    const plain = toClientError(error, this.state === 'closed' ? 'CLOSED' : 'CONNECTION')
-    let text = plain.message.replace(/\/\/[^/\s]*@/g, '//***@')
-    for (const secret of secrets) text = text.replaceAll(secret, '***')
-    // Add the address last, because a password may be a word in it, as in redis://:redis@redis.
-    if (!text.includes(describe)) text = `${describe}: ${text}`
-    return new ClientError(plain.code, text, plain.replyCode)
+    const { label, secrets = [] } = this.options
+    const clientError = toClientError(error, this.state === 'closed' ? 'CLOSED' : 'CONNECTION')
+    let message = clientError.message.replace(/\/\/[^/\s]*@/g, '//***@')
+    for (const secret of secrets) message = message.replaceAll(secret, '***')
+    // Add the label after redacting, because a password may also occur in the address, as in redis://:redis@redis.
+    if (!message.includes(label)) message = `${label}: ${message}`
+    return new ClientError(clientError.code, message, clientError.replyCode)
   }
 
-  /** No answers come any more. The connection may be dead, or only slow. It counts as dead if a new one opens before an answer comes here. */
-  private async doubt(isOver: () => boolean): Promise<void> {
-    const { transport: wire } = this
-    if (wire === undefined || this.rival !== undefined) return
-    const { createTransport: makeWire, createProbeTransport: makeRival = makeWire } = this.options
-    const rival = new RedisConnection({ ...this.options, createTransport: makeRival, getRetryDelayMs: () => null, recover: undefined })
-    this.rival = rival
-    const isAnswered = await rival.whenOpen().then(
+  /** Distinguishes a dead connection from a slow one: it counts as dead if a probe connection opens before a reply arrives. */
+  private async probeServer(hasRecovered: () => boolean): Promise<void> {
+    const { transport } = this
+    if (transport === undefined || this.probe !== undefined) return
+    const { createTransport, createProbeTransport = createTransport } = this.options
+    const probe = new RedisConnection({
+      ...this.options,
+      createTransport: createProbeTransport,
+      getRetryDelayMs: () => null,
+      recover: undefined,
+    })
+    this.probe = probe
+    const isReachable = await probe.whenOpen().then(
       () => true,
       () => false,
     )
-    rival.close()
-    this.rival = undefined
-    if (isAnswered && wire === this.transport && !isOver()) this.reconnect()
+    probe.close()
+    this.probe = undefined
+    if (isReachable && transport === this.transport && !hasRecovered()) this.reconnect()
   }
 
-  private begin(): void {
-    this.enter('connecting')
-    this.beganMs = this.options.clock.now()
+  private startAttempt(): void {
+    this.setState('connecting')
+    this.attemptStartMs = this.options.clock.now()
     const attempt = this.attempt
-    // Everything that the connection calls later runs in the async context in which it is made. That must not be a caller's.
+    // All later callbacks of a socket run in the async context that created it, which must not be the application's.
     void runOutsideContext(() =>
-      this.run(attempt).then(
-        (wire) => (attempt === this.attempt ? this.succeeded(wire) : wire.destroy()),
-        (error) => attempt === this.attempt && this.failed(this.translateError(error)),
+      this.openTransport(attempt).then(
+        (transport) => (attempt === this.attempt ? this.onConnected(transport) : transport.destroy()),
+        (error) => attempt === this.attempt && this.onConnectFailed(this.translateError(error)),
       ),
     )
   }
 
-  private async run(attempt: number): Promise<W> {
-    const wire = await this.options.createTransport({
+  private async openTransport(attempt: number): Promise<T> {
+    const transport = await this.options.createTransport({
       onMessage: (channel, payload) => this.subscriptions.deliver(channel, payload),
-      onConnectionLost: (error) => attempt === this.attempt && this.transport !== undefined && this.lost(this.translateError(error)),
+      onConnectionLost: (error) => attempt === this.attempt && this.transport !== undefined && this.onLost(this.translateError(error)),
       onChannelMoved: (channel) => attempt === this.attempt && this.subscriptions.onChannelMoved(channel),
     })
-    if (attempt !== this.attempt) return wire
-    this.coming = wire
-    wire.keepProcessAlive(this.holding)
-    const { connectTimeoutMs: attemptMs, clock } = this.options
-    // The libraries only limit the time until the socket is open, and not until the server has answered.
-    this.timer = clock.after(attemptMs, () => {
-      wire.destroy()
-      this.failed(this.translateError(`no connection within ${attemptMs} ms`))
+    if (attempt !== this.attempt) return transport
+    this.pendingTransport = transport
+    transport.keepProcessAlive(this.keepsAlive)
+    const { connectTimeoutMs, clock } = this.options
+    // The libraries' timeouts cover only opening the socket, not the handshake.
+    this.timer = clock.after(connectTimeoutMs, () => {
+      transport.destroy()
+      this.onConnectFailed(this.translateError(`no connection within ${connectTimeoutMs} ms`))
     })
     try {
-      await wire.connect()
+      await transport.connect()
     } catch (error) {
-      wire.destroy()
+      transport.destroy()
       throw error
     }
-    return wire
+    return transport
   }
 
-  private succeeded(wire: W): void {
-    this.enter('up')
-    this.transport = wire
+  private onConnected(transport: T): void {
+    this.setState('up')
+    this.transport = transport
     this.hasConnected = true
     this.lastError = undefined
     this.upSinceMs = this.options.clock.now()
-    // Subscribe before anything else, so that no message is missed that later commands may cause.
-    this.subscriptions.attach(wire)
-    this.answer((caller) => caller.resolve(wire))
-    for (const watcher of this.watchers) watcher.up()
+    // Resubscribe first, so that no message caused by a later command is missed.
+    this.subscriptions.attach(transport)
+    this.settleWaiters((waiter) => waiter.resolve(transport))
+    for (const listener of this.listeners) listener.up()
   }
 
-  private failed(error: ClientError): void {
-    if (!this.hasConnected && this.options.recover?.(error)) return this.begin()
+  private onConnectFailed(error: ClientError): void {
+    if (!this.hasConnected && this.options.recover?.(error)) return this.startAttempt()
     this.lastError = error
     this.failures++
-    this.pause(error)
-    this.answer((caller) => caller.reject(error))
-    for (const watcher of this.watchers) watcher.down(error)
+    this.scheduleRetry(error)
+    this.settleWaiters((waiter) => waiter.reject(error))
+    for (const listener of this.listeners) listener.down(error)
   }
 
-  private lost(error: ClientError): void {
-    const wire = this.transport
+  private onLost(error: ClientError): void {
+    const transport = this.transport
     this.lastError = error
-    const wasGood = this.options.clock.now() - this.upSinceMs >= GOOD_MS
-    this.failures = wasGood ? 0 : this.failures + 1
-    this.pause(error)
-    // Not at once: the library is about to reject the unanswered commands with the real cause.
-    queueMicrotask(() => wire?.destroy())
-    for (const watcher of this.watchers) watcher.down(error)
+    const wasStable = this.options.clock.now() - this.upSinceMs >= STABLE_MS
+    this.failures = wasStable ? 0 : this.failures + 1
+    this.scheduleRetry(error)
+    // Deferred, because the library is about to reject the pending commands with the real cause.
+    queueMicrotask(() => transport?.destroy())
+    for (const listener of this.listeners) listener.down(error)
   }
 
-  /** Waits until the next attempt is due, or until somebody needs the connection. */
-  private pause(error: ClientError): void {
+  /** Schedules the next attempt, or becomes idle until the connection is needed. */
+  private scheduleRetry(error: ClientError): void {
     const delayMs = (this.options.getRetryDelayMs ?? defaultRetryDelayMs)(this.failures, error)
-    this.enter(delayMs === null ? 'idle' : 'waiting')
-    if (delayMs !== null) this.timer = this.options.clock.after(delayMs, () => this.begin())
+    this.setState(delayMs === null ? 'idle' : 'waiting')
+    if (delayMs !== null) this.timer = this.options.clock.after(delayMs, () => this.startAttempt())
   }
 
-  private enter(next: typeof this.state): void {
-    // From now on, ignore reports of the attempt or connection that ends here. A successful attempt keeps its number.
+  private setState(next: typeof this.state): void {
+    // Ignore further events from the attempt or connection that ends here. A successful attempt keeps its number.
     if (next !== 'up') this.attempt++
     this.state = next
     this.transport = undefined
-    this.coming = undefined
+    this.pendingTransport = undefined
     this.timer?.cancel()
     this.timer = undefined
-    this.leaving?.cancel()
-    this.leaving = undefined
+    this.reconnectTimer?.cancel()
+    this.reconnectTimer = undefined
     this.subscriptions.detach()
-    this.fasten()
+    this.updateKeepAlive()
   }
 
-  /** Keeps the process alive while there is no socket that does. */
-  private fasten(): void {
-    this.anchor(this.holding && (this.state === 'connecting' || this.state === 'waiting'))
+  /** Keeps the process alive while there is no socket to do so. */
+  private updateKeepAlive(): void {
+    this.setKeepAlive(this.keepsAlive && (this.state === 'connecting' || this.state === 'waiting'))
   }
 
-  private readonly answered = (reply: unknown): unknown => {
-    this.silence.recordReply()
+  private readonly onReply = (reply: unknown): unknown => {
+    this.watchdog.recordReply()
     return reply
   }
 
-  private readonly refused = (error: unknown): never => {
-    const plain = toClientError(error)
-    if (plain.code !== 'REPLY') {
-      this.silence.recordLoss()
-      throw this.translateError(plain)
+  private readonly onCommandError = (error: unknown): never => {
+    const clientError = toClientError(error)
+    if (clientError.code !== 'REPLY') {
+      this.watchdog.recordLoss()
+      throw this.translateError(clientError)
     }
-    this.silence.recordReply()
-    throw plain
+    this.watchdog.recordReply()
+    throw clientError
   }
 
-  private answer(how: (caller: ConnectWaiter<W>) => void): void {
-    for (const caller of this.callers.splice(0)) how(caller)
+  private settleWaiters(settle: (waiter: ConnectWaiter<T>) => void): void {
+    for (const waiter of this.connectWaiters.splice(0)) settle(waiter)
   }
 }

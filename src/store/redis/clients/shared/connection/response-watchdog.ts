@@ -1,59 +1,57 @@
 /**
- * Notices a dead connection: nothing is answered any more, but no error was reported. Load balancers and firewalls may drop a connection
- * silently, and the system notices that only after a quarter of an hour. A timer runs only while requests are under way.
+ * Detects a dead connection: requests get no replies, but no error is reported. Load balancers and firewalls may drop a connection
+ * silently, which the operating system notices only after about 15 minutes. The timer runs only while requests are in flight.
  */
 
 import type { Clock, Timer } from '../../../../../util/time/clock.js'
 
-/** How often the system sends a sign of life on an idle connection. Most load balancers drop a connection after a minute or later. */
+/** The TCP keep-alive delay for idle connections. Most load balancers drop a connection after one idle minute or more. */
 export const TCP_KEEP_ALIVE_MS = 30_000
 
-const LOOK_EVERY_MS = 250
-/** After so many looks in a row without an answer, the connection counts as dead. */
-const SILENT_LOOKS = 3
+const CHECK_INTERVAL_MS = 250
+/** The connection counts as dead after this many consecutive checks without a reply. */
+const MAX_SILENT_CHECKS = 3
 
 export class ResponseWatchdog {
-  /** How many requests are not answered yet. */
-  private open = 0
-  private answers = 0
-  /** How many answers there were at the last look, and how many looks in a row there was no other. */
-  private seen = 0
-  private looks = 0
+  private inFlight = 0
+  private replyCount = 0
+  /** The reply count at the last check, and the number of consecutive checks that found it unchanged. */
+  private lastReplyCount = 0
+  private silentChecks = 0
   private timer: Timer | undefined
   private closed = false
-  /** Until then the server may wait for its replicas, and does not answer. */
-  private quietUntilMs = Number.NEGATIVE_INFINITY
+  /** Until this time, the server may be blocked in WAIT, so no reply is expected. */
+  private blockedUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(
     private readonly clock: Clock,
-    /** Called once, and again if there are more requests after that. `isOver` tells whether an answer has come since. */
-    private readonly noticed: (isOver: () => boolean) => void,
+    /** Called once per stall, and again only after further requests. `hasRecovered` returns whether a reply has arrived since. */
+    private readonly onUnresponsive: (hasRecovered: () => boolean) => void,
   ) {}
 
-  /** A command was sent. */
   recordRequest(args: readonly string[]): void {
-    if (args[0] === 'WAIT') this.quietUntilMs = Math.max(this.quietUntilMs, this.clock.now()) + Number(args[2])
-    this.open += 1
+    if (args[0] === 'WAIT') this.blockedUntilMs = Math.max(this.blockedUntilMs, this.clock.now()) + Number(args[2])
+    this.inFlight += 1
     if (this.timer !== undefined || this.closed) return
-    this.seen = this.answers
-    this.arm()
+    this.lastReplyCount = this.replyCount
+    this.scheduleCheck()
   }
 
-  /** The answer to a command has come. A refusal counts too. */
+  /** Records a reply. Error replies count too. */
   recordReply(): void {
-    this.open -= 1
-    this.answers += 1
+    this.inFlight -= 1
+    this.replyCount += 1
   }
 
-  /** Returns a function that tells whether an answer has come after this call. */
+  /** Returns a function that reports whether a reply has arrived since this call. */
   trackReplies(): () => boolean {
-    const { answers } = this
-    return () => this.answers !== answers
+    const { replyCount } = this
+    return () => this.replyCount !== replyCount
   }
 
-  /** A command was lost with its connection. */
+  /** Records that a request was lost with its connection. */
   recordLoss(): void {
-    this.open -= 1
+    this.inFlight -= 1
   }
 
   close(): void {
@@ -61,18 +59,18 @@ export class ResponseWatchdog {
     this.timer?.cancel()
   }
 
-  private arm(): void {
-    this.timer = this.clock.after(LOOK_EVERY_MS, () => {
+  private scheduleCheck(): void {
+    this.timer = this.clock.after(CHECK_INTERVAL_MS, () => {
       this.timer = undefined
-      const { answers } = this
-      const isSilent = answers === this.seen && this.open > 0 && this.clock.now() > this.quietUntilMs
-      this.looks = isSilent ? this.looks + 1 : 0
-      this.seen = answers
-      if (this.looks === SILENT_LOOKS) {
-        this.looks = 0
-        this.noticed(this.trackReplies())
-      } else if (this.open > 0) {
-        this.arm()
+      const { replyCount } = this
+      const isSilent = replyCount === this.lastReplyCount && this.inFlight > 0 && this.clock.now() > this.blockedUntilMs
+      this.silentChecks = isSilent ? this.silentChecks + 1 : 0
+      this.lastReplyCount = replyCount
+      if (this.silentChecks === MAX_SILENT_CHECKS) {
+        this.silentChecks = 0
+        this.onUnresponsive(this.trackReplies())
+      } else if (this.inFlight > 0) {
+        this.scheduleCheck()
       }
     })
   }

@@ -1,28 +1,28 @@
-/** What `connection.ts` needs from a library. */
+/** The interface through which `RedisConnection` uses one Redis connection, whether a client library or a raw socket provides it. */
 
-/** One connection of a library. It is used for one attempt to connect, and thrown away when that fails or the connection is lost. */
+/** A single-use connection. It serves one connection attempt, and is discarded when the attempt fails or the connection is lost. */
 export interface Transport {
   /** Resolves when commands can be sent. */
   connect(): Promise<unknown>
   /** Sends a command. Rejects with the library's error. */
   send(args: readonly string[]): Promise<unknown>
-  /** Writes a command at once, because the process ends. Commands that wait to be written are lost anyway. */
+  /** Writes a command immediately because the process is exiting. Commands that are still queued for writing are lost anyway. */
   writeOnExit?(args: readonly string[]): void
   subscribe(channels: string[]): Promise<unknown>
   unsubscribe(channels: string[]): Promise<unknown>
-  /** On a node of a Cluster: the same as `subscribe`, for one sharded channel. */
+  /** Subscribes to one sharded channel. Only for connections to a Redis Cluster node. */
   subscribeSharded?(channel: string): Promise<unknown>
   unsubscribeSharded?(channel: string): Promise<unknown>
-  /** Sets whether the socket keeps the process alive. It does not until this is called, which may be before it is open. */
+  /** Refs or unrefs the socket, which is unreferenced initially. May be called before the socket is open. */
   keepProcessAlive(active: boolean): void
-  /** Ends the connection, even if it is not open yet. May be called again. */
+  /** Closes the connection, even while it is still connecting. Idempotent. */
   destroy(): void
 }
 
-/** What a wire reports while it is open. */
+/** The events that an open transport reports. */
 export interface TransportEvents {
   onMessage(channel: string, payload: string): void
   onConnectionLost(error: unknown): void
-  /** The server has ended the subscription to a sharded channel, because it does not have the slot any more. */
+  /** The server ended the subscription to a sharded channel because it no longer serves the channel's slot. */
   onChannelMoved(channel: string): void
 }

@@ -1,4 +1,4 @@
-/** The base of all adapters to a client that the caller has made. They use the client and listen to it, but never open, change or close it. */
+/** The base class of adapters for an external client, one that the application created. They never open, modify or close that client. */
 
 import {
   type ChannelListener,
@@ -11,10 +11,10 @@ import {
 import { toClientError } from '../library-errors.js'
 import { addSharedListener, type EventEmitterLike } from './shared-listeners.js'
 
-/** @param set the beginning of the warning, such as `the ioredis client has keyPrefix` */
-export function keyPrefixWarning(set: string, prefix: string | undefined): ClientWarning[] {
+/** @param subject the start of the warning, which names the client and its option */
+export function keyPrefixWarning(subject: string, prefix: string | undefined): ClientWarning[] {
   if (!prefix) return []
-  const message = `${set} ${JSON.stringify(prefix)}, which changes the names of locks: use our prefix option instead`
+  const message = `${subject} ${JSON.stringify(prefix)}, which changes the names of locks: use our prefix option instead`
   return [{ code: 'KEY_PREFIX', message }]
 }
 
@@ -24,17 +24,17 @@ export abstract class ExternalClient implements RedisClient {
   readonly wake: WakeKind = 'publish'
   readonly warnings: readonly ClientWarning[] = []
   readonly keyPrefix: string | undefined
-  /** The last error that the library has reported since the connection was lost. */
+  /** The last error that the library reported since the connection was lost. */
   protected lastLibraryError: unknown
-  /** Whether the client was ever told to connect. Most libraries connect by themselves. */
+  /** Whether the client has ever started connecting. Most libraries connect automatically. */
   protected wasOpen = true
   protected closed = false
-  private readonly watchers = new Set<ConnectionListener>()
-  private readonly unlisten: (() => void)[] = []
+  private readonly listeners = new Set<ConnectionListener>()
+  private readonly cleanups: (() => void)[] = []
 
   /**
-   * @param emitter emits the client's events. Undefined: it has none
-   * @param keyPrefix the library's option of this name: a text, bytes or nothing
+   * @param emitter the source of the client's events, if it has any
+   * @param keyPrefix the library's key prefix option: a string, a Buffer or undefined
    */
   constructor(
     private readonly emitter?: EventEmitterLike,
@@ -50,36 +50,36 @@ export abstract class ExternalClient implements RedisClient {
   abstract command(args: readonly string[], key?: string): Promise<unknown>
   abstract reconnect(key?: string): void
   abstract subscribe(channel: string, listener: ChannelListener): Promise<() => Promise<void>>
-  /** Whether the library is connected, or will connect by itself. */
+  /** Whether the library is connected or will connect automatically. */
   protected abstract get isOpen(): boolean
 
-  /** Whether the caller has closed the client, or the library has given up connecting. */
+  /** Whether the application has closed the client, or the library has stopped reconnecting. */
   protected get hasEnded(): boolean {
     return this.wasOpen && !this.isOpen
   }
 
-  /** Does not connect, because that is up to the caller. If the client will not connect by itself, tells the watchers why. */
+  /** Connecting is left to the application. If the client will not connect automatically, reports the reason to the listeners. */
   connect(): void {
     if (!this.isOpen) this.emitDown()
   }
 
   watch(listener: ConnectionListener): () => void {
-    this.watchers.add(listener)
-    return () => void this.watchers.delete(listener)
+    this.listeners.add(listener)
+    return () => void this.listeners.delete(listener)
   }
 
-  /** Does nothing: the caller has decided whether the connection keeps the process alive. */
+  /** Does nothing: the application decides whether its connection keeps the process alive. */
   keepProcessAlive(): void {}
 
   async close(): Promise<void> {
     this.closed = true
-    this.watchers.clear()
-    for (const end of this.unlisten.splice(0)) end()
+    this.listeners.clear()
+    for (const cleanup of this.cleanups.splice(0)) cleanup()
   }
 
-  /** Listens to the caller's client, until `close`. */
+  /** Listens to an event of the external client until {@link close} is called. */
   protected listen(event: string, listener: (...args: never[]) => void): void {
-    if (this.emitter !== undefined) this.unlisten.push(addSharedListener(this.emitter, event, listener))
+    if (this.emitter !== undefined) this.cleanups.push(addSharedListener(this.emitter, event, listener))
   }
 
   /** Why the client is not up. */
@@ -95,21 +95,21 @@ export abstract class ExternalClient implements RedisClient {
   protected emitUp(): void {
     if (!this.isUp) return
     this.lastLibraryError = undefined
-    for (const watcher of this.watchers) watcher.up()
+    for (const listener of this.listeners) listener.up()
   }
 
   protected emitDown(reason = this.downReason): void {
-    for (const watcher of this.watchers) watcher.down(reason)
+    for (const listener of this.listeners) listener.down(reason)
   }
 
-  /** Turns the error of a command into ours. */
+  /** Converts the error of a command to a {@link ClientError}. */
   protected translateError(error: unknown): ClientError {
-    const plain = toClientError(error)
-    // Libraries say "closed" in many ways. The client's state tells whether it is closed for good.
-    return plain.code === 'CONNECTION' && this.downReason.code === 'CLOSED' ? this.downReason : plain
+    const clientError = toClientError(error)
+    // Libraries report "closed" in many ways. Only the client's state shows whether it is closed permanently.
+    return clientError.code === 'CONNECTION' && this.downReason.code === 'CLOSED' ? this.downReason : clientError
   }
 
-  /** The handler for failures of all commands, made only once. */
+  /** The rejection handler of all commands, shared to avoid a closure per command. */
   protected readonly rethrow = (error: unknown): never => {
     throw this.translateError(error)
   }

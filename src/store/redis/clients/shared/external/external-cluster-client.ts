@@ -1,6 +1,6 @@
 /**
- * The base of adapters to a caller's client of a Cluster. Commands go to the node that has the key, over the caller's connections. Messages arrive on
- * connections of our own to single nodes, because the libraries handle messages on a Cluster in different ways.
+ * The base class of adapters for an external Redis Cluster client. Commands go to the node that serves the key, over the application's
+ * connections. Messages arrive on dedicated connections to individual nodes, because each library handles cluster Pub/Sub differently.
  */
 
 import { systemClock, type Timer } from '../../../../../util/time/clock.js'
@@ -12,45 +12,45 @@ import type { Transport, TransportEvents } from '../connection/transport.js'
 import { ExternalClient } from './external-client.js'
 import { FallbackNode } from './fallback-node.js'
 
-const ATTEMPT_MS = 5_000
-/** The connections for messages are checked no more often than this. */
-const ATTEND_EVERY_MS = 500
-/** How often the map is read again while a node is away. The libraries do that every five seconds, or never. */
-const LOOK_EVERY_MS = 250
+const CONNECT_TIMEOUT_MS = 5_000
+/** The minimum interval between liveness checks of the Pub/Sub connections. */
+const LIVENESS_INTERVAL_MS = 500
+/** How often the slot map is reloaded while a node is unreachable. The libraries reload it every five seconds, or never. */
+const REFRESH_INTERVAL_MS = 250
 
 export abstract class ExternalClusterClient extends ExternalClient implements SubscriptionNodes {
   readonly isCluster = true
   override readonly wake: WakeKind = 'spublish'
-  /** The Cluster as the caller's client knows it, with {@link getFallbackNode} nodes. */
+  /** The external client's view of the cluster, with each node wrapped by {@link getFallbackNode}. */
   abstract readonly map: ClusterMap
-  private readonly guards = new Map<string, FallbackNode>()
-  /** The connections for messages, by node. */
+  private readonly fallbackNodes = new Map<string, FallbackNode>()
+  /** The Pub/Sub connections, by node address. */
   private readonly connections = new Map<string, RedisConnection<Transport>>()
-  private attendAtMs = 0
-  private readonly plain = new ClusterSubscriptions(false, this, systemClock)
+  private nextCheckMs = 0
+  private readonly unsharded = new ClusterSubscriptions(false, this, systemClock)
   private readonly sharded = new ClusterSubscriptions(true, this, systemClock)
-  private looking: Promise<void> | undefined
-  private timer: Timer | undefined
+  private refreshing: Promise<void> | undefined
+  private refreshTimer: Timer | undefined
 
   get isUp(): boolean {
     return !this.closed && this.isReady && this.map.primaries().some(({ isUp }) => isUp)
   }
 
-  /** Whether the library has found the nodes. */
+  /** Whether the library has discovered the nodes. */
   protected get isReady(): boolean {
     return this.isOpen
   }
 
-  /** Makes a wire to one node, with the caller's options such as the password. It has `subscribeSharded`. */
-  protected abstract createTransport(address: string, events: TransportEvents, attemptMs: number): Transport | Promise<Transport>
-  /** Makes the library read the Cluster's map again. Never rejects. */
+  /** Creates a transport to one node, with the external client's options, such as the password. It must support `subscribeSharded`. */
+  protected abstract createTransport(address: string, events: TransportEvents, connectTimeoutMs: number): Transport | Promise<Transport>
+  /** Makes the library reload its slot map. Never rejects. */
   protected abstract reloadSlots(): Promise<void>
-  /** Called after that, if it was done because a node is away. */
+  /** Called after a reload that {@link scheduleRefresh} started. */
   protected abstract onSlotsReloaded(): void
 
   command(args: readonly string[], key?: string): Promise<unknown> {
     if (!this.isUp) return Promise.reject(this.downReason)
-    this.attend()
+    this.checkLiveness()
     return sendRouted(this.map, args, key).catch(this.rethrow)
   }
 
@@ -60,7 +60,7 @@ export abstract class ExternalClusterClient extends ExternalClient implements Su
 
   async subscribe(channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
     if (!this.isUp) throw this.downReason
-    return this.plain.subscribe(channel, listener)
+    return this.unsharded.subscribe(channel, listener)
   }
 
   async subscribeSharded(channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
@@ -72,96 +72,95 @@ export abstract class ExternalClusterClient extends ExternalClient implements Su
     return this.connections.get(address)?.isUnreachable ?? false
   }
 
-  subscribeAt(address: string, ...what: [channel: string, listener: ChannelListener, isSharded: boolean]): Promise<() => Promise<void>> {
-    return this.connectionTo(address).subscribe(...what)
+  subscribeAt(address: string, ...args: [channel: string, listener: ChannelListener, isSharded: boolean]): Promise<() => Promise<void>> {
+    return this.getConnection(address).subscribe(...args)
   }
 
-  /** Only reads the map again, because another node may have the slots by now. Each connection finds out by itself whether it is dead. */
+  /** Only reloads the slot map, because the slots may have moved. Each connection has its own watchdog to detect that it is dead. */
   reconnect(): void {
     void this.refresh()
   }
 
   override async close(): Promise<void> {
-    this.timer?.cancel()
-    this.plain.close()
+    this.refreshTimer?.cancel()
+    this.unsharded.close()
     this.sharded.close()
-    for (const one of [...this.connections.values(), ...this.guards.values()]) one.close()
+    for (const resource of [...this.connections.values(), ...this.fallbackNodes.values()]) resource.close()
     this.connections.clear()
-    this.guards.clear()
+    this.fallbackNodes.clear()
     await super.close()
   }
 
-  /** Reads the map again. Calls that come meanwhile share the result. */
+  /** Reloads the slot map. Concurrent calls share one reload. */
   protected refresh(): Promise<void> {
-    this.looking ??= this.reloadSlots().finally(() => {
-      this.looking = undefined
+    this.refreshing ??= this.reloadSlots().finally(() => {
+      this.refreshing = undefined
     })
-    return this.looking
+    return this.refreshing
   }
 
-  /** Reads the map again after a while, because a node is away. */
+  /** Reloads the slot map after a delay, because a node is unreachable. */
   protected scheduleRefresh(): void {
-    if (this.closed || this.timer !== undefined || !this.isReady) return
-    this.timer = systemClock.after(LOOK_EVERY_MS, () => {
-      this.timer = undefined
+    if (this.closed || this.refreshTimer !== undefined || !this.isReady) return
+    this.refreshTimer = systemClock.after(REFRESH_INTERVAL_MS, () => {
+      this.refreshTimer = undefined
       void this.refresh().then(() => this.onSlotsReloaded())
     })
   }
 
-  /** To be called whenever the map may have changed: moves channels to other nodes, and has claims ask again. */
+  /** Call whenever the slot map may have changed. Moves subscriptions to their new nodes, and makes waiting claims retry. */
   protected onMapChanged(): void {
     if (this.closed) return
-    this.plain.relocate()
+    this.unsharded.relocate()
     this.sharded.relocate()
-    const present = new Set(this.map.primaries().map(({ address }) => address))
-    for (const known of [this.connections, this.guards]) {
-      for (const [address, one] of known) {
-        if (present.has(address)) continue
-        one.close()
-        known.delete(address)
+    const addresses = new Set(this.map.primaries().map(({ address }) => address))
+    for (const byAddress of [this.connections, this.fallbackNodes]) {
+      for (const [address, resource] of byAddress) {
+        if (addresses.has(address)) continue
+        resource.close()
+        byAddress.delete(address)
       }
     }
     this.emitUp()
   }
 
-  /** Wraps a node of the library, so that a connection of our own can take its place. Returns the same object for the same node. */
+  /** Wraps a library's node so that a fallback connection can replace it. Returns the same wrapper for the same node. */
   protected getFallbackNode<Node extends object>(node: Node, address: string, adapt: (node: Node) => ClusterNode): FallbackNode {
-    const present = this.guards.get(address)
-    if (present?.libraryNode === node) return present
-    present?.close()
-    const makeOwn = () => this.makeConnection(address, `the connection to ${address} in place of the client's`)
-    const guard = new FallbackNode(node, adapt(node), makeOwn, () => this.emitUp())
-    this.guards.set(address, guard)
-    // A command that is still under way may come here after `close()`.
-    if (this.closed) guard.close()
-    return guard
+    const existing = this.fallbackNodes.get(address)
+    if (existing?.libraryNode === node) return existing
+    existing?.close()
+    const createConnection = () => this.createConnection(address, `the connection to ${address} in place of the client's`)
+    const fallbackNode = new FallbackNode(node, adapt(node), createConnection, () => this.emitUp())
+    this.fallbackNodes.set(address, fallbackNode)
+    // A command that is still in flight may get here after `close()`.
+    if (this.closed) fallbackNode.close()
+    return fallbackNode
   }
 
-  /** Checks the connections for messages, see `Subscriptions.attend`. */
-  private attend(): void {
+  private checkLiveness(): void {
     const nowMs = systemClock.now()
-    if (nowMs < this.attendAtMs) return
-    this.attendAtMs = nowMs + ATTEND_EVERY_MS
+    if (nowMs < this.nextCheckMs) return
+    this.nextCheckMs = nowMs + LIVENESS_INTERVAL_MS
     for (const connection of this.connections.values()) connection.checkLiveness()
   }
 
-  private connectionTo(address: string): RedisConnection<Transport> {
-    const present = this.connections.get(address)
-    if (present !== undefined) return present
+  private getConnection(address: string): RedisConnection<Transport> {
+    const existing = this.connections.get(address)
+    if (existing !== undefined) return existing
     if (this.closed) throw new ClientError('CLOSED', 'the client was closed')
-    const connection = this.makeConnection(address, `the connection for messages to ${address}`)
-    // If a node can't be reached, another may have its slots by now.
+    const connection = this.createConnection(address, `the connection for messages to ${address}`)
+    // The slots of an unreachable node may have moved to another node.
     connection.watch({ up: () => {}, down: () => void this.refresh().then(() => this.onMapChanged()) })
     this.connections.set(address, connection)
     return connection
   }
 
-  private makeConnection(address: string, describe: string): RedisConnection<Transport> {
+  private createConnection(address: string, label: string): RedisConnection<Transport> {
     return new RedisConnection({
-      label: describe,
-      connectTimeoutMs: ATTEMPT_MS,
+      label,
+      connectTimeoutMs: CONNECT_TIMEOUT_MS,
       clock: systemClock,
-      createTransport: (events) => this.createTransport(address, events, ATTEMPT_MS),
+      createTransport: (events) => this.createTransport(address, events, CONNECT_TIMEOUT_MS),
       onChannelMoved: (channel) => this.sharded.onChannelMoved(channel),
     })
   }

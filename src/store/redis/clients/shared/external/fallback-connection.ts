@@ -1,7 +1,7 @@
 /**
- * Replaces the caller's connection by one of our own when locks can't use it any more: nothing is answered there, which most libraries
- * never notice, or it leads to a server that is no primary any more. The caller's connection is left alone. It is used again when the
- * library has connected anew, or when ours fails.
+ * Switches from the application's connection to a dedicated one when the former becomes unusable for locks: it stops responding, which most
+ * libraries never notice, or its server is no longer the primary. The application's connection is left untouched, and is used again once
+ * the library has reconnected or the fallback connection fails.
  */
 
 import type { Clock } from '../../../../../util/time/clock.js'
@@ -11,79 +11,79 @@ import { ResponseWatchdog } from '../connection/response-watchdog.js'
 import type { Transport } from '../connection/transport.js'
 
 export interface FallbackConnectionOptions {
-  /** The caller's connection. */
+  /** The application's connection. */
   readonly external: {
-    /** Whether a command would be sent at once, and not wait for a connection. */
+    /** Whether a command would be sent immediately instead of waiting for a connection. */
     readonly isUp: boolean
     /** Rejects with the library's error. */
     send(args: readonly string[]): Promise<unknown>
   }
-  /** Turns the error of a command there into ours. */
+  /** Converts an error of the external connection. */
   translateError(error: unknown): ClientError
-  /** Makes a connection of our own to the same server. */
+  /** Creates a dedicated connection to the same address. */
   createConnection(): RedisConnection<Transport>
-  /** Called when another connection is used from now on: first `down`, because requests under way are lost, then `up`. */
+  /** Notified of each switch between connections: first `down`, because the requests in flight are lost, then `up`. */
   readonly listener: ConnectionListener
   readonly clock: Clock
 }
 
 export class FallbackConnection {
-  /** Our connection, while it is used. */
-  private own: RedisConnection<Transport> | undefined
-  private coming: RedisConnection<Transport> | undefined
-  private readonly silence: ResponseWatchdog
+  /** The fallback connection, while it is in use. */
+  private active: RedisConnection<Transport> | undefined
+  private pending: RedisConnection<Transport> | undefined
+  private readonly watchdog: ResponseWatchdog
 
   constructor(private readonly options: FallbackConnectionOptions) {
     const reason = "nothing is answered on the client's own connection any more"
-    this.silence = new ResponseWatchdog(options.clock, (isOver) => void this.activate(reason, isOver))
+    this.watchdog = new ResponseWatchdog(options.clock, (hasRecovered) => void this.activate(reason, hasRecovered))
   }
 
-  /** Whether our connection is used. */
+  /** Whether the fallback connection is in use. */
   get isActive(): boolean {
-    return this.own !== undefined
+    return this.active !== undefined
   }
 
   get isUp(): boolean {
-    return this.own === undefined ? this.options.external.isUp : this.own.transport !== undefined
+    return this.active === undefined ? this.options.external.isUp : this.active.transport !== undefined
   }
 
-  /** Why our connection is not up, if it is used. */
+  /** Why the fallback connection is down, if it is in use. */
   get lastError(): ClientError | undefined {
-    return this.own !== undefined && this.own.transport === undefined ? this.own.downReason : undefined
+    return this.active !== undefined && this.active.transport === undefined ? this.active.downReason : undefined
   }
 
   send(args: readonly string[]): Promise<unknown> {
-    if (this.own !== undefined) return this.own.send(args)
-    this.silence.recordRequest(args)
-    return this.options.external.send(args).then(this.answered, this.refused)
+    if (this.active !== undefined) return this.active.send(args)
+    this.watchdog.recordRequest(args)
+    return this.options.external.send(args).then(this.onReply, this.onCommandError)
   }
 
-  /** Uses a connection of our own as soon as it is open. @param isOver whether that is not necessary any more */
-  async activate(reason: string, isOver: () => boolean = () => false): Promise<void> {
-    if (this.coming !== undefined || this.own !== undefined) return
-    const { createConnection: makeOwn, listener } = this.options
-    const own = makeOwn()
-    this.coming = own
-    const isOpen = await own.whenOpen().then(
+  /** Opens a fallback connection and switches to it, unless `hasRecovered` shows by then that the external connection works again. */
+  async activate(reason: string, hasRecovered: () => boolean = () => false): Promise<void> {
+    if (this.pending !== undefined || this.active !== undefined) return
+    const { createConnection, listener } = this.options
+    const connection = createConnection()
+    this.pending = connection
+    const isOpen = await connection.whenOpen().then(
       () => true,
       () => false,
     )
-    if (this.coming !== own || !isOpen || isOver()) {
-      if (this.coming === own) this.coming = undefined
-      return own.close()
+    if (this.pending !== connection || !isOpen || hasRecovered()) {
+      if (this.pending === connection) this.pending = undefined
+      return connection.close()
     }
-    this.coming = undefined
-    this.own = own
+    this.pending = undefined
+    this.active = connection
     listener.down(new ClientError('CONNECTION', reason))
     listener.up()
     let isLost = false
-    own.watch({
+    connection.watch({
       up: () => {
         isLost = false
         listener.up()
       },
       down: (error) => {
-        // The second attempt in a row has failed.
+        // The first attempt to reconnect has failed too.
         if (isLost) return this.deactivate(error)
         isLost = true
         listener.down(error)
@@ -91,43 +91,43 @@ export class FallbackConnection {
     })
   }
 
-  /** The server is no primary any more. */
+  /** Called when the server is no longer the primary. */
   onDemoted(reason: string): void {
-    if (this.own === undefined) void this.activate(reason)
-    else this.own.scheduleReconnect(reason)
+    if (this.active === undefined) void this.activate(reason)
+    else this.active.scheduleReconnect(reason)
   }
 
-  /** Uses the caller's connection again. */
+  /** Switches back to the external connection. */
   deactivate(reason: Error): void {
-    const { own, coming, options } = this
-    this.own = undefined
-    this.coming = undefined
-    coming?.close()
-    if (own === undefined) return
-    own.close()
+    const { active, pending, options } = this
+    this.active = undefined
+    this.pending = undefined
+    pending?.close()
+    if (active === undefined) return
+    active.close()
     options.listener.down(reason)
     if (options.external.isUp) options.listener.up()
   }
 
   close(): void {
-    const { own, coming } = this
-    this.silence.close()
-    // `replace` looks at these, if a connection is being opened.
-    this.own = undefined
-    this.coming = undefined
-    coming?.close()
-    own?.close()
+    const { active, pending } = this
+    this.watchdog.close()
+    // A pending `activate` checks these fields once its connection has opened.
+    this.active = undefined
+    this.pending = undefined
+    pending?.close()
+    active?.close()
   }
 
-  private readonly answered = (reply: unknown): unknown => {
-    this.silence.recordReply()
+  private readonly onReply = (reply: unknown): unknown => {
+    this.watchdog.recordReply()
     return reply
   }
 
-  private readonly refused = (error: unknown): never => {
-    const plain = this.options.translateError(error)
-    if (plain.code === 'REPLY') this.silence.recordReply()
-    else this.silence.recordLoss()
-    throw plain
+  private readonly onCommandError = (error: unknown): never => {
+    const clientError = this.options.translateError(error)
+    if (clientError.code === 'REPLY') this.watchdog.recordReply()
+    else this.watchdog.recordLoss()
+    throw clientError
   }
 }

@@ -1,4 +1,4 @@
-/** A node of a Cluster, reached by the caller's client. If nothing is answered there any more, a connection of our own takes its place. */
+/** A Redis Cluster node that is reached through the external client, or through a fallback connection if that client stops responding. */
 
 import { systemClock } from '../../../../../util/time/clock.js'
 import type { ClusterNode } from '../cluster/cluster-map.js'
@@ -9,47 +9,47 @@ import { FallbackConnection } from './fallback-connection.js'
 
 export class FallbackNode implements ClusterNode {
   readonly address: string
-  private readonly standIn: FallbackConnection
-  /** Reject the commands that are not answered yet, because most libraries never do. */
-  private readonly open = new Set<(error: Error) => void>()
+  private readonly fallback: FallbackConnection
+  /** The reject functions of the commands in flight. Most libraries would never settle these commands after a switch. */
+  private readonly inFlight = new Set<(error: Error) => void>()
 
   constructor(
-    /** The library's own object for the node. */
+    /** The library's object for the node. */
     readonly libraryNode: object,
-    theirs: ClusterNode,
-    makeOwn: () => RedisConnection<Transport>,
-    /** Called when commands to this node go over another connection from now on. */
+    external: ClusterNode,
+    createConnection: () => RedisConnection<Transport>,
+    /** Called after each switch to another connection. */
     up: () => void,
   ) {
-    this.address = theirs.address
+    this.address = external.address
     const down = (error: Error): void => {
-      for (const reject of this.open) reject(error)
-      this.open.clear()
+      for (const reject of this.inFlight) reject(error)
+      this.inFlight.clear()
     }
-    this.standIn = new FallbackConnection({
-      external: theirs,
+    this.fallback = new FallbackConnection({
+      external,
       translateError: toClientError,
-      createConnection: makeOwn,
+      createConnection,
       listener: { up, down },
       clock: systemClock,
     })
   }
 
   get isUp(): boolean {
-    return this.standIn.isUp
+    return this.fallback.isUp
   }
 
   send(args: readonly string[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      this.open.add(reject)
-      this.standIn
+      this.inFlight.add(reject)
+      this.fallback
         .send(args)
         .then(resolve, reject)
-        .finally(() => this.open.delete(reject))
+        .finally(() => this.inFlight.delete(reject))
     })
   }
 
   close(): void {
-    this.standIn.close()
+    this.fallback.close()
   }
 }

@@ -1,8 +1,8 @@
-/** Adds only one listener to a caller's client, for all locksmiths that use it. With more than ten for one event, Node warns of a leak. */
+/** Shares one listener per event of an external client among all locksmiths, because Node.js warns of a leak above ten listeners. */
 
 type Listener = (...args: never[]) => void
 
-/** The part of Node's EventEmitter that is needed here. The clients of all libraries have it. */
+/** The subset of EventEmitter that the adapters need. The clients of all libraries have these methods. */
 export interface EventEmitterLike {
   on(event: string, listener: Listener): unknown
   removeListener(event: string, listener: Listener): unknown
@@ -13,25 +13,25 @@ interface SharedListener {
   readonly dispatch: Listener
 }
 
-const heard = new WeakMap<EventEmitterLike, Map<string, SharedListener>>()
+const sharedListeners = new WeakMap<EventEmitterLike, Map<string, SharedListener>>()
 
-/** @returns a function that removes the listener */
+/** Adds a listener. Returns a function that removes it. */
 export function addSharedListener(emitter: EventEmitterLike, event: string, listener: Listener): () => void {
-  const events = heard.get(emitter) ?? new Map<string, SharedListener>()
-  heard.set(emitter, events)
-  const { listeners, dispatch: tellAll } = events.get(event) ?? share()
-  events.set(event, { listeners, dispatch: tellAll })
+  const events = sharedListeners.get(emitter) ?? new Map<string, SharedListener>()
+  sharedListeners.set(emitter, events)
+  const { listeners, dispatch } = events.get(event) ?? createSharedListener()
+  events.set(event, { listeners, dispatch })
   listeners.add(listener)
-  // Add it again each time, because the caller may have removed all listeners.
-  emitter.removeListener(event, tellAll)
-  emitter.on(event, tellAll)
+  // Re-add the dispatcher each time, because the application may have called removeAllListeners().
+  emitter.removeListener(event, dispatch)
+  emitter.on(event, dispatch)
   return () => {
     listeners.delete(listener)
-    if (listeners.size === 0) emitter.removeListener(event, tellAll)
+    if (listeners.size === 0) emitter.removeListener(event, dispatch)
   }
 }
 
-function share(): SharedListener {
+function createSharedListener(): SharedListener {
   const listeners = new Set<Listener>()
   return {
     listeners,

@@ -9,21 +9,21 @@ import {
 } from '../../../../../../support/clients/fake-transport.js'
 
 test('connects on demand, and only once', async () => {
-  const { connection, transports: wires, settled, events: told, lastTransport: last } = createConnectionFixture()
+  const { connection, transports, settled, events, lastTransport } = createConnectionFixture()
   await settled()
-  expect(wires).toHaveLength(0)
+  expect(transports).toHaveLength(0)
   connection.start()
   connection.start()
   const opened = connection.whenOpen()
   await settled()
-  expect(wires).toHaveLength(1)
+  expect(transports).toHaveLength(1)
   expect(connection.transport).toBeUndefined()
-  last().accept()
-  expect(await opened).toBe(last())
+  lastTransport().accept()
+  expect(await opened).toBe(lastTransport())
   connection.start()
   await settled()
-  expect(wires).toHaveLength(1)
-  expect(told).toEqual(['up'])
+  expect(transports).toHaveLength(1)
+  expect(events).toEqual(['up'])
 })
 
 test('reconnects immediately after losing a stable connection', async () => {
@@ -362,9 +362,9 @@ test('close() leaves no transport or timer in any state', async () => {
   await waiting.clock.advance(60_000)
   expect(waiting.transports).toHaveLength(1)
 
-  for (const { clock, events: told } of [idle, connecting, up, waiting]) {
+  for (const { clock, events } of [idle, connecting, up, waiting]) {
     expect(clock.pending).toBe(0)
-    expect(told.filter((text) => text.startsWith('down')).length).toBeLessThanOrEqual(1)
+    expect(events.filter((text) => text.startsWith('down')).length).toBeLessThanOrEqual(1)
   }
 })
 

@@ -10,7 +10,7 @@ import { flushPromises } from '../../../../../../support/store/fake-store.js'
 test('exposes the reason while the fallback connection is reconnecting', async () => {
   const clock = new FakeClock()
   let attempts = 0
-  const makeWire = () => {
+  const createTransport = () => {
     attempts += 1
     const connect = () => (attempts === 1 ? Promise.resolve() : new Promise<void>(() => {}))
     return { connect, send: async () => 'OK', keepProcessAlive: () => {}, destroy: () => {} } as unknown as Transport
@@ -18,7 +18,7 @@ test('exposes the reason while the fallback connection is reconnecting', async (
   const fallback = new FallbackConnection({
     external: { isUp: true, send: async () => 'OK' },
     translateError: toClientError,
-    createConnection: () => new RedisConnection({ label: 'ours', connectTimeoutMs: 5_000, clock, createTransport: makeWire }),
+    createConnection: () => new RedisConnection({ label: 'ours', connectTimeoutMs: 5_000, clock, createTransport }),
     listener: { up: () => {}, down: () => {} },
     clock,
   })
