@@ -1,13 +1,11 @@
-/** Checks of arguments and options. Each throws a LockOptionError with the value, the bound and the reason. */
+/** Validators for arguments and options. Each throws a LockOptionError that states the requirement and the rejected value. */
 
 import { LockOptionError, REDACTED } from './errors.js'
 
-/** A year: the longest lease, and the longest wait that is not Infinity. */
+/** One year: the maximum lease duration and the maximum finite wait. */
 export const MAX_DURATION_MS = 365 * 24 * 3_600_000
 
-/**
- * Returns what `read` makes of a caller's value. If a getter or proxy in the value throws, that becomes the `cause` of a LockOptionError.
- */
+/** Calls `read`, which inspects a user's value. An error from a getter or proxy trap becomes the `cause` of a LockOptionError. */
 export function readOption<T>(option: string, value: unknown, read: () => T): T {
   try {
     return read()
@@ -19,39 +17,37 @@ export function readOption<T>(option: string, value: unknown, read: () => T): T 
 
 export function checkObject(option: string, value: unknown): asserts value is Record<string, unknown> {
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return
-  // A text may be an address with a password.
+  // A string may be a URL with a password.
   throw new LockOptionError(option, typeof value === 'string' ? REDACTED : value, 'must be an object')
 }
 
 /**
- * Refuses options that are not in `known`.
- *
- * @param of whose options they are, for the message
- * @param meant what to write instead of options that people know from other interfaces
+ * @param subject what the options belong to, for the message
+ * @param replacements maps option names of other APIs to the option to use instead
  */
 export function rejectUnknownOptions(
   options: object,
   known: ReadonlySet<string>,
-  of: string,
-  meant: Readonly<Record<string, string | undefined>> = {},
+  subject: string,
+  replacements: Readonly<Record<string, string | undefined>> = {},
 ): void {
   for (const key of Object.keys(options)) {
     if (known.has(key)) continue
     const value = (options as Record<string, unknown>)[key]
-    // No option has such a name. It may be an address with a password, or a part of one.
-    if (!/^[\w$-]{0,40}$/.test(key)) throw new LockOptionError('options', REDACTED, `has a property that is not an option of ${of}`)
-    const instead = Object.hasOwn(meant, key) ? `. Use ${meant[key]}` : `. Valid options: ${[...known].sort().join(', ')}`
-    // It is often an option of the client, such as its password.
-    throw new LockOptionError(key, typeof value === 'string' ? REDACTED : value, `is not an option of ${of}${instead}`)
+    // A key that is not an identifier may be a URL with a password, or part of one.
+    if (!/^[\w$-]{0,40}$/.test(key)) throw new LockOptionError('options', REDACTED, `has a property that is not an option of ${subject}`)
+    const hint = Object.hasOwn(replacements, key) ? `. Use ${replacements[key]}` : `. Valid options: ${[...known].sort().join(', ')}`
+    // Unknown options are often client options, such as the password.
+    throw new LockOptionError(key, typeof value === 'string' ? REDACTED : value, `is not an option of ${subject}${hint}`)
   }
 }
 
-export function checkInteger(option: string, value: unknown, least: number, most: number, orElse = ''): number {
-  if (typeof value !== 'number' || !Number.isInteger(value) || value < least || value > most) {
-    // Environment variables are texts.
-    const isText = typeof value === 'string' && /^\s*\d{1,15}\s*$/.test(value)
-    const instead = isText ? `, not a string. Use Number(${JSON.stringify(value)})` : ''
-    throw new LockOptionError(option, value, `must be an integer from ${least} to ${most}${orElse}${instead}`)
+export function checkInteger(option: string, value: unknown, min: number, max: number, alternative = ''): number {
+  if (typeof value !== 'number' || !Number.isInteger(value) || value < min || value > max) {
+    // A numeric string usually comes from an environment variable.
+    const isNumericString = typeof value === 'string' && /^\s*\d{1,15}\s*$/.test(value)
+    const hint = isNumericString ? `, not a string. Use Number(${JSON.stringify(value)})` : ''
+    throw new LockOptionError(option, value, `must be an integer from ${min} to ${max}${alternative}${hint}`)
   }
   return value
 }
@@ -61,9 +57,9 @@ export function checkBoolean(option: string, value: unknown): boolean {
   return value
 }
 
-/** Refuses half surrogate pairs. In UTF-8, all texts that differ only in them would be the same. */
-export function checkWellFormed(option: string, text: string): void {
-  // Every Node that we support has isWellFormed(), but the language version that we compile for has not.
-  if (!/[\uD800-\uDFFF]/.test(text) || (text as unknown as { isWellFormed(): boolean }).isWellFormed()) return
-  throw new LockOptionError(option, text, 'must be well-formed Unicode: a lone surrogate cannot be encoded as UTF-8')
+/** Rejects lone surrogates: UTF-8 encodes all of them as U+FFFD, so distinct strings would collide. */
+export function checkWellFormed(option: string, value: string): void {
+  // All supported Node.js versions have isWellFormed(), but the TypeScript target does not declare it.
+  if (!/[\uD800-\uDFFF]/.test(value) || (value as unknown as { isWellFormed(): boolean }).isWellFormed()) return
+  throw new LockOptionError(option, value, 'must be well-formed Unicode: a lone surrogate cannot be encoded as UTF-8')
 }

@@ -1,11 +1,8 @@
-/**
- * All errors of the library. Each has a stable `code`, and the `key` (name) of its lock if there is one. {@link isLockError} also
- * recognizes errors of another copy of the package, by a shared symbol; `instanceof` does not.
- */
+/** The library's error classes. Each error has a stable `code` and, if it concerns a lock, the lock's name in `key`. */
 
 import { types } from 'node:util'
 
-/** The codes of all errors; docs/api.md says what to do about each. */
+/** All error codes. The manual documents each of them. */
 export const ERROR_CODES = [
   'LOCK_TIMEOUT',
   'LOCK_UNAVAILABLE',
@@ -16,193 +13,181 @@ export const ERROR_CODES = [
   'LOCK_ONCE_FAILED',
   'LOCK_DEADLOCK',
 ] as const
-/** Says which error it is. The codes never change. */
+/** Identifies the kind of a {@link LockError}. Codes are stable across releases. */
 export type LockErrorCode = (typeof ERROR_CODES)[number]
 
-const MARK = Symbol.for('halocksmith.error')
+const BRAND = Symbol.for('halocksmith.error')
 
-/** Details of an error. */
+/** Optional properties for the constructor of a {@link LockError}. */
 export interface LockErrorDetails {
-  /** The lock's name. Default: the error is not about a lock. */
+  /** The name of the lock that the error concerns. */
   key?: string | undefined
-  /** The error that led to this one. Default: none. */
+  /** The underlying error. */
   cause?: unknown
 }
 
-/** Details of an error about a lock that others hold. */
+/** Optional properties for the constructor of a {@link LockTimeoutError}. */
 export interface LockTimeoutErrorDetails extends LockErrorDetails {
-  /** The holders, as in `query`. Default: they are not known. */
+  /** The lock's holders, as returned by `query()`. @default [] */
   holders?: readonly object[] | undefined
 }
 
-/** The base of all errors of this library. */
+/** The base class of all halocksmith errors. */
 export abstract class LockError extends Error {
-  /** Says which error it is. It never changes, while messages may. */
+  /** Identifies the kind of error. Codes are stable across releases; messages are not. */
   abstract readonly code: LockErrorCode
-  /** The lock's name, if the error is about a lock. Several names are joined with commas. */
+  /** The name of the lock that the error concerns, if any. Multiple names are joined with commas. */
   readonly key: string | undefined
 
   constructor(message: string, details: LockErrorDetails = {}) {
-    super(withShortKey(message, details.key), 'cause' in details ? { cause: details.cause } : undefined)
+    super(truncateKey(message, details.key), 'cause' in details ? { cause: details.cause } : undefined)
     this.key = details.key
   }
 
-  /** {@link isLockError} recognizes errors by this. */
-  get [MARK](): LockErrorCode {
+  /** The brand that {@link isLockError} checks. All copies of the package share the symbol. */
+  get [BRAND](): LockErrorCode {
     return this.code
   }
 }
 
-/**
- * The lock was busy for all of `waitMs`. A later attempt may succeed. `holders` says who had it; `locks/lock-info.ts` declares it, because
- * that has its type.
- */
+/** The lock was not acquired within `waitMs`. A later attempt may succeed. `holders` lists who held the lock. */
 export class LockTimeoutError extends LockError {
-  /** The class's name, as stack traces have it. */
   override readonly name = 'LockTimeoutError'
-  /** Always `LOCK_TIMEOUT`. */
   readonly code = 'LOCK_TIMEOUT'
 
   constructor(message: string, { holders = [], ...details }: LockTimeoutErrorDetails = {}) {
     super(message, details)
+    // Declared in locks/lock-info.ts, next to its type.
     Object.assign(this, { holders })
   }
 }
 
-/** The server refused, or could not be reached within the wait. Whether the lock is free is not known. */
+/** The store rejected the request, or was unreachable for the whole wait. The state of the lock is unknown. */
 export class LockUnavailableError extends LockError {
-  /** The class's name, as stack traces have it. */
   override readonly name = 'LockUnavailableError'
-  /** Always `LOCK_UNAVAILABLE`. */
   readonly code = 'LOCK_UNAVAILABLE'
 }
 
-/** The lock is lost, or may be in a moment. It is the reason with which a held lock's `signal` aborts. */
+/** A held lock was lost, or is about to be. This error is the abort reason of the lock's `signal`. */
 export class LockLostError extends LockError {
-  /** The class's name, as stack traces have it. */
   override readonly name = 'LockLostError'
-  /** Always `LOCK_LOST`. */
   readonly code = 'LOCK_LOST'
 }
 
-/** The name is in use with a limit that can't be combined with this one, or its key has data of another program. Nothing was changed. */
+/** The name is in use with an incompatible limit, or its key contains another application's data. Nothing was changed. */
 export class LockConflictError extends LockError {
-  /** The class's name, as stack traces have it. */
   override readonly name = 'LockConflictError'
-  /** Always `LOCK_CONFLICT`. */
   readonly code = 'LOCK_CONFLICT'
 }
 
-/** The locksmith was closed. Waiting claims reject with this error, and so do new ones. */
+/** The locksmith is closed. Pending and new lock requests reject with this error. */
 export class LockClosedError extends LockError {
-  /** The class's name, as stack traces have it. */
   override readonly name = 'LockClosedError'
-  /** Always `LOCK_CLOSED`. */
   readonly code = 'LOCK_CLOSED'
 }
 
 /**
- * Another call of `once` ran the function for this one, and it failed: `cause` has the name, message, code and status of that error. Or it
- * succeeded, but its result could not be sent. This call ran nothing.
+ * Another caller of `once()` ran the callback, and either it failed or its result is not serializable. After a failure, `cause` has the
+ * name, message, code and status of the original error. This call did not run its callback.
  */
 export class LockOnceFailedError extends LockError {
-  /** The class's name, as stack traces have it. */
   override readonly name = 'LockOnceFailedError'
-  /** Always `LOCK_ONCE_FAILED`. */
   readonly code = 'LOCK_ONCE_FAILED'
 }
 
-/** Details of an error about claims that wait for each other. */
+/** Optional properties for the constructor of a {@link LockDeadlockError}. */
 export interface LockDeadlockErrorDetails extends LockErrorDetails {
-  /** The locks that they hold, as in `query`. */
+  /** The locks in the deadlock cycle, as returned by `query()`. @default [] */
   cycle?: readonly object[] | undefined
   /** @deprecated Use `cycle`. */
   circle?: readonly object[] | undefined
 }
 
 /**
- * The claim was made while another lock was held, and waited in a circle with other such claims. It was ended so that the others can go on.
- * `circle` has the locks that they hold; `locks/lock-info.ts` declares it.
+ * The lock request was made while another lock was held and became part of a deadlock. It was rejected so that the other requests can
+ * proceed. `cycle` lists the locks involved.
  */
 export class LockDeadlockError extends LockError {
-  /** The class's name, as stack traces have it. */
   override readonly name = 'LockDeadlockError'
-  /** Always `LOCK_DEADLOCK`. */
   readonly code = 'LOCK_DEADLOCK'
 
   constructor(message: string, { circle = [], cycle = circle, ...details }: LockDeadlockErrorDetails = {}) {
     super(message, details)
+    // Declared in locks/lock-info.ts, next to their type. `circle` is a deprecated alias.
     Object.assign(this, { cycle, circle: cycle })
   }
 }
 
-/** An argument or option is wrong. The message has the bound, the reason, and the value unless that may contain a password. Nothing was sent. */
+/** An argument or option is invalid, and no request was sent. The message includes the value unless it may contain a password. */
 export class LockOptionError extends LockError {
-  /** The class's name, as stack traces have it. */
   override readonly name = 'LockOptionError'
-  /** Always `LOCK_OPTION`. */
   readonly code = 'LOCK_OPTION'
 
   constructor(
-    /** The option's or argument's name. */
+    /** The name of the option or argument. */
     readonly option: string,
-    /** The value that was refused. */
     value: unknown,
     reason: string,
     details?: LockErrorDetails,
   ) {
-    super(`${short(option)} ${reason}; got ${show(value)}`, details)
+    super(`${truncate(option)} ${reason}; got ${formatValue(value)}`, details)
   }
 }
 
-/** Whether a value is an error of this library, or of another copy of it. @param code only an error with this code */
+/**
+ * Returns whether `value` is a halocksmith error. Unlike `instanceof`, it also recognizes errors from another copy of the package.
+ *
+ * @param code matches only errors with this code
+ * @example
+ * if (isLockError(error, 'LOCK_TIMEOUT')) console.log(`${error.key} is busy`)
+ */
 export function isLockError(value: unknown, code?: LockErrorCode): value is LockError {
   if (typeof value !== 'object' || value === null) return false
   try {
-    return MARK in value && (code === undefined || (value as LockError).code === code)
+    return BRAND in value && (code === undefined || (value as LockError).code === code)
   } catch {
-    // A proxy may throw. The caller is handling an error, and must not get another one.
+    // A proxy trap may throw, and the caller is already handling an error.
     return false
   }
 }
 
-/** Pass this in place of a value that may contain a password. */
+/** Stands in for a value that may contain a password. */
 export const REDACTED = Symbol('hidden')
 
-/** How many characters of a caller's text a message shows. */
-const MOST_SHOWN = 80
+/** The maximum number of characters of a user's string in a message. */
+const MAX_STRING_LENGTH = 80
 
-/** Keys up to this length are shown whole. Only those of the v2 API can be longer. */
-const LONGEST_SHOWN_KEY = 512
+/** Longer keys are truncated in messages. Only the v2 API allows them. */
+const MAX_KEY_LENGTH = 512
 
-function withShortKey(message: string, key = ''): string {
-  if (key.length <= LONGEST_SHOWN_KEY) return message
-  return message.replaceAll(key, short(key)).replaceAll(JSON.stringify(key), JSON.stringify(short(key)))
+function truncateKey(message: string, key = ''): string {
+  if (key.length <= MAX_KEY_LENGTH) return message
+  return message.replaceAll(key, truncate(key)).replaceAll(JSON.stringify(key), JSON.stringify(truncate(key)))
 }
 
-function short(text: string): string {
-  return text.length > MOST_SHOWN ? `${text.slice(0, MOST_SHOWN)}…` : text
+function truncate(text: string): string {
+  return text.length > MAX_STRING_LENGTH ? `${text.slice(0, MAX_STRING_LENGTH)}…` : text
 }
 
-/** Removes user, password and query, which may have a password too, if the text is a URL. A regular expression would take quadratic time if there is no `@`. */
-function withoutLogin(text: string): string {
+/** Redacts the credentials of a URL and its query, which may also contain a password. A regular expression would be quadratic without `@`. */
+function redactUrl(text: string): string {
   const from = text.indexOf('//')
   if (from === -1) return text
   const query = text.indexOf('?', from)
   const to = text.lastIndexOf('@')
   // Either the ? is part of a password, or the @ is part of the query.
   if (query !== -1 && query < to) return `${text.slice(0, from)}//***`
-  const shown = query === -1 ? text : `${text.slice(0, query)}?***`
-  return to < from ? shown : `${text.slice(0, from)}//***${shown.slice(to)}`
+  const withoutQuery = query === -1 ? text : `${text.slice(0, query)}?***`
+  return to < from ? withoutQuery : `${text.slice(0, from)}//***${withoutQuery.slice(to)}`
 }
 
-/** A value for a message, short and unambiguous. Must not run the caller's code, such as `toString()`. */
-function show(value: unknown): string {
-  if (typeof value === 'string') return JSON.stringify(short(withoutLogin(value)))
+/** Formats a value briefly and unambiguously. Must not run user code such as `toString()`. */
+function formatValue(value: unknown): string {
+  if (typeof value === 'string') return JSON.stringify(truncate(redactUrl(value)))
   if (value === REDACTED) return '[redacted]'
   if (typeof value === 'bigint') return `${value}n`
   if (typeof value === 'function') return 'a function'
-  // Anything else asked of a proxy would run the caller's code, or throw if it was revoked.
+  // Any other operation on a proxy would run a trap, or throw if the proxy is revoked.
   if (types.isProxy(value)) return 'a proxy'
   if (Array.isArray(value)) return `an array of ${value.length}`
   if (typeof value === 'object' && value !== null) return 'an object'

@@ -1,4 +1,4 @@
-/** Events, on channels of node:diagnostics_channel. They cost nothing while nobody subscribes. */
+/** Publishes lock events on `node:diagnostics_channel` channels. A channel without subscribers has no overhead. */
 
 import { type Channel, channel, subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { LockOptionError } from './errors.js'
@@ -9,7 +9,7 @@ const claimIds = lazy((): typeof import('./util/claim-id.js') => require('./util
 interface ClaimEventFields {
   /** The lock's name. */
   name: string
-  /** The claim that waits for the lock, has it or had it. */
+  /** The ID of the lock request. */
   id: string
 }
 
@@ -19,68 +19,68 @@ interface LockEventFields extends ClaimEventFields {
 }
 
 /**
- * The channels, each with its message. All subscribers get the same object, which they must not change. Its `id` identifies the claim: the
- * `clientId` of `query`, a dot, and a number. If several names are acquired as one lock, there is a message for each.
+ * Maps each channel name to its message type. Subscribers share the message object and must not modify it. A message's `id` identifies the
+ * lock request: the `clientId` from `query()`, a dot, and a number. A request for multiple names publishes one message per name.
  */
 export interface LockEvents {
-  /** A claim did not get its lock at once, and waits. */
+  /** A lock request was not granted immediately and is waiting. */
   'halocksmith:waiting': ClaimEventFields
-  /** A claim got its lock. */
+  /** A lock was acquired. */
   'halocksmith:granted': LockEventFields & {
-    /** How long the claim waited, in ms. */
+    /** How long the request waited, in milliseconds. */
     waitedMs: number
   }
-  /** A claim ended without its lock. */
+  /** A lock request ended without acquiring the lock. */
   'halocksmith:ungranted': ClaimEventFields & {
     /**
-     * `timeout`: the lock was busy for all of `waitMs`. `busy`: it was busy at a single attempt. `result`: `once` got the result of another call.
-     * `aborted`: the signal aborted. `failed`: anything else, such as a server that can't be reached.
+     * `timeout`: `waitMs` elapsed. `busy`: a single attempt found the lock held. `result`: `once()` received another call's result.
+     * `aborted`: the signal aborted. `failed`: any other error, such as an unreachable store.
      */
     reason: 'timeout' | 'busy' | 'result' | 'aborted' | 'failed'
-    /** How long the claim waited, in ms. */
+    /** How long the request waited, in milliseconds. */
     waitedMs: number
-    /** For `aborted`, the signal's reason; for `failed`, the error; else undefined. */
+    /** The abort reason for `aborted`, the error for `failed`, and `undefined` otherwise. */
     error: unknown
   }
-  /** A lock was released, or its release found that it had been lost. */
+  /** A lock was released, or was found to be lost on release. */
   'halocksmith:released': LockEventFields & {
-    /** False: the lock was lost before, or may have been. */
+    /** `false` if the lock had been lost, or may have been. */
     released: boolean
   }
-  /** A renewal failed, or this machine may have been paused. The lock will be lost unless a later renewal succeeds. */
+  /** A renewal failed, or this machine may have been suspended. The lock will be lost unless a later renewal succeeds. */
   'halocksmith:unknown': LockEventFields & {
-    /** Why the renewal failed, or what the clocks show. */
+    /** The renewal error, or a description of the clock gap. */
     error: Error
   }
-  /** A renewal succeeded again after `halocksmith:unknown`. */
+  /** A renewal succeeded after `halocksmith:unknown`. */
   'halocksmith:held': LockEventFields
-  /** A lock was lost while it was held. */
+  /** A held lock was lost. */
   'halocksmith:lost': LockEventFields & {
-    /** The {@link LockLostError} that is the reason of the lock's signal. */
+    /** The {@link LockLostError} with which the lock's signal aborted. */
     error: Error
   }
-  /** A lock was renewed automatically. There is no message when the program extends it. */
+  /** A lease was renewed automatically. Calls to `extend()` publish no message. */
   'halocksmith:renewed': LockEventFields & {
-    /** How long the server took to answer, in ms. */
+    /** The store's response time, in milliseconds. */
     tookMs: number
   }
   /**
-   * This process no longer renews a lock that was neither released nor lost: its release failed, the program forgot it, or it was passed on
-   * by `serialize()`. It ends with its lease, unless a new owner renews it.
+   * This process stopped renewing a lock that was neither released nor lost: its release failed, it was garbage-collected, or it was
+   * transferred with `serialize()`. The lock expires with its lease unless a new owner renews it.
    */
   'halocksmith:dropped': LockEventFields
-  /** Something that an operator should know. */
+  /** A warning for operators. */
   'halocksmith:warning': {
-    /** The lock's name; empty if the warning is about no single lock. */
+    /** The lock's name, or an empty string if the warning does not concern a single lock. */
     name: string
-    /** Says which warning it is. The codes never change. */
+    /** Identifies the kind of warning. Codes are stable across releases. */
     code: string
-    /** The text of the warning. */
+    /** The warning message. */
     message: string
   }
 }
 
-/** The name of one of the channels. */
+/** The name of an event channel. */
 export type LockEventName = keyof LockEvents
 
 const EVENTS = ['waiting', 'granted', 'ungranted', 'released', 'unknown', 'held', 'lost', 'renewed', 'dropped', 'warning'] as const
@@ -88,32 +88,30 @@ const channels = Object.fromEntries(EVENTS.map((event) => [`halocksmith:${event}
   [K in LockEventName]: Channel
 }
 
-/** Whether anybody subscribes. If not, a hot path need not make the message. */
+/** Lets a hot path skip building a message that has no subscribers. */
 export function hasSubscribers(event: LockEventName): boolean {
   return channels[event].hasSubscribers
 }
 
-/**
- * Publishes a message.
- *
- * @param message with the claim's real id. That is secret, so subscribers, who may log it, get the id that may be shown
- */
+/** Publishes a message. The claim ID is secret and subscribers may log it, so it is replaced with the public ID. */
 export function publish<K extends LockEventName>(event: K, message: LockEvents[K]): void {
   if (!channels[event].hasSubscribers) return
   channels[event].publish('id' in message ? { ...message, id: claimIds().toPublicId(message.id) } : message)
 }
 
 /**
- * Calls `listener` with each message of a channel. The function that is returned ends that. Like all subscribers of
- * `node:diagnostics_channel`, it is called synchronously, and what it throws is an uncaught exception.
+ * Subscribes to a lock event and returns a function that unsubscribes. Like any `node:diagnostics_channel` subscriber, `listener` is called
+ * synchronously, and an error that it throws becomes an uncaught exception.
  *
- * @throws LockOptionError there is no such channel, or `listener` is no function
+ * @throws LockOptionError if the channel does not exist or `listener` is not a function
+ * @example
+ * const unsubscribe = onLockEvent('halocksmith:lost', ({ name, error }) => console.error(name, error))
  */
 export function onLockEvent<K extends LockEventName>(event: K, listener: (message: LockEvents[K]) => void): () => void {
   if (!Object.hasOwn(channels, event)) throw new LockOptionError('event', event, `must be one of ${Object.keys(channels).join(', ')}`)
   if (typeof listener !== 'function') throw new LockOptionError('listener', listener, 'must be a function')
-  // A new function each time, so that a listener can be added twice and each call ends only itself.
-  const own = (message: unknown) => listener(message as LockEvents[K])
-  subscribe(event, own)
-  return () => void unsubscribe(event, own)
+  // One wrapper per call, so that two subscriptions of the same listener are independent.
+  const subscriber = (message: unknown) => listener(message as LockEvents[K])
+  subscribe(event, subscriber)
+  return () => void unsubscribe(event, subscriber)
 }

@@ -1,10 +1,10 @@
 /**
- * Distributed locks in a file, PostgreSQL, Redis or Valkey: mutex, semaphore and read-write lock.
+ * Distributed locks on SQLite, PostgreSQL, Redis or Valkey: mutexes, semaphores, read-write locks and leader election.
  *
- * `require('halocksmith')` is the factory of the v2 API, with all other exports as properties. `import` has it as the default export too.
+ * `require('halocksmith')` and the default export are the factory function of the v2 API. With `require`, all other exports are its properties.
  */
 
-// Loaded at once, because it keeps Node's timers as they are now.
+// Loaded eagerly to capture Node's timers before a test framework replaces them.
 import './util/time/native-timers.js'
 import type { CloseOptions, Locksmith } from './locksmith/locksmith.js'
 import type { LocksmithOptions } from './options/locksmith.js'
@@ -47,9 +47,14 @@ const v2 = lazy((): typeof import('./v2/lock-function.js') => require('./v2/lock
 preloadInJest()
 
 /**
- * Makes a locksmith, which connects at its first use. A waiting claim keeps the process alive; a held lock does not.
+ * Creates a {@link Locksmith}, which acquires distributed locks in Redis, PostgreSQL or SQLite. It connects on first use, by default to
+ * Redis on `127.0.0.1:6379`. Create one and share it within the process. A pending lock request keeps the process alive; a held lock does not.
  *
- * @throws LockOptionError an option is wrong or unknown, or can't be combined with another
+ * @throws LockOptionError if an option is invalid, unknown, or conflicts with another option
+ * @example
+ * const locksmith = createLocksmith({ url: 'redis://localhost:6379' }) // or 'postgres://…' or 'file:./locks'
+ * await locksmith.using('invoice:42', async () => sendInvoice(42))
+ * await locksmith.close()
  */
 export function createLocksmith(options?: LocksmithOptions): Locksmith
 export function createLocksmith(options?: LocksmithOptions, second?: unknown): Locksmith {
@@ -57,34 +62,30 @@ export function createLocksmith(options?: LocksmithOptions, second?: unknown): L
 }
 
 /**
- * Makes a lock function of the v2 API: `lock([key], (err, release) => …)`, which returns a promise if there is no callback. See {@link LockFunction}.
+ * Creates a {@link LockFunction} of the v2 API: `lock([key], (err, release) => …)`. For new code, use {@link createLocksmith}.
  *
- * @throws LockOptionError an option is wrong
+ * @throws LockOptionError if an option is invalid
  */
 export default function halocksmith(options?: HalocksmithOptions | string | number | readonly NodeAddress[]): LockFunction {
   return v2().createLockFunction(options)
 }
 
-/** The class of halocksmith 2: an object whose `lock` is the lock function. */
+/** The class form of the v2 API, as in halocksmith 2. For new code, use {@link createLocksmith}. */
 export class HALocksmith {
-  /** Locks a key. See {@link LockFunction}. */
+  /** Acquires the lock on a key. See {@link LockFunction}. */
   readonly lock: LockFunction
 
-  /**
-   * Takes the same options as `halocksmith()`.
-   *
-   * @throws LockOptionError an option is wrong
-   */
+  /** Accepts the same options as `halocksmith()`. @throws LockOptionError if an option is invalid */
   constructor(options?: V2OptionsInput) {
     this.lock = v2().createLockFunction(options)
   }
 
-  /** As `lock.locksmith`. */
+  /** The underlying {@link Locksmith}, which offers the current API on the same connection. */
   get locksmith(): Locksmith {
     return this.lock.locksmith
   }
 
-  /** As `lock.close()`. */
+  /** Closes the underlying locksmith. See {@link Locksmith.close}. */
   close(options?: CloseOptions): Promise<void> {
     return this.lock.close(options)
   }

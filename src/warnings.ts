@@ -1,9 +1,9 @@
-/** Warnings for whoever runs the program: on stderr, like Node's own, and on the channel `halocksmith:warning`. */
+/** Emits warnings for operators, both as process warnings and on the `halocksmith:warning` channel. */
 
 import { publish } from './events.js'
 import { runOutsideContext } from './util/async/context.js'
 
-/** @param code stable, in capitals; on stderr it begins with `HALOCKSMITH_` */
+/** @param code a stable upper-case code, which the process warning prefixes with `HALOCKSMITH_` */
 export function warn(code: string, message: string, name = ''): void {
   runOutsideContext(() => {
     publish('halocksmith:warning', { name, code, message })

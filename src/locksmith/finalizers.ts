@@ -1,28 +1,25 @@
-/** Closes locksmiths that the program has lost. Otherwise their connections would stay open for as long as the process lives. */
+/** Closes locksmiths that were garbage-collected. Their connections would otherwise stay open until the process exits. */
 
 import { systemClock } from '../util/time/clock.js'
 
-/** A locksmith, without the object that the program has of it. */
+/** Finalizer state. Must not reference the public locksmith, or that is never collected. */
 export interface FinalizerState {
-  /** Whether it has no claims, no locks, and nothing under way. */
+  /** Whether there are no pending claims, held locks or releases in flight. */
   isIdle(): boolean
   close(): Promise<unknown>
 }
 
-/** A lost locksmith may still have claims and locks, and is closed when they have ended. That is checked this often. */
-const LOOK_MS = 5_000
+/** A collected locksmith may still have claims and locks. It is polled at this interval, and closed once they are gone. */
+const IDLE_POLL_MS = 5_000
 
-const abandoned = new FinalizationRegistry<FinalizerState>(closeWhenIdle)
+const locksmithRegistry = new FinalizationRegistry<FinalizerState>(closeWhenIdle)
 
 function closeWhenIdle(locksmith: FinalizerState): void {
   if (locksmith.isIdle()) locksmith.close().catch(() => undefined)
-  else systemClock.after(LOOK_MS, () => closeWhenIdle(locksmith))
+  else systemClock.after(IDLE_POLL_MS, () => closeWhenIdle(locksmith))
 }
 
-/**
- * Closes a locksmith when `handle`, which is all that the program has of it, has been collected. This matters when a module that makes a
- * locksmith is loaded again and again.
- */
+/** Closes a locksmith once its public `handle` is collected. This matters when a module that creates one is reloaded repeatedly. */
 export function closeWhenCollected(handle: object, locksmith: FinalizerState): void {
-  abandoned.register(handle, locksmith)
+  locksmithRegistry.register(handle, locksmith)
 }

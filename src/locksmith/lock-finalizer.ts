@@ -1,4 +1,4 @@
-/** Stops renewing held locks that the program has lost: nobody could release them, and they would stay locked for ever. */
+/** Stops renewing held locks that were garbage-collected. They can no longer be released and would stay locked forever. */
 
 import type { Lease } from '../lease/lease.js'
 import type { LeaseManager } from '../lease/lease-manager.js'
@@ -9,20 +9,20 @@ interface TrackedLock {
   readonly leaseManager: LeaseManager
 }
 
-let warned = false
+let hasWarned = false
 
-const registry = new FinalizationRegistry<TrackedLock>(({ lease, leaseManager: keeper }) => {
-  if (!keeper.isTracking(lease)) return
-  keeper.untrack(lease)
+const lockRegistry = new FinalizationRegistry<TrackedLock>(({ lease, leaseManager }) => {
+  if (!leaseManager.isTracking(lease)) return
+  leaseManager.untrack(lease)
   lease.emit('halocksmith:dropped', {})
-  if (warned || lease.isDetached) return
-  warned = true
+  if (hasWarned || lease.isDetached) return
+  hasWarned = true
   const message = `the held lock ${JSON.stringify(lease.terms.name)} was dropped without release(); it is not renewed any more and ends with its lease`
   warn('FORGOTTEN', message, lease.terms.name)
 })
 
-/** Stops renewing when `handle`, which is all that the program has of the lock, has been collected. Warns once in a process. */
-export function untrackWhenCollected(handle: object, lease: Lease, keeper: LeaseManager): void {
-  // Most locks are released before their first renewal, and need no registration, which costs time.
-  lease.deferFinalizer(handle, (watched) => registry.register(watched, { lease, leaseManager: keeper }))
+/** Stops renewing a lease once its public `handle` is collected, because it can no longer be released. Warns once per process. */
+export function untrackWhenCollected(handle: object, lease: Lease, leaseManager: LeaseManager): void {
+  // Registration is slow, and most locks are released before their first renewal.
+  lease.deferFinalizer(handle, (target) => lockRegistry.register(target, { lease, leaseManager }))
 }

@@ -1,4 +1,4 @@
-/** The claims and held locks of one locksmith. Connects the waiting room, where claims wait, with the keeper, which renews held locks. */
+/** The core of a locksmith. Turns claims into held locks: {@link AcquireCoordinator} waits for them, and {@link LeaseManager} renews them. */
 
 import { randomBytes } from 'node:crypto'
 import { AcquireCoordinator } from '../acquire/acquire-coordinator.js'
@@ -42,30 +42,30 @@ import { runInLockContext, runWithHeldLocks } from './section/lock-context.js'
 import { checkCallback, runSection } from './section/run-section.js'
 import { Subscription } from './subscription.js'
 
-/** When a locksmith is closed, functions that still run under a lock have this time to end. */
-const NOTICE_MS = 2_000
-/** How long closing waits for releases under way, and then for the connections. Together less than 1.6 s, after which process managers kill. */
-const GIVING_BACK_MS = 1_200
-const LEAVING_MS = 200
+/** How long running callbacks have to finish once `close()` has aborted their signals. */
+const GRACE_PERIOD_MS = 2_000
+/** How long `close()` waits for releases, and then for connections. The sum is below 1.6 s, after which process managers send SIGKILL. */
+const RELEASE_TIMEOUT_MS = 1_200
+const DISCONNECT_TIMEOUT_MS = 200
 
-/** How locks are kept while the event loop is blocked. */
+/** How leases are renewed while the event loop is blocked. */
 interface RenewalWorkerOptions {
-  /** Makes the thread that renews then. Absent: there is none. */
+  /** Creates the renewal worker. Absent if there is none. */
   readonly createWorker?: ((session: string) => RenewalWorkerClient) | undefined
-  /** For errors: what to do so that there is one. */
+  /** Appended to errors, to suggest enabling the worker. */
   readonly stallHint?: string | undefined
 }
 
 export class LockManager implements ClaimRunner {
-  /** A secret of 128 random bits: with it, others could release the locks of this locksmith. */
+  /** 128 random bits. Must stay secret, because it allows releasing this locksmith's locks. */
   private readonly session = randomBytes(16).toString('base64url')
-  private readonly keeper: LeaseManager
-  private readonly room: AcquireCoordinator
-  private readonly holding: LockServices
-  private readonly releasing = new CompactingSet<SingleHeldLock>()
-  private readonly plainInfo: string
-  private readonly busyLocks: HolderLookup
-  private readonly deadlocks: DeadlockDetector
+  private readonly leaseManager: LeaseManager
+  private readonly coordinator: AcquireCoordinator
+  private readonly services: LockServices
+  private readonly pendingReleases = new CompactingSet<SingleHeldLock>()
+  private readonly defaultInfo: string
+  private readonly holderLookup: HolderLookup
+  private readonly deadlockDetector: DeadlockDetector
   readonly sectionDefaults: ResolvedAcquireOptions
   private readonly subscription: Subscription
   private closed = false
@@ -74,47 +74,47 @@ export class LockManager implements ClaimRunner {
     private readonly store: LockStore,
     readonly clock: Clock,
     private readonly defaults: ResolvedAcquireOptions,
-    private readonly claimant: ClientIdentity,
+    private readonly identity: ClientIdentity,
     limits: HandoffLimits,
-    support: RenewalWorkerOptions = {},
-    /** Whether claims know which locks the sections around them hold. Deadlocks are found by that. */
-    private readonly seesSections = true,
+    worker: RenewalWorkerOptions = {},
+    /** Whether claims know which locks their enclosing sections hold. */
+    private readonly detectDeadlocks = true,
   ) {
-    this.plainInfo = encodeClaimInfo(claimant)
+    this.defaultInfo = encodeClaimInfo(identity)
     this.sectionDefaults = Object.freeze({ ...defaults, isSection: true })
-    this.keeper = new LeaseManager(store, clock, this.session, support.createWorker?.(this.session), support.stallHint)
-    const subscription = new Subscription(store, this.session, clock, this.keeper, () => this.room)
+    this.leaseManager = new LeaseManager(store, clock, this.session, worker.createWorker?.(this.session), worker.stallHint)
+    const subscription = new Subscription(store, this.session, clock, this.leaseManager, () => this.coordinator)
     this.subscription = subscription
     const query = (filter: StoreFilter) => this.query(filter)
-    this.busyLocks = new HolderLookup(query, clock, claimant)
-    const longWaits = new SlowWaitReporter(this.busyLocks, clock, query, () => this.keeper.leases)
-    const deadlocks = new DeadlockDetector(
+    this.holderLookup = new HolderLookup(query, clock, identity)
+    const slowWaitReporter = new SlowWaitReporter(this.holderLookup, clock, query, () => this.leaseManager.leases)
+    const deadlockDetector = new DeadlockDetector(
       query,
       clock,
-      () => this.room,
-      (holder) => this.busyLocks.describeProcess(holder),
+      () => this.coordinator,
+      (holder) => this.holderLookup.describeProcess(holder),
     )
-    this.deadlocks = deadlocks
-    const waitsLong = (pending: PendingClaim) => {
-      longWaits.onSlowWait(pending)
-      deadlocks.onSlowWait(pending)
+    this.deadlockDetector = deadlockDetector
+    const onSlowWait = (pending: PendingClaim) => {
+      slowWaitReporter.onSlowWait(pending)
+      deadlockDetector.onSlowWait(pending)
     }
-    this.room = new AcquireCoordinator(store, this.session, clock, limits, subscription, waitsLong, appendClaimCount)
-    const handOver = (name: string, tenure: SharedGrant, nowMs: number) => this.room.handOff(name, tenure, nowMs)
-    this.holding = { store, clock, leaseManager: this.keeper, handOff: handOver, pendingReleases: this.releasing }
+    this.coordinator = new AcquireCoordinator(store, this.session, clock, limits, subscription, onSlowWait, appendClaimCount)
+    const handOff = (name: string, sharedGrant: SharedGrant, nowMs: number) => this.coordinator.handOff(name, sharedGrant, nowMs)
+    this.services = { store, clock, leaseManager: this.leaseManager, handOff, pendingReleases: this.pendingReleases }
   }
 
-  acquire(names: string | readonly string[], shape: LockMode, options: AcquireOptions | undefined, isTry?: false): Promise<HeldLock>
-  acquire(names: string | readonly string[], shape: LockMode, options: AcquireOptions | undefined, isTry: true): Promise<HeldLock | null>
-  // Most calls are this one. It is not async, because that would make more promises.
+  acquire(names: string | readonly string[], lockMode: LockMode, options: AcquireOptions | undefined, isTry?: false): Promise<HeldLock>
+  acquire(names: string | readonly string[], lockMode: LockMode, options: AcquireOptions | undefined, isTry: true): Promise<HeldLock | null>
+  // The hot path. Not async, to avoid allocating extra promises.
   acquire(
     names: string | readonly string[],
-    shape: LockMode,
+    lockMode: LockMode,
     options: AcquireOptions | undefined,
     isTry = false,
   ): Promise<HeldLock | null> {
     try {
-      return this.claimOrTry(names, shape, resolveAcquireOptions(options, this.defaults), isTry)
+      return this.claimOrTry(names, lockMode, resolveAcquireOptions(options, this.defaults), isTry)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -122,7 +122,7 @@ export class LockManager implements ClaimRunner {
 
   async run<T>(
     names: string | readonly string[],
-    shape: LockMode,
+    lockMode: LockMode,
     options: AcquireOptions | undefined,
     fn: CriticalSection<T>,
     isTry = false,
@@ -130,54 +130,54 @@ export class LockManager implements ClaimRunner {
     checkCallback(fn)
     const resolved = resolveAcquireOptions(options, this.sectionDefaults)
     let busyName = ''
-    const skip: Busy = (name) => {
+    const onSkip: BusyHandler = (name) => {
       busyName = name
       return null
     }
-    const lock = await this.claimOrTry(names, shape, resolved, isTry, skip)
+    const lock = await this.claimOrTry(names, lockMode, resolved, isTry, onSkip)
     if (lock === null) return this.getSkippedResult(busyName)
-    return { ran: true, value: await runSection(lock, this.wrapSection(shape, resolved, fn)) }
+    return { ran: true, value: await runSection(lock, this.wrapSection(lockMode, resolved, fn)) }
   }
 
-  /** The result of a call that was skipped because the lock was busy. */
+  /** Returns the result of a call that was skipped because the lock was busy. */
   async getSkippedResult(name: string): Promise<SkippedResult> {
-    return createSkippedResult((await this.busyLocks.getHolders(name)).map(toHolderInfo))
+    return createSkippedResult((await this.holderLookup.getHolders(name)).map(toHolderInfo))
   }
 
-  /** Wraps `fn`, so that claims inside it know which lock it holds. With the option `reentrant` they share that lock. */
+  /** Wraps `fn` so that nested claims know which lock it holds. With `reentrant`, they can share that lock. */
   wrapSection<T, L extends HeldLock>(
-    shape: LockMode,
+    lockMode: LockMode,
     { reentrant }: ResolvedAcquireOptions,
     fn: (lock: L) => T | Promise<T>,
   ): (lock: L) => Promise<T> | T {
-    const section = this.seesSections ? (lock: L) => runInLockContext(lock, this.idOf, fn) : fn
+    const section = this.detectDeadlocks ? (lock: L) => runInLockContext(lock, this.getStoreId, fn) : fn
     if (!reentrant) return section
     return async (lock) => {
-      const { runReentrantSection: within } = await import('./section/reentrant.js')
-      return within(this, lock, shape, () => section(lock))
+      const { runReentrantSection } = await import('./section/reentrant.js')
+      return runReentrantSection(this, lock, lockMode, () => section(lock))
     }
   }
 
-  /** The id by which the server knows a lock that is held here. Needed only when a claim waits for long. */
-  private readonly idOf = ({ name, claimId }: SingleHeldLock): string | undefined => {
-    for (const { terms, id } of this.keeper.leases) if (terms.name === name && String(terms.claimId) === claimId) return id
+  /** Returns the store's ID of a held lock. A linear search is enough, because only slow waits need it. */
+  private readonly getStoreId = ({ name, claimId }: SingleHeldLock): string | undefined => {
+    for (const { terms, id } of this.leaseManager.leases) if (terms.name === name && String(terms.claimId) === claimId) return id
     return undefined
   }
 
   /** Takes over a lock from its serialized form. */
-  async restore(text: string): Promise<HeldLock> {
-    const parts = parseSerializedLocks(text)
-    // Hold all of them or none: nobody could release a part, so it must not be renewed.
-    const found: [LeaseTerms, SharedGrant][] = []
+  async restore(serialized: string): Promise<HeldLock> {
+    const parts = parseSerializedLocks(serialized)
+    // All or nothing: the caller could not release a partially restored lock, so no part may be renewed before all are confirmed.
+    const restored: [LeaseTerms, SharedGrant][] = []
     for (const { name, id, autoExtend, fencingToken, minReplicas, maxHoldMs = Number.POSITIVE_INFINITY, minHoldMs = 0, ...part } of parts) {
       const ttlMs = Math.min(part.ttlMs, maxHoldMs)
       if (this.closed) throw new LockClosedError('the locksmith was closed', { key: name })
       const keepForMs = autoExtend ? maxHoldMs : undefined
-      const life = this.store.detectsProcessExit === true ? [{ session: this.session, keepForMs }] : []
-      const renew = () => this.store.renew(name, id, ttlMs, undefined, minReplicas, ...life)
-      // The store releases the lock when this process ends, so it has to know the process first.
-      const listening = this.store.detectsProcessExit === true ? this.subscription.ready() : undefined
-      const reply = await (listening === undefined ? renew() : listening.then(renew)).catch((error) => {
+      const binding = this.store.detectsProcessExit === true ? [{ session: this.session, keepForMs }] : []
+      const renew = () => this.store.renew(name, id, ttlMs, undefined, minReplicas, ...binding)
+      // The store releases the lock when this process exits, so the session must be registered first.
+      const subscribing = this.store.detectsProcessExit === true ? this.subscription.ready() : undefined
+      const reply = await (subscribing === undefined ? renew() : subscribing.then(renew)).catch((error) => {
         throw new LockUnavailableError(`the lock ${JSON.stringify(name)} could not be restored: ${error.message}`, {
           key: name,
           cause: error,
@@ -185,148 +185,145 @@ export class LockManager implements ClaimRunner {
       })
       if (reply.status === 'lost')
         throw new LockLostError(`the lock ${JSON.stringify(name)} was lost before it was restored`, { key: name })
-      const { plainInfo: info, clock } = this
-      const asked = { id, mode: 'exclusive', permits: 1, limit: 0, ttlMs, priority: 0, minReplicas, keepForMs } as const
+      const { defaultInfo: info, clock } = this
+      const request = { id, mode: 'exclusive', permits: 1, limit: 0, ttlMs, priority: 0, minReplicas, keepForMs } as const
       const terms = { name, claimId: id, info, ttlMs, autoExtend, maxHoldMs, minHoldMs, minReplicas }
-      found.push([terms, new SharedGrant(asked, { fencingToken, validUntilMs: reply.validUntilMs }, false, false, info, clock.now())])
+      restored.push([terms, new SharedGrant(request, { fencingToken, validUntilMs: reply.validUntilMs }, false, false, info, clock.now())])
     }
     if (this.closed) throw new LockClosedError('the locksmith was closed')
-    const locks = found.map(([terms, tenure]) => this.hold(terms, tenure, tenure.firstToken, tenure.receivedAtMs))
-    return joined(locks)
+    const locks = restored.map(([terms, sharedGrant]) =>
+      this.createLock(terms, sharedGrant, sharedGrant.firstToken, sharedGrant.receivedAtMs),
+    )
+    return combineLocks(locks)
   }
 
-  /** Whether nobody holds a lock or waits for one, and no release is under way. */
+  /** Whether there are no pending claims, held locks or releases in flight. */
   get isIdle(): boolean {
-    return this.room.isIdle && this.keeper.isEmpty && this.releasing.size === 0
+    return this.coordinator.isIdle && this.leaseManager.isEmpty && this.pendingReleases.size === 0
   }
 
-  /** Who holds locks and who waits, on the server and in this process. */
+  /** Lists holders and waiters, both in the store and in this process. */
   query(filter: StoreFilter): Promise<StoreSnapshot> {
-    return queryLocks(filter, this.store, this.keeper, this.room, this.clock)
+    return queryLocks(filter, this.store, this.leaseManager, this.coordinator, this.clock)
   }
 
-  /**
-   * Rejects waiting claims and gives holders `drainMs` to finish. Then it tells them, and releases the locks that are left. No lock is released
-   * before its holder was told.
-   */
+  /** Rejects pending claims, gives holders `drainMs` to finish, aborts their signals, and only then releases the remaining locks. */
   async close(drainMs = 0): Promise<void> {
-    const stay = createKeepAliveToggle()
-    stay(true)
+    const keepAlive = createKeepAliveToggle()
+    keepAlive(true)
     this.closed = true
     // Must come first, or locks would be handed off to claims that are about to be rejected.
-    const emptied = this.room.close()
-    if (drainMs > 0)
-      await this.keeper.waitUntilDrained(drainMs, ({ isDetached: isPassedOn, terms }) => !isPassedOn || terms.isSection === true)
+    const emptied = this.coordinator.close()
+    if (drainMs > 0) await this.leaseManager.waitUntilDrained(drainMs, ({ isDetached, terms }) => !isDetached || terms.isSection === true)
     const cause = new LockClosedError('the locksmith was closed')
-    for (const lease of this.keeper.leases) lease.requestStop('its locksmith is being closed', cause)
+    for (const lease of this.leaseManager.leases) lease.requestStop('its locksmith is being closed', cause)
     const first = this.leaveAll(({ terms }) => terms.isSection !== true)
-    await this.keeper.waitUntilDrained(NOTICE_MS, ({ terms }) => terms.isSection === true)
+    await this.leaseManager.waitUntilDrained(GRACE_PERIOD_MS, ({ terms }) => terms.isSection === true)
     const rest = this.leaveAll(() => true)
-    // Some locks are being released by their holders, or because they were granted just now.
-    const others = emptied.then(() => Promise.allSettled(this.releasing.values().map((lock) => lock.release())))
+    // Other locks are already being released, by their holders or because they were granted during shutdown.
+    const others = emptied.then(() => Promise.allSettled(this.pendingReleases.values().map((lock) => lock.release())))
     const given = Promise.all([first, rest, others])
     let left: number
     do {
-      left = this.releasing.size
-      await this.inTime(GIVING_BACK_MS, given)
-      // Go on while there are fewer each time: very many locks take longer.
-    } while (this.releasing.size > 0 && this.releasing.size < left)
-    await this.inTime(LEAVING_MS, Promise.all([this.keeper.close(), this.subscription.close()]))
-    stay(false)
+      left = this.pendingReleases.size
+      await this.inTime(RELEASE_TIMEOUT_MS, given)
+      // Keep waiting while releases make progress: a very large number of locks takes longer.
+    } while (this.pendingReleases.size > 0 && this.pendingReleases.size < left)
+    await this.inTime(DISCONNECT_TIMEOUT_MS, Promise.all([this.leaseManager.close(), this.subscription.close()]))
+    keepAlive(false)
   }
 
-  /** Waits for this time at most. The work goes on in the background. */
+  /** Waits at most `limitMs`. The work continues in the background. */
   private async inTime(limitMs: number, done: Promise<unknown>): Promise<void> {
     await withTimeout(limitMs, this.clock, done, () => new Error('late')).catch(() => undefined)
   }
 
-  /** Releases these locks, except those that were passed on. */
+  /** Releases the matching locks, except detached ones. */
   private leaveAll(which: (lease: Lease) => boolean): Promise<unknown> {
-    const leases = Array.from(this.keeper.leases).filter(which)
-    return Promise.allSettled(leases.map((lease) => new SingleHeldLock(lease, this.holding).releaseUnlessDetached()))
+    const leases = Array.from(this.leaseManager.leases).filter(which)
+    return Promise.allSettled(leases.map((lease) => new SingleHeldLock(lease, this.services).releaseUnlessDetached()))
   }
 
-  /** Whether the store can keep the outcomes of `once`. */
+  /** Whether the store can cache results of `once()`. */
   get cachesResults(): boolean {
     return this.store.forget !== undefined
   }
 
-  /** For `once`, `lead` and Web Locks. Resolves to a {@link CacheHit} only if the shape has `orOutcome`. Null, only if `isTry`: it is busy. */
+  /** For `once()`, `lead()` and Web Locks. Resolves to a {@link CacheHit} only with `acceptCachedResult`, and to null only with `isTry`. */
   acquireWithMode(
     name: string,
-    shape: LockMode,
+    lockMode: LockMode,
     options: ResolvedAcquireOptions & Pick<WaitOptions, 'onWaiting'>,
     isTry = false,
   ): Promise<SingleHeldLock | CacheHit | null> {
     if (options.reentrant) {
-      const alone = () => this.acquireWithMode(name, shape, { ...options, reentrant: false }, isTry)
-      return import('./section/reentrant.js').then(({ assertNotNested: refuseInside }) => refuseInside(this, name)).then(alone)
+      const acquireDirectly = () => this.acquireWithMode(name, lockMode, { ...options, reentrant: false }, isTry)
+      return import('./section/reentrant.js').then(({ assertNotNested }) => assertNotNested(this, name)).then(acquireDirectly)
     }
-    // A process may wait for years until it leads: no warning for that.
-    const patient = { ...options, isLongWaitExpected: shape === EXCLUSIVE }
-    return this.claimOrTry(name, shape, patient, isTry) as Promise<SingleHeldLock | CacheHit | null>
+    // A process may wait years to become the leader, which deserves no warning.
+    const claimOptions = { ...options, isLongWaitExpected: lockMode === EXCLUSIVE }
+    return this.claimOrTry(name, lockMode, claimOptions, isTry) as Promise<SingleHeldLock | CacheHit | null>
   }
 
-  /** Resolves to null only if `isTry`: the lock is busy. */
+  /** Resolves to null only if `isTry` is set and the lock is busy. */
   private claimOrTry(
     names: string | readonly string[],
-    shape: LockMode,
+    lockMode: LockMode,
     options: ResolvedAcquireOptions,
     isTry: boolean,
-    skip: Busy = nothing,
+    onSkip: BusyHandler = returnNull,
   ): Promise<ManagedLock | null> {
-    return isTry ? this.claim(names, shape, { ...options, waitMs: 0 }, skip) : this.claim(names, shape, options, this.timedOut)
+    return isTry ? this.claim(names, lockMode, { ...options, waitMs: 0 }, onSkip) : this.claim(names, lockMode, options, this.throwTimeout)
   }
 
-  /** @param busy makes the result, or the error, if the lock was busy until the end of the wait */
   private claim(
     names: string | readonly string[],
-    shape: LockMode,
+    lockMode: LockMode,
     options: ResolvedAcquireOptions,
-    busy: Busy,
+    onBusy: BusyHandler,
   ): Promise<ManagedLock | null> {
-    // A copy, because the caller's array may change.
+    // Copies an array, because the caller may modify it.
     const { isV2Api: isOfV2 } = options
     const checked = typeof names === 'string' ? checkName(names, 'name', isOfV2) : checkNames(names, isOfV2)
-    if (options.reentrant) return this.claimNested([checked].flat(), shape, options, busy)
+    if (options.reentrant) return this.claimNested([checked].flat(), lockMode, options, onBusy)
     const claim = (): Promise<ManagedLock | null> => {
-      if (typeof checked === 'string') return this.claimOne(checked, shape, options, options, busy)
-      if (checked.length === 1) return this.claimOne(checked[0] as string, shape, options, options, busy)
-      return this.claimAll(checked, shape, options, busy)
+      if (typeof checked === 'string') return this.claimOne(checked, lockMode, options, options, onBusy)
+      if (checked.length === 1) return this.claimOne(checked[0] as string, lockMode, options, options, onBusy)
+      return this.claimAll(checked, lockMode, options, onBusy)
     }
-    // The time for loading the client library does not count as waiting. If the order counts, all claims wait for it.
-    const loading = options.waitMs < Number.POSITIVE_INFINITY || shape.strictOrder ? this.store.load?.() : undefined
+    // Loading the client library does not count toward `waitMs`. With strict ordering, every claim waits for it.
+    const loading = options.waitMs < Number.POSITIVE_INFINITY || lockMode.strictOrder ? this.store.load?.() : undefined
     return loading === undefined ? claim() : loading.then(claim)
   }
 
   private async claimNested(
     names: readonly string[],
-    shape: LockMode,
+    lockMode: LockMode,
     options: ResolvedAcquireOptions,
-    busy: Busy,
+    onBusy: BusyHandler,
   ): Promise<ManagedLock | null> {
-    const asked = { lockMode: shape, isSection: options.isSection === true, sequenceNumber: nextSequenceNumber() }
-    const { acquireNested: claimInside } = await import('./section/reentrant.js')
-    return claimInside(this, names, {
-      ...asked,
+    const request = { lockMode, isSection: options.isSection === true, sequenceNumber: nextSequenceNumber() }
+    const { acquireNested } = await import('./section/reentrant.js')
+    return acquireNested(this, names, {
+      ...request,
       waitOptions: options,
       clock: this.clock,
       isClosed: () => this.closed,
-      acquireFromStore: (rest, waitMs) => this.claim(rest, shape, { ...options, waitMs, reentrant: false }, busy),
-      onBusy: (name) => busy(name, options, names.join(', '), BESIDE),
+      acquireFromStore: (rest, waitMs) => this.claim(rest, lockMode, { ...options, waitMs, reentrant: false }, onBusy),
+      onBusy: (name) => onBusy(name, options, names.join(', '), SIBLING_REASON),
     })
   }
 
   private claimOne(
     name: string,
-    shape: LockMode,
+    lockMode: LockMode,
     options: ResolvedAcquireOptions,
-    patience: WaitOptions,
-    busy: Busy,
+    waitOptions: WaitOptions,
+    onBusy: BusyHandler,
   ): Promise<SingleHeldLock | null> {
     const { ttlMs, priority, maxHoldMs, minReplicas, metadata, autoExtend } = options
-    const { mode, permits, limit, acceptCachedResult: orOutcome, strictOrder: inOrder, steal } = shape
-    const info = metadata === undefined ? this.plainInfo : encodeClaimInfo(this.claimant, metadata)
+    const { mode, permits, limit, acceptCachedResult, strictOrder, steal } = lockMode
+    const info = metadata === undefined ? this.defaultInfo : encodeClaimInfo(this.identity, metadata)
     const leaseMs = Math.min(ttlMs, maxHoldMs)
     const keepForMs = this.store.detectsProcessExit === true && autoExtend ? maxHoldMs : undefined
     const claim = {
@@ -338,19 +335,19 @@ export class LockManager implements ClaimRunner {
       priority,
       info,
       minReplicas,
-      acceptCachedResult: orOutcome,
-      strictOrder: inOrder,
+      acceptCachedResult,
+      strictOrder,
       steal,
       keepForMs,
     }
-    return this.room.acquire(claim, patience).then((found) => {
-      if (found === null) return busy(claim.name, options, undefined, this.deadlocks.getTimeoutReason(claim))
-      return 'cachedResult' in found ? (found as never) : this.granted(found, claim, options)
+    return this.coordinator.acquire(claim, waitOptions).then((result) => {
+      if (result === null) return onBusy(claim.name, options, undefined, this.deadlockDetector.getTimeoutReason(claim))
+      return 'cachedResult' in result ? (result as never) : this.handleGrant(result, claim, options)
     })
   }
 
-  private granted(
-    { claimId, sharedGrant: tenure, fencingToken, startedAtMs, grantedAtMs, context }: GrantedClaim,
+  private handleGrant(
+    { claimId, sharedGrant, fencingToken, startedAtMs, grantedAtMs, context }: GrantedClaim,
     { name, info, ttlMs }: Claim,
     { autoExtend, maxHoldMs, minHoldMs, minReplicas, isSection }: ResolvedAcquireOptions,
   ): SingleHeldLock | Promise<SingleHeldLock> {
@@ -358,7 +355,7 @@ export class LockManager implements ClaimRunner {
       publish('halocksmith:granted', { name, id: String(claimId), fencingToken, waitedMs: this.clock.now() - startedAtMs })
     }
     const terms = { name, claimId, info, ttlMs, autoExtend, maxHoldMs, minHoldMs, minReplicas, isSection }
-    const lock = this.hold(terms, tenure, fencingToken, grantedAtMs, context)
+    const lock = this.createLock(terms, sharedGrant, fencingToken, grantedAtMs, context)
     this.subscription.scheduleSubscribe()
     if (!this.closed) return lock
     // The lock was granted while the locksmith was being closed.
@@ -367,71 +364,79 @@ export class LockManager implements ClaimRunner {
     })
   }
 
-  /** Acquires several names, one after the other, in the same order everywhere. Gives all back if one can't be had. */
+  /** Acquires several names one by one in the global order. Releases all of them if one cannot be acquired. */
   private async claimAll(
     names: readonly string[],
-    shape: LockMode,
+    lockMode: LockMode,
     options: ResolvedAcquireOptions,
-    busy: Busy,
+    onBusy: BusyHandler,
   ): Promise<ManagedLock | null> {
-    const untilMs = this.clock.now() + options.waitMs
+    const deadlineMs = this.clock.now() + options.waitMs
     const locks: SingleHeldLock[] = []
-    const giveBack = () => Promise.allSettled(locks.map((lock) => lock.releaseUnused()))
+    const rollBack = () => Promise.allSettled(locks.map((lock) => lock.releaseUnused()))
     try {
       for (const name of acquisitionOrder(names)) {
-        const waitMs = Math.max(0, Math.ceil(untilMs - this.clock.now()))
-        const patience = { waitMs: options.waitMs === 0 ? 0 : waitMs, signal: options.signal }
-        const lock = await runWithHeldLocks([...locks], this.idOf, () => this.claimOne(name, shape, options, patience, nothing))
+        const waitMs = Math.max(0, Math.ceil(deadlineMs - this.clock.now()))
+        const waitOptions = { waitMs: options.waitMs === 0 ? 0 : waitMs, signal: options.signal }
+        const lock = await runWithHeldLocks([...locks], this.getStoreId, () =>
+          this.claimOne(name, lockMode, options, waitOptions, returnNull),
+        )
         if (lock === null) {
-          await giveBack()
-          return busy(name, options, names.join(', '))
+          await rollBack()
+          return onBusy(name, options, names.join(', '))
         }
         locks.push(lock)
       }
     } catch (error) {
-      await giveBack()
+      await rollBack()
       throw error
     }
     const lost = locks.find((lock) => lock.state === 'lost')
     if (lost !== undefined) {
-      await giveBack()
+      await rollBack()
       const message = `the lease of ${JSON.stringify(lost.name)} ended while the other names were waited for`
       throw new LockUnavailableError(message, { key: lost.name, cause: lost.signal.reason })
     }
-    return joined(locks)
+    return combineLocks(locks)
   }
 
-  private hold(terms: LeaseTerms, tenure: SharedGrant, fencingToken: number, grantedAtMs: number, context?: AsyncContext): SingleHeldLock {
-    const lease = new Lease(terms, tenure, fencingToken, this.clock, grantedAtMs, context)
-    this.keeper.track(lease)
-    const lock = new SingleHeldLock(lease, this.holding)
-    // Not for a section: it may still be at work, for example on a timer, although nothing refers to its lock.
-    // Nor on a store that releases locks when their process exits: there a program may hold one for its lifetime without a reference.
+  private createLock(
+    terms: LeaseTerms,
+    sharedGrant: SharedGrant,
+    fencingToken: number,
+    grantedAtMs: number,
+    context?: AsyncContext,
+  ): SingleHeldLock {
+    const lease = new Lease(terms, sharedGrant, fencingToken, this.clock, grantedAtMs, context)
+    this.leaseManager.track(lease)
+    const lock = new SingleHeldLock(lease, this.services)
+    // No finalizer for a section, which may still be running (on a timer, for example) although nothing references its lock.
+    // None either if the store detects process exit: an application may then hold a lock for its lifetime without a reference.
     if ((terms.isSection !== true || this.defaults.isV2Api) && this.store.detectsProcessExit !== true)
-      untrackWhenCollected(lock, lease, this.keeper)
+      untrackWhenCollected(lock, lease, this.leaseManager)
     return lock
   }
 
-  private readonly timedOut: Busy = async (name, { waitMs, isV2Api: isOfV2 }, key = name, why) => {
-    // The v2 API has an error of its own for a single attempt, and does not need to know who has the lock.
+  private readonly throwTimeout: BusyHandler = async (name, { waitMs, isV2Api: isOfV2 }, key = name, reason) => {
+    // The v2 API has its own error for a single attempt and does not need the holders.
     if (isOfV2 === true && waitMs === 0) throw new LockTimeoutError(`the lock ${JSON.stringify(key)} was busy`, { key })
-    throw await this.busyLocks.createTimeoutError(name, waitMs, key, why)
+    throw await this.holderLookup.createTimeoutError(name, waitMs, key, reason)
   }
 }
 
-/** Makes one lock of several. All get its token, which is the largest of theirs, so that later holders of each name get a larger one. */
-function joined(locks: readonly SingleHeldLock[]): ManagedLock {
+/** Combines locks into one. All parts get the highest token, so that later holders of each name get a higher one. */
+function combineLocks(locks: readonly SingleHeldLock[]): ManagedLock {
   if (locks.length === 1) return locks[0] as ManagedLock
-  const whole = new MultiHeldLock(locks)
-  for (const lock of locks) lock.raiseToken(whole.fencingToken)
-  return whole
+  const combined = new MultiHeldLock(locks)
+  for (const lock of locks) lock.raiseToken(combined.fencingToken)
+  return combined
 }
 
-const BESIDE = ': a call beside this one has its turn, inside the section that holds the lock'
+const SIBLING_REASON = ': a call beside this one has its turn, inside the section that holds the lock'
 
-/** Makes the result, or the error, of a claim that has waited in vain. `key`: all its names, joined. `why`: the reason, if it is known. */
-type Busy = (name: string, options: ResolvedAcquireOptions, key?: string, why?: string) => null | Promise<never>
+/** Produces the result or error of a claim whose wait timed out. `key` is all its names joined, and `reason` the cause, if known. */
+type BusyHandler = (name: string, options: ResolvedAcquireOptions, key?: string, reason?: string) => null | Promise<never>
 
-function nothing(): null {
+function returnNull(): null {
   return null
 }

@@ -1,4 +1,4 @@
-/** The locksmith: the object that a program creates once, with all methods that it calls. */
+/** The public `Locksmith` interface and its implementation, a facade over {@link LockManager} and the store. */
 
 import { hostname } from 'node:os'
 import { checkInteger, checkObject, MAX_DURATION_MS, readOption, rejectUnknownOptions } from '../checks.js'
@@ -23,132 +23,156 @@ import type { WebLockManager } from './features/web-locks.js'
 import { closeWhenCollected, type FinalizerState } from './finalizers.js'
 import { LockManager } from './lock-manager.js'
 
-const thread = lazy((): typeof import('../lease/renewal-worker-client.js') => require('../lease/renewal-worker-client.js'))
+const renewalWorker = lazy((): typeof import('../lease/renewal-worker-client.js') => require('../lease/renewal-worker-client.js'))
 const webLocks = lazy((): typeof import('./features/web-locks.js') => require('./features/web-locks.js'))
 
-/** Which locks to look at. Default: all under the locksmith's `prefix` option. */
+/** Selects the locks that `query()` returns. By default, it returns all locks under the locksmith's `prefix` option. */
 export interface QueryFilter {
-  /** The lock with this name. */
+  /** Selects the lock with exactly this name. */
   name?: string | undefined
-  /** All locks whose names begin with this text. */
+  /** Selects all locks whose names start with this string. */
   prefix?: string | undefined
 }
 
-/** How a locksmith is closed. */
+/** Options of `close()`. */
 export interface CloseOptions {
-  /** How long holders may go on undisturbed before their signals abort, in ms. Default 0. */
+  /** How long to wait for holders to release their locks before aborting their signals, in milliseconds. @default 0 */
   drainMs?: number | undefined
 }
 
-/** Acquires locks, and shows who has them. A program makes one with {@link createLocksmith}. */
+/** Acquires and inspects distributed locks in one store. Create an instance with {@link createLocksmith}. */
 export interface Locksmith extends AsyncDisposable {
   /**
-   * Waits until the lock is granted. Several names are held as one lock. They are always acquired in the same order, whatever order they
-   * are given in.
+   * Acquires an exclusive lock, waiting indefinitely unless `waitMs` is set. The lease is renewed automatically until you release the lock.
+   * Multiple names are held as one lock. They are always acquired in sorted order, so overlapping requests cannot deadlock.
    *
-   * @throws LockTimeoutError it was busy for all of `waitMs`
-   * @throws LockUnavailableError the server could not be reached within `waitMs`, or refused
-   * @throws LockConflictError the name is used both for a semaphore and for readers, or other data is in its place
-   * @throws LockClosedError the locksmith was closed
-   * @throws LockOptionError a name or an option is wrong
-   * @throws the signal's reason, when `signal` aborts first
+   * @throws LockTimeoutError if the lock is not acquired within `waitMs`
+   * @throws LockUnavailableError if the store is unreachable for all of `waitMs`, or rejects the request
+   * @throws LockConflictError if the name is used for both a semaphore and a read lock, or its key contains other data
+   * @throws LockDeadlockError if the request was made inside another lock's callback and is part of a deadlock
+   * @throws LockClosedError if the locksmith is closed
+   * @throws LockOptionError if a name or option is invalid
+   * @throws the abort reason if `signal` aborts before the lock is acquired
+   * @example
+   * await using lock = await locksmith.acquire('invoice:42', { waitMs: 5_000 }) // released at the end of the block
    */
   acquire(names: string | readonly string[], options?: AcquireOptions): Promise<HeldLock>
-  /** Makes one attempt. Resolves to null if the lock is busy. The errors are those of `acquire`. */
+  /** Acquires the lock if it is available now, and otherwise resolves to `null`. Other failures reject as in {@link Locksmith.acquire}. */
   tryAcquire(names: string | readonly string[], options?: AcquireOptions): Promise<HeldLock | null>
   /**
-   * Waits for the lock, holds it while `fn` runs, and resolves to the result of `fn`. If `fn` throws, it rejects with that error. A problem at the
-   * release is attached to that error as `releaseError`, or published as a warning if there is none.
+   * Acquires the lock, runs `fn`, then releases the lock, even if `fn` throws. Resolves to the result of `fn`. If the lock is lost
+   * meanwhile, `lock.signal` aborts. A failed release is attached to the error of `fn` as `releaseError`, or published as a warning.
+   *
+   * @throws the error of `fn`, or any error of {@link Locksmith.acquire}
+   * @example
+   * const response = await locksmith.using('invoice:42', ({ signal }) => fetch(url, { method: 'POST', signal }))
    */
   using<T>(names: string | readonly string[], fn: CriticalSection<T>): Promise<T>
-  /** The same with options: they stand before the function. */
+  /** Acquires the lock with `options`, runs `fn`, then releases the lock, even if `fn` throws. Resolves to the result of `fn`. */
   using<T>(names: string | readonly string[], options: AcquireOptions, fn: CriticalSection<T>): Promise<T>
   /**
-   * Runs `fn` if the lock is free at this moment, and skips it otherwise. Then `holders` says who has the lock. The errors are those of
-   * `using`, and `waitMs` has no effect.
+   * Runs `fn` under the lock if it is available now. Resolves to `{ ran: true, value }`, or to `{ ran: false, holders }` if it is not.
+   *
+   * @throws the error of `fn`, or any error of {@link Locksmith.tryAcquire}
+   * @example
+   * const { ran } = await locksmith.tryUsing('cleanup', () => deleteExpiredSessions())
    */
   tryUsing<T>(names: string | readonly string[], fn: CriticalSection<T>): Promise<TryResult<T>>
-  /** The same with options: they stand before the function. */
+  /** Runs `fn` under the lock if it is available now, and otherwise resolves to `{ ran: false, holders }`. `waitMs` is ignored. */
   tryUsing<T>(names: string | readonly string[], options: AcquireOptions, fn: CriticalSection<T>): Promise<TryResult<T>>
   /**
-   * Runs `fn` once for all callers of the same name, in one process, under the lock of that name. Callers that come meanwhile get a copy of
-   * the result; with `keepMs` or `everyMs`, so do callers that come later. If `fn` fails, its caller gets the error, and the others get
-   * LOCK_ONCE_FAILED with that error as `cause`. If `fn` is told to stop, or its process dies or loses the lock, the next caller runs it.
+   * Deduplicates concurrent calls across processes: one caller runs `fn` under the lock, and the others receive a copy of its result. With
+   * `keepMs` or `everyMs`, so do later callers. If `fn` is aborted, or its process crashes or loses the lock, the next caller runs it.
    *
-   * @throws LockOptionError an option is wrong, or the store can't keep results: several independent servers, or `protocol: 'setnx'`
-   * @throws LockOnceFailedError another caller ran `fn`, and it failed there, or its result can't be sent
-   * @throws what `fn` throws, and the errors of `acquire`
+   * @throws LockOnceFailedError if another caller ran `fn` and it failed (see `cause`), or its result is not serializable
+   * @throws LockOptionError if an option is invalid or the store cannot cache results (a Redis quorum, or `protocol: 'setnx'`)
+   * @throws the error of `fn` if this caller ran it, or any error of {@link Locksmith.acquire}
+   * @example
+   * const rates = await locksmith.once('rates', { keepMs: 60_000 }, () => fetchRates())
    */
   once<T>(name: string, fn: CriticalSection<T>): Promise<T>
-  /** The same with options: they stand before the function. */
+  /** Runs `fn` in one of all concurrent callers and gives its result to the others. `keepMs` or `everyMs` caches it for later callers. */
   once<T>(name: string, options: OnceOptions, fn: CriticalSection<T>): Promise<T>
   /**
-   * The same without waiting: skips `fn` if somebody else runs it now, or has run it within `keepMs` or `everyMs`. Without one of these, an
-   * instance whose clock is a little behind runs a job again after its end. If the instance that runs `fn` crashes, no other takes over:
-   * use `once` for that.
+   * Runs `fn` unless another caller is running it or its result is still cached, and never waits. For a scheduled job, set `everyMs` or
+   * `keepMs`, or a host whose clock is slightly behind runs the job again. No other caller takes over after a crash: use `once()` for that.
+   *
+   * @throws the error of `fn`, or any error of {@link Locksmith.tryAcquire}
+   * @example
+   * const { ran } = await locksmith.tryOnce('report', { everyMs: 3_600_000 }, () => sendReport())
    */
   tryOnce<T>(name: string, fn: CriticalSection<T>): Promise<TryResult<T>>
-  /** The same with options: they stand before the function. */
+  /** Runs `fn` unless another caller is running it or has run it within `keepMs` or `everyMs`. Otherwise resolves to `{ ran: false }`. */
   tryOnce<T>(name: string, options: OnceOptions, fn: CriticalSection<T>): Promise<TryResult<T>>
   /**
-   * Forgets the result that `once` keeps for a name, so that the next call runs its function. Resolves to whether there was one.
+   * Deletes the cached result of `once()` for a name, so that the next call runs its callback. Resolves to whether a result was deleted.
    *
-   * @param seen a result of `once`: only this one is forgotten, and a newer one stays
-   * @throws LockOptionError `seen` was given, and the store can't tell results apart: that is possible only with a store of your own
+   * @param seen a result of `once()`. If given, only that result is deleted, and a newer one is kept
+   * @throws LockOptionError if `seen` is given and a custom store does not support it
    */
   forget(name: string, seen?: unknown): Promise<boolean>
   /**
-   * Keeps `fn` running in one process: waits for the lock and runs `fn` under it. When `fn` returns, `lead` resolves; when it throws,
-   * `lead` rejects with that error. Either way the lock is released.
+   * Leader election: waits for the lock and runs `fn` under it, in one process at a time. When `fn` returns or throws, the lock is released
+   * and `lead()` resolves or rejects accordingly.
    *
-   * - *The lock is lost:* its `signal` aborts. When `fn` has ended, `lead` ignores its result or error and waits for the lock again.
-   * - *`options.signal` aborts:* if `lead` still waits, it rejects with the signal's reason. If `fn` runs, the lock's `signal` aborts too,
-   *   and the lock is kept until `fn` has ended.
-   * - *The locksmith is closed:* the same, but `lead` resolves, even if `fn` never ran.
+   * - If the lock is lost, `lock.signal` aborts. Once `fn` has finished, `lead()` ignores its result or error and waits for the lock again.
+   * - If `options.signal` aborts, a waiting `lead()` rejects with the reason. A running `fn` keeps the lock, and `lock.signal` aborts.
+   * - If the locksmith is closed, `lock.signal` aborts too, but `lead()` resolves, even if `fn` never ran.
+   *
+   * @example
+   * await locksmith.lead('scheduler', ({ signal }) => runScheduler(signal))
    */
   lead(name: string, fn: CriticalSection<void>): Promise<void>
-  /** The same with options: they stand before the function. */
+  /** Leader election: runs `fn` in one process at a time, and waits for the lock again if it is lost. Abort `options.signal` to step down. */
   lead(name: string, options: AcquireOptions, fn: CriticalSection<void>): Promise<void>
-  /** One holder at a time. */
+  /** Returns a mutex, which admits one holder at a time. It acquires nothing yet, and `options` are the defaults for its requests. */
   mutex(name: string, options?: AcquireOptions): Mutex
   /**
-   * At most `limit` permits in use at a time. If programs name different limits, each claim is let in by its own. On several independent
-   * servers the limit must be 1; otherwise an acquire rejects with LockOptionError.
+   * Returns a semaphore, which allows at most `limit` permits to be held at a time. If processes use different limits, each request is
+   * checked against its own. On a Redis quorum the limit must be 1, or requests reject with a LockOptionError.
+   *
+   * @example
+   * await locksmith.semaphore('api', 5).using(() => fetch(url))
    */
   semaphore(name: string, limit: number, options?: AcquireOptions): Semaphore
-  /** Many readers or one writer. */
-  readWriteLock(name: string, options?: AcquireOptions): ReadWriteLock
   /**
-   * The Web Locks interface of browsers, `navigator.locks`, across processes: `request(name, options?, callback)` and `query()`. Waits are
-   * first come, first served between processes too.
+   * Returns a read-write lock, which admits any number of readers or a single writer.
+   *
+   * @example
+   * await locksmith.readWriteLock('config').read.using(() => loadConfig())
    */
+  readWriteLock(name: string, options?: AcquireOptions): ReadWriteLock
+  /** The Web Locks API (`navigator.locks`) across processes: `request()` and `query()`. Requests are granted in arrival order. */
   readonly locks: WebLockManager
-  /** Who holds and who waits, now. */
+  /** Returns a snapshot of the current holders (`held`) and waiters (`pending`) in all processes. */
   query(filter?: QueryFilter): Promise<{ held: LockInfo[]; pending: LockInfo[] }>
   /**
-   * For operators: takes the lock from its holders, whose signals abort. Resolves to how many holders there were.
+   * Releases a lock regardless of who holds it, and aborts the holders' signals. For operators. Resolves to the number of holders removed.
    *
-   * @param holder one that `query` lists: takes the lock only from this one. If it has released the lock meanwhile, nothing happens
-   * @throws LockOptionError `holder` is not a holder of this name. Or the store can't remove a single holder: that is possible only with a
-   * store of your own
+   * @param holder an entry of `held` from `query()`. If given, only that holder is removed, unless it has already released the lock
+   * @throws LockOptionError if `holder` is not a holder of this name, or a custom store cannot remove a single holder
    */
   forceRelease(name: string, holder?: LockInfo): Promise<number>
   /**
-   * Takes over a lock that another process has serialized, with what was left of its `maxHoldMs` and `minHoldMs`. The other process should not use
-   * the lock any more, although it still could.
+   * Takes over a lock that another process transferred with `serialize()`, including the remainder of its `maxHoldMs` and `minHoldMs`. The
+   * other process should stop using the lock; this is not enforced.
+   *
+   * @throws LockLostError if the lock is no longer held
    */
   restore(serialized: string): Promise<HeldLock>
   /**
-   * Refuses new claims, rejects waiting ones, and aborts the signals of all held locks. Then it releases the locks of `acquire`. Functions
-   * of `using` that still run keep their locks, and have two seconds to end. At last it closes the connections that the locksmith opened
-   * itself.
+   * Shuts down gracefully: rejects new and pending requests, aborts the signals of all held locks, and releases the locks from `acquire()`.
+   * Running callbacks keep their locks and have two seconds to finish. Finally, it closes the connections that the locksmith opened.
+   *
+   * @example
+   * process.once('SIGTERM', () => locksmith.close({ drainMs: 10_000 }))
    */
   close(options?: CloseOptions): Promise<void>
 }
 
-/** Implements `createLocksmith` of the package, which documents it. */
+/** Implements the public `createLocksmith()`, which is documented in index.ts. */
 export function createLocksmith(options?: LocksmithOptions, second?: unknown): Locksmith {
-  // An object only: `clients.map(createLocksmith)` passes a number.
+  // Only objects are rejected, because `clients.map(createLocksmith)` passes an index.
   if (typeof second === 'object' && second !== null) {
     throw new LockOptionError('options', second, 'must be one object, with the client in it: createLocksmith({ client, prefix, … })')
   }
@@ -158,11 +182,11 @@ export function createLocksmith(options?: LocksmithOptions, second?: unknown): L
 interface Setup extends Omit<LocksmithSettings, 'storeConfig'>, OpenedStore {}
 
 function setUp(options: LocksmithOptions | undefined): Setup {
-  const { storeConfig: place, ...settings } = resolveLocksmithOptions(options)
-  return { ...settings, ...openStore(place) }
+  const { storeConfig, ...settings } = resolveLocksmithOptions(options)
+  return { ...settings, ...openStore(storeConfig) }
 }
 
-/** For the v2 API: keys may have any length, and every held lock counts as that of a running section. */
+/** For the v2 API: keys may have any length, and `close()` treats every held lock like a running callback. */
 export function createV2Locksmith(options: LocksmithOptions): Locksmith {
   const setup = setUp(options)
   return new StoreLocksmith({ ...setup, defaults: { ...setup.defaults, isSection: true, isV2Api: true } })
@@ -187,8 +211,8 @@ function checkFilter(filter: QueryFilter): { name?: string; prefix?: string } {
   }
 }
 
-/** The holder's fencing token, which identifies it among the holders of a name. @throws LockOptionError it is no holder of this name */
-function tokenOfHolder(name: string, holder: LockInfo): number {
+/** Returns the fencing token, which identifies a holder among those of a name. @throws LockOptionError if it is not a holder of `name` */
+function getHolderToken(name: string, holder: LockInfo): number {
   checkObject('holder', holder)
   if (holder.name !== name)
     throw new LockOptionError('holder.name', holder.name, `must be the name that is released, ${JSON.stringify(name)}`)
@@ -196,59 +220,59 @@ function tokenOfHolder(name: string, holder: LockInfo): number {
   throw new LockOptionError('holder', holder, 'must be one of those that query() lists as held, with its fencingToken')
 }
 
-async function closeAll(claims: LockManager, { ownsStore, store }: Setup, drainMs?: number): Promise<void> {
-  await claims.close(drainMs)
+async function closeAll(manager: LockManager, { ownsStore, store }: Setup, drainMs?: number): Promise<void> {
+  await manager.close(drainMs)
   if (ownsStore) await store.close()
 }
 
-/** Not in the constructor of {@link StoreLocksmith}: a function made there would refer to the locksmith, which would then never be collected. */
-function withoutHandle(claims: LockManager, setup: Setup): FinalizerState {
-  return { isIdle: () => claims.isIdle, close: () => closeAll(claims, setup) }
+/** Must stay outside {@link StoreLocksmith}: a closure created there would reference the locksmith and prevent its collection. */
+function createFinalizerState(manager: LockManager, setup: Setup): FinalizerState {
+  return { isIdle: () => manager.isIdle, close: () => closeAll(manager, setup) }
 }
 
 class StoreLocksmith implements Locksmith {
-  // Private, so that printing a locksmith does not show the client's password.
+  // Private fields, so that inspecting a locksmith does not print the client's password.
   readonly #setup: Setup
-  readonly #claims: LockManager
+  readonly #manager: LockManager
   readonly #runner: ClaimRunner
   private closing: Promise<void> | undefined
   #locks: WebLockManager | undefined
 
   constructor(setup: Setup) {
     this.#setup = setup
-    const claimant = { label: setup.label, host: hostname(), pid: process.pid }
+    const identity = { label: setup.label, host: hostname(), pid: process.pid }
     const clock = setup.store.clock ?? storeClock
-    const { storeConfig: source, stallHint: remedy } = setup.renewInThread
-    const makeThread = source && ((session: string) => new (thread().RenewalWorkerClient)(source, session, clock))
-    const claims = new LockManager(
+    const { storeConfig, stallHint } = setup.renewInThread
+    const createWorker = storeConfig && ((session: string) => new (renewalWorker().RenewalWorkerClient)(storeConfig, session, clock))
+    const manager = new LockManager(
       setup.store,
       clock,
       setup.defaults,
-      claimant,
+      identity,
       setup.handoffLimits,
-      { createWorker: makeThread, stallHint: remedy },
+      { createWorker, stallHint },
       setup.detectDeadlocks,
     )
-    this.#claims = claims
-    // These refer to the locksmith, so that it is not collected while somebody has a mutex of it.
+    this.#manager = manager
+    // These closures reference the locksmith, so that it is not collected while one of its mutexes is reachable.
     this.#runner = {
-      acquire: ((...claim: Parameters<ClaimRunner['acquire']>) => this.#claims.acquire(...claim)) as ClaimRunner['acquire'],
-      run: (...claim) => this.#claims.run(...claim),
+      acquire: ((...args: Parameters<ClaimRunner['acquire']>) => this.#manager.acquire(...args)) as ClaimRunner['acquire'],
+      run: (...args) => this.#manager.run(...args),
     }
-    if (setup.ownsStore) closeWhenCollected(this, withoutHandle(claims, setup))
+    if (setup.ownsStore) closeWhenCollected(this, createFinalizerState(manager, setup))
   }
 
   acquire(names: string | readonly string[], options?: AcquireOptions): Promise<HeldLock> {
-    return this.#claims.acquire(names, EXCLUSIVE, options)
+    return this.#manager.acquire(names, EXCLUSIVE, options)
   }
 
   tryAcquire(names: string | readonly string[], options?: AcquireOptions): Promise<HeldLock | null> {
-    return this.#claims.acquire(names, EXCLUSIVE, options, true)
+    return this.#manager.acquire(names, EXCLUSIVE, options, true)
   }
 
   async using<T>(names: string | readonly string[], first: AcquireOptions | CriticalSection<T>, second?: CriticalSection<T>): Promise<T> {
     const [options, fn] = parseSectionArgs(first, second)
-    return (await this.#claims.run(names, EXCLUSIVE, options, fn)).value as T
+    return (await this.#manager.run(names, EXCLUSIVE, options, fn)).value as T
   }
 
   async tryUsing<T>(
@@ -257,34 +281,34 @@ class StoreLocksmith implements Locksmith {
     second?: CriticalSection<T>,
   ): Promise<TryResult<T>> {
     const [options, fn] = parseSectionArgs(first, second)
-    return this.#claims.run(names, EXCLUSIVE, options, fn, true)
+    return this.#manager.run(names, EXCLUSIVE, options, fn, true)
   }
 
   async once<T>(name: string, first: OnceOptions | CriticalSection<T>, second?: CriticalSection<T>): Promise<T> {
     const [options, fn] = parseSectionArgs(first, second)
-    return (await import('./once/once.js')).once(this.#claims, name, options, fn)
+    return (await import('./once/once.js')).once(this.#manager, name, options, fn)
   }
 
   async tryOnce<T>(name: string, first: OnceOptions | CriticalSection<T>, second?: CriticalSection<T>): Promise<TryResult<T>> {
     const [options, fn] = parseSectionArgs(first, second)
-    const tried = await (await import('./once/once.js')).tryOnce(this.#claims, name, options, fn)
-    return tried.ran ? tried : this.#claims.getSkippedResult(name)
+    const result = await (await import('./once/once.js')).tryOnce(this.#manager, name, options, fn)
+    return result.ran ? result : this.#manager.getSkippedResult(name)
   }
 
   async lead(name: string, first: AcquireOptions | CriticalSection<void>, second?: CriticalSection<void>): Promise<void> {
     const [options, fn] = parseSectionArgs(first, second)
-    return (await import('./features/lead.js')).lead(this.#claims, name, options, fn)
+    return (await import('./features/lead.js')).lead(this.#manager, name, options, fn)
   }
 
   async forget(name: string, seen?: unknown): Promise<boolean> {
     checkName(name)
     const { store } = this.#setup
     if (store.forget === undefined) return false
-    if (seen === undefined) return this.answer(async () => store.forget?.(name) ?? false, name)
+    if (seen === undefined) return this.callStore(async () => store.forget?.(name) ?? false, name)
     if (!supportsConditionalForget(store))
       throw new LockOptionError('seen', REDACTED, 'needs a store whose forget() takes the text of an outcome, too')
-    const { getEncodedResult: textOf } = await import('./once/once.js')
-    return this.answer(async () => store.forget?.(name, textOf(seen)) ?? false, name)
+    const { getEncodedResult } = await import('./once/once.js')
+    return this.callStore(async () => store.forget?.(name, getEncodedResult(seen)) ?? false, name)
   }
 
   mutex(name: string, options?: AcquireOptions): Mutex {
@@ -300,35 +324,35 @@ class StoreLocksmith implements Locksmith {
   }
 
   get locks(): WebLockManager {
-    this.#locks ??= webLocks().createWebLockManager(this.#claims, () => this.query())
+    this.#locks ??= webLocks().createWebLockManager(this.#manager, () => this.query())
     return this.#locks
   }
 
   async query(filter: QueryFilter = {}): Promise<{ held: LockInfo[]; pending: LockInfo[] }> {
     const checked = readOption('filter', filter, () => checkFilter(filter))
-    const found = await this.answer(() => this.#claims.query(checked), checked.name)
-    return { held: await mapYielding(found.held, toHolderInfo), pending: await mapYielding(found.pending, toWaiterInfo) }
+    const snapshot = await this.callStore(() => this.#manager.query(checked), checked.name)
+    return { held: await mapYielding(snapshot.held, toHolderInfo), pending: await mapYielding(snapshot.pending, toWaiterInfo) }
   }
 
   async forceRelease(name: string, holder?: LockInfo): Promise<number> {
     checkName(name)
     const { store } = this.#setup
-    if (holder === undefined) return this.answer(() => store.forceRelease(name), name)
-    const fencingToken = readOption('holder', holder, () => tokenOfHolder(name, holder))
+    if (holder === undefined) return this.callStore(() => store.forceRelease(name), name)
+    const fencingToken = readOption('holder', holder, () => getHolderToken(name, holder))
     if (!supportsReleaseByHolder(store))
       throw new LockOptionError('holder', REDACTED, 'needs a store whose forceRelease() takes the id of a holder, too')
-    const { held } = await this.answer(() => this.#claims.query({ name, holdersOnly: true }), name)
-    const record = held.find((one) => one.fencingToken === fencingToken)
-    return record === undefined ? 0 : this.answer(() => store.forceRelease(name, record.id), name)
+    const { held } = await this.callStore(() => this.#manager.query({ name, holdersOnly: true }), name)
+    const record = held.find((candidate) => candidate.fencingToken === fencingToken)
+    return record === undefined ? 0 : this.callStore(() => store.forceRelease(name, record.id), name)
   }
 
   async restore(serialized: string): Promise<HeldLock> {
-    return this.#claims.restore(serialized)
+    return this.#manager.restore(serialized)
   }
 
   async close(options: CloseOptions = {}): Promise<void> {
     const drainMs = readOption('options', options, () => checkDrainMs(options))
-    this.closing ??= closeAll(this.#claims, this.#setup, drainMs)
+    this.closing ??= closeAll(this.#manager, this.#setup, drainMs)
     return this.closing
   }
 
@@ -336,11 +360,11 @@ class StoreLocksmith implements Locksmith {
     return this.close()
   }
 
-  /** Asks the store, and turns its failures into errors of this library. */
-  private async answer<T>(ask: () => Promise<T>, key?: string): Promise<T> {
+  /** Sends a request to the store and converts its failures to lock errors. */
+  private async callStore<T>(request: () => Promise<T>, key?: string): Promise<T> {
     if (this.closing !== undefined) throw new LockClosedError('the locksmith was closed', { key })
     try {
-      return await ask()
+      return await request()
     } catch (error) {
       const message = isError(error) ? error.message : String(error)
       if (error instanceof OptionFailure) throw new LockOptionError(error.option, error.value, error.reason)

@@ -1,4 +1,4 @@
-/** Receives the store's messages for a locksmith, and passes them on to its waiting claims and held locks. */
+/** Subscribes to the store's notifications for one locksmith and routes them to its pending claims and held locks. */
 
 import type { AcquireCoordinator } from '../acquire/acquire-coordinator.js'
 import type { NotificationSource } from '../acquire/subscription-gate.js'
@@ -8,38 +8,38 @@ import { bindOutsideContext, runOutsideContext } from '../util/async/context.js'
 import type { Clock, Timer } from '../util/time/clock.js'
 import { warn } from '../warnings.js'
 
-/** When a lock is held for this long, its holder subscribes. A process that ends sooner saves the subscription, and the connection for it. */
-const SOON_MS = 100
-/** When to try again after a failure, if a lock is still held. */
-const TRY_AGAIN_MS = 1_000
+/** A holder subscribes after this delay. A process that exits sooner saves the subscription and its connection. */
+const SUBSCRIBE_DELAY_MS = 100
+/** The delay before retrying a failed subscription while a lock is held. */
+const RETRY_DELAY_MS = 1_000
 
 export class Subscription implements NotificationSource {
-  private beginning: Promise<void> | undefined
+  private subscribing: Promise<void> | undefined
   isReady = false
   private timer: Timer | undefined
-  private closed = false
-  private end: (() => Promise<void>) | undefined
+  private isClosed = false
+  private unsubscribe: (() => Promise<void>) | undefined
 
   constructor(
     private readonly store: LockStore,
     private readonly session: string,
     private readonly clock: Clock,
-    private readonly keeper: LeaseManager,
-    private readonly room: () => AcquireCoordinator,
+    private readonly leaseManager: LeaseManager,
+    private readonly getCoordinator: () => AcquireCoordinator,
   ) {}
 
-  /** Resolves when messages arrive. Undefined: they do already. No promise then, because this is called for each claim. */
+  /** Resolves once subscribed. Returns undefined if already subscribed, to avoid allocating a promise for every claim. */
   ready(): Promise<void> | undefined {
     if (this.isReady) return undefined
-    this.beginning ??= runOutsideContext(() => this.begin())
-    return this.beginning
+    this.subscribing ??= runOutsideContext(() => this.subscribe())
+    return this.subscribing
   }
 
-  /** To be called when a lock is held: the holder should hear if somebody takes it away. */
-  scheduleSubscribe(withinMs = SOON_MS): void {
-    if (this.isReady || this.beginning !== undefined || this.closed) return
+  /** Called when a lock is acquired, so that its holder is notified of a forced release. */
+  scheduleSubscribe(delayMs = SUBSCRIBE_DELAY_MS): void {
+    if (this.isReady || this.subscribing !== undefined || this.isClosed) return
     this.timer ??= runOutsideContext(() =>
-      this.clock.after(withinMs, () => {
+      this.clock.after(delayMs, () => {
         this.timer = undefined
         void this.ready()
       }),
@@ -47,57 +47,57 @@ export class Subscription implements NotificationSource {
   }
 
   async close(): Promise<void> {
-    this.closed = true
+    this.isClosed = true
     this.timer?.cancel()
-    await this.end?.()
+    await this.unsubscribe?.()
   }
 
-  private begin(): Promise<void> {
-    const isLate = this.store.canAcquireBeforeSubscribe === true
-    const beginning = this.store.listen(this.session, this.listener()).then(
-      (end) => {
-        if (this.closed) return void end().catch(() => undefined)
-        this.end = end
+  private subscribe(): Promise<void> {
+    const mayHoldLocks = this.store.canAcquireBeforeSubscribe === true
+    const subscribing = this.store.listen(this.session, this.createListener()).then(
+      (unsubscribe) => {
+        if (this.isClosed) return void unsubscribe().catch(() => undefined)
+        this.unsubscribe = unsubscribe
         this.isReady = true
-        if (isLate) this.verifyLocks()
+        if (mayHoldLocks) this.verifyLocks()
       },
       (error) => {
-        this.beginning = undefined
+        this.subscribing = undefined
         throw error
       },
     )
-    // Perhaps no claim waits for this promise. Renewals fail too, and say why.
-    if (isLate) beginning.catch(() => this.keeper.isEmpty || this.scheduleSubscribe(TRY_AGAIN_MS))
-    return beginning
+    // No claim may be awaiting this promise. The error is not lost: renewals fail too and report it.
+    if (mayHoldLocks) subscribing.catch(() => this.leaseManager.isEmpty || this.scheduleSubscribe(RETRY_DELAY_MS))
+    return subscribing
   }
 
-  /** Locks that were granted before messages arrived may have been taken away without a word. */
+  /** Locks acquired before the subscription was ready may have been force-released without a notification. */
   private verifyLocks(): void {
-    // A lock that was passed on belongs to another process.
-    for (const { id, isDetached: isPassedOn } of this.keeper.leases) if (!isPassedOn) this.keeper.verify(id)
+    // A detached lock belongs to another process.
+    for (const { id, isDetached } of this.leaseManager.leases) if (!isDetached) this.leaseManager.verify(id)
   }
 
-  private listener(): SessionListener {
-    const { keeper } = this
-    const room = this.room()
-    // Messages may come on a connection that the program made, with the async context of that place.
+  private createListener(): SessionListener {
+    const { leaseManager } = this
+    const coordinator = this.getCoordinator()
+    // Notifications may arrive on an external client, in the async context in which the application created it.
     return bindOutsideContext({
       granted: (id, grant) => {
-        // Messages may come twice: ignore a grant for a lock that is already held.
-        if (!keeper.has(id)) room.onGranted(id, grant)
+        // Notifications may be duplicated: ignore a grant for a lock that is already held.
+        if (!leaseManager.has(id)) coordinator.onGranted(id, grant)
       },
       changed: (id) => {
-        if (!room.onChanged(id)) keeper.verify(id)
+        if (!coordinator.onChanged(id)) leaseManager.verify(id)
       },
-      othersWait: (id) => room.onContended(id),
+      othersWait: (id) => coordinator.onContended(id),
       restored: (isFirst = false) => {
-        room.onReconnected()
-        keeper.renewUnknown()
+        coordinator.onReconnected()
+        leaseManager.renewUnknown()
         if (isFirst) this.verifyLocks()
       },
       disconnected: (error, elsewhere) => {
-        room.onDisconnected(error)
-        keeper.markUnknown(error, elsewhere === true)
+        coordinator.onDisconnected(error)
+        leaseManager.markUnknown(error, elsewhere === true)
       },
       warning: warn,
     })

@@ -1,4 +1,4 @@
-/** Checks the options of a claim, and fills in defaults. The result is a frozen object; the caller's is never changed. */
+/** Validates the options of a lock request and applies defaults. Returns a frozen object and never modifies the user's. */
 
 import { checkBoolean, checkInteger, checkObject, MAX_DURATION_MS, readOption, rejectUnknownOptions } from '../checks.js'
 import { LockOptionError } from '../errors.js'
@@ -7,43 +7,46 @@ import { warnIfShortLease } from './unit-warning.js'
 
 const DEFAULT_TTL_MS = 30_000
 
-/** Of a shorter lease, the safety margin would leave too little. */
-const SHORTEST_TTL_MS = 20
-/** A store need not be able to count more. */
-const MOST_PERMITS = 2 ** 31 - 1
-const MOST_REPLICAS = 100
-const LARGEST_METADATA_BYTES = 4_096
+/** The safety margin would leave too little of a shorter lease. */
+const MIN_TTL_MS = 20
+/** The largest count that a store must support. */
+const MAX_PERMITS = 2 ** 31 - 1
+const MAX_REPLICAS = 100
+const MAX_METADATA_BYTES = 4_096
 
-/** Options of a claim. Those that are not given are taken from the semaphore, if it has them, and then from the locksmith. */
+/** Options of a lock request. An omitted option falls back to that of the mutex, semaphore or read-write lock, then to the locksmith's. */
 export interface AcquireOptions {
   /**
-   * The lease in ms: how long the lock stays taken if its holder no longer renews it, for instance after a crash. From 20 to a year;
-   * default 30,000. It is renewed after a third of this time.
+   * The lease duration in milliseconds, from 20 to one year: how long the lock stays held once its holder stops renewing it, for example
+   * after a crash. The lease is renewed after a third of this time.
+   * @default 30_000
    */
   ttlMs?: number | undefined
-  /** How long to wait for a busy lock, in ms. Default Infinity. 0: one attempt. */
+  /** How long to wait for the lock before rejecting with `LOCK_TIMEOUT`, in milliseconds. `0` makes a single attempt. @default Infinity */
   waitMs?: number | undefined
-  /** Ends the wait when it aborts: the claim rejects with its reason. It has no effect on a lock that is held. Default: none. */
+  /** Cancels the wait: the request rejects with the signal's reason. Has no effect once the lock is acquired. */
   signal?: AbortSignal | undefined
-  /** Higher goes first; equal ones go in the order of their arrival. A whole number from −1,000,000 to 1,000,000. Default 0. */
+  /** Requests with a higher priority are granted first, equal ones in arrival order. An integer from -1,000,000 to 1,000,000. @default 0 */
   priority?: number | undefined
-  /** Whether to renew the lease while the lock is held. Default true. */
+  /** Whether to renew the lease automatically while the lock is held. @default true */
   autoExtend?: boolean | undefined
-  /** How long after the grant the lock is lost at the latest, in ms, because it is no longer renewed. At least 20; default Infinity. */
+  /** The maximum time to hold the lock, in milliseconds (at least 20). Renewal then stops and the lock is lost. @default Infinity */
   maxHoldMs?: number | undefined
-  /** How long after the grant others can get the lock at the earliest, in ms. A release resolves at once all the same. Default 0. */
+  /** The minimum time from acquisition until others can acquire the lock, in milliseconds. `release()` does not wait for it. @default 0 */
   minHoldMs?: number | undefined
   /**
-   * How many replicas must confirm the grant and each renewal. Up to 100; default 0. With fewer, the claim rejects with `LOCK_UNAVAILABLE`,
-   * and a held lock is `unknown` until enough replicas answer or its lease ends.
+   * How many replicas must acknowledge the acquisition and each renewal, at most 100. If fewer do, the request rejects with
+   * `LOCK_UNAVAILABLE`, and a held lock's state is `unknown` until enough replicas respond or its lease expires.
+   * @default 0
    */
   minReplicas?: number | undefined
   /**
-   * Whether a claim inside a function of `using` or `tryUsing` that holds the same lock shares it, instead of waiting for it. The outer
-   * call needs this option too. Both have the same fencing token, and the lock is released when the outer function ends. Default false.
+   * Whether a request inside a `using()` or `tryUsing()` callback that holds the same lock shares that lock instead of waiting for it. The
+   * outer call must set this option too. Both have the same fencing token, and the lock is released when the outer callback finishes.
+   * @default false
    */
   reentrant?: boolean | undefined
-  /** Texts that `query` shows with the claim. At most 4,096 bytes as JSON. Default: none. */
+  /** String key-value pairs that `query()` returns with the request. At most 4,096 bytes as JSON. */
   metadata?: Record<string, string> | undefined
 }
 
@@ -58,9 +61,9 @@ export interface ResolvedAcquireOptions {
   readonly minReplicas: number
   readonly reentrant: boolean
   readonly metadata: Readonly<Record<string, string>> | undefined
-  /** Not an option: a function runs under the lock, and `close()` waits for its end. */
+  /** Internal: a callback runs under the lock, and `close()` waits for it to finish. */
   readonly isSection?: boolean | undefined
-  /** Not an option: the claim is one of the v2 API, which checks its units itself and has keys of any length. */
+  /** Internal: the claim comes from the v2 API, which checks its own units and allows keys of any length. */
   readonly isV2Api?: boolean | undefined
 }
 
@@ -79,14 +82,14 @@ export const ACQUIRE_DEFAULTS: ResolvedAcquireOptions = Object.freeze({
 
 const ACQUIRE_KEYS = new Set(Object.keys(ACQUIRE_DEFAULTS))
 
-/** @param base what applies where an option is not given */
+/** @param base the values for omitted options */
 export function resolveAcquireOptions(options: AcquireOptions | undefined, base: ResolvedAcquireOptions): ResolvedAcquireOptions {
-  return options === undefined ? base : readOption('options', options, () => resolveGiven(options, base))
+  return options === undefined ? base : readOption('options', options, () => mergeOptions(options, base))
 }
 
-function resolveGiven(options: AcquireOptions, base: ResolvedAcquireOptions): ResolvedAcquireOptions {
+function mergeOptions(options: AcquireOptions, base: ResolvedAcquireOptions): ResolvedAcquireOptions {
   checkObject('options', options)
-  // A semaphore has taken it out of its options. Anywhere else it would be ignored silently.
+  // A semaphore has already removed this option. Anywhere else it would be silently ignored.
   if ('permits' in options) throw new LockOptionError('permits', options.permits, 'is an option of a semaphore only')
   rejectUnknownOptions(options, ACQUIRE_KEYS, 'a lock request')
   const { isSection, isV2Api: isOfV2 } = base
@@ -112,22 +115,22 @@ function resolveGiven(options: AcquireOptions, base: ResolvedAcquireOptions): Re
 }
 
 export function checkLimit(limit: unknown): number {
-  return checkInteger('limit', limit, 1, MOST_PERMITS)
+  return checkInteger('limit', limit, 1, MAX_PERMITS)
 }
 
 export function checkPermits(permits: unknown, limit: number): number {
-  const checked = checkInteger('permits', permits, 1, MOST_PERMITS)
+  const checked = checkInteger('permits', permits, 1, MAX_PERMITS)
   if (checked > limit)
     throw new LockOptionError('permits', permits, `must not be larger than the limit of the semaphore, which is ${limit}`)
   return checked
 }
 
 export function checkTtlMs(value: unknown, option = 'ttlMs', isOfV2 = false): number {
-  if (Number.isInteger(value) && (value as number) > 0 && (value as number) < SHORTEST_TTL_MS) {
+  if (Number.isInteger(value) && (value as number) > 0 && (value as number) < MIN_TTL_MS) {
     const margin = safetyMarginMs(value as number).toFixed(1)
-    throw new LockOptionError(option, value, `must be at least ${SHORTEST_TTL_MS} ms: ${margin} ms of it are kept back as safety margin`)
+    throw new LockOptionError(option, value, `must be at least ${MIN_TTL_MS} ms: ${margin} ms of it are kept back as safety margin`)
   }
-  const ttlMs = checkInteger(option, value, SHORTEST_TTL_MS, MAX_DURATION_MS)
+  const ttlMs = checkInteger(option, value, MIN_TTL_MS, MAX_DURATION_MS)
   if (!isOfV2) warnIfShortLease(option, ttlMs)
   return ttlMs
 }
@@ -137,11 +140,11 @@ export function checkWaitMs(value: unknown): number {
 }
 
 export function checkMinReplicas(value: unknown): number {
-  return checkInteger('minReplicas', value, 0, MOST_REPLICAS)
+  return checkInteger('minReplicas', value, 0, MAX_REPLICAS)
 }
 
 function checkMaxHoldMs(value: unknown): number {
-  return value === Number.POSITIVE_INFINITY ? value : checkInteger('maxHoldMs', value, SHORTEST_TTL_MS, MAX_DURATION_MS, ', or Infinity')
+  return value === Number.POSITIVE_INFINITY ? value : checkInteger('maxHoldMs', value, MIN_TTL_MS, MAX_DURATION_MS, ', or Infinity')
 }
 
 function checkSignal(value: unknown): AbortSignal {
@@ -159,16 +162,16 @@ function checkSignal(value: unknown): AbortSignal {
 
 function checkMetadata(value: unknown): Readonly<Record<string, string>> {
   checkObject('metadata', value)
-  // Assignment would lose a key `__proto__`.
+  // Assignment would drop a `__proto__` key.
   const copy = Object.fromEntries(
-    Object.entries(value).map(([key, text]) => {
-      if (typeof text !== 'string') throw new LockOptionError(`metadata.${key}`, text, 'must be a string')
-      return [key, text]
+    Object.entries(value).map(([key, entry]) => {
+      if (typeof entry !== 'string') throw new LockOptionError(`metadata.${key}`, entry, 'must be a string')
+      return [key, entry]
     }),
   )
   const bytes = Buffer.byteLength(JSON.stringify(copy))
-  if (bytes > LARGEST_METADATA_BYTES) {
-    throw new LockOptionError('metadata', value, `must have at most ${LARGEST_METADATA_BYTES} bytes as JSON, this has ${bytes}`)
+  if (bytes > MAX_METADATA_BYTES) {
+    throw new LockOptionError('metadata', value, `must have at most ${MAX_METADATA_BYTES} bytes as JSON, this has ${bytes}`)
   }
   return Object.freeze(copy)
 }

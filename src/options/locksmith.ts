@@ -1,4 +1,4 @@
-/** Checks the options of a locksmith, and turns them into settings. No other code reads the options. */
+/** Validates the options of `createLocksmith()` and converts them to settings. No other code reads the raw options. */
 
 import { checkBoolean, checkInteger, checkObject, MAX_DURATION_MS, readOption, rejectUnknownOptions } from '../checks.js'
 import { LockOptionError, REDACTED } from '../errors.js'
@@ -9,36 +9,39 @@ import { ACQUIRE_DEFAULTS, checkMinReplicas, checkTtlMs, checkWaitMs, type Resol
 import { type RenewalWorkerSettings, resolveRenewInThread } from './renew-in-thread.js'
 import { warnIfShortWait } from './unit-warning.js'
 
-/** Options of `createLocksmith`. At most one of `url`, `nodes`, `sentinels`, `client` and `store` says where locks are kept. */
+/** Options of `createLocksmith()`. Select the store with at most one of `url`, `nodes`, `sentinels`, `client` and `store`. */
 export interface LocksmithOptions extends StoreOptions {
-  /** The default of {@link AcquireOptions.ttlMs}, in ms. Default 30,000. */
+  /** The default lease duration in milliseconds: how long a lock stays held once its holder stops renewing it. @default 30_000 */
   ttlMs?: number | undefined
-  /** The default of {@link AcquireOptions.waitMs}, in ms. Default Infinity. */
+  /** How long lock requests wait by default, in milliseconds. `0` makes a single attempt. @default Infinity */
   waitMs?: number | undefined
   /**
-   * The default of {@link AcquireOptions.minReplicas}: a grant that only the primary has is lost when that dies. Default 0. While the
-   * server waits for its replicas, up to a second or a sixth of the lease, it answers nothing else on the connection, which may be your
-   * `client`.
+   * How many replicas must acknowledge each acquisition and renewal by default. An unreplicated lock is lost if the primary fails. Waiting
+   * for replicas blocks the connection, which may be your `client`, for up to one second or a sixth of the lease.
+   * @default 0
    */
   minReplicas?: number | undefined
   /**
-   * How often this process may hand a lock off to its own claims, without asking the server, while claims of other processes wait. Default
-   * 16. 0: never, even if nobody else waits, so that the claims of all processes go in the order of their arrival.
+   * How many times in a row this process may hand a lock off to its own waiting requests, without contacting the store, while other
+   * processes wait. `0` disables local handoff entirely, so that the requests of all processes are granted in arrival order.
+   * @default 16
    */
   handOverLimit?: number | undefined
-  /** For how long this process may hand a lock off to its own claims while claims of other processes wait, in ms. Default 50. */
+  /** How long this process may keep handing a lock off to its own requests while other processes wait, in milliseconds. @default 50 */
   handOverMs?: number | undefined
   /**
-   * Whether to renew leases from a worker thread too, so that a blocked event loop loses no lock. Default false. Not with `client` and
-   * `store`, because the thread makes its own connections. Locks in a file don't need it.
+   * Whether to also renew leases from a worker thread, so that locks survive a blocked event loop. The thread opens its own connections,
+   * so this option cannot be combined with `client` or `store`. The SQLite store does not need it.
+   * @default false
    */
   renewInThread?: boolean | undefined
   /**
-   * Whether to find claims that wait for each other in a circle. Default true. Without it, functions under a lock need no async context and
-   * run faster, but a claim inside one that waits for the same lock gets no hint.
+   * Whether to detect deadlocks between nested lock requests and reject one of them with `LOCK_DEADLOCK`. With `false`, callbacks need no
+   * async context and run faster, but a request that waits for the lock of its own callback is not diagnosed either.
+   * @default true
    */
   detectDeadlocks?: boolean | undefined
-  /** A label for this program, which `query` shows with its host and process id. At most 256 characters. Default: none. */
+  /** A label for this application, which `query()` returns along with the host name and process ID. At most 256 characters. */
   name?: string | undefined
 }
 
@@ -47,31 +50,31 @@ export const LOCKSMITH_OPTION_NAMES = new Set<string>([
   ...['ttlMs', 'waitMs', 'minReplicas', 'name', 'handOverLimit', 'handOverMs', 'detectDeadlocks', 'renewInThread'],
 ])
 const NAMES = { client: 'client', known: LOCKSMITH_OPTION_NAMES } as const
-const OF_CLIENT = ['host', 'port', 'username', 'password', 'auth_pass', 'db', 'database', 'tls', 'ssl', 'socket']
-/** What to write instead of options of the v2 API and of Redis clients. */
-const ELSEWHERE = {
+const CLIENT_OPTIONS = ['host', 'port', 'username', 'password', 'auth_pass', 'db', 'database', 'tls', 'ssl', 'socket']
+/** Replacements for options of the v2 API and of Redis clients. */
+const REPLACEMENTS = {
   redisClient: 'client',
   timeout: 'ttlMs, in milliseconds',
   retries: 'waitMs, the total time to wait',
   retryTimeout: 'waitMs, the total time to wait',
-  ...Object.fromEntries(OF_CLIENT.map((option) => [option, `redis: { ${option} }`])),
+  ...Object.fromEntries(CLIENT_OPTIONS.map((option) => [option, `redis: { ${option} }`])),
 }
 /** Larger values gain little: see the measurements in docs/internals/decisions.md. */
-const HAND_OVER_LIMIT = 16
-const HAND_OVER_MS = 50
-const MOST_HAND_OVERS = 1_000_000
+const DEFAULT_HANDOFF_COUNT = 16
+const DEFAULT_HANDOFF_MS = 50
+const MAX_HANDOFF_COUNT = 1_000_000
 
-/** Options that say where locks are kept. */
-const PLACES = ['url', 'nodes', 'sentinels', 'client', 'store', 'redis'] as const
+/** The options that select a store. */
+const STORE_SELECTORS = ['url', 'nodes', 'sentinels', 'client', 'store', 'redis'] as const
 
 /** The options `handOverLimit` and `handOverMs`. */
 export interface HandoffLimits {
-  /** 0: never, even if nobody else waits. Each claim then has its own place in the server's queue. */
+  /** 0 disables handoff even without contention. Each claim then has its own slot in the store's queue. */
   readonly maxCount: number
   readonly maxDurationMs: number
 }
 
-/** The checked options of a locksmith. */
+/** The validated options of a locksmith. */
 export interface LocksmithSettings {
   readonly defaults: ResolvedAcquireOptions
   readonly label: string | undefined
@@ -82,23 +85,24 @@ export interface LocksmithSettings {
 }
 
 export function resolveLocksmithOptions(options: LocksmithOptions = {}): LocksmithSettings {
-  return readOption('options', options, () => resolveGiven(placed(options)))
+  return readOption('options', options, () => toSettings(normalize(options)))
 }
 
-/** The options, with a client or store that was passed in the wrong place moved to the right one. */
-function placed(given: LocksmithOptions): LocksmithOptions {
-  if (typeof given === 'string') throw new LockOptionError('options', REDACTED, 'must be an object: for an address, write { url: … }')
-  if (typeof given === 'number') throw new LockOptionError('options', given, `must be an object: for a port, write { nodes: [${given}] }`)
-  if (typeof given === 'function') throw new LockOptionError('options', given, 'must be an object: for a client, write { client: … }')
-  if (Array.isArray(given)) {
-    throw new LockOptionError('options', given, 'must be an object: for a client, write { client: … }, and for addresses { nodes: […] }')
+/** Returns the options with a misplaced client or store moved to the correct option. */
+function normalize(options: LocksmithOptions): LocksmithOptions {
+  if (typeof options === 'string') throw new LockOptionError('options', REDACTED, 'must be an object: for an address, write { url: … }')
+  if (typeof options === 'number')
+    throw new LockOptionError('options', options, `must be an object: for a port, write { nodes: [${options}] }`)
+  if (typeof options === 'function') throw new LockOptionError('options', options, 'must be an object: for a client, write { client: … }')
+  if (Array.isArray(options)) {
+    throw new LockOptionError('options', options, 'must be an object: for a client, write { client: … }, and for addresses { nodes: […] }')
   }
-  checkObject('options', given)
-  return relocateMisplacedOptions(toOptionsObject(given, NAMES, detectClient), NAMES, detectClient)
+  checkObject('options', options)
+  return relocateMisplacedOptions(toOptionsObject(options, NAMES, detectClient), NAMES, detectClient)
 }
 
-function resolveGiven(options: LocksmithOptions): LocksmithSettings {
-  rejectUnknownOptions(options, LOCKSMITH_OPTION_NAMES, 'createLocksmith()', ELSEWHERE)
+function toSettings(options: LocksmithOptions): LocksmithSettings {
+  rejectUnknownOptions(options, LOCKSMITH_OPTION_NAMES, 'createLocksmith()', REPLACEMENTS)
   const { ttlMs, waitMs, minReplicas, name, handOverLimit, handOverMs, detectDeadlocks = true } = options
   if (name !== undefined && (typeof name !== 'string' || name.length > 256)) {
     throw new LockOptionError('name', name, 'must be a string of at most 256 characters')
@@ -110,37 +114,34 @@ function resolveGiven(options: LocksmithOptions): LocksmithSettings {
     ...(minReplicas !== undefined && { minReplicas: checkMinReplicas(minReplicas) }),
   })
   warnIfShortWait('waitMs', defaults.waitMs)
-  const handOver = {
-    maxCount: handOverLimit === undefined ? HAND_OVER_LIMIT : checkInteger('handOverLimit', handOverLimit, 0, MOST_HAND_OVERS),
-    maxDurationMs: handOverMs === undefined ? HAND_OVER_MS : checkInteger('handOverMs', handOverMs, 1, MAX_DURATION_MS),
+  const handoffLimits = {
+    maxCount: handOverLimit === undefined ? DEFAULT_HANDOFF_COUNT : checkInteger('handOverLimit', handOverLimit, 0, MAX_HANDOFF_COUNT),
+    maxDurationMs: handOverMs === undefined ? DEFAULT_HANDOFF_MS : checkInteger('handOverMs', handOverMs, 1, MAX_DURATION_MS),
   }
-  const place = resolveStoreOptions(options)
-  const renewInThread = resolveRenewInThread(options.renewInThread, options, place)
-  warnOfUnusedAddress(options)
+  const storeConfig = resolveStoreOptions(options)
+  const renewInThread = resolveRenewInThread(options.renewInThread, options, storeConfig)
+  warnIfUrlVariableUnused(options)
   return {
     defaults,
     label: name,
-    handoffLimits: handOver,
-    storeConfig: place,
+    handoffLimits,
+    storeConfig,
     renewInThread,
     detectDeadlocks: checkBoolean('detectDeadlocks', detectDeadlocks),
   }
 }
 
-/**
- * Variables in which the command line finds the server. Programs ignore them, because released versions did: in a deploy, old and new would
- * use different servers.
- */
-const ADDRESSES = ['HALOCKSMITH_URL', 'REDIS_URL'] as const
-const DEFAULT_ADDRESS = /^((redis|valkey):\/\/)?(localhost|127\.0\.0\.1)(:6379)?(\/0?)?$/
-let warned = false
+/** Variables that the CLI reads. The library ignores them, as released versions did: otherwise a rolling deploy would use two stores. */
+const URL_VARIABLES = ['HALOCKSMITH_URL', 'REDIS_URL'] as const
+const DEFAULT_URL = /^((redis|valkey):\/\/)?(localhost|127\.0\.0\.1)(:6379)?(\/0?)?$/
+let hasWarned = false
 
-/** Warns programs that expect the variable to be used, or have misspelt it, as in `{ url: process.env.REDISURL }`. */
-function warnOfUnusedAddress(options: LocksmithOptions): void {
-  if (warned || PLACES.some((option) => options[option] !== undefined)) return
-  const variable = ADDRESSES.find((name) => process.env[name])
-  if (variable === undefined || DEFAULT_ADDRESS.test(process.env[variable] as string)) return
-  warned = true
-  const remedy = `To use it, write createLocksmith({ url: process.env.${variable} }); if not, url: 'localhost:6379'`
-  warn('NO_EFFECT', `${variable} is set, but no address was given: locks are kept on 127.0.0.1:6379. ${remedy}`)
+/** Warns an application that expects the variable to be read, or that misspelled it, as in `{ url: process.env.REDISURL }`. */
+function warnIfUrlVariableUnused(options: LocksmithOptions): void {
+  if (hasWarned || STORE_SELECTORS.some((option) => options[option] !== undefined)) return
+  const variable = URL_VARIABLES.find((name) => process.env[name])
+  if (variable === undefined || DEFAULT_URL.test(process.env[variable] as string)) return
+  hasWarned = true
+  const hint = `To use it, write createLocksmith({ url: process.env.${variable} }); if not, url: 'localhost:6379'`
+  warn('NO_EFFECT', `${variable} is set, but no address was given: locks are kept on 127.0.0.1:6379. ${hint}`)
 }

@@ -1,44 +1,44 @@
-/** Checks names of locks. */
+/** Validates lock names, and shortens those that are too long to store. */
 
 import { createHash } from 'node:crypto'
 import { checkWellFormed, readOption } from '../checks.js'
 import { LockOptionError } from '../errors.js'
 
-const LONGEST_NAME_BYTES = 512
+const MAX_NAME_BYTES = 512
 
-/** @throws LockOptionError it is no well-formed text of at most 512 bytes in UTF-8. Names of the v2 API may be longer */
-export function checkName(name: unknown, option = 'name', isOfV2 = false): string {
+/** @throws LockOptionError unless the name is a well-formed string of at most 512 UTF-8 bytes, or of any length with `allowLong` */
+export function checkName(name: unknown, option = 'name', allowLong = false): string {
   if (typeof name !== 'string') throw new LockOptionError(option, name, 'must be a string')
-  if (isLongName(name) && !isOfV2) {
+  if (isLongName(name) && !allowLong) {
     const bytes = Buffer.byteLength(name)
-    throw new LockOptionError(option, name, `must have at most ${LONGEST_NAME_BYTES} bytes in UTF-8, this one has ${bytes}`)
+    throw new LockOptionError(option, name, `must have at most ${MAX_NAME_BYTES} bytes in UTF-8, this one has ${bytes}`)
   }
   checkWellFormed(option, name)
   return name
 }
 
-/** Whether a text is longer than a name may be. */
-export function isLongName(text: string): boolean {
-  // UTF-8 needs at most three bytes for each UTF-16 unit, so the bytes of short names need not be counted.
-  return text.length * 3 > LONGEST_NAME_BYTES && Buffer.byteLength(text) > LONGEST_NAME_BYTES
+/** Whether a string exceeds the maximum length of a name. */
+export function isLongName(name: string): boolean {
+  // A UTF-16 code unit needs at most three UTF-8 bytes, so short names skip the count.
+  return name.length * 3 > MAX_NAME_BYTES && Buffer.byteLength(name) > MAX_NAME_BYTES
 }
 
 /**
- * The stored name of a Web Lock or of a key of the v2 API, both of which may have any length: a long one is replaced by its beginning, for
- * people who read it, and a digest. Processes of different versions must agree on it, so it can't be changed.
+ * Returns the stored name for a Web Lock or a v2 key, which may have any length. A long name becomes a readable prefix plus a digest.
+ * Processes of different versions must agree on this format, so it cannot change.
  */
 export function toStoredName(name: string): string {
   if (!isLongName(name)) return name
-  const beginning = name.slice(0, 80).replace(/[\uD800-\uDBFF]$/, '')
-  return `${beginning}…${createHash('sha256').update(name).digest('hex')}`
+  const prefix = name.slice(0, 80).replace(/[\uD800-\uDBFF]$/, '')
+  return `${prefix}…${createHash('sha256').update(name).digest('hex')}`
 }
 
-/** Checks one name, or an array of at least one. */
-export function checkNames(names: unknown, isOfV2 = false): string[] {
+/** Validates a single name or a non-empty array of names. */
+export function checkNames(names: unknown, allowLong = false): string[] {
   return readOption('names', names, () => {
-    if (!Array.isArray(names)) return [checkName(names, 'name', isOfV2)]
+    if (!Array.isArray(names)) return [checkName(names, 'name', allowLong)]
     if (names.length === 0) throw new LockOptionError('names', names, 'must name at least one lock')
     // `map` would skip holes in the array.
-    return Array.from(names, (name) => checkName(name, 'name', isOfV2))
+    return Array.from(names, (name) => checkName(name, 'name', allowLong))
   })
 }

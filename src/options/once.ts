@@ -1,29 +1,30 @@
-/** Checks the options of `once` and `tryOnce`. */
+/** Validates the options of `once()` and `tryOnce()`. */
 
 import { checkInteger, checkObject, MAX_DURATION_MS, readOption } from '../checks.js'
 import { LockOptionError } from '../errors.js'
 import { type AcquireOptions, type ResolvedAcquireOptions, resolveAcquireOptions } from './acquire.js'
 
-/** Options of `once` and `tryOnce`: those of an acquire, and how long a result counts. */
+/** Options of `once()` and `tryOnce()`: those of a lock request, plus how long the result is cached. */
 export interface OnceOptions extends AcquireOptions {
   /**
-   * For how many ms after the end of the function other calls get its result instead of running theirs. Default 0: only calls made while it
-   * ran get it. For a job that runs regularly, use `everyMs`.
+   * How long the result is cached after the callback finishes, in milliseconds. With `0`, only concurrent calls receive it. For a scheduled
+   * job, use `everyMs`.
+   * @default 0
    */
   keepMs?: number | undefined
   /**
-   * For a job that several processes start regularly: the interval between its runs, in ms. It succeeds once in each interval, however long
-   * it takes. A start may be up to a tenth of the interval early. Not with `keepMs`.
+   * The interval of a job that multiple processes schedule, in milliseconds. The job succeeds once per interval, however long it runs. A
+   * run may start up to a tenth of the interval early. Cannot be combined with `keepMs`.
    */
   everyMs?: number | undefined
 }
 
-/** How early the next run may start, as a part of the interval: clocks differ, timers fire early, and a day in spring has 23 hours. */
-const EARLY = 0.1
+/** The fraction of the interval by which a run may start early: clocks differ, timers fire early, and daylight saving shortens a day. */
+const EARLY_START_TOLERANCE = 0.1
 
 export interface ResolvedOnceOptions {
-  /** For how long a result counts. @param agoMs how long ago `once` was called */
-  getKeepMs(agoMs: number): number
+  /** Returns how long to cache the result. @param elapsedMs the time since `once()` was called */
+  getKeepMs(elapsedMs: number): number
   readonly acquireOptions: ResolvedAcquireOptions
 }
 
@@ -32,12 +33,12 @@ export function resolveOnceOptions(options: OnceOptions | undefined, base: Resol
   return readOption('options', options, () => {
     checkObject('options', options)
     const { keepMs, everyMs, ...rest } = options
-    const acquire = resolveAcquireOptions(rest, base)
-    const keptMs = checkInteger('keepMs', keepMs === undefined ? 0 : keepMs, 0, MAX_DURATION_MS)
-    if (everyMs === undefined) return { getKeepMs: () => keptMs, acquireOptions: acquire }
+    const acquireOptions = resolveAcquireOptions(rest, base)
+    const fixedKeepMs = checkInteger('keepMs', keepMs === undefined ? 0 : keepMs, 0, MAX_DURATION_MS)
+    if (everyMs === undefined) return { getKeepMs: () => fixedKeepMs, acquireOptions }
     if (keepMs !== undefined)
       throw new LockOptionError('keepMs', keepMs, 'must not be given together with everyMs, which says how long a result counts')
-    const countsMs = checkInteger('everyMs', everyMs, 1, MAX_DURATION_MS) * (1 - EARLY)
-    return { getKeepMs: (agoMs: number) => Math.max(0, Math.ceil(countsMs - agoMs)), acquireOptions: acquire }
+    const minIntervalMs = checkInteger('everyMs', everyMs, 1, MAX_DURATION_MS) * (1 - EARLY_START_TOLERANCE)
+    return { getKeepMs: (elapsedMs: number) => Math.max(0, Math.ceil(minIntervalMs - elapsedMs)), acquireOptions }
   })
 }

@@ -1,4 +1,4 @@
-/** The option `renewInThread`: checks that a thread can make its own connection, and collects the settings for it. */
+/** Validates the `renewInThread` option, and collects the settings with which the worker thread opens its own connection. */
 
 import { LockOptionError } from '../errors.js'
 import type { StoreConfig, StoreOptions } from '../store/factory.js'
@@ -6,76 +6,80 @@ import { isUrl } from '../store/misplaced-options.js'
 import type { RedisSettings } from '../store/redis/options/redis-options.js'
 import type { RedisTarget } from '../store/redis/options/targets.js'
 
-/** Where locks are kept, as data that can be sent to a thread. */
+/** The store's configuration in a form that can be cloned to a worker. */
 export type WorkerStoreConfig = RedisSettings | Pick<StoreOptions, 'url' | 'postgres' | 'prefix'>
 
 export interface RenewalWorkerSettings {
-  /** Added to the error of a lock that was lost while the event loop was blocked, if the option would have helped. Otherwise empty. */
+  /** Appended to the error of a lock lost during an event loop stall. Empty if `renewInThread` would not have helped. */
   readonly stallHint: string
-  /** Undefined: no thread is wanted or needed. */
+  /** Undefined if no worker is requested or needed. */
   readonly storeConfig: WorkerStoreConfig | undefined
 }
 
-const REMEDY = '; the option renewInThread: true keeps locks meanwhile'
-/** Functions among the options that a thread can do without. */
-const NOT_NEEDED = ['reconnectStrategy', 'onread']
-/** Real options are not nested deeper than this. An object may contain itself. */
-const DEEPEST = 8
+const STALL_HINT = '; the option renewInThread: true keeps locks meanwhile'
+/** Function-valued options that the worker can do without. */
+const DISPENSABLE_OPTIONS = ['reconnectStrategy', 'onread']
+/** Deeper than any real options. The limit guards against circular references. */
+const MAX_DEPTH = 8
 
-/** @throws LockOptionError a thread can't make this connection */
-export function resolveRenewInThread(wanted: unknown, options: StoreOptions, place: StoreConfig): RenewalWorkerSettings {
-  if (wanted !== undefined && typeof wanted !== 'boolean') {
-    throw new LockOptionError('renewInThread', wanted, 'must be true or false')
+/** @throws LockOptionError if a worker cannot open this connection */
+export function resolveRenewInThread(enabled: unknown, options: StoreOptions, config: StoreConfig): RenewalWorkerSettings {
+  if (enabled !== undefined && typeof enabled !== 'boolean') {
+    throw new LockOptionError('renewInThread', enabled, 'must be true or false')
   }
-  const made = (['client', 'store'] as const).find((option) => options[option] !== undefined)
-  if (wanted && made !== undefined) {
-    const reason = `can't be given together with ${made}: the thread makes a connection of its own, and needs url, nodes or sentinels`
-    throw new LockOptionError('renewInThread', wanted, reason)
+  const externalOption = (['client', 'store'] as const).find((option) => options[option] !== undefined)
+  if (enabled && externalOption !== undefined) {
+    const reason = `can't be given together with ${externalOption}: the thread makes a connection of its own, and needs url, nodes or sentinels`
+    throw new LockOptionError('renewInThread', enabled, reason)
   }
-  // A lock in a file lasts as long as its process, even if that is busy.
-  if (made !== undefined || 'dir' in place) return { stallHint: '', storeConfig: undefined }
-  return wanted ? { stallHint: '', storeConfig: sourceOf(options, place) } : { stallHint: REMEDY, storeConfig: undefined }
+  // A SQLite lock lasts as long as its process, even if the event loop is blocked.
+  if (externalOption !== undefined || 'dir' in config) return { stallHint: '', storeConfig: undefined }
+  return enabled ? { stallHint: '', storeConfig: toWorkerConfig(options, config) } : { stallHint: STALL_HINT, storeConfig: undefined }
 }
 
-function sourceOf({ url, postgres, prefix }: StoreOptions, place: StoreConfig): WorkerStoreConfig {
-  if (!('servers' in place) || place.servers === undefined) {
-    return { url: textOf(url), prefix, postgres: postgres && { ...postgres, listenUrl: textOf(postgres.listenUrl) } }
+function toWorkerConfig({ url, postgres, prefix }: StoreOptions, config: StoreConfig): WorkerStoreConfig {
+  if (!('servers' in config) || config.servers === undefined) {
+    return { url: toUrlString(url), prefix, postgres: postgres && { ...postgres, listenUrl: toUrlString(postgres.listenUrl) } }
   }
-  const { nodes, primary, option } = place.servers
-  // The main thread or another process promotes a replica, if that is needed.
-  return { ...place, promoteAfterMs: undefined, servers: { option, nodes: nodes.map(sendable), primary: sendable(primary) } }
+  const { nodes, primary, option } = config.servers
+  // Replica promotion is left to the main thread or another process.
+  return {
+    ...config,
+    promoteAfterMs: undefined,
+    servers: { option, nodes: nodes.map(toCloneableTarget), primary: toCloneableTarget(primary) },
+  }
 }
 
-function textOf(url: unknown): string | undefined {
+function toUrlString(url: unknown): string | undefined {
   return url === undefined ? undefined : `${isUrl(url) ? url.href : url}`
 }
 
-function sendable({ options, label: describe }: RedisTarget): RedisTarget {
-  const { socket, ...others } = options
-  if (others.credentialsProvider !== undefined) refuse('credentialsProvider')
-  // Other options that are no data are for client libraries, and have no effect on our own connections.
-  return { options: { ...dataOf(others), socket: dataOf(socket as object, refuse) }, label: describe }
+function toCloneableTarget({ options, label }: RedisTarget): RedisTarget {
+  const { socket, ...rest } = options
+  if (rest.credentialsProvider !== undefined) throwUncloneable('credentialsProvider')
+  // Other options that cannot be cloned are meant for client libraries and do not affect built-in connections.
+  return { options: { ...pickCloneable(rest), socket: pickCloneable(socket as object, throwUncloneable) }, label }
 }
 
-function dataOf(options: object, refuse: (name: string) => void = () => {}): object {
+function pickCloneable(options: object, onUncloneable: (name: string) => void = () => {}): object {
   const entries = Object.entries(options).filter(([name, value]) => {
-    if (isData(value, DEEPEST)) return true
-    if (!NOT_NEEDED.includes(name)) refuse(name)
+    if (isCloneable(value, MAX_DEPTH)) return true
+    if (!DISPENSABLE_OPTIONS.includes(name)) onUncloneable(name)
     return false
   })
   return Object.fromEntries(entries)
 }
 
-function refuse(name: string): never {
+function throwUncloneable(name: string): never {
   const reason = `can't be given together with ${name}: functions and objects with methods can't be sent to a thread`
   throw new LockOptionError('renewInThread', true, reason)
 }
 
-function isData(value: unknown, deepest: number): boolean {
+function isCloneable(value: unknown, depthLeft: number): boolean {
   if (typeof value !== 'object' || value === null) return typeof value !== 'function' && typeof value !== 'symbol'
   if (ArrayBuffer.isView(value)) return true
   const prototype = Object.getPrototypeOf(value)
-  // Not by comparing with Object.prototype, because tests have objects of another realm.
+  // No comparison with Object.prototype, because objects in tests may come from another realm.
   const isPlain = Array.isArray(value) || prototype === null || Object.getPrototypeOf(prototype) === null
-  return isPlain && deepest > 0 && Object.values(value).every((member) => isData(member, deepest - 1))
+  return isPlain && depthLeft > 0 && Object.values(value).every((member) => isCloneable(member, depthLeft - 1))
 }

@@ -1,22 +1,16 @@
-/**
- * Warns, once in a process, of numbers that look like seconds in place of milliseconds, or the other way round. They are accepted, because
- * there may be a reason for them.
- */
+/** Warns once per process about a duration that looks like seconds instead of milliseconds, or vice versa. The value is still accepted. */
 
 import { warn } from '../warnings.js'
 
-let warned = false
+let hasWarned = false
 
-function warnOnce(option: string, given: number, meaning: string, instead: string): void {
-  if (warned) return
-  warned = true
-  warn('UNIT', `${option}: ${given} is ${meaning}; if ${given} ${instead}`)
+function warnOnce(option: string, value: number, meaning: string, fix: string): void {
+  if (hasWarned) return
+  hasWarned = true
+  warn('UNIT', `${option}: ${value} is ${meaning}; if ${value} ${fix}`)
 }
 
-/**
- * With a lease below 100 ms, any short pause of the process or the network loses the lock. 120 is the default of halocksmith 2, in seconds;
- * other values from 100 ms on are usual in tests.
- */
+/** Any brief pause outlasts a lease below 100 ms. 120 is halocksmith 2's default in seconds; other values from 100 up are common in tests. */
 export function warnIfShortLease(option: string, ttlMs: number): void {
   if (ttlMs < 100 || ttlMs === 120) {
     warnOnce(option, ttlMs, `a lease of ${ttlMs} milliseconds`, `seconds are meant, write ${option}: ${ttlMs * 1000}`)
@@ -24,8 +18,8 @@ export function warnIfShortLease(option: string, ttlMs: number): void {
 }
 
 /**
- * For the locksmith's own option, which applies to all claims. Hardly any lock is released within 10 ms, and 0 means not to wait. A single
- * claim may have a reason for it, and the error at the end of its wait names the unit.
+ * Few locks are released within 10 ms, and 0 means not to wait. Applies only to the locksmith's default: a single claim may have a reason
+ * for a short wait, and its timeout error states the unit.
  */
 export function warnIfShortWait(option: string, waitMs: number): void {
   if (waitMs > 0 && waitMs <= 10) {
@@ -33,13 +27,10 @@ export function warnIfShortWait(option: string, waitMs: number): void {
   }
 }
 
-/**
- * For the v2 API, in seconds. A long lease is usually a whole number of hours or days. A multiple of 1,000 that is neither is probably
- * milliseconds.
- */
+/** For the v2 API. A long lease is usually whole hours or days, so any other multiple of 1,000 seconds was probably meant as milliseconds. */
 export function warnIfLongLease(option: string, seconds: number): void {
-  const usual = seconds > 86_400 ? 86_400 : 3_600
-  if (seconds >= 5_000 && seconds % 1_000 === 0 && seconds % usual !== 0) {
+  const unitSeconds = seconds > 86_400 ? 86_400 : 3_600
+  if (seconds >= 5_000 && seconds % 1_000 === 0 && seconds % unitSeconds !== 0) {
     const hours = (seconds / 3_600).toFixed(1)
     warnOnce(option, seconds, `a lease of ${hours} hours`, `milliseconds are meant, write ${option}: ${seconds / 1_000}`)
   }

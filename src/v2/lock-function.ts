@@ -1,4 +1,4 @@
-/** The v2 API: makes lock functions with callbacks. Leases are in seconds and are not renewed, and errors have the texts of halocksmith 2. */
+/** The callback API of halocksmith 2, on top of a locksmith. Leases are in seconds and not renewed, and errors keep their v2 messages. */
 
 import { readOption } from '../checks.js'
 import { LockLostError, LockOptionError, LockTimeoutError } from '../errors.js'
@@ -11,54 +11,46 @@ import { resolveV2Options, type V2OptionsInput, type V2Settings } from './option
 
 export type { HalocksmithOptions } from './options.js'
 
-/**
- * Gets an error, or `null` and the function that releases the lock. With an error there is no `release`, so look at `err` first. A callback may also
- * declare `release?`.
- */
+/** Receives an error, or `null` and the function that releases the lock. Check `err` first: on error, `release` is undefined. */
 export type LockCallback = (err: Error | null, release: Release) => void
 
 /**
- * Releases the lock. If that had expired, the callback gets an error and the promise rejects; you need not handle it. Calling it again does
- * nothing and has the same result.
+ * Releases the lock. If its lease has expired, the callback receives an error and the promise rejects; handling either is optional. Further
+ * calls do nothing and have the same result.
  */
 export type Release = ((
   callback?: (err?: Error | null) => void,
-  // Not a Promise by name, so that linters let callers ignore it: it is never rejected unhandled.
+  // Not typed as Promise, so that linters allow callers to ignore it. It never causes an unhandled rejection.
 ) => Pick<Promise<void>, keyof Promise<void>>) &
   AsyncDisposable & {
-    /** Larger than at every earlier grant of the key. A storage that remembers the largest can refuse late writes of earlier holders. */
+    /** Increases with every acquisition of the key. A storage system that tracks the highest token can reject writes from stale holders. */
     fencingToken: number
-    /** Aborts with a LockLostError if the lock is lost before it was released. */
+    /** Aborts with a {@link LockLostError} if the lock is lost before it is released. */
     signal: AbortSignal
   }
 
-/** Locks a key. It waits up to `retries × retryTimeout` milliseconds. */
+/** Acquires the lock on a key, waiting up to `retries × retryTimeout` milliseconds. */
 export interface LockFunction {
-  /** Locks the key `''`, for a program that has only one lock. */
+  /** Acquires the lock on the key `''`, for an application that needs only one lock. */
   (callback: LockCallback): void
-  /** Locks `key`, of any length. The callback gets all errors but those of wrong arguments. */
+  /** Acquires the lock on `key`, which may have any length. All errors except an invalid callback are passed to `callback`. */
   (key: string, callback: LockCallback): void
   /**
-   * Without a callback it returns a promise. Default key: `''`.
+   * Acquires the lock on `key` (by default `''`) and resolves to the function that releases it.
    *
-   * @throws LockTimeoutError the lock was busy for all of the wait
-   * @throws LockUnavailableError the server refused, or could not be reached
-   * @throws LockConflictError the lock's key has data of another program
-   * @throws LockClosedError the lock function was closed
+   * @throws LockTimeoutError if the lock was not acquired within `retries × retryTimeout` milliseconds
+   * @throws LockUnavailableError if the store is unreachable or rejects the request
+   * @throws LockConflictError if the key contains another application's data
+   * @throws LockClosedError if the lock function is closed
    */
   (key?: string): Promise<Release>
-  /** The locksmith of the same connection, with all of the newer API. */
+  /** The underlying {@link Locksmith}, which offers the current API on the same connection. */
   locksmith: Locksmith
-  /** Closes the locksmith: waiting claims reject, holders get time to release, and the connection is closed unless it is the caller's. */
+  /** Rejects pending requests, gives holders time to release, and closes the connection unless it is your own client. */
   close(options?: CloseOptions): Promise<void>
 }
 
-/**
- * Makes a lock function from everything that halocksmith 2 accepted: options, `'host:port'`, a port, an array of nodes, an object with the
- * keys `0`, `1`, …, or `{ host, port }`.
- *
- * @throws LockOptionError an option is wrong
- */
+/** Accepts the same input as halocksmith 2: options, `'host:port'`, a port, an array or array-like object of nodes, or `{ host, port }`. */
 export function createLockFunction(options?: V2OptionsInput): LockFunction {
   const settings = readOption('options', options, () => resolveV2Options(options))
   const lock = ((first?: string | LockCallback, second?: LockCallback): unknown => {
@@ -66,7 +58,7 @@ export function createLockFunction(options?: V2OptionsInput): LockFunction {
     if (callback === undefined) return acquire(settings, key)
     if (typeof callback !== 'function') throw new LockOptionError('callback', callback, 'must be a function')
     acquire(settings, key).then(
-      // Not within the promise, so that an error in the callback is an uncaught exception, as with any callback.
+      // Called outside the promise chain, so that an error thrown by the callback is an uncaught exception, as with any callback.
       (release) => setImmediate(callback, null, release),
       (error) => setImmediate(callback as (err: Error) => void, error),
     )
@@ -77,42 +69,42 @@ export function createLockFunction(options?: V2OptionsInput): LockFunction {
   return lock
 }
 
-async function acquire({ locksmith, ttlMs, waitMs, usesSetnxProtocol: isShared }: V2Settings, given: unknown): Promise<Release> {
-  // halocksmith 2 accepted other keys than texts too, such as numbers.
+async function acquire({ locksmith, ttlMs, waitMs, usesSetnxProtocol }: V2Settings, input: unknown): Promise<Release> {
+  // halocksmith 2 also accepted keys that are not strings, such as numbers.
   const key = checkName(
-    readOption('key', given, () => String(given ?? '')),
+    readOption('key', input, () => String(input ?? '')),
     'key',
     true,
   )
-  const names = getLockNames(key, isShared)
+  const names = getLockNames(key, usesSetnxProtocol)
   try {
     const lock = await locksmith.acquire(names, { ttlMs, waitMs, autoExtend: false })
-    if (lock.name !== key) await standFor(key, lock, ttlMs)
-    return makeRelease(lock, key)
+    if (lock.name !== key) await adaptToLongKey(key, lock, ttlMs)
+    return createRelease(lock, key)
   } catch (error) {
     if (!(error instanceof LockTimeoutError)) throw setErrorKey(error, key)
-    // The text of halocksmith 2, with its spelling, because programs may look for it.
+    // The message of halocksmith 2, including its misspelling, because applications may match it.
     throw new LockTimeoutError(`maximum retries hit while aquiring lock for: ${key}`, { key, cause: error, holders: error.holders })
   }
 }
 
-/** For a lock whose name is not the key: makes its errors name the key, and its lease last `ttlMs` from now. */
-async function standFor(key: string, lock: HeldLock, ttlMs: number): Promise<void> {
+/** For a lock whose stored name differs from the key: makes its errors report the key, and its lease last `ttlMs` from now. */
+async function adaptToLongKey(key: string, lock: HeldLock, ttlMs: number): Promise<void> {
   const { signal } = lock
   signal.addEventListener('abort', () => setErrorKey(signal.reason, key), { once: true })
   if (lock.names.length === 1) return
-  // While the claim waited for the second name, some of the first one's lease has passed.
+  // Part of the first name's lease elapsed while the claim waited for the second name.
   await lock.extend(ttlMs).catch(async (error) => {
     await lock.release().catch(() => undefined)
     throw error
   })
 }
 
-function makeRelease(lock: HeldLock, key: string): Release {
+function createRelease(lock: HeldLock, key: string): Release {
   let released: Promise<void> | undefined
   const release = (callback?: (err?: Error | null) => void): Promise<void> => {
     released ??= releaseOnce(lock, key)
-    // Old programs often ignore both the callback and the promise. An unhandled rejection would end their process.
+    // Old applications often ignore both the callback and the promise, and an unhandled rejection would crash them.
     released.catch(() => undefined)
     if (typeof callback === 'function') {
       released.then(
@@ -131,9 +123,9 @@ function makeRelease(lock: HeldLock, key: string): Release {
 }
 
 async function releaseOnce(lock: HeldLock, key: string): Promise<void> {
-  const outcome = await lock.release().catch((error) => {
+  const result = await lock.release().catch((error) => {
     throw setErrorKey(error, key)
   })
-  if (outcome.reason !== 'lost') return
+  if (result.reason !== 'lost') return
   throw new LockLostError(`you released your lock after expiration on key: ${key}`, { key, cause: lock.signal.reason })
 }

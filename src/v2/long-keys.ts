@@ -1,18 +1,14 @@
-/** Keys of the v2 API may be longer than names. The locksmith then gets a name with a digest, and errors still have the key. */
+/** A v2 key may be longer than a lock name. The locksmith then uses a name with a digest, while errors still report the key. */
 
 import { isLockError } from '../errors.js'
 import { isLongName, toStoredName } from '../options/names.js'
 
-/**
- * The names to acquire for a key.
- *
- * @param isShared processes of halocksmith 2 lock the same key. They know only the whole key; the digest is for newer ones that no longer share
- */
-export function getLockNames(key: string, isShared: boolean): string[] {
-  return isShared && isLongName(key) ? [toStoredName(key), key] : [toStoredName(key)]
+/** With `setnx`, a long key locks two names: halocksmith 2 knows only the full key, and processes without `setnx` know only the digest. */
+export function getLockNames(key: string, usesSetnxProtocol: boolean): string[] {
+  return usesSetnxProtocol && isLongName(key) ? [toStoredName(key), key] : [toStoredName(key)]
 }
 
-/** Makes an error about the name say the key. */
+/** Replaces the stored name in `error.key` with the user's key. */
 export function setErrorKey(error: unknown, key: string): unknown {
   return isLockError(error) && error.key !== undefined && error.key !== key ? Object.assign(error, { key }) : error
 }

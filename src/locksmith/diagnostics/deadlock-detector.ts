@@ -1,7 +1,6 @@
 /**
- * Ends the wait of claims that would wait for each other for ever. It begins when a claim has waited for a while inside a section that
- * holds another lock. Then the claim tells the server which locks its section holds, and looks for a circle whenever the server is asked
- * again.
+ * Detects deadlocks and rejects one claim to resolve them. A claim that has waited for a while inside a section publishes the locks that
+ * its enclosing sections hold, and then searches the wait-for graph for a cycle each time it polls the store.
  */
 
 import type { AcquireCoordinator } from '../../acquire/acquire-coordinator.js'
@@ -15,115 +14,111 @@ import { wallMs } from '../../util/time/native-timers.js'
 import { getEnclosingLocks } from '../section/lock-context.js'
 import { type DeadlockCycle, findDeadlockCycle } from './wait-for-graph.js'
 
-/** Claims that wait behind others of their process are checked after this time. */
-const BEHIND_MS = 1_000
-/** How many of them are checked at most. */
-const MOST_BEHIND = 1_000
+/** Claims queued behind other local claims are checked after this time. */
+const QUEUED_CHECK_DELAY_MS = 1_000
+/** The maximum number of such claims to check. */
+const MAX_QUEUED_CHECKS = 1_000
+/** A cycle is read lock by lock, not atomically. One that persists for this long is real, because every claim has polled the store since. */
+const CONFIRM_MS = 2_500
 /**
- * A circle is read lock by lock, and may change meanwhile. One that is still there after this time was complete in between, because each
- * claim has asked the server again since.
+ * The newest claim is the victim. It may miss the cycle, because it runs an older version or only waits for claims in the cycle, so each
+ * older claim gives up this much later. Claims search about every two seconds, so both finding and confirming may lag by two seconds.
  */
-const CERTAIN_MS = 2_500
-/**
- * The claim that came last is ended. It may not find the circle, because it is of an older version, or only waits for others that are in
- * the circle. So the next claim is ended this much later, and so on. Each claim looks about every two seconds, and so may find the circle two seconds
- * after another has, and be sure of it two seconds late.
- */
-const NEXT_MS = 5_000
-/** Claims with a `waitMs` give up by themselves: they count as if they had come this much earlier. */
-const BEFORE_ALL_MS = 1e13
+const NEXT_VICTIM_DELAY_MS = 5_000
+/** Backdates waiters that have a timeout, so that victim selection (newest first) skips them. */
+const BACKDATE_MS = 1e13
 
 interface DetectionState {
-  /** When the wait began, in ms since 1970. */
+  /** When the wait began, as a Unix timestamp in milliseconds. */
   readonly sinceMs: number
   isSearching: boolean
-  /** The circle that was found last, and when it was found first. */
+  /** The most recently found cycle, and when it was first seen. */
   cycleSignature: string | undefined
   firstSeenAtMs: number
 }
 
 export class DeadlockDetector {
-  private readonly suspicions = new WeakMap<PendingClaim, DetectionState>()
-  /** For claims that give up by themselves: the reason for their errors. */
-  private readonly reasons = new WeakMap<PendingClaim['claim'], string>()
+  private readonly states = new WeakMap<PendingClaim, DetectionState>()
+  /** For claims with a timeout: the description of the cycle to include in their timeout error. */
+  private readonly timeoutReasons = new WeakMap<PendingClaim['claim'], string>()
 
   constructor(
     private readonly query: (filter: StoreFilter) => Promise<StoreSnapshot>,
     private readonly clock: Pick<Clock, 'now'>,
-    private readonly room: () => Pick<AcquireCoordinator, 'sendRequest' | 'rejectClaim'>,
-    private readonly processOf: (holder: LockInfo) => string,
+    private readonly getCoordinator: () => Pick<AcquireCoordinator, 'sendRequest' | 'rejectClaim'>,
+    private readonly describeProcess: (holder: LockInfo) => string,
   ) {}
 
-  /** Called from time to time for a claim that has waited for a while. */
+  /** Called periodically for a claim that has waited for a while. */
   onSlowWait(pending: PendingClaim): void {
     this.check(pending)
-    const { waiters: line } = pending.queue ?? {}
-    if (line === undefined || line.first !== pending) return
+    const { waiters } = pending.queue ?? {}
+    if (waiters === undefined || waiters.first !== pending) return
     let count = 0
-    for (const behind of line) {
-      if (++count > MOST_BEHIND) return
-      if (behind.slot === undefined && this.clock.now() - behind.startedAtMs > BEHIND_MS) this.check(behind)
+    for (const waiter of waiters) {
+      if (++count > MAX_QUEUED_CHECKS) return
+      if (waiter.slot === undefined && this.clock.now() - waiter.startedAtMs > QUEUED_CHECK_DELAY_MS) this.check(waiter)
     }
   }
 
-  /** For the error of a claim that has given up: says that it was in a circle. Undefined: it was not. */
+  /** Describes the deadlock that a timed-out claim was part of, if any. */
   getTimeoutReason(claim: PendingClaim['claim']): string | undefined {
-    return this.reasons.get(claim)
+    return this.timeoutReasons.get(claim)
   }
 
   private check(pending: PendingClaim): void {
-    const holds = getEnclosingLocks(pending.context).map(({ name, id }) => ({ name, id: toPublicId(id) }))
+    const heldLocks = getEnclosingLocks(pending.context).map(({ name, id }) => ({ name, id: toPublicId(id) }))
     const { info } = pending.claim
-    const suspicion = holds.length === 0 ? undefined : this.suspicionOf(pending)
-    const shown = suspicion === undefined ? info : appendNestedWait(info, { sinceMs: suspicion.sinceMs, heldLocks: holds })
-    if (shown !== pending.currentInfo) {
-      pending.currentInfo = shown
-      this.room().sendRequest(pending)
-    } else if (suspicion !== undefined && !suspicion.isSearching) {
-      suspicion.isSearching = true
-      // If the server does not answer, the next call looks again.
-      this.search(pending, suspicion)
+    const state = heldLocks.length === 0 ? undefined : this.getState(pending)
+    const nextInfo = state === undefined ? info : appendNestedWait(info, { sinceMs: state.sinceMs, heldLocks })
+    if (nextInfo !== pending.currentInfo) {
+      pending.currentInfo = nextInfo
+      this.getCoordinator().sendRequest(pending)
+    } else if (state !== undefined && !state.isSearching) {
+      state.isSearching = true
+      // If the store does not respond, the next call searches again.
+      this.search(pending, state)
         .catch(() => undefined)
         .finally(() => {
-          suspicion.isSearching = false
+          state.isSearching = false
         })
     }
   }
 
-  private suspicionOf(pending: PendingClaim): DetectionState {
-    let suspicion = this.suspicions.get(pending)
-    if (suspicion === undefined) {
-      const beforeMs = pending.waitOptions.waitMs < Number.POSITIVE_INFINITY ? BEFORE_ALL_MS : 0
-      const sinceMs = Math.round(wallMs() - (this.clock.now() - pending.startedAtMs)) - beforeMs
-      suspicion = { sinceMs, isSearching: false, cycleSignature: undefined, firstSeenAtMs: 0 }
-      this.suspicions.set(pending, suspicion)
+  private getState(pending: PendingClaim): DetectionState {
+    let state = this.states.get(pending)
+    if (state === undefined) {
+      const backdateMs = pending.waitOptions.waitMs < Number.POSITIVE_INFINITY ? BACKDATE_MS : 0
+      const sinceMs = Math.round(wallMs() - (this.clock.now() - pending.startedAtMs)) - backdateMs
+      state = { sinceMs, isSearching: false, cycleSignature: undefined, firstSeenAtMs: 0 }
+      this.states.set(pending, state)
     }
-    return suspicion
+    return state
   }
 
-  private async search(pending: PendingClaim, suspicion: DetectionState): Promise<void> {
-    const { claim, slot: seat } = pending
-    if (seat === undefined) return
+  private async search(pending: PendingClaim, state: DetectionState): Promise<void> {
+    const { claim, slot } = pending
+    if (slot === undefined) return
     const startMs = this.clock.now()
-    const circle = await findDeadlockCycle(claim.name, seat.id, this.query)
+    const cycle = await findDeadlockCycle(claim.name, slot.id, this.query)
     if (pending.waitOptions.waitMs < Number.POSITIVE_INFINITY) {
-      if (circle === undefined) this.reasons.delete(claim)
-      else this.reasons.set(claim, `: ${this.wordsFor(circle)}`)
-    } else if (circle?.signature !== suspicion.cycleSignature) {
-      suspicion.cycleSignature = circle?.signature
-      suspicion.firstSeenAtMs = this.clock.now()
-    } else if (circle !== undefined && startMs - suspicion.firstSeenAtMs >= CERTAIN_MS + NEXT_MS * circle.newerWaiters) {
-      this.room().rejectClaim(pending, this.errorOf(claim.name, circle))
+      if (cycle === undefined) this.timeoutReasons.delete(claim)
+      else this.timeoutReasons.set(claim, `: ${this.describeCycle(cycle)}`)
+    } else if (cycle?.signature !== state.cycleSignature) {
+      state.cycleSignature = cycle?.signature
+      state.firstSeenAtMs = this.clock.now()
+    } else if (cycle !== undefined && startMs - state.firstSeenAtMs >= CONFIRM_MS + NEXT_VICTIM_DELAY_MS * cycle.newerWaiters) {
+      this.getCoordinator().rejectClaim(pending, this.createError(claim.name, cycle))
     }
   }
 
-  private errorOf(name: string, circle: DeadlockCycle): LockDeadlockError {
-    const message = `the lock ${JSON.stringify(name)} can't be had: ${this.wordsFor(circle)}`
-    return new LockDeadlockError(message, { key: name, cycle: circle.locks })
+  private createError(name: string, cycle: DeadlockCycle): LockDeadlockError {
+    const message = `the lock ${JSON.stringify(name)} can't be had: ${this.describeCycle(cycle)}`
+    return new LockDeadlockError(message, { key: name, cycle: cycle.locks })
   }
 
-  private wordsFor({ locks }: DeadlockCycle): string {
-    const held = locks.map((holder) => `${JSON.stringify(holder.name)} is held by ${this.processOf(holder)}`)
+  private describeCycle({ locks }: DeadlockCycle): string {
+    const held = locks.map((holder) => `${JSON.stringify(holder.name)} is held by ${this.describeProcess(holder)}`)
     return `${held.join(', which waits: ')}, which waits for this one. Claim them in one call, or everywhere in the same order`
   }
 }

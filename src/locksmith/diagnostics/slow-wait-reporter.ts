@@ -1,4 +1,4 @@
-/** Warns of claims that wait for long, and says who has the lock. */
+/** Warns about claims that have waited for a long time, and names the lock's holders. */
 
 import type { PendingClaim } from '../../acquire/wait-queue.js'
 import type { Lease } from '../../lease/lease.js'
@@ -9,90 +9,90 @@ import { warn } from '../../warnings.js'
 import { getEnclosingLocks } from '../section/lock-context.js'
 import { type HolderLookup, SELF_DEADLOCK_HINT } from './holder-lookup.js'
 
-/** A claim that has waited for so long may wait for ever. */
-const LONG_MS = 5_000
-/** Claims with a `waitMs` up to this get no warning: their error will say the same. */
-const SHORT_WAIT_MS = 60_000
-/** How many names are warned of: programs that wait by design, each time for another name, would fill the log. */
-const MOST_NAMES = 5
-/** In a process that holds more locks than this, nobody could say which of them belong together. */
-const MOST_HELD = 5
+/** A claim that has waited this long may be stuck. */
+const SLOW_WAIT_MS = 5_000
+/** Claims with a `waitMs` up to this value get no warning, because their timeout error has the same information. */
+const MAX_SILENT_WAIT_MS = 60_000
+/** Limits the names that are reported. An application that waits by design, on ever-changing names, would otherwise flood the log. */
+const MAX_REPORTED_NAMES = 5
+/** If a process holds more locks than this, there is no telling which of them are related. */
+const MAX_HELD_LOCKS = 5
 
 export class SlowWaitReporter {
-  private toldNested = false
-  private readonly told = new Set<string>()
+  private hasReportedSelfDeadlock = false
+  private readonly reportedNames = new Set<string>()
 
   constructor(
-    private readonly busyLocks: Pick<HolderLookup, 'getHolders' | 'describeHolders'>,
+    private readonly holderLookup: Pick<HolderLookup, 'getHolders' | 'describeHolders'>,
     private readonly clock: Pick<Clock, 'now'>,
     private readonly query: (filter: StoreFilter) => Promise<StoreSnapshot>,
     /** The locks that this locksmith holds. */
-    private readonly leases: () => Iterable<Lease>,
+    private readonly getLeases: () => Iterable<Lease>,
   ) {}
 
-  /** Called from time to time for a claim that has waited for a while. */
+  /** Called periodically for a claim that has waited for a while. */
   onSlowWait(pending: PendingClaim): void {
     const { claim, startedAtMs, context } = pending
-    if (this.clock.now() - startedAtMs <= LONG_MS) return
-    const around = getEnclosingLocks(context).filter(({ name }) => name === claim.name)
-    if (around.length > 0 && !this.toldNested) {
-      this.toldNested = true
-      void this.tellNested(pending, new Set(around.map(({ id }) => id)))
-    } else if (around.length === 0 && this.isNews(pending)) {
-      this.told.add(claim.name)
-      void this.tellHolders(pending)
+    if (this.clock.now() - startedAtMs <= SLOW_WAIT_MS) return
+    const enclosing = getEnclosingLocks(context).filter(({ name }) => name === claim.name)
+    if (enclosing.length > 0 && !this.hasReportedSelfDeadlock) {
+      this.hasReportedSelfDeadlock = true
+      void this.reportSelfDeadlock(pending, new Set(enclosing.map(({ id }) => id)))
+    } else if (enclosing.length === 0 && this.shouldReport(pending)) {
+      this.reportedNames.add(claim.name)
+      void this.reportHolders(pending)
     }
   }
 
-  private isNews({ claim, waitOptions: patience }: PendingClaim): boolean {
-    if (patience.isLongWaitExpected === true || patience.waitMs <= SHORT_WAIT_MS) return false
-    return this.told.size < MOST_NAMES && !this.told.has(claim.name)
+  private shouldReport({ claim, waitOptions }: PendingClaim): boolean {
+    if (waitOptions.isLongWaitExpected === true || waitOptions.waitMs <= MAX_SILENT_WAIT_MS) return false
+    return this.reportedNames.size < MAX_REPORTED_NAMES && !this.reportedNames.has(claim.name)
   }
 
-  /** Warns of a claim that waits for a lock of its own section. Only of the first, because others are most likely from the same code. */
-  private async tellNested(pending: PendingClaim, around: ReadonlySet<string>): Promise<void> {
+  /** Warns about a claim that waits for its own section's lock. Only the first is reported: others probably come from the same code. */
+  private async reportSelfDeadlock(pending: PendingClaim, enclosing: ReadonlySet<string>): Promise<void> {
     const { name } = pending.claim
-    const held = await this.busyLocks.getHolders(name)
-    // The claim may share the lock with the section, and wait for other holders.
-    if (pending.settled || !held.some(({ id }) => around.has(id))) {
-      this.toldNested = false
+    const held = await this.holderLookup.getHolders(name)
+    // The claim may be compatible with the section's lock and be waiting for other holders.
+    if (pending.settled || !held.some(({ id }) => enclosing.has(id))) {
+      this.hasReportedSelfDeadlock = false
       return
     }
-    const waited = `which has waited for it for ${this.secondsOf(pending)} s`
+    const waited = `which has waited for it for ${this.getWaitedSeconds(pending)} s`
     warn('NESTED', `the lock ${JSON.stringify(name)} is held by this very process, ${waited}. ${SELF_DEADLOCK_HINT}`, name)
   }
 
-  private async tellHolders(pending: PendingClaim): Promise<void> {
+  private async reportHolders(pending: PendingClaim): Promise<void> {
     const { name } = pending.claim
-    const held = await this.busyLocks.getHolders(name)
-    const who = this.busyLocks.describeHolders(held, true)
-    const crossing = who === undefined ? '' : await this.crossing(name, held).catch(() => '')
-    if (pending.settled) return void this.told.delete(name)
-    // The server did not answer, or the lock has just been released: the next call may find out.
-    if (who === undefined) return void this.told.delete(name)
-    const waited = `a claim has waited for the lock ${JSON.stringify(name)} for ${this.secondsOf(pending)} s`
-    warn('WAITING', `${waited}. It is held by ${who}${crossing}`, name)
+    const held = await this.holderLookup.getHolders(name)
+    const description = this.holderLookup.describeHolders(held, true)
+    const hint = description === undefined ? '' : await this.getDeadlockHint(name, held).catch(() => '')
+    if (pending.settled) return void this.reportedNames.delete(name)
+    // The store did not respond, or the lock was just released. The next call tries again.
+    if (description === undefined) return void this.reportedNames.delete(name)
+    const waited = `a claim has waited for the lock ${JSON.stringify(name)} for ${this.getWaitedSeconds(pending)} s`
+    warn('WAITING', `${waited}. It is held by ${description}${hint}`, name)
   }
 
   /**
-   * Says whether the holder waits for a lock that is held here. With locks of `acquire` nobody can know which claim belongs to which lock,
-   * so such circles are not ended. But the author of the program can see it from this text.
+   * Adds a hint if the holder waits for a lock that this locksmith holds. Locks from `acquire()` cannot be linked to later claims, so such
+   * deadlocks are not resolved automatically, but the hint lets the developer recognize them.
    */
-  private async crossing(name: string, held: readonly HolderRecord[]): Promise<string> {
+  private async getDeadlockHint(name: string, held: readonly HolderRecord[]): Promise<string> {
     const names = new Set<string>()
-    for (const { terms } of this.leases()) if (names.add(terms.name).size > MOST_HELD) return ''
+    for (const { terms } of this.getLeases()) if (names.add(terms.name).size > MAX_HELD_LOCKS) return ''
     names.delete(name)
     const holders = new Set(held.map(({ id }) => getSessionId(id)))
-    for (const ours of names) {
-      const { pending } = await this.query({ name: ours })
+    for (const heldName of names) {
+      const { pending } = await this.query({ name: heldName })
       if (!pending.some(({ id }) => holders.has(getSessionId(id)))) continue
-      const both = `${JSON.stringify(name)} and ${JSON.stringify(ours)}`
-      return `. It waits for ${JSON.stringify(ours)} itself, which is held here. If one is claimed while the other is held, claim ${both} in one call`
+      const both = `${JSON.stringify(name)} and ${JSON.stringify(heldName)}`
+      return `. It waits for ${JSON.stringify(heldName)} itself, which is held here. If one is claimed while the other is held, claim ${both} in one call`
     }
     return ''
   }
 
-  private secondsOf({ startedAtMs }: PendingClaim): number {
+  private getWaitedSeconds({ startedAtMs }: PendingClaim): number {
     return Math.round((this.clock.now() - startedAtMs) / 1_000)
   }
 }

@@ -1,79 +1,73 @@
 /**
- * Looks for claims that wait for each other in a circle. A claim that waits inside a section tells the server which locks the section
- * holds. So one can find all claims that may depend on a claim: those that wait for these locks, then those that wait for the locks around
- * them, and so on. Claims that somebody else can let in are removed, then those that depend on them. The claims that are left wait for
- * ever.
+ * Searches the wait-for graph for a deadlock cycle. A claim that waits inside a section publishes the locks that the section holds. The
+ * search collects the claims that wait for those locks, then the claims that wait for their enclosing locks, and so on. It then repeatedly
+ * removes every claim that can still be granted. The remaining claims are deadlocked.
  */
 
 import { type LockInfo, type NestedWait, parseNestedWait, toHolderInfo } from '../../locks/lock-info.js'
 import type { HolderRecord, StoreFilter, StoreSnapshot, WaiterRecord } from '../../store/store.js'
 import { toPublicId } from '../../util/claim-id.js'
 
-/** No more locks than this are looked at. Most circles have two. */
-const MOST_NAMES = 30
+/** The maximum number of locks to inspect. Most cycles have two. */
+const MAX_NAMES = 30
 
 export interface DeadlockCycle {
-  /** The locks in it, with their holders. Each holder waits for the next lock, and the claim that looked is inside a section with the last one. */
+  /** The locks in the cycle, with their holders. Each holder waits for the next lock, and the searching claim's section holds the last. */
   readonly locks: readonly LockInfo[]
-  /** How many claims in it have waited for a shorter time than the one that looked. */
+  /** How many claims in the cycle started waiting after the searching claim. */
   readonly newerWaiters: number
-  /** Changes when other claims wait, or for other holders. */
+  /** Changes whenever the waiters or holders in the cycle change. */
   readonly signature: string
 }
 
-/** A claim that waits, with what it tells about that, and the holders of the lock. */
+/** A waiting claim, its published wait information, and the holders of the lock that it waits for. */
 interface WaiterNode {
   readonly record: WaiterRecord
   readonly wait: NestedWait
   readonly holders: readonly HolderRecord[]
 }
 
-/** Claims that wait, and the locks that the sections around them hold. */
+/** Waiting claims, linked by the locks that their enclosing sections hold. */
 class WaitForGraph {
   readonly nodes = new Set<WaiterNode>()
-  /** For the id of each of these locks, the claim inside. */
-  private readonly around = new Map<string, WaiterNode>()
+  /** Maps the ID of each enclosing lock to the claim that waits inside its section. */
+  private readonly waiterByLockId = new Map<string, WaiterNode>()
 
-  add(waiting: WaiterNode): void {
-    this.nodes.add(waiting)
-    for (const { id } of waiting.wait.heldLocks) this.around.set(id, waiting)
+  add(node: WaiterNode): void {
+    this.nodes.add(node)
+    for (const { id } of node.wait.heldLocks) this.waiterByLockId.set(id, node)
   }
 
-  /** Removes all claims that can go on if others do. */
+  /** Removes every claim that can eventually be granted. */
   removeUnblocked(): void {
-    for (let free = this.free(); free !== undefined; free = this.free()) {
-      this.nodes.delete(free)
-      for (const { id } of free.wait.heldLocks) this.around.delete(id)
+    for (let node = this.findUnblocked(); node !== undefined; node = this.findUnblocked()) {
+      this.nodes.delete(node)
+      for (const { id } of node.wait.heldLocks) this.waiterByLockId.delete(id)
     }
   }
 
-  private free(): WaiterNode | undefined {
-    return [...this.nodes].find((waiting) => this.getBlockers(waiting) === undefined)
+  private findUnblocked(): WaiterNode | undefined {
+    return [...this.nodes].find((node) => this.getBlockers(node) === undefined)
   }
 
   /**
-   * The holders that keep the claim from going on, and wait themselves: one that excludes it, or all that leave it no room in a semaphore.
-   * Undefined: other holders may let it in.
+   * Returns the holders that block a claim and are waiting themselves: one that excludes it, or all that together exhaust a semaphore.
+   * Returns undefined if the claim can be granted once other holders release.
    */
-  getBlockers({ record, holders: held }: WaiterNode): readonly HolderRecord[] | undefined {
-    const ours = held.filter(({ id }) => this.around.has(toPublicId(id)))
-    const excluding = ours.find(({ mode }) => mode === 'exclusive' || record.mode === 'exclusive')
+  getBlockers({ record, holders }: WaiterNode): readonly HolderRecord[] | undefined {
+    const waitingHolders = holders.filter(({ id }) => this.waiterByLockId.has(toPublicId(id)))
+    const excluding = waitingHolders.find(({ mode }) => mode === 'exclusive' || record.mode === 'exclusive')
     if (excluding !== undefined) return [excluding]
-    const used = ours.reduce((sum, { permits }) => sum + permits, 0)
-    return record.limit > 0 && used > 0 && used + record.permits > record.limit ? ours : undefined
+    const used = waitingHolders.reduce((sum, { permits }) => sum + permits, 0)
+    return record.limit > 0 && used > 0 && used + record.permits > record.limit ? waitingHolders : undefined
   }
 
   getNestedWaiter({ id }: HolderRecord): WaiterNode {
-    return this.around.get(toPublicId(id)) as WaiterNode
+    return this.waiterByLockId.get(toPublicId(id)) as WaiterNode
   }
 }
 
-/**
- * Looks for a circle that a claim is in.
- *
- * @param name the lock that the claim waits for
- * @param id the claim's id in the server
- */
+/** Searches for a cycle that includes the claim with the store ID `id`, which waits for the lock `name`. */
 export async function findDeadlockCycle(
   name: string,
   id: string,
@@ -83,43 +77,43 @@ export async function findDeadlockCycle(
   const record = pending.find((waiter) => waiter.id === id)
   const wait = record && parseNestedWait(record.info)
   if (record === undefined || wait === undefined) return undefined
-  const own = { record, wait, holders: held }
-  const waitings = new WaitForGraph()
-  waitings.add(own)
-  // It waits for a lock that its own section holds. That is no circle with others.
-  if (waitings.getBlockers(own) !== undefined) return undefined
+  const start = { record, wait, holders: held }
+  const graph = new WaitForGraph()
+  graph.add(start)
+  // The claim waits for a lock that its own section holds. A self-deadlock is reported elsewhere.
+  if (graph.getBlockers(start) !== undefined) return undefined
   const seen = new Set([id])
   const names = new Set<string>()
-  // The set grows in this loop, which also visits what is added.
-  for (const { wait: its } of waitings.nodes) {
-    for (const hold of its.heldLocks) {
-      if (names.has(hold.name)) continue
-      if (names.add(hold.name).size > MOST_NAMES) return undefined
-      const found = await query({ name: hold.name })
-      for (const one of found.pending) {
-        const told = seen.has(one.id) ? undefined : parseNestedWait(one.info)
-        if (told !== undefined) waitings.add({ record: one, wait: told, holders: found.held })
-        seen.add(one.id)
+  // The loop also visits the nodes that it adds.
+  for (const { wait: nodeWait } of graph.nodes) {
+    for (const lock of nodeWait.heldLocks) {
+      if (names.has(lock.name)) continue
+      if (names.add(lock.name).size > MAX_NAMES) return undefined
+      const snapshot = await query({ name: lock.name })
+      for (const waiter of snapshot.pending) {
+        const nestedWait = seen.has(waiter.id) ? undefined : parseNestedWait(waiter.info)
+        if (nestedWait !== undefined) graph.add({ record: waiter, wait: nestedWait, holders: snapshot.held })
+        seen.add(waiter.id)
       }
     }
   }
-  waitings.removeUnblocked()
-  return waitings.nodes.has(own) ? circleOf(own, waitings) : undefined
+  graph.removeUnblocked()
+  return graph.nodes.has(start) ? extractCycle(start, graph) : undefined
 }
 
-/** The circle that a claim is in, out of all claims that are stuck. */
-function circleOf(own: WaiterNode, stuck: WaitForGraph): DeadlockCycle {
-  const claims = new Set([own])
+/** Extracts the cycle of `start` from the graph of all deadlocked claims. */
+function extractCycle(start: WaiterNode, graph: WaitForGraph): DeadlockCycle {
+  const claims = new Set([start])
   const holders = new Set<HolderRecord>()
-  // The set grows in this loop, which also visits what is added.
+  // The loop also visits the claims that it adds.
   for (const claim of claims) {
-    for (const holder of stuck.getBlockers(claim) ?? []) {
+    for (const holder of graph.getBlockers(claim) ?? []) {
       holders.add(holder)
-      claims.add(stuck.getNestedWaiter(holder))
+      claims.add(graph.getNestedWaiter(holder))
     }
   }
-  const isYounger = ({ record, wait }: WaiterNode): boolean =>
-    wait.sinceMs > own.wait.sinceMs || (wait.sinceMs === own.wait.sinceMs && record.id > own.record.id)
+  const isNewer = ({ record, wait }: WaiterNode): boolean =>
+    wait.sinceMs > start.wait.sinceMs || (wait.sinceMs === start.wait.sinceMs && record.id > start.record.id)
   const ids = [...claims].map(({ record }) => record.id).concat([...holders].map(({ id }) => id))
-  return { locks: [...holders].map(toHolderInfo), newerWaiters: [...claims].filter(isYounger).length, signature: ids.join() }
+  return { locks: [...holders].map(toHolderInfo), newerWaiters: [...claims].filter(isNewer).length, signature: ids.join() }
 }

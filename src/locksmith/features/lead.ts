@@ -1,4 +1,4 @@
-/** `lead`: a function that runs in one process at a time, and in another as soon as that one stops. */
+/** `lead()`: leader election. Runs a callback in one process at a time, and in another process as soon as the leader stops. */
 
 import { LockClosedError } from '../../errors.js'
 import type { SingleHeldLock } from '../../locks/held-lock.js'
@@ -11,36 +11,41 @@ import { AbortController } from '../../util/time/native-timers.js'
 import type { LockManager } from '../lock-manager.js'
 import { checkCallback, runSection } from '../section/run-section.js'
 
-/** Closed locksmiths of which a call of `lead` has resolved without running. */
-const ended = new WeakSet<LockManager>()
+/** Closed locksmiths on which a call to `lead()` has already resolved without running. */
+const resolvedOnClose = new WeakSet<LockManager>()
 
-/** Resolves when `fn` has ended. Also when the locksmith is closed: it is no error if a program stops while another process leads. */
-export async function lead(claims: LockManager, name: string, given: AcquireOptions | undefined, fn: CriticalSection<void>): Promise<void> {
+/** Resolves when `fn` has finished or the locksmith is closed: shutting down while another process leads is not an error. */
+export async function lead(
+  manager: LockManager,
+  name: string,
+  rawOptions: AcquireOptions | undefined,
+  fn: CriticalSection<void>,
+): Promise<void> {
   checkName(name)
   checkCallback(fn)
-  const options = resolveAcquireOptions(given, claims.sectionDefaults)
-  const leader = claims.wrapSection(EXCLUSIVE, options, fn)
-  // The next call after that rejects, as all calls of a closed locksmith do: a loop around `lead` would never end otherwise.
-  const isRefused = ended.has(claims)
-  // Each round waits for the lock. Another one follows only if the lock was lost.
+  const options = resolveAcquireOptions(rawOptions, manager.sectionDefaults)
+  const leader = manager.wrapSection(EXCLUSIVE, options, fn)
+  // Later calls reject like any call on a closed locksmith. Otherwise a loop around `lead()` would never end.
+  const rejectsOnClose = resolvedOnClose.has(manager)
+  // Repeats only after the lock was lost.
   for (;;) {
-    const lock = await claims.acquireWithMode(name, EXCLUSIVE, options).catch((error) => {
-      if (isRefused || !(error instanceof LockClosedError)) throw error
-      ended.add(claims)
+    const lock = await manager.acquireWithMode(name, EXCLUSIVE, options).catch((error) => {
+      if (rejectsOnClose || !(error instanceof LockClosedError)) throw error
+      resolvedOnClose.add(manager)
     })
-    if (lock === undefined || !(await runTerm(claims, lock as SingleHeldLock, options, leader))) return
+    if (lock === undefined || !(await runTerm(manager, lock as SingleHeldLock, options, leader))) return
   }
 }
 
-/** Leads until `fn` has ended. True: the lock was lost, and `lead` has to wait for it again. */
+/** Runs one term as the leader. Resolves to true if the lock was lost and must be acquired again. */
 async function runTerm(
-  claims: LockManager,
+  manager: LockManager,
   lock: SingleHeldLock,
   { signal }: ResolvedAcquireOptions,
   leader: CriticalSection<void>,
 ): Promise<boolean> {
   const stop = () => lock.requestStop('the signal that was given to lead() has aborted', getAbortReason(signal as AbortSignal))
-  const stopListening = signal === undefined ? undefined : addAbortListener(signal, stop)
+  const removeListener = signal === undefined ? undefined : addAbortListener(signal, stop)
   if (signal?.aborted) stop()
   let wasLost = false
   try {
@@ -49,27 +54,27 @@ async function runTerm(
       return lock.release()
     })
   } catch (error) {
-    if (!wasLost && !(saysStopped(error, lock.signal) && (await isClosed(claims, lock.name)))) throw error
+    if (!wasLost && !(isStopError(error, lock.signal) && (await isClosed(manager, lock.name)))) throw error
   } finally {
-    stopListening?.()
+    removeListener?.()
   }
   return wasLost && !signal?.aborted
 }
 
-/** Whether an error only says that the leader was told to stop, or that its own claims were refused at the end. */
-function saysStopped(error: unknown, { aborted, reason }: AbortSignal): boolean {
+/** Whether an error merely reports that the leader was aborted, or that its own claims were rejected during shutdown. */
+function isStopError(error: unknown, { aborted, reason }: AbortSignal): boolean {
   if (error instanceof LockClosedError) return true
   if (!aborted || typeof error !== 'object' || error === null) return false
-  // Node's functions throw an AbortError with the reason as its cause; many libraries throw one without a cause.
+  // Node.js throws an AbortError with the reason as its cause. Many libraries throw one without a cause.
   return error === reason || (error as Error).cause === reason || (error as Error).name === 'AbortError'
 }
 
 /** Whether the locksmith was closed. Tries a claim with an aborted signal, which sends nothing. */
-async function isClosed(claims: LockManager, name: string): Promise<boolean> {
+async function isClosed(manager: LockManager, name: string): Promise<boolean> {
   const givenUp = new AbortController()
   givenUp.abort()
-  const refusal = await claims
-    .acquireWithMode(name, EXCLUSIVE, { ...claims.sectionDefaults, signal: givenUp.signal })
+  const refusal = await manager
+    .acquireWithMode(name, EXCLUSIVE, { ...manager.sectionDefaults, signal: givenUp.signal })
     .catch((error) => error)
   return refusal instanceof LockClosedError
 }

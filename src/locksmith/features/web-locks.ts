@@ -1,6 +1,6 @@
 /**
- * The Web Locks interface of browsers (https://w3c.github.io/web-locks/), between processes, with its rules for order, abort and steal. The
- * interface does not know that a lock can be lost. So a request rejects then as if its lock was stolen.
+ * The Web Locks API (https://w3c.github.io/web-locks/) across processes, including its rules for ordering, aborting and stealing. The API
+ * has no concept of a lost lock, so a request whose lock is lost rejects as if it had been stolen.
  */
 
 import { isLockError } from '../../errors.js'
@@ -16,75 +16,72 @@ import { systemClock } from '../../util/time/clock.js'
 import type { LockManager } from '../lock-manager.js'
 import { runSection } from '../section/run-section.js'
 
-/** How a lock of the Web Locks interface is held. */
+/** The mode of a Web Lock: one `exclusive` holder, or any number of `shared` holders. */
 export type WebLockMode = 'exclusive' | 'shared'
 
-/** What a request of the Web Locks interface may say. */
+/** Options of `locks.request()`. */
 export interface WebLockOptions {
-  /** Default `exclusive`. */
+  /** Whether to hold the lock alone or together with other `shared` holders. @default 'exclusive' */
   mode?: WebLockMode | undefined
-  /** Calls the callback with null if the lock is not free at this moment. Default false. */
+  /** Calls the callback with `null` instead of waiting if the lock is not available. @default false */
   ifAvailable?: boolean | undefined
-  /** Takes the lock from its holder, whose request rejects with an AbortError. Default false. */
+  /** Takes the lock from its holders, whose requests reject with an `AbortError`. @default false */
   steal?: boolean | undefined
-  /** Ends the wait. Default: none. */
+  /** Cancels the wait: the request rejects with the signal's reason. */
   signal?: AbortSignal | undefined
 }
 
-/** The lock that a callback gets. Browsers have only `name` and `mode`. */
+/** The lock that is passed to the callback of `locks.request()`. Browsers provide only `name` and `mode`. */
 export interface WebLock {
-  /** The name that was requested. */
+  /** The requested name. */
   readonly name: string
-  /** How it is held. */
+  /** The mode in which the lock is held. */
   readonly mode: WebLockMode
   /** Aborts when the lock is lost or stolen. */
   readonly signal: AbortSignal
-  /** See {@link HeldLock.fencingToken}. */
+  /** Increases with every acquisition, so that a storage system can reject stale writes. See {@link HeldLock.fencingToken}. */
   readonly fencingToken: number
 }
 
-/** A lock that is held or requested, as `query` shows it. */
+/** A held or requested lock, as returned by `locks.query()`. */
 export interface WebLockInfo {
-  /** Its name. */
+  /** The lock's name. */
   name: string
-  /** How it is held, or is to be. */
+  /** The mode in which the lock is held or requested. */
   mode: WebLockMode
-  /** The same for all requests of one locksmith. */
+  /** Identifies the locksmith that made the request. */
   clientId: string
 }
 
-/** The callback of a request: null only with `ifAvailable`. */
+/** The callback of `locks.request()`. It receives `null` only with `ifAvailable`. */
 export type WebLockCallback<T> = (lock: WebLock | null) => T | PromiseLike<T>
 
-/**
- * The property `locks` of a locksmith: see https://w3c.github.io/web-locks/. It can be used wherever `LockManager`, the type of
- * `navigator.locks`, is expected.
- */
+/** The type of `locksmith.locks`. It is assignable to the `LockManager` of the Web Locks API, the type of `navigator.locks`. */
 export interface WebLockManager {
   /**
-   * Waits for the lock, holds it while the callback runs, and resolves to the callback's result.
+   * Acquires the lock, runs the callback, then releases the lock. Resolves to the callback's result.
    *
-   * @throws DOMException `AbortError`: the lock was stolen or lost; `NotSupportedError`: the options or the name are not possible
-   * @throws TypeError an argument is of the wrong type
-   * @throws what the callback throws, the signal's reason, and the errors of {@link Locksmith.acquire}
+   * @throws DOMException `AbortError` if the lock is stolen or lost, `NotSupportedError` for a reserved name or conflicting options
+   * @throws TypeError if an argument has the wrong type
+   * @throws the callback's error, the signal's abort reason, or any error of {@link Locksmith.acquire}
    */
   request<T>(this: void, name: string, callback: WebLockCallback<T>): Promise<Awaited<T>>
-  /** The same with options. */
+  /** Acquires the lock with `options`, runs the callback, then releases the lock. Resolves to the callback's result. */
   request<T>(this: void, name: string, options: WebLockOptions, callback: WebLockCallback<T>): Promise<Awaited<T>>
-  /** Lists who holds locks and who waits, at this moment. */
+  /** Returns a snapshot of the held and pending locks in all processes. */
   query(this: void): Promise<{ held: WebLockInfo[]; pending: WebLockInfo[] }>
 }
 
-const SHAPES: Record<WebLockMode, LockMode> = {
+const LOCK_MODES: Record<WebLockMode, LockMode> = {
   exclusive: Object.freeze({ ...EXCLUSIVE, strictOrder: true }),
   shared: Object.freeze({ ...READER, strictOrder: true }),
 }
 const STEAL: LockMode = Object.freeze({ ...EXCLUSIVE, strictOrder: true, steal: true })
 
-/** How long a query waits for the requests that were made before it, if the server does not answer them. */
-const PLACING_MS = 2_000
+/** How long `query()` waits for the store to acknowledge earlier requests. */
+const ENQUEUE_TIMEOUT_MS = 2_000
 
-/** The arguments of a request, converted to the types of the interface. */
+/** The arguments of `request()` after Web IDL conversion. */
 interface Request {
   readonly name: string
   readonly mode: WebLockMode
@@ -95,47 +92,50 @@ interface Request {
 }
 
 /** @param query lists all holders and waiters under the locksmith's prefix */
-export function createWebLockManager(claims: LockManager, query: () => Promise<{ held: LockInfo[]; pending: LockInfo[] }>): WebLockManager {
-  /** Requests that neither hold the lock yet nor are known to wait for it. */
-  const unplaced = new Set<Promise<void>>()
+export function createWebLockManager(
+  manager: LockManager,
+  query: () => Promise<{ held: LockInfo[]; pending: LockInfo[] }>,
+): WebLockManager {
+  /** Requests that are neither granted nor known to be queued yet. */
+  const unacknowledged = new Set<Promise<void>>()
   return Object.freeze({
     request: async (...args: unknown[]) => {
-      // Before the first await, because the caller may change its options, and requests are granted in the order of the calls.
+      // Must precede the first await: the caller may modify its options, and requests are granted in call order.
       const request = readRequest(args)
-      refuse(request)
-      const placed = placeIn(unplaced)
-      const lock = await claim(claims, request, placed).finally(placed)
-      return (lock === null ? request.callback(null) : hold(lock, request)) as never
+      validateRequest(request)
+      const acknowledge = trackRequest(unacknowledged)
+      const lock = await acquire(manager, request, acknowledge).finally(acknowledge)
+      return (lock === null ? request.callback(null) : runCallback(lock, request)) as never
     },
     query: async () => {
-      if (unplaced.size > 0)
-        await withTimeout(PLACING_MS, systemClock, Promise.all(unplaced), () => new Error('late')).catch(() => undefined)
+      if (unacknowledged.size > 0)
+        await withTimeout(ENQUEUE_TIMEOUT_MS, systemClock, Promise.all(unacknowledged), () => new Error('late')).catch(() => undefined)
       const { held, pending } = await query()
-      return { held: held.map(infoOf), pending: pending.map(infoOf) }
+      return { held: held.map(toWebLockInfo), pending: pending.map(toWebLockInfo) }
     },
   })
 }
 
-/** Shows a long name in full. The store has a short one in its place, and the full one in the metadata. */
-function infoOf({ name, mode, clientId, metadata }: LockInfo): WebLockInfo {
-  const whole = metadata?.name
-  return { name: whole !== undefined && toStoredName(whole) === name ? whole : name, mode, clientId }
+/** Restores a long name, which the store keeps in the metadata under a shortened name. */
+function toWebLockInfo({ name, mode, clientId, metadata }: LockInfo): WebLockInfo {
+  const fullName = metadata?.name
+  return { name: fullName !== undefined && toStoredName(fullName) === name ? fullName : name, mode, clientId }
 }
 
-/** Adds a promise to a set. The returned function resolves and removes it. */
-function placeIn(unplaced: Set<Promise<void>>): () => void {
+/** Adds a promise to the set. The returned function resolves and removes it. */
+function trackRequest(unacknowledged: Set<Promise<void>>): () => void {
   let resolve = () => {}
   const promise = new Promise<void>((settle) => {
     resolve = settle
   })
-  unplaced.add(promise)
+  unacknowledged.add(promise)
   return () => {
-    unplaced.delete(promise)
+    unacknowledged.delete(promise)
     resolve()
   }
 }
 
-/** Reads the arguments in the order, and with the conversions, of Web IDL. @throws TypeError one is wrong */
+/** Converts the arguments in the order and manner that Web IDL specifies. @throws TypeError if one is invalid */
 function readRequest(args: readonly unknown[]): Request {
   if (args.length < 2) {
     throw new TypeError(`request needs a name and a callback, and got ${args.length} argument${args.length === 1 ? '' : 's'}`)
@@ -148,11 +148,11 @@ function readRequest(args: readonly unknown[]): Request {
   return { name, ...options, callback: callback as WebLockCallback<unknown> }
 }
 
-function readOptions(given: unknown): Omit<Request, 'name' | 'callback'> {
-  if (given !== undefined && given !== null && typeof given !== 'object' && typeof given !== 'function') {
+function readOptions(value: unknown): Omit<Request, 'name' | 'callback'> {
+  if (value !== undefined && value !== null && typeof value !== 'object' && typeof value !== 'function') {
     throw new TypeError('the options of a lock request must be an object')
   }
-  const options = (given ?? {}) as WebLockOptions
+  const options = (value ?? {}) as WebLockOptions
   return {
     ifAvailable: Boolean(options.ifAvailable),
     mode: readMode(options.mode),
@@ -161,82 +161,82 @@ function readOptions(given: unknown): Omit<Request, 'name' | 'callback'> {
   }
 }
 
-function readMode(given: unknown): WebLockMode {
-  if (given === undefined) return 'exclusive'
-  const mode = `${given}`
+function readMode(value: unknown): WebLockMode {
+  if (value === undefined) return 'exclusive'
+  const mode = `${value}`
   if (mode !== 'exclusive' && mode !== 'shared') {
     throw new TypeError(`${JSON.stringify(mode)} is not a mode of a lock: it is "exclusive" or "shared"`)
   }
   return mode
 }
 
-function readSignal(given: unknown): AbortSignal | undefined {
-  if (given === undefined) return undefined
-  const signal = given as AbortSignal | null
-  // Not checked by its class, because test environments have other classes.
+function readSignal(value: unknown): AbortSignal | undefined {
+  if (value === undefined) return undefined
+  const signal = value as AbortSignal | null
+  // No instanceof check, because test environments have their own AbortSignal class.
   const isSignal = typeof signal === 'object' && typeof signal?.addEventListener === 'function' && typeof signal.aborted === 'boolean'
   if (!isSignal) throw new TypeError('the signal of a lock request must be an AbortSignal')
   return signal
 }
 
-function refuse({ name, mode, ifAvailable, steal, signal }: Request): void {
-  const problem =
+function validateRequest({ name, mode, ifAvailable, steal, signal }: Request): void {
+  const reason =
     (name.startsWith('-') && "names that begin with '-' are reserved") ||
     (steal && ifAvailable && "'steal' and 'ifAvailable' can't be used together") ||
     (steal && mode !== 'exclusive' && "'steal' is for the mode 'exclusive' only") ||
     (signal !== undefined && (steal || ifAvailable) && "'signal' can't be used with 'steal' or 'ifAvailable'")
-  if (problem) throw new DOMException(problem, 'NotSupportedError')
+  if (reason) throw new DOMException(reason, 'NotSupportedError')
   if (signal?.aborted) throw getAbortReason(signal)
 }
 
 /** @param onWaiting called when the request has to wait */
-async function claim(claims: LockManager, request: Request, onWaiting: () => void): Promise<SingleHeldLock | null> {
+async function acquire(manager: LockManager, request: Request, onWaiting: () => void): Promise<SingleHeldLock | null> {
   const { name, mode, ifAvailable, steal, signal } = request
   const stored = toStoredName(name)
   const isLong = stored !== name
-  // The digest of a long name can't tell halves of characters apart: refuse such names.
+  // Reject lone surrogates, which the digest of a long name cannot distinguish.
   if (isLong) checkName(name, 'name', true)
-  const options = { ...claims.sectionDefaults, signal, onWaiting, ...(isLong && { metadata: { name } }) }
-  const claimed = claims.acquireWithMode(stored, steal ? STEAL : SHAPES[mode], options, ifAvailable || steal)
-  const lock = (await (isLong ? claimed.catch((error) => throwAbout(name, error)) : claimed)) as SingleHeldLock | null
-  // A store that somebody else wrote may not support `steal`.
+  const options = { ...manager.sectionDefaults, signal, onWaiting, ...(isLong && { metadata: { name } }) }
+  const acquiring = manager.acquireWithMode(stored, steal ? STEAL : LOCK_MODES[mode], options, ifAvailable || steal)
+  const lock = (await (isLong ? acquiring.catch((error) => rethrowWithName(name, error)) : acquiring)) as SingleHeldLock | null
+  // A custom store may not support `steal`.
   if (lock === null && steal) throw new DOMException("this store can't take a lock from its holder", 'NotSupportedError')
   if (lock === null || !signal?.aborted) return lock
-  // The signal has aborted after the grant, but before the callback could run.
+  // The signal aborted after the grant, but before the callback could run.
   lock.releaseUnused().catch(() => undefined)
   throw getAbortReason(signal)
 }
 
-/** Puts the full name into an error, in place of the short one in the store. */
-function throwAbout(name: string, error: unknown): never {
+/** Rethrows an error with the full name in `key` instead of the stored name. */
+function rethrowWithName(name: string, error: unknown): never {
   if (isLockError(error) && error.key !== undefined) Object.assign(error, { key: name })
   throw error
 }
 
-/** Runs the callback under the lock. Rejects as soon as the lock is gone, even if the callback still runs. */
-function hold(lock: SingleHeldLock, { name, mode, callback }: Request): Promise<unknown> {
+/** Runs the callback under the lock. Rejects as soon as the lock is lost, even if the callback is still running. */
+function runCallback(lock: SingleHeldLock, { name, mode, callback }: Request): Promise<unknown> {
   const { signal, fencingToken } = lock
   return new Promise((resolve, reject) => {
-    const tellLoss = () => {
-      // The signal also aborts when the locksmith is being closed, and then the lock is still held.
-      if (lock.state === 'lost') reject(lossOf(lock))
+    const rejectIfLost = () => {
+      // The signal also aborts during shutdown, while the lock is still held.
+      if (lock.state === 'lost') reject(createLostError(lock))
     }
     const release = async () => {
-      tellLoss()
-      signal.removeEventListener('abort', tellLoss)
-      const outcome = await lock.release()
-      // The lock may have been stolen just before the callback ended. If the server did not answer, nobody knows, and the result counts.
-      if (!lock.isReleaseUnconfirmed) tellLoss()
-      return outcome
+      rejectIfLost()
+      signal.removeEventListener('abort', rejectIfLost)
+      const result = await lock.release()
+      // The lock may have been stolen just before the callback finished. If the store did not respond, the callback's result stands.
+      if (!lock.isReleaseUnconfirmed) rejectIfLost()
+      return result
     }
-    signal.addEventListener('abort', tellLoss)
-    // The lock may have been stolen before the callback could run. The callback runs all the same.
-    tellLoss()
+    signal.addEventListener('abort', rejectIfLost)
+    // The lock may have been stolen already. The callback still runs.
+    rejectIfLost()
     runSection(lock, () => callback(Object.freeze({ name, mode, signal, fencingToken })), release).then(resolve, reject)
   })
 }
 
-function lossOf({ name, signal }: SingleHeldLock): DOMException {
+function createLostError({ name, signal }: SingleHeldLock): DOMException {
   const error = new DOMException(`the lock ${JSON.stringify(name)} was stolen or lost`, 'AbortError')
   Object.defineProperty(error, 'cause', { value: signal.reason, configurable: true, writable: true })
   return error

@@ -1,12 +1,10 @@
 /**
- * The text in which the store keeps the outcome of `once` for others. The first letter says what follows:
+ * Encodes the result of `once()` for the store. The first character is a tag: `r` is followed by the result as JSON, `u` means undefined,
+ * `x` is followed by the reason why the result has no JSON form, and `e` by an error message.
  *
- * - `r` the result as JSON, `u` undefined;
- * - `x` the reason why the result can't be written as JSON;
- * - `e` the message of the error.
- *
- * Blanks at the end have the rest (`once-blanks.ts`): what JSON has changed in the result (`once-leaves.ts`), or the whole result
- * (`once-values.ts`), or the error's name, code and status. Older versions ignore them.
+ * Trailing whitespace, which b351d6e ignores, encodes the rest: type annotations for the JSON, the complete value (value-codec.ts), or the
+ * error's name, code and status. The format cannot change: released versions read an unknown tag as an error, and `forget(name, seen)`
+ * compares encoded results across versions.
  */
 
 import { isError } from '../../util/time/native-timers.js'
@@ -14,110 +12,113 @@ import { applyTypeAnnotations, collectTypeAnnotations } from './type-annotations
 import { decodeValue, encodeValue, isResourceObject, NotSerializableError, pickErrorFields, reviveError } from './value-codec.js'
 import { decodeWhitespace, encodeAsWhitespace, INLINE_WHITESPACE, JSON_WHITESPACE } from './whitespace-encoding.js'
 
-/** Longer results are not sent, because a server does nothing else while it handles one. */
-const LONGEST_BYTES = 1_048_576
-/** The blanks have a limit of their own. It leaves room for the types of any JSON of {@link LONGEST_BYTES}, at four blanks for a byte. */
-const LONGEST_TYPED_BYTES = 8 * LONGEST_BYTES
+/** Larger results are not stored, because handling one blocks the server. */
+const MAX_JSON_BYTES = 1_048_576
+/** The limit of the whitespace. It fits the type information of any JSON within {@link MAX_JSON_BYTES}, at four characters per byte. */
+const MAX_WHITESPACE_BYTES = 8 * MAX_JSON_BYTES
 const ONLY_JSON = 'so they get only what JSON.stringify() makes of it'
-/** Behind JSON: the result has more in it, which is too long to send. */
+/** Follows the JSON if the type information was too large to store. */
 const INCOMPLETE = ' '
-/** How the reason begins if a result is too long, also from older versions. */
+/** Matches the stored reason of an oversized result. Released versions write and match the same words. */
 const TOO_LONG = /^it has \d+ bytes/
 
-/** What other callers learn of a run. */
+/** The result of a run, as other callers see it. */
 export type DecodedResult =
   | { readonly value: unknown }
   | { readonly error: Error }
-  /** It succeeded, but its result is no data. */
+  /** The callback succeeded, but its result is not serializable. */
   | { readonly reason: string }
-  /** It succeeded, but its result was too long to send. */
+  /** The callback succeeded, but its result was too large to store. */
   | { readonly isTooLong: true }
 
 export interface EncodedResult {
   readonly encoded: string
-  /** Why others don't have the result, or not all of it. */
+  /** Why other callers receive no result, or an incomplete one. */
   readonly incompleteReason?: string
 }
 
 export function encodeError(error: unknown): string {
-  const { message, ...facts } = pickErrorFields(error)
-  return `e${message}\n${encodeAsWhitespace(JSON.stringify([facts]), INLINE_WHITESPACE)}`
+  const { message, ...fields } = pickErrorFields(error)
+  return `e${message}\n${encodeAsWhitespace(JSON.stringify([fields]), INLINE_WHITESPACE)}`
 }
 
 export function encodeResult(value: unknown): EncodedResult {
   if (value === undefined) return { encoded: 'u' }
-  const [json, reason = ''] = jsonOf(value)
-  return json === undefined ? writeWithoutJson(value, reason) : writeWithJson(value, json)
+  const [json, reason = ''] = tryStringify(value)
+  return json === undefined ? encodeWithoutJson(value, reason) : encodeWithJson(value, json)
 }
 
-function writeWithJson(value: unknown, json: string): EncodedResult {
+function encodeWithJson(value: unknown, json: string): EncodedResult {
   const bytes = Buffer.byteLength(json)
-  if (bytes > LONGEST_BYTES) return problem(`it has ${bytes} bytes as JSON, and may have ${LONGEST_BYTES}`)
-  let more: string | undefined
+  if (bytes > MAX_JSON_BYTES) return encodeFailure(`it has ${bytes} bytes as JSON, and may have ${MAX_JSON_BYTES}`)
+  let extra: string | undefined
   try {
     const leaves = collectTypeAnnotations(value)
-    if (leaves === undefined) more = encodeValue(value, true)
-    else if (leaves.length > 0) more = JSON.stringify({ leaves })
+    if (leaves === undefined) extra = encodeValue(value, true)
+    else if (leaves.length > 0) extra = JSON.stringify({ leaves })
   } catch (error) {
-    // Other errors mean that the value is nested too deeply for this, but not for JSON.
+    // Any other error means that the value is nested too deeply for this encoder, though not for JSON.
     return { encoded: `r${json}`, ...(error instanceof NotSerializableError && { incompleteReason: `${error.message}, ${ONLY_JSON}` }) }
   }
-  const rest = more === undefined ? '' : encodeAsWhitespace(more, JSON_WHITESPACE)
-  if (rest.length > LONGEST_TYPED_BYTES) return { encoded: `r${json}${INCOMPLETE}`, incompleteReason: typedTooLong(rest.length) }
-  const isNoData = typeof value === 'object' && value !== null && more?.startsWith('[') !== true && isResourceObject(value, true)
-  return { encoded: `r${json}${rest}`, ...(isNoData && { incompleteReason: `it is a ${value.constructor?.name}, ${ONLY_JSON}` }) }
+  const whitespace = extra === undefined ? '' : encodeAsWhitespace(extra, JSON_WHITESPACE)
+  if (whitespace.length > MAX_WHITESPACE_BYTES)
+    return { encoded: `r${json}${INCOMPLETE}`, incompleteReason: describeOversizedTypes(whitespace.length) }
+  const isResource = typeof value === 'object' && value !== null && extra?.startsWith('[') !== true && isResourceObject(value, true)
+  return { encoded: `r${json}${whitespace}`, ...(isResource && { incompleteReason: `it is a ${value.constructor?.name}, ${ONLY_JSON}` }) }
 }
 
 /** @param reason why `JSON.stringify` rejects the value */
-function writeWithoutJson(value: unknown, reason: string): EncodedResult {
+function encodeWithoutJson(value: unknown, reason: string): EncodedResult {
   let table: string
   try {
     table = encodeValue(value, false)
   } catch (error) {
-    return problem(error instanceof NotSerializableError ? error.message : reason)
+    return encodeFailure(error instanceof NotSerializableError ? error.message : reason)
   }
-  const rest = encodeAsWhitespace(table, INLINE_WHITESPACE)
-  return rest.length > LONGEST_TYPED_BYTES ? problem(typedTooLong(rest.length)) : { encoded: `x${reason}\n${rest}` }
+  const whitespace = encodeAsWhitespace(table, INLINE_WHITESPACE)
+  return whitespace.length > MAX_WHITESPACE_BYTES
+    ? encodeFailure(describeOversizedTypes(whitespace.length))
+    : { encoded: `x${reason}\n${whitespace}` }
 }
 
-export function decodeResult(outcome: string): DecodedResult {
-  const rest = outcome.slice(1)
-  switch (outcome[0]) {
+export function decodeResult(encoded: string): DecodedResult {
+  const payload = encoded.slice(1)
+  switch (encoded[0]) {
     case 'r':
-      return readJson(rest)
+      return decodeJson(payload)
     case 'u':
       return { value: undefined }
     case 'x': {
-      const [reason, more] = readWords(rest)
-      if (more !== undefined) return { value: decodeValue(more) }
+      const [reason, extra] = decodeMessage(payload)
+      if (extra !== undefined) return { value: decodeValue(extra) }
       return TOO_LONG.test(reason) ? { isTooLong: true } : { reason }
     }
     default: {
-      const [message, more] = readWords(rest)
-      return { error: reviveError({ ...(more !== undefined && JSON.parse(more)[0]), message }) }
+      const [message, extra] = decodeMessage(payload)
+      return { error: reviveError({ ...(extra !== undefined && JSON.parse(extra)[0]), message }) }
     }
   }
 }
 
-function readJson(text: string): DecodedResult {
-  // JSON itself has no blanks at its end.
+function decodeJson(text: string): DecodedResult {
+  // JSON.stringify() never emits trailing whitespace.
   const json = text.trimEnd()
-  const blanks = text.slice(json.length)
-  if (blanks === '') return { value: JSON.parse(json) }
-  const more = blanks === INCOMPLETE ? undefined : decodeWhitespace(blanks, JSON_WHITESPACE)
-  if (more === undefined) return { isTooLong: true }
-  return { value: more.startsWith('{') ? applyTypeAnnotations(JSON.parse(json), JSON.parse(more).leaves) : decodeValue(more) }
+  const whitespace = text.slice(json.length)
+  if (whitespace === '') return { value: JSON.parse(json) }
+  const extra = whitespace === INCOMPLETE ? undefined : decodeWhitespace(whitespace, JSON_WHITESPACE)
+  if (extra === undefined) return { isTooLong: true }
+  return { value: extra.startsWith('{') ? applyTypeAnnotations(JSON.parse(json), JSON.parse(extra).leaves) : decodeValue(extra) }
 }
 
-/** Reads words, and the text in the blanks of their last line. Words from older versions have no such text. */
-function readWords(text: string): [words: string, more?: string] {
+/** Splits a message from the data encoded in the whitespace of its last line. Messages from older versions have no such data. */
+function decodeMessage(text: string): [message: string, extra?: string] {
   const end = text.lastIndexOf('\n')
-  const blanks = text.slice(end + 1)
-  const more = end === -1 || /[^ \t]/.test(blanks) ? undefined : decodeWhitespace(blanks, INLINE_WHITESPACE)
-  return more?.startsWith('[') ? [text.slice(0, end), more] : [text]
+  const whitespace = text.slice(end + 1)
+  const extra = end === -1 || /[^ \t]/.test(whitespace) ? undefined : decodeWhitespace(whitespace, INLINE_WHITESPACE)
+  return extra?.startsWith('[') ? [text.slice(0, end), extra] : [text]
 }
 
-function jsonOf(value: unknown): [json: string | undefined, reason?: string] {
+function tryStringify(value: unknown): [json: string | undefined, reason?: string] {
   try {
     return [JSON.stringify(value)]
   } catch (error) {
@@ -125,10 +126,10 @@ function jsonOf(value: unknown): [json: string | undefined, reason?: string] {
   }
 }
 
-function problem(reason: string): EncodedResult {
+function encodeFailure(reason: string): EncodedResult {
   return { encoded: `x${reason}`, incompleteReason: reason }
 }
 
-function typedTooLong(bytes: number): string {
-  return `it has ${bytes} bytes of data that JSON can't represent, and may have ${LONGEST_TYPED_BYTES}`
+function describeOversizedTypes(bytes: number): string {
+  return `it has ${bytes} bytes of data that JSON can't represent, and may have ${MAX_WHITESPACE_BYTES}`
 }

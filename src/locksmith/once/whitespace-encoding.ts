@@ -1,26 +1,23 @@
-/**
- * Writes a text as blanks. JSON parsers and people pass over blanks, so a result or an error can have more in it without disturbing older
- * versions of this library.
- */
+/** Encodes a string as whitespace. JSON parsers and readers skip it, so a stored result can carry data that older versions ignore. */
 
 import { deflateSync, inflateSync } from 'node:zlib'
 
-/** All blanks that JSON allows. Each stands for two bits. */
+/** All whitespace characters that JSON allows. Each encodes two bits. */
 export const JSON_WHITESPACE = ' \t\n\r'
-/** Blanks without line breaks, for texts that end up in a log. Each stands for one bit. */
+/** Whitespace without line breaks, for messages that may be logged. Each character encodes one bit. */
 export const INLINE_WHITESPACE = ' \t'
 
-/** Shorter texts are not compressed, so that they are the same on every machine: compressors differ with the processor. */
-const COMPRESSED_FROM_BYTES = 1_024
-/** The first byte of compressed data. No other text may begin with it. */
-const COMPRESSED = 0x78
-/** No text of ours is longer. */
-const LONGEST_BYTES = 64 * 1_048_576
+/** Shorter strings are not compressed, so that every machine encodes them identically: deflate output varies with the CPU. */
+const MIN_COMPRESSED_BYTES = 1_024
+/** The first byte of zlib data. Uncompressed input must not start with it. */
+const ZLIB_HEADER = 0x78
+/** Larger than any string that this library encodes. */
+const MAX_INFLATED_BYTES = 64 * 1_048_576
 
-/** @param text must begin with a bracket or a brace */
+/** @param text must start with a bracket or a brace */
 export function encodeAsWhitespace(text: string, alphabet: string): string {
   const plain = Buffer.from(text)
-  const bytes = plain.length < COMPRESSED_FROM_BYTES ? plain : deflateSync(plain)
+  const bytes = plain.length < MIN_COMPRESSED_BYTES ? plain : deflateSync(plain)
   const bits = Math.log2(alphabet.length)
   const codes = Array.from({ length: 256 }, (_, byte) => {
     let code = ''
@@ -30,19 +27,19 @@ export function encodeAsWhitespace(text: string, alphabet: string): string {
   return Array.from(bytes, (byte) => codes[byte]).join('')
 }
 
-/** Reads a text from blanks. Undefined: these are just blanks. */
-export function decodeWhitespace(blanks: string, alphabet: string): string | undefined {
+/** Returns undefined if the whitespace encodes nothing. */
+export function decodeWhitespace(whitespace: string, alphabet: string): string | undefined {
   const bits = Math.log2(alphabet.length)
-  const each = 8 / bits
-  if (blanks === '' || blanks.length % each !== 0) return undefined
-  const bytes = Buffer.alloc(blanks.length / each)
-  for (let i = 0; i < blanks.length; i++) {
-    const at = Math.floor(i / each)
-    bytes[at] = ((bytes[at] as number) << bits) | alphabet.indexOf(blanks[i] as string)
+  const charsPerByte = 8 / bits
+  if (whitespace === '' || whitespace.length % charsPerByte !== 0) return undefined
+  const bytes = Buffer.alloc(whitespace.length / charsPerByte)
+  for (let i = 0; i < whitespace.length; i++) {
+    const byteIndex = Math.floor(i / charsPerByte)
+    bytes[byteIndex] = ((bytes[byteIndex] as number) << bits) | alphabet.indexOf(whitespace[i] as string)
   }
-  if (bytes[0] !== COMPRESSED) return bytes.toString()
+  if (bytes[0] !== ZLIB_HEADER) return bytes.toString()
   try {
-    return inflateSync(bytes, { maxOutputLength: LONGEST_BYTES }).toString()
+    return inflateSync(bytes, { maxOutputLength: MAX_INFLATED_BYTES }).toString()
   } catch {
     return undefined
   }

@@ -1,6 +1,6 @@
 /**
- * Which locks are held around a claim: those of the sections that the calling code runs in. The async context tells that, so sections of
- * other requests do not count. Nor do locks of `acquire`, which have no section.
+ * Tracks the locks that enclose a claim: those of the critical sections in which the calling code runs. The async context determines this,
+ * so sections of concurrent requests do not count. Neither do locks from `acquire()`, which have no section.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
@@ -8,58 +8,58 @@ import { type HeldLock, SingleHeldLock } from '../../locks/held-lock.js'
 import { MultiHeldLock } from '../../locks/multi-held-lock.js'
 import { type AsyncContext, runInContext } from '../../util/async/context.js'
 
-/** A lock that is held around a claim. `id`: as the server knows it. */
+/** An enclosing lock, with its ID in the store. */
 export interface HeldLockRef {
   readonly name: string
   readonly id: string
 }
 
 interface LockContext {
-  /** Without locks that it shares with a section around it: they are listed there. */
+  /** Excludes locks shared with an enclosing section, which lists them itself. */
   readonly locks: readonly SingleHeldLock[]
-  /** The server's id of a lock. Undefined: the locksmith does not hold it any more. */
+  /** Returns a lock's ID in the store, or undefined if the locksmith no longer holds it. */
   readonly getStoreId: (lock: SingleHeldLock) => string | undefined
   outer: LockContext | undefined
 }
 
-const sections = new AsyncLocalStorage<LockContext>()
+const storage = new AsyncLocalStorage<LockContext>()
 
-/** Runs a section, so that claims in it know of its lock. */
-export function runInLockContext<L extends HeldLock, T>(lock: L, idOf: LockContext['getStoreId'], fn: (lock: L) => T): T {
+/** Runs a section so that nested claims can see its lock. */
+export function runInLockContext<L extends HeldLock, T>(lock: L, getStoreId: LockContext['getStoreId'], fn: (lock: L) => T): T {
   const parts = lock instanceof MultiHeldLock ? lock.locks : [lock]
   return runWithHeldLocks(
     parts.filter((part) => part instanceof SingleHeldLock),
-    idOf,
+    getStoreId,
     () => fn(lock),
   )
 }
 
-/** Runs `work`, so that claims in it know that these locks are held around them. */
-export function runWithHeldLocks<T>(locks: readonly SingleHeldLock[], idOf: LockContext['getStoreId'], work: () => T): T {
-  return sections.run({ locks, getStoreId: idOf, outer: withoutEnded(sections.getStore()) }, work)
+/** Runs `work` so that its claims see `locks` as enclosing locks. */
+export function runWithHeldLocks<T>(locks: readonly SingleHeldLock[], getStoreId: LockContext['getStoreId'], work: () => T): T {
+  return storage.run({ locks, getStoreId, outer: pruneFinished(storage.getStore()) }, work)
 }
 
-/** The locks that are held around the code that runs now, the innermost first. @param context of earlier code, to look there instead */
+/** Returns the enclosing locks, innermost first. @param context a captured context to inspect instead of the current one */
 export function getEnclosingLocks(context?: AsyncContext): HeldLockRef[] {
-  const holds: HeldLockRef[] = []
-  let section = context === undefined ? sections.getStore() : runInContext(context, () => sections.getStore())
+  const enclosing: HeldLockRef[] = []
+  let section = context === undefined ? storage.getStore() : runInContext(context, () => storage.getStore())
   for (; section !== undefined; section = section.outer) {
     for (const lock of section.locks) {
-      const id = isOver(lock) ? undefined : section.getStoreId(lock)
-      if (id !== undefined) holds.push({ name: lock.name, id })
+      const id = isReleasedOrLost(lock) ? undefined : section.getStoreId(lock)
+      if (id !== undefined) enclosing.push({ name: lock.name, id })
     }
   }
-  return holds
+  return enclosing
 }
 
-/** Removes sections that have ended. Otherwise the list would grow for ever, if code that outlives its section begins another one each time. */
-function withoutEnded(section: LockContext | undefined): LockContext | undefined {
+/** Unlinks finished sections. The chain would otherwise grow forever when code that outlives its section keeps starting new ones. */
+function pruneFinished(section: LockContext | undefined): LockContext | undefined {
   let first = section
-  while (first?.locks.every(isOver)) first = first.outer
-  if (first?.outer !== undefined) first.outer = withoutEnded(first.outer)
+  while (first?.locks.every(isReleasedOrLost)) first = first.outer
+  if (first?.outer !== undefined) first.outer = pruneFinished(first.outer)
   return first
 }
 
-function isOver({ state }: SingleHeldLock): boolean {
+function isReleasedOrLost({ state }: SingleHeldLock): boolean {
   return state === 'released' || state === 'lost'
 }

@@ -1,6 +1,6 @@
 /**
- * Claims that share a lock (see `reentrant.ts`) do not ask the server, but they still exclude each other. Claims in the same section take
- * turns here. A claim nested in one of them shares its turn.
+ * Mutual exclusion among the claims that share a reentrant lock (see reentrant.ts) and therefore never contact the store. Sibling claims in
+ * one section queue here for a hold, and a claim nested in one of them runs within that hold.
  */
 
 import type { WaitOptions } from '../../acquire/claim.js'
@@ -10,39 +10,39 @@ import { createKeepAliveToggle } from '../../util/process/keep-alive.js'
 import { nextSequenceNumber } from '../../util/sequence.js'
 import type { Clock } from '../../util/time/clock.js'
 
-/** A claim that asks for a turn. */
+/** A claim that requests a hold. */
 export interface NestedHoldRequest {
   readonly lockMode: LockMode
-  /** Whether a function runs under it, and not an `acquire`. */
+  /** True if a callback runs under the hold, false for `acquire()`. */
   readonly isSection: boolean
-  /** When it asked: see {@link nextSequenceNumber}. */
+  /** When the claim was made: see {@link nextSequenceNumber}. */
   readonly sequenceNumber: number
 }
 
-/** The time in which a claim has the lock, together with the claims nested in it. */
+/** One reentrant hold. It ends after all nested holds have ended. */
 export class NestedHold {
-  /** The turns of claims nested in it. */
+  /** The holds of claims nested in this one. */
   readonly children: NestedHoldQueue
-  /** The groups that it belongs to. */
+  /** The queues in which this hold is active. */
   readonly parentQueues: NestedHoldQueue[] = []
   private hasEnded = false
 
   constructor(
     readonly request: NestedHoldRequest,
-    private readonly begunAt: number,
+    private readonly grantSequenceNumber: number,
   ) {
     this.children = new NestedHoldQueue(request.lockMode, this)
   }
 
   /**
-   * Whether another claim has to wait for it. An `acquire` has no section that would show which claims are nested in it. So every claim
-   * that comes after its grant counts as nested, because it could otherwise wait for itself.
+   * Whether another claim must wait for this hold. `acquire()` has no callback that would show which claims are nested in it, so every claim
+   * made after its grant counts as nested. Such a claim could otherwise wait for itself.
    */
-  excludes({ sequenceNumber: at }: NestedHoldRequest): boolean {
-    return this.request.isSection || at < this.begunAt
+  excludes({ sequenceNumber }: NestedHoldRequest): boolean {
+    return this.request.isSection || sequenceNumber < this.grantSequenceNumber
   }
 
-  /** Ends the turn. If nested claims still run because nobody awaited them, others have to wait for them too. */
+  /** Ends the hold. If nested claims that were not awaited are still running, siblings wait for those too. */
   release(): void {
     this.hasEnded = true
     this.removeIfFinished()
@@ -50,126 +50,125 @@ export class NestedHold {
 
   removeIfFinished(): void {
     if (!this.hasEnded || !this.children.isEmpty) return
-    for (const turns of this.parentQueues.splice(0)) turns.remove(this)
+    for (const queue of this.parentQueues.splice(0)) queue.remove(this)
   }
 }
 
 interface NestedWaiter {
   readonly request: NestedHoldRequest
-  readonly settle: (found: NestedHold | 'ended') => void
+  readonly settle: (result: NestedHold | 'ended') => void
 }
 
-/** The claims directly inside one section, which take turns. */
+/** The active holds and waiting claims directly inside one section. */
 export class NestedHoldQueue {
-  private readonly running = new Set<NestedHold>()
-  private readonly line = new Set<NestedWaiter>()
-  /** The section that acquired the lock has ended. */
+  private readonly active = new Set<NestedHold>()
+  private readonly waiters = new Set<NestedWaiter>()
+  /** Whether the section that acquired the lock has finished. */
   isClosed = false
 
   constructor(
-    /** How much of the lock the section has. */
-    private readonly shape: LockMode,
+    /** The mode in which the section holds the lock. */
+    private readonly lockMode: LockMode,
     private readonly owner?: NestedHold,
   ) {}
 
-  /** Whether no section runs here. */
+  /** Whether no nested section is running. */
   get isEmpty(): boolean {
-    return ![...this.running].some(({ request: asked }) => asked.isSection)
+    return ![...this.active].some(({ request }) => request.isSection)
   }
 
-  /** Whether this is the only turn at present. */
-  hasOnly(turn: NestedHold): boolean {
-    return this.running.size === 1 && this.running.has(turn)
+  /** Whether `hold` is the only active hold. */
+  hasOnly(hold: NestedHold): boolean {
+    return this.active.size === 1 && this.active.has(hold)
   }
 
   /**
-   * Waits for a turn. Resolves to `ended` if the lock is released or lost first, and to null if others have their turns until the end of the wait.
+   * Waits for a hold. Resolves to `ended` if the lock is released or lost first, and to null on timeout.
    *
-   * @param held the lock's signal
-   * @param isOver whether the lock is gone. The signal alone does not say that: it also aborts when the holder only has to stop
-   * @throws the signal's reason, when `signal` aborts first
+   * @param isLockGone needed because `lockSignal` also aborts when the holder is merely asked to stop
+   * @throws the abort reason if `signal` aborts first
    */
   acquire(
-    asked: NestedHoldRequest,
+    request: NestedHoldRequest,
     { waitMs, signal, onWaiting }: WaitOptions,
     clock: Clock,
-    held: AbortSignal,
-    isOver: () => boolean,
+    lockSignal: AbortSignal,
+    isLockGone: () => boolean,
   ): Promise<NestedHold | 'ended' | null> {
     return new Promise((resolve, reject) => {
-      if (this.goesFirst(asked) && this.fits(asked)) return resolve(this.begin(asked))
-      if (isOver()) return resolve('ended')
+      if (this.maySkipQueue(request) && this.hasCapacityFor(request)) return resolve(this.grant(request))
+      if (isLockGone()) return resolve('ended')
       if (waitMs === 0) return resolve(null)
       if (signal?.aborted) return reject(getAbortReason(signal))
-      const stay = createKeepAliveToggle()
-      const leave = () => {
-        this.line.delete(waiting)
+      const keepAlive = createKeepAliveToggle()
+      const dequeue = () => {
+        this.waiters.delete(waiter)
         timer?.cancel()
-        for (const stop of stops) stop()
-        stay(false)
-        this.callNext()
+        for (const removeListener of listenerRemovers) removeListener()
+        keepAlive(false)
+        this.grantWaiters()
       }
-      const settle = (found: NestedHold | 'ended' | null) => {
-        leave()
-        resolve(found)
+      const settle = (result: NestedHold | 'ended' | null) => {
+        dequeue()
+        resolve(result)
       }
-      const waiting = { request: asked, settle }
+      const waiter = { request, settle }
       const timer = waitMs < Number.POSITIVE_INFINITY ? clock.after(waitMs, () => settle(null)) : undefined
-      const stops = [addAbortListener(held, () => isOver() && settle('ended'))]
+      const listenerRemovers = [addAbortListener(lockSignal, () => isLockGone() && settle('ended'))]
       if (signal !== undefined) {
         const abort = () => {
-          leave()
+          dequeue()
           reject(getAbortReason(signal))
         }
-        stops.push(addAbortListener(signal, abort))
+        listenerRemovers.push(addAbortListener(signal, abort))
       }
-      this.line.add(waiting)
-      stay(true)
+      this.waiters.add(waiter)
+      keepAlive(true)
       onWaiting?.()
     })
   }
 
-  add(turn: NestedHold): void {
-    this.running.add(turn)
-    turn.parentQueues.push(this)
+  add(hold: NestedHold): void {
+    this.active.add(hold)
+    hold.parentQueues.push(this)
   }
 
-  remove(turn: NestedHold): void {
-    this.running.delete(turn)
-    this.callNext()
+  remove(hold: NestedHold): void {
+    this.active.delete(hold)
+    this.grantWaiters()
     this.owner?.removeIfFinished()
   }
 
   close(): void {
     this.isClosed = true
-    for (const { settle } of [...this.line]) settle('ended')
+    for (const { settle } of [...this.waiters]) settle('ended')
   }
 
-  private callNext(): void {
-    for (const { request: asked, settle } of this.line) {
-      if (this.isClosed || !this.fits(asked)) return
-      settle(this.begin(asked))
+  private grantWaiters(): void {
+    for (const { request, settle } of this.waiters) {
+      if (this.isClosed || !this.hasCapacityFor(request)) return
+      settle(this.grant(request))
     }
   }
 
-  private begin(asked: NestedHoldRequest): NestedHold {
-    const turn = new NestedHold(asked, nextSequenceNumber())
-    this.add(turn)
-    return turn
+  private grant(request: NestedHoldRequest): NestedHold {
+    const hold = new NestedHold(request, nextSequenceNumber())
+    this.add(hold)
+    return hold
   }
 
-  /** A claim that may be nested in a turn can't wait behind claims that wait for the end of that turn. */
-  private goesFirst(asked: NestedHoldRequest): boolean {
-    return this.line.size === 0 || [...this.running].some((turn) => !turn.excludes(asked))
+  /** A claim that may be nested in a hold must not queue behind claims that wait for that hold to end. */
+  private maySkipQueue(request: NestedHoldRequest): boolean {
+    return this.waiters.size === 0 || [...this.active].some((hold) => !hold.excludes(request))
   }
 
-  private fits(asked: NestedHoldRequest): boolean {
-    const others = [...this.running].filter((turn) => turn.excludes(asked)).map((turn) => turn.request.lockMode)
+  private hasCapacityFor(request: NestedHoldRequest): boolean {
+    const others = [...this.active].filter((hold) => hold.excludes(request)).map((hold) => hold.request.lockMode)
     if (others.length === 0) return true
-    const { lockMode: shape } = asked
-    const shapes = [shape, ...others]
-    if (shapes.some(({ mode }) => mode === 'exclusive')) return false
-    const { permits, limit } = this.shape.mode === 'exclusive' ? { permits: shape.limit, limit: shape.limit } : this.shape
-    return limit === 0 || shapes.reduce((sum, one) => sum + one.permits, 0) <= permits
+    const { lockMode } = request
+    const modes = [lockMode, ...others]
+    if (modes.some(({ mode }) => mode === 'exclusive')) return false
+    const { permits, limit } = this.lockMode.mode === 'exclusive' ? { permits: lockMode.limit, limit: lockMode.limit } : this.lockMode
+    return limit === 0 || modes.reduce((sum, claimed) => sum + claimed.permits, 0) <= permits
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The option `reentrant`. A claim inside a section that holds the same lock would wait for ever. With this option such claims share the
- * section's lock, one after the other. The async context tells which section a claim is in.
+ * The `reentrant` option. A claim inside a section that holds the same lock would wait forever. With this option, such claims share the
+ * section's lock, one at a time. The async context determines which section a claim is in.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
@@ -19,9 +19,9 @@ import { type NestedHold, NestedHoldQueue, type NestedHoldRequest } from './nest
 
 /** A running section. */
 interface ReentrantSection {
-  /** The locksmith's claims. Two locksmiths of one process exclude each other, as always. */
+  /** The section's lock manager. Two locksmiths in one process still exclude each other. */
   readonly owner: object
-  /** A lock for each name that it holds. */
+  /** One lock per name. */
   readonly parts: readonly Part[]
   readonly lockMode: LockMode
   readonly outer: ReentrantSection | undefined
@@ -29,88 +29,84 @@ interface ReentrantSection {
 
 type Part = SingleHeldLock | ReentrantHandle
 
-/** Where a claim shares a lock: in the innermost section around it that holds the name. */
+/** The lock that a claim can share: that of the innermost enclosing section that holds the name. */
 interface EnclosingLock {
   readonly lock: SingleHeldLock
   readonly holdQueue: NestedHoldQueue
-  /** The turns of sections in between that have less of the lock than the claim wants, the innermost first. */
+  /** The holds of intermediate sections whose mode is weaker than the claim's, innermost first. */
   readonly intermediateHolds: readonly NestedHold[]
 }
 
-/** A claim, and how to acquire the names that no section around it holds. */
+/** A reentrant claim, and the means to acquire the names that no enclosing section holds. */
 export interface NestedClaim extends NestedHoldRequest {
   readonly waitOptions: WaitOptions
   readonly clock: Clock
-  /** Whether the locksmith was closed. */
+  /** Whether the locksmith is closed. */
   isClosed(): boolean
-  /** Acquires names in the usual way. Null: one of them is busy. */
+  /** Resolves to null if one of the names is busy. */
   acquireFromStore(names: readonly string[], waitMs: number): Promise<ManagedLock | null>
-  /** Makes the result, or the error, if other claims in the same section had the lock until the end of the wait. */
+  /** Produces the result or error if sibling claims held the lock for the whole wait. */
   onBusy(name: string): Promise<never> | null
 }
 
 const sections = new AsyncLocalStorage<ReentrantSection>()
-/** How many claims share a lock at present. */
-const shares = new WeakMap<SingleHeldLock, number>()
-/** For a lock, the turns of the claims directly inside the section that acquired it. */
-const outermost = new WeakMap<SingleHeldLock, NestedHoldQueue>()
-/** For a lock, when the last share ended during which `guard()` was called: see {@link nextSequenceNumber}. */
-const guardedShareEndedAt = new WeakMap<SingleHeldLock, number>()
+/** How many claims currently share each lock. */
+const shareCounts = new WeakMap<SingleHeldLock, number>()
+/** For each lock, the queue of the claims directly inside the section that acquired it. */
+const rootQueues = new WeakMap<SingleHeldLock, NestedHoldQueue>()
+/** For each lock, the sequence number at which the last hold that called `guard()` ended. */
+const guardedHoldEndedAt = new WeakMap<SingleHeldLock, number>()
 
-/** A claim that has waited for its turn for so long may wait for ever: for a call that waits for it too. */
-const LONG_MS = 5_000
+/** A claim that has waited this long for a hold may be deadlocked with a sibling that awaits it. */
+const SLOW_WAIT_MS = 5_000
 
-/** Runs `work`, so that claims inside it find the lock. */
-export async function runReentrantSection<T>(owner: object, lock: HeldLock, shape: LockMode, work: () => T | Promise<T>): Promise<T> {
-  const parts = partsOf(lock)
-  for (const part of parts) if (!(part instanceof ReentrantHandle)) outermost.set(part, new NestedHoldQueue(shape))
+/** Runs `work` so that nested claims can share the lock. */
+export async function runReentrantSection<T>(owner: object, lock: HeldLock, lockMode: LockMode, work: () => T | Promise<T>): Promise<T> {
+  const parts = getLockParts(lock)
+  for (const part of parts) if (!(part instanceof ReentrantHandle)) rootQueues.set(part, new NestedHoldQueue(lockMode))
   try {
-    return await sections.run({ owner, parts, lockMode: shape, outer: sections.getStore() }, work)
+    return await sections.run({ owner, parts, lockMode, outer: sections.getStore() }, work)
   } finally {
     for (const part of parts) {
       if (part instanceof ReentrantHandle) continue
-      outermost.get(part)?.close()
-      // Calls that nobody awaited still run, but the lock is released now. Their signal tells them.
-      if ((shares.get(part) ?? 0) > 0) part.requestStop('the section that held it has ended', undefined)
+      rootQueues.get(part)?.close()
+      // Nested calls that were not awaited are still running, but the lock is about to be released: abort their signal.
+      if ((shareCounts.get(part) ?? 0) > 0) part.requestStop('the section that held it has ended', undefined)
     }
   }
 }
 
-/**
- * Acquires names for a claim inside a section: shares those that a section around it holds, and claims the rest.
- *
- * @returns null: one of them is busy
- */
-export async function acquireNested(owner: object, names: readonly string[], inside: NestedClaim): Promise<ManagedLock | null> {
-  const { clock, waitOptions: patience } = inside
-  const untilMs = clock.now() + patience.waitMs
-  const leftMs = () => (patience.waitMs === 0 ? 0 : Math.max(0, Math.ceil(untilMs - clock.now())))
+/** Shares the names that an enclosing section holds and acquires the rest from the store. Resolves to null if a name is busy. */
+export async function acquireNested(owner: object, names: readonly string[], claim: NestedClaim): Promise<ManagedLock | null> {
+  const { clock, waitOptions } = claim
+  const deadlineMs = clock.now() + waitOptions.waitMs
+  const remainingMs = () => (waitOptions.waitMs === 0 ? 0 : Math.max(0, Math.ceil(deadlineMs - clock.now())))
   const shared: ReentrantHandle[] = []
-  const others: string[] = []
-  const giveBack = () => Promise.all(shared.map((part) => part.release()))
+  const storeNames: string[] = []
+  const rollBack = () => Promise.all(shared.map((part) => part.release()))
   try {
-    // Shared names come first, in one order. So a claim that waits for one of them holds no lock that others wait for.
+    // Shared names come first and in a fixed order, so that a claim waiting for one holds no lock that others wait for.
     for (const name of acquisitionOrder(names)) {
-      const found = await share(owner, name, inside, leftMs())
-      if (found === null) {
-        await giveBack()
-        return inside.onBusy(name)
+      const handle = await share(owner, name, claim, remainingMs())
+      if (handle === null) {
+        await rollBack()
+        return claim.onBusy(name)
       }
-      if (found === undefined) others.push(name)
-      else shared.push(found)
+      if (handle === undefined) storeNames.push(name)
+      else shared.push(handle)
     }
-    const lock = others.length === 0 ? undefined : await inside.acquireFromStore(others, leftMs())
-    if (lock === null) await giveBack()
+    const lock = storeNames.length === 0 ? undefined : await claim.acquireFromStore(storeNames, remainingMs())
+    if (lock === null) await rollBack()
     if (lock === null || (lock !== undefined && shared.length === 0)) return lock
-    return await joined(shared, lock === undefined ? [] : (partsOf(lock) as SingleHeldLock[]))
+    return await joined(shared, lock === undefined ? [] : (getLockParts(lock) as SingleHeldLock[]))
   } catch (error) {
-    await giveBack()
+    await rollBack()
     throw error
   }
 }
 
 async function joined(shared: readonly ReentrantHandle[], claimed: readonly SingleHeldLock[]): Promise<ManagedLock> {
-  const gone = shared.find(({ hold }) => isOver(hold))
+  const gone = shared.find(({ hold }) => isReleasedOrLost(hold))
   if (gone !== undefined) {
     await Promise.allSettled(claimed.map((one) => one.releaseUnused()))
     const message = `the lock ${JSON.stringify(gone.name)}, which a section around held, ended while the other names were waited for`
@@ -119,94 +115,88 @@ async function joined(shared: readonly ReentrantHandle[], claimed: readonly Sing
   const parts: Part[] = [...shared, ...claimed]
   if (parts.length === 1) return parts[0] as Part
   const whole = new MultiHeldLock(parts)
-  // All parts get this token, so that later holders of each name get a larger one.
+  // All parts get the highest token, so that later holders of each name get a higher one.
   const { fencingToken } = whole
   for (const part of parts) part.raiseToken(fencingToken)
   return whole
 }
 
-/** Waits until the claim may share the lock. Undefined: no section around it holds the name. Null: it is busy. */
-async function share(owner: object, name: string, inside: NestedClaim, waitMs: number): Promise<ReentrantHandle | undefined | null> {
-  const { lockMode: shape, clock, waitOptions: patience } = inside
-  const place = placeFor(owner, name, shape)
-  if (place === undefined) return undefined
-  const { lock: hold, holdQueue: turns, intermediateHolds: around } = place
-  const untilMs = clock.now() + waitMs
-  let late: Timer | undefined
+/** Waits until the claim may share the lock. Resolves to undefined if no enclosing section holds the name, and to null on timeout. */
+async function share(owner: object, name: string, claim: NestedClaim, waitMs: number): Promise<ReentrantHandle | undefined | null> {
+  const { lockMode, clock, waitOptions } = claim
+  const enclosing = findEnclosingLock(owner, name, lockMode)
+  if (enclosing === undefined) return undefined
+  const { lock, holdQueue, intermediateHolds } = enclosing
+  const deadlineMs = clock.now() + waitMs
+  let warningTimer: Timer | undefined
   const onWaiting = () => {
-    late = clock.after(LONG_MS, () => tellLate(name))
+    warningTimer = clock.after(SLOW_WAIT_MS, () => warnSlowWait(name))
   }
-  // While the locksmith is being closed, only claims that need not wait may go on.
-  const isGone = () => isOver(hold) || (hold.signal.aborted && inside.isClosed())
-  const wait = { waitMs, signal: patience.signal, onWaiting }
-  const turn = await turns.acquire(inside, wait, clock, hold.signal, isGone).finally(() => late?.cancel())
-  if (turn === null) return null
-  // The section does not have the lock any more. So claim the name in the usual way.
-  if (turn === 'ended') return undefined
-  // A claim that was made later may be part of the guarded transaction, and would wait for itself.
-  const followsGuard = (guardedShareEndedAt.get(hold) ?? 0) > inside.sequenceNumber
-  const isFree = !followsGuard || (await waitForCommit(hold, turn, inside, () => !isGone() && clock.now() < untilMs))
-  if (!isFree || isOver(hold)) {
-    turn.release()
+  // During shutdown, only claims that do not have to wait may proceed.
+  const isGone = () => isReleasedOrLost(lock) || (lock.signal.aborted && claim.isClosed())
+  const wait = { waitMs, signal: waitOptions.signal, onWaiting }
+  const hold = await holdQueue.acquire(claim, wait, clock, lock.signal, isGone).finally(() => warningTimer?.cancel())
+  if (hold === null) return null
+  // The section no longer holds the lock, so the name is acquired from the store.
+  if (hold === 'ended') return undefined
+  // Only claims made before the guarded hold ended wait for its transaction. A later one may be part of it and would wait for itself.
+  const followsGuard = (guardedHoldEndedAt.get(lock) ?? 0) > claim.sequenceNumber
+  const isUnguarded = !followsGuard || (await waitForCommit(lock, hold, claim, () => !isGone() && clock.now() < deadlineMs))
+  if (!isUnguarded || isReleasedOrLost(lock)) {
+    hold.release()
     return isGone() ? undefined : null
   }
-  if (!grow(turn, around)) {
-    turn.release()
+  if (!tryUpgrade(hold, intermediateHolds)) {
+    hold.release()
     throw new LockOptionError(
       'reentrant',
       true,
       `can't have more of ${JSON.stringify(name)} than its section, which shares it with others beside it`,
     )
   }
-  return new ReentrantHandle(hold, turn)
+  return new ReentrantHandle(lock, hold)
 }
 
-/**
- * Waits for the transaction that an earlier share has guarded. Ends the turn if it rejects.
- *
- * @returns false: the transaction is still open
- */
-async function waitForCommit(hold: SingleHeldLock, turn: NestedHold, inside: NestedClaim, shouldWait: () => boolean): Promise<boolean> {
-  const { name } = hold
-  const { signal } = inside.waitOptions
-  const late = inside.clock.after(LONG_MS, () => tellLate(name))
+/** Waits for the transaction that an earlier hold guarded. Resolves to false if it is still open, and releases `hold` on error. */
+async function waitForCommit(lock: SingleHeldLock, hold: NestedHold, claim: NestedClaim, shouldWait: () => boolean): Promise<boolean> {
+  const { name } = lock
+  const { signal } = claim.waitOptions
+  const warningTimer = claim.clock.after(SLOW_WAIT_MS, () => warnSlowWait(name))
   try {
-    const hasEnded = await hold.waitUntilUnguarded(() => !signal?.aborted && shouldWait())
+    const hasEnded = await lock.waitUntilUnguarded(() => !signal?.aborted && shouldWait())
     if (signal?.aborted) throw getAbortReason(signal)
     return hasEnded
   } catch (error) {
-    turn.release()
+    hold.release()
     if (signal?.aborted) throw getAbortReason(signal)
     const message = `could not check whether a transaction guards the lock ${JSON.stringify(name)}: ${(error as Error).message}`
     throw new LockUnavailableError(message, { key: name, cause: error })
   } finally {
-    late.cancel()
+    warningTimer.cancel()
   }
 }
 
-/**
- * Gives a claim more of the lock than the section around it has, such as a writer inside a reader. That is possible if the sections in
- * between have nothing else running.
- */
-function grow(turn: NestedHold, around: readonly NestedHold[]): boolean {
-  const levels = around.map((section) => [section, section.parentQueues[0]] as const)
-  if (!levels.every(([section, turns]) => turns?.hasOnly(section))) return false
-  for (const [, turns] of levels) turns?.add(turn)
+/** Grants a stronger mode than the enclosing section's, such as a writer inside a reader, if no intermediate section has active siblings. */
+function tryUpgrade(hold: NestedHold, intermediateHolds: readonly NestedHold[]): boolean {
+  const levels = intermediateHolds.map((section) => [section, section.parentQueues[0]] as const)
+  if (!levels.every(([section, queue]) => queue?.hasOnly(section))) return false
+  for (const [, queue] of levels) queue?.add(hold)
   return true
 }
 
-let told = false
+let hasWarned = false
 
-function tellLate(name: string): void {
-  if (told) return
-  told = true
-  const why = 'a call beside it, inside the section that holds the lock, has its turn. If one of them awaits the other, they wait for ever'
-  warn('NESTED', `a claim on ${JSON.stringify(name)} has waited for ${LONG_MS / 1_000} s: ${why}`, name)
+function warnSlowWait(name: string): void {
+  if (hasWarned) return
+  hasWarned = true
+  const reason =
+    'a call beside it, inside the section that holds the lock, has its turn. If one of them awaits the other, they wait for ever'
+  warn('NESTED', `a claim on ${JSON.stringify(name)} has waited for ${SLOW_WAIT_MS / 1_000} s: ${reason}`, name)
 }
 
-/** For `once` and `lead`, which can't share a lock. @throws LockOptionError a section around the call holds the name, so it would wait for ever */
+/** For `once()` and `lead()`, which cannot share a lock. @throws LockOptionError if an enclosing section holds the name */
 export function assertNotNested(owner: object, name: string): void {
-  if (placeFor(owner, name, EXCLUSIVE) === undefined) return
+  if (findEnclosingLock(owner, name, EXCLUSIVE) === undefined) return
   throw new LockOptionError(
     'reentrant',
     true,
@@ -214,32 +204,32 @@ export function assertNotNested(owner: object, name: string): void {
   )
 }
 
-function partsOf(lock: HeldLock): readonly Part[] {
+function getLockParts(lock: HeldLock): readonly Part[] {
   return (lock instanceof MultiHeldLock ? lock.locks : [lock]) as readonly Part[]
 }
 
-/** Finds the section whose lock a claim can share. @throws LockOptionError the section shares the lock with others, and the claim wants it alone */
-function placeFor(owner: object, name: string, shape: LockMode): EnclosingLock | undefined {
+/** Finds the lock that a claim can share. @throws LockOptionError if the claim is exclusive and the section holds a shared lock */
+function findEnclosingLock(owner: object, name: string, lockMode: LockMode): EnclosingLock | undefined {
   let innermost: NestedHoldQueue | undefined
-  let around: NestedHold[] = []
+  let intermediateHolds: NestedHold[] = []
   for (let section = sections.getStore(); section !== undefined; section = section.outer) {
-    const part = section.owner === owner ? section.parts.find((one) => one.name === name) : undefined
+    const part = section.owner === owner ? section.parts.find((candidate) => candidate.name === name) : undefined
     if (part === undefined) continue
     if (part instanceof ReentrantHandle) {
-      // Code that nobody awaited may go on after its section has ended. Then the next section around it counts.
+      // Code that was not awaited may outlive its section. The next enclosing section then applies.
       if (part.state === 'released') continue
       innermost ??= part.nestedHold.children
-      if (section.lockMode.mode !== 'exclusive' && !covers(section.lockMode, shape)) around.push(part.nestedHold)
+      if (section.lockMode.mode !== 'exclusive' && !covers(section.lockMode, lockMode)) intermediateHolds.push(part.nestedHold)
       continue
     }
-    const turns = outermost.get(part)
-    // A lock that is not held any more is claimed in the usual way.
-    const isHeld = turns !== undefined && !turns.isClosed && !isOver(part)
-    if (isHeld && (part.isExclusive || covers(section.lockMode, shape)))
-      return { lock: part, holdQueue: innermost ?? turns, intermediateHolds: around }
+    const queue = rootQueues.get(part)
+    // A lock that is no longer held is acquired from the store.
+    const isHeld = queue !== undefined && !queue.isClosed && !isReleasedOrLost(part)
+    if (isHeld && (part.isExclusive || covers(section.lockMode, lockMode)))
+      return { lock: part, holdQueue: innermost ?? queue, intermediateHolds }
     innermost = undefined
-    around = []
-    if (isHeld && shape.mode === 'exclusive') {
+    intermediateHolds = []
+    if (isHeld && lockMode.mode === 'exclusive') {
       const held = `the lock ${JSON.stringify(name)} is shared with others here`
       throw new LockOptionError('reentrant', true, `can't make it exclusive: ${held}, and would wait for itself`)
     }
@@ -247,15 +237,15 @@ function placeFor(owner: object, name: string, shape: LockMode): EnclosingLock |
   return undefined
 }
 
-function isOver({ state }: SingleHeldLock): boolean {
+function isReleasedOrLost({ state }: SingleHeldLock): boolean {
   return state === 'released' || state === 'lost'
 }
 
-function covers(held: LockMode, wanted: LockMode): boolean {
-  return wanted.mode === 'counted' && held.limit === wanted.limit && held.permits >= wanted.permits
+function covers(held: LockMode, requested: LockMode): boolean {
+  return requested.mode === 'counted' && held.limit === requested.limit && held.permits >= requested.permits
 }
 
-/** A claim's share of a lock, which the section around it will release. */
+/** The handle of a claim that shares an enclosing section's lock. `guard()` reads `hold`, also from another copy of the package. */
 class ReentrantHandle implements ManagedLock {
   readonly name: string
   readonly names: readonly string[]
@@ -269,7 +259,7 @@ class ReentrantHandle implements ManagedLock {
     this.name = hold.name
     this.names = Object.freeze([hold.name])
     this.guardCountAtStart = hold.guardCount
-    shares.set(hold, (shares.get(hold) ?? 0) + 1)
+    shareCounts.set(hold, (shareCounts.get(hold) ?? 0) + 1)
   }
 
   get fencingToken(): number {
@@ -302,19 +292,19 @@ class ReentrantHandle implements ManagedLock {
     throw new LockOptionError('reentrant', true, 'shares a hold that is not its own: downgrade the lock of the outermost section')
   }
 
-  /** Ends the share. The lock itself is released when the section around it ends. */
+  /** Ends this hold. The lock itself is released when the enclosing section finishes. */
   async release(): Promise<ReleaseOutcome> {
     if (this.isReleased) return { released: false, reason: 'already released' }
     const { state } = this.hold
     this.isReleased = true
-    if (this.hold.guardCount > this.guardCountAtStart) guardedShareEndedAt.set(this.hold, nextSequenceNumber())
+    if (this.hold.guardCount > this.guardCountAtStart) guardedHoldEndedAt.set(this.hold, nextSequenceNumber())
     this.nestedHold.release()
-    shares.set(this.hold, (shares.get(this.hold) ?? 0) - 1)
+    shareCounts.set(this.hold, (shareCounts.get(this.hold) ?? 0) - 1)
     if (state === 'released') return { released: false, reason: 'already released' }
     return state === 'lost' ? { released: false, reason: 'lost' } : { released: true }
   }
 
-  /** Called when it is held together with other locks: all of them have this token. */
+  /** Called when this lock is combined with others, which all get the same token. */
   raiseToken(fencingToken: number): void {
     this.hold.raiseToken(fencingToken)
   }

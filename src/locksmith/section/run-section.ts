@@ -1,4 +1,4 @@
-/** Critical sections: functions that run while a lock is held. */
+/** Runs a critical section: a callback that runs under a lock, which is released afterward. */
 
 import { LockLostError, LockOptionError, LockUnavailableError } from '../../errors.js'
 import { publish } from '../../events.js'
@@ -9,40 +9,41 @@ export function checkCallback(fn: unknown): void {
   if (typeof fn !== 'function') throw new LockOptionError('fn', fn, 'must be a function')
 }
 
-/** How a section ended: with a result, or with an error. */
+/** How a section finished: with a value or an error. */
 export type SectionCompletion = { readonly value: unknown } | { readonly error: unknown }
 
 /**
- * Runs `fn` and then releases the lock. A problem at the release never hides the result or the error of `fn`.
+ * Runs `fn`, then releases the lock. A failed release never masks the result or error of `fn`.
  *
- * @param release default: releases the lock, unless `serialize()` has passed it on
+ * @param release by default, releases the lock unless `serialize()` has transferred it
  */
 export async function runSection<L extends ManagedLock, T>(
   lock: L,
   fn: CriticalSection<T>,
-  release: (ending: SectionCompletion) => Promise<ReleaseOutcome> = () => lock.releaseUnlessDetached(),
+  release: (completion: SectionCompletion) => Promise<ReleaseOutcome> = () => lock.releaseUnlessDetached(),
 ): Promise<T> {
   let value: T
   try {
     value = await fn(lock)
   } catch (error) {
-    attach(error, await releaseProblem(lock, release({ error })))
+    attachReleaseError(error, await getReleaseError(lock, release({ error })))
     throw error
   }
-  const problem = await releaseProblem(lock, release({ value }))
-  if (problem !== undefined) publish('halocksmith:warning', { name: lock.name, code: problem.code, message: problem.message })
+  const releaseError = await getReleaseError(lock, release({ value }))
+  if (releaseError !== undefined)
+    publish('halocksmith:warning', { name: lock.name, code: releaseError.code, message: releaseError.message })
   return value
 }
 
-/** Returns what was wrong with a release, and never throws. */
-async function releaseProblem(
+/** Resolves to the error of a release, if any. Never rejects. */
+async function getReleaseError(
   lock: ManagedLock,
   release: Promise<ReleaseOutcome>,
 ): Promise<LockLostError | LockUnavailableError | undefined> {
   try {
-    const outcome = await release
-    // If the section released the lock itself, it has had the answer.
-    if (outcome.released || outcome.reason === 'already released') return undefined
+    const result = await release
+    // A section that released the lock itself has already seen the result.
+    if (result.released || result.reason === 'already released') return undefined
     const message = `the lock ${JSON.stringify(lock.name)} had been lost when it was released`
     return new LockLostError(message, { key: lock.name, cause: lock.signal.reason })
   } catch (error) {
@@ -51,12 +52,12 @@ async function releaseProblem(
   }
 }
 
-/** Attaches a problem at the release to the caller's error, if that is possible. */
-function attach(error: unknown, problem: Error | undefined): void {
-  if (problem === undefined || typeof error !== 'object' || error === null) return
+/** Attaches a release error to the callback's error, if possible. */
+function attachReleaseError(error: unknown, releaseError: Error | undefined): void {
+  if (releaseError === undefined || typeof error !== 'object' || error === null) return
   try {
-    Object.defineProperty(error, 'releaseError', { value: problem, configurable: true, writable: true })
+    Object.defineProperty(error, 'releaseError', { value: releaseError, configurable: true, writable: true })
   } catch {
-    // The error is frozen, or has a property with this name.
+    // The error is frozen, or already has a non-configurable property with this name.
   }
 }
