@@ -1,43 +1,43 @@
 /**
- * Ids of claims: `<session>.<number>`. The session is the secret of one locksmith, because whoever knows it can release its claims. Where
- * ids are shown, a digest takes its place.
+ * Claim ids have the form `<session>.<counter>`. The session is a locksmith's secret, because it is all that is needed to release that
+ * locksmith's claims. Ids in query results and events have a digest in its place.
  */
 
 import { createHash } from 'node:crypto'
 import { BoundedMap } from './collections/bounded-map.js'
 
-/** Digests by session: a list may have very many claims of a few locksmiths. */
+/** Caches the digest of each session, because a query result may list many claims of a few locksmiths. */
 const clientIds = new BoundedMap<string, string>(1_000)
 
-/** The id of a claim of this process. Its text is made only when it is needed, which it isn't for most claims that wait for a busy name. */
+/** The id of a local claim. The string is built on demand: most claims that wait for a busy lock never need it. */
 export class ClaimId {
   constructor(
     private readonly session: string,
-    private readonly count: number,
+    private readonly counter: number,
   ) {}
 
   toString(): string {
-    return `${this.session}.${this.count.toString(36)}`
+    return `${this.session}.${this.counter.toString(36)}`
   }
 }
 
-/** The session that a claim id belongs to. */
+/** Returns the session part of a claim id. */
 export function getSessionId(id: string): string {
   return id.slice(0, id.indexOf('.'))
 }
 
-/** The id of a locksmith as it may be shown. */
+/** Returns the public id of the locksmith that owns a claim: the digest of its session. */
 export function getClientId(id: string): string {
   const session = getSessionId(id)
-  const known = clientIds.get(session)
-  if (known !== undefined) return known
+  const cached = clientIds.get(session)
+  if (cached !== undefined) return cached
   const clientId = createHash('sha256').update(session).digest('base64url').slice(0, 16)
-  // A copy, because V8 keeps the whole text of which this is a part, and that may be a long reply.
+  // Copy the key. V8 would otherwise retain the string that it was sliced from, which may be a large reply.
   clientIds.set(Buffer.from(session).toString(), clientId)
   return clientId
 }
 
-/** The id of a claim as it may be shown. */
+/** Returns the claim id with the secret session replaced by its digest. */
 export function toPublicId(id: string): string {
   return getClientId(id) + id.slice(id.indexOf('.'))
 }

@@ -15,11 +15,11 @@ export function lazy<Module>(load: () => Module): () => Module {
 }
 
 /**
- * In Jest, loads all lazy modules now. After `jest.resetModules()`, a module would be loaded with error classes of its own, and not with
- * those that the program has imported. Only entry points call this, when the modules that they import have finished loading.
+ * Under Jest, loads all lazy modules eagerly. A module loaded after `jest.resetModules()` would get its own copies of the error classes,
+ * not the ones that the application imported. Only entry points call this function, after their imports have finished loading.
  */
 export function preloadInJest(): void {
   if (process.env.JEST_WORKER_ID === undefined) return
-  // Each module may add more.
+  // Loading a module may register more lazy modules.
   while (pending.length > 0) pending.shift()?.()
 }

@@ -1,4 +1,4 @@
-/** The smallest majority: ⌊n/2⌋ + 1. Any two majorities have a member in common. */
+/** Returns the size of the smallest majority, ⌊n/2⌋ + 1. Any two majorities overlap. */
 export function majoritySize(count: number): number {
   return Math.floor(count / 2) + 1
 }

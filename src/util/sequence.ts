@@ -1,8 +1,8 @@
-/** Numbers that tell in which order things happened, even within one millisecond. */
+/** A process-wide counter that orders events, even within one millisecond. */
 
 let last = 0
 
-/** Larger than every earlier number in this process. */
+/** Returns a number greater than all that were returned before. */
 export function nextSequenceNumber(): number {
   last += 1
   return last

@@ -1,12 +1,12 @@
-/** What this process can find out about the current boot of the machine. Sandboxes and containers hide or replace any of it. */
+/** Identifies the machine's current boot and clocks, for `shared-clock.ts`. Sandboxes and containers may hide or replace any part. */
 
 import { readFileSync } from 'node:fs'
 import { hrtimeMs, monotonicMs } from '../../util/time/native-timers.js'
 
 export interface BootIdentity {
-  /** Linux's boot id. Empty: unknown. */
+  /** The Linux boot id, or an empty string if unknown. */
   readonly id: string
-  /** Equal in processes whose uptimes count from the same moment. Empty: unknown. */
+  /** Equal in all processes whose uptimes have the same origin. An empty string if unknown. */
   readonly uptimeOrigin: string
   /** Whether {@link hrtimeMs} counts from the start of this process, as in Bun and Deno. */
   readonly hasOwnOrigin: boolean
@@ -14,7 +14,7 @@ export interface BootIdentity {
   readonly hasMachineClock: boolean
 }
 
-/** A monotonic clock that differs from `performance.now()` by less than this has the same origin. No machine boots as fast. */
+/** If `hrtime` is this close to `performance.now()`, both count from the start of the process. No machine boots this fast. */
 const SAME_ORIGIN_MS = 500
 
 export function readBootIdentity(): BootIdentity {
@@ -27,7 +27,7 @@ export function readBootIdentity(): BootIdentity {
   return { id, uptimeOrigin: id && id + shift, hasOwnOrigin, hasMachineClock: isKnown && !hasOwnOrigin }
 }
 
-/** Empty: the file does not exist, or this process may not read it. */
+/** Returns an empty string if the file is missing or unreadable. */
 function readProcFile(path: string): string {
   try {
     return readFileSync(`/proc/${path}`, 'utf8').trim()

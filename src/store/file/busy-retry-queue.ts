@@ -1,4 +1,4 @@
-/** Changes that wait because another process is changing the file. */
+/** Retries SQLite transactions that found the database locked by another process, without blocking the event loop. */
 
 import { sleep } from '../../util/async/timeout.js'
 import { createKeepAliveToggle } from '../../util/process/keep-alive.js'
@@ -6,68 +6,68 @@ import { hrtimeClock } from '../../util/time/clock.js'
 import type { StoreFailure } from '../store.js'
 import { BUSY } from './lock-database.js'
 
-/** When a waiting change fails. A change takes some tens of microseconds, so after this time a process has stopped in the middle of one. */
-const PATIENCE_MS = 2_000
-/** The longest pause between two attempts. */
-const PAUSE_MS = 2
+/** The timeout of a queued transaction. Transactions take tens of microseconds, so by then the lock's owner has stalled inside one. */
+const TIMEOUT_MS = 2_000
+/** The maximum random delay added to the 1 ms between attempts. */
+const RETRY_JITTER_MS = 2
 
-/** After this time {@link BusyRetryQueue.lastError} says why changes wait. */
-const LONG_MS = 200
+/** After this wait, {@link BusyRetryQueue.lastError} reports why transactions are blocked. */
+const REPORT_AFTER_MS = 200
 
 interface QueuedTransaction {
   readonly sinceMs: number
-  /** Returns false if it has to be tried again. */
+  /** Returns false if the transaction must be retried. */
   attempt(): boolean
   abort(): void
 }
 
-/** They are made in the order in which they were asked for, so that a release never comes after the next claim. */
+/** Transactions run in FIFO order, so that a later claim never overtakes a release. */
 export class BusyRetryQueue {
-  private readonly standing: QueuedTransaction[] = []
+  private readonly queue: QueuedTransaction[] = []
 
-  constructor(private readonly tooLong: () => StoreFailure) {}
+  constructor(private readonly createBlockedError: () => StoreFailure) {}
 
   get isEmpty(): boolean {
-    return this.standing.length === 0
+    return this.queue.length === 0
   }
 
-  /** Why no change can be made. Undefined: they can. */
+  /** Why transactions are blocked, or undefined if they are not. */
   get lastError(): StoreFailure | undefined {
-    const [first] = this.standing
-    return first !== undefined && hrtimeClock.now() - first.sinceMs > LONG_MS ? this.tooLong() : undefined
+    const [first] = this.queue
+    return first !== undefined && hrtimeClock.now() - first.sinceMs > REPORT_AFTER_MS ? this.createBlockedError() : undefined
   }
 
-  /** Resolves to what `attempt` returns, as soon as that is not {@link BUSY}. */
+  /** Calls `attempt` until it returns something other than {@link BUSY}, and resolves to that value. */
   enqueue<Result>(attempt: () => Result | typeof BUSY): Promise<Result> {
     return new Promise((resolve, reject) => {
-      this.standing.push({
+      this.queue.push({
         sinceMs: hrtimeClock.now(),
         attempt: () => {
           try {
-            const done = attempt()
-            if (done === BUSY) return false
-            resolve(done as Result)
+            const result = attempt()
+            if (result === BUSY) return false
+            resolve(result as Result)
           } catch (error) {
             reject(error)
           }
           return true
         },
-        abort: () => reject(this.tooLong()),
+        abort: () => reject(this.createBlockedError()),
       })
-      if (this.standing.length === 1) void this.moveOn()
+      if (this.queue.length === 1) void this.drain()
     })
   }
 
-  private async moveOn(): Promise<void> {
-    // The caller awaits the change, and maybe nothing else keeps the process alive.
-    const stay = createKeepAliveToggle()
-    stay(true)
-    while (this.standing.length > 0) {
-      await sleep(hrtimeClock, 1 + PAUSE_MS * Math.random())
-      while (this.standing[0]?.attempt()) this.standing.shift()
-      const lateMs = hrtimeClock.now() - PATIENCE_MS
-      while (this.standing[0] !== undefined && this.standing[0].sinceMs <= lateMs) this.standing.shift()?.abort()
+  private async drain(): Promise<void> {
+    // The caller awaits the transaction, and nothing else may be keeping the process alive.
+    const keepAlive = createKeepAliveToggle()
+    keepAlive(true)
+    while (this.queue.length > 0) {
+      await sleep(hrtimeClock, 1 + RETRY_JITTER_MS * Math.random())
+      while (this.queue[0]?.attempt()) this.queue.shift()
+      const cutoffMs = hrtimeClock.now() - TIMEOUT_MS
+      while (this.queue[0] !== undefined && this.queue[0].sinceMs <= cutoffMs) this.queue.shift()?.abort()
     }
-    stay(false)
+    keepAlive(false)
   }
 }

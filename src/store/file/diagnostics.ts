@@ -1,34 +1,34 @@
-/** Facts about a folder of locks, for `halocksmith doctor`. */
+/** Inspects a lock directory for `halocksmith doctor`. */
 
 import { join } from 'node:path'
 import { LivenessFiles } from './liveness-files.js'
 import { getSqliteDriver, openDatabase } from './sqlite.js'
 
 export interface ProcessCounts {
-  /** How many locksmiths use the folder now. */
+  /** How many locksmiths currently use the directory. */
   readonly alive: number
-  /** How many were killed and have left files, which later processes delete. */
+  /** How many were killed and left files behind, which later processes delete. */
   readonly killed: number
 }
 
-export function countProcesses(folder: string): ProcessCounts {
-  const lives = new LivenessFiles(folder, '')
-  const found = lives.list().map((id) => lives.getStatus(id))
-  const count = (what: string): number => found.filter((one) => one === what).length
+export function countProcesses(dir: string): ProcessCounts {
+  const livenessFiles = new LivenessFiles(dir, '')
+  const statuses = livenessFiles.list().map((id) => livenessFiles.getStatus(id))
+  const count = (expected: string): number => statuses.filter((status) => status === expected).length
   return { alive: count('alive'), killed: count('ended') }
 }
 
 export interface SqliteDatabaseInfo {
-  /** The version of SQLite, and which one is used. */
+  /** The SQLite version and the name of the driver. */
   readonly sqlite: string
   readonly format: number
-  /** Whether processes share memory through the folder, as they do on a local disk. */
+  /** Whether the database is in WAL mode, which needs shared memory and is used on local disks. */
   readonly usesWal: boolean
 }
 
-/** Only for a folder that has a database. */
-export function readDatabaseInfo(folder: string): SqliteDatabaseInfo {
-  const db = openDatabase(join(folder, 'locks.db'))
+/** The directory must already contain a database. */
+export function readDatabaseInfo(dir: string): SqliteDatabaseInfo {
+  const db = openDatabase(join(dir, 'locks.db'))
   try {
     const read = (sql: string): unknown => Object.values(db.prepare(sql).get() as object)[0]
     return {

@@ -1,11 +1,11 @@
-/** Creates and checks the folder for locks, and explains what is wrong with it. */
+/** Creates and validates the lock directory of the SQLite store, and translates file system errors into actionable messages. */
 
 import { accessSync, chmodSync, chownSync, constants, existsSync, mkdirSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { StoreFailure } from '../store.js'
 
-/** Network file systems, by their type numbers. SQLite's locks are not reliable there, and processes can't see whether those elsewhere are alive. */
-const REMOTE = new Map([
+/** Network file systems, by `statfs` type. SQLite's locks are unreliable there, and remote processes cannot be checked for liveness. */
+const NETWORK_FS_TYPES = new Map([
   [0x6969, 'NFS'],
   [0xff534d42, 'SMB'],
   [0xfe534d42, 'SMB'],
@@ -15,10 +15,10 @@ const REMOTE = new Map([
   [0x0bd00bd0, 'Lustre'],
 ])
 
-/** File systems by which a container or virtual machine sees folders of its host: FUSE and virtiofs, 9P, VirtualBox, VMware. */
-const SHARED = new Set([0x65735546, 0x01021997, 0x786f4256, 0xbacbacbc])
+/** File systems that mount a host directory into a container or virtual machine: FUSE and virtiofs, 9P, VirtualBox, VMware. */
+const HOST_MOUNT_FS_TYPES = new Set([0x65735546, 0x01021997, 0x786f4256, 0xbacbacbc])
 
-/** `shared`: another operating system on the same machine may use the folder too. */
+/** `shared` means that another operating system on the same machine may also use the directory. */
 export type DirectoryKind = 'local' | 'shared'
 
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
@@ -33,68 +33,67 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
   ],
 ]
 
-/** Makes an error of the system or of SQLite say what to do. */
-export function translateFileError(folder: string, error: unknown): StoreFailure {
+/** Converts a system or SQLite error to a StoreFailure whose message says how to fix it. */
+export function translateFileError(dir: string, error: unknown): StoreFailure {
   if (error instanceof StoreFailure) return error
-  const told = error instanceof Error ? error.message : String(error)
-  const message = /readonly|unable to open/i.test(told) ? (whyNoWriting(folder) ?? told) : told
+  const originalMessage = error instanceof Error ? error.message : String(error)
+  const message = /readonly|unable to open/i.test(originalMessage) ? (getWriteAccessError(dir) ?? originalMessage) : originalMessage
   const remedy = REMEDIES.find(([cause]) => cause.test(message))?.[1]
-  const isPassing = /ENOSPC|EDQUOT|full/i.test(message)
+  const isTransient = /ENOSPC|EDQUOT|full/i.test(message)
   const text = remedy === undefined ? message : `${remedy} (${message})`
-  return new StoreFailure(isPassing ? 'unreachable' : 'refused', `locks in ${folder}: ${text}`, error)
+  return new StoreFailure(isTransient ? 'unreachable' : 'refused', `locks in ${dir}: ${text}`, error)
 }
 
-/** The system's reason why the folder can't be written to, which SQLite does not pass on. */
-function whyNoWriting(folder: string): string | undefined {
+/** Returns the system's reason why the directory is not writable, which SQLite does not report. */
+function getWriteAccessError(dir: string): string | undefined {
   try {
-    accessSync(folder, constants.W_OK)
+    accessSync(dir, constants.W_OK)
     return undefined
   } catch (error) {
     return (error as Error).message
   }
 }
 
-/** Creates the folder if it is missing. @throws StoreFailure it is a file, or on another machine */
-export function prepareDirectory(folder: string): DirectoryKind {
-  const isMade = makeFolder(folder)
-  if (!statSync(folder).isDirectory())
-    throw new StoreFailure('refused', `locks in ${folder}: it is a file. Locks need a folder of their own`)
-  const { type } = statfsSync(folder)
-  const remote = folder.startsWith('\\\\') ? 'a network path' : REMOTE.get(type)
+/** Creates the directory if it is missing. @throws StoreFailure the path is a file, or is on a network file system */
+export function prepareDirectory(dir: string): DirectoryKind {
+  const wasCreated = createDirectory(dir)
+  if (!statSync(dir).isDirectory()) throw new StoreFailure('refused', `locks in ${dir}: it is a file. Locks need a folder of their own`)
+  const { type } = statfsSync(dir)
+  const remote = dir.startsWith('\\\\') ? 'a network path' : NETWORK_FS_TYPES.get(type)
   if (remote !== undefined) {
     throw new StoreFailure(
       'refused',
-      `locks in ${folder}: it is on another machine, by ${remote}, and processes here can’t exclude others there. Use a local folder, or a server`,
+      `locks in ${dir}: it is on another machine, by ${remote}, and processes here can’t exclude others there. Use a local folder, or a server`,
     )
   }
-  // The folder is often in a project, and does not belong in its repository.
-  if (isMade) writeFileSync(join(folder, '.gitignore'), '*\n')
-  return SHARED.has(type) ? 'shared' : 'local'
+  // The directory is often inside a project, and must stay out of version control.
+  if (wasCreated) writeFileSync(join(dir, '.gitignore'), '*\n')
+  return HOST_MOUNT_FS_TYPES.has(type) ? 'shared' : 'local'
 }
 
-/** Returns whether it was missing. Node's own option `recursive` hangs where the system denies that an existing folder exists, as in /proc. */
-function makeFolder(folder: string): boolean {
-  if (existsSync(folder)) return false
-  const parent = dirname(folder)
-  if (parent !== folder) makeFolder(parent)
+/** Returns whether the directory was missing. A recursive `mkdirSync` hangs on ENOENT under an existing parent, as in /proc. */
+function createDirectory(dir: string): boolean {
+  if (existsSync(dir)) return false
+  const parent = dirname(dir)
+  if (parent !== dir) createDirectory(parent)
   try {
-    mkdirSync(folder)
+    mkdirSync(dir)
   } catch (error) {
-    // Another process may have been faster.
-    if (!existsSync(folder)) throw error
+    // Another process may have created it first.
+    if (!existsSync(dir)) throw error
   }
   return true
 }
 
-/** Gives a file the rights of its folder, so that whoever may write there can lock, even if root created the file. */
-export function copyDirectoryPermissions(folder: string, file: string): void {
-  const { mode, uid, gid } = statSync(folder)
-  const own = process.getuid?.()
-  if (own === undefined) return
+/** Gives a file its directory's permissions, so that every user who can write to the directory can lock, even if root created the file. */
+export function copyDirectoryPermissions(dir: string, file: string): void {
+  const { mode, uid, gid } = statSync(dir)
+  const processUid = process.getuid?.()
+  if (processUid === undefined) return
   try {
     chmodSync(file, mode & 0o666)
-    chownSync(file, own === 0 ? uid : own, gid)
+    chownSync(file, processUid === 0 ? uid : processUid, gid)
   } catch {
-    // The file can't be given to the folder's group: then only the mode applies.
+    // The group cannot be changed to the directory's, so only the mode applies.
   }
 }

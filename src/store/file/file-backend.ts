@@ -1,6 +1,6 @@
 /**
- * The engine for a file that the processes of one machine share. It also notices when one of them ends, and when the folder is deleted or
- * replaced.
+ * The backend of the SQLite store: keeps lock documents in a database that the processes of one machine share. It also detects when one of
+ * those processes exits, and when the lock directory is deleted or replaced.
  */
 
 import { sleep } from '../../util/async/timeout.js'
@@ -24,11 +24,11 @@ import { decodeMessage, encodeMessage } from './message-codec.js'
 import { PeerMonitor } from './peer-monitor.js'
 import { isBusyError } from './sqlite.js'
 
-/** How often a process checks the folder, and the processes that it can't connect to. */
-const LOOK_MS = 500
-/** When the connection to a process has ended, but not yet the process, it is checked again after this time, then twice this time, and so on. */
-const SECOND_LOOK_MS = 5
-const SECOND_LOOKS = 5
+/** The interval of the health check, which verifies the directory and retries failed connections to watched processes. */
+const HEALTH_CHECK_MS = 500
+/** The first delay before checking again on a process that has closed its connection but not yet exited. It doubles each time. */
+const EXIT_RECHECK_MS = 5
+const MAX_EXIT_RECHECKS = 5
 
 interface OpenDirectory {
   readonly database: LockDatabase
@@ -42,94 +42,94 @@ export class FileBackend implements DocumentBackend {
   canNotify = true
   private opened: OpenDirectory | undefined
   private readonly listeners = new Map<string, BackendListener>()
-  /** For each other process, those of its sessions that hold a lock for which somebody here waits. */
-  private readonly known = new Map<string, Set<string>>()
-  private readonly line = new BusyRetryQueue(
-    () => new StoreFailure('unreachable', `locks in ${this.folder}: ${describeBlockingWriter(this.folder)}`),
+  /** By process id, the sessions that hold a lock for which a local claim is waiting. */
+  private readonly sessionsByProcess = new Map<string, Set<string>>()
+  private readonly retryQueue = new BusyRetryQueue(
+    () => new StoreFailure('unreachable', `locks in ${this.dir}: ${describeBlockingWriter(this.dir)}`),
   )
-  private readonly checking = new Map<string, Promise<boolean>>()
-  /** Why locks that are held here may be lost. The listeners still have to be told. */
-  private loss: StoreFailure | undefined
-  private looking: Timer | undefined
+  private readonly exitChecks = new Map<string, Promise<boolean>>()
+  /** Why locally held locks may have been lost. Set until the listeners have been notified. */
+  private pendingLoss: StoreFailure | undefined
+  private healthTimer: Timer | undefined
   private closed = false
 
   constructor(
-    private readonly folder: string,
+    private readonly dir: string,
     private readonly prefix: string,
-    private readonly ended: SessionExitHandler,
-    private readonly prepare: (folder: string) => DirectoryKind = prepareDirectory,
+    private readonly onSessionsEnded: SessionExitHandler,
+    private readonly prepare: (dir: string) => DirectoryKind = prepareDirectory,
   ) {}
 
   get lastError(): StoreFailure | undefined {
-    return this.line.lastError
+    return this.retryQueue.lastError
   }
 
   toLocalTime(timeMs: number): number {
     return this.opened === undefined ? timeMs : this.opened.database.clock.toLocalMs(timeMs)
   }
 
-  async update<Result>(name: string, step: (present: DocumentSnapshot) => DocumentUpdate<Result>): Promise<Result> {
-    const key = keyOf(this.prefix + name)
+  async update<Result>(name: string, apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>): Promise<Result> {
+    const key = toKey(this.prefix + name)
     let outgoing: [SessionMessage, string | undefined][] = []
-    const result = await this.transact((sql, { database: file }) => {
-      const nowMs = file.clock.now()
+    const result = await this.transact((sql, { database }) => {
+      const nowMs = database.clock.now()
       const row = sql.get.get(key) as { state: string } | undefined
       const processes = new Map<string, string | undefined>()
       const isListening = (session: string) => {
-        if (!processes.has(session)) processes.set(session, processOf(sql, session))
+        if (!processes.has(session)) processes.set(session, getProcess(sql, session))
         return processes.get(session) !== undefined
       }
-      const {
-        result,
-        document: text,
-        expiresAtMs: endsMs,
-        messages,
-      } = step({ document: row?.state, nowMs, minTokenMs: file.clock.minTokenMs, isListening })
-      if (text === null) {
+      const { result, document, expiresAtMs, messages } = apply({
+        document: row?.state,
+        nowMs,
+        minTokenMs: database.clock.minTokenMs,
+        isListening,
+      })
+      if (document === null) {
         sql.remove.run(key)
-        file.clock.record(nowMs)
-      } else if (text !== undefined) {
-        const isLasting = endsMs === Number.POSITIVE_INFINITY
-        sql.put.run(key, text, isLasting ? null : endsMs)
-        if (!isLasting && sql.prune.run(nowMs).changes > 0) file.clock.record(nowMs)
+        database.clock.record(nowMs)
+      } else if (document !== undefined) {
+        const isPermanent = expiresAtMs === Number.POSITIVE_INFINITY
+        sql.put.run(key, document, isPermanent ? null : expiresAtMs)
+        if (!isPermanent && sql.prune.run(nowMs).changes > 0) database.clock.record(nowMs)
       }
-      outgoing = messages.map((message) => [message, processOf(sql, message.session)])
+      outgoing = messages.map((message) => [message, getProcess(sql, message.session)])
       return result
     })
-    for (const [message, process] of outgoing) this.tell(message, process)
+    for (const [message, process] of outgoing) this.send(message, process)
     return result
   }
 
-  async list({ name, prefix = '' }: StoreFilter, mark: string, from?: string): Promise<DocumentPage> {
-    const key = keyOf(this.prefix + (name ?? prefix))
-    return this.transact((sql, { database: file }) => {
-      const begin = from ?? key
-      const next = name === undefined ? (sql.nextPageStart.get(begin) as { name: string } | undefined)?.name : undefined
+  async list({ name, prefix = '' }: StoreFilter, marker: string, cursor?: string): Promise<DocumentPage> {
+    const key = toKey(this.prefix + (name ?? prefix))
+    return this.transact((sql, { database }) => {
+      const start = cursor ?? key
+      const next = name === undefined ? (sql.nextPageStart.get(start) as { name: string } | undefined)?.name : undefined
       const rows = (
-        name === undefined ? sql.listPage.all(begin, next ?? null, mark) : [{ name: key, ...(sql.get.get(key) as object) }]
+        name === undefined ? sql.listPage.all(start, next ?? null, marker) : [{ name: key, ...(sql.get.get(key) as object) }]
       ) as Partial<Row>[]
-      const found = rows.filter((row) => row.state !== undefined && (row.name as string).startsWith(key)) as Row[]
+      const matches = rows.filter((row) => row.state !== undefined && (row.name as string).startsWith(key)) as Row[]
       const sessions = new Set((sql.listSessions.all() as { session: string }[]).map(({ session }) => session))
       return {
-        nowMs: file.clock.now(),
-        entries: found.map((row) => ({ name: this.nameOf(row.name), document: row.state })),
+        nowMs: database.clock.now(),
+        entries: matches.map((row) => ({ name: this.toName(row.name), document: row.state })),
         isListening: (session: string) => sessions.has(session),
-        // Names are sorted, so those with the same beginning follow each other.
+        // Names are sorted, so all names with the prefix are contiguous.
         nextCursor: next?.startsWith(key) ? next : undefined,
       }
     })
   }
 
   async listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
-    await this.transact((sql, { peers: neighbours }) => void sql.insertSession.run(session, neighbours.id))
+    await this.transact((sql, { peers }) => void sql.insertSession.run(session, peers.id))
     this.listeners.set(session, listener)
-    this.looking ??= hrtimeClock.after(LOOK_MS, () => this.look())
+    this.healthTimer ??= hrtimeClock.after(HEALTH_CHECK_MS, () => this.checkHealth())
     return async () => {
       if (this.listeners.get(session) !== listener) return
       this.listeners.delete(session)
       if (this.closed) return
       await this.transact((sql) => void sql.deleteSession.run(session))
-      await this.ended([session], true)
+      await this.onSessionsEnded([session], true)
     }
   }
 
@@ -137,200 +137,200 @@ export class FileBackend implements DocumentBackend {
     const { opened } = this
     if (opened === undefined) return
     try {
-      // Only read: a transaction would hold up other processes.
+      // Read without a transaction, which would block other processes.
       const { sql } = opened.database
-      for (const process of this.processesOf(sql, sessions)) opened.peers.watch(process)
-      const gone = sessions.filter((session) => processOf(sql, session) === undefined)
-      // They ended after the store's reply, and nobody will report it again.
-      if (gone.length > 0) void this.ended(gone, false).catch(() => undefined)
+      for (const process of this.trackProcesses(sql, sessions)) opened.peers.watch(process)
+      const endedSessions = sessions.filter((session) => getProcess(sql, session) === undefined)
+      // These sessions ended after the store's reply, and their exit will not be reported again.
+      if (endedSessions.length > 0) void this.onSessionsEnded(endedSessions, false).catch(() => undefined)
     } catch {
-      // The waiter asks again soon, which leads here once more.
+      // The waiter's next poll calls this method again.
     }
   }
 
   async checkForExits(sessions: readonly string[]): Promise<boolean> {
     if (sessions.length === 0) return false
-    const [processes, isAnyGone] = await this.transact((sql) => {
-      return [this.processesOf(sql, sessions), sessions.some((session) => processOf(sql, session) === undefined)] as const
+    const [processes, hasEndedSession] = await this.transact((sql) => {
+      return [this.trackProcesses(sql, sessions), sessions.some((session) => getProcess(sql, session) === undefined)] as const
     })
-    let isAny = isAnyGone
-    for (const process of processes) isAny = (await this.checkEnd(process)) || isAny
-    return isAny
+    let anyExited = hasEndedSession
+    for (const process of processes) anyExited = (await this.reapIfExited(process)) || anyExited
+    return anyExited
   }
 
   async close(): Promise<void> {
     if (this.closed) return
     this.closed = true
-    this.looking?.cancel()
+    this.healthTimer?.cancel()
     this.listeners.clear()
-    // Otherwise the next holder would learn of its grant only when it asks again.
+    // Flush notifications, or the next holder would learn of its grant only when it polls.
     await this.opened?.peers.flush()
-    if (this.opened !== undefined) this.end(this.opened)
+    if (this.opened !== undefined) this.closeDirectory(this.opened)
   }
 
-  /** Tries at once, so that it works even in a process that is about to end. If earlier changes still wait, it waits behind them. */
+  /** Attempts the transaction synchronously, so that it works even during process exit, unless earlier transactions are still queued. */
   private async transact<Result>(work: Work<Result>): Promise<Result> {
-    const done = this.line.isEmpty ? this.attempt(work, true) : BUSY
-    return done === BUSY ? this.line.enqueue(() => this.attempt(work)) : (done as Result)
+    const result = this.retryQueue.isEmpty ? this.attempt(work, true) : BUSY
+    return result === BUSY ? this.retryQueue.enqueue(() => this.attempt(work)) : (result as Result)
   }
 
-  private attempt<Result>(work: Work<Result>, patiently = false): Result | typeof BUSY {
+  private attempt<Result>(work: Work<Result>, spin = false): Result | typeof BUSY {
     if (this.closed) throw closedFailure()
     try {
       const opened = this.opened?.database.isIntact ? this.opened : this.open()
-      return opened.database.tryTransaction((sql) => work(sql, opened), patiently)
+      return opened.database.tryTransaction((sql) => work(sql, opened), spin)
     } catch (error) {
       if (isBusyError(error)) return BUSY
-      throw translateFileError(this.folder, error)
+      throw translateFileError(this.dir, error)
     }
   }
 
-  /** Opens the folder. If it was open before, it has been deleted or replaced, and all locks in it are lost. */
+  /** Opens the directory. If it was already open, it has been deleted or replaced, and all its locks are lost. */
   private open(): OpenDirectory {
     if (this.opened !== undefined) {
-      this.end(this.opened)
-      this.loss = new StoreFailure('unreachable', `the folder ${this.folder} was deleted, emptied or replaced`)
+      this.closeDirectory(this.opened)
+      this.pendingLoss = new StoreFailure('unreachable', `the folder ${this.dir} was deleted, emptied or replaced`)
     }
-    const file = LockDatabase.open(this.folder, this.prepare(this.folder))
-    const neighbours = new PeerMonitor(
-      this.folder,
-      (line) => this.heard(line),
-      (process) => void this.lost(process),
+    const database = LockDatabase.open(this.dir, this.prepare(this.dir))
+    const peers = new PeerMonitor(
+      this.dir,
+      (line) => this.onLine(line),
+      (process) => void this.onPeerDisconnected(process),
     )
-    const opened = { database: file, peers: neighbours }
-    const begun = file.tryTransaction((sql) => {
-      neighbours.announce((error) => this.warnOfSilence(error))
-      for (const session of this.listeners.keys()) sql.insertSession.run(session, neighbours.id)
+    const opened = { database, peers }
+    const result = database.tryTransaction((sql) => {
+      peers.announce((error) => this.onListenError(error))
+      for (const session of this.listeners.keys()) sql.insertSession.run(session, peers.id)
     })
-    if (begun === BUSY) {
-      neighbours.close(true)
-      file.close()
+    if (result === BUSY) {
+      peers.close(true)
+      database.close()
       throw Object.assign(new Error('database is locked'), { code: 'SQLITE_BUSY' })
     }
     this.opened = opened
-    atExit(this.leave, true)
-    void Promise.resolve().then(() => this.doubt())
-    void this.lookAtStrangers(opened)
+    atExit(this.onProcessExit, true)
+    void Promise.resolve().then(() => this.reportLoss())
+    void this.reapSampledPeers(opened)
     return opened
   }
 
-  /** Tells all listeners that their locks may be lost, and to ask again once the folder is open. */
-  private doubt(): void {
-    const { loss, opened } = this
-    if (loss === undefined) return
-    if (opened !== undefined) this.loss = undefined
+  /** Notifies all listeners that their locks may have been lost and, once the directory is open again, that they should resynchronize. */
+  private reportLoss(): void {
+    const { pendingLoss, opened } = this
+    if (pendingLoss === undefined) return
+    if (opened !== undefined) this.pendingLoss = undefined
     for (const listener of [...this.listeners.values()]) {
-      listener.onDisconnected(loss)
+      listener.onDisconnected(pendingLoss)
       if (opened !== undefined) listener.onRestored()
     }
   }
 
-  private look(): void {
-    this.looking = undefined
+  private checkHealth(): void {
+    this.healthTimer = undefined
     if (this.closed || this.listeners.size === 0) return
-    this.looking = hrtimeClock.after(LOOK_MS, () => this.look())
+    this.healthTimer = hrtimeClock.after(HEALTH_CHECK_MS, () => this.checkHealth())
     try {
-      if (!this.isInOrder()) this.attempt((sql, opened) => this.putInOrder(sql, opened))
+      if (!this.isHealthy()) this.attempt((sql, opened) => this.repair(sql, opened))
       this.opened?.peers.reconnectWatched()
     } catch {
-      // The next claim fails with the reason.
+      // The next claim reports the error.
     }
-    this.doubt()
+    this.reportLoss()
   }
 
-  /** Whether other processes still see this one and its sessions. It only reads, so it holds up nobody. */
-  private isInOrder(): boolean {
+  /** Whether other processes can still see this process and its sessions. Read-only, so it does not block them. */
+  private isHealthy(): boolean {
     const { opened } = this
     opened?.database.checkJournal()
     if (opened === undefined || !opened.database.isIntact || !opened.database.clock.isCurrent || !opened.peers.isVisible) return false
-    return Array.from(this.listeners.keys()).every((session) => processOf(opened.database.sql, session) === opened.peers.id)
+    return Array.from(this.listeners.keys()).every((session) => getProcess(opened.database.sql, session) === opened.peers.id)
   }
 
-  private putInOrder(sql: PreparedStatements, { database: file, peers: neighbours }: OpenDirectory): void {
-    file.clock.now()
-    if (!neighbours.isVisible) neighbours.announce((error) => this.warnOfSilence(error))
+  private repair(sql: PreparedStatements, { database, peers }: OpenDirectory): void {
+    database.clock.now()
+    if (!peers.isVisible) peers.announce((error) => this.onListenError(error))
     for (const session of this.listeners.keys()) {
-      if (processOf(sql, session) === neighbours.id) continue
-      sql.insertSession.run(session, neighbours.id)
-      this.loss = new StoreFailure('unreachable', `another process took this one for dead, and what it held in ${this.folder} for free`)
+      if (getProcess(sql, session) === peers.id) continue
+      sql.insertSession.run(session, peers.id)
+      this.pendingLoss = new StoreFailure('unreachable', `another process took this one for dead, and what it held in ${this.dir} for free`)
     }
   }
 
-  /** Looks for processes that were killed while nobody waited for them. */
-  private async lookAtStrangers({ peers: neighbours }: OpenDirectory): Promise<void> {
+  /** Reaps processes that were killed while no other process was waiting for their locks. */
+  private async reapSampledPeers({ peers }: OpenDirectory): Promise<void> {
     try {
-      for (const process of neighbours.samplePeers()) await this.checkEnd(process)
+      for (const process of peers.samplePeers()) await this.reapIfExited(process)
     } catch {
-      // The next process that opens the folder does it.
+      // The next process that opens the directory tries again.
     }
   }
 
-  /** The connection to a process has ended or failed. The process may be ending, and its file still be locked for a moment. */
-  private async lost(process: string, times = 0): Promise<void> {
-    const hasEnded = await this.checkEnd(process).catch(() => false)
-    if (hasEnded || this.closed || times === SECOND_LOOKS) return
-    hrtimeClock.after(SECOND_LOOK_MS * 2 ** times, () => void this.lost(process, times + 1))
+  /** The connection to a process closed or failed. If the process is exiting, its liveness file may stay locked for a moment. */
+  private async onPeerDisconnected(process: string, recheck = 0): Promise<void> {
+    const hasExited = await this.reapIfExited(process).catch(() => false)
+    if (hasExited || this.closed || recheck === MAX_EXIT_RECHECKS) return
+    hrtimeClock.after(EXIT_RECHECK_MS * 2 ** recheck, () => void this.onPeerDisconnected(process, recheck + 1))
   }
 
-  /** Whether a process has ended. If so, its locks are freed. */
-  private checkEnd(process: string): Promise<boolean> {
-    // A check may try to connect, and a failure to connect starts a check: so there is only one at a time.
-    const checking = this.checking.get(process) ?? this.checkEndNow(process).finally(() => this.checking.delete(process))
-    this.checking.set(process, checking)
-    return checking
+  /** Resolves to whether a process has exited, after releasing its locks if it has. */
+  private reapIfExited(process: string): Promise<boolean> {
+    // One check per process at a time: a check may try to connect, and a failed connection triggers a check.
+    const check = this.exitChecks.get(process) ?? this.runExitCheck(process).finally(() => this.exitChecks.delete(process))
+    this.exitChecks.set(process, check)
+    return check
   }
 
-  private async checkEndNow(process: string): Promise<boolean> {
-    const { opened, known } = this
+  private async runExitCheck(process: string): Promise<boolean> {
+    const { opened, sessionsByProcess } = this
     if (this.closed || opened === undefined || (await opened.peers.isAlive(process))) return false
-    if (await this.isOnlyHidden(process, opened)) return false
-    const entered = await this.clearUp(process)
-    if (entered === undefined) return false
-    const sessions = [...new Set([...entered, ...(known.get(process) ?? [])])]
-    known.delete(process)
-    if (sessions.length > 0) await this.ended(sessions, entered.length > 0)
-    // Once more, for its files.
-    if (entered.length > 0) await this.clearUp(process)
+    if (await this.isAliveWithoutFile(process, opened)) return false
+    const deletedSessions = await this.reap(process)
+    if (deletedSessions === undefined) return false
+    const sessions = [...new Set([...deletedSessions, ...(sessionsByProcess.get(process) ?? [])])]
+    sessionsByProcess.delete(process)
+    if (sessions.length > 0) await this.onSessionsEnded(sessions, deletedSessions.length > 0)
+    // The second pass deletes the process's files.
+    if (deletedSessions.length > 0) await this.reap(process)
     return true
   }
 
   /**
-   * Deletes the sessions of a process that has ended, and returns them; if it has none, deletes its files. Never both in one change: until
-   * the commit, or for good if this process is killed before it, others would see sessions without a file, and wait in {@link isOnlyHidden}.
-   * Undefined: it was only starting when it was checked.
+   * Deletes and returns the sessions of an exited process or, if it has none, deletes its files. Never both in one transaction: until the
+   * commit (forever, if this process is killed first), others would see sessions without a file and wait in {@link isAliveWithoutFile}.
+   * Resolves to undefined if the process is alive after all: it was still starting when it was checked.
    */
-  private clearUp(process: string): Promise<string[] | undefined> {
-    return this.transact((sql, { peers: neighbours }) => {
-      if (neighbours.isLivenessFileLocked(process)) return undefined
+  private reap(process: string): Promise<string[] | undefined> {
+    return this.transact((sql, { peers }) => {
+      if (peers.isLivenessFileLocked(process)) return undefined
       const rows = sql.listProcessSessions.all(process) as { session: string }[]
       if (rows.length > 0) sql.deleteProcessSessions.run(process)
-      else neighbours.removePeer(process)
+      else peers.removePeer(process)
       return rows.map(({ session }) => session)
     })
   }
 
-  /** Whether the process is alive after all, and only its file was deleted: a living process creates it again within {@link LOOK_MS}. */
-  private async isOnlyHidden(process: string, { database: file, peers: neighbours }: OpenDirectory): Promise<boolean> {
-    if (!neighbours.isLivenessFileMissing(process) || file.sql.listProcessSessions.all(process).length === 0) return false
-    await sleep(hrtimeClock, 2 * LOOK_MS)
-    return this.opened?.peers === neighbours && neighbours.isAlive(process)
+  /** Whether the process is alive and only its liveness file was deleted. It then recreates the file within {@link HEALTH_CHECK_MS}. */
+  private async isAliveWithoutFile(process: string, { database, peers }: OpenDirectory): Promise<boolean> {
+    if (!peers.isLivenessFileMissing(process) || database.sql.listProcessSessions.all(process).length === 0) return false
+    await sleep(hrtimeClock, 2 * HEALTH_CHECK_MS)
+    return this.opened?.peers === peers && peers.isAlive(process)
   }
 
-  private processesOf(sql: PreparedStatements, sessions: readonly string[]): Set<string> {
-    const found = new Set<string>()
+  private trackProcesses(sql: PreparedStatements, sessions: readonly string[]): Set<string> {
+    const processes = new Set<string>()
     for (const session of sessions) {
-      const process = processOf(sql, session)
+      const process = getProcess(sql, session)
       if (process === undefined || process === this.opened?.peers.id) continue
-      found.add(process)
-      const known = this.known.get(process)
-      if (known === undefined) this.known.set(process, new Set([session]))
-      else known.add(session)
+      processes.add(process)
+      const watched = this.sessionsByProcess.get(process)
+      if (watched === undefined) this.sessionsByProcess.set(process, new Set([session]))
+      else watched.add(session)
     }
-    return found
+    return processes
   }
 
-  private tell(message: SessionMessage, process: string | undefined): void {
-    // To a session of this process, too, messages arrive after the operation, as over a network.
+  private send(message: SessionMessage, process: string | undefined): void {
+    // Local sessions also receive their messages asynchronously, after the operation, as they would over a network.
     if (this.listeners.has(message.session)) {
       void Promise.resolve().then(() => this.listeners.get(message.session)?.onMessage(message.payload))
     } else if (process !== undefined) {
@@ -338,41 +338,41 @@ export class FileBackend implements DocumentBackend {
     }
   }
 
-  private heard(line: string): void {
+  private onLine(line: string): void {
     const message = decodeMessage(line)
     if (message === undefined) return
     const deliver = () => this.listeners.get(message.session)?.onMessage(message.payload)
-    // A grant expires by the store's time. After a sleep, this process must catch up before it converts that time.
+    // A grant expires in the store's time. After a suspend, this process must resynchronize before converting that time.
     if (this.opened?.database.clock.hasClockJumped !== true) deliver()
-    else this.transact((_, { database: file }) => file.clock.now()).then(deliver, () => undefined)
+    else this.transact((_, { database }) => database.clock.now()).then(deliver, () => undefined)
   }
 
-  private warnOfSilence(error: Error): void {
+  private onListenError(error: Error): void {
     this.canNotify = false
-    const text = `this process can't be woken when a lock in ${this.folder} is free, and asks for it every 200 ms: ${error.message}`
-    for (const listener of this.listeners.values()) listener.onWarning('NO_WAKE_UP', text)
+    const message = `this process can't be woken when a lock in ${this.dir} is free, and asks for it every 200 ms: ${error.message}`
+    for (const listener of this.listeners.values()) listener.onWarning('NO_WAKE_UP', message)
   }
 
-  /** Runs when the process exits, so that others need not find out that it has ended. */
-  private readonly leave = (): void => {
-    if (this.opened !== undefined) this.end(this.opened)
+  /** Deregisters this process on exit, so that other processes do not have to detect the exit. */
+  private readonly onProcessExit = (): void => {
+    if (this.opened !== undefined) this.closeDirectory(this.opened)
   }
 
-  private end({ database: file, peers: neighbours }: OpenDirectory): void {
-    atExit(this.leave, false)
+  private closeDirectory({ database, peers }: OpenDirectory): void {
+    atExit(this.onProcessExit, false)
     this.opened = undefined
-    this.known.clear()
-    let isTidy = false
+    this.sessionsByProcess.clear()
+    let isDeregistered = false
     try {
-      isTidy = file.tryTransaction((sql) => void sql.deleteProcessSessions.run(neighbours.id), true) !== BUSY
+      isDeregistered = database.tryTransaction((sql) => void sql.deleteProcessSessions.run(peers.id), true) !== BUSY
     } catch {
-      // Others will notice that this process has ended.
+      // Other processes will detect the exit.
     }
-    neighbours.close(isTidy)
-    file.close()
+    peers.close(isDeregistered)
+    database.close()
   }
 
-  private nameOf(key: string): string {
+  private toName(key: string): string {
     return JSON.parse(`"${key}"`).slice(this.prefix.length)
   }
 }
@@ -384,11 +384,11 @@ interface Row {
   readonly state: string
 }
 
-/** Escapes a name as in JSON, because SQLite compares texts only up to a NUL. */
-function keyOf(name: string): string {
+/** Escapes a name as in JSON, because SQLite compares strings only up to the first NUL. */
+function toKey(name: string): string {
   return JSON.stringify(name).slice(1, -1)
 }
 
-function processOf(sql: PreparedStatements, session: string): string | undefined {
+function getProcess(sql: PreparedStatements, session: string): string | undefined {
   return (sql.getProcess.get(session) as { process: string } | undefined)?.process
 }

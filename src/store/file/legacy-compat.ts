@@ -1,5 +1,5 @@
 /**
- * Compatibility with processes of the first version of this store (commit 28a67e6) in the same directory.
+ * Lets processes of the first release of the SQLite store (commit 28a67e6, the "legacy version") share a directory with newer ones.
  *
  * That version does not know the `clock` table. Its time is `machine.base_ms` plus `process.hrtime()`, and it reads the base once, when it
  * opens the store. If the boot id differs or that time is too early, it assumes a reboot: it deletes all sessions, and restarts the time
@@ -11,16 +11,16 @@ import type { BootIdentity } from './boot-identity.js'
 
 /** How far ahead of its time a process sets `machine.reserved_ms`. */
 export const RESERVATION_MS = 10_000
-/** How long after the end of its reservation a running process of the older version has made the next one. */
+/** A running legacy process renews its reservation within this time after it expires. */
 export const LEGACY_RESERVATION_GRACE_MS = 1_000
 
-/** Begins the id of each process of a later version. The ids of the older version contain no dot. */
+/** The prefix of the process ids of newer versions. Legacy process ids contain no dot. */
 export const PROCESS_ID_PREFIX = '2.'
 
 /**
- * The first two triggers turn the older version's `DELETE FROM sessions` into a no-op, because it would free the locks of living processes.
- * Only that statement deletes the empty session, which sorts first. The other rows are then protected until the statement after it,
- * `DELETE FROM machine`, restores the empty session. The third trigger tells later versions that an older process has arrived.
+ * The first two triggers turn the legacy version's `DELETE FROM sessions` into a no-op, because it would release live processes' locks.
+ * Only that statement deletes the empty session, which sorts first. The other rows are then protected until the next statement,
+ * `DELETE FROM machine`, restores the empty session. The third trigger signals to newer versions that a legacy process has registered.
  */
 export const LEGACY_SCHEMA = `
 INSERT INTO machine SELECT '', 0, 0 WHERE NOT EXISTS (SELECT 1 FROM machine);
@@ -42,7 +42,7 @@ export function isLegacyProcess(id: string): boolean {
   return !id.startsWith(PROCESS_ID_PREFIX)
 }
 
-/** What to add to {@link hrtimeMs} to get exactly the older version's time. Undefined: the row is for another monotonic clock. */
+/** Returns the offset from {@link hrtimeMs} to the legacy version's exact time, or undefined if the row is for another monotonic clock. */
 export function getExactLegacyOffsetMs({ boot, base_ms, reserved_ms }: MachineRow, identity: BootIdentity): number | undefined {
   const timeMs = base_ms + hrtimeMs()
   if (identity.hasOwnOrigin || base_ms === 0 || timeMs < reserved_ms - RESERVATION_MS) return undefined
@@ -51,10 +51,10 @@ export function getExactLegacyOffsetMs({ boot, base_ms, reserved_ms }: MachineRo
 }
 
 /**
- * The values of the `machine` row that give the older version this process's time. A process with another monotonic clock cannot compute
- * the base. It writes 0, so that the older version restarts the time, and reserves nothing, so that the restart does not skip ahead.
+ * Returns the values of the `machine` row that give the legacy version this process's time. A process with another monotonic clock cannot
+ * compute the base. It writes 0, so that the legacy version restarts the time, and reserves nothing, so that the restart skips no time.
  *
- * @param isShared the reservation is needed in any case, because it shows another operating system that the directory is in use
+ * @param isShared always write a reservation, because it shows another operating system that the directory is in use
  */
 export function toMachineRowValues(nowMs: number, offsetMs: number, boot: BootIdentity, isShared: boolean): [string, number, number] {
   return [boot.id, boot.hasMachineClock ? offsetMs : 0, boot.hasMachineClock || isShared ? nowMs + RESERVATION_MS : nowMs]

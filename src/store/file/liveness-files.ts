@@ -1,6 +1,6 @@
 /**
- * Finds out whether a process or worker thread is still alive. Each keeps a small file locked by SQLite, which the system unlocks when the
- * process ends, whatever ends it. This also works between containers that share the folder.
+ * Detects whether a process or worker thread is alive. Each one holds a SQLite lock on a small file of its own, which the kernel releases
+ * when the process exits for any reason. This also works between containers that share the directory.
  */
 
 import { existsSync, readdirSync, rmSync } from 'node:fs'
@@ -11,45 +11,45 @@ import { isBusyError, openDatabase, type SqliteDatabase } from './sqlite.js'
 const SUFFIX = '.life'
 
 export class LivenessFiles {
-  private own: SqliteDatabase | undefined
+  private ownFile: SqliteDatabase | undefined
 
   constructor(
-    private readonly folder: string,
+    private readonly dir: string,
     /** The id of this process or thread. */
     readonly id: string,
   ) {}
 
-  /** Creates and locks the file. Call it within a change, or another process may find the file before it is locked. */
+  /** Creates and locks this process's file. Must be called in a write transaction, or a peer could find the file before it is locked. */
   lockOwnFile(): void {
-    const file = this.fileOf(this.id)
-    this.own?.close()
-    this.own = openDatabase(file)
-    copyDirectoryPermissions(this.folder, file)
-    // Nothing is ever written to it, so it needs no journal.
-    this.own.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE')
+    const file = this.getPath(this.id)
+    this.ownFile?.close()
+    this.ownFile = openDatabase(file)
+    copyDirectoryPermissions(this.dir, file)
+    // The file is never written, so it needs no journal file.
+    this.ownFile.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE')
   }
 
-  /** Whether the file still exists: somebody may have cleaned the folder. */
+  /** Whether this process's file still exists. A cleanup of the directory may have deleted it. */
   get ownFileExists(): boolean {
-    return existsSync(this.fileOf(this.id))
+    return existsSync(this.getPath(this.id))
   }
 
-  /** `unknown`: the file is gone. Either the process has deleted it on exit, or somebody has cleaned the folder. */
+  /** `unknown` means that the file is missing: the process deleted it on exit, or the directory was cleaned up. */
   getStatus(id: string): 'alive' | 'ended' | 'unknown' {
     if (id === this.id) return 'alive'
-    const file = this.fileOf(id)
+    const file = this.getPath(id)
     // Opening a missing file would create it.
     if (!existsSync(file)) return 'unknown'
-    let life: SqliteDatabase | undefined
+    let db: SqliteDatabase | undefined
     try {
-      life = openDatabase(file)
-      life.exec('PRAGMA busy_timeout = 0; SELECT 1 FROM sqlite_schema')
+      db = openDatabase(file)
+      db.exec('PRAGMA busy_timeout = 0; SELECT 1 FROM sqlite_schema')
       return 'ended'
     } catch (error) {
-      // In doubt it is alive: a lock that is kept too long does less harm than one with two holders.
+      // If unsure, assume that it is alive: a lock held for too long does less harm than a lock with two holders.
       return isBusyError(error) || existsSync(file) ? 'alive' : 'unknown'
     } finally {
-      life?.close()
+      db?.close()
     }
   }
 
@@ -58,23 +58,23 @@ export class LivenessFiles {
     return this.list().some((id) => filter(id) && this.getStatus(id) === 'alive')
   }
 
-  /** The ids of all files. */
+  /** Returns the ids of all processes that have a liveness file. */
   list(): string[] {
-    return readdirSync(this.folder).flatMap((file) => (file.endsWith(SUFFIX) ? [file.slice(0, -SUFFIX.length)] : []))
+    return readdirSync(this.dir).flatMap((file) => (file.endsWith(SUFFIX) ? [file.slice(0, -SUFFIX.length)] : []))
   }
 
-  /** Deletes the file of a process that has ended. */
+  /** Deletes the file of a process that has exited. */
   remove(id: string): void {
-    rmSync(this.fileOf(id), { force: true })
+    rmSync(this.getPath(id), { force: true })
   }
 
-  close(isTidy: boolean): void {
-    if (isTidy) this.remove(this.id)
-    this.own?.close()
-    this.own = undefined
+  close(removeFile: boolean): void {
+    if (removeFile) this.remove(this.id)
+    this.ownFile?.close()
+    this.ownFile = undefined
   }
 
-  private fileOf(id: string): string {
-    return join(this.folder, id + SUFFIX)
+  private getPath(id: string): string {
+    return join(this.dir, id + SUFFIX)
   }
 }

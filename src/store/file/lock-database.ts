@@ -1,6 +1,6 @@
 /**
- * `locks.db`, the SQLite database that the processes of a machine share. Each may be killed at any moment, even in the middle of a change,
- * which SQLite then undoes.
+ * Opens `locks.db`, the SQLite database that the processes of a machine share, and runs transactions on it. A process may be killed at any
+ * time, even inside a transaction, which SQLite then rolls back.
  */
 
 import { existsSync, statSync } from 'node:fs'
@@ -15,31 +15,28 @@ import { LivenessFiles } from './liveness-files.js'
 import { SharedClock, type SharedClockContext } from './shared-clock.js'
 import { isBusyError, openDatabase, type SqliteDatabase, type SqliteStatement } from './sqlite.js'
 
-/** The format of the file's content. Other formats are refused; a version that changes it has to convert this one. */
+/** The format version, stored as `user_version`. Other formats are rejected; a release that changes the format must migrate this one. */
 const FORMAT = 1
-/** 'halo': SQLite's mark for the program that a database belongs to. */
-const APPLICATION = 0x68616c6f
+/** 'halo' in ASCII, stored as `application_id` to identify the database as ours. */
+const APPLICATION_ID = 0x68616c6f
 
-/** What SQLite appends to the name of the file for its journal. */
-const JOURNAL = '-wal'
-/**
- * How long a change blocks this process while another one, which takes some tens of microseconds, is under way. SQLite itself would wait a
- * whole millisecond.
- */
+/** The suffix of SQLite's write-ahead log file. */
+const WAL_SUFFIX = '-wal'
+/** How long to busy-wait for another process's transaction, which takes tens of microseconds. SQLite's busy handler sleeps for 1 ms. */
 const SPIN_MS = 0.3
-/** How many names are listed at a time. Meanwhile nobody can change the file, and this process does nothing else. */
-const TOGETHER = 250
-/** How many expired names are deleted whenever one is written that will expire. */
-const PRUNED = 4
+/** How many names are listed per transaction. Listing blocks both other writers and this process's event loop. */
+const LIST_PAGE_SIZE = 250
+/** How many expired rows are deleted with each write of a row that has an expiry time. */
+const PRUNE_BATCH_SIZE = 4
 
-const TABLES = `
+const SCHEMA = `
 CREATE TABLE names (name TEXT PRIMARY KEY, state TEXT NOT NULL, ends_ms REAL) WITHOUT ROWID;
 CREATE INDEX names_by_end ON names (ends_ms) WHERE ends_ms IS NOT NULL;
 CREATE TABLE sessions (session TEXT PRIMARY KEY, process TEXT NOT NULL) WITHOUT ROWID;
 CREATE TABLE machine (boot TEXT NOT NULL, base_ms REAL NOT NULL, reserved_ms REAL NOT NULL);
-PRAGMA application_id = ${APPLICATION}; PRAGMA user_version = ${FORMAT}`
+PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = ${FORMAT}`
 
-const FACTS = `SELECT application_id AS application, user_version AS format, (SELECT COUNT(*) FROM sqlite_schema) AS tables
+const FORMAT_QUERY = `SELECT application_id AS application, user_version AS format, (SELECT COUNT(*) FROM sqlite_schema) AS tables
 FROM pragma_application_id, pragma_user_version`
 
 const STATEMENTS = {
@@ -48,10 +45,10 @@ const STATEMENTS = {
   get: 'SELECT state FROM names WHERE name = ?',
   put: 'INSERT OR REPLACE INTO names VALUES (?, ?, ?)',
   remove: 'DELETE FROM names WHERE name = ?',
-  prune: `DELETE FROM names WHERE name IN (SELECT name FROM names WHERE ends_ms < ? LIMIT ${PRUNED})`,
-  // x'' stands for the end of the table: SQLite sorts a blob after every text.
+  prune: `DELETE FROM names WHERE name IN (SELECT name FROM names WHERE ends_ms < ? LIMIT ${PRUNE_BATCH_SIZE})`,
+  // x'' means no upper bound: SQLite sorts every BLOB after every TEXT value.
   listPage: `SELECT name, state FROM names WHERE name >= ? AND name < coalesce(?, x'') AND (instr(substr(state, 1, ${MARKER_SEARCH_LENGTH}), ?) > 0 OR instr(state, char(10)) > 0)`,
-  nextPageStart: `SELECT name FROM names WHERE name >= ? ORDER BY name LIMIT 1 OFFSET ${TOGETHER}`,
+  nextPageStart: `SELECT name FROM names WHERE name >= ? ORDER BY name LIMIT 1 OFFSET ${LIST_PAGE_SIZE}`,
   getProcess: 'SELECT process FROM sessions WHERE session = ?',
   listSessions: 'SELECT session FROM sessions',
   listProcessSessions: 'SELECT session FROM sessions WHERE process = ?',
@@ -62,14 +59,14 @@ const STATEMENTS = {
 
 export type PreparedStatements = Readonly<Record<keyof typeof STATEMENTS, SqliteStatement>>
 
-/** Returned when another process is changing the file. */
+/** Returned instead of a result when another process holds the write lock. */
 export const BUSY = Symbol('busy')
 
 export class LockDatabase {
-  private isWhole = true
-  /** The files that were opened, by their inodes, because the path may lead to others later. */
-  private readonly place: string
-  private readonly journal: string
+  private isWalIntact = true
+  /** The device and inode of the opened files. The path may later refer to different files. */
+  private readonly fileId: string
+  private readonly walFileId: string
 
   private constructor(
     private readonly path: string,
@@ -77,32 +74,32 @@ export class LockDatabase {
     readonly sql: PreparedStatements,
     readonly clock: SharedClock,
   ) {
-    this.place = placeOf(path)
-    this.journal = placeOf(path + JOURNAL)
+    this.fileId = getFileId(path)
+    this.walFileId = getFileId(path + WAL_SUFFIX)
   }
 
   /** @throws an error for which {@link isBusyError} is true, when several processes start at once */
-  static open(folder: string, kind: DirectoryKind): LockDatabase {
-    const path = join(folder, 'locks.db')
+  static open(dir: string, kind: DirectoryKind): LockDatabase {
+    const path = join(dir, 'locks.db')
     const isNew = !existsSync(path)
     const db = openDatabase(path)
     try {
-      if (isNew) copyDirectoryPermissions(folder, path)
-      // WAL needs memory that all processes share, which does not work between two operating systems.
-      const journal = kind === 'shared' ? 'TRUNCATE' : 'WAL'
+      if (isNew) copyDirectoryPermissions(dir, path)
+      // WAL mode needs shared memory, which does not work across operating systems.
+      const journalMode = kind === 'shared' ? 'TRUNCATE' : 'WAL'
       db.exec('PRAGMA busy_timeout = 0')
-      // First of all, because a database of another program must not be changed.
-      const isEmpty = checkFormat(db, folder)
-      db.exec(`PRAGMA journal_mode = ${journal}; PRAGMA synchronous = NORMAL; BEGIN IMMEDIATE`)
-      // Another process may have made the tables since.
-      if (isEmpty && checkFormat(db, folder)) db.exec(TABLES)
-      const lives = new LivenessFiles(folder, '')
+      // Check before any write, because another application's database must not be modified.
+      const isEmpty = checkFormat(db, dir)
+      db.exec(`PRAGMA journal_mode = ${journalMode}; PRAGMA synchronous = NORMAL; BEGIN IMMEDIATE`)
+      // Another process may have created the tables in the meantime.
+      if (isEmpty && checkFormat(db, dir)) db.exec(SCHEMA)
+      const livenessFiles = new LivenessFiles(dir, '')
       const context: SharedClockContext = {
         boot: readBootIdentity(),
         isShared: kind === 'shared',
-        isAnyAlive: (filter) => lives.isAnyAlive(filter),
+        isAnyAlive: (filter) => livenessFiles.isAnyAlive(filter),
       }
-      if (context.isShared) rejectOtherSystem(db, folder, context)
+      if (context.isShared) rejectOtherSystem(db, dir, context)
       const clock = new SharedClock(db, context)
       db.exec('COMMIT')
       const sql = Object.fromEntries(
@@ -117,32 +114,32 @@ export class LockDatabase {
     }
   }
 
-  /** Whether the path still leads to this file. In one that was deleted or replaced, a process would exclude nobody. */
+  /** Whether the path still refers to the opened file. Locks in a deleted or replaced file would exclude no other process. */
   get isIntact(): boolean {
-    return this.isWhole && placeOf(this.path) === this.place
+    return this.isWalIntact && getFileId(this.path) === this.fileId
   }
 
   /**
-   * Notices that the journal was removed, after which a process would exclude nobody either. Another process removes it if it takes itself
-   * for the last user. That happens when this process has opened and closed the file by other means, such as for a backup: the system then
-   * drops SQLite's locks.
+   * Detects that the WAL file was removed, which also breaks mutual exclusion. Another process removes it on close if it appears to be the
+   * last connection. That happens after this process has opened and closed the database file outside SQLite, for example for a backup:
+   * closing any descriptor of a file drops all of the process's POSIX locks on it.
    */
   checkJournal(): void {
-    this.isWhole &&= placeOf(this.path + JOURNAL) === this.journal
+    this.isWalIntact &&= getFileId(this.path + WAL_SUFFIX) === this.walFileId
   }
 
-  /** Makes a change in a transaction. @param patiently wait up to {@link SPIN_MS} for another process to finish its change */
-  tryTransaction<Result>(work: (sql: PreparedStatements) => Result, patiently = false): Result | typeof BUSY {
+  /** Runs `work` in a write transaction. @param spin wait up to {@link SPIN_MS} for another process's transaction to finish */
+  tryTransaction<Result>(work: (sql: PreparedStatements) => Result, spin = false): Result | typeof BUSY {
     const { sql } = this
-    let begun = false
+    let inTransaction = false
     try {
-      this.begin(patiently ? SPIN_MS : 0)
-      begun = true
+      this.begin(spin ? SPIN_MS : 0)
+      inTransaction = true
       const result = work(sql)
       sql.commit.run()
       return result
     } catch (error) {
-      if (begun) rollBack(this.db)
+      if (inTransaction) rollBack(this.db)
       if (isBusyError(error)) return BUSY
       throw error
     }
@@ -172,31 +169,31 @@ function rollBack(db: SqliteDatabase): void {
   }
 }
 
-/** Returns whether the database is empty. @throws StoreFailure it is of another program, or of another format */
-function checkFormat(db: SqliteDatabase, folder: string): boolean {
-  // All in one query, because another process may be making the tables.
-  const { application, format, tables } = db.prepare(FACTS).get() as { application: number; format: number; tables: number }
+/** Returns whether the database is empty. @throws StoreFailure it belongs to another application, or has an unsupported format */
+function checkFormat(db: SqliteDatabase, dir: string): boolean {
+  // Use a single query, because another process may be creating the tables.
+  const { application, format, tables } = db.prepare(FORMAT_QUERY).get() as { application: number; format: number; tables: number }
   if (application === 0 && format === 0 && tables === 0) return true
-  if (application !== APPLICATION) {
-    throw new StoreFailure('refused', `locks in ${folder}: locks.db there is of another program. Locks need a folder of their own`)
+  if (application !== APPLICATION_ID) {
+    throw new StoreFailure('refused', `locks in ${dir}: locks.db there is of another program. Locks need a folder of their own`)
   }
   if (format !== FORMAT) {
     const remedy = 'Update halocksmith here, or choose another folder'
-    throw new StoreFailure('refused', `locks in ${folder} are of format ${format}, and this version knows ${FORMAT}. ${remedy}`)
+    throw new StoreFailure('refused', `locks in ${dir} are of format ${format}, and this version knows ${FORMAT}. ${remedy}`)
   }
   return false
 }
 
 /** @throws StoreFailure another operating system is using the directory, and its file locks are not visible here */
-function rejectOtherSystem(db: SqliteDatabase, folder: string, { boot, isAnyAlive }: SharedClockContext): void {
+function rejectOtherSystem(db: SqliteDatabase, dir: string, { boot, isAnyAlive }: SharedClockContext): void {
   const last = db.prepare('SELECT * FROM machine').get() as MachineRow | undefined
   // A visible file lock proves that the last user is on this system, whatever boot id it saw.
   if (last === undefined || last.boot === boot.id || last.reserved_ms <= wallMs() || isAnyAlive()) return
   const why = 'another system locks there, such as the host of this container, and the two can’t exclude each other'
-  throw new StoreFailure('unreachable', `locks in ${folder}: ${why}. Use a folder that is only on one of them, such as a volume`)
+  throw new StoreFailure('unreachable', `locks in ${dir}: ${why}. Use a folder that is only on one of them, such as a volume`)
 }
 
-function placeOf(path: string): string {
-  const found = statSync(path, { throwIfNoEntry: false })
-  return found === undefined ? '' : `${found.dev}:${found.ino}`
+function getFileId(path: string): string {
+  const stats = statSync(path, { throwIfNoEntry: false })
+  return stats === undefined ? '' : `${stats.dev}:${stats.ino}`
 }

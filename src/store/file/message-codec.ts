@@ -2,7 +2,7 @@
 
 import type { SessionMessage } from '../documents/backend.js'
 
-/** The transmitted form. Its field names must not change. */
+/** The wire format. Its field names must not change. */
 interface StoredMessage {
   readonly session: string
   readonly text: string
@@ -13,7 +13,7 @@ export function encodeMessage(message: SessionMessage): string {
   return JSON.stringify(stored)
 }
 
-/** Returns undefined if the line is not JSON: it is incomplete, or another program wrote it. */
+/** Returns undefined if the line is not valid JSON: it was truncated, or written by another application. */
 export function decodeMessage(line: string): SessionMessage | undefined {
   try {
     const stored = JSON.parse(line) as StoredMessage

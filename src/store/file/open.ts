@@ -1,4 +1,4 @@
-/** Makes the store for `file:…`. */
+/** Creates the SQLite store for a `file:` URL. */
 
 import { hrtimeClock } from '../../util/time/clock.js'
 import { DocumentStore, type DocumentStoreTimings } from '../documents/document-store.js'
@@ -6,15 +6,15 @@ import type { LockStore } from '../store.js'
 import { FileBackend } from './file-backend.js'
 
 /**
- * Waiters are woken, also when a process ends. Asking every second, and less often further behind, is for the case that a message is lost:
- * two holders in a row may each be killed between a release and its messages, so that the next waiter knows of neither.
+ * Waiters are notified, also when a holder exits. Polling (every second, less often further back in the queue) covers lost messages: two
+ * consecutive holders may each be killed between a release and its notifications, so that the next waiter learns of neither.
  */
-const TIMES: DocumentStoreTimings = { claimWindowMs: 5_000, checkEveryMs: 1_000, waiterLifeMs: 10_000 }
+const TIMINGS: DocumentStoreTimings = { claimWindowMs: 5_000, checkEveryMs: 1_000, waiterLifeMs: 10_000 }
 
 /**
- * @param folder an absolute path
- * @param prefix the beginning of all names in the file; locksmiths with another prefix do not see them
+ * @param dir the absolute path of the lock directory
+ * @param prefix prepended to every lock name in the database; locksmiths with a different prefix do not see these locks
  */
-export function openFileStore(folder: string, prefix: string): LockStore {
-  return new DocumentStore((ended) => new FileBackend(folder, prefix, ended), hrtimeClock, TIMES)
+export function openFileStore(dir: string, prefix: string): LockStore {
+  return new DocumentStore((onSessionsEnded) => new FileBackend(dir, prefix, onSessionsEnded), hrtimeClock, TIMINGS)
 }

@@ -1,98 +1,98 @@
-/** The other processes that lock in a folder: finds out which are alive, and sends them messages. */
+/** Tracks the other processes (peers) that use a lock directory: checks whether they are alive, and sends them messages. */
 
 import { randomBytes } from 'node:crypto'
 import { PROCESS_ID_PREFIX } from './legacy-compat.js'
 import { LivenessFiles } from './liveness-files.js'
 import { PeerSockets } from './peer-sockets.js'
 
-/** How many others a process checks when it opens the folder. Those that were killed leave files behind. */
-const LOOKED_AT = 8
+/** How many peers a process checks when it opens the directory, to clean up the files that killed processes leave behind. */
+const SAMPLE_SIZE = 8
 
 export class PeerMonitor {
-  /** The id of this process or thread in this folder. */
+  /** The id of this process or thread within the directory. */
   readonly id = PROCESS_ID_PREFIX + randomBytes(8).toString('base64url')
-  private readonly lives: LivenessFiles
-  private readonly post: PeerSockets
-  /** Processes that hold a lock for which somebody here waits. */
+  private readonly livenessFiles: LivenessFiles
+  private readonly sockets: PeerSockets
+  /** Processes that hold a lock for which a local claim is waiting. */
   private readonly watched = new Set<string>()
 
   constructor(
-    folder: string,
-    heard: (line: string) => void,
-    /** Called when the connection to a process ends or fails, which may mean that the process has ended. */
-    private readonly lost: (process: string) => void,
+    dir: string,
+    onLine: (line: string) => void,
+    /** Called when the connection to a peer closes or fails, which may mean that the peer has exited. */
+    private readonly onDisconnect: (process: string) => void,
   ) {
-    this.lives = new LivenessFiles(folder, this.id)
-    this.post = new PeerSockets(folder, this.id, heard, (process) => this.lost(process))
+    this.livenessFiles = new LivenessFiles(dir, this.id)
+    this.sockets = new PeerSockets(dir, this.id, onLine, (process) => this.onDisconnect(process))
   }
 
-  /** Shows others that this process is alive. Call it within a change: see {@link LivenessFiles.lockOwnFile}. */
-  announce(problem: (error: Error) => void): void {
-    this.lives.lockOwnFile()
-    this.post.listen(problem)
+  /** Makes this process visible to its peers. Must be called in a write transaction: see {@link LivenessFiles.lockOwnFile}. */
+  announce(onListenError: (error: Error) => void): void {
+    this.livenessFiles.lockOwnFile()
+    this.sockets.listen(onListenError)
   }
 
-  /** Whether others still see this process: somebody may have cleaned the folder. */
+  /** Whether peers can still see this process. Its liveness file may have been deleted by a cleanup of the directory. */
   get isVisible(): boolean {
-    return this.lives.ownFileExists
+    return this.livenessFiles.ownFileExists
   }
 
   watch(process: string): void {
     if (process === this.id) return
     this.watched.add(process)
-    this.post.connect(process)
+    this.sockets.connect(process)
   }
 
-  /** Tries again to connect to watched processes where that failed. */
+  /** Retries failed connections to watched processes. */
   reconnectWatched(): void {
-    for (const process of this.watched) this.post.connect(process)
+    for (const process of this.watched) this.sockets.connect(process)
   }
 
   send(process: string, line: string): void {
-    this.post.send(process, line)
+    this.sockets.send(process, line)
   }
 
   /** Resolves when all messages have been written. */
   flush(): Promise<void> {
-    return this.post.flush()
+    return this.sockets.flush()
   }
 
   /**
-   * Also tries to connect, because a living process may have no locked file: somebody deleted it, or the process itself has read it, which
-   * unlocks it.
+   * Checks the liveness file, then the socket. A live process may have no locked file: the file was deleted, or the process itself read
+   * it, which drops the POSIX lock.
    */
   async isAlive(process: string): Promise<boolean> {
-    return this.lives.getStatus(process) === 'alive' || this.post.isReachable(process)
+    return this.livenessFiles.getStatus(process) === 'alive' || this.sockets.isReachable(process)
   }
 
-  /** Whether the process has no file, because the process itself or somebody else has deleted it. */
+  /** Whether the liveness file has been deleted, by its own process or by any other. */
   isLivenessFileMissing(process: string): boolean {
-    return this.lives.getStatus(process) === 'unknown'
+    return this.livenessFiles.getStatus(process) === 'unknown'
   }
 
-  /** Looks at the file only, so it may be wrong where {@link isAlive} is right. Within a change no process can be just starting. */
+  /** Checks only the file, so it can miss a process that {@link isAlive} finds. In a write transaction, no process can be mid-startup. */
   isLivenessFileLocked(process: string): boolean {
-    return this.lives.getStatus(process) === 'alive'
+    return this.livenessFiles.getStatus(process) === 'alive'
   }
 
-  /** Some of the other processes, chosen at random. */
+  /** Returns a random sample of the peers. */
   samplePeers(): string[] {
-    const all = this.lives.list().filter((process) => process !== this.id)
-    const from = Math.floor(Math.random() * all.length)
-    return [...all.slice(from), ...all.slice(0, from)].slice(0, LOOKED_AT)
+    const peers = this.livenessFiles.list().filter((process) => process !== this.id)
+    const start = Math.floor(Math.random() * peers.length)
+    return [...peers.slice(start), ...peers.slice(0, start)].slice(0, SAMPLE_SIZE)
   }
 
-  /** Deletes the files of a process that has ended. Call it within a change. */
+  /** Deletes the files of an exited process. Must be called in a write transaction. */
   removePeer(process: string): void {
     this.watched.delete(process)
-    this.lives.remove(process)
-    this.post.removeSocketFile(process)
+    this.livenessFiles.remove(process)
+    this.sockets.removeSocketFile(process)
   }
 
-  /** @param isTidy the sessions of this process are deleted from the file, so that nobody has to notice its end */
-  close(isTidy: boolean): void {
-    // In this order, because others check this file as soon as their connection ends.
-    this.lives.close(isTidy)
-    this.post.close(isTidy)
+  /** @param removeFiles true if this process's sessions were deleted from the database, so that no peer has to detect its exit */
+  close(removeFiles: boolean): void {
+    // Unlock the liveness file first: peers check it as soon as their connection closes.
+    this.livenessFiles.close(removeFiles)
+    this.sockets.close(removeFiles)
   }
 }

@@ -1,9 +1,9 @@
 /**
- * Messages between the processes of a machine, over sockets in the folder of the locks. They only save time, because waiters also ask
- * regularly. When a connection ends, its process may have ended too.
+ * Messaging between the processes of a machine, over Unix domain sockets in the lock directory (named pipes on Windows). Messages only
+ * reduce latency, because waiters also poll. A closed connection is a hint that the peer may have exited.
  *
- * Each line is a message. A process that connects first sends its id, so that the other can answer over the same connection. What is
- * written to an open connection arrives even if this process ends at once.
+ * Messages are newline-delimited. The connecting process first sends its id, so that the peer can reuse the connection in the other
+ * direction. Data written to an open connection is delivered even if the sender exits immediately.
  */
 
 import { closeSync, openSync, rmSync } from 'node:fs'
@@ -13,55 +13,55 @@ import { join } from 'node:path'
 import { clearTimeout, setTimeout } from '../../util/time/native-timers.js'
 import { copyDirectoryPermissions } from './directory.js'
 
-/** The longest path of a socket: systems other than Linux, which has 108 bytes, have 104 with the NUL at the end. */
-const LONGEST_BYTES = 103
-/** How much may wait for a process that does not read, and how long a line may be. */
-const MOST_BYTES = 1_048_576
-/** How long {@link PeerSockets.flush} waits for a process that does not read. */
-const SEND_MS = 20
+/** The maximum length of a socket path. The limit, including the terminating NUL, is 108 bytes on Linux and 104 elsewhere. */
+const MAX_PATH_BYTES = 103
+/** Limits both the write buffer for a peer that is not reading and the length of an incoming line. */
+const MAX_BUFFER_BYTES = 1_048_576
+/** How long {@link PeerSockets.flush} waits for a peer that is not reading. */
+const FLUSH_TIMEOUT_MS = 20
 
 export class PeerSockets {
   private server: Server | undefined
-  private folderHandle: number | undefined
-  /** By the id of the process at the other end. */
-  private readonly links = new Map<string, Socket>()
+  private dirFd: number | undefined
+  /** The connection to each peer, by process id. */
+  private readonly connections = new Map<string, Socket>()
   private readonly sockets = new Set<Socket>()
 
   constructor(
-    private readonly folder: string,
+    private readonly dir: string,
     private readonly id: string,
-    private readonly heard: (line: string) => void,
-    /** Called when the connection to a process ends or fails. */
-    private readonly lost: (id: string) => void,
+    private readonly onLine: (line: string) => void,
+    /** Called when the connection to a peer closes or fails. */
+    private readonly onDisconnect: (id: string) => void,
   ) {}
 
-  /** Begins to receive messages. @param problem called if that fails, so that waiters here can't be woken */
-  listen(problem: (error: Error) => void): void {
+  /** Starts accepting connections. @param onError called if listening fails, in which case local waiters cannot be notified */
+  listen(onError: (error: Error) => void): void {
     this.server?.close()
-    const server = createServer((socket) => this.converse(socket))
-    server.on('error', problem)
-    // In a worker of Node's cluster module, the primary process would listen otherwise, and would seem to be this one.
-    server.listen({ path: this.pathOf(this.id), exclusive: true })
+    const server = createServer((socket) => this.attach(socket))
+    server.on('error', onError)
+    // Without `exclusive`, the primary of a `node:cluster` would listen on behalf of this worker and be mistaken for it.
+    server.listen({ path: this.getSocketPath(this.id), exclusive: true })
     server.unref()
-    if (process.platform !== 'win32') copyDirectoryPermissions(this.folder, this.pathOf(this.id))
+    if (process.platform !== 'win32') copyDirectoryPermissions(this.dir, this.getSocketPath(this.id))
     this.server = server
   }
 
-  /** Returns the connection that there is, or makes one. */
+  /** Returns the existing connection to a peer, or opens one. */
   connect(id: string): Socket {
-    const present = this.links.get(id)
-    if (present !== undefined) return present
-    const socket = connect(this.pathOf(id))
-    this.links.set(id, socket)
-    this.converse(socket, id)
+    const existing = this.connections.get(id)
+    if (existing !== undefined) return existing
+    const socket = connect(this.getSocketPath(id))
+    this.connections.set(id, socket)
+    this.attach(socket, id)
     socket.write(`${this.id}\n`)
     return socket
   }
 
-  /** Whether somebody listens there at this moment. */
+  /** Whether a process is currently listening on the peer's socket. */
   isReachable(id: string): Promise<boolean> {
     return new Promise((resolve) => {
-      const socket = connect(this.pathOf(id))
+      const socket = connect(this.getSocketPath(id))
       socket.on('connect', () => {
         resolve(true)
         socket.destroy()
@@ -73,16 +73,16 @@ export class PeerSockets {
 
   send(id: string, line: string): void {
     const socket = this.connect(id)
-    if (socket.writableLength < MOST_BYTES) socket.write(`${line}\n`)
+    if (socket.writableLength < MAX_BUFFER_BYTES) socket.write(`${line}\n`)
   }
 
-  /** Resolves when all messages have been written, also those for connections that are still being made. {@link close} would lose them. */
+  /** Resolves when all messages are written, including those on sockets that are still connecting. {@link close} would drop them. */
   async flush(): Promise<void> {
     const sending = [...this.sockets].filter((socket) => socket.writableLength > 0)
     if (sending.length === 0) return
     const written = sending.map((socket) => new Promise((resolve) => socket.write('', resolve)))
     await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, SEND_MS)
+      const timer = setTimeout(resolve, FLUSH_TIMEOUT_MS)
       void Promise.all(written).then(() => {
         clearTimeout(timer)
         resolve()
@@ -90,56 +90,56 @@ export class PeerSockets {
     })
   }
 
-  close(isTidy: boolean): void {
-    // This also deletes the socket's file, unless the process is exiting: `forget` is for that.
+  close(removeFile: boolean): void {
+    // This also unlinks the socket file, except during process exit. `removeSocketFile` below covers that case.
     this.server?.close()
     for (const socket of this.sockets) socket.removeAllListeners('close').destroy()
     this.sockets.clear()
-    this.links.clear()
-    if (isTidy) this.removeSocketFile(this.id)
-    if (this.folderHandle !== undefined) closeSync(this.folderHandle)
-    this.folderHandle = undefined
+    this.connections.clear()
+    if (removeFile) this.removeSocketFile(this.id)
+    if (this.dirFd !== undefined) closeSync(this.dirFd)
+    this.dirFd = undefined
   }
 
-  /** Deletes the socket of a process that has ended. */
+  /** Deletes the socket file of a process that has exited. */
   removeSocketFile(id: string): void {
-    if (process.platform !== 'win32') rmSync(this.pathOf(id), { force: true })
+    if (process.platform !== 'win32') rmSync(this.getSocketPath(id), { force: true })
   }
 
-  /** Reads messages from a socket. @param id the process at the other end; undefined: its first line says so */
-  private converse(socket: Socket, id?: string): void {
+  /** Reads messages from a socket. @param id the peer's process id; if undefined, it is read from the first line */
+  private attach(socket: Socket, id?: string): void {
     let peer = id
-    let rest = ''
+    let partialLine = ''
     this.sockets.add(socket)
-    // Other processes must not keep this one alive.
+    // Peers must not keep this process alive.
     socket.unref()
     socket.setEncoding('utf8')
     socket.on('error', () => {})
     socket.on('close', () => {
       this.sockets.delete(socket)
       if (peer === undefined) return
-      if (this.links.get(peer) === socket) this.links.delete(peer)
-      this.lost(peer)
+      if (this.connections.get(peer) === socket) this.connections.delete(peer)
+      this.onDisconnect(peer)
     })
-    socket.on('data', (text) => {
-      const lines = (rest + text).split('\n')
-      rest = lines.pop() as string
-      if (rest.length > MOST_BYTES) socket.destroy()
+    socket.on('data', (chunk) => {
+      const lines = (partialLine + chunk).split('\n')
+      partialLine = lines.pop() as string
+      if (partialLine.length > MAX_BUFFER_BYTES) socket.destroy()
       if (peer === undefined && lines.length > 0) {
         peer = lines.shift() as string
-        if (!this.links.has(peer)) this.links.set(peer, socket)
+        if (!this.connections.has(peer)) this.connections.set(peer, socket)
       }
-      for (const line of lines) this.heard(line)
+      for (const line of lines) this.onLine(line)
     })
   }
 
-  private pathOf(id: string): string {
+  private getSocketPath(id: string): string {
     if (process.platform === 'win32') return `\\\\.\\pipe\\halocksmith-${id}`
-    const path = join(this.folder, `${id}.sock`)
-    if (Buffer.byteLength(path) <= LONGEST_BYTES) return path
+    const path = join(this.dir, `${id}.sock`)
+    if (Buffer.byteLength(path) <= MAX_PATH_BYTES) return path
     if (process.platform !== 'linux') return join(tmpdir(), `halocksmith-${id}.sock`)
-    // On Linux an open folder also has a short path.
-    this.folderHandle ??= openSync(this.folder, 'r')
-    return `/proc/self/fd/${this.folderHandle}/${id}.sock`
+    // On Linux, a file descriptor for the directory provides a short path.
+    this.dirFd ??= openSync(this.dir, 'r')
+    return `/proc/self/fd/${this.dirFd}/${id}.sock`
   }
 }

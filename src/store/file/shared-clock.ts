@@ -1,12 +1,12 @@
 /**
- * The time of a SQLite store: milliseconds of elapsed real time, which all processes share and which never goes back.
+ * The time of a SQLite store: milliseconds of elapsed real time, shared by all processes and never decreasing.
  *
- * No clock of the operating system is enough by itself. A monotonic clock has a different origin in each Bun or Deno process, and stops
- * during sleep. The system clock can be set. The uptime is coarse, and restarts with the machine. So each process counts with its own
- * monotonic clock plus an offset, and the `clock` table records how the store's time relates to the other two. A process derives its
- * offset from that record when it opens the store, and again when its monotonic clock and the system clock move apart.
+ * No operating system clock is sufficient by itself. The monotonic clock has a different origin in each Bun or Deno process, and stops
+ * during a suspend. The system clock can be set. The uptime is coarse, and resets on reboot. Each process therefore uses its own monotonic
+ * clock plus an offset, and the `clock` table records how the store's time relates to the other two clocks. A process derives its offset
+ * from that record when it opens the store, and again whenever its monotonic clock and the system clock diverge.
  *
- * The time says nothing about which processes are alive: `lives.ts` does.
+ * Time is never used to decide whether a process is alive: see `liveness-files.ts`.
  */
 
 import { hrtimeMs, uptimeMs, wallMs } from '../../util/time/native-timers.js'
@@ -23,11 +23,11 @@ import {
 } from './legacy-compat.js'
 import type { SqliteDatabase, SqliteStatement } from './sqlite.js'
 
-/** Clocks that differ by no more than this agree: the system clock is read in whole milliseconds. Less than the safety margin of a lease. */
+/** Clocks within this difference count as equal, since the system clock has whole milliseconds. Less than a lease's safety margin. */
 const TOLERANCE_MS = 5
-/** How often an open store records its time. Less than {@link RESERVATION_MS}, so that no token is further ahead of the record than that. */
+/** How often an open store records its time. Less than {@link RESERVATION_MS}, which thus bounds how far tokens get ahead of the record. */
 const CHECKPOINT_MS = 9_000
-/** A system clock that was this far behind had not been set at all, so that its offset is useless after a reboot. */
+/** A system clock that was this far behind had never been set, so its recorded offset is useless after a reboot. */
 const UNSET_CLOCK_MS = 365 * 86_400_000
 
 const SCHEMA = `
@@ -38,7 +38,7 @@ INSERT INTO clock VALUES (0, 0, 0, 0, NULL, 0, '', 1);
 ${LEGACY_SCHEMA}`
 
 interface UptimeRecord {
-  /** The store's time minus the uptime. Null: the uptime could not be read. */
+  /** The store's time minus the uptime, or null if the uptime could not be read. */
   readonly uptime_offset_ms: number | null
   readonly uptime_resolution_ms: number
   /** See {@link BootIdentity.uptimeOrigin}. */
@@ -46,7 +46,7 @@ interface UptimeRecord {
 }
 
 interface ClockRow extends MachineRow, UptimeRecord {
-  /** The store's time is at least this. */
+  /** A lower bound for the store's time. */
   readonly time_ms: number
   /** When the offsets were recorded. */
   readonly checkpoint_ms: number
@@ -54,7 +54,7 @@ interface ClockRow extends MachineRow, UptimeRecord {
   readonly min_token_ms: number
   /** The store's time minus the system clock. */
   readonly wall_offset_ms: number
-  /** 1 if a process of the older version may have used the store since the last checkpoint. */
+  /** 1 if a legacy process (see `legacy-compat.ts`) may have used the store since the last checkpoint. */
   readonly has_older: number
 }
 
@@ -62,7 +62,7 @@ export interface SharedClockContext {
   readonly boot: BootIdentity
   /** Whether another operating system may use the directory too. */
   readonly isShared: boolean
-  /** Whether a process that has the store open, and whose id passes the filter, is alive. */
+  /** Whether any live process with an id that passes the filter has the store open. */
   readonly isAnyAlive: (filter?: (id: string) => boolean) => boolean
 }
 
@@ -74,13 +74,13 @@ export class SharedClock {
   minTokenMs = 0
   /** The store's time minus {@link hrtimeMs}. */
   private offsetMs = Number.NEGATIVE_INFINITY
-  /** The store's time minus the system clock, as this process last saw it recorded. */
+  /** The store's time minus the system clock, as last read from the `clock` table. */
   private wallOffsetMs = 0
-  /** What this process last recorded. Unlike another process's record, it is certain to have this process's origin. */
+  /** The last uptime record written by this process. Unlike another process's record, it is certain to use this process's origin. */
   private uptime: UptimeRecord | undefined
   private readonly sql: Readonly<Record<'read' | 'record' | 'checkpoint' | 'machine', SqliteStatement>>
 
-  /** Call it in a write transaction, before this process counts as alive. */
+  /** Must be called in a write transaction, before this process locks its liveness file. */
   constructor(
     db: SqliteDatabase,
     private readonly context: SharedClockContext,
@@ -96,7 +96,7 @@ export class SharedClock {
     this.synchronize(this.read())
   }
 
-  /** The store's time. Call it in a write transaction. */
+  /** Returns the store's time. Must be called in a write transaction. */
   now(): number {
     const row = this.read()
     const nowMs = this.catchUp(row)
@@ -104,7 +104,7 @@ export class SharedClock {
     return needsCheckpoint(row, nowMs) ? this.synchronize(row) : nowMs
   }
 
-  /** Whether {@link now} has nothing to write. Needs no transaction. */
+  /** Whether the last checkpoint is still valid, so that {@link now} would write nothing. Needs no transaction. */
   get isCurrent(): boolean {
     return !needsCheckpoint(this.read(), hrtimeMs() + this.offsetMs)
   }
@@ -114,12 +114,12 @@ export class SharedClock {
     return wallMs() + this.wallOffsetMs - hrtimeMs() - this.offsetMs > TOLERANCE_MS
   }
 
-  /** Makes sure that no process reads an earlier time from now on. Call it when a state is deleted, and with it its last fencing token. */
+  /** Ensures that no process reads an earlier time from now on. Call it when deleting a lock's state and thus its last fencing token. */
   record(nowMs: number): void {
     this.sql.record.run(nowMs)
   }
 
-  /** Converts a time of the store to a time of {@link hrtimeMs}. */
+  /** Converts a store time to an {@link hrtimeMs} time. */
   toLocalMs(timeMs: number): number {
     return timeMs - this.offsetMs
   }
@@ -128,12 +128,12 @@ export class SharedClock {
     return this.sql.read.get() as ClockRow
   }
 
-  /** Moves this process's time forward to what other processes have recorded, and returns it. */
+  /** Advances this process's time to the latest time that other processes have recorded, and returns it. */
   private catchUp(row: ClockRow): number {
-    const olderOffsetMs = row.has_older === 1 ? getExactLegacyOffsetMs(row, this.context.boot) : undefined
-    const isExact = olderOffsetMs !== undefined && olderOffsetMs > this.offsetMs - TOLERANCE_MS
-    if (isExact) this.offsetMs = olderOffsetMs
-    // The older version records no time when it deletes a state. Without its exact time, only its reservation bounds its tokens.
+    const legacyOffsetMs = row.has_older === 1 ? getExactLegacyOffsetMs(row, this.context.boot) : undefined
+    const isExact = legacyOffsetMs !== undefined && legacyOffsetMs > this.offsetMs - TOLERANCE_MS
+    if (isExact) this.offsetMs = legacyOffsetMs
+    // The legacy version records no time when it deletes a state. Without its exact time, only its reservation bounds its tokens.
     this.minTokenMs = Math.max(this.minTokenMs, row.min_token_ms, row.has_older === 1 && !isExact ? row.reserved_ms : 0)
     const localMs = hrtimeMs()
     this.offsetMs = Math.max(this.offsetMs, row.time_ms - localMs, row.reserved_ms - RESERVATION_MS - localMs)
@@ -143,35 +143,35 @@ export class SharedClock {
   /** Derives this process's offset from the recorded ones, and writes a checkpoint. Returns the store's time. */
   private synchronize(row: ClockRow): number {
     const { boot, isShared } = this.context
-    const hasOlder = this.context.isAnyAlive(isLegacyProcess)
+    const hasLegacy = this.context.isAnyAlive(isLegacyProcess)
     const clocks = readClocks({ monotonicMs: hrtimeMs, wallMs, uptimeMs })
-    this.offsetMs = Math.max(this.offsetMs, this.deriveOffsetMs(row, clocks, hasOlder))
-    const nowMs = this.catchUp(hasOlder ? { ...row, has_older: 1 } : row)
-    // Rounded down, and kept while it is right: otherwise the rounding errors of many processes would add up.
+    this.offsetMs = Math.max(this.offsetMs, this.deriveOffsetMs(row, clocks, hasLegacy))
+    const nowMs = this.catchUp(hasLegacy ? { ...row, has_older: 1 } : row)
+    // Round down, and keep the recorded offset while it is accurate. The rounding errors of many processes would otherwise accumulate.
     const measuredMs = this.offsetMs - clocks.wallOffsetMs - 1
     this.wallOffsetMs = Math.abs(measuredMs - row.wall_offset_ms) < TOLERANCE_MS - 1 ? row.wall_offset_ms : measuredMs
     const uptimeOffsetMs = Number.isNaN(clocks.uptimeOffsetMs) ? null : this.offsetMs - clocks.uptimeOffsetMs
     this.uptime = { uptime_offset_ms: uptimeOffsetMs, uptime_resolution_ms: clocks.resolutionMs, uptime_origin: boot.uptimeOrigin }
-    this.sql.checkpoint.run(nowMs, nowMs, this.minTokenMs, this.wallOffsetMs, ...Object.values(this.uptime), hasOlder ? 1 : 0)
-    if (!hasOlder) this.sql.machine.run(...toMachineRowValues(nowMs, this.offsetMs, boot, isShared))
+    this.sql.checkpoint.run(nowMs, nowMs, this.minTokenMs, this.wallOffsetMs, ...Object.values(this.uptime), hasLegacy ? 1 : 0)
+    if (!hasLegacy) this.sql.machine.run(...toMachineRowValues(nowMs, this.offsetMs, boot, isShared))
     return nowMs
   }
 
-  /** @param hasOlder a process of the older version is alive */
-  private deriveOffsetMs(row: ClockRow, clocks: ClockReading, hasOlder: boolean): number {
+  /** @param hasLegacy whether a legacy process is alive */
+  private deriveOffsetMs(row: ClockRow, clocks: ClockReading, hasLegacy: boolean): number {
     const { boot, isAnyAlive } = this.context
     const isOpening = this.uptime === undefined
-    const olderOffsetMs = getExactLegacyOffsetMs(row, boot)
-    // The older version cannot skip the time of a sleep. While it is in use its clock applies, or its leases would expire early.
-    if (hasOlder && !isOpening) return this.offsetMs
-    if (isOpening && (hasOlder || row.has_older === 1) && olderOffsetMs !== undefined) return olderOffsetMs
+    const legacyOffsetMs = getExactLegacyOffsetMs(row, boot)
+    // The legacy version cannot skip suspended time. Its clock applies while it is in use, or its leases would expire early.
+    if (hasLegacy && !isOpening) return this.offsetMs
+    if (isOpening && (hasLegacy || row.has_older === 1) && legacyOffsetMs !== undefined) return legacyOffsetMs
 
-    const { timeMs, errorMs } = estimate({ ...row, ...this.uptime }, clocks, boot.uptimeOrigin, () => !isOpening || isAnyAlive())
+    const { timeMs, errorMs } = estimateTime({ ...row, ...this.uptime }, clocks, boot.uptimeOrigin, () => !isOpening || isAnyAlive())
     if (isOpening && errorMs > 0) this.minTokenMs = row.checkpoint_ms + RESERVATION_MS
-    const isAheadOfOlder = hasOlder && timeMs > row.reserved_ms + LEGACY_RESERVATION_GRACE_MS
-    const offsetMs = (isAheadOfOlder ? row.reserved_ms - RESERVATION_MS : timeMs) - clocks.monotonicMs
+    const isAheadOfLegacy = hasLegacy && timeMs > row.reserved_ms + LEGACY_RESERVATION_GRACE_MS
+    const offsetMs = (isAheadOfLegacy ? row.reserved_ms - RESERVATION_MS : timeMs) - clocks.monotonicMs
     // Processes that have the same monotonic clock get exactly the same time.
-    if (olderOffsetMs !== undefined && Math.abs(olderOffsetMs - offsetMs) <= Math.max(TOLERANCE_MS, errorMs)) return olderOffsetMs
+    if (legacyOffsetMs !== undefined && Math.abs(legacyOffsetMs - offsetMs) <= Math.max(TOLERANCE_MS, errorMs)) return legacyOffsetMs
     // A running process already has a precise time, and skips only what has certainly passed.
     return isOpening ? offsetMs : offsetMs - errorMs
   }
@@ -188,7 +188,12 @@ function needsCheckpoint(row: ClockRow, nowMs: number): boolean {
  * @param isInUse whether a process has had the store open since the checkpoint, which rules out a reboot
  * @returns `errorMs` is 0 if the two agree, and otherwise the precision of the uptime
  */
-function estimate(row: ClockRow, clocks: ClockReading, uptimeOrigin: string, isInUse: () => boolean): { timeMs: number; errorMs: number } {
+function estimateTime(
+  row: ClockRow,
+  clocks: ClockReading,
+  uptimeOrigin: string,
+  isInUse: () => boolean,
+): { timeMs: number; errorMs: number } {
   const errorMs = row.uptime_resolution_ms + clocks.resolutionMs
   const byUptimeMs = clocks.monotonicMs + clocks.uptimeOffsetMs + (row.uptime_offset_ms ?? Number.NaN)
   const dateMs = clocks.monotonicMs + clocks.wallOffsetMs
@@ -197,9 +202,9 @@ function estimate(row: ClockRow, clocks: ClockReading, uptimeOrigin: string, isI
 
   const isSameBoot = uptimeOrigin !== '' && row.uptime_origin !== '' ? uptimeOrigin === row.uptime_origin : isInUse()
   const wallEstimateMs = !isSameBoot && row.wall_offset_ms > UNSET_CLOCK_MS ? dateMs : byWallMs
-  // A clock that shows an earlier time than the store has reached is wrong.
-  const possibleMs = [wallEstimateMs, byUptimeMs].filter((timeMs) => timeMs >= row.time_ms - errorMs)
-  // Within one boot, the earlier estimate expires nothing too soon. Only the system clock knows how long the machine was off.
-  const timeMs = isSameBoot && possibleMs.length > 0 ? Math.min(...possibleMs) : possibleMs[0]
+  // Discard estimates that are earlier than a time the store has already reached.
+  const candidatesMs = [wallEstimateMs, byUptimeMs].filter((timeMs) => timeMs >= row.time_ms - errorMs)
+  // Within one boot, the earlier estimate never expires a lease too soon. Only the system clock shows how long the machine was off.
+  const timeMs = isSameBoot && candidatesMs.length > 0 ? Math.min(...candidatesMs) : candidatesMs[0]
   return { timeMs: timeMs ?? row.time_ms, errorMs }
 }

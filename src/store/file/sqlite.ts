@@ -1,4 +1,4 @@
-/** Loads a SQLite driver: `node:sqlite` where the runtime has it, otherwise an installed package. The methods used here are the same in all. */
+/** Loads a SQLite driver: `node:sqlite` if the runtime has it, otherwise an installed package. Only methods common to all are used. */
 
 import { runInThisContext } from 'node:vm'
 import { optionalRequire } from '../../util/process/optional-require.js'
@@ -23,15 +23,15 @@ interface SqliteDriver {
   readonly SqliteDatabase: DatabaseClass
 }
 
-/** Has the API of `node:sqlite`, and prebuilt binaries inside its package. Version 2 needs Node.js 22. */
-const PREBUILT = '@photostructure/sqlite'
-const BETTER = 'better-sqlite3'
+/** Has the API of `node:sqlite` and ships prebuilt binaries in its package. Version 2 requires Node.js 22. */
+const PREBUILT_SQLITE = '@photostructure/sqlite'
+const BETTER_SQLITE = 'better-sqlite3'
 
 let driver: SqliteDriver | undefined
 
 /** @throws StoreFailure no driver is available */
 export function getSqliteDriver(): SqliteDriver {
-  driver ??= builtinDriver() ?? installedDriver()
+  driver ??= loadBuiltinDriver() ?? loadInstalledDriver()
   return driver
 }
 
@@ -46,11 +46,11 @@ export function isBusyError(error: unknown): boolean {
   return errcode === 5 || errcode === 6 || /^SQLITE_(BUSY|LOCKED)/.test(code ?? '') || /database( table)? is locked/.test(message ?? '')
 }
 
-function builtinDriver(): SqliteDriver | undefined {
-  // In Jest, the global `process` is a copy of the one that Node's own code uses.
+function loadBuiltinDriver(): SqliteDriver | undefined {
+  // Under Jest, the global `process` is a copy of the object that Node.js uses internally.
   const realProcess = runInThisContext('process') as NodeJS.Process
   const { emitWarning } = realProcess
-  // Node warns that its SQLite is experimental, which would appear in the output of every program that locks.
+  // Suppress the ExperimentalWarning of `node:sqlite`, which every application that uses this store would otherwise print.
   realProcess.emitWarning = () => {}
   try {
     const { DatabaseSync } = process.getBuiltinModule('node:sqlite') as unknown as { DatabaseSync: DatabaseClass }
@@ -62,12 +62,12 @@ function builtinDriver(): SqliteDriver | undefined {
   }
 }
 
-function installedDriver(): SqliteDriver {
-  const prebuilt = optionalRequire<{ DatabaseSync: DatabaseClass }>(PREBUILT)
-  if (prebuilt.loaded !== undefined) return { name: PREBUILT, SqliteDatabase: prebuilt.loaded.DatabaseSync }
-  const better = optionalRequire<DatabaseClass>(BETTER)
-  if (better.loaded !== undefined) return { name: BETTER, SqliteDatabase: better.loaded }
-  const remedy = `Run "npm install ${PREBUILT}@1", or use Node.js 22.13 or later. A bundle also needs the package installed where it runs`
+function loadInstalledDriver(): SqliteDriver {
+  const prebuilt = optionalRequire<{ DatabaseSync: DatabaseClass }>(PREBUILT_SQLITE)
+  if (prebuilt.loaded !== undefined) return { name: PREBUILT_SQLITE, SqliteDatabase: prebuilt.loaded.DatabaseSync }
+  const better = optionalRequire<DatabaseClass>(BETTER_SQLITE)
+  if (better.loaded !== undefined) return { name: BETTER_SQLITE, SqliteDatabase: better.loaded }
+  const remedy = `Run "npm install ${PREBUILT_SQLITE}@1", or use Node.js 22.13 or later. A bundle also needs the package installed where it runs`
   // If a package is installed and failed to load, its error is the useful cause.
   const cause = (prebuilt.error as { code?: string }).code === 'MODULE_NOT_FOUND' ? better.error : prebuilt.error
   throw new StoreFailure('refused', `the SQLite store needs a driver, and Node.js ${process.versions.node} has none. ${remedy}`, cause)

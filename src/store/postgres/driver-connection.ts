@@ -1,19 +1,19 @@
 /**
- * A connection to PostgreSQL, by either library. Every parameter and column is text, because callers may have changed how their library reads other
- * types.
+ * The interface to a PostgreSQL connection, implemented for `pg` and postgres.js. All parameters and columns have the type `text`, because
+ * the application may have changed how its driver parses other types.
  */
 
-/** The values of a row by column. */
+/** A result row, by column name. */
 export type PostgresRow = Readonly<Record<string, string | null>>
 
 export interface DriverConnection {
-  /** Whether it certainly leads to the server itself. Behind a pooler, each statement may use another connection. */
+  /** Whether the connection is known to go directly to the server. Behind a pooler, each statement may use another server connection. */
   readonly isDirect: boolean
-  /** Runs a statement. `parameter` is its `$1`, if it has one. Rejects with the library's error. */
-  query(text: string, parameter: string): Promise<readonly PostgresRow[]>
-  /** Present if the library listens on a connection that it manages itself. LISTEN must then not be sent as a statement. */
+  /** Runs a statement, with `parameter` as `$1` if the statement has one. Rejects with the driver's error. */
+  query(sql: string, parameter: string): Promise<readonly PostgresRow[]>
+  /** Present if the driver manages its own LISTEN connection. LISTEN must then not be sent as a statement. */
   readonly channels?: { listen(channel: string): Promise<void>; unlisten(channel: string): Promise<void> }
-  /** Closes the connection at once, even if a statement is under way. */
+  /** Closes the connection immediately, even if a statement is in flight. */
   close(): void
 }
 
@@ -27,6 +27,6 @@ export type ConnectFunction = (events: DriverConnectionEvents) => Promise<Driver
 
 export interface PostgresDriver {
   readonly connect: ConnectFunction
-  /** The server's address for messages, without user and password. */
+  /** The server's address for error messages, without credentials. */
   readonly address: string
 }

@@ -1,4 +1,4 @@
-/** Connects to PostgreSQL by `pg` or postgres.js. Of a caller's pool only the settings are used; its connections are left to the caller. */
+/** Connects to PostgreSQL with `pg` or postgres.js. Given the application's pool, it copies the settings and opens its own connections. */
 
 import { connect as connectSocket, isIPv6 } from 'node:net'
 import { optionalRequire } from '../../util/process/optional-require.js'
@@ -20,12 +20,12 @@ interface PgClient {
   end(): Promise<void>
   /** Absent in the client of `pg-native`. */
   readonly connection?: { readonly stream?: { readonly destroyed?: boolean; destroy(): void } }
-  /** The server's process for this connection, as it was named at the beginning. */
+  /** The pid of the server's backend process, as reported during connection startup. */
   readonly processID: number | null
 }
 type PgClientClass = new (settings: object) => PgClient
 
-/** A Pool of `pg`. */
+/** The members of a `pg` Pool that are used here. */
 export interface PgPool {
   readonly options: object
   readonly Client: PgClientClass
@@ -35,17 +35,17 @@ interface PostgresJs extends PostgresJsClient {
   end(options?: object): Promise<void>
 }
 
-/** How to connect with the settings of a caller's client. Undefined: it is of neither library. */
+/** Returns a driver that connects with the settings of the application's client, or undefined if the client is of neither library. */
 export function createDriverForClient(client: unknown): PostgresDriver | undefined {
-  const given = client as Partial<PostgresJs> | null
-  const isPostgresJs = typeof client === 'function' && typeof given?.unsafe === 'function' && typeof given.options === 'object'
+  const candidate = client as Partial<PostgresJs> | null
+  const isPostgresJs = typeof client === 'function' && typeof candidate?.unsafe === 'function' && typeof candidate.options === 'object'
   if (isPostgresJs) {
-    let turn = 0
-    const { host, port } = (given as PostgresJs).options as unknown as PostgresJsAddress
-    const where = host.map((one, i) => `${one}:${port[i]}`).join()
-    return { connect: (events) => connectPostgresJs(given as PostgresJs, where, turn++, events), address: where }
+    let attempt = 0
+    const { host, port } = (candidate as PostgresJs).options as unknown as PostgresJsAddress
+    const address = host.map((hostname, i) => `${hostname}:${port[i]}`).join()
+    return { connect: (events) => connectPostgresJs(candidate as PostgresJs, address, attempt++, events), address }
   }
-  return isPgPool(client) ? pgDriver(() => client) : undefined
+  return isPgPool(client) ? createPgDriver(() => client) : undefined
 }
 
 const MISSING_PG = {
@@ -54,32 +54,34 @@ const MISSING_PG = {
 }
 
 /**
- * How to connect to a URL with `pg`. Connecting rejects with a StoreFailure if that can't be found.
+ * Returns a driver that connects to a URL with `pg`. Connecting rejects with a StoreFailure if the package cannot be loaded.
  *
- * @param client the caller's client. If it is a Pool, it provides `pg`, so that a bundle need not look for the package
+ * @param client the application's client. A Pool provides the `pg` Client class, so that a bundle does not have to resolve the package
  */
 export function createDriverForUrl(url: string, option: keyof typeof MISSING_PG = 'url', client?: unknown): PostgresDriver {
-  return pgDriver(() => {
+  return createPgDriver(() => {
     const options = { connectionString: url }
     if (isPgPool(client)) return { Client: client.Client, options }
-    const { loaded: found, error: problem } = optionalRequire<{ Client: PgClientClass }>('pg')
-    if (found === undefined) throw new StoreFailure('refused', MISSING_PG[option], problem)
-    return { Client: found.Client, options }
+    const { loaded, error } = optionalRequire<{ Client: PgClientClass }>('pg')
+    if (loaded === undefined) throw new StoreFailure('refused', MISSING_PG[option], error)
+    return { Client: loaded.Client, options }
   })
 }
 
 function isPgPool(client: unknown): client is PgPool {
-  const given = client as Partial<PgPool> | null
-  return typeof given === 'object' && given !== null && typeof given.options === 'object' && typeof given.Client === 'function'
+  const candidate = client as Partial<PgPool> | null
+  return (
+    typeof candidate === 'object' && candidate !== null && typeof candidate.options === 'object' && typeof candidate.Client === 'function'
+  )
 }
 
-/** @param getPool called for each connection, because programs rotate passwords by changing the pool's options */
-function pgDriver(getPool: () => PgPool): PostgresDriver {
+/** @param getPool called for each connection, because applications rotate passwords by changing the pool's options */
+function createPgDriver(getPool: () => PgPool): PostgresDriver {
   const driver = {
     // Known once `pg` has resolved it from the options, the URL and the environment.
     address: 'its server',
     connect: async (events: DriverConnectionEvents) => {
-      const client = newPgClient(getPool(), driver.address)
+      const client = createPgClient(getPool(), driver.address)
       if (client.host !== undefined) driver.address = `${isIPv6(client.host) ? `[${client.host}]` : client.host}:${client.port}`
       return connectPg(client, driver.address, events)
     },
@@ -87,38 +89,38 @@ function pgDriver(getPool: () => PgPool): PostgresDriver {
   return driver
 }
 
-function newPgClient({ Client, options }: PgPool, where: string): PgClient {
-  const descriptorsOf = Object.getOwnPropertyDescriptors
+function createPgClient({ Client, options }: PgPool, address: string): PgClient {
+  const getDescriptors = Object.getOwnPropertyDescriptors
   // Copies descriptors, because the pool makes its password non-enumerable.
   const settings = Object.defineProperties(
     {},
     {
-      ...descriptorsOf({ application_name: 'halocksmith' }),
-      ...descriptorsOf(options),
-      ...descriptorsOf({ connectionTimeoutMillis: CONNECT_TIMEOUT_MS, keepAlive: true }),
+      ...getDescriptors({ application_name: 'halocksmith' }),
+      ...getDescriptors(options),
+      ...getDescriptors({ connectionTimeoutMillis: CONNECT_TIMEOUT_MS, keepAlive: true }),
     },
   )
   try {
     return new Client(settings)
   } catch (error) {
-    throw toLoginFailure(error, where)
+    throw toLoginFailure(error, address)
   }
 }
 
 /** Connects with a callback, as the pool does: a subclass of Client need not return a promise. */
-function logIn(client: PgClient, where: string): Promise<void> {
+function logIn(client: PgClient, address: string): Promise<void> {
   return new Promise((resolve, reject) => {
     const fail = (error: Error) => {
-      // Errors of the server have a severity, and network errors destroy the socket. Any other error arose in the client.
+      // Server errors have a severity, and network errors destroy the socket. Any other error originated in the client.
       const isClientSide = !('severity' in Object(error)) && client.connection?.stream?.destroyed === false
-      reject(isClientSide ? toLoginFailure(error, where) : error)
+      reject(isClientSide ? toLoginFailure(error, address) : error)
     }
     client.on('error', fail)
     client.connect((error) => (error ? fail(error) : resolve()))
   })
 }
 
-async function connectPg(client: PgClient, where: string, events: DriverConnectionEvents): Promise<DriverConnection> {
+async function connectPg(client: PgClient, address: string, events: DriverConnectionEvents): Promise<DriverConnection> {
   client.on('error', events.onClosed)
   client.on('end', () => events.onClosed(new Error('the connection was closed')))
   client.on('notification', ({ channel, payload = '' }: { channel: string; payload?: string }) => events.onNotification(channel, payload))
@@ -127,62 +129,62 @@ async function connectPg(client: PgClient, where: string, events: DriverConnecti
     client.connection?.stream?.destroy()
   }
   const open = async () => {
-    await logIn(client, where)
+    await logIn(client, address)
     client.unref?.()
     return client.query({ text: 'SELECT pg_backend_pid()::text AS pid', values: [] })
   }
   const { rows } = await open().catch((error) => {
-    // Otherwise each attempt to connect would leave a connection behind.
+    // Otherwise each failed attempt would leak a connection.
     close()
     throw error
   })
-  // Behind a pooler each statement may use another connection, which does not know what was prepared on this one.
+  // Prepared statements need a direct connection: behind a pooler, each statement may run on a different server connection.
   const isDirect = rows[0]?.pid === `${client.processID}`
-  const names = new Map<string, string>()
-  const nameOf = (text: string): string => {
-    const name = names.get(text) ?? `halocksmith ${names.size}`
-    names.set(text, name)
+  const statementNames = new Map<string, string>()
+  const getStatementName = (text: string): string => {
+    const name = statementNames.get(text) ?? `halocksmith ${statementNames.size}`
+    statementNames.set(text, name)
     return name
   }
   const query = async (text: string, parameter: string) => {
     const values = text.includes('$1') ? [parameter] : []
-    return (await client.query({ text, values, ...(isDirect && values.length > 0 && { name: nameOf(text) }) })).rows
+    return (await client.query({ text, values, ...(isDirect && values.length > 0 && { name: getStatementName(text) }) })).rows
   }
-  let last: Promise<unknown> = Promise.resolve()
+  let previous: Promise<unknown> = Promise.resolve()
   return {
     isDirect,
-    // One after the other, because pg deprecates sending a statement before the last one is answered.
+    // Statements are serialized, because `pg` deprecates calling query() while another query is in flight.
     query: (text, parameter) => {
-      const asked = last.then(() => query(text, parameter))
-      last = asked.catch(() => undefined)
-      return asked
+      const result = previous.then(() => query(text, parameter))
+      previous = result.catch(() => undefined)
+      return result
     },
     close,
   }
 }
 
-/** Codes of the errors with which postgres.js itself ends a login. */
+/** Error codes with which postgres.js itself aborts authentication. */
 const LOGIN_ERRORS = /^(SASL_|AUTH_|AUTHENTICATION_|CHANNEL_BINDING_)/
 
-function loginFailure(error: NodeJS.ErrnoException | undefined, where: string): unknown {
-  return LOGIN_ERRORS.test(error?.code ?? '') ? toLoginFailure(error, where) : error
+function translateLoginError(error: NodeJS.ErrnoException | undefined, address: string): unknown {
+  return LOGIN_ERRORS.test(error?.code ?? '') ? toLoginFailure(error, address) : error
 }
 
 /**
- * Makes a new instance with the settings of the caller's, so that the connection is ours alone. That takes the package, which an instance
- * does not lead to. Where it can't be found, as in a bundle, the caller's instance is shared.
+ * Creates a new postgres.js instance with the settings of the application's, to get a dedicated connection. That requires the package,
+ * which is not reachable from an instance. If it cannot be loaded, as in a bundle, the application's instance is shared instead.
  */
 async function connectPostgresJs(
   client: PostgresJs,
-  where: string,
-  turn: number,
+  address: string,
+  attempt: number,
   events: DriverConnectionEvents,
 ): Promise<DriverConnection> {
-  const { loaded: found } = optionalRequire<(settings: object) => PostgresJs>('postgres')
-  if (found === undefined) {
+  const { loaded: createClient } = optionalRequire<(settings: object) => PostgresJs>('postgres')
+  if (createClient === undefined) {
     const shared = createSharedConnection(client, events)
     await shared.query('SELECT 1', '').catch((error) => {
-      throw loginFailure(error, where)
+      throw translateLoginError(error, address)
     })
     return shared
   }
@@ -192,16 +194,16 @@ async function connectPostgresJs(
   const loginFailed = new Promise<never>((_, reject) => {
     failLogin = reject
   })
-  // Version 3 leaves an error of such a function unhandled, so it must not get one. Closing the session ends its login.
-  const reportingErrors = (credential: unknown) => {
+  // postgres.js 3 turns an error from a credential function into an unhandled rejection, so it is intercepted. Closing aborts the login.
+  const interceptErrors = (credential: unknown) => {
     if (typeof credential !== 'function') return credential
     return () =>
-      new Promise((resolve) => void (async () => credential())().then(resolve, (error) => failLogin(toLoginFailure(error, where))))
+      new Promise((resolve) => void (async () => credential())().then(resolve, (error) => failLogin(toLoginFailure(error, address))))
   }
-  const sql = found({
+  const sql = createClient({
     ...options,
-    user: reportingErrors(options.user),
-    pass: reportingErrors(options.pass),
+    user: interceptErrors(options.user),
+    pass: interceptErrors(options.pass),
     ...{
       max: 1,
       idle_timeout: null,
@@ -211,11 +213,11 @@ async function connectPostgresJs(
       onnotice: () => {},
     },
     transform: { undefined, column: {}, value: {}, row: {} },
-    socket: options.socket ?? ((settings: PostgresJsAddress) => openSocket(settings, turn)),
+    socket: options.socket ?? ((settings: PostgresJsAddress) => openSocket(settings, attempt)),
     onnotify: events.onNotification,
     onclose: () => isOpen && events.onClosed(new Error('the connection was closed')),
   })
-  const session: DriverConnection = {
+  const connection: DriverConnection = {
     isDirect: false,
     query: (text, parameter) => sql.unsafe(text, text.includes('$1') ? [parameter] : [], { prepare: options.prepare === true }),
     close: () => {
@@ -223,12 +225,12 @@ async function connectPostgresJs(
       sql.end({ timeout: 0 }).catch(() => undefined)
     },
   }
-  await Promise.race([session.query('SELECT 1', ''), loginFailed]).catch((error) => {
-    session.close()
-    throw loginFailure(error, where)
+  await Promise.race([connection.query('SELECT 1', ''), loginFailed]).catch((error) => {
+    connection.close()
+    throw translateLoginError(error, address)
   })
   isOpen = true
-  return session
+  return connection
 }
 
 interface PostgresJsAddress {
@@ -237,14 +239,14 @@ interface PostgresJsAddress {
   readonly path?: string
 }
 
-/** Connects like the library, but with a socket that does not keep the process alive. Several hosts are tried in turn. */
-function openSocket({ host, port, path }: PostgresJsAddress, turn: number): Promise<unknown> {
+/** Connects like postgres.js does, but with an unreferenced socket. Successive attempts rotate through the hosts. */
+function openSocket({ host, port, path }: PostgresJsAddress, attempt: number): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const socket = path
       ? connectSocket(path)
       : connectSocket({
-          host: host[turn % host.length] as string,
-          port: port[turn % port.length] as number,
+          host: host[attempt % host.length] as string,
+          port: port[attempt % port.length] as number,
           keepAlive: true,
           noDelay: true,
         })

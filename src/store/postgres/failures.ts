@@ -1,15 +1,15 @@
-/** Makes errors of PostgreSQL and of the connection say what is wrong and what to do. */
+/** Translates PostgreSQL and connection errors into StoreFailures: decides whether to retry, and says how to fix the cause. */
 
 import { StoreFailure, type StoreFailureKind } from '../store.js'
 import type { LockTable } from './lock-table.js'
 
-/** SQLSTATE of a write on a replica. */
+/** The SQLSTATE of a write on a read-only standby. */
 const READ_ONLY = '25006'
 
-/** Errors of a connection that will occur again: of certificates, and of missing files. */
-const SETTLED = /SSL|TLS|certificate|self.signed|CERT|ENOENT.*open/i
+/** Connection errors that a retry will not fix: TLS and certificate errors, and missing files. */
+const PERMANENT_ERRORS = /SSL|TLS|certificate|self.signed|CERT|ENOENT.*open/i
 
-/** By SQLSTATE, or by its first two characters. `unreachable` errors may pass, so the request is repeated. */
+/** Keyed by SQLSTATE, or by its two-character class. `unreachable` errors may be transient, so the request is retried. */
 const CAUSES: Readonly<Record<string, readonly [StoreFailureKind, string]>> = {
   [READ_ONLY]: ['unreachable', 'the address leads to a replica, which can only be read. Give that of the primary'],
   '28': ['refused', 'the server does not accept this user or password'],
@@ -23,44 +23,40 @@ const CAUSES: Readonly<Record<string, readonly [StoreFailureKind, string]>> = {
   '57014': ['unreachable', 'the server broke off a statement'],
 }
 
-/** Codes of network errors, after which a password function may succeed at the next attempt. */
+/** Network error codes. A password function that fails with one of these may succeed on the next attempt. */
 const NETWORK_ERRORS: ReadonlySet<unknown> = new Set([
   ...['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH', 'ENOTFOUND', 'EAI_AGAIN'],
   ...['UND_ERR_CONNECT_TIMEOUT', 'UND_ERR_SOCKET'],
 ])
 
-/** For an error that the driver or a password function raised while connecting, such as a missing password. */
-export function toLoginFailure(error: unknown, where: string): StoreFailure {
+/** Wraps an error that the driver or a password function raised while connecting, such as a missing password. */
+export function toLoginFailure(error: unknown, address: string): StoreFailure {
   const { code, cause, message = String(error) } = Object(error) as { code?: unknown; cause?: { code?: unknown }; message?: string }
   const kind = NETWORK_ERRORS.has(code) || NETWORK_ERRORS.has(cause?.code) ? 'unreachable' : 'refused'
   const remedy = 'Check the password or the function that returns it, and the TLS settings (sslmode, certificates)'
-  return new StoreFailure(kind, `PostgreSQL at ${where}: the client could not log in (${message}). ${remedy}`, error)
+  return new StoreFailure(kind, `PostgreSQL at ${address}: the client could not log in (${message}). ${remedy}`, error)
 }
 
-/** Whether others were faster (serialization failure, deadlock), so that the same change may now succeed. */
+/** Whether the statement conflicted with another transaction (serialization failure or deadlock), so that a retry may succeed. */
 export function isTransactionConflict(error: unknown): boolean {
   const { replyCode } = error as Partial<StoreFailure>
   return replyCode === '40001' || replyCode === '40P01'
 }
 
-/** @param where the server's address for the message, without a password */
-export function translatePostgresError(
-  error: unknown,
-  where: string,
-  { qualifiedName: path, createAndGrantSql: sqlWithRights }: LockTable,
-): StoreFailure {
+/** @param address the server's address for the message, without credentials */
+export function translatePostgresError(error: unknown, address: string, { qualifiedName, createAndGrantSql }: LockTable): StoreFailure {
   if (error instanceof StoreFailure) return error
   const { code = '', message = String(error) } = error as { code?: string; message?: string }
-  if (SETTLED.test(`${code} ${message}`)) {
+  if (PERMANENT_ERRORS.test(`${code} ${message}`)) {
     const remedy = 'Look at sslmode, and at the certificates, in the address'
-    return new StoreFailure('refused', `PostgreSQL at ${where}: ${message}. ${remedy}`, error, code)
+    return new StoreFailure('refused', `PostgreSQL at ${address}: ${message}. ${remedy}`, error, code)
   }
-  const isState = /^[0-9A-Z]{5}$/.test(code)
-  const [kind, cause] = CAUSES[code] ?? (isState ? CAUSES[code.slice(0, 2)] : undefined) ?? ['unreachable', '']
-  const remedy = ['42P01', '42501', '3F000'].includes(code) ? `. Have the owner of the database run:\n${sqlWithRights}\n` : ''
+  const isSqlState = /^[0-9A-Z]{5}$/.test(code)
+  const [kind, cause] = CAUSES[code] ?? (isSqlState ? CAUSES[code.slice(0, 2)] : undefined) ?? ['unreachable', '']
+  const remedy = ['42P01', '42501', '3F000'].includes(code) ? `. Have the owner of the database run:\n${createAndGrantSql}\n` : ''
   return new StoreFailure(
     kind,
-    `PostgreSQL at ${where}, table ${path}: ${cause === '' ? message : `${cause} (${message})`}${remedy}`,
+    `PostgreSQL at ${address}, table ${qualifiedName}: ${cause === '' ? message : `${cause} (${message})`}${remedy}`,
     error,
     code,
   )

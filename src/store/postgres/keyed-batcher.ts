@@ -1,22 +1,22 @@
 /**
- * Collects the operations of one turn of the event loop into a batch. For each name only one batch is under way at a time; later operations
- * on it wait for the next one.
+ * Collects the jobs that are submitted together into batches, to save round trips. A key is in at most one in-flight batch; later jobs for
+ * that key wait for the next batch.
  */
 
-/** How many batches may be under way. What is asked meanwhile becomes one larger batch. */
-const MOST_UNDER_WAY = 2
-const MOST_KEYS = 500
+/** How many batches may be in flight. Jobs that are submitted meanwhile accumulate into one larger batch. */
+const MAX_IN_FLIGHT = 2
+const MAX_BATCH_KEYS = 500
 
 type Batch<Job> = readonly (readonly [key: string, jobs: readonly Job[]])[]
 
 export class KeyedBatcher<Job> {
   private readonly waiting = new Map<string, Job[]>()
-  private readonly busy = new Set<string>()
-  private underWay = 0
+  private readonly busyKeys = new Set<string>()
+  private inFlight = 0
   private isScheduled = false
 
   constructor(
-    /** Carries out a batch. Must not reject. */
+    /** Executes a batch. Must not reject. */
     private readonly run: (batch: Batch<Job>) => Promise<void>,
   ) {}
 
@@ -28,32 +28,32 @@ export class KeyedBatcher<Job> {
   }
 
   private schedule(): void {
-    if (this.isScheduled || this.underWay === MOST_UNDER_WAY) return
+    if (this.isScheduled || this.inFlight === MAX_IN_FLIGHT) return
     this.isScheduled = true
     void Promise.resolve().then(() => {
       this.isScheduled = false
-      const batch = this.take()
+      const batch = this.takeBatch()
       if (batch.length === 0) return
-      this.underWay += 1
+      this.inFlight += 1
       void this.run(batch).then(() => {
-        this.underWay -= 1
-        for (const [key] of batch) this.busy.delete(key)
+        this.inFlight -= 1
+        for (const [key] of batch) this.busyKeys.delete(key)
         this.schedule()
       })
       this.schedule()
     })
   }
 
-  private take(): Batch<Job> {
+  private takeBatch(): Batch<Job> {
     const batch: [string, Job[]][] = []
     for (const [key, jobs] of this.waiting) {
-      if (batch.length === MOST_KEYS) break
-      if (this.busy.has(key)) continue
+      if (batch.length === MAX_BATCH_KEYS) break
+      if (this.busyKeys.has(key)) continue
       batch.push([key, jobs])
     }
     for (const [key] of batch) {
       this.waiting.delete(key)
-      this.busy.add(key)
+      this.busyKeys.add(key)
     }
     return batch
   }

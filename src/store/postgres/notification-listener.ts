@@ -1,4 +1,4 @@
-/** Receives the messages to the sessions of this process, by LISTEN. */
+/** Receives the notifications for this process's sessions with LISTEN, on one channel per session, and reconnects when needed. */
 
 import { sleep } from '../../util/async/timeout.js'
 import { createKeepAliveToggle } from '../../util/process/keep-alive.js'
@@ -8,151 +8,151 @@ import type { StoreFailure } from '../store.js'
 import type { ConnectFunction, DriverConnection } from './driver-connection.js'
 import { ReconnectingConnection } from './reconnecting-connection.js'
 
-/** How long the message may take by which LISTEN is tried: this time, or so many times as long as an answer if that is longer. */
-const MESSAGE_MS = 100
-const ANSWERS = 3
+/** The timeout of the LISTEN self-test: 100 ms or three round trips, whichever is longer. */
+const SELF_TEST_TIMEOUT_MS = 100
+const SELF_TEST_ROUND_TRIPS = 3
 const FIRST_RETRY_MS = 50
-const LONGEST_RETRY_MS = 1_000
-const SILENT =
+const MAX_RETRY_MS = 1_000
+const NO_NOTIFICATIONS_WARNING =
   'waiters are not woken and ask every 200 ms: messages of PostgreSQL do not arrive, as through a pooler. Give an address that leads to the server itself as postgres: { listenUrl: … }'
 
 export class NotificationListener {
-  /** The connection on which messages arrive: the main one, if that leads to the server itself and not to a pooler. */
-  private link: ReconnectingConnection | undefined
+  /** The connection that receives notifications. It is the main connection if that goes directly to the server and not to a pooler. */
+  private connection: ReconnectingConnection | undefined
   private readonly listeners = new Map<string, BackendListener>()
-  private returning = false
+  private reconnecting = false
   private closed = false
-  private trying: Promise<void> | undefined
-  /** Called when the message arrives by which LISTEN is tried. */
-  private tried: (() => void) | undefined
-  /** Whether messages arrive. Undefined: not known yet. */
+  private selfTest: Promise<void> | undefined
+  /** Called when the self-test notification arrives. */
+  private onSelfTestNotification: (() => void) | undefined
+  /** Whether notifications are delivered, or undefined until that is known. */
   receivesNotifications: boolean | undefined
 
   constructor(
     private readonly main: ReconnectingConnection,
     private readonly connect: ConnectFunction,
-    /** There is a `listenUrl`. */
-    private readonly isApart: boolean,
-    private readonly explain: (error: unknown) => StoreFailure,
+    /** Whether `listenUrl` is set. */
+    private readonly hasListenUrl: boolean,
+    private readonly translateError: (error: unknown) => StoreFailure,
   ) {}
 
   async listen(session: string, listener: BackendListener): Promise<void> {
-    const stay = createKeepAliveToggle()
-    stay(true)
+    const keepAlive = createKeepAliveToggle()
+    keepAlive(true)
     this.listeners.set(session, listener)
     try {
-      if (this.receivesNotifications !== false) await this.hear(session)
+      if (this.receivesNotifications !== false) await this.subscribe(session)
     } catch (error) {
       this.listeners.delete(session)
-      throw this.explain(error)
+      throw this.translateError(error)
     } finally {
-      stay(false)
+      keepAlive(false)
     }
-    if (!this.receivesNotifications) listener.onWarning('NO_WAKE_UP', SILENT)
+    if (!this.receivesNotifications) listener.onWarning('NO_WAKE_UP', NO_NOTIFICATIONS_WARNING)
   }
 
   async unlisten(session: string, listener: BackendListener): Promise<void> {
     if (this.listeners.get(session) !== listener) return
     this.listeners.delete(session)
-    if (this.closed || !this.receivesNotifications || this.link === undefined) return
-    const { channels } = await this.link.open().catch((error) => Promise.reject(this.explain(error)))
-    await (channels?.unlisten(getChannelName(session)) ?? this.link.query(`UNLISTEN ${quotedChannel(session)}`))
+    if (this.closed || !this.receivesNotifications || this.connection === undefined) return
+    const { channels } = await this.connection.open().catch((error) => Promise.reject(this.translateError(error)))
+    await (channels?.unlisten(getChannelName(session)) ?? this.connection.query(`UNLISTEN ${quoteChannel(session)}`))
   }
 
   close(): void {
     this.closed = true
-    if (this.link !== this.main) this.link?.close()
+    if (this.connection !== this.main) this.connection?.close()
   }
 
-  /** Listens on a new connection for all sessions. */
-  async onConnected(session: DriverConnection, link = this.link): Promise<void> {
-    if (link === undefined || link !== this.link) return
-    // Nothing may be sent on it for hours. Servers before version 14 don't know the setting.
-    if (session.channels === undefined) await session.query('SET idle_session_timeout = 0', '').catch(() => undefined)
-    await listenTo(session, [...this.listeners.keys()])
+  /** Subscribes a new connection to the channels of all sessions. */
+  async onConnected(connection: DriverConnection, source = this.connection): Promise<void> {
+    if (source === undefined || source !== this.connection) return
+    // The connection may be idle for hours. Servers before version 14 do not have this setting.
+    if (connection.channels === undefined) await connection.query('SET idle_session_timeout = 0', '').catch(() => undefined)
+    await listenTo(connection, [...this.listeners.keys()])
   }
 
-  private async hear(session: string): Promise<void> {
+  private async subscribe(session: string): Promise<void> {
     const { isDirect } = await this.main.open()
-    this.link ??= isDirect && !this.isApart ? this.main : this.makeLink()
-    const { link } = this
-    await listenTo(await link.open(), [session])
-    if (link === this.main) {
+    this.connection ??= isDirect && !this.hasListenUrl ? this.main : this.createListenConnection()
+    const { connection } = this
+    await listenTo(await connection.open(), [session])
+    if (connection === this.main) {
       this.receivesNotifications = true
       return
     }
-    this.trying ??= this.tryOut(session)
-    await this.trying.catch((error) => {
-      this.trying = undefined
+    this.selfTest ??= this.runSelfTest(session)
+    await this.selfTest.catch((error) => {
+      this.selfTest = undefined
       throw error
     })
-    if (!this.receivesNotifications) link.close()
+    if (!this.receivesNotifications) connection.close()
   }
 
-  private makeLink(): ReconnectingConnection {
+  private createListenConnection(): ReconnectingConnection {
     const events = {
-      onConnected: (session: DriverConnection) => this.onConnected(session),
-      onNotification: (channel: string, text: string) => this.onNotification(channel, text),
+      onConnected: (connection: DriverConnection) => this.onConnected(connection),
+      onNotification: (channel: string, payload: string) => this.onNotification(channel, payload),
       onConnectionLost: (error: Error) => this.onConnectionLost(error),
     }
-    return new ReconnectingConnection(this.connect, events, this.explain)
+    return new ReconnectingConnection(this.connect, events, this.translateError)
   }
 
-  /** Sends a message to this process. A pooler accepts LISTEN, but may use another connection afterwards, so that nothing arrives. */
-  private async tryOut(session: string): Promise<void> {
-    const came = new Promise<true>((resolve) => {
-      this.tried = () => resolve(true)
+  /** Sends a notification to this process. A pooler accepts LISTEN but may then switch server connections, so that nothing is delivered. */
+  private async runSelfTest(session: string): Promise<void> {
+    const received = new Promise<true>((resolve) => {
+      this.onSelfTestNotification = () => resolve(true)
     })
     const sentMs = systemClock.now()
     await this.main.query("SELECT pg_notify($1, '')::text", getChannelName(session))
-    const limitMs = Math.max(MESSAGE_MS, ANSWERS * (systemClock.now() - sentMs))
-    this.receivesNotifications = await Promise.race([came, sleep(systemClock, limitMs).then(() => false)])
+    const timeoutMs = Math.max(SELF_TEST_TIMEOUT_MS, SELF_TEST_ROUND_TRIPS * (systemClock.now() - sentMs))
+    this.receivesNotifications = await Promise.race([received, sleep(systemClock, timeoutMs).then(() => false)])
   }
 
-  /** @param link on which it arrived. Only one on the link for messages proves that LISTEN works: a pooler may deliver it to any connection */
-  onNotification(channel: string, text: string, link = this.link): void {
-    if (text === '') {
-      if (link === this.link) this.tried?.()
-    } else this.listeners.get(channel.slice(PREFIX.length))?.onMessage(text)
+  /** @param source the receiving connection. The self-test passes only on the LISTEN connection: a pooler may deliver to any of them */
+  onNotification(channel: string, payload: string, source = this.connection): void {
+    if (payload === '') {
+      if (source === this.connection) this.onSelfTestNotification?.()
+    } else this.listeners.get(channel.slice(CHANNEL_PREFIX.length))?.onMessage(payload)
   }
 
-  onConnectionLost(error: Error, link = this.link): void {
-    if (link === undefined || link !== this.link) return
+  onConnectionLost(error: Error, source = this.connection): void {
+    if (source === undefined || source !== this.connection) return
     for (const listener of [...this.listeners.values()]) listener.onDisconnected(error)
-    if (!this.returning) void this.goBack()
+    if (!this.reconnecting) void this.reconnect()
   }
 
-  /** Reconnects, until that succeeds or nobody listens any more. */
-  private async goBack(): Promise<void> {
-    this.returning = true
-    for (let delayMs = FIRST_RETRY_MS; !this.closed && this.listeners.size > 0; delayMs = Math.min(2 * delayMs, LONGEST_RETRY_MS)) {
-      const isBack = await (this.link as ReconnectingConnection).open().then(
+  /** Reconnects with backoff, until it succeeds or no listeners remain. */
+  private async reconnect(): Promise<void> {
+    this.reconnecting = true
+    for (let delayMs = FIRST_RETRY_MS; !this.closed && this.listeners.size > 0; delayMs = Math.min(2 * delayMs, MAX_RETRY_MS)) {
+      const isConnected = await (this.connection as ReconnectingConnection).open().then(
         () => true,
         () => false,
       )
-      if (isBack) {
+      if (isConnected) {
         for (const listener of [...this.listeners.values()]) listener.onRestored()
         break
       }
       await sleep(systemClock, delayMs * (0.75 + Math.random() / 2))
     }
-    this.returning = false
+    this.reconnecting = false
   }
 }
 
 async function listenTo(connection: DriverConnection, sessions: readonly string[]): Promise<void> {
   for (const session of sessions) {
-    await (connection.channels?.listen(getChannelName(session)) ?? connection.query(`LISTEN ${quotedChannel(session)}`, ''))
+    await (connection.channels?.listen(getChannelName(session)) ?? connection.query(`LISTEN ${quoteChannel(session)}`, ''))
   }
 }
 
-const PREFIX = 'halocksmith_'
+const CHANNEL_PREFIX = 'halocksmith_'
 
-/** The name of a session's channel. It is secret like the session, because PostgreSQL does not show who listens to which channel. */
+/** Returns a session's channel name. It may contain the secret session, because PostgreSQL does not reveal other clients' channels. */
 export function getChannelName(session: string): string {
-  return PREFIX + session
+  return CHANNEL_PREFIX + session
 }
 
-function quotedChannel(session: string): string {
+function quoteChannel(session: string): string {
   return `"${getChannelName(session).replaceAll('"', '""')}"`
 }

@@ -1,13 +1,13 @@
-/** Makes the store for `postgres://…`. */
+/** Creates the PostgreSQL store for a `postgres://` URL or a driver's client. */
 
 import { systemClock } from '../../util/time/clock.js'
 import { DocumentStore, type DocumentStoreTimings } from '../documents/document-store.js'
 import type { LockStore } from '../store.js'
 import { PostgresBackend, type PostgresSettings } from './postgres-backend.js'
 
-/** Waiters are woken. Asking every two seconds is for the case that a message is lost. */
-const TIMES: DocumentStoreTimings = { claimWindowMs: 5_000, checkEveryMs: 2_000, waiterLifeMs: 30_000 }
+/** Waiters are woken by NOTIFY. Polling every two seconds covers lost notifications. */
+const TIMINGS: DocumentStoreTimings = { claimWindowMs: 5_000, checkEveryMs: 2_000, waiterLifeMs: 30_000 }
 
-export function openPostgresStore(settings: PostgresSettings, times = TIMES): LockStore {
-  return new DocumentStore(() => new PostgresBackend(settings), systemClock, times)
+export function openPostgresStore(settings: PostgresSettings, timings = TIMINGS): LockStore {
+  return new DocumentStore(() => new PostgresBackend(settings), systemClock, timings)
 }

@@ -1,8 +1,8 @@
 /**
- * The engine for a table in PostgreSQL. A change is one statement, which has no effect if another process was faster. No transaction stays
- * open between statements, so any pooler will do.
+ * The backend of the PostgreSQL store: keeps lock documents in a table, with optimistic concurrency control. Each update is one statement,
+ * which has no effect if another process changed the row first. No transaction spans statements, so any connection pooler works.
  *
- * The process that last changed a name remembers its text, and need not read it for the next change.
+ * The process that last updated a row caches its document, and can skip the read before its next update.
  */
 
 import { sleep } from '../../util/async/timeout.js'
@@ -28,54 +28,54 @@ import { Pruner } from './pruner.js'
 import { ReconnectingConnection } from './reconnecting-connection.js'
 import { ServerClock } from './server-clock.js'
 
-/** How often a change is tried while others are faster. */
-const MOST_ROUNDS = 100
-/** After this time without an answer, {@link PostgresBackend.lastError} says so. */
-const SILENT_MS = 500
-/** How many texts are remembered. */
-const REMEMBERED = 10_000
+/** How often an update is attempted while it conflicts with other processes. */
+const MAX_ATTEMPTS = 100
+/** After this long without a reply, {@link PostgresBackend.lastError} reports the server as unresponsive. */
+const UNRESPONSIVE_MS = 500
+/** How many rows are cached. */
+const CACHE_SIZE = 10_000
 
 export interface PostgresSettings {
   readonly driver: PostgresDriver
-  /** For the connection on which messages arrive. Undefined: {@link driver}. */
+  /** The driver for the LISTEN connection, or undefined to use {@link driver}. */
   readonly listenDriver: PostgresDriver | undefined
   readonly table: LockTable
   readonly create: boolean
   readonly prefix: string
 }
 
-/** What this process remembers of a row. */
+/** A row as this process last read or wrote it. */
 interface CachedRow {
-  /** 0: there is no row. */
+  /** 0 if the row does not exist. */
   readonly version: number
-  /** The first line of the text. */
+  /** The first line of the document. */
   readonly state: string | undefined
-  /** The second line; undefined: it was not read. */
+  /** The second line of the document, or undefined if it was not read. */
   readonly queue: string | null | undefined
-  /** Other processes change it too, so it has to be read before each change. */
+  /** Other processes also update the row, so it must be read before each update. */
   readonly isContended: boolean
 }
 
-const UNKNOWN: CachedRow = { version: 0, state: undefined, queue: null, isContended: true }
+const UNCACHED_ROW: CachedRow = { version: 0, state: undefined, queue: null, isContended: true }
 
 /** One call of {@link DocumentBackend.update}. */
 interface UpdateJob {
   readonly firstLineOnly: boolean
-  readonly apply: (present: DocumentSnapshot) => DocumentUpdate<unknown>
+  readonly apply: (snapshot: DocumentSnapshot) => DocumentUpdate<unknown>
   readonly resolve: (result: unknown) => void
   readonly reject: (error: unknown) => void
 }
 
-/** The jobs of one name in a batch. */
+/** The jobs for one lock name in a batch. */
 interface BatchEntry {
   readonly key: string
   readonly jobs: readonly UpdateJob[]
-  /** All jobs need only the first line of the text. */
+  /** Whether all jobs need only the first line of the document. */
   readonly firstLineOnly: boolean
   isGuarded: boolean
   /**
-   * The version at which a guard refused the change. If the next attempt is refused at the same version, no other process was faster: a
-   * transaction guards the name.
+   * The row version at which the write last found the guard row locked. If the next attempt finds it locked at the same version, the cause
+   * was not a concurrent update: a user's transaction is guarding the lock.
    */
   guardedAtVersion?: number | undefined
 }
@@ -89,90 +89,95 @@ export class PostgresBackend implements DocumentBackend {
   readonly detectsProcessExit = false
   readonly hasMonotonicClock = false
   private failure: StoreFailure | undefined
-  private readonly link: ReconnectingConnection
-  private readonly ears: NotificationListener
-  private known = new BoundedMap<string, CachedRow>(REMEMBERED)
-  private readonly time = new ServerClock()
-  private readonly lanes = new KeyedBatcher<UpdateJob>((batch) =>
-    this.run(batch.map(([key, jobs]) => ({ key, jobs, firstLineOnly: jobs.every((job) => job.firstLineOnly), isGuarded: false }))),
+  private readonly connection: ReconnectingConnection
+  private readonly notifications: NotificationListener
+  private cache = new BoundedMap<string, CachedRow>(CACHE_SIZE)
+  private readonly serverClock = new ServerClock()
+  private readonly batcher = new KeyedBatcher<UpdateJob>((batch) =>
+    this.runBatch(batch.map(([key, jobs]) => ({ key, jobs, firstLineOnly: jobs.every((job) => job.firstLineOnly), isGuarded: false }))),
   )
-  private readonly pruning: Pruner
+  private readonly pruner: Pruner
   private closed = false
 
   constructor(private readonly settings: PostgresSettings) {
-    const { driver, listenDriver: listen, table } = settings
-    const told = (error: unknown) => this.explain(error)
+    const { driver, listenDriver, table } = settings
+    const translateError = (error: unknown) => this.translateError(error)
     const events = {
-      onConnected: (session: DriverConnection) => this.opened(session),
-      onNotification: (channel: string, text: string) => this.ears.onNotification(channel, text, this.link),
-      onConnectionLost: (error: Error) => this.lost(error),
+      onConnected: (connection: DriverConnection) => this.onConnected(connection),
+      onNotification: (channel: string, payload: string) => this.notifications.onNotification(channel, payload, this.connection),
+      onConnectionLost: (error: Error) => this.onConnectionLost(error),
     }
-    this.link = new ReconnectingConnection(driver.connect, events, told)
-    this.pruning = new Pruner(table, (text) => this.link.query(text))
-    this.ears = new NotificationListener(this.link, (listen ?? driver).connect, listen !== undefined, told)
+    this.connection = new ReconnectingConnection(driver.connect, events, translateError)
+    this.pruner = new Pruner(table, (sql) => this.connection.query(sql))
+    this.notifications = new NotificationListener(
+      this.connection,
+      (listenDriver ?? driver).connect,
+      listenDriver !== undefined,
+      translateError,
+    )
   }
 
   get lastError(): StoreFailure | undefined {
-    const { unresponsiveMs: silentMs } = this.link
-    if (silentMs < SILENT_MS) return this.failure
-    return this.explain(new Error(`no answer for ${(silentMs / 1_000).toFixed(1)} s`))
+    const { unresponsiveMs } = this.connection
+    if (unresponsiveMs < UNRESPONSIVE_MS) return this.failure
+    return this.translateError(new Error(`no answer for ${(unresponsiveMs / 1_000).toFixed(1)} s`))
   }
 
   get canNotify(): boolean {
-    return this.ears.receivesNotifications !== false
+    return this.notifications.receivesNotifications !== false
   }
 
   readonly guardRow = (name: string): LockableRow => {
     const { table, prefix } = this.settings
-    const key = keyOf(prefix + name)
+    const key = toKey(prefix + name)
     const isLocked = () =>
-      this.ask(table.isGuardedSql, key).then(
+      this.query(table.isGuardedSql, key).then(
         (rows) => rows.length > 0,
-        // The row was changed meanwhile, so its state is unknown.
+        // The row was updated concurrently, so its state is unknown.
         (error) => isTransactionConflict(error) || Promise.reject(error),
       )
     return { table: table.qualifiedName, key, isLocked }
   }
 
   get maxClockLagMs(): number {
-    return this.time.isSynchronized ? this.time.maxLagMs : 0
+    return this.serverClock.isSynchronized ? this.serverClock.maxLagMs : 0
   }
 
   toLocalTime(timeMs: number): number {
-    return this.time.toLocalTime(timeMs)
+    return this.serverClock.toLocalTime(timeMs)
   }
 
-  update<Result>(name: string, step: (present: DocumentSnapshot) => DocumentUpdate<Result>, firstLine = false): Promise<Result> {
+  update<Result>(name: string, apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>, firstLineOnly = false): Promise<Result> {
     if (this.closed) return Promise.reject(closedFailure())
     return new Promise<Result>((resolve, reject) => {
-      this.lanes.add(keyOf(this.settings.prefix + name), {
-        apply: step,
-        firstLineOnly: firstLine,
+      this.batcher.add(toKey(this.settings.prefix + name), {
+        apply,
+        firstLineOnly,
         resolve: resolve as (result: unknown) => void,
         reject,
       })
     })
   }
 
-  async list({ name, prefix = '' }: StoreFilter, mark: string, from?: string): Promise<DocumentPage> {
-    const { table, prefix: own } = this.settings
-    const key = keyOf(own + (name ?? prefix))
-    const [first, ...rows] = await this.ask(
+  async list({ name, prefix = '' }: StoreFilter, marker: string, cursor?: string): Promise<DocumentPage> {
+    const { table, prefix: storePrefix } = this.settings
+    const key = toKey(storePrefix + (name ?? prefix))
+    const [timeRow, ...rows] = await this.query(
       name === undefined ? table.listPageSql : table.listOneSql,
-      JSON.stringify([mark, key, from ?? key]),
+      JSON.stringify([marker, key, cursor ?? key]),
     )
-    const next = rows.length > LIST_PAGE_SIZE ? getColumn(rows.pop(), 'name') : undefined
-    const texts = await mapYielding(rows, (row) => ({
-      name: nameOf(getColumn(row, 'name')).slice(own.length),
-      document: joined(getColumn(row, 'state'), row.queue),
+    const nextCursor = rows.length > LIST_PAGE_SIZE ? getColumn(rows.pop(), 'name') : undefined
+    const entries = await mapYielding(rows, (row) => ({
+      name: toName(getColumn(row, 'name')).slice(storePrefix.length),
+      document: joinDocument(getColumn(row, 'state'), row.queue),
     }))
-    return { nowMs: Number(getColumn(first, 'state')), entries: texts, isListening: () => true, nextCursor: next }
+    return { nowMs: Number(getColumn(timeRow, 'state')), entries, isListening: () => true, nextCursor }
   }
 
   async listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
-    await this.ears.listen(session, listener)
-    this.pruning.start()
-    return () => this.ears.unlisten(session, listener)
+    await this.notifications.listen(session, listener)
+    this.pruner.start()
+    return () => this.notifications.unlisten(session, listener)
   }
 
   watchSessions(): void {}
@@ -183,17 +188,17 @@ export class PostgresBackend implements DocumentBackend {
 
   async close(): Promise<void> {
     this.closed = true
-    this.pruning.close()
-    this.ears.close()
-    this.link.close()
+    this.pruner.close()
+    this.notifications.close()
+    this.connection.close()
   }
 
-  private async ask(text: string, parameter: string): Promise<readonly PostgresRow[]> {
+  private async query(sql: string, parameter: string): Promise<readonly PostgresRow[]> {
     try {
-      const rows = await this.link.query(text, parameter).catch((error) => {
-        // Somebody has dropped the table. The new connection creates it again.
-        const isGone = error instanceof StoreFailure && error.replyCode === '42P01' && this.settings.create
-        return isGone ? this.link.query(text, parameter) : Promise.reject(error)
+      const rows = await this.connection.query(sql, parameter).catch((error) => {
+        // The table was dropped. The retry opens a new connection, which recreates it.
+        const isTableMissing = error instanceof StoreFailure && error.replyCode === '42P01' && this.settings.create
+        return isTableMissing ? this.connection.query(sql, parameter) : Promise.reject(error)
       })
       this.failure = undefined
       return rows
@@ -203,180 +208,180 @@ export class PostgresBackend implements DocumentBackend {
     }
   }
 
-  private async run(entries: readonly BatchEntry[]): Promise<void> {
-    let left = entries
+  private async runBatch(entries: readonly BatchEntry[]): Promise<void> {
+    let remaining = entries
     try {
-      for (let round = 0; left.length > 0; round++) {
-        if (round === MOST_ROUNDS) throw new StoreFailure('unreachable', `PostgreSQL: others were faster ${MOST_ROUNDS} times`)
+      for (let round = 0; remaining.length > 0; round++) {
+        if (round === MAX_ATTEMPTS) throw new StoreFailure('unreachable', `PostgreSQL: others were faster ${MAX_ATTEMPTS} times`)
         if (round > 2) await sleep(systemClock, Math.random() * 2 * round)
-        left = await this.attempt(left)
+        remaining = await this.attempt(remaining)
       }
     } catch (error) {
-      for (const { jobs } of left) for (const { reject } of jobs) reject(error)
+      for (const { jobs } of remaining) for (const { reject } of jobs) reject(error)
     }
   }
 
-  /** Returns the entries that have to be tried again. */
+  /** Reads, applies and writes one round of updates. Returns the entries that must be retried. */
   private async attempt(entries: readonly BatchEntry[]): Promise<BatchEntry[]> {
-    const again: BatchEntry[] = []
+    const retries: BatchEntry[] = []
     const planned: PlannedWrite[] = []
-    const unread = this.time.isSynchronized ? entries.filter((entry) => !this.knows(entry)) : entries
+    const unread = this.serverClock.isSynchronized ? entries.filter((entry) => !this.isCached(entry)) : entries
     if (unread.length > 0) await this.read(unread)
     for (const entry of entries) {
       const isFresh = unread.includes(entry)
       const plan = this.plan(entry)
       if (plan === undefined) continue
       if (plan.state !== undefined) planned.push(plan as PlannedWrite)
-      // If nothing is to be written, the reply must be based on what was just read, not on what was remembered.
-      else if (isFresh) settle(entry, plan.results)
+      // Without a write there is no version check, so the result must be based on a fresh read and not on the cache.
+      else if (isFresh) resolveJobs(entry, plan.results)
       else {
-        again.push(entry)
-        this.distrust(entry.key)
+        retries.push(entry)
+        this.invalidate(entry.key)
       }
     }
-    if (planned.length > 0) again.push(...(await this.write(planned)))
-    return again
+    if (planned.length > 0) retries.push(...(await this.write(planned)))
+    return retries
   }
 
-  private knows({ key, firstLineOnly: firstLine }: BatchEntry): boolean {
-    const known = this.known.get(key)
-    return known?.isContended === false && (firstLine || known.queue !== undefined)
+  private isCached({ key, firstLineOnly }: BatchEntry): boolean {
+    const cached = this.cache.get(key)
+    return cached?.isContended === false && (firstLineOnly || cached.queue !== undefined)
   }
 
   private async read(entries: readonly BatchEntry[]): Promise<void> {
     const sentMs = systemClock.now()
-    const [first, ...rows] = await this.ask(
+    const [timeRow, ...rows] = await this.query(
       this.settings.table.readSql,
-      JSON.stringify(entries.map(({ key, firstLineOnly: firstLine }) => [key, firstLine ? '' : 'all'])),
+      JSON.stringify(entries.map(({ key, firstLineOnly }) => [key, firstLineOnly ? '' : 'all'])),
     )
-    this.time.recordSample(Number(getColumn(first, 'number')), sentMs)
-    const found = new Map(rows.map((row) => [getColumn(row, 'name'), row]))
-    for (const { key, firstLineOnly: firstLine } of entries) {
-      const before = this.known.get(key)
-      const version = Number(getColumn(found.get(key), 'number'))
-      const { state, queue = null } = found.get(key) ?? {}
-      const isShared = before !== undefined && before.version !== version
-      this.known.set(key, { version, state: state ?? undefined, queue: firstLine ? undefined : queue, isContended: isShared })
+    this.serverClock.recordSample(Number(getColumn(timeRow, 'number')), sentMs)
+    const rowsByKey = new Map(rows.map((row) => [getColumn(row, 'name'), row]))
+    for (const { key, firstLineOnly } of entries) {
+      const previous = this.cache.get(key)
+      const version = Number(getColumn(rowsByKey.get(key), 'number'))
+      const { state, queue = null } = rowsByKey.get(key) ?? {}
+      const isContended = previous !== undefined && previous.version !== version
+      this.cache.set(key, { version, state: state ?? undefined, queue: firstLineOnly ? undefined : queue, isContended })
     }
   }
 
-  /** Applies the steps to the text. Undefined: one of them threw, and all jobs were rejected. */
+  /** Applies the entry's jobs to the cached document. If one throws, rejects all of them and returns undefined. */
   private plan(entry: BatchEntry): (Omit<PlannedWrite, 'state'> & { readonly state: string | null | undefined }) | undefined {
-    const known = this.known.get(entry.key) ?? UNKNOWN
-    const nowMs = this.time.now()
+    const cached = this.cache.get(entry.key) ?? UNCACHED_ROW
+    const nowMs = this.serverClock.now()
     const messages: SessionMessage[] = []
     const results: unknown[] = []
-    const before = known.state === undefined ? undefined : joined(known.state, entry.firstLineOnly ? null : known.queue)
-    let text: string | null | undefined
-    let rightUntilMs = Number.POSITIVE_INFINITY
-    let endsMs = Number.POSITIVE_INFINITY
+    const original = cached.state === undefined ? undefined : joinDocument(cached.state, entry.firstLineOnly ? null : cached.queue)
+    let document: string | null | undefined
+    let writeDeadlineMs = Number.POSITIVE_INFINITY
+    let expiresAtMs = Number.POSITIVE_INFINITY
     let newToken: number | undefined
     try {
-      for (const { apply: step } of entry.jobs) {
-        const present = text === undefined ? before : (text ?? undefined)
-        const change = step({ document: present, nowMs, isListening: () => true, isGuarded: entry.isGuarded })
-        results.push(change.result)
-        messages.push(...change.messages)
-        if (change.document !== undefined) text = change.document
-        endsMs = change.expiresAtMs
-        rightUntilMs = Math.min(rightUntilMs, change.writeDeadlineMs)
-        newToken = change.newToken ?? newToken
+      for (const { apply } of entry.jobs) {
+        const current = document === undefined ? original : (document ?? undefined)
+        const update = apply({ document: current, nowMs, isListening: () => true, isGuarded: entry.isGuarded })
+        results.push(update.result)
+        messages.push(...update.messages)
+        if (update.document !== undefined) document = update.document
+        expiresAtMs = update.expiresAtMs
+        writeDeadlineMs = Math.min(writeDeadlineMs, update.writeDeadlineMs)
+        newToken = update.newToken ?? newToken
       }
     } catch (error) {
       for (const { reject } of entry.jobs) reject(error)
       return undefined
     }
-    const told = messages.map((message) => [getChannelName(message.session), message.payload] as const)
-    // A random first version, so that nobody mistakes the row for an earlier one that was deleted.
-    const version = known.version === 0 ? -Math.ceil(Math.random() * 2 ** 48) : known.version
-    const [line, queue = null] = text?.split('\n') ?? []
-    const state = { state: text === null ? null : line, queue: entry.firstLineOnly ? undefined : queue }
+    const notifications = messages.map((message) => [getChannelName(message.session), message.payload] as const)
+    // The initial version is random, so that a new row is never mistaken for a deleted one with the same name.
+    const version = cached.version === 0 ? -Math.ceil(Math.random() * 2 ** 48) : cached.version
+    const [firstLine, queue = null] = document?.split('\n') ?? []
+    const columns = { state: document === null ? null : firstLine, queue: entry.firstLineOnly ? undefined : queue }
     return {
       entry,
       key: entry.key,
       expectedVersion: version,
-      isNew: known.version === 0,
+      isNew: cached.version === 0,
       results,
-      ...state,
-      expiresAtMs: endsMs,
-      writeDeadlineMs: rightUntilMs,
+      ...columns,
+      expiresAtMs,
+      writeDeadlineMs,
       newToken,
-      messages: told,
+      messages: notifications,
     }
   }
 
   private async write(planned: readonly PlannedWrite[]): Promise<BatchEntry[]> {
     const { table } = this.settings
     const sentMs = systemClock.now()
-    const step = Math.ceil(Math.random() * 1_000)
-    const [row] = await this.ask(table.writeSql, table.encodeWriteParameter(planned, step)).catch((error) => {
-      for (const { key } of planned) this.distrust(key)
+    const versionStep = Math.ceil(Math.random() * 1_000)
+    const [row] = await this.query(table.writeSql, table.encodeWriteParameter(planned, versionStep)).catch((error) => {
+      for (const { key } of planned) this.invalidate(key)
       if (isTransactionConflict(error)) return []
       throw error
     })
     if (row === undefined) return planned.map(({ entry }) => entry)
-    this.time.recordSample(Number(getColumn(row, 'now')), sentMs)
-    const [done, guarded] = ['done', 'guarded'].map((column) => new Set(JSON.parse(getColumn(row, column)) as string[])) as [
+    this.serverClock.recordSample(Number(getColumn(row, 'now')), sentMs)
+    const [written, guarded] = ['done', 'guarded'].map((column) => new Set(JSON.parse(getColumn(row, column)) as string[])) as [
       Set<string>,
       Set<string>,
     ]
-    const again: BatchEntry[] = []
-    for (const { entry, key, expectedVersion: before, state: text, queue, results } of planned) {
-      const { version, queue: formerQueue, isContended: isShared } = this.known.get(key) ?? UNKNOWN
-      if (done.has(key)) {
-        this.known.set(key, {
-          version: version === 0 ? before : before + step,
-          state: text ?? undefined,
-          queue: queue === undefined ? formerQueue : queue,
-          isContended: isShared,
+    const retries: BatchEntry[] = []
+    for (const { entry, key, expectedVersion, state, queue, results } of planned) {
+      const { version, queue: cachedQueue, isContended } = this.cache.get(key) ?? UNCACHED_ROW
+      if (written.has(key)) {
+        this.cache.set(key, {
+          version: version === 0 ? expectedVersion : expectedVersion + versionStep,
+          state: state ?? undefined,
+          queue: queue === undefined ? cachedQueue : queue,
+          isContended,
         })
-        settle(entry, results)
+        resolveJobs(entry, results)
         continue
       }
-      this.distrust(key)
+      this.invalidate(key)
       entry.isGuarded = guarded.has(key) && entry.guardedAtVersion === version
       entry.guardedAtVersion = guarded.has(key) ? version : undefined
-      again.push(entry)
+      retries.push(entry)
     }
-    return again
+    return retries
   }
 
-  /** Makes sure that the text is read before the next change. */
-  private distrust(key: string): void {
-    const known = this.known.get(key)
-    if (known !== undefined) this.known.set(key, { ...known, isContended: true })
+  /** Forces a read of the row before its next update. */
+  private invalidate(key: string): void {
+    const cached = this.cache.get(key)
+    if (cached !== undefined) this.cache.set(key, { ...cached, isContended: true })
   }
 
-  private async opened(session: DriverConnection): Promise<void> {
-    await prepareTable(session, this.settings.table, this.settings.create)
-    await this.ears.onConnected(session, this.link)
+  private async onConnected(connection: DriverConnection): Promise<void> {
+    await prepareTable(connection, this.settings.table, this.settings.create)
+    await this.notifications.onConnected(connection, this.connection)
   }
 
-  private lost(error: Error): void {
-    // Statements under way may have been carried out, and others may have changed texts since.
-    this.known = new BoundedMap(REMEMBERED)
-    this.ears.onConnectionLost(error, this.link)
+  private onConnectionLost(error: Error): void {
+    // In-flight statements may have been executed, and other processes may have updated rows since.
+    this.cache = new BoundedMap(CACHE_SIZE)
+    this.notifications.onConnectionLost(error, this.connection)
   }
 
-  private explain(error: unknown): StoreFailure {
+  private translateError(error: unknown): StoreFailure {
     const { driver, table } = this.settings
     return translatePostgresError(error, driver.address, table)
   }
 }
 
-function settle({ jobs }: BatchEntry, results: readonly unknown[]): void {
+function resolveJobs({ jobs }: BatchEntry, results: readonly unknown[]): void {
   for (const [i, { resolve }] of jobs.entries()) resolve(results[i])
 }
 
-function joined(line: string, queue: string | null | undefined): string {
-  return queue ? `${line}\n${queue}` : line
+function joinDocument(firstLine: string, queue: string | null | undefined): string {
+  return queue ? `${firstLine}\n${queue}` : firstLine
 }
 
-/** Escapes a name as in JSON, because PostgreSQL refuses texts with a NUL. */
-function keyOf(name: string): string {
+/** Escapes a name as in JSON, because PostgreSQL rejects strings that contain NUL. */
+function toKey(name: string): string {
   return JSON.stringify(name).slice(1, -1)
 }
 
-function nameOf(key: string): string {
+function toName(key: string): string {
   return JSON.parse(`"${key}"`)
 }

@@ -1,14 +1,14 @@
-/** Deletes the rows of names that are no longer used, some pages of the table at a time. */
+/** Periodically deletes the rows of lock names that are no longer in use, from a random range of table pages at a time. */
 
 import { systemClock, type Timer } from '../../util/time/clock.js'
 import type { PostgresRow } from './driver-connection.js'
 import { getColumn, type LockTable } from './lock-table.js'
 
-const PAGES = 200
-const EVERY_MS = 10_000
-/** The next pages follow after this time if many names were deleted. */
-const SOONER_MS = 500
-const MUCH = 100
+const PAGES_PER_RUN = 200
+const INTERVAL_MS = 10_000
+/** The shorter interval after a run that deleted more than {@link BACKLOG_THRESHOLD} names. */
+const BACKLOG_INTERVAL_MS = 500
+const BACKLOG_THRESHOLD = 100
 
 export class Pruner {
   private timer: Timer | undefined
@@ -16,12 +16,12 @@ export class Pruner {
 
   constructor(
     private readonly table: LockTable,
-    private readonly ask: (text: string) => Promise<readonly PostgresRow[]>,
+    private readonly query: (sql: string) => Promise<readonly PostgresRow[]>,
   ) {}
 
-  /** May be called more than once. */
+  /** Starts pruning, unless it has been started already. */
   start(): void {
-    if (this.timer === undefined) this.goOn(EVERY_MS * Math.random())
+    if (this.timer === undefined) this.schedule(INTERVAL_MS * Math.random())
   }
 
   close(): void {
@@ -29,22 +29,22 @@ export class Pruner {
     this.timer?.cancel()
   }
 
-  private goOn(delayMs: number): void {
+  private schedule(delayMs: number): void {
     if (this.closed) return
     this.timer = systemClock.after(delayMs, () => {
-      // If it fails, the next run or another process does it.
+      // Errors are ignored: the next run or another process deletes the rows.
       this.prune().then(
-        (count) => this.goOn(count > MUCH ? SOONER_MS : EVERY_MS),
-        () => this.goOn(EVERY_MS),
+        (count) => this.schedule(count > BACKLOG_THRESHOLD ? BACKLOG_INTERVAL_MS : INTERVAL_MS),
+        () => this.schedule(INTERVAL_MS),
       )
     })
   }
 
-  /** Resolves to how many names were deleted. */
+  /** Resolves to the number of deleted names. */
   private async prune(): Promise<number> {
-    const [size] = await this.ask(this.table.pageCountSql)
-    const from = Math.floor(Math.random() * Math.max(1, Number(getColumn(size, 'pages')) - PAGES / 2))
-    const [gone] = await this.ask(this.table.buildPruneSql(from, PAGES))
-    return Number(getColumn(gone, 'count'))
+    const [size] = await this.query(this.table.pageCountSql)
+    const fromPage = Math.floor(Math.random() * Math.max(1, Number(getColumn(size, 'pages')) - PAGES_PER_RUN / 2))
+    const [deleted] = await this.query(this.table.buildPruneSql(fromPage, PAGES_PER_RUN))
+    return Number(getColumn(deleted, 'count'))
   }
 }

@@ -1,4 +1,4 @@
-/** One connection to PostgreSQL. If it has ended, the next statement opens a new one. */
+/** A single PostgreSQL connection with timeouts. After the connection is lost, the next statement opens a new one. */
 
 import { withTimeout } from '../../util/async/timeout.js'
 import { createKeepAliveToggle, KeepAlive } from '../../util/process/keep-alive.js'
@@ -7,71 +7,71 @@ import { closedFailure, type StoreFailure } from '../store.js'
 import type { ConnectFunction, DriverConnection, PostgresRow } from './driver-connection.js'
 import { CONNECT_TIMEOUT_MS } from './drivers.js'
 
-/** A statement takes some milliseconds. After this time the connection counts as dead. */
-const STATEMENT_MS = 5_000
+/** Statements take a few milliseconds. After this timeout, the connection is considered dead. */
+const STATEMENT_TIMEOUT_MS = 5_000
 
 /**
- * Errors after which a new connection may help: no answer; a replica, because the address may lead to the new primary by now; a missing
- * table, because each new connection creates it.
+ * Error codes after which reconnecting may help: none (no reply); a read-only standby, because the address may point to the new primary by
+ * now; and a missing table, because every new connection creates it.
  */
-const ANEW = new Set(['', '25006', '42P01'])
+const RECONNECT_CODES = new Set(['', '25006', '42P01'])
 
 export interface ReconnectingConnectionEvents {
   /** Called with each new connection, before anything else is sent on it. */
-  onConnected(session: DriverConnection): Promise<void>
+  onConnected(connection: DriverConnection): Promise<void>
   onNotification?(channel: string, payload: string): void
-  /** Called when an open connection has ended. */
+  /** Called when an established connection is lost. */
   onConnectionLost(error: Error): void
 }
 
 export class ReconnectingConnection {
-  private session: Promise<DriverConnection> | undefined
+  private connectionPromise: Promise<DriverConnection> | undefined
   private current: DriverConnection | undefined
-  private underWay = 0
-  private movedAtMs = 0
+  private inFlight = 0
+  private lastProgressMs = 0
   private closed = false
   private readonly keepAlive = new KeepAlive(systemClock, createKeepAliveToggle())
 
   constructor(
     private readonly connect: ConnectFunction,
     private readonly events: ReconnectingConnectionEvents,
-    private readonly explain: (error: unknown) => StoreFailure,
+    private readonly translateError: (error: unknown) => StoreFailure,
   ) {}
 
-  async query(text: string, parameter = ''): Promise<readonly PostgresRow[]> {
+  async query(sql: string, parameter = ''): Promise<readonly PostgresRow[]> {
     if (this.closed) throw closedFailure()
-    this.count(1)
-    let session: DriverConnection | undefined
+    this.addInFlight(1)
+    let connection: DriverConnection | undefined
     try {
-      session = await this.open()
-      return await inTime(STATEMENT_MS, session.query(text, parameter))
+      connection = await this.open()
+      return await withReplyTimeout(STATEMENT_TIMEOUT_MS, connection.query(sql, parameter))
     } catch (error) {
-      const failure = this.explain(error)
-      if (session !== undefined && ANEW.has(failure.replyCode)) this.drop(session, failure)
+      const failure = this.translateError(error)
+      if (connection !== undefined && RECONNECT_CODES.has(failure.replyCode)) this.drop(connection, failure)
       throw failure
     } finally {
-      this.count(-1)
+      this.addInFlight(-1)
     }
   }
 
-  /** For how long requests have been waiting without any answer. */
+  /** How long in-flight requests have been waiting without any reply. */
   get unresponsiveMs(): number {
-    return this.underWay === 0 ? 0 : systemClock.now() - this.movedAtMs
+    return this.inFlight === 0 ? 0 : systemClock.now() - this.lastProgressMs
   }
 
-  /** Returns the connection that there is, or opens one. */
+  /** Returns the existing connection, or opens one. */
   open(): Promise<DriverConnection> {
     if (this.closed) return Promise.reject(closedFailure())
-    if (this.session === undefined) {
-      this.count(1)
-      this.session = this.openNow()
+    if (this.connectionPromise === undefined) {
+      this.addInFlight(1)
+      this.connectionPromise = this.establish()
         .catch((error) => {
-          this.session = undefined
+          this.connectionPromise = undefined
           throw error
         })
-        .finally(() => this.count(-1))
+        .finally(() => this.addInFlight(-1))
     }
-    return this.session
+    return this.connectionPromise
   }
 
   close(): void {
@@ -80,45 +80,45 @@ export class ReconnectingConnection {
     this.keepAlive.close()
   }
 
-  private async openNow(): Promise<DriverConnection> {
-    let session: DriverConnection | undefined
-    const { onNotification: notified = () => {} } = this.events
-    const ended = (error: Error) => session !== undefined && this.drop(session, this.explain(error))
-    const connecting = this.connect({ onNotification: notified, onClosed: ended })
+  private async establish(): Promise<DriverConnection> {
+    let connection: DriverConnection | undefined
+    const { onNotification = () => {} } = this.events
+    const onClosed = (error: Error) => connection !== undefined && this.drop(connection, this.translateError(error))
+    const connecting = this.connect({ onNotification, onClosed })
     try {
-      session = await inTime(2 * CONNECT_TIMEOUT_MS, connecting)
+      connection = await withReplyTimeout(2 * CONNECT_TIMEOUT_MS, connecting)
     } catch (error) {
-      // It may still succeed after the time limit, and nobody would use it.
-      connecting.then((late) => late.close()).catch(() => undefined)
+      // The attempt may still succeed after the timeout, and would leak a connection.
+      connecting.then((lateConnection) => lateConnection.close()).catch(() => undefined)
       throw error
     }
-    this.current = session
+    this.current = connection
     try {
-      await inTime(2 * CONNECT_TIMEOUT_MS, this.events.onConnected(session))
+      await withReplyTimeout(2 * CONNECT_TIMEOUT_MS, this.events.onConnected(connection))
     } catch (error) {
       this.current = undefined
-      session.close()
+      connection.close()
       throw error
     }
-    if (this.closed) session.close()
-    return session
+    if (this.closed) connection.close()
+    return connection
   }
 
-  private drop(session: DriverConnection, failure: StoreFailure): void {
-    if (this.current !== session) return
+  private drop(connection: DriverConnection, failure: StoreFailure): void {
+    if (this.current !== connection) return
     this.current = undefined
-    this.session = undefined
-    session.close()
+    this.connectionPromise = undefined
+    connection.close()
     if (!this.closed) this.events.onConnectionLost(failure)
   }
 
-  private count(change: number): void {
-    if (this.underWay === 0 || change < 0) this.movedAtMs = systemClock.now()
-    this.underWay += change
-    this.keepAlive.set(this.underWay > 0)
+  private addInFlight(delta: number): void {
+    if (this.inFlight === 0 || delta < 0) this.lastProgressMs = systemClock.now()
+    this.inFlight += delta
+    this.keepAlive.set(this.inFlight > 0)
   }
 }
 
-function inTime<T>(limitMs: number, promise: Promise<T>): Promise<T> {
+function withReplyTimeout<T>(limitMs: number, promise: Promise<T>): Promise<T> {
   return withTimeout(limitMs, systemClock, promise, () => new Error(`no answer for ${limitMs / 1_000} s`))
 }

@@ -1,41 +1,41 @@
-/** Estimates the server's clock. Each answer has the server's time at some moment between the request and its arrival. */
+/** Estimates the PostgreSQL server's clock. Each reply carries a server time from some point during the round trip. */
 
 import { systemClock } from '../../util/time/clock.js'
 
-/** How much faster one clock may run than another: 1 %. */
+/** The assumed maximum drift between the two clocks: 1%. */
 const DRIFT = 0.01
-/** For how long an answer counts. */
-const FRESH_MS = 10_000
+/** How long a sample remains usable. */
+const MAX_SAMPLE_AGE_MS = 10_000
 
 export class ServerClock {
-  /** How far the server's clock is ahead of ours, at least and at most. */
-  private leastMs = 0
-  private mostMs = 0
-  private heardAtMs = Number.NEGATIVE_INFINITY
+  /** The lower and upper bound of the server's time minus the local time. */
+  private minOffsetMs = 0
+  private maxOffsetMs = 0
+  private sampledAtMs = Number.NEGATIVE_INFINITY
 
   get isSynchronized(): boolean {
-    return systemClock.now() - this.heardAtMs < FRESH_MS
+    return systemClock.now() - this.sampledAtMs < MAX_SAMPLE_AGE_MS
   }
 
   recordSample(timeMs: number, sentMs: number): void {
-    this.heardAtMs = systemClock.now()
-    this.leastMs = timeMs - this.heardAtMs
-    this.mostMs = timeMs - sentMs
+    this.sampledAtMs = systemClock.now()
+    this.minOffsetMs = timeMs - this.sampledAtMs
+    this.maxOffsetMs = timeMs - sentMs
   }
 
-  /** The server's time, or a little earlier; never later. */
+  /** Returns a lower bound of the server's current time. */
   now(): number {
     const nowMs = systemClock.now()
-    return nowMs + this.leastMs - DRIFT * (nowMs - this.heardAtMs)
+    return nowMs + this.minOffsetMs - DRIFT * (nowMs - this.sampledAtMs)
   }
 
-  /** How far {@link now} may be behind, at most. */
+  /** The maximum by which {@link now} may lag behind the server. */
   get maxLagMs(): number {
-    return this.mostMs - this.leastMs + DRIFT * (systemClock.now() - this.heardAtMs)
+    return this.maxOffsetMs - this.minOffsetMs + DRIFT * (systemClock.now() - this.sampledAtMs)
   }
 
-  /** Converts a time in the latest answer to our clock: the same moment, or a little earlier. */
+  /** Converts a server time from the latest reply to the local clock. The result may be slightly early, but never late. */
   toLocalTime(timeMs: number): number {
-    return timeMs - this.mostMs
+    return timeMs - this.maxOffsetMs
   }
 }

@@ -1,4 +1,4 @@
-/** A session on the caller's own postgres.js instance: statements use its pool, and notifications its connection for `sql.listen`. */
+/** A connection that shares the application's postgres.js instance: statements use its pool, and notifications use `sql.listen`. */
 
 import type { DriverConnection, DriverConnectionEvents, PostgresRow } from './driver-connection.js'
 
@@ -19,10 +19,10 @@ export function createSharedConnection(sql: PostgresJsClient, events: DriverConn
   const subscriptions = new Map<string, Promise<PostgresJsSubscription>>()
 
   const subscribe = (channel: string): Promise<PostgresJsSubscription> => {
-    let listens = 0
+    let listenCount = 0
     const onListen = () => {
       // postgres.js reconnects by itself, but notifications may have been missed.
-      if (++listens > 1 && subscriptions.has(channel)) events.onClosed(new Error('the connection was closed'))
+      if (++listenCount > 1 && subscriptions.has(channel)) events.onClosed(new Error('the connection was closed'))
     }
     return sql.listen(channel, (payload) => events.onNotification(channel, payload), onListen)
   }
@@ -34,7 +34,7 @@ export function createSharedConnection(sql: PostgresJsClient, events: DriverConn
       throw error
     })
   }
-  /** Does not wait for the server: the caller may have ended the instance. */
+  /** Does not wait for the server, because the application may have ended the instance. */
   const unlisten = (channel: string): void => {
     subscriptions
       .get(channel)
@@ -46,7 +46,7 @@ export function createSharedConnection(sql: PostgresJsClient, events: DriverConn
   return {
     isDirect: false,
     query: async (text, parameter) =>
-      rowsOf(await sql.unsafe(text, text.includes('$1') ? [parameter] : [], { prepare: sql.options.prepare === true }).raw()),
+      toRows(await sql.unsafe(text, text.includes('$1') ? [parameter] : [], { prepare: sql.options.prepare === true }).raw()),
     channels: { listen, unlisten: async (channel) => unlisten(channel) },
     close: () => {
       for (const channel of [...subscriptions.keys()]) unlisten(channel)
@@ -54,8 +54,8 @@ export function createSharedConnection(sql: PostgresJsClient, events: DriverConn
   }
 }
 
-/** Raw values bypass the caller's `transform`, but column names do not. Ours are single words, of which it may change the case. */
-function rowsOf(result: RawResult): PostgresRow[] {
+/** Raw values bypass the application's `transform`, but column names do not. Ours are single words, so only their case can change. */
+function toRows(result: RawResult): PostgresRow[] {
   const names = (result.columns ?? []).map(({ name }) => name.toLowerCase())
   return Array.from(result, (values) => Object.fromEntries(names.map((name, i) => [name, values[i]?.toString() ?? null])))
 }

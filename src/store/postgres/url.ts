@@ -1,4 +1,4 @@
-/** Addresses of PostgreSQL. */
+/** Validates PostgreSQL connection URLs, and repairs passwords that are not percent-encoded. */
 
 import { URL } from 'node:url'
 import { LockOptionError, REDACTED } from '../../errors.js'
@@ -11,13 +11,13 @@ export function isPostgresUrl(url: unknown): boolean {
 /**
  * Returns the URL for the driver to parse. Changes only a password that was typed without percent-encoding.
  *
- * @throws LockOptionError it is not a PostgreSQL URL, or it is not clear where its password ends
+ * @throws LockOptionError the value is not a PostgreSQL URL, or the end of its password is ambiguous
  */
-export function normalizePostgresUrl(option: string, given: unknown): string {
-  const text = (isUrl(given) ? given.href : `${given}`).trim().replace(/^(['"])(.*)\1$/, '$2')
+export function normalizePostgresUrl(option: string, value: unknown): string {
+  const text = (isUrl(value) ? value.href : `${value}`).trim().replace(/^(['"])(.*)\1$/, '$2')
   if (!isPostgresUrl(text)) throw new LockOptionError(option, REDACTED, 'must begin with postgres://')
   const [start, end] = findPassword(option, text) ?? [0, 0]
-  const url = text.slice(0, start) + encoded(text.slice(start, end)) + text.slice(end)
+  const url = text.slice(0, start) + encodePassword(text.slice(start, end)) + text.slice(end)
   if (!driverAccepts(url)) throw new LockOptionError(option, REDACTED, 'must be like postgres://user:password@host:5432/database')
   return url
 }
@@ -31,33 +31,33 @@ function driverAccepts(text: string): boolean {
   return URL.canParse(url) || URL.canParse(url.replace('@/', '@host/'))
 }
 
-/** Returns where the password starts and ends. Undefined: there is none before the host. */
+/** Returns the position of the password, or undefined if there is none before the host. */
 function findPassword(option: string, text: string): [start: number, end: number] | undefined {
   const authorityStart = text.indexOf('//') + 2
   const authorityEnd = authorityStart + text.slice(authorityStart).search(/[/?#]|$/)
   const start = text.indexOf(':', authorityStart) + 1
   if (start === 0 || start > authorityEnd || text[authorityStart] === '[') return undefined
-  const end = driverAccepts(text) ? endInValidUrl(text, authorityEnd) : endInInvalidUrl(option, text, start)
+  const end = driverAccepts(text) ? findEndInValidUrl(text, authorityEnd) : findEndInInvalidUrl(option, text, start)
   return end < start ? undefined : [start, end]
 }
 
 /**
- * Agrees with the driver, except for `user:p@ss/word@host/db` and the like. There it would send the login to the host `ss`, for a database
- * named `word@host/db`. An `@` in the value of a parameter never ends the password.
+ * Finds the same end as the driver, except for URLs like `user:p@ss/word@host/db`, where the driver would send the credentials to the host
+ * `ss` with the database `word@host/db`. An `@` in the value of a query parameter never ends the password.
  */
-function endInValidUrl(text: string, authorityEnd: number): number {
+function findEndInValidUrl(text: string, authorityEnd: number): number {
   const query = text.indexOf('?')
   const firstValue = query === -1 ? -1 : text.indexOf('=', query)
   const at = text.lastIndexOf('@', firstValue === -1 ? text.length : firstValue)
   return hasPortOrDatabase(text.slice(at + 1)) ? at : text.lastIndexOf('@', authorityEnd)
 }
 
-/** The last `@`, unless that may be in the query or the database name: `user:a/b@host/db?user=me@home`, `user:a/b@host/my@db`. */
-function endInInvalidUrl(option: string, text: string, start: number): number {
+/** Returns the last `@`. Throws if it may be in the query or the database name: `user:a/b@host/db?user=me@home`, `user:a/b@host/my@db`. */
+function findEndInInvalidUrl(option: string, text: string, start: number): number {
   const at = text.lastIndexOf('@')
   const password = text.slice(start, Math.max(start, at))
-  const mayBeInQuery = follows(password, '/?=') || follows(password, '@?=')
-  const mayBeInPath = follows(password, '@/') && !hasPortOrDatabase(text.slice(at + 1))
+  const mayBeInQuery = hasSubsequence(password, '/?=') || hasSubsequence(password, '@?=')
+  const mayBeInPath = hasSubsequence(password, '@/') && !hasPortOrDatabase(text.slice(at + 1))
   if (mayBeInQuery || mayBeInPath) throw new LockOptionError(option, REDACTED, AMBIGUOUS)
   return at
 }
@@ -67,8 +67,8 @@ function hasPortOrDatabase(rest: string): boolean {
   return /^[^?#=]*[:/]/.test(rest)
 }
 
-/** Whether the text has these characters in this order. */
-function follows(text: string, characters: string): boolean {
+/** Whether `text` contains these characters in this order, not necessarily adjacent. */
+function hasSubsequence(text: string, characters: string): boolean {
   let position = 0
   return [...characters].every((character) => {
     position = text.indexOf(character, position) + 1
@@ -80,7 +80,7 @@ function follows(text: string, characters: string): boolean {
  * A password that has a delimiter or an invalid escape sequence was not percent-encoded, and is taken literally. Encodes as little as
  * possible, because `pg` does not decode sequences such as `%2B` if the URL has a space anywhere.
  */
-function encoded(password: string): string {
+function encodePassword(password: string): string {
   const isLiteral = /[/?#]/.test(password) || !isDecodable(password)
   return password.replace(isLiteral ? /[%/?#\s]/g : /\s/g, encodeURIComponent)
 }

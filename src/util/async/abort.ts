@@ -1,37 +1,37 @@
-/** Listens to callers' signals, with one listener for each signal however many claims use it: Node warns of more than ten. */
+/** AbortSignal helpers. All claims that share a signal also share one event listener, because Node.js warns about more than ten. */
 
 import { AbortController } from '../time/native-timers.js'
 
-const waiting = new WeakMap<AbortSignal, Set<() => void>>()
+const listenersBySignal = new WeakMap<AbortSignal, Set<() => void>>()
 
-/** Calls `abort` once when the signal aborts. The function that is returned prevents that, and may always be called. */
-export function addAbortListener(signal: AbortSignal, abort: () => void): () => void {
-  const present = waiting.get(signal)
-  if (present !== undefined) present.add(abort)
-  else listen(signal, abort)
+/** Calls `listener` once when the signal aborts. Returns a function that removes the listener and is safe to call at any time. */
+export function addAbortListener(signal: AbortSignal, listener: () => void): () => void {
+  const existing = listenersBySignal.get(signal)
+  if (existing !== undefined) existing.add(listener)
+  else listen(signal, listener)
   return () => {
-    const calls = waiting.get(signal)
-    if (!calls?.delete(abort) || calls.size > 0) return
-    waiting.delete(signal)
+    const listeners = listenersBySignal.get(signal)
+    if (!listeners?.delete(listener) || listeners.size > 0) return
+    listenersBySignal.delete(signal)
     signal.removeEventListener('abort', onAbort)
   }
 }
 
-/** The reason of an aborted signal. Those of older browser environments have none, so they get the usual one. */
+/** Returns the reason of an aborted signal. Signals of older browser environments have none, and get the default AbortError. */
 export function getAbortReason(signal: AbortSignal): unknown {
   if (signal.reason !== undefined) return signal.reason
-  const usual = new AbortController()
-  usual.abort()
-  return usual.signal.reason
+  const controller = new AbortController()
+  controller.abort()
+  return controller.signal.reason
 }
 
-function listen(signal: AbortSignal, abort: () => void): void {
-  waiting.set(signal, new Set([abort]))
+function listen(signal: AbortSignal, listener: () => void): void {
+  listenersBySignal.set(signal, new Set([listener]))
   signal.addEventListener('abort', onAbort, { once: true })
 }
 
 function onAbort(this: AbortSignal): void {
-  const calls = waiting.get(this)
-  waiting.delete(this)
-  for (const call of calls ?? []) call()
+  const listeners = listenersBySignal.get(this)
+  listenersBySignal.delete(this)
+  for (const listener of listeners ?? []) listener()
 }

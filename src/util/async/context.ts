@@ -1,15 +1,15 @@
 /**
- * Async contexts. Programs keep the id of a request in an AsyncLocalStorage, and everything that the request starts has that id: also a
- * connection or timer that later serves other requests. So shared work runs {@link runOutsideContext} of all contexts, and a caller's code runs
- * {@link runInContext} the context in which it was given to us.
+ * Async context propagation. Applications keep data such as a request id in an AsyncLocalStorage. Everything that the request starts
+ * inherits it, including connections and timers that later serve other requests. Shared work therefore uses {@link runOutsideContext},
+ * and user callbacks use {@link runInContext} with the context in which they were passed to the library.
  */
 
 import { AsyncResource } from 'node:async_hooks'
 
-/** A context; as a WeakRef, it exists only as long as something else keeps it. */
+/** A captured context. As a WeakRef, it lives only as long as its owner: see {@link tieContextTo}. */
 export type AsyncContext = AsyncResource | WeakRef<AsyncResource> | undefined
 
-/** Carries a context and nothing else. Jest's `--detectOpenHandles` reports every resource that does not say so with `hasRef`. */
+/** Carries only a context. Jest's `--detectOpenHandles` reports every resource unless its `hasRef()` returns false. */
 class ContextResource extends AsyncResource {
   constructor() {
     super('halocksmith')
@@ -20,47 +20,47 @@ class ContextResource extends AsyncResource {
   }
 }
 
-const nowhere = emptied(new ContextResource())
-const kept = new WeakMap<object, AsyncResource>()
+const emptyContext = clearContext(new ContextResource())
+const contextsByOwner = new WeakMap<object, AsyncResource>()
 
-/** The present context. */
+/** Captures the current async context. */
 export function captureContext(): AsyncResource {
   return new ContextResource()
 }
 
-/** Lets the context exist as long as `owner` does. */
+/** Returns a weak reference to the context, which stays valid as long as `owner` is reachable. */
 export function tieContextTo(owner: object, context: AsyncContext): AsyncContext {
   if (!(context instanceof AsyncResource)) return context
-  kept.set(owner, context)
+  contextsByOwner.set(owner, context)
   return new WeakRef(context)
 }
 
-/** Runs `work` in a context, or outside of all if that is gone. */
-export function runInContext<T>(context: AsyncContext, work: () => T): T {
-  const found = context instanceof AsyncResource ? context : context?.deref()
-  return found === undefined ? runOutsideContext(work) : found.runInAsyncScope(work)
+/** Runs `fn` in a captured context, or in an empty context if the captured one was garbage-collected. */
+export function runInContext<T>(context: AsyncContext, fn: () => T): T {
+  const resource = context instanceof AsyncResource ? context : context?.deref()
+  return resource === undefined ? runOutsideContext(fn) : resource.runInAsyncScope(fn)
 }
 
-/** Runs `work` outside of all contexts. */
-export function runOutsideContext<T>(work: () => T): T {
-  // In a new resource each time, because `enterWith()` changes the context in which it is called.
-  return nowhere.runInAsyncScope(() => new ContextResource().runInAsyncScope(work))
+/** Runs `fn` in an empty context, where no AsyncLocalStorage has a value. */
+export function runOutsideContext<T>(fn: () => T): T {
+  // Use a new resource each time, because `enterWith()` mutates the context in which it is called.
+  return emptyContext.runInAsyncScope(() => new ContextResource().runInAsyncScope(fn))
 }
 
-/** The same functions, each running outside of all contexts. */
+/** Wraps each function of an object in {@link runOutsideContext}. */
 export function bindOutsideContext<T extends object>(functions: T): T {
-  const each =
+  const wrap =
     (fn: (...args: unknown[]) => unknown) =>
     (...args: unknown[]) =>
       runOutsideContext(() => fn(...args))
-  return Object.fromEntries(Object.entries(functions).map(([name, fn]) => [name, each(fn)])) as T
+  return Object.fromEntries(Object.entries(functions).map(([name, fn]) => [name, wrap(fn)])) as T
 }
 
 /**
- * Removes the context from a resource. Node always gives it the present one, and this module may be loaded during the first request. The
- * context is in the symbol properties that are no numbers: one for each storage, or one for all from Node 24 on.
+ * Clears a resource's context. A new resource always inherits the current one, and this module may be loaded during a request. Node.js
+ * stores the context in the non-numeric symbol properties: one per AsyncLocalStorage, or a single one since Node.js 24.
  */
-function emptied(resource: AsyncResource): AsyncResource {
+function clearContext(resource: AsyncResource): AsyncResource {
   for (const key of Object.getOwnPropertySymbols(resource)) {
     if (typeof Reflect.get(resource, key) !== 'number') Reflect.set(resource, key, undefined)
   }

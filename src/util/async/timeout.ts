@@ -1,15 +1,15 @@
-/** A time limit for a promise, and a pause. */
+/** Promise timeouts and delays on a {@link Clock}. Like all clock timers, they do not keep the process alive. */
 
 import type { Clock, Timer } from '../time/clock.js'
 
-/** Settles like the promise, or rejects with what `late` returns if that takes longer than `limitMs`. */
-export async function withTimeout<T>(limitMs: number, clock: Clock, promise: Promise<T>, late: () => Error): Promise<T> {
+/** Settles like `promise`, or rejects with the result of `createError` if it is still pending after `limitMs`. */
+export async function withTimeout<T>(limitMs: number, clock: Clock, promise: Promise<T>, createError: () => Error): Promise<T> {
   let timer: Timer | undefined
-  const limit = new Promise<never>((_, reject) => {
-    timer = clock.after(limitMs, () => reject(late()))
+  const timeout = new Promise<never>((_, reject) => {
+    timer = clock.after(limitMs, () => reject(createError()))
   })
   try {
-    return await Promise.race([promise, limit])
+    return await Promise.race([promise, timeout])
   } finally {
     timer?.cancel()
   }

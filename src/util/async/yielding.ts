@@ -1,53 +1,53 @@
 /**
- * Works through very many things in slices. In between, the rest of the program can run: timers fire, leases are renewed, requests are
- * answered. A query of a hundred thousand names would block all that otherwise.
+ * Splits long loops into time slices and yields to the event loop in between, so that timers fire, leases are renewed and requests are
+ * served. A query over 100,000 lock names would otherwise block all of these.
  */
 
 import { monotonicMs, setImmediate } from '../time/native-timers.js'
 
-/** How long a slice lasts. */
+/** How long to run before yielding. */
 const SLICE_MS = 3
-/** The clock is read after so many things, because reading it costs as much as some of them. */
-const LOOK_EVERY = 8
+/** How many items are processed between clock readings. A reading costs as much as several items. */
+const CLOCK_CHECK_INTERVAL = 8
 
-/** Resolves in the next turn of the event loop. */
+/** Resolves in the next iteration of the event loop. */
 export const yieldToEventLoop = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
 
 /**
- * Calls `work` for one thing after the other, and awaits its promises. That alone would not end the turn: a store may answer without
- * waiting for anything.
+ * Calls `fn` for each item in sequence, awaits any promise that it returns, and yields after each time slice. Awaiting alone would not
+ * yield, because a store may reply without doing any I/O.
  */
-export async function forEachYielding<T>(things: Iterable<T>, work: (thing: T) => unknown): Promise<void> {
-  let sinceMs = monotonicMs()
-  let done = 0
-  for (const thing of things) {
-    if (done !== 0 && done % LOOK_EVERY === 0 && monotonicMs() - sinceMs >= SLICE_MS) {
+export async function forEachYielding<T>(items: Iterable<T>, fn: (item: T) => unknown): Promise<void> {
+  let sliceStartMs = monotonicMs()
+  let count = 0
+  for (const item of items) {
+    if (count !== 0 && count % CLOCK_CHECK_INTERVAL === 0 && monotonicMs() - sliceStartMs >= SLICE_MS) {
       await yieldToEventLoop()
-      sinceMs = monotonicMs()
+      sliceStartMs = monotonicMs()
     }
-    const result = work(thing)
+    const result = fn(item)
     if (result instanceof Promise) await result
-    done += 1
+    count += 1
   }
 }
 
-export async function mapYielding<T, U>(things: Iterable<T>, make: (thing: T) => U): Promise<U[]> {
-  const made: U[] = []
-  await forEachYielding(things, (thing) => made.push(make(thing)))
-  return made
+export async function mapYielding<T, U>(items: Iterable<T>, fn: (item: T) => U): Promise<U[]> {
+  const results: U[] = []
+  await forEachYielding(items, (item) => results.push(fn(item)))
+  return results
 }
 
-/** For stores that answer without waiting for an event. A program that calls one in a loop would otherwise block the event loop. */
+/** Limits the time per event loop tick for stores that reply without I/O. Calling one in a loop would otherwise starve the event loop. */
 export class TickBudget {
-  private sinceMs: number | undefined
+  private sliceStartMs: number | undefined
 
-  /** Resolves in the next turn of the event loop, if this one has lasted long enough. Undefined: go on. */
+  /** If this tick has used up its time slice, returns a promise that resolves in the next tick. Otherwise returns undefined. */
   yieldIfExhausted(): Promise<void> | undefined {
     const nowMs = monotonicMs()
-    if (this.sinceMs !== undefined) return nowMs - this.sinceMs < SLICE_MS ? undefined : yieldToEventLoop()
-    this.sinceMs = nowMs
+    if (this.sliceStartMs !== undefined) return nowMs - this.sliceStartMs < SLICE_MS ? undefined : yieldToEventLoop()
+    this.sliceStartMs = nowMs
     setImmediate(() => {
-      this.sinceMs = undefined
+      this.sliceStartMs = undefined
     })
     return undefined
   }

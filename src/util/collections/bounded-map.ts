@@ -1,8 +1,8 @@
-/** A Map with a limited number of entries. If there are more, the one that was added first is deleted. */
+/** A Map with a maximum size. When it overflows, the oldest entry is evicted (first in, first out). */
 export class BoundedMap<K, V> {
   private readonly map = new Map<K, V>()
 
-  constructor(private readonly most: number) {}
+  constructor(private readonly maxSize: number) {}
 
   get size(): number {
     return this.map.size
@@ -12,13 +12,13 @@ export class BoundedMap<K, V> {
     return this.map.get(key)
   }
 
-  /** Setting an existing entry again does not make it newer. */
+  /** Overwriting an entry does not change its position in the eviction order. */
   set(key: K, value: V): void {
     this.map.set(key, value)
-    if (this.map.size > this.most) this.map.delete(this.map.keys().next().value as K)
+    if (this.map.size > this.maxSize) this.map.delete(this.map.keys().next().value as K)
   }
 
-  /** Returns whether there was such an entry. */
+  /** Returns whether the entry existed. */
   delete(key: K): boolean {
     return this.map.delete(key)
   }

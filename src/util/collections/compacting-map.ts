@@ -1,18 +1,18 @@
 /**
- * A Map and a Set for entries that come and go all the time. V8 links each outgrown table of a Map to the next one. Once one of them is in
- * the old part of the heap, all later ones are copied there with their entries, and stay until the next full garbage collection. A new Map
- * now and then breaks the chain. Without that, a process with 256 claims under way spent a third of its time on it.
+ * A Map and a Set for entries with high turnover, working around V8's garbage collection. V8 links each outgrown hash table of a Map to its
+ * successor. Once one table is in the old generation, all later ones are promoted with their entries and survive until the next full
+ * collection. Copying the Map periodically breaks the chain. Without this, GC took a third of the time with 256 claims in flight.
  *
- * V8 also makes a new table whenever a Map becomes empty, which it does all the time in a process with one claim. So an entry that comes
- * into an empty map is kept beside it.
+ * V8 also allocates a new table whenever a Map becomes empty, which happens constantly with one claim at a time. An entry that is added
+ * to an empty map is therefore stored inline.
  */
 
-/** The Map is copied after so many removals for each entry in it, but not before {@link FEWEST_REMOVALS}. */
+/** The Map is copied after this many removals per remaining entry, but not before {@link MIN_REMOVALS}. */
 const REMOVALS_PER_ENTRY = 4
-const FEWEST_REMOVALS = 512
+const MIN_REMOVALS = 512
 
 export class CompactingMap<K extends NonNullable<unknown>, V> {
-  /** The oldest entry, if it came into an empty map. */
+  /** The inline entry: the oldest one, if it was added to an empty map. */
   private firstKey: K | undefined
   private firstValue: V | undefined
   private map = new Map<K, V>()
@@ -45,17 +45,17 @@ export class CompactingMap<K extends NonNullable<unknown>, V> {
     }
     if (!this.map.delete(key)) return
     this.removals += 1
-    if (this.removals < FEWEST_REMOVALS || this.removals < this.map.size * REMOVALS_PER_ENTRY) return
+    if (this.removals < MIN_REMOVALS || this.removals < this.map.size * REMOVALS_PER_ENTRY) return
     this.map = new Map(this.map)
     this.removals = 0
   }
 
-  /** A copy of the present values. */
+  /** Returns a snapshot of the values. */
   values(): V[] {
     return this.firstKey === undefined ? [...this.map.values()] : [this.firstValue as V, ...this.map.values()]
   }
 
-  /** A copy of the present keys. */
+  /** Returns a snapshot of the keys. */
   keys(): K[] {
     return this.firstKey === undefined ? [...this.map.keys()] : [this.firstKey, ...this.map.keys()]
   }
@@ -76,7 +76,7 @@ export class CompactingSet<T extends NonNullable<unknown>> {
     this.map.delete(value)
   }
 
-  /** A copy of the present values. */
+  /** Returns a snapshot of the values. */
   values(): T[] {
     return this.map.values()
   }

@@ -1,9 +1,9 @@
-/** A binary heap of entries by the time at which they are due. Entries can be moved and removed without a search. */
+/** A binary min-heap ordered by due time. Each entry stores its index, so it can be rescheduled or removed without a search. */
 
 /** Only the heap writes `dueMs` and `heapIndex`. */
 export interface HeapEntry {
   dueMs: number
-  /** Its place in the heap; -1: it is in none. */
+  /** The entry's index in the heap, or -1 if it is not in a heap. */
   heapIndex: number
 }
 
@@ -19,14 +19,14 @@ export class DeadlineHeap<T extends HeapEntry> {
     return this.entries[0]
   }
 
-  /** Adds an entry, or moves it to its new time. */
+  /** Adds an entry, or reschedules it. */
   set(entry: T, dueMs: number): void {
     entry.dueMs = dueMs
     if (entry.heapIndex === -1) {
       entry.heapIndex = this.entries.length
       this.entries.push(entry)
     }
-    this.sink(this.rise(entry))
+    this.siftDown(this.siftUp(entry))
   }
 
   /** Removes an entry, if it is in the heap. */
@@ -36,7 +36,7 @@ export class DeadlineHeap<T extends HeapEntry> {
     const last = this.entries.pop() as T
     if (last !== entry) {
       this.place(last, index)
-      this.sink(this.rise(last))
+      this.siftDown(this.siftUp(last))
     }
     entry.heapIndex = -1
   }
@@ -46,7 +46,7 @@ export class DeadlineHeap<T extends HeapEntry> {
     entry.heapIndex = index
   }
 
-  private rise(entry: T): T {
+  private siftUp(entry: T): T {
     let index = entry.heapIndex
     while (index > 0) {
       const parent = this.entries[(index - 1) >> 1] as T
@@ -58,16 +58,16 @@ export class DeadlineHeap<T extends HeapEntry> {
     return entry
   }
 
-  private sink(entry: T): void {
+  private siftDown(entry: T): void {
     let index = entry.heapIndex
     for (;;) {
       const left = this.entries[2 * index + 1]
       const right = this.entries[2 * index + 2]
       const child = right !== undefined && left !== undefined && right.dueMs < left.dueMs ? right : left
       if (child === undefined || child.dueMs >= entry.dueMs) break
-      const below = child.heapIndex
+      const childIndex = child.heapIndex
       this.place(child, index)
-      index = below
+      index = childIndex
     }
     this.place(entry, index)
   }

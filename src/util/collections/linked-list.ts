@@ -1,6 +1,6 @@
-/** A list from which an entry can be removed without a search. */
+/** An intrusive doubly linked list, with constant-time removal. */
 
-/** Only the list writes `before` and `behind`. An entry can be in one list only. */
+/** Only the list writes `prev` and `next`. An entry can be in only one list at a time. */
 export interface ListNode<T> {
   prev: T | undefined
   next: T | undefined
@@ -23,11 +23,11 @@ export class LinkedList<T extends ListNode<T>> {
 
   /** Removes an entry, which must be in the list. */
   remove(entry: T): void {
-    const { prev: before, next: behind } = entry
-    if (before === undefined) this.first = behind
-    else before.next = behind
-    if (behind === undefined) this.last = before
-    else behind.prev = before
+    const { prev, next } = entry
+    if (prev === undefined) this.first = next
+    else prev.next = next
+    if (next === undefined) this.last = prev
+    else next.prev = prev
     entry.prev = undefined
     entry.next = undefined
   }

@@ -1,8 +1,8 @@
-/** Waiting entries by priority, then by arrival. Adding and removing take no search among entries of the same priority. */
+/** A queue ordered by priority, then by arrival. Adding and removing take constant time among entries of the same priority. */
 
 import { LinkedList, type ListNode } from './linked-list.js'
 
-/** `before` and `behind` are of the same priority. */
+/** `prev` and `next` link entries of the same priority. */
 export interface PriorityQueueEntry<T> extends ListNode<T> {
   readonly priority: number
 }
@@ -14,46 +14,46 @@ class PriorityBucket<T extends PriorityQueueEntry<T>> extends LinkedList<T> {
 }
 
 export class PriorityQueue<T extends PriorityQueueEntry<T>> {
-  /** One for each priority in use, the highest first. There are few, however many wait. */
-  private readonly ranks: PriorityBucket<T>[] = []
+  /** One bucket per priority in use, highest first. There are few buckets, however long the queue is. */
+  private readonly buckets: PriorityBucket<T>[] = []
   private count = 0
 
   get size(): number {
     return this.count
   }
 
-  /** The next one. */
+  /** The oldest entry with the highest priority. */
   get first(): T | undefined {
-    return this.ranks[0]?.first
+    return this.buckets[0]?.first
   }
 
   add(entry: T): void {
     this.count += 1
-    const place = this.placeOf(entry.priority)
-    let rank = this.ranks[place]
-    if (rank?.priority !== entry.priority) {
-      rank = new PriorityBucket(entry.priority)
-      this.ranks.splice(place, 0, rank)
+    const index = this.findBucketIndex(entry.priority)
+    let bucket = this.buckets[index]
+    if (bucket?.priority !== entry.priority) {
+      bucket = new PriorityBucket(entry.priority)
+      this.buckets.splice(index, 0, bucket)
     }
-    rank.add(entry)
+    bucket.add(entry)
   }
 
-  /** Removes an entry, which must be in the line. */
+  /** Removes an entry, which must be in the queue. */
   remove(entry: T): void {
     this.count -= 1
-    const place = this.placeOf(entry.priority)
-    const rank = this.ranks[place] as PriorityBucket<T>
-    rank.remove(entry)
-    if (rank.first === undefined) this.ranks.splice(place, 1)
+    const index = this.findBucketIndex(entry.priority)
+    const bucket = this.buckets[index] as PriorityBucket<T>
+    bucket.remove(entry)
+    if (bucket.first === undefined) this.buckets.splice(index, 1)
   }
 
-  private placeOf(priority: number): number {
-    let place = 0
-    while (place < this.ranks.length && (this.ranks[place] as PriorityBucket<T>).priority > priority) place += 1
-    return place
+  private findBucketIndex(priority: number): number {
+    let index = 0
+    while (index < this.buckets.length && (this.buckets[index] as PriorityBucket<T>).priority > priority) index += 1
+    return index
   }
 
   *[Symbol.iterator](): Generator<T> {
-    for (const rank of this.ranks) yield* rank
+    for (const bucket of this.buckets) yield* bucket
   }
 }

@@ -1,17 +1,17 @@
-/** Tasks for the moment at which the process exits. They must be synchronous, because nothing continues after that. */
+/** Runs cleanup tasks on the process's `exit` event. They must be synchronous, because the event loop has stopped by then. */
 
 import { withSyncImmediates } from '../time/with-native-timers.js'
 
 const tasks = new Set<() => void>()
 
-/** Adds a task, or removes it if `active` is false. A task that is added during the exit runs after all others. */
+/** Registers a task, or unregisters it if `active` is false. A task that is registered during exit runs after all others. */
 export function atExit(task: () => void, active: boolean): void {
   if (!active) tasks.delete(task)
-  else if (tasks.add(task).size === 1 && !process.listeners('exit').includes(doAll)) process.on('exit', doAll)
+  else if (tasks.add(task).size === 1 && !process.listeners('exit').includes(runTasks)) process.on('exit', runTasks)
 }
 
-function doAll(): void {
-  // Client libraries put off writing, and there is no later.
+function runTasks(): void {
+  // Client libraries defer their writes with setImmediate(), which no longer fires.
   withSyncImmediates(() => {
     for (const task of tasks) task()
   })

@@ -1,65 +1,65 @@
 /**
- * Keeps the process alive while somebody waits for a lock, or a request is under way. A lock that is merely held does not: sockets and
- * timers of the library never keep the process alive by themselves.
+ * Keeps the process alive while a claim is waiting or a request is in flight. Merely holding a lock does not keep it alive: all of the
+ * library's sockets and timers are unreferenced.
  */
 
 import { runOutsideContext } from '../async/context.js'
 import type { Clock, Timer } from '../time/clock.js'
 import { clearInterval, setInterval } from '../time/native-timers.js'
 
-/** How long the process is kept alive after the last request, so that a series of requests changes it only once. */
+/** How long the process stays alive after the last request, so that a series of requests toggles the keep-alive only once. */
 export const LINGER_MS = 10
 
-/** Calls `hold` for the first of many requests, and {@link LINGER_MS} after the last. Each call costs as much as writing a request. */
+/** Debounces a keep-alive toggle: on at the first request, off {@link LINGER_MS} after the last. A toggle costs as much as a write. */
 export class KeepAlive {
   private busy = false
   private closed = false
-  private holding = false
+  private isActive = false
   private timer: Timer | undefined
 
   constructor(
     private readonly clock: Clock,
-    /** Called when the process has to stay alive (true), and when it may end (false). */
-    private readonly hold: (active: boolean) => void,
+    /** Called with true when the process must stay alive, and with false when it may exit. */
+    private readonly toggle: (active: boolean) => void,
   ) {}
 
-  /** @param busy whether there is something to wait for */
+  /** @param busy whether any work is pending */
   set(busy: boolean): void {
     if (busy === this.busy || this.closed) return
     this.busy = busy
-    if (busy) this.change(true)
-    // A timer that is already set will see whether there is something.
-    else this.timer ??= this.clock.after(LINGER_MS, () => this.look())
+    if (busy) this.setActive(true)
+    // A running timer is reused: it checks `busy` when it fires.
+    else this.timer ??= this.clock.after(LINGER_MS, () => this.onLingerEnd())
   }
 
-  /** Lets the process end, for good. */
+  /** Permanently stops keeping the process alive. */
   close(): void {
     this.closed = true
     this.timer?.cancel()
     this.timer = undefined
-    this.change(false)
+    this.setActive(false)
   }
 
-  private look(): void {
+  private onLingerEnd(): void {
     this.timer = undefined
-    if (!this.busy) this.change(false)
+    if (!this.busy) this.setActive(false)
   }
 
-  private change(holding: boolean): void {
-    if (holding === this.holding) return
-    this.holding = holding
-    this.hold(holding)
+  private setActive(active: boolean): void {
+    if (active === this.isActive) return
+    this.isActive = active
+    this.toggle(active)
   }
 }
 
-/** The longest interval of Node's timers. */
-const LONGEST_MS = 2 ** 31 - 1
+/** The maximum delay of a Node.js timer. */
+const MAX_DELAY_MS = 2 ** 31 - 1
 
-/** Returns a function that keeps the process alive from `true` to `false`, where no socket does it. */
+/** Returns a function that switches a referenced timer on (true) and off (false), for use where no socket keeps the process alive. */
 export function createKeepAliveToggle(): (active: boolean) => void {
   let handle: NodeJS.Timeout | undefined
   return (active) => {
-    if (active) handle ??= runOutsideContext(() => setInterval(() => {}, LONGEST_MS))
+    if (active) handle ??= runOutsideContext(() => setInterval(() => {}, MAX_DELAY_MS))
     else if (handle !== undefined) {
       clearInterval(handle)
       handle = undefined

@@ -1,21 +1,21 @@
-/** Loads packages that are not dependencies, if the program has installed them. */
+/** Loads optional peer dependencies, such as database drivers, if the application has installed them. */
 
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 
 /**
- * Looks for the package beside this one, then beside the program, because this code may be in a bundle. Bundlers do not follow such a call.
- * `problem`: why it was not found.
+ * Resolves the package from this module, then from the working directory, because this code may be bundled. Bundlers do not follow
+ * `createRequire()`. If both attempts fail, `error` is the error of the first.
  */
 export function optionalRequire<Package>(name: string): { readonly loaded?: Package; readonly error?: unknown } {
-  let problem: unknown
-  for (const from of [typeof __filename === 'string' ? __filename : '', join(process.cwd(), 'index.js')]) {
+  let firstError: unknown
+  for (const parentPath of [typeof __filename === 'string' ? __filename : '', join(process.cwd(), 'index.js')]) {
     try {
-      const found = createRequire(from || '/')(name) as Package & { default?: Package }
-      return { loaded: found.default ?? found }
+      const loaded = createRequire(parentPath || '/')(name) as Package & { default?: Package }
+      return { loaded: loaded.default ?? loaded }
     } catch (error) {
-      problem ??= error
+      firstError ??= error
     }
   }
-  return { error: problem }
+  return { error: firstError }
 }

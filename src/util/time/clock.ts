@@ -1,39 +1,39 @@
-/** Clocks: monotonic, in milliseconds, with timers that never keep the process alive. */
+/** The {@link Clock} interface and its implementations: monotonic time in milliseconds, with timers that never keep the process alive. */
 
 import { runOutsideContext } from '../async/context.js'
 import { CompactingSet } from '../collections/compacting-map.js'
 import * as node from './native-timers.js'
 import { SuspendAwareTime } from './suspend-aware-time.js'
 
-/** A timer of a {@link Clock}. */
+/** A one-shot timer, returned by {@link Clock.after}. */
 export interface Timer {
-  /** Stops the timer. May always be called. */
+  /** Cancels the timer. Does nothing if it has already fired or been canceled. */
   cancel(): void
 }
 
-/** Monotonic time, with timers. Tests pass one that they move by hand. */
+/** A source of monotonic time and timers. In tests, pass a `FakeClock` from `halocksmith/testing` to control time manually. */
 export interface Clock {
-  /** Milliseconds since some fixed moment, with fractions. Never goes back. */
+  /** Returns the milliseconds since an arbitrary origin, with a fractional part. The value never decreases. */
   now(): number
   /**
-   * Calls `fire` once, `delayMs` from now or a little later. Any delay is possible.
+   * Calls `fire` once, after at least `delayMs`. Unlike with `setTimeout()`, there is no maximum delay.
    *
-   * @param early fire as soon as this clock may have missed time, too
+   * @param early also fire as soon as the clock may have missed time (see {@link Clock.missedMs}). Defaults to false
    */
   after(delayMs: number, fire: () => void, early?: boolean): Timer
   /**
-   * How many more ms may have passed since `sinceMs` than this clock shows, because it stood still, as in a virtual machine that was
-   * paused. Absent: it never stands still.
+   * Returns how many more milliseconds may have passed since `sinceMs` than the clock shows because it was stopped, for example in a
+   * paused virtual machine. Omit this method if the clock never stops.
    */
   missedMs?(sinceMs: number): number
-  /** The last known turn of the event loop before `dueMs`. Undefined: none is known. */
+  /** Returns the last sampled event loop tick at or before `dueMs`, or undefined if there is none. Used to diagnose late renewals. */
   turnBefore?(dueMs: number): EventLoopSample | undefined
 }
 
-/** A turn of the event loop. */
+/** A time at which the event loop was known to be running. */
 export interface EventLoopSample {
   readonly atMs: number
-  /** How much CPU time this process has used since, in ms. */
+  /** The CPU time that the process has used since `atMs`, in milliseconds. */
   readonly computedMs: number
 }
 
@@ -42,11 +42,11 @@ export function missedMs(clock: Clock, sinceMs: number): number {
   return clock.missedMs?.(sinceMs) ?? 0
 }
 
-/** A timer that fires this late shows that the event loop was blocked, so that replies may have arrived and not been read yet. */
+/** A timer that fires this late indicates a blocked event loop: replies may have arrived without having been read yet. */
 export const STALL_THRESHOLD_MS = 20
 
-/** The longest delay of Node's timers. With a longer one they fire at once. */
-const LONGEST_TIMEOUT_MS = 2 ** 31 - 1
+/** The maximum delay of a Node.js timer. A timer with a longer delay fires immediately. */
+const MAX_TIMEOUT_MS = 2 ** 31 - 1
 
 interface Timers {
   readonly setTimeout: (fire: () => void, delayMs: number) => unknown
@@ -75,7 +75,7 @@ class NodeTimer implements Timer {
     this.timers.clearTimeout(this.handle as never)
   }
 
-  /** Sets the timer anew, because the clock has other timers now, or has missed time. */
+  /** Restarts the underlying timer after the clock has switched timer functions or missed time. */
   rearm(): void {
     this.timers.clearTimeout(this.handle as never)
     this.timers = this.clock.timers
@@ -83,14 +83,14 @@ class NodeTimer implements Timer {
   }
 
   private arm(delayMs: number): void {
-    const stepMs = Math.min(Math.max(0, Math.ceil(delayMs)), LONGEST_TIMEOUT_MS)
-    const ring = (): void => {
-      if (stepMs === LONGEST_TIMEOUT_MS) return this.arm(delayMs - stepMs)
+    const stepMs = Math.min(Math.max(0, Math.ceil(delayMs)), MAX_TIMEOUT_MS)
+    const onTimeout = (): void => {
+      if (stepMs === MAX_TIMEOUT_MS) return this.arm(delayMs - stepMs)
       this.clock.pending.delete(this)
       this.fire()
     }
-    // The timer may serve many claims, so it must not run in the async context of the first.
-    this.handle = runOutsideContext(() => this.timers.setTimeout(ring, stepMs))
+    // The timer may serve many claims, so it must not inherit the async context of the first one.
+    this.handle = runOutsideContext(() => this.timers.setTimeout(onTimeout, stepMs))
     // A held lock must not keep the process alive. Timers of a browser environment have no unref().
     ;(this.handle as { unref?(): unknown }).unref?.()
   }
@@ -113,24 +113,24 @@ abstract class NodeClock implements Clock {
   }
 }
 
-/** How often the clocks are compared while a timer is pending. After the machine has slept, timers would be late by the time of its sleep. */
-const LOOK_EVERY_MS = 1_000
+/** How often to check for a system suspend while timers are pending. They would otherwise fire late by the duration of the suspend. */
+const SAMPLE_INTERVAL_MS = 1_000
 
-/** The uptime, on the system whose monotonic clock stops during sleep. */
-function sleepingUptimeMs(): number {
+/** Returns the uptime on Linux, whose monotonic clock stops during a suspend, and NaN on other systems. */
+function linuxUptimeMs(): number {
   return process.platform === 'linux' ? node.uptimeMs() : Number.NaN
 }
 
 class SystemClock extends NodeClock {
   readonly timers: Timers = nodeTimers
-  private readonly time = new SuspendAwareTime({ monotonicMs: node.monotonicMs, wallMs: node.wallMs, uptimeMs: sleepingUptimeMs }, () => {
+  private readonly time = new SuspendAwareTime({ monotonicMs: node.monotonicMs, wallMs: node.wallMs, uptimeMs: linuxUptimeMs }, () => {
     this.rearm()
     storeClock.rearm()
     hrtimeClock.rearm()
   })
-  private looking: ReturnType<typeof node.setInterval> | undefined
-  /** The last two. If the event loop was blocked, the latest may be after that, and the one before it is needed. */
-  private turns: readonly { readonly atMs: number; readonly cpuMs: number }[] = []
+  private sampleTimer: ReturnType<typeof node.setInterval> | undefined
+  /** The last two samples. If the event loop was blocked, the latest may have been taken afterwards, and the previous one is needed. */
+  private samples: readonly { readonly atMs: number; readonly cpuMs: number }[] = []
 
   now(): number {
     return this.time.now()
@@ -140,64 +140,64 @@ class SystemClock extends NodeClock {
     return this.time.missedMs(sinceMs)
   }
 
-  /** {@link Clock.missedMs} for a clock that does not count sleep. */
+  /** Implements {@link Clock.missedMs} for a clock that does not count suspended time. */
   missedMsFor(clock: Clock, sinceMs: number): number {
     return this.time.missedMs(this.now() - (clock.now() - sinceMs), true)
   }
 
   override after(delayMs: number, fire: () => void, early?: boolean): Timer {
-    if (this.looking === undefined) {
-      this.looking = runOutsideContext(() => node.setInterval(() => this.look(), LOOK_EVERY_MS).unref())
-      this.noteTurn()
+    if (this.sampleTimer === undefined) {
+      this.sampleTimer = runOutsideContext(() => node.setInterval(() => this.onSampleTimer(), SAMPLE_INTERVAL_MS).unref())
+      this.recordSample()
     }
     return super.after(delayMs, fire, early)
   }
 
   turnBefore(dueMs: number): EventLoopSample | undefined {
-    const turn = this.turns.findLast(({ atMs }) => atMs <= dueMs)
-    return turn && { atMs: turn.atMs, computedMs: node.cpuMs() - turn.cpuMs }
+    const sample = this.samples.findLast(({ atMs }) => atMs <= dueMs)
+    return sample && { atMs: sample.atMs, computedMs: node.cpuMs() - sample.cpuMs }
   }
 
-  private noteTurn(): void {
-    this.turns = [...this.turns.slice(-1), { atMs: this.now(), cpuMs: node.cpuMs() }]
+  private recordSample(): void {
+    this.samples = [...this.samples.slice(-1), { atMs: this.now(), cpuMs: node.cpuMs() }]
   }
 
-  private look(): void {
-    this.noteTurn()
+  private onSampleTimer(): void {
+    this.recordSample()
     if (this.pending.size > 0) return
-    node.clearInterval(this.looking)
-    this.looking = undefined
+    node.clearInterval(this.sampleTimer)
+    this.sampleTimer = undefined
   }
 }
 
 class ProcessClock extends NodeClock {
   timers: Timers = nodeTimers
-  /** The global `setTimeout` when this was loaded; it may be a browser environment's. If there is another one later, a test has put it there. */
-  private readonly usual = node.unwrapFake('setTimeout', globalThis.setTimeout)
-  private seen = this.usual
+  /** The global `setTimeout` at load time, possibly a browser environment's. A different one later on is a test's fake timer. */
+  private readonly originalSetTimeout = node.unwrapFake('setTimeout', globalThis.setTimeout)
+  private currentSetTimeout = this.originalSetTimeout
 
   now(): number {
     const { setTimeout, performance } = globalThis
-    if (setTimeout !== this.seen) this.changeTimers(setTimeout)
+    if (setTimeout !== this.currentSetTimeout) this.switchTimers(setTimeout)
     return performance.now()
   }
 
-  /** Moves pending timers to the new functions, because the old ones may never fire now. */
-  private changeTimers(setTimeout: typeof globalThis.setTimeout): void {
-    this.seen = setTimeout
-    this.timers = setTimeout === this.usual ? nodeTimers : { setTimeout, clearTimeout: globalThis.clearTimeout }
+  /** Moves pending timers to the new timer functions, because the old ones may never fire. */
+  private switchTimers(setTimeout: typeof globalThis.setTimeout): void {
+    this.currentSetTimeout = setTimeout
+    this.timers = setTimeout === this.originalSetTimeout ? nodeTimers : { setTimeout, clearTimeout: globalThis.clearTimeout }
     this.rearm()
   }
 }
 
-/** `performance.now()`, and how much of the machine's sleep it has missed. */
+/** `performance.now()`, with suspended time reported as missed time. */
 class StoreClock extends ProcessClock {
   missedMs(sinceMs: number): number {
     return systemClock.missedMsFor(this, sinceMs)
   }
 }
 
-class MachineClock extends NodeClock {
+class HrtimeClock extends NodeClock {
   readonly timers: Timers = nodeTimers
 
   now(): number {
@@ -210,16 +210,16 @@ class MachineClock extends NodeClock {
 }
 
 /**
- * For the SQLite store. It reports sleep as missed time and does not count it: tokens of local handoffs are derived from this clock, and
- * must not get ahead of the store's time.
+ * The clock of the SQLite store. It reports a suspend as missed time instead of counting it: fencing tokens of local handoffs are derived
+ * from this clock, and must not get ahead of the store's time.
  */
-export const hrtimeClock: Clock & { rearm(): void } = new MachineClock()
+export const hrtimeClock: Clock & { rearm(): void } = new HrtimeClock()
 
-/** For everything that waits for a server: real time, which neither a change of the date nor fake timers affect. */
+/** The clock for everything that waits on a server: real elapsed time, unaffected by changes of the system time and by fake timers. */
 export const systemClock = new SystemClock()
 
-/** For stores without a clock of their own: `performance.now()`, which a test's fake timers move. */
+/** The default for stores that have no clock of their own: `performance.now()`, which follows a test's fake timers. */
 export const storeClock: Clock & { rearm(): void } = new StoreClock()
 
-/** For locks in memory: as {@link storeClock}, but time in which the machine sleeps never counts, because no other process is concerned. */
+/** The clock of the memory store. Like {@link storeClock}, but it ignores suspends, because no other process is involved. */
 export const memoryClock: Clock = new ProcessClock()

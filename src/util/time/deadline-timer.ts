@@ -1,4 +1,4 @@
-/** One timer for many entries. A timer for each would cost more than most of them, which last only for a short time. */
+/** Schedules many deadlines on one timer. Most entries are short-lived, and a timer for each would cost more than the entry itself. */
 
 import { DeadlineHeap, type HeapEntry } from '../collections/deadline-heap.js'
 import type { Clock, Timer } from './clock.js'
@@ -7,13 +7,13 @@ export class DeadlineTimer<T extends HeapEntry> {
   private readonly heap = new DeadlineHeap<T>()
   private timer: Timer | undefined
   private timerDueMs = Number.POSITIVE_INFINITY
-  private ringing = false
+  private firing = false
   private closed = false
 
   constructor(
     readonly clock: Clock,
-    /** Called when the first entry is due, and again as long as one is. It has to move or remove that entry. */
-    private readonly ring: () => void,
+    /** Called when the first entry is due, and again while any entry is due. It must reschedule or remove that entry. */
+    private readonly onDue: () => void,
     /** See {@link Clock.after}. */
     private readonly early = false,
   ) {}
@@ -27,18 +27,18 @@ export class DeadlineTimer<T extends HeapEntry> {
     return this.heap.first
   }
 
-  /** Adds an entry, or moves it to its new time. */
+  /** Adds an entry, or reschedules it. */
   set(entry: T, dueMs: number): void {
     this.heap.set(entry, dueMs)
-    if (!this.ringing) this.arm()
+    if (!this.firing) this.arm()
   }
 
-  /** Removes an entry, if it is there. The timer may stay set, because the next entry often needs it. */
+  /** Removes an entry, if present. The timer stays armed, because the next entry can often reuse it. */
   remove(entry: T): void {
     this.heap.remove(entry)
   }
 
-  /** Stops the timer if there is no entry. */
+  /** Cancels the timer if no entries remain. */
   stopIfEmpty(): void {
     if (this.heap.size > 0) return
     this.timer?.cancel()
@@ -62,12 +62,12 @@ export class DeadlineTimer<T extends HeapEntry> {
   private fire(): void {
     this.timer = undefined
     this.timerDueMs = Number.POSITIVE_INFINITY
-    this.ringing = true
+    this.firing = true
     try {
-      this.ring()
+      this.onDue()
     } finally {
-      // Even if `ring` threw, the other entries are still due.
-      this.ringing = false
+      // Re-arm even if `onDue` threw: the other entries are still due.
+      this.firing = false
       this.arm()
     }
   }

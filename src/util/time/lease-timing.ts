@@ -1,42 +1,39 @@
 /**
- * How long a holder may rely on its lease. All times are monotonic milliseconds.
+ * Lease arithmetic: how long a holder may rely on its lease, and when to renew it. All times are monotonic milliseconds.
  *
- * A lease counts from before its request was sent, so it never ends on the server before `validUntilMs`. A safety margin covers two more
- * things: clocks that run at different speeds, and timers that fire late. The drift of 1 % is that of the Redlock description (redis.io,
- * "Distributed Locks with Redis").
+ * A lease is measured from before its request was sent, so it never expires in the store before `validUntilMs`. A safety margin also
+ * covers clock drift and timers that fire late. The 1% drift allowance is taken from the Redlock description (redis.io, "Distributed
+ * Locks with Redis").
  */
 
 const DRIFT = 0.01
-const FIXED_MS = 10
-const LARGEST_MS = 1_000
+const BASE_MARGIN_MS = 10
+const MAX_MARGIN_MS = 1_000
 
-/** The safety margin of a lease of this length. */
+/** Returns the safety margin for a lease of the given duration. */
 export function safetyMarginMs(leaseMs: number): number {
-  return Math.min(LARGEST_MS, FIXED_MS + leaseMs * DRIFT)
+  return Math.min(MAX_MARGIN_MS, BASE_MARGIN_MS + leaseMs * DRIFT)
 }
 
-/** When a holder must have stopped, because the lease may end soon after. */
+/** Returns the time by which the holder must have stopped working, because the lease may expire soon afterwards. */
 export function deadlineMs(validUntilMs: number, leaseMs: number): number {
   return validUntilMs - safetyMarginMs(leaseMs)
 }
 
 /**
- * When to renew a lease: after a third of it, so that two more attempts fit before the deadline. It is up to a fifth earlier, at random, so
- * that locks do not stay in step.
+ * Returns when to renew: after a third of the lease, which leaves room for two more attempts before the deadline. Jitter moves the time up
+ * to a fifth earlier, so that locks do not renew in lockstep.
  */
 export function renewalDueMs(deadline: number, leaseMs: number, random = Math.random()): number {
   return deadline - leaseMs * (2 / 3 + random / 15)
 }
 
-/** From then on a renewal is late, because the thread that should have made it is busy. */
+/** Returns the time at which a renewal counts as overdue, which means that the thread responsible for it is blocked. */
 export function renewalOverdueMs(validUntilMs: number, leaseMs: number): number {
   return deadlineMs(validUntilMs, leaseMs) - leaseMs / 2
 }
 
-/**
- * How long to wait after a failed attempt: an eighth of the time that is left, from 25 ms to 1 s, so that there are several attempts and no
- * flood.
- */
+/** Returns the delay after a failed attempt: an eighth of the remaining time, from 25 ms to 1 s, for several retries but no flood. */
 export function retryDelayMs(remainingMs: number, random = Math.random()): number {
   return Math.min(1_000, Math.max(25, remainingMs / 8)) * (0.75 + random / 2)
 }

@@ -1,6 +1,6 @@
 /**
- * Node's own timers, clocks and classes. All code takes them from here, because the globals may be different ones: fake timers of a test,
- * or those of a browser environment such as jsdom.
+ * The native timers, clocks and related classes of Node.js. All code imports them from here, because the globals may have been replaced by
+ * a test's fake timers or by a browser environment such as jsdom.
  */
 
 import { uptime } from 'node:os'
@@ -14,14 +14,14 @@ interface Fake {
 }
 
 /**
- * The real function behind a fake one. If timers are fake when this file is loaded, `node:timers` has fakes too; sinon, vitest and Jest
- * keep the real ones there.
+ * Returns the original of a faked global. If fake timers are installed before this module loads, `node:timers` exports fakes too. Sinon,
+ * Vitest and Jest keep the originals on the fake's `clock` property.
  */
-export function unwrapFake<T>(name: string, found: T): T {
-  return ((found as Fake).clock?.[`_${name}`] as T | undefined) ?? found
+export function unwrapFake<T>(name: string, value: T): T {
+  return ((value as Fake).clock?.[`_${name}`] as T | undefined) ?? value
 }
 
-// Copies, which stay the same if somebody replaces the originals later.
+// Captured at load time, so that later replacements have no effect.
 export const setTimeout = unwrapFake('setTimeout', timers.setTimeout)
 export const clearTimeout = unwrapFake('clearTimeout', timers.clearTimeout)
 export const setInterval = unwrapFake('setInterval', timers.setInterval)
@@ -31,13 +31,13 @@ export const clearImmediate = unwrapFake('clearImmediate', timers.clearImmediate
 export const nextTick = unwrapFake('nextTick', process.nextTick)
 export const queueMicrotask = unwrapFake('queueMicrotask', globalThis.queueMicrotask)
 
-/** Milliseconds since the process started, by a clock that can't be set. On Linux it stands still while the machine sleeps. */
+/** Monotonic milliseconds since the process started. On Linux, this clock stops while the system is suspended. */
 export const monotonicMs: () => number = performance.now.bind(performance)
 
 const hrtime = unwrapFake('hrtime', process.hrtime)
 
 /**
- * Milliseconds by `process.hrtime()`. Never compare readings of two processes or threads: in Bun and Deno, each has its own origin. Use
+ * `process.hrtime()` in milliseconds. Never compare readings across processes or threads: in Bun and Deno, each has its own origin. Use
  * {@link crossThreadMs} or {@link elapsedSinceMs} for that.
  */
 export function hrtimeMs(): number {
@@ -45,30 +45,30 @@ export function hrtimeMs(): number {
   return seconds * 1_000 + nanoseconds / 1_000_000
 }
 
-/** Milliseconds that the threads of a process can compare, if the system clock was not set between their starts. */
+/** Milliseconds that are comparable across the threads of a process, unless the system clock was set between their start times. */
 export function crossThreadMs(): number {
   return performance.timeOrigin + monotonicMs()
 }
 
-/** The CPU time of this process, in all its threads. */
+/** The CPU time used by all threads of this process. */
 export function cpuMs(): number {
   const { user, system } = process.cpuUsage()
   return (user + system) / 1_000
 }
 
-/** Milliseconds since 1970, by a clock that can be set. */
 const RealDate = unwrapFake('Date', Date)
+/** Wall-clock time: milliseconds since the Unix epoch. It jumps when the system clock is set. */
 export const wallMs: () => number = RealDate.now
 
-/** A time of that clock as a real Date, even if a test has replaced the class. */
+/** Converts a wall-clock time to a native Date, even if a test has replaced the class. */
 export const toNativeDate = (atMs: number): Date => new RealDate(atMs)
 
-/** A time of that clock as text, such as `2025-01-31T12:00:00Z`. */
+/** Formats a wall-clock time as ISO 8601 without milliseconds, such as `2025-01-31T12:00:00Z`. */
 export function formatIsoDate(atMs: number): string {
   return `${new RealDate(atMs).toISOString().slice(0, 19)}Z`
 }
 
-/** Milliseconds since the machine was started, including sleep. NaN: this process may not read it. */
+/** Milliseconds since the system booted, including suspended time. NaN if this process is not permitted to read the uptime. */
 export function uptimeMs(): number {
   try {
     return uptime() * 1_000
@@ -77,12 +77,12 @@ export function uptimeMs(): number {
   }
 }
 
-/** How precise a reading of {@link uptimeMs} is. It is in whole seconds in Bun and Deno, on macOS, and where `/proc/uptime` is hidden. */
+/** The resolution of an {@link uptimeMs} reading. It is one second in Bun and Deno, on macOS, and where `/proc/uptime` is hidden. */
 export function uptimeResolutionMs(readingMs: number): number {
   return readingMs % 1_000 === 0 ? 1_000 : 20
 }
 
-/** A moment that another thread can relate to its own clocks. */
+/** A point in time that another thread can relate to its own clocks. */
 export interface Timestamp {
   readonly wallMs: number
   readonly uptimeMs: number
@@ -92,18 +92,18 @@ export function timestamp(): Timestamp {
   return { uptimeMs: uptimeMs(), wallMs: wallMs() }
 }
 
-/** The time since a timestamp, by the system clock. The uptime limits the error if that clock was set in between. */
-export function elapsedSinceMs(then: Timestamp): number {
+/** Returns the wall-clock time elapsed since a timestamp. The uptime bounds the error if the system clock was set in between. */
+export function elapsedSinceMs(start: Timestamp): number {
   const now = timestamp()
-  const [byWallMs, byUptimeMs] = [now.wallMs - then.wallMs, now.uptimeMs - then.uptimeMs]
+  const [byWallMs, byUptimeMs] = [now.wallMs - start.wallMs, now.uptimeMs - start.uptimeMs]
   return Math.max(0, Math.abs(byWallMs - byUptimeMs) > uptimeResolutionMs(now.uptimeMs) ? byUptimeMs : byWallMs)
 }
 
-/** Whether a value is an error, also of another realm: in Jest, Node's errors are not of the program's class Error. */
+/** Whether a value is an Error of any realm. Under Jest, errors from Node.js are not instances of the application's Error class. */
 export function isError(value: unknown): value is Error {
   return value instanceof Error || types.isNativeError(value)
 }
 
-/** Node's class, which no module exports. */
+/** The native AbortController class, which no built-in module exports. */
 export const AbortController = (transferableAbortController?.().constructor ??
   globalThis.AbortController) as typeof globalThis.AbortController

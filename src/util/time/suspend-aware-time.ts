@@ -1,43 +1,42 @@
 /**
- * Monotonic time that also counts the machine's sleep. Linux' monotonic clock stands still during sleep, so that a lease would seem valid
- * after it. The wall clock goes on, and each reading of the time compares the two, which costs next to nothing. There are three reasons for
- * a difference:
+ * Monotonic time that includes system suspends. Linux's monotonic clock stops during a suspend, so an expired lease would appear valid
+ * after resume. The wall clock keeps running, and every reading compares the two, at negligible cost. They diverge in three cases:
  *
- * - The machine slept. The uptime shows for how long, and that is added to the time.
- * - A virtual machine was paused with all its clocks, and its wall clock was set afterwards.
- * - Somebody has set the wall clock, and no time was missed.
+ * - The system was suspended. The uptime shows for how long, and that duration is added to the time.
+ * - A virtual machine was paused with all its clocks, and its wall clock was corrected afterwards.
+ * - The wall clock was set, and no time was missed.
  *
- * No clock can tell the last two apart. So nothing is added, and `missedMs` says how much time may have been missed. Holders then ask the
- * server.
+ * No clock can distinguish the last two cases. Nothing is added for them: `missedMs` reports how much time may have been missed, and
+ * holders then verify their leases with the store.
  */
 
 import { uptimeResolutionMs } from './native-timers.js'
 
-/** The clocks of a machine. */
+/** The operating system's clocks. */
 export interface ClockSources {
-  /** Can't be set, and may stand still during sleep. */
+  /** Cannot be set, and may stop during a suspend. */
   monotonicMs(): number
   /** Can be set. */
   wallMs(): number
-  /** Can't be set, and goes on during sleep. NaN: there is no such clock, or the monotonic one is like this. */
+  /** Cannot be set, and includes suspends. NaN if unavailable, or if the monotonic clock includes them already. */
   uptimeMs(): number
 }
 
-/** Smaller differences may come from the time between two readings. */
+/** Smaller differences may be caused by the delay between two readings. */
 const TOLERANCE_MS = 50
-/** If reading all clocks took longer than this, they are read again. */
-const ONE_MOMENT_MS = 1
-const MOST_READINGS = 10
-/** Added to a sleep, because the uptime is rounded. */
+/** If reading all clocks takes longer than this, they are read again. */
+const MAX_READ_MS = 1
+const MAX_READINGS = 10
+/** Added to the duration of a suspend, because the uptime is rounded. */
 const ROUNDING_MS = 10
-/** How many gaps are kept. Older ones are added up. */
-const MOST_GAPS = 20
+/** How many gaps are recorded. Beyond that, the oldest are merged. */
+const MAX_GAPS = 20
 
-/** A time in which clocks stood still. */
+/** A period during which the monotonic clock was, or may have been, stopped. */
 interface ClockGap {
-  /** When it was noticed. */
+  /** When the gap was detected. */
   readonly atMs: number
-  /** The sleep that was added to the time. */
+  /** The suspended time that was added to the clock. */
   readonly suspendedMs: number
   /** How much more time may have passed. */
   readonly uncertainMs: number
@@ -45,86 +44,86 @@ interface ClockGap {
 
 export class SuspendAwareTime {
   private readonly gaps: ClockGap[] = []
-  private sleptMs = 0
-  /** How far the wall clock was ahead of the monotonic one at the last reading. */
-  private aheadMs: number
-  /** How far the uptime was ahead of it when the last gap was looked for. */
-  private asleepMs: number
+  private totalSuspendedMs = 0
+  /** The wall clock minus the monotonic clock, at the last reading. */
+  private wallOffsetMs: number
+  /** The uptime minus the monotonic clock, at the last check for a gap. */
+  private uptimeOffsetMs: number
 
   constructor(
     private readonly clocks: ClockSources,
-    /** Called when time was missed, from within {@link now}. */
-    private readonly missed: () => void,
+    /** Called from within {@link now} when a gap is detected. */
+    private readonly onGap: () => void,
   ) {
-    const { wallOffsetMs: aheadMs, uptimeOffsetMs: asleepMs } = readClocks(this.clocks)
-    this.aheadMs = aheadMs
-    this.asleepMs = asleepMs
+    const { wallOffsetMs, uptimeOffsetMs } = readClocks(this.clocks)
+    this.wallOffsetMs = wallOffsetMs
+    this.uptimeOffsetMs = uptimeOffsetMs
   }
 
   now(): number {
     const monotonicMs = this.clocks.monotonicMs()
-    const aheadMs = this.clocks.wallMs() - monotonicMs
-    if (Math.abs(aheadMs - this.aheadMs) > TOLERANCE_MS) return this.catchUp()
-    // The clocks drift apart slowly, because each is adjusted in its own way.
-    this.aheadMs = aheadMs
-    return monotonicMs + this.sleptMs
+    const wallOffsetMs = this.clocks.wallMs() - monotonicMs
+    if (Math.abs(wallOffsetMs - this.wallOffsetMs) > TOLERANCE_MS) return this.catchUp()
+    // Follow slow drift: the two clocks are adjusted independently.
+    this.wallOffsetMs = wallOffsetMs
+    return monotonicMs + this.totalSuspendedMs
   }
 
-  /** How much more time may have passed since `sinceMs` than {@link now} shows. @param withSleep for a clock to which sleep is not added */
-  missedMs(sinceMs: number, withSleep = false): number {
+  /** Returns how much more time may have passed since `sinceMs` than {@link now} shows. @param includeSuspends for clocks that omit them */
+  missedMs(sinceMs: number, includeSuspends = false): number {
     let sumMs = 0
-    for (const { atMs, suspendedMs: sleptMs, uncertainMs: doubtfulMs } of this.gaps)
-      if (atMs > sinceMs) sumMs += doubtfulMs + (withSleep ? sleptMs : 0)
+    for (const { atMs, suspendedMs, uncertainMs } of this.gaps)
+      if (atMs > sinceMs) sumMs += uncertainMs + (includeSuspends ? suspendedMs : 0)
     return sumMs
   }
 
   private catchUp(): number {
-    const { monotonicMs, wallOffsetMs: aheadMs, uptimeOffsetMs: asleepMs, resolutionMs } = readClocks(this.clocks)
-    const [byWallMs, byUptimeMs] = [aheadMs - this.aheadMs, asleepMs - this.asleepMs]
-    // The uptime shows whether the machine slept. If the wall clock agrees, it is the more precise measure of how long.
+    const { monotonicMs, wallOffsetMs, uptimeOffsetMs, resolutionMs } = readClocks(this.clocks)
+    const [byWallMs, byUptimeMs] = [wallOffsetMs - this.wallOffsetMs, uptimeOffsetMs - this.uptimeOffsetMs]
+    // The uptime shows whether the system was suspended. If the wall clock agrees, it gives the more precise duration.
     const missedMs = Math.abs(byWallMs - byUptimeMs) <= resolutionMs ? byWallMs : byUptimeMs
-    const sleptMs = byUptimeMs > Math.max(TOLERANCE_MS, resolutionMs) ? missedMs + ROUNDING_MS : 0
-    const steppedMs = byWallMs - sleptMs
-    const doubtfulMs = steppedMs > TOLERANCE_MS ? steppedMs : 0
-    this.aheadMs = aheadMs
-    this.asleepMs = asleepMs
-    this.sleptMs += sleptMs
-    const atMs = monotonicMs + this.sleptMs
-    if (sleptMs + doubtfulMs > 0) {
-      this.note({ atMs, suspendedMs: sleptMs, uncertainMs: doubtfulMs })
-      this.missed()
+    const suspendedMs = byUptimeMs > Math.max(TOLERANCE_MS, resolutionMs) ? missedMs + ROUNDING_MS : 0
+    const steppedMs = byWallMs - suspendedMs
+    const uncertainMs = steppedMs > TOLERANCE_MS ? steppedMs : 0
+    this.wallOffsetMs = wallOffsetMs
+    this.uptimeOffsetMs = uptimeOffsetMs
+    this.totalSuspendedMs += suspendedMs
+    const atMs = monotonicMs + this.totalSuspendedMs
+    if (suspendedMs + uncertainMs > 0) {
+      this.recordGap({ atMs, suspendedMs, uncertainMs })
+      this.onGap()
     }
     return atMs
   }
 
-  private note(gap: ClockGap): void {
+  private recordGap(gap: ClockGap): void {
     this.gaps.push(gap)
-    if (this.gaps.length <= MOST_GAPS) return
+    if (this.gaps.length <= MAX_GAPS) return
     const [first, second] = this.gaps.splice(0, 2) as [ClockGap, ClockGap]
-    const sleptMs = first.suspendedMs + second.suspendedMs
-    this.gaps.unshift({ atMs: second.atMs, suspendedMs: sleptMs, uncertainMs: first.uncertainMs + second.uncertainMs })
+    const suspendedMs = first.suspendedMs + second.suspendedMs
+    this.gaps.unshift({ atMs: second.atMs, suspendedMs, uncertainMs: first.uncertainMs + second.uncertainMs })
   }
 }
 
-/** The clocks at one moment. */
+/** A simultaneous reading of all clocks. */
 export interface ClockReading {
   readonly monotonicMs: number
   /** The wall clock minus the monotonic clock. */
   readonly wallOffsetMs: number
   /** The uptime minus the monotonic clock. */
   readonly uptimeOffsetMs: number
-  /** The precision of the uptime. */
+  /** The resolution of the uptime. */
   readonly resolutionMs: number
 }
 
-/** Reads all clocks at one moment, or again if the process was interrupted in between. */
+/** Reads all clocks at once, and retries if the process was preempted between the readings. */
 export function readClocks(clocks: ClockSources): ClockReading {
   for (let readings = 1; ; readings++) {
     const monotonicMs = clocks.monotonicMs()
-    const aheadMs = clocks.wallMs() - monotonicMs
+    const wallOffsetMs = clocks.wallMs() - monotonicMs
     const uptimeMs = clocks.uptimeMs()
-    if (clocks.monotonicMs() - monotonicMs < ONE_MOMENT_MS || readings === MOST_READINGS) {
-      return { monotonicMs, wallOffsetMs: aheadMs, uptimeOffsetMs: uptimeMs - monotonicMs, resolutionMs: uptimeResolutionMs(uptimeMs) }
+    if (clocks.monotonicMs() - monotonicMs < MAX_READ_MS || readings === MAX_READINGS) {
+      return { monotonicMs, wallOffsetMs, uptimeOffsetMs: uptimeMs - monotonicMs, resolutionMs: uptimeResolutionMs(uptimeMs) }
     }
   }
 }

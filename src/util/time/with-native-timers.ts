@@ -1,6 +1,6 @@
 /**
- * Gives client libraries Node's own timers while we call them. They use the global ones, which a test may have replaced with fakes.
- * node-redis needs a timer to write a command, and would wait until the test moves the time, or for ever.
+ * Temporarily installs the native timers as globals while a client library is called. Libraries use the global timers, which a test may
+ * have faked. node-redis needs a timer to write a command, and would stall until the test advances the time, possibly forever.
  */
 
 import {
@@ -16,33 +16,33 @@ import {
 
 const TIMERS = { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate, clearImmediate, queueMicrotask }
 
-let lent = false
+let installed = false
 
-/** Calls a client library with Node's own timers as globals. */
-export function withNativeTimers<T>(ask: () => T): T {
-  const isNode = globalThis.setImmediate === setImmediate && globalThis.setTimeout === setTimeout && process.nextTick === nextTick
-  return isNode || lent ? ask() : withTimers(TIMERS, ask)
+/** Calls `fn` with the native timers installed as globals. */
+export function withNativeTimers<T>(fn: () => T): T {
+  const isNative = globalThis.setImmediate === setImmediate && globalThis.setTimeout === setTimeout && process.nextTick === nextTick
+  return isNative || installed ? fn() : withTimers(TIMERS, fn)
 }
 
-/** Calls a client library so that it writes at once and not in the next turn: the process is exiting, and there is none. */
-export function withSyncImmediates(ask: () => void): void {
-  withTimers({ ...TIMERS, setImmediate: (write: (...args: unknown[]) => void, ...args: unknown[]) => write(...args) }, ask)
+/** Calls `fn` with a synchronous `setImmediate`, so that client libraries write at once. For process exit, when there is no next tick. */
+export function withSyncImmediates(fn: () => void): void {
+  withTimers({ ...TIMERS, setImmediate: (write: (...args: unknown[]) => void, ...args: unknown[]) => write(...args) }, fn)
 }
 
-function withTimers<T>(timers: object, ask: () => T): T {
-  const formerNextTick = process.nextTick
+function withTimers<T>(timers: object, fn: () => T): T {
+  const savedNextTick = process.nextTick
   const names = Object.keys(timers)
-  const former = names.map((name) => Object.getOwnPropertyDescriptor(globalThis, name))
-  lent = true
+  const savedDescriptors = names.map((name) => Object.getOwnPropertyDescriptor(globalThis, name))
+  installed = true
   Object.assign(globalThis, timers)
   process.nextTick = nextTick
   try {
-    return ask()
+    return fn()
   } finally {
-    lent = false
-    process.nextTick = formerNextTick
+    installed = false
+    process.nextTick = savedNextTick
     for (const [i, name] of names.entries()) {
-      const descriptor = former[i]
+      const descriptor = savedDescriptors[i]
       if (descriptor === undefined) Reflect.deleteProperty(globalThis, name)
       else Object.defineProperty(globalThis, name, descriptor)
     }

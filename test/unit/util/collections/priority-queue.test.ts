@@ -73,7 +73,7 @@ describe('remove()', () => {
   test('drops a priority level when it becomes empty', () => {
     const { queue, entries } = createQueue(1, 2, 3)
     for (const entry of entries) queue.remove(entry)
-    expect((queue as unknown as { ranks: unknown[] }).ranks).toEqual([])
+    expect((queue as unknown as { buckets: unknown[] }).buckets).toEqual([])
   })
 })
 
