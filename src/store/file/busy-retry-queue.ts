@@ -1,9 +1,11 @@
 /** Retries SQLite transactions that found the database locked by another process, without blocking the event loop. */
 
+import { readFileSync, statSync } from 'node:fs'
+import { join } from 'node:path'
 import { sleep } from '../../util/async/timeout.js'
-import { createKeepAliveToggle } from '../../util/process/keep-alive.js'
+import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { hrtimeClock } from '../../util/time/clock.js'
-import type { StoreFailure } from '../store.js'
+import { StoreFailure } from '../store.js'
 import { BUSY } from './lock-database.js'
 
 /** The timeout of a queued transaction. Transactions take tens of microseconds, so by then the lock's owner has stalled inside one. */
@@ -25,7 +27,7 @@ interface QueuedTransaction {
 export class BusyRetryQueue {
   private readonly queue: QueuedTransaction[] = []
 
-  constructor(private readonly createBlockedError: () => StoreFailure) {}
+  constructor(private readonly dir: string) {}
 
   get isEmpty(): boolean {
     return this.queue.length === 0
@@ -34,7 +36,7 @@ export class BusyRetryQueue {
   /** Why transactions are blocked, or undefined if they are not. */
   get lastError(): StoreFailure | undefined {
     const [first] = this.queue
-    return first !== undefined && hrtimeClock.now() - first.sinceMs > REPORT_AFTER_MS ? this.createBlockedError() : undefined
+    return first !== undefined && hrtimeClock.now() - first.sinceMs > REPORT_AFTER_MS ? createBlockedError(this.dir) : undefined
   }
 
   /** Calls `attempt` until it returns something other than {@link BUSY}, and resolves to that value. */
@@ -52,22 +54,43 @@ export class BusyRetryQueue {
           }
           return true
         },
-        abort: () => reject(this.createBlockedError()),
+        abort: () => reject(createBlockedError(this.dir)),
       })
-      if (this.queue.length === 1) void this.drain()
+      // The caller awaits the transaction, and nothing else may be keeping the process alive.
+      if (this.queue.length === 1) void withProcessAlive(() => this.drain())
     })
   }
 
   private async drain(): Promise<void> {
-    // The caller awaits the transaction, and nothing else may be keeping the process alive.
-    const keepAlive = createKeepAliveToggle()
-    keepAlive(true)
     while (this.queue.length > 0) {
       await sleep(hrtimeClock, 1 + RETRY_JITTER_MS * Math.random())
       while (this.queue[0]?.attempt()) this.queue.shift()
       const cutoffMs = hrtimeClock.now() - TIMEOUT_MS
       while (this.queue[0] !== undefined && this.queue[0].sinceMs <= cutoffMs) this.queue.shift()?.abort()
     }
-    keepAlive(false)
+  }
+}
+
+/** Names the process that is stalled inside a write transaction and therefore blocks all others. */
+function createBlockedError(dir: string): StoreFailure {
+  const pid = ['locks.db-shm', 'locks.db'].map((file) => findWriterPid(join(dir, file))).find((writerPid) => writerPid !== undefined)
+  const who = pid === undefined ? 'another process' : `process ${pid}`
+  const how = pid === undefined ? '' : ` (kill -CONT ${pid})`
+  return new StoreFailure(
+    'unreachable',
+    `locks in ${dir}: ${who} is in the middle of a change, and nobody else can make one. If it was stopped, let it go on${how}, or end it`,
+  )
+}
+
+/** Returns the pid of the process that holds a write lock on a file. Only Linux lists file locks. */
+function findWriterPid(path: string): number | undefined {
+  try {
+    const { ino } = statSync(path)
+    const lines = readFileSync('/proc/locks', 'utf8').split('\n')
+    const line = lines.find((entry) => entry.includes(' WRITE ') && entry.includes(`:${ino} `))
+    const pid = Number(/ WRITE +(\d+) /.exec(line ?? '')?.[1])
+    return pid > 0 ? pid : undefined
+  } catch {
+    return undefined
   }
 }

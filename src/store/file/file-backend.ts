@@ -3,6 +3,7 @@
  * those processes exits, and when the lock directory is deleted or replaced.
  */
 
+import { backoff } from '../../util/async/backoff.js'
 import { sleep } from '../../util/async/timeout.js'
 import { atExit } from '../../util/process/at-exit.js'
 import { hrtimeClock, type Timer } from '../../util/time/clock.js'
@@ -16,7 +17,6 @@ import type {
   SessionMessage,
 } from '../documents/backend.js'
 import { closedFailure, StoreFailure, type StoreFilter } from '../store.js'
-import { describeBlockingWriter } from './blocking-writer.js'
 import { BusyRetryQueue } from './busy-retry-queue.js'
 import { type DirectoryKind, prepareDirectory, translateFileError } from './directory.js'
 import { BUSY, LockDatabase, type PreparedStatements } from './lock-database.js'
@@ -26,8 +26,8 @@ import { isBusyError } from './sqlite.js'
 
 /** The interval of the health check, which verifies the directory and retries failed connections to watched processes. */
 const HEALTH_CHECK_MS = 500
-/** The first delay before checking again on a process that has closed its connection but not yet exited. It doubles each time. */
-const EXIT_RECHECK_MS = 5
+/** The delay before checking again on a process that has closed its connection but not yet exited. */
+const exitRecheckDelayMs = backoff({ baseMs: 5 })
 const MAX_EXIT_RECHECKS = 5
 
 interface OpenDirectory {
@@ -44,9 +44,7 @@ export class FileBackend implements DocumentBackend {
   private readonly listeners = new Map<string, BackendListener>()
   /** By process id, the sessions that hold a lock for which a local claim is waiting. */
   private readonly sessionsByProcess = new Map<string, Set<string>>()
-  private readonly retryQueue = new BusyRetryQueue(
-    () => new StoreFailure('unreachable', `locks in ${this.dir}: ${describeBlockingWriter(this.dir)}`),
-  )
+  private readonly retryQueue: BusyRetryQueue
   private readonly exitChecks = new Map<string, Promise<boolean>>()
   /** Why locally held locks may have been lost. Set until the listeners have been notified. */
   private pendingLoss: StoreFailure | undefined
@@ -58,7 +56,9 @@ export class FileBackend implements DocumentBackend {
     private readonly prefix: string,
     private readonly onSessionsEnded: SessionExitHandler,
     private readonly prepare: (dir: string) => DirectoryKind = prepareDirectory,
-  ) {}
+  ) {
+    this.retryQueue = new BusyRetryQueue(dir)
+  }
 
   get lastError(): StoreFailure | undefined {
     return this.retryQueue.lastError
@@ -79,12 +79,8 @@ export class FileBackend implements DocumentBackend {
         if (!processes.has(session)) processes.set(session, getProcess(sql, session))
         return processes.get(session) !== undefined
       }
-      const { result, document, expiresAtMs, messages } = apply({
-        document: row?.state,
-        nowMs,
-        minTokenMs: database.clock.minTokenMs,
-        isListening,
-      })
+      const snapshot = { document: row?.state, nowMs, minTokenMs: database.clock.minTokenMs, isListening }
+      const { result, document, expiresAtMs, messages } = apply(snapshot)
       if (document === null) {
         sql.remove.run(key)
         database.clock.record(nowMs)
@@ -269,7 +265,7 @@ export class FileBackend implements DocumentBackend {
   private async onPeerDisconnected(process: string, recheck = 0): Promise<void> {
     const hasExited = await this.reapIfExited(process).catch(() => false)
     if (hasExited || this.closed || recheck === MAX_EXIT_RECHECKS) return
-    hrtimeClock.after(EXIT_RECHECK_MS * 2 ** recheck, () => void this.onPeerDisconnected(process, recheck + 1))
+    hrtimeClock.after(exitRecheckDelayMs(recheck), () => void this.onPeerDisconnected(process, recheck + 1))
   }
 
   /** Resolves to whether a process has exited, after releasing its locks if it has. */

@@ -20,10 +20,10 @@ export class PeerMonitor {
     dir: string,
     onLine: (line: string) => void,
     /** Called when the connection to a peer closes or fails, which may mean that the peer has exited. */
-    private readonly onDisconnect: (process: string) => void,
+    onDisconnect: (process: string) => void,
   ) {
     this.livenessFiles = new LivenessFiles(dir, this.id)
-    this.sockets = new PeerSockets(dir, this.id, onLine, (process) => this.onDisconnect(process))
+    this.sockets = new PeerSockets(dir, this.id, onLine, onDisconnect)
   }
 
   /** Makes this process visible to its peers. Must be called in a write transaction: see {@link LivenessFiles.lockOwnFile}. */

@@ -10,7 +10,9 @@ import { closeSync, openSync, rmSync } from 'node:fs'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { clearTimeout, setTimeout } from '../../util/time/native-timers.js'
+import { waitAtMost } from '../../util/async/timeout.js'
+import { withProcessAlive } from '../../util/process/keep-alive.js'
+import { hrtimeClock } from '../../util/time/clock.js'
 import { copyDirectoryPermissions } from './directory.js'
 
 /** The maximum length of a socket path. The limit, including the terminating NUL, is 108 bytes on Linux and 104 elsewhere. */
@@ -80,14 +82,8 @@ export class PeerSockets {
   async flush(): Promise<void> {
     const sending = [...this.sockets].filter((socket) => socket.writableLength > 0)
     if (sending.length === 0) return
-    const written = sending.map((socket) => new Promise((resolve) => socket.write('', resolve)))
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, FLUSH_TIMEOUT_MS)
-      void Promise.all(written).then(() => {
-        clearTimeout(timer)
-        resolve()
-      })
-    })
+    const written = Promise.all(sending.map((socket) => new Promise((resolve) => socket.write('', resolve))))
+    await withProcessAlive(() => waitAtMost(FLUSH_TIMEOUT_MS, hrtimeClock, written))
   }
 
   close(removeFile: boolean): void {

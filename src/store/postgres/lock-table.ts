@@ -1,8 +1,8 @@
-/** The schema of the PostgreSQL lock table, and the SQL statements that read and write it. */
+/** The PostgreSQL lock table: its schema, its creation, and the SQL statements that read and write it. */
 
 import { MARKER_SEARCH_LENGTH } from '../documents/backend.js'
-import type { GuardRow } from '../store.js'
-import type { PostgresRow } from './driver-connection.js'
+import { type GuardRow, StoreFailure } from '../store.js'
+import type { DriverConnection, PostgresRow } from './driver-connection.js'
 
 /** The format version of the table's contents, stored in the table's comment. */
 export const TABLE_FORMAT = 1
@@ -111,6 +111,33 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON ${qualifiedName} TO role_that_locks`
     )
     return JSON.stringify([versionStep, rows])
   }
+}
+
+/** SQLSTATEs which mean that another process created the table concurrently. */
+const CONCURRENT_CREATE_CODES = new Set(['23505', '42P07', '42710'])
+
+/** Creates the table if it is missing, and checks its format version. Runs on every new main connection. */
+export async function prepareTable(connection: DriverConnection, table: LockTable, create: boolean): Promise<void> {
+  const [row] = await connection.query(table.findSql, table.qualifiedName)
+  if (getColumn(row, 'found') !== '') return checkFormat(getColumn(row, 'comment'), table)
+  // The first update then fails, with an error message that includes the SQL to create the table.
+  if (!create) return
+  try {
+    for (const statement of table.createSql.split(';\n')) await connection.query(statement, '')
+  } catch (error) {
+    if (!CONCURRENT_CREATE_CODES.has((error as { code?: string }).code ?? '')) throw error
+  }
+}
+
+/** The format version is in the table's comment. A table without one was created manually, and is assumed to have the current format. */
+function checkFormat(comment: string, { qualifiedName }: LockTable): void {
+  const format = Number(/format (\d+)/.exec(comment)?.[1] ?? TABLE_FORMAT)
+  if (format === TABLE_FORMAT) return
+  const remedy = 'Update halocksmith here, or choose another table'
+  throw new StoreFailure(
+    'refused',
+    `the table ${qualifiedName} has locks of format ${format}, and this version knows ${TABLE_FORMAT}. ${remedy}`,
+  )
 }
 
 function buildListSql(table: string, condition: string): string {

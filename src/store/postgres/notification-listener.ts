@@ -1,7 +1,8 @@
 /** Receives the notifications for this process's sessions with LISTEN, on one channel per session, and reconnects when needed. */
 
+import { backoff } from '../../util/async/backoff.js'
 import { sleep } from '../../util/async/timeout.js'
-import { createKeepAliveToggle } from '../../util/process/keep-alive.js'
+import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { systemClock } from '../../util/time/clock.js'
 import type { BackendListener } from '../documents/backend.js'
 import type { StoreFailure } from '../store.js'
@@ -11,8 +12,7 @@ import { ReconnectingConnection } from './reconnecting-connection.js'
 /** The timeout of the LISTEN self-test: 100 ms or three round trips, whichever is longer. */
 const SELF_TEST_TIMEOUT_MS = 100
 const SELF_TEST_ROUND_TRIPS = 3
-const FIRST_RETRY_MS = 50
-const MAX_RETRY_MS = 1_000
+const reconnectDelayMs = backoff({ baseMs: 50, maxMs: 1_000, jitter: [0.75, 1.25] })
 const NO_NOTIFICATIONS_WARNING =
   'waiters are not woken and ask every 200 ms: messages of PostgreSQL do not arrive, as through a pooler. Give an address that leads to the server itself as postgres: { listenUrl: … }'
 
@@ -37,16 +37,12 @@ export class NotificationListener {
   ) {}
 
   async listen(session: string, listener: BackendListener): Promise<void> {
-    const keepAlive = createKeepAliveToggle()
-    keepAlive(true)
     this.listeners.set(session, listener)
     try {
-      if (this.receivesNotifications !== false) await this.subscribe(session)
+      if (this.receivesNotifications !== false) await withProcessAlive(() => this.subscribe(session))
     } catch (error) {
       this.listeners.delete(session)
       throw this.translateError(error)
-    } finally {
-      keepAlive(false)
     }
     if (!this.receivesNotifications) listener.onWarning('NO_WAKE_UP', NO_NOTIFICATIONS_WARNING)
   }
@@ -125,7 +121,7 @@ export class NotificationListener {
   /** Reconnects with backoff, until it succeeds or no listeners remain. */
   private async reconnect(): Promise<void> {
     this.reconnecting = true
-    for (let delayMs = FIRST_RETRY_MS; !this.closed && this.listeners.size > 0; delayMs = Math.min(2 * delayMs, MAX_RETRY_MS)) {
+    for (let attempt = 0; !this.closed && this.listeners.size > 0; attempt++) {
       const isConnected = await (this.connection as ReconnectingConnection).open().then(
         () => true,
         () => false,
@@ -134,7 +130,7 @@ export class NotificationListener {
         for (const listener of [...this.listeners.values()]) listener.onRestored()
         break
       }
-      await sleep(systemClock, delayMs * (0.75 + Math.random() / 2))
+      await sleep(systemClock, reconnectDelayMs(attempt))
     }
     this.reconnecting = false
   }

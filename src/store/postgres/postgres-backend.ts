@@ -21,9 +21,8 @@ import { closedFailure, StoreFailure, type StoreFilter } from '../store.js'
 import type { DriverConnection, PostgresDriver, PostgresRow } from './driver-connection.js'
 import { isTransactionConflict, translatePostgresError } from './failures.js'
 import { KeyedBatcher } from './keyed-batcher.js'
-import { getColumn, LIST_PAGE_SIZE, type LockableRow, type LockTable, type RowWrite } from './lock-table.js'
+import { getColumn, LIST_PAGE_SIZE, type LockableRow, type LockTable, prepareTable, type RowWrite } from './lock-table.js'
 import { getChannelName, NotificationListener } from './notification-listener.js'
-import { prepareTable } from './prepare-table.js'
 import { Pruner } from './pruner.js'
 import { ReconnectingConnection } from './reconnecting-connection.js'
 import { ServerClock } from './server-clock.js'
@@ -109,12 +108,8 @@ export class PostgresBackend implements DocumentBackend {
     }
     this.connection = new ReconnectingConnection(driver.connect, events, translateError)
     this.pruner = new Pruner(table, (sql) => this.connection.query(sql))
-    this.notifications = new NotificationListener(
-      this.connection,
-      (listenDriver ?? driver).connect,
-      listenDriver !== undefined,
-      translateError,
-    )
+    const { connect } = listenDriver ?? driver
+    this.notifications = new NotificationListener(this.connection, connect, listenDriver !== undefined, translateError)
   }
 
   get lastError(): StoreFailure | undefined {
@@ -150,12 +145,7 @@ export class PostgresBackend implements DocumentBackend {
   update<Result>(name: string, apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>, firstLineOnly = false): Promise<Result> {
     if (this.closed) return Promise.reject(closedFailure())
     return new Promise<Result>((resolve, reject) => {
-      this.batcher.add(toKey(this.settings.prefix + name), {
-        apply,
-        firstLineOnly,
-        resolve: resolve as (result: unknown) => void,
-        reject,
-      })
+      this.batcher.add(toKey(this.settings.prefix + name), { apply, firstLineOnly, resolve: resolve as (result: unknown) => void, reject })
     })
   }
 
@@ -321,10 +311,8 @@ export class PostgresBackend implements DocumentBackend {
     })
     if (row === undefined) return planned.map(({ entry }) => entry)
     this.serverClock.recordSample(Number(getColumn(row, 'now')), sentMs)
-    const [written, guarded] = ['done', 'guarded'].map((column) => new Set(JSON.parse(getColumn(row, column)) as string[])) as [
-      Set<string>,
-      Set<string>,
-    ]
+    const written = new Set<string>(JSON.parse(getColumn(row, 'done')))
+    const guarded = new Set<string>(JSON.parse(getColumn(row, 'guarded')))
     const retries: BatchEntry[] = []
     for (const { entry, key, expectedVersion, state, queue, results } of planned) {
       const { version, queue: cachedQueue, isContended } = this.cache.get(key) ?? UNCACHED_ROW
