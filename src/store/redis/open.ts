@@ -1,4 +1,4 @@
-/** Makes the store that the options for Redis mean, with a client of the caller or one of our own. */
+/** Creates the Redis store for validated options, on an external client or on built-in connections. */
 
 import { LockOptionError } from '../../errors.js'
 import { lazy } from '../../util/lazy.js'
@@ -10,14 +10,14 @@ import { RedisStore } from './redis-store.js'
 
 const detect = lazy((): typeof import('./clients/detect.js') => require('./clients/detect.js'))
 const setnx = lazy((): typeof import('./setnx-store.js') => require('./setnx-store.js'))
-const nodes = lazy((): typeof import('./topology/discovering-store.js') => require('./topology/discovering-store.js'))
+const discovery = lazy((): typeof import('./topology/discovering-store.js') => require('./topology/discovering-store.js'))
 
 export function openRedisStore({ protocol, pollMs, servers, client, sentinelName, promoteAfterMs, ...common }: RedisSettings): LockStore {
   if (protocol === 'setnx') {
-    const only = servers === undefined ? detect().toRedisClient(client) : createBuiltinClient(servers.nodes[0] as RedisTarget)
-    if (only.isCluster) throw new LockOptionError('protocol', 'setnx', 'works on one server, and the client is of a Cluster')
-    return new (setnx().SetnxStore)({ ...common, client: only, pollMs })
+    const redisClient = servers === undefined ? detect().toRedisClient(client) : createBuiltinClient(servers.nodes[0] as RedisTarget)
+    if (redisClient.isCluster) throw new LockOptionError('protocol', 'setnx', 'works on one server, and the client is of a Cluster')
+    return new (setnx().SetnxStore)({ ...common, client: redisClient, pollMs })
   }
   if (servers === undefined) return new RedisStore({ ...common, client: detect().toRedisClient(client) })
-  return new (nodes().DiscoveringStore)({ ...common, ...servers, sentinelName, promoteAfterMs })
+  return new (discovery().DiscoveringStore)({ ...common, ...servers, sentinelName, promoteAfterMs })
 }

@@ -1,7 +1,7 @@
 /**
- * The store on one Redis or Valkey server, version 6 or later, or on a Cluster. A script carries out all operations: `lua/batch.lua`.
+ * The lock store for one Redis or Valkey server (version 6 or later) or a Cluster. All lock operations run in one script, `lua/batch.lua`.
  *
- * `keys.ts` makes the names of keys and channels, `exchange.ts` sends requests, `replies.ts` reads the answers, and `inbox.ts` receives messages.
+ * `protocol/` defines the keys, operations and replies, `pipeline/` sends requests in batches, and `pubsub/` receives notifications.
  */
 
 import { getSessionId } from '../../util/claim-id.js'
@@ -31,28 +31,28 @@ import { type LockProtocol, scriptFor } from './script.js'
 
 export interface RedisStoreOptions {
   client: RedisClient
-  /** The beginning of all keys and channels. */
+  /** The prefix of all keys and channels. */
   prefix: string
   clock?: Clock
-  /** Default 5,000. Must be more than twice `checkEveryMs`, or a waiter would lose its turn if the message was lost. */
+  /** Default 5,000. Must be more than twice `checkEveryMs`, or a waiter that misses a notification would lose its grant. */
   claimWindowMs?: number
-  /** Default 2,000, or 200 if the client can't receive messages. */
+  /** Default 2,000, or 200 if the client cannot receive notifications. */
   checkEveryMs?: number
-  /** A waiter is dropped if it has not asked for so long. Default 10,000. */
+  /** A waiter is dropped from the queue if it has not polled for this long. Default 10,000. */
   waiterLifeMs?: number
-  /** How many operations travel in one call, at most. Default 128. */
+  /** The maximum number of operations per script call. Default 128. */
   batchLimit?: number | undefined
-  /** For a server of a quorum: the key in which it notes whether it may vote, and the time in µs that is proposed to all servers. */
+  /** For a quorum node: the key of its voter record, and the timestamp in µs that the current request proposes to all nodes. */
   voter?: { readonly key: string; getProposedUs(): number } | undefined
   /** Default `queue`. */
   protocol?: LockProtocol
 }
 
-/** How many names a query asks for at a time. With very many at once, the last answers would come too late, and other requests would have to wait. */
-const NAMES_TOGETHER = 1_000
-/** How many keys one call of SCAN looks at, and how many calls a query makes at most. */
-const SCAN_KEYS = 1_000
-const SCAN_ROUNDS = 100_000
+/** How many names a query inspects at a time. With many more, the last replies would time out and other requests would be delayed. */
+const INSPECT_BATCH_SIZE = 1_000
+/** The COUNT of each SCAN call, and the maximum number of calls per query. */
+const SCAN_COUNT = 1_000
+const MAX_SCAN_CALLS = 100_000
 
 export class RedisStore implements LockStore {
   readonly clock: Clock
@@ -60,21 +60,21 @@ export class RedisStore implements LockStore {
   readonly checkEveryMs: number
   private readonly client: RedisClient
   private readonly keys: Keyspace
-  private readonly exchange: ScriptPipeline
-  private readonly inbox: Subscriber
+  private readonly pipeline: ScriptPipeline
+  private readonly subscriber: Subscriber
   private readonly voter: RedisStoreOptions['voter']
   private readonly warnings = new Map<string, string>()
   private readonly unwatch: () => void
-  private inspected = false
+  private hasCheckedEviction = false
 
   constructor(options: RedisStoreOptions) {
     const { protocol = 'queue' } = options
     this.client = options.client
-    const pushes = protocol === 'queue' && this.client.wake !== 'none'
+    const hasNotifications = protocol === 'queue' && this.client.wake !== 'none'
     this.clock = options.clock ?? systemClock
     this.keys = new Keyspace(options.prefix)
     this.claimWindowMs = options.claimWindowMs ?? 5_000
-    this.checkEveryMs = options.checkEveryMs ?? (pushes ? 2_000 : 200)
+    this.checkEveryMs = options.checkEveryMs ?? (hasNotifications ? 2_000 : 200)
     const script = scriptFor({
       inboxPrefix: this.keys.inboxPrefix,
       claimWindowMs: this.claimWindowMs,
@@ -86,28 +86,30 @@ export class RedisStore implements LockStore {
     })
     this.client.pinDatabase?.(script.source)
     this.voter = options.voter
-    this.exchange = new ScriptPipeline(this.client, this.clock, script, options.batchLimit, (key, failure) =>
+    this.pipeline = new ScriptPipeline(this.client, this.clock, script, options.batchLimit, (key, failure) =>
       this.explainConflict(key, failure),
     )
-    this.inbox = new Subscriber(this.client, this.clock, this.keys, this.exchange, pushes, (code, message) => this.warn(code, message))
+    this.subscriber = new Subscriber(this.client, this.clock, this.keys, this.pipeline, hasNotifications, (code, message) =>
+      this.warn(code, message),
+    )
     this.unwatch = this.client.watch({
-      up: () => this.inbox.listeners.forEach((listener) => listener.restored()),
-      down: (error) => this.inbox.listeners.forEach((listener) => listener.disconnected(error, this.client.followsPrimary === true)),
+      up: () => this.subscriber.listeners.forEach((listener) => listener.restored()),
+      down: (error) => this.subscriber.listeners.forEach((listener) => listener.disconnected(error, this.client.followsPrimary === true)),
     })
   }
 
-  /** Not on one of several independent servers: a claim has to be the same on all of them, and says whether it can be woken. */
+  /** False on a quorum node: a claim must be identical on all nodes, and it includes the wake code, which depends on the subscription. */
   get canAcquireBeforeSubscribe(): boolean {
     return this.voter === undefined && this.client.exitUsesSubscriber !== true
   }
 
   get hasResponded(): boolean {
-    return this.exchange.hasResponded
+    return this.pipeline.hasResponded
   }
 
   get lastError(): StoreFailure | undefined {
-    const { lastError: problem } = this.client
-    return problem === undefined ? undefined : replies.toStoreFailure(problem)
+    const { lastError } = this.client
+    return lastError === undefined ? undefined : replies.toStoreFailure(lastError)
   }
 
   load(): Promise<void> | undefined {
@@ -116,24 +118,24 @@ export class RedisStore implements LockStore {
 
   async listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     for (const { code, message } of this.client.warnings) this.warn(code, message)
-    // Later warnings reach this listener too. Tell it those that are known already.
-    const known = [...this.warnings]
-    const leave = await this.inbox.addSession(session, listener)
-    for (const [code, message] of known) listener.warning(code, message)
-    void this.inspectServer()
-    return leave
+    // The listener receives later warnings through `warn`. Replay the earlier ones.
+    const earlierWarnings = [...this.warnings]
+    const unsubscribe = await this.subscriber.addSession(session, listener)
+    for (const [code, message] of earlierWarnings) listener.warning(code, message)
+    void this.checkEvictionPolicy()
+    return unsubscribe
   }
 
   acquire(request: ClaimRequest): Promise<ClaimReply> {
     return this.claim(request, request.queue ? '1' : '0')
   }
 
-  /** The same as `acquire` with a place in the queue. But first it gives back a grant with a token up to this one, to the first in the queue. */
+  /** Like a queuing `acquire`, but first yields the claim's grant to the head of the queue if its token is at most `fencingToken`. */
   yieldGrant(request: ClaimRequest, fencingToken: number): Promise<ClaimReply> {
     return this.claim(request, `2:${fencingToken}`)
   }
 
-  /** Gives back a grant with a token up to this one, and asks for nothing. */
+  /** Releases the claim's grant if its token is at most `fencingToken`, without queuing the claim again. */
   releaseGrant(request: ClaimRequest, fencingToken: number): Promise<ClaimReply> {
     return this.claim(request, `3:${fencingToken}`)
   }
@@ -143,34 +145,34 @@ export class RedisStore implements LockStore {
     const info = request.acceptCachedResult === true ? addOnceMarker(request.info) : request.info
     const mode = request.mode === 'exclusive' ? 'x' : 'c'
     const session = getSessionId(id)
-    const wake = this.inbox.getWakeCode(session, request.name)
-    const letter = request.steal === true ? 'S' : request.acceptCachedResult === true ? 'O' : 'A'
-    const text = `${letter} ${id} ${mode} ${permits} ${limit} ${ttlMs} ${priority} ${ticket} ${queue} ${wake} ${info}`
-    const confirmation = getReplicaAck(request.minReplicas, ttlMs)
-    const read = confirmation === undefined ? replies.parseClaimReply : confirmedClaim(confirmation)
-    const reply = this.send(request.name, text, read, confirmation)
-    if (wake === 'p' && ticket > 0) this.inbox.requestHeartbeat(session, request.name)
-    if (wake === 'c' && this.client.isCluster === true) void this.inbox.subscribeShardedIfWaiting(request, reply)
+    const wake = this.subscriber.getWakeCode(session, request.name)
+    const opcode = request.steal === true ? 'S' : request.acceptCachedResult === true ? 'O' : 'A'
+    const text = `${opcode} ${id} ${mode} ${permits} ${limit} ${ttlMs} ${priority} ${ticket} ${queue} ${wake} ${info}`
+    const replicaAck = getReplicaAck(request.minReplicas, ttlMs)
+    const parse = replicaAck === undefined ? replies.parseClaimReply : createAckedClaimParser(replicaAck)
+    const reply = this.send(request.name, text, parse, replicaAck)
+    if (wake === 'p' && ticket > 0) this.subscriber.requestHeartbeat(session, request.name)
+    if (wake === 'c' && this.client.isCluster === true) void this.subscriber.subscribeShardedIfWaiting(request, reply)
     return reply
   }
 
   renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate, minReplicas?: number): Promise<RenewReply> {
     const text = holder === undefined ? `R ${id} ${ttlMs}` : `R ${id} ${ttlMs} ${holder.fencingToken} ${holder.info}`
-    const confirmation = getReplicaAck(minReplicas, ttlMs)
-    const read = (answer: replies.OperationReply) => {
-      const reply = replies.parseRenewReply(answer, ttlMs)
-      if (reply.status === 'held' && confirmation !== undefined) checkReplicaAck(confirmation, answer.ackedReplicas, 'renewal')
+    const replicaAck = getReplicaAck(minReplicas, ttlMs)
+    const parse = (rawReply: replies.OperationReply) => {
+      const reply = replies.parseRenewReply(rawReply, ttlMs)
+      if (reply.status === 'held' && replicaAck !== undefined) checkReplicaAck(replicaAck, rawReply.ackedReplicas, 'renewal')
       return reply
     }
-    return this.send(name, text, read, confirmation)
+    return this.send(name, text, parse, replicaAck)
   }
 
   release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const fields = `${id} ${options?.keepMs ?? 0} ${options?.withdraw === true ? 1 : 0} ${options?.fencingToken ?? 0}`
-    const outcome = options?.outcome
-    if (outcome === undefined) return this.send(name, `L ${fields}`, replies.parseReleaseReply)
-    const text = `D ${outcome.keepMs} ${fields.length} ${fields}${outcome.text}`
-    return this.send(name, text, replies.parseReleaseReply).catch((error) => Promise.reject(withoutRoom(error)))
+    const result = options?.outcome
+    if (result === undefined) return this.send(name, `L ${fields}`, replies.parseReleaseReply)
+    const text = `D ${result.keepMs} ${fields.length} ${fields}${result.text}`
+    return this.send(name, text, replies.parseReleaseReply).catch((error) => Promise.reject(toPermanentIfOutOfMemory(error)))
   }
 
   forceRelease(name: string, id?: string): Promise<number> {
@@ -186,126 +188,126 @@ export class RedisStore implements LockStore {
   }
 
   async query(filter: StoreFilter): Promise<StoreSnapshot> {
-    const found: StoreSnapshot = { held: [], pending: [] }
-    // SCAN may return a name twice.
+    const snapshot: StoreSnapshot = { held: [], pending: [] }
+    // SCAN may return a key more than once.
     const seen = new Set<string>()
-    const look = async (names: readonly string[]) => {
-      const all = await Promise.all(names.map(async (name) => ({ name, one: await this.inspect(name, filter) })))
-      for (const { name, one } of all) {
-        if (one === replies.EMPTY_SNAPSHOT || seen.has(name)) continue
+    const visit = async (names: readonly string[]) => {
+      const results = await Promise.all(names.map(async (name) => ({ name, one: await this.inspect(name, filter) })))
+      for (const { name, one: entries } of results) {
+        if (entries === replies.EMPTY_SNAPSHOT || seen.has(name)) continue
         seen.add(name)
-        for (const holder of one.held) found.held.push(holder)
-        for (const waiter of one.pending) found.pending.push(waiter)
+        for (const holder of entries.held) snapshot.held.push(holder)
+        for (const waiter of entries.pending) snapshot.pending.push(waiter)
       }
     }
-    if (filter.name === undefined) await this.eachNames(filter.prefix ?? '', look)
-    else await look([filter.name])
-    return found
+    if (filter.name === undefined) await this.scanNames(filter.prefix ?? '', visit)
+    else await visit([filter.name])
+    return snapshot
   }
 
   async close(): Promise<void> {
     this.unwatch()
-    this.inbox.close()
-    this.exchange.close()
+    this.subscriber.close()
+    this.pipeline.close()
     await this.client.close()
   }
 
-  /** Sends a plain command, with the time limit of all requests. */
+  /** Sends a plain command with the usual request timeout. */
   command(args: readonly string[]): Promise<unknown> {
-    return this.exchange.commands.command(args)
+    return this.pipeline.commands.command(args)
   }
 
-  private send<T>(name: string, text: string, read: (answer: replies.OperationReply) => T, confirmation?: ReplicaAck): Promise<T> {
-    const proposed = this.voter === undefined ? text : `${this.voter.getProposedUs()} ${text}`
-    return this.exchange.send(this.keys.stateKey(name), proposed, read, confirmation)
+  private send<T>(name: string, text: string, parse: (rawReply: replies.OperationReply) => T, replicaAck?: ReplicaAck): Promise<T> {
+    const encoded = this.voter === undefined ? text : `${this.voter.getProposedUs()} ${text}`
+    return this.pipeline.send(this.keys.stateKey(name), encoded, parse, replicaAck)
   }
 
-  /** Finds out which of a name's keys has data of another type, because the server does not say it. */
+  /** Determines which key of a lock has the wrong type, because the WRONGTYPE error does not name the key. */
   private async explainConflict(stateKey: string, failure: StoreFailure): Promise<StoreFailure> {
-    for (const [key, needed] of getKeyTypes(stateKey)) {
-      // If the user may not ask, keep the server's own error.
-      const type = replies.replyToString(await this.exchange.commands.command(['TYPE', key], key).catch(() => 'none'))
-      if (type === 'none' || type === needed) continue
-      return new StoreFailure('conflict', `${key} holds a ${type} that is not ours; a lock needs a ${needed} there`, failure)
+    for (const [key, expectedType] of getKeyTypes(stateKey)) {
+      // If the user lacks permission for TYPE, keep the server's error.
+      const type = replies.replyToString(await this.pipeline.commands.command(['TYPE', key], key).catch(() => 'none'))
+      if (type === 'none' || type === expectedType) continue
+      return new StoreFailure('conflict', `${key} holds a ${type} that is not ours; a lock needs a ${expectedType} there`, failure)
     }
     return failure
   }
 
   private async inspect(name: string, filter: StoreFilter): Promise<StoreSnapshot> {
     try {
-      return await this.send(name, filter.holdersOnly === true ? 'Q h' : 'Q', (answer) => replies.parseInspectReply(name, answer))
+      return await this.send(name, filter.holdersOnly === true ? 'Q h' : 'Q', (rawReply) => replies.parseInspectReply(name, rawReply))
     } catch (error) {
-      // If there is other data in the place of one name, go on with the other names.
+      // When listing all locks, skip names whose keys hold foreign data.
       if (filter.name === undefined && isConflict(error)) return replies.EMPTY_SNAPSHOT
       throw error
     }
   }
 
-  /** Finds all names by SCAN, and passes them to `look` in groups, so that not all have to be in memory. */
-  private async eachNames(namePrefix: string, look: (names: readonly string[]) => Promise<void>): Promise<void> {
-    const nodes = await this.exchange.commands.getNodeSenders()
-    await Promise.all(nodes.map((send) => this.scan(send, namePrefix, look)))
+  /** Finds all names with SCAN and passes them to `visit` in chunks, to bound memory use. */
+  private async scanNames(namePrefix: string, visit: (names: readonly string[]) => Promise<void>): Promise<void> {
+    const nodes = await this.pipeline.commands.getNodeSenders()
+    await Promise.all(nodes.map((send) => this.scanNode(send, namePrefix, visit)))
   }
 
-  private async scan(send: NodeCommand, namePrefix: string, look: (names: readonly string[]) => Promise<void>): Promise<void> {
+  private async scanNode(send: NodeCommand, namePrefix: string, visit: (names: readonly string[]) => Promise<void>): Promise<void> {
     const pattern = this.keys.scanPattern(namePrefix)
     const names = new Set<string>()
     let cursor = '0'
-    for (let round = 0; round < SCAN_ROUNDS; round++) {
-      const { cursor: next, keys } = replies.parseScanReply(await send(['SCAN', cursor, 'MATCH', pattern, 'COUNT', String(SCAN_KEYS)]))
+    for (let call = 0; call < MAX_SCAN_CALLS; call++) {
+      const { cursor: next, keys } = replies.parseScanReply(await send(['SCAN', cursor, 'MATCH', pattern, 'COUNT', String(SCAN_COUNT)]))
       for (const key of keys) {
         const name = this.keys.parseStateKey(key)
         if (name?.startsWith(namePrefix)) names.add(name)
       }
       cursor = next
-      if (cursor !== '0' && names.size < NAMES_TOGETHER) continue
-      const found = [...names]
+      if (cursor !== '0' && names.size < INSPECT_BATCH_SIZE) continue
+      const chunk = [...names]
       names.clear()
-      for (let from = 0; from < found.length; from += NAMES_TOGETHER) await look(found.slice(from, from + NAMES_TOGETHER))
+      for (let from = 0; from < chunk.length; from += INSPECT_BATCH_SIZE) await visit(chunk.slice(from, from + INSPECT_BATCH_SIZE))
       if (cursor === '0') return
     }
-    const seen = (SCAN_KEYS * SCAN_ROUNDS).toLocaleString('en')
-    throw new StoreFailure('refused', `there are more than ${seen} keys, too many to look for locks among them: ask for one name`)
+    const keyCount = (SCAN_COUNT * MAX_SCAN_CALLS).toLocaleString('en')
+    throw new StoreFailure('refused', `there are more than ${keyCount} keys, too many to look for locks among them: ask for one name`)
   }
 
-  /** Warns if the server may delete locks when its memory is short. Checks only once. INFO also works if CONFIG is forbidden. */
-  private async inspectServer(): Promise<void> {
-    if (this.inspected) return
-    this.inspected = true
+  /** Warns if the server may evict locks under memory pressure. Runs once. Uses INFO, which also works where CONFIG is disabled. */
+  private async checkEvictionPolicy(): Promise<void> {
+    if (this.hasCheckedEviction) return
+    this.hasCheckedEviction = true
     try {
-      for (const send of await this.exchange.commands.getNodeSenders()) {
+      for (const send of await this.pipeline.commands.getNodeSenders()) {
         const memory = replies.replyToString(await send(['INFO', 'memory']))
         const policy = /^maxmemory_policy:(\S+)/m.exec(memory)?.[1] ?? 'noeviction'
-        const limited = !/^maxmemory:0\s*$/m.test(memory)
-        if (!limited || policy === 'noeviction') continue
+        const hasMemoryLimit = !/^maxmemory:0\s*$/m.test(memory)
+        if (!hasMemoryLimit || policy === 'noeviction') continue
         this.warn('EVICTION', `maxmemory-policy ${policy} may evict locks when memory is short; an evicted lock is lost. Use noeviction`)
       }
     } catch {
-      // The user may not ask, or there was no answer. Then there is no warning.
+      // INFO was denied or timed out. The check is optional.
     }
   }
 
   private warn(code: string, message: string): void {
     if (this.warnings.get(code) === message) return
     this.warnings.set(code, message)
-    for (const listener of this.inbox.listeners) listener.warning(code, message)
+    for (const listener of this.subscriber.listeners) listener.warning(code, message)
   }
 }
 
-/** Reads the reply to a claim with `minReplicas`. @throws StoreFailure too few replicas have the grant */
-function confirmedClaim(confirmation: ReplicaAck): (answer: replies.OperationReply) => ClaimReply {
-  return (answer) => {
-    const reply = replies.parseClaimReply(answer)
-    if (reply.status === 'granted') checkReplicaAck(confirmation, answer.ackedReplicas, 'grant')
+/** Returns a reply parser for a claim with `minReplicas`. The parser throws a StoreFailure if too few replicas acknowledged the grant. */
+function createAckedClaimParser(replicaAck: ReplicaAck): (rawReply: replies.OperationReply) => ClaimReply {
+  return (rawReply) => {
+    const reply = replies.parseClaimReply(rawReply)
+    if (reply.status === 'granted') checkReplicaAck(replicaAck, rawReply.ackedReplicas, 'grant')
     return reply
   }
 }
 
 /**
- * Turns the failure into a refusal if the server has no memory for an outcome. Then the lock is released at once without the outcome, and
- * not only when there is memory again.
+ * Makes an out-of-memory failure permanent. The caller then releases the lock immediately without caching the result, instead of retrying
+ * until the server has memory again.
  */
-function withoutRoom(error: StoreFailure): StoreFailure {
+function toPermanentIfOutOfMemory(error: StoreFailure): StoreFailure {
   const { replyCode, message } = error
   return replyCode === 'OOM' ? new StoreFailure('refused', message, error, replyCode) : error
 }

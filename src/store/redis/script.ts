@@ -1,36 +1,34 @@
-/** Writes a store's settings into the text of the script. As arguments, they would have to be sent with every call. */
+/** Builds the Lua script of a store. Its settings are embedded in the source, so that they need not be sent with every call. */
 
 import { sha1 } from './protocol/messages.js'
 import { batch, setnx } from './scripts.generated.js'
 
-/** The script's text, and the SHA-1 by which the server knows it after the first call. */
+/** The script's source, and its SHA-1 digest for EVALSHA. */
 export interface LuaScript {
   readonly source: string
   readonly sha1: string
-  /** A key that it uses in addition to those of names. */
+  /** A key that the script accesses in addition to the keys of the locks. */
   readonly voterKey?: string | undefined
 }
 
 export interface ScriptSettings {
-  /** The beginning of every inbox channel. */
+  /** The prefix of all inbox channels. */
   readonly inboxPrefix: string
-  /** How long a pushed grant lasts if nobody confirms it. */
+  /** The lease of a grant that is pushed to a waiter, until the waiter confirms the grant. */
   readonly claimWindowMs: number
-  /** A waiter is dropped if it has not asked for so long. */
+  /** A waiter is dropped from the queue if it has not polled for this long. */
   readonly waiterLifeMs: number
-  /** On a quorum: the key in which the server notes whether it may vote (`lua/includes/voter.lua`). */
+  /** On a quorum node: the key of its voter record (`lua/includes/voter.lua`). */
   readonly voterKey?: string | undefined
-  /**
-   * The prefix of halocksmith 2, whose keys are the prefix and the name. The script looks for its locks too. Undefined: it does not.
-   */
+  /** The key prefix of halocksmith 2, whose keys are `<prefix><name>`. If set, the script also checks for locks of that version. */
   readonly oldPrefix: string | undefined
   readonly protocol: LockProtocol
 }
 
-/** `setnx`: the script also writes the locks of halocksmith 2, and there is no queue. */
+/** With `setnx`, the script also writes halocksmith 2 locks, and there is no queue. */
 export type LockProtocol = 'queue' | 'setnx'
 
-/** Makes the script for these settings. The same settings give the same script. */
+/** Builds the script. Equal settings produce an identical script. */
 export function scriptFor({ inboxPrefix, claimWindowMs, waiterLifeMs, oldPrefix, protocol, voterKey }: ScriptSettings): LuaScript {
   const values = [luaString(inboxPrefix), claimWindowMs, waiterLifeMs, luaStringOrFalse(oldPrefix), luaStringOrFalse(voterKey)]
   const source = `local INBOX, CLAIM_WINDOW, WAITER_TTL, V2_PREFIX, VOTER = ${values.join(', ')}\n${protocol === 'setnx' ? setnx : batch}`
@@ -41,7 +39,7 @@ function luaStringOrFalse(text: string | undefined): string {
   return text === undefined ? 'false' : luaString(text)
 }
 
-/** Writes a text as a string in Lua. Bytes that could have a meaning there are written as numbers. */
+/** Encodes a Lua string literal. Bytes that could have a special meaning are written as decimal escapes. */
 function luaString(text: string): string {
   const bytes = Array.from(Buffer.from(text), (byte) => {
     const char = String.fromCharCode(byte)

@@ -1,6 +1,4 @@
-/**
- * Converts addresses, URLs and options in all their forms (`addresses/`) to options with the names of node-redis. No other code has to read a URL.
- */
+/** Converts every form of address, URL and connection option (see `addresses/`) to node-redis options, so no other code parses URLs. */
 
 import { LockOptionError, REDACTED } from '../../../errors.js'
 import { checkTls, parseConnectionOptions } from './addresses/connection-options.js'
@@ -8,12 +6,12 @@ import { CONFLICTING_ADDRESS_REASON, mergeWithAddress, parseNode, parseUrlOption
 import { mergeSettings, type ServerSettings } from './addresses/server-settings.js'
 
 /**
- * A Redis server: `'host:port'`, a URL, the path of a socket, a port on this machine, or an object with `host`, `port` and options for the client
- * (`password`, `tls`, …). Default port 6379.
+ * The address of a Redis server: `'host:port'`, a URL, the path of a Unix socket, a port on localhost, or an object with `host`, `port` and
+ * connection options (`password`, `tls`, …). The default port is 6379.
  */
 export type NodeAddress = string | number | { host?: string; port?: number; [option: string]: unknown }
 
-/** Options for a connection, without `url`. `describe`: the address without credentials, for errors. */
+/** The connection options for one server, without `url`. `label` is its address without credentials, for error messages. */
 export interface RedisTarget {
   readonly options: Record<string, unknown>
   readonly label: string
@@ -24,7 +22,7 @@ type Options = Readonly<Record<string, unknown>>
 const DEFAULT_HOST = '127.0.0.1'
 const DEFAULT_PORT = 6379
 
-/** The server that the options for the client name. Default: 127.0.0.1:6379. */
+/** Returns the server that the connection options specify. Default: 127.0.0.1:6379. */
 export function targetsFromOptions(redis: Options = {}): RedisTarget[] {
   const { url, ...options } = redis
   if (url !== undefined) return targetsFromUrl(url, options)
@@ -33,70 +31,72 @@ export function targetsFromOptions(redis: Options = {}): RedisTarget[] {
   return [toTarget(settings)]
 }
 
-/** The servers that a URL names, each with the common options. */
+/** Returns the servers in a URL, each merged with the shared connection options. */
 export function targetsFromUrl(url: unknown, redis: Options = {}): RedisTarget[] {
-  const { url: another, ...options } = redis
-  if (another !== undefined && another !== url) throw new LockOptionError('url', REDACTED, CONFLICTING_ADDRESS_REASON)
+  const { url: nestedUrl, ...options } = redis
+  if (nestedUrl !== undefined && nestedUrl !== url) throw new LockOptionError('url', REDACTED, CONFLICTING_ADDRESS_REASON)
   const shared = parseConnectionOptions(options)
-  const targets = parseUrlOption(url).map((text) => toTarget(mergeWithAddress(shared, text)))
+  const targets = parseUrlOption(url).map((parsed) => toTarget(mergeWithAddress(shared, parsed)))
   return checkTargets(targets, 'url', REDACTED, options)
 }
 
 /**
- * The nodes of a list, each with the common options.
+ * Returns the servers in a node list, each merged with the shared connection options.
  *
- * @throws LockOptionError the list is empty, a node has no address, or a node is in it twice
+ * @throws LockOptionError if the list is empty, an entry has no address, or a server is listed twice
  */
 export function targetsFromNodes(nodes: unknown, option: string, redis: Options = {}): RedisTarget[] {
   if (redis.url !== undefined && Array.isArray(nodes)) throw new LockOptionError('url', REDACTED, CONFLICTING_ADDRESS_REASON)
-  return checkTargets(readList(nodes, option, parseConnectionOptions(redis)), option, nodes, redis)
+  return checkTargets(parseNodeList(nodes, option, parseConnectionOptions(redis)), option, nodes, redis)
 }
 
-/** The sentinels of a list. Of the common options, only those of the socket count: sentinels may refuse the primary's password, for example. */
+/** Returns the sentinels in a list. Only the shared socket options apply: a sentinel may reject the primary's password, for example. */
 export function targetsFromSentinels(sentinels: unknown, { url: _, ...redis }: Options = {}): RedisTarget[] {
   const { tls, socket } = parseConnectionOptions(redis)
-  return checkTargets(readList(sentinels, 'sentinels', { tls, socket }), 'sentinels', sentinels, {})
+  return checkTargets(parseNodeList(sentinels, 'sentinels', { tls, socket }), 'sentinels', sentinels, {})
 }
 
 /**
- * The options for a primary that is found by asking `nodes`. An address in them has no effect. TLS is on if the options say so; if they
- * don't say, as with the nodes.
+ * Returns the connection options for a primary that is discovered through `nodes`. An address in the options is ignored. Unless the options
+ * specify TLS, it is enabled if any node uses it.
  */
 export function getPrimaryTarget({ url, ...options }: Options, nodes: readonly RedisTarget[]): RedisTarget {
   const settings = parseConnectionOptions(options)
-  const all = url === undefined ? settings : mergeWithAddress(settings, parseUrlOption(url)[0] as ServerSettings)
-  return toTarget({ ...all, tls: all.tls ?? nodes.some(({ options: { socket } }) => (socket as Options).tls === true) })
+  const merged = url === undefined ? settings : mergeWithAddress(settings, parseUrlOption(url)[0] as ServerSettings)
+  return toTarget({ ...merged, tls: merged.tls ?? nodes.some(({ options: { socket } }) => (socket as Options).tls === true) })
 }
 
-function readList(nodes: unknown, option: string, shared: ServerSettings): RedisTarget[] {
+function parseNodeList(nodes: unknown, option: string, shared: ServerSettings): RedisTarget[] {
   if (!Array.isArray(nodes)) {
-    const isText = typeof nodes === 'string'
+    const isString = typeof nodes === 'string'
     throw new LockOptionError(
       option,
-      isText ? REDACTED : nodes,
-      `must be an array of addresses${isText ? ': a text is the option url' : ''}`,
+      isString ? REDACTED : nodes,
+      `must be an array of addresses${isString ? ': a text is the option url' : ''}`,
     )
   }
   if (nodes.length === 0) throw new LockOptionError(option, nodes, 'must name at least one node')
-  let before: ServerSettings = {}
+  let previous: ServerSettings = {}
   // `map` would skip holes in the array.
   return Array.from(nodes, (node: unknown) => {
-    const found = parseNode(node, before)
-    if (typeof node !== 'string') return found.map((own) => toTarget(mergeSettings(shared, own)))
-    before = found.at(-1) ?? before
-    return found.map((text) => toTarget(mergeWithAddress(shared, text)))
+    const entries = parseNode(node, previous)
+    if (typeof node !== 'string') return entries.map((entry) => toTarget(mergeSettings(shared, entry)))
+    previous = entries.at(-1) ?? previous
+    return entries.map((parsed) => toTarget(mergeWithAddress(shared, parsed)))
   }).flat()
 }
 
-/** @throws LockOptionError a server is named twice, or the common options name another one */
-function checkTargets(targets: RedisTarget[], option: string, given: unknown, redis: Options): RedisTarget[] {
+/** @throws LockOptionError if a server is listed twice, or the shared options specify a different server */
+function checkTargets(targets: RedisTarget[], option: string, received: unknown, redis: Options): RedisTarget[] {
   const seen = new Set<string>()
-  const twice = targets.find(({ label: describe }) => seen.size === seen.add(describe).size)
-  if (twice !== undefined) throw new LockOptionError(option, given, `must name each node once, and has ${twice.label} twice`)
+  const duplicate = targets.find(({ label }) => seen.size === seen.add(label).size)
+  if (duplicate !== undefined) throw new LockOptionError(option, received, `must name each node once, and has ${duplicate.label} twice`)
   const { host, path } = parseConnectionOptions({ host: redis.host, path: redis.path })
-  const another = host ?? path
-  const isKnown = targets.some(({ options: { socket } }) => another === (socket as Options).host || another === (socket as Options).path)
-  if (another !== undefined && !isKnown) throw new LockOptionError('host', another, CONFLICTING_ADDRESS_REASON)
+  const sharedAddress = host ?? path
+  const isListed = targets.some(
+    ({ options: { socket } }) => sharedAddress === (socket as Options).host || sharedAddress === (socket as Options).path,
+  )
+  if (sharedAddress !== undefined && !isListed) throw new LockOptionError('host', sharedAddress, CONFLICTING_ADDRESS_REASON)
   return targets
 }
 
@@ -110,27 +110,27 @@ function toTarget(settings: ServerSettings): RedisTarget {
     ...(database !== undefined && { database }),
     socket: { ...socket, ...(tls && { tls }), ...(path === undefined ? { host, port } : { path }) },
   }
-  return { options, label: path ?? address(host, port) }
+  return { options, label: path ?? formatAddress(host, port) }
 }
 
-/** The same options with another address. */
+/** Returns the target with a different address. */
 export function withAddress(target: RedisTarget, host: string, port: number): RedisTarget {
   const { socket, ...others } = withoutAddress(target)
-  return { options: { ...others, socket: { ...socket, host, port } }, label: address(host, port) }
+  return { options: { ...others, socket: { ...socket, host, port } }, label: formatAddress(host, port) }
 }
 
-/** The options for a server, without its address. */
+/** Returns the target's options without its address. */
 export function withoutAddress({ options }: RedisTarget): Record<string, unknown> & { socket: Record<string, unknown> } {
   const { host: _, port: __, path: ___, ...socket } = options.socket as Record<string, unknown>
   return { ...options, socket }
 }
 
-/** Reads the address in `describe` of a target. Undefined: it is the path of a socket. */
-export function parseHostPort(describe: string): { host: string; port: number } | undefined {
-  const [, host, port] = /^\[?([^/]+?)\]?:(\d+)$/.exec(describe) ?? []
+/** Parses a target's `label`. Returns undefined for the path of a Unix socket. */
+export function parseHostPort(label: string): { host: string; port: number } | undefined {
+  const [, host, port] = /^\[?([^/]+?)\]?:(\d+)$/.exec(label) ?? []
   return host === undefined ? undefined : { host, port: Number(port) }
 }
 
-function address(host: string, port: number): string {
+function formatAddress(host: string, port: number): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }

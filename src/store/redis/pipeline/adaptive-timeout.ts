@@ -1,29 +1,28 @@
-/** How long a request may take. On a slow connection the limit is longer, or every request would fail there. */
+/** The request timeout. It grows with the round-trip time, because otherwise every request would fail on a slow connection. */
 
-/** A request fails if it is not answered in this time. The server may still carry it out. */
+/** The minimum timeout. The server may still execute a request that has timed out. */
 export const REQUEST_TIMEOUT_MS = 2_000
 
-/** The limit before the first answer, which includes loading the client library and connecting. */
+/** The timeout until the first reply, which includes loading the client library and connecting. */
 const FIRST_REQUEST_TIMEOUT_MS = 5_000
 
-/** The longest limit: no connection is slower. */
-const LONGEST_TIMEOUT_MS = 15_000
+/** No working connection is slower than this. */
+const MAX_TIMEOUT_MS = 15_000
 
 export class AdaptiveTimeout {
-  private answeredInMs: number | undefined
+  private lastRoundTripMs: number | undefined
 
-  /** Whether there was an answer yet. */
   get hasResponded(): boolean {
-    return this.answeredInMs !== undefined
+    return this.lastRoundTripMs !== undefined
   }
 
   get timeoutMs(): number {
-    if (this.answeredInMs === undefined) return FIRST_REQUEST_TIMEOUT_MS
-    return Math.min(LONGEST_TIMEOUT_MS, Math.max(REQUEST_TIMEOUT_MS, 2 * this.answeredInMs))
+    if (this.lastRoundTripMs === undefined) return FIRST_REQUEST_TIMEOUT_MS
+    return Math.min(MAX_TIMEOUT_MS, Math.max(REQUEST_TIMEOUT_MS, 2 * this.lastRoundTripMs))
   }
 
-  /** An answer has arrived, perhaps too late. */
-  recordRoundTrip(tookMs: number): void {
-    this.answeredInMs = tookMs
+  /** Records the round-trip time of a reply, including one that arrived after its timeout. */
+  recordRoundTrip(roundTripMs: number): void {
+    this.lastRoundTripMs = roundTripMs
   }
 }

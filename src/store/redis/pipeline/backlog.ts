@@ -1,17 +1,17 @@
 /**
- * Limits how many operations are under way. If very many were sent at once, the last would be answered so late that the server would be
- * taken for dead. So the others wait for room, and their time limit begins when they are sent.
+ * Limits the number of operations in flight. If very many were sent at once, the last replies would time out and the server would appear
+ * to be down. Excess operations wait here, and their timeout starts when they are sent.
  */
 
 import type { Clock } from '../../../util/time/clock.js'
 import type { ScriptOperation } from '../protocol/operations.js'
 
-/** A server needs some hundredths of a second for so many. */
-const MOST_UNDER_WAY = 4_096
+/** A server needs tens of milliseconds for this many operations. */
+const MAX_IN_FLIGHT = 4_096
 
 export class Backlog {
   private waiting: ScriptOperation[] = []
-  private underWay = 0
+  private inFlightCount = 0
 
   constructor(private readonly clock: Pick<Clock, 'now'>) {}
 
@@ -23,29 +23,29 @@ export class Backlog {
     return this.waiting.values()
   }
 
-  /** Adds operations, and returns those that can be sent now, the oldest first. The others wait. */
+  /** Adds operations and returns those that can be sent now, oldest first. The rest stay in the backlog. */
   admit(operations: readonly ScriptOperation[]): readonly ScriptOperation[] {
-    if (this.waiting.length === 0 && this.underWay + operations.length <= MOST_UNDER_WAY) return operations
+    if (this.waiting.length === 0 && this.inFlightCount + operations.length <= MAX_IN_FLIGHT) return operations
     for (const operation of operations) this.waiting.push(operation)
-    // Not one by one, because each removal moves all others.
-    if (this.underWay > MOST_UNDER_WAY / 2) return []
-    const next = this.waiting.splice(0, MOST_UNDER_WAY - this.underWay)
+    // Dequeue in bulk, because each removal shifts the whole array.
+    if (this.inFlightCount > MAX_IN_FLIGHT / 2) return []
+    const next = this.waiting.splice(0, MAX_IN_FLIGHT - this.inFlightCount)
     const nowMs = this.clock.now()
     for (const operation of next) operation.startedAtMs = nowMs
     return next
   }
 
   recordSent(count: number): void {
-    this.underWay += count
+    this.inFlightCount += count
   }
 
   recordSettled(count: number): void {
-    this.underWay -= count
+    this.inFlightCount -= count
   }
 
-  /** Removes and returns the operations that were made until `untilMs`. Default: all. */
+  /** Removes and returns the operations that started at or before `untilMs`. Default: all. */
   drop(untilMs = Number.POSITIVE_INFINITY): ScriptOperation[] {
-    const later = this.waiting.findIndex(({ startedAtMs: madeAtMs }) => madeAtMs > untilMs)
-    return this.waiting.splice(0, later === -1 ? this.waiting.length : later)
+    const firstKept = this.waiting.findIndex(({ startedAtMs }) => startedAtMs > untilMs)
+    return this.waiting.splice(0, firstKept === -1 ? this.waiting.length : firstKept)
   }
 }

@@ -1,4 +1,4 @@
-/** Requests to the server that are no operations on locks: subscriptions and plain commands. Each waits for a connection, and has a time limit. */
+/** Runs requests other than script operations: subscriptions and plain commands. Each waits for a connection and has a timeout. */
 
 import { withTimeout } from '../../../util/async/timeout.js'
 import type { Clock } from '../../../util/time/clock.js'
@@ -8,22 +8,20 @@ import type { NodeCommand, RedisClient } from '../clients/client.js'
 import { isConnectionError } from '../clients/shared/library-errors.js'
 import { toStoreFailure } from '../protocol/replies.js'
 
-/** The exchange that the requests belong to. */
+/** The pipeline that owns the runner. */
 export interface CommandRunnerHost {
-  /** How long a request may take at present. */
+  /** Returns the current request timeout. */
   getTimeoutMs(): number
-  /** Connects. Later {@link CommandRunner.onConnect} or {@link CommandRunner.onDisconnect} is called. */
+  /** Starts connecting. {@link CommandRunner.onConnect} or {@link CommandRunner.onDisconnect} is called later. */
   connect(): void
-  /** The number of requests under way has changed. */
   onInFlightChange(): void
   onFailure(failure: StoreFailure): void
 }
 
 export class CommandRunner {
-  /** How many are under way. */
   inFlightCount = 0
-  /** Why all requests fail from now on. Undefined: they don't. */
-  private end: StoreFailure | undefined
+  /** Set by `close`. All later requests fail with it. */
+  private closeFailure: StoreFailure | undefined
   private waiters: { resolve(): void; reject(error: Error): void }[] = []
 
   constructor(
@@ -36,33 +34,33 @@ export class CommandRunner {
     return this.run(() => this.client.command(args, key), String(args[0]))
   }
 
-  /** For each node that has keys, a function that sends it commands. */
+  /** Returns a function that sends commands for each primary. */
   async getNodeSenders(): Promise<NodeCommand[]> {
     if (this.client.primaries === undefined) return [(args) => this.command(args)]
-    // The client knows its primaries only when it is connected.
+    // The client knows its primaries only once it is connected.
     const primaries = await this.run(async () => this.client.primaries?.() ?? [], 'the list of primaries')
     return primaries.map((send) => (args) => this.run(() => send(args), String(args[0])))
   }
 
-  /** Makes a request as soon as there is a connection, and once more if that is lost. */
+  /** Runs a request as soon as there is a connection, and retries it once if that connection is lost. */
   async run<T>(
     request: () => Promise<T>,
-    what: string,
-    untilMs = this.clock.now() + this.host.getTimeoutMs(),
+    description: string,
+    deadlineMs = this.clock.now() + this.host.getTimeoutMs(),
     isRepeated = false,
   ): Promise<T> {
     let isSent = false
-    const sent = this.whenUp().then(() => {
+    const reply = this.whenConnected().then(() => {
       isSent = true
       return withNativeTimers(request)
     })
-    const late = () => new StoreFailure('unreachable', `${what}: no answer within ${this.host.getTimeoutMs()} ms`)
+    const timeoutError = () => new StoreFailure('unreachable', `${description}: no answer within ${this.host.getTimeoutMs()} ms`)
     this.inFlightCount += 1
     this.host.onInFlightChange()
     try {
-      return await withTimeout(untilMs - this.clock.now(), this.clock, sent, late)
+      return await withTimeout(deadlineMs - this.clock.now(), this.clock, reply, timeoutError)
     } catch (error) {
-      if (isSent && !isRepeated && isConnectionError(error)) return await this.run(request, what, untilMs, true)
+      if (isSent && !isRepeated && isConnectionError(error)) return await this.run(request, description, deadlineMs, true)
       const failure = toStoreFailure(error)
       this.host.onFailure(failure)
       throw failure
@@ -81,12 +79,12 @@ export class CommandRunner {
   }
 
   close(failure: StoreFailure): void {
-    this.end = failure
+    this.closeFailure = failure
     this.onDisconnect(failure)
   }
 
-  private whenUp(): Promise<void> {
-    if (this.end !== undefined) return Promise.reject(this.end)
+  private whenConnected(): Promise<void> {
+    if (this.closeFailure !== undefined) return Promise.reject(this.closeFailure)
     if (this.client.isUp) return Promise.resolve()
     return new Promise((resolve, reject) => {
       this.waiters.push({ resolve, reject })

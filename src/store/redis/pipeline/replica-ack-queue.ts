@@ -1,8 +1,8 @@
 /**
- * For `minReplicas`: grants and renewals that count only when replicas have them.
+ * Implements `minReplicas`: a grant or renewal counts only once enough replicas have acknowledged it.
  *
- * The command WAIT blocks its connection until the replicas have answered, for all who use it. So only one is under way at a time.
- * Operations that come meanwhile go together in the next call, and everything else on the connection waits for one WAIT at most.
+ * WAIT blocks its connection for all users until the replicas respond, so only one is in flight at a time. Operations submitted meanwhile
+ * are batched into the next call, and any other request on the connection is delayed by at most one WAIT.
  */
 
 import { StoreFailure } from '../../store.js'
@@ -11,57 +11,52 @@ import type { ServerQuirks } from '../protocol/server-quirks.js'
 
 export interface ReplicaAck {
   readonly replicas: number
-  /** How long the server may wait for them. */
+  /** The timeout argument of WAIT. */
   readonly timeoutMs: number
 }
 
 /** How long one WAIT may block a connection. */
-const LONGEST_WAIT_MS = 1_000
-/** Never 0, which would mean for ever. */
-const SHORTEST_WAIT_MS = 5
+const MAX_WAIT_MS = 1_000
+/** Never 0, which would block forever. */
+const MIN_WAIT_MS = 5
 
 /**
- * How replicas confirm a claim or a renewal. Undefined: they are not asked. One WAIT takes a sixth of the lease at most, so that a renewal
- * can be tried several times. Its time is the longest one halved again and again, so that leases of similar length can be confirmed
- * together.
+ * Returns the WAIT arguments for a claim or renewal, or undefined if no replicas are required. The timeout is at most a sixth of the lease,
+ * so that a renewal can be retried several times. It is the maximum halved repeatedly, so that leases of similar duration can share a WAIT.
  */
 export function getReplicaAck(minReplicas: number | undefined, ttlMs: number): ReplicaAck | undefined {
   if (minReplicas === undefined || minReplicas === 0) return undefined
-  let withinMs = LONGEST_WAIT_MS
-  // A renewal for 1 ms only asks whether the lock is still held.
-  if (ttlMs > 1) while (withinMs > ttlMs / 6 && withinMs > SHORTEST_WAIT_MS) withinMs = Math.ceil(withinMs / 2)
-  return { replicas: minReplicas, timeoutMs: Math.max(SHORTEST_WAIT_MS, withinMs) }
+  let timeoutMs = MAX_WAIT_MS
+  // A renewal for 1 ms only checks whether the lock is still held.
+  if (ttlMs > 1) while (timeoutMs > ttlMs / 6 && timeoutMs > MIN_WAIT_MS) timeoutMs = Math.ceil(timeoutMs / 2)
+  return { replicas: minReplicas, timeoutMs: Math.max(MIN_WAIT_MS, timeoutMs) }
 }
 
-/** @throws StoreFailure too few replicas answered */
-export function checkReplicaAck(
-  { replicas, timeoutMs: withinMs }: ReplicaAck,
-  answered: number | undefined,
-  kind: 'grant' | 'renewal',
-): void {
-  const had = answered || 0
-  if (had >= replicas) return
-  const count = `only ${had} of the ${replicas} replicas that minReplicas asks for had the ${kind} within ${withinMs} ms`
-  // A grant is given back and not tried again. A renewal is tried again until the lease ends.
-  throw kind === 'grant' ? new StoreFailure('refused', `${count}; it was given back`) : new StoreFailure('unreachable', count)
+/** @throws StoreFailure if too few replicas acknowledged the write */
+export function checkReplicaAck({ replicas, timeoutMs }: ReplicaAck, ackedReplicas: number | undefined, kind: 'grant' | 'renewal'): void {
+  const ackCount = ackedReplicas || 0
+  if (ackCount >= replicas) return
+  const message = `only ${ackCount} of the ${replicas} replicas that minReplicas asks for had the ${kind} within ${timeoutMs} ms`
+  // A grant is released and not retried. A renewal is retried until the lease expires.
+  throw kind === 'grant' ? new StoreFailure('refused', `${message}; it was given back`) : new StoreFailure('unreachable', message)
 }
 
-/** An operation that waits to be sent. */
+/** An operation that is waiting to be sent. */
 interface QueuedOperation {
   readonly key: string
   readonly startedAtMs: number
   readonly replicaAck: ReplicaAck | undefined
 }
 
-/** How many calls may be under way on a Cluster, where each is for one name, and names are on several nodes. */
-const MOST_ON_CLUSTER = 4
+/** The limit on a Cluster, where each call is for one lock and locks are spread over several nodes. */
+const MAX_CLUSTER_IN_FLIGHT = 4
 
-/** Operations that replicas must confirm: those that wait to be sent, and those that are under way. */
+/** The queued and in-flight operations that replicas must acknowledge. */
 export class ReplicaAckQueue<T extends QueuedOperation> {
   private waiting: T[] = []
-  private underWay: { operations: readonly T[]; withinMs: number }[] = []
-  /** The slots whose server has answered such a call on this connection, and so has the script. Without a Cluster: 0 stands for all keys. */
-  private readonly answeredSlots = new Set<number>()
+  private inFlight: { operations: readonly T[]; timeoutMs: number }[] = []
+  /** The slots whose node has replied to such a call on this connection, and so has cached the script. Without a Cluster, only slot 0. */
+  private readonly scriptLoadedSlots = new Set<number>()
 
   constructor(
     private readonly batchLimit: number,
@@ -76,16 +71,16 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
     return this.waiting[0]
   }
 
-  /** How long the calls under way may block a connection, in all. */
+  /** The total time for which the calls in flight may block a connection. */
   get inFlightTimeoutMs(): number {
     let sumMs = 0
-    for (const { withinMs } of this.underWay) sumMs += withinMs
+    for (const { timeoutMs } of this.inFlight) sumMs += timeoutMs
     return sumMs
   }
 
-  /** Whether an operation belongs here: it must be confirmed, or must not overtake an earlier one for the same name. */
-  accepts({ key, replicaAck: confirmation }: T): boolean {
-    return confirmation !== undefined || (this.waiting.length > 0 && hasKey(this.waiting, key))
+  /** Whether an operation belongs in this queue: it needs acknowledgment, or must not overtake a queued operation on the same lock. */
+  accepts({ key, replicaAck }: T): boolean {
+    return replicaAck !== undefined || (this.waiting.length > 0 && hasKey(this.waiting, key))
   }
 
   add(operation: T): void {
@@ -93,75 +88,78 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
   }
 
   /**
-   * Takes the next call: the oldest operation, and all others with the same waiting time. Undefined: nothing can be sent now. It is under
-   * way until `done`.
+   * Takes the next batch: the oldest operation and all others with the same WAIT timeout. Returns undefined if nothing can be sent now. The
+   * batch is in flight until {@link completeBatch}.
    */
   takeBatch(): { operations: readonly T[]; replicaAck: ReplicaAck } | undefined {
     const first =
-      this.underWay.length < (this.isCluster ? MOST_ON_CLUSTER : 1) ? this.waiting.find((one) => !this.isUnderWay(one)) : undefined
+      this.inFlight.length < (this.isCluster ? MAX_CLUSTER_IN_FLIGHT : 1)
+        ? this.waiting.find((operation) => !this.isKeyInFlight(operation))
+        : undefined
     if (first === undefined) return undefined
-    const withinMs = this.waiting.find(({ replicaAck: confirmation, key }) => confirmation && this.fits(key, first))?.replicaAck?.timeoutMs
+    const timeoutMs = this.waiting.find(({ replicaAck, key }) => replicaAck && this.canShareCall(key, first))?.replicaAck?.timeoutMs
     const operations: T[] = []
-    const later: T[] = []
-    for (const one of this.waiting) {
-      const together = one.replicaAck === undefined ? !hasKey(later, one.key) : one.replicaAck.timeoutMs === withinMs
-      const mayJoin = together && this.fits(one.key, first) && operations.length < this.batchLimit
-      if (mayJoin) operations.push(one)
-      else later.push(one)
+    const remaining: T[] = []
+    for (const operation of this.waiting) {
+      const isCompatible =
+        operation.replicaAck === undefined ? !hasKey(remaining, operation.key) : operation.replicaAck.timeoutMs === timeoutMs
+      const mayJoin = isCompatible && this.canShareCall(operation.key, first) && operations.length < this.batchLimit
+      if (mayJoin) operations.push(operation)
+      else remaining.push(operation)
     }
-    this.waiting = later
-    const confirmation = { replicas: Math.max(...operations.map(replicasOf)), timeoutMs: withinMs ?? SHORTEST_WAIT_MS }
-    this.underWay.push({ operations, withinMs: confirmation.timeoutMs })
-    return { operations, replicaAck: confirmation }
+    this.waiting = remaining
+    const replicaAck = { replicas: Math.max(...operations.map(getRequiredReplicas)), timeoutMs: timeoutMs ?? MIN_WAIT_MS }
+    this.inFlight.push({ operations, timeoutMs: replicaAck.timeoutMs })
+    return { operations, replicaAck }
   }
 
   /**
-   * The demands that a call has to meet. It has the script's full text until the server certainly knows it. Otherwise the server could
-   * refuse the call, which would then be repeated behind its own WAIT, and not be confirmed.
+   * Returns the quirks for a batch. The script's source is sent until the server is known to have cached it. Otherwise the call could fail
+   * with NOSCRIPT and be repeated after its own WAIT, so that the write would not be acknowledged.
    */
-  getQuirksFor([first]: readonly T[], demands: ServerQuirks): ServerQuirks {
-    return first !== undefined && this.answeredSlots.has(this.slotOf(first)) ? demands : { ...demands, sendFullScript: true }
+  getQuirksFor([first]: readonly T[], quirks: ServerQuirks): ServerQuirks {
+    return first !== undefined && this.scriptLoadedSlots.has(this.getSlot(first)) ? quirks : { ...quirks, sendFullScript: true }
   }
 
   markScriptLoaded([first]: readonly T[]): void {
-    if (first !== undefined) this.answeredSlots.add(this.slotOf(first))
+    if (first !== undefined) this.scriptLoadedSlots.add(this.getSlot(first))
   }
 
-  /** The connection is lost, and the next one may lead to another server. Removes and returns what was not sent yet. */
+  /** Removes and returns the unsent operations. The next connection may reach another server, which may not have the script. */
   onDisconnect(): T[] {
-    this.answeredSlots.clear()
+    this.scriptLoadedSlots.clear()
     return this.drop()
   }
 
-  /** A call was answered, or given up. */
+  /** Called when a batch has been answered or has failed. */
   completeBatch(operations: readonly T[]): void {
-    this.underWay = this.underWay.filter((call) => call.operations !== operations)
+    this.inFlight = this.inFlight.filter((call) => call.operations !== operations)
   }
 
-  /** Removes and returns the operations that were made until `untilMs` and not sent yet. Default: all. */
+  /** Removes and returns the unsent operations that started at or before `untilMs`. Default: all. */
   drop(untilMs = Number.POSITIVE_INFINITY): T[] {
-    const dropped = this.waiting.filter(({ startedAtMs: madeAtMs }) => madeAtMs <= untilMs)
-    this.waiting = this.waiting.filter(({ startedAtMs: madeAtMs }) => madeAtMs > untilMs)
+    const dropped = this.waiting.filter(({ startedAtMs }) => startedAtMs <= untilMs)
+    this.waiting = this.waiting.filter(({ startedAtMs }) => startedAtMs > untilMs)
     return dropped
   }
 
-  private slotOf({ key }: T): number {
+  private getSlot({ key }: T): number {
     return this.isCluster ? slotOf(key) : 0
   }
 
-  private fits(key: string, first: T): boolean {
+  private canShareCall(key: string, first: T): boolean {
     return !this.isCluster || key === first.key
   }
 
-  private isUnderWay({ key }: T): boolean {
-    return this.underWay.some(({ operations }) => hasKey(operations, key))
+  private isKeyInFlight({ key }: T): boolean {
+    return this.inFlight.some(({ operations }) => hasKey(operations, key))
   }
 }
 
-function hasKey(among: readonly QueuedOperation[], key: string): boolean {
-  return among.some((one) => one.key === key)
+function hasKey(operations: readonly QueuedOperation[], key: string): boolean {
+  return operations.some((operation) => operation.key === key)
 }
 
-function replicasOf({ replicaAck: confirmation }: QueuedOperation): number {
-  return confirmation?.replicas ?? 0
+function getRequiredReplicas({ replicaAck }: QueuedOperation): number {
+  return replicaAck?.replicas ?? 0
 }

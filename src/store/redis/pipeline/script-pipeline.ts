@@ -1,6 +1,6 @@
 /**
- * Sends operations to a server and receives the answers. Operations of one turn of the event loop travel in one script call. Every request
- * is answered, or fails after a time limit. Each answer also tells how late it is on the server's clock.
+ * Sends lock operations to Redis and delivers their replies. The operations of one event loop tick are batched into one script call. Every
+ * request gets a reply or times out. Each reply includes the server's current time.
  */
 
 import { bindOutsideContext, runOutsideContext } from '../../../util/async/context.js'
@@ -33,40 +33,40 @@ import { CommandRunner } from './command-runner.js'
 import { flushReleasesOnExit } from './exit-flush.js'
 import { type ReplicaAck, ReplicaAckQueue } from './replica-ack-queue.js'
 
-/** How many operations travel in one call, at most, so that no call blocks the server for long. */
+/** The maximum number of operations per script call, so that no call blocks the server for long. */
 const DEFAULT_BATCH_LIMIT = 128
 
-/** After so many unanswered requests in a row, the connection is replaced. */
-const SILENCES = 2
+/** The connection is replaced after this many consecutive timeouts. */
+const MAX_CONSECUTIVE_TIMEOUTS = 2
 
 export class ScriptPipeline {
-  /** When the request of the last answer on this connection was sent, and the server's time in that answer. NaN: there was none yet. */
+  /** For the last reply on this connection: the local time of its request, and the server time that it reported. NaN before the first. */
   private lastSentAtMs = Number.NaN
   private lastServerNowMs = Number.NaN
-  private readonly limit = new AdaptiveTimeout()
-  /** Counts connections. The next one may lead to another server, with another clock. */
-  private connection = 0
+  private readonly timeout = new AdaptiveTimeout()
+  /** Incremented on each disconnect. The next connection may reach another server with another clock. */
+  private connectionId = 0
   private pending: ScriptOperation[] = []
-  private readonly toConfirm: ReplicaAckQueue<ScriptOperation>
+  private readonly ackQueue: ReplicaAckQueue<ScriptOperation>
   private readonly backlog: Backlog
-  /** The oldest first. */
+  /** Oldest first. */
   private readonly inFlight = new LinkedList<ScriptBatch>()
-  private flushing = false
-  /** When the first operation of this turn was made. */
-  private turnAtMs = 0
+  private isFlushScheduled = false
+  /** When the first operation of this tick was submitted. */
+  private tickStartMs = 0
   private timer: Timer | undefined
-  /** Requests that are not operations of the script, with the same time limit. */
+  /** Runs requests other than script operations, with the same timeout. */
   readonly commands: CommandRunner
   private readonly keepAlive: KeepAlive
-  /** How many requests were not answered since the last answer. */
-  private silences = 0
+  /** The number of timeouts since the last reply. */
+  private consecutiveTimeouts = 0
   private readonly isCluster: boolean
-  /** What the server demands of a call, as far as its refusals have shown. */
+  /** The server quirks detected so far. */
   quirks: ServerQuirks
-  private lastProblem: Error | undefined
+  private lastError: Error | undefined
   private closed = false
   private readonly unwatch: () => void
-  private readonly atExit = (): void =>
+  private readonly onExit = (): void =>
     flushReleasesOnExit(this.client, this.script, [
       ...[...this.inFlight].flatMap(({ operations }) => operations),
       ...this.backlog,
@@ -78,107 +78,107 @@ export class ScriptPipeline {
     private readonly clock: Clock,
     private readonly script: LuaScript,
     private readonly batchLimit = DEFAULT_BATCH_LIMIT,
-    /** Adds to a conflict what the server does not say. */
-    private readonly explain: (key: string, conflict: StoreFailure) => Promise<StoreFailure> = async (_, conflict) => conflict,
+    /** Adds details that the server's error lacks to a conflict. */
+    private readonly explainConflict: (key: string, conflict: StoreFailure) => Promise<StoreFailure> = async (_, conflict) => conflict,
   ) {
     this.keepAlive = new KeepAlive(clock, (active) => {
       client.keepProcessAlive(active)
-      atExit(this.atExit, active)
+      atExit(this.onExit, active)
     })
     this.isCluster = client.isCluster === true
     this.quirks = { ...getDefaultQuirks(this.isCluster), oneNamePerCall: this.isCluster || client.isShardingProxy === true }
-    this.toConfirm = new ReplicaAckQueue(batchLimit, client.isCluster === true)
+    this.ackQueue = new ReplicaAckQueue(batchLimit, client.isCluster === true)
     this.backlog = new Backlog(clock)
     this.commands = new CommandRunner(client, clock, {
-      getTimeoutMs: () => this.limitMs,
+      getTimeoutMs: () => this.timeoutMs,
       connect: () => this.connect(),
       onInFlightChange: () => this.updateKeepAlive(),
-      onFailure: (failure) => this.heedRole(failure),
+      onFailure: (failure) => this.refreshIfNotPrimary(failure),
     })
-    // A connection that the program made calls back in the async context of that place.
+    // An external client calls back in the async context in which the application created its connection.
     this.unwatch = client.watch(bindOutsideContext({ up: () => this.onUp(), down: (error: Error) => this.onDown(error) }))
   }
 
-  /** How long a request may take at present. */
-  private get limitMs(): number {
-    // While the server waits for replicas, it answers nothing else on the connection.
-    return this.limit.timeoutMs + this.toConfirm.inFlightTimeoutMs
+  /** The current request timeout. */
+  private get timeoutMs(): number {
+    // WAIT blocks all other replies on the connection.
+    return this.timeout.timeoutMs + this.ackQueue.inFlightTimeoutMs
   }
 
   get hasResponded(): boolean {
-    return this.limit.hasResponded
+    return this.timeout.hasResponded
   }
 
   /**
-   * Sends an operation, together with all others of this turn, and resolves to what `read` makes of the answer. Operations that replicas
-   * have to confirm travel in a call of their own, so that others need not wait for it.
+   * Sends an operation in one batch with the others of this tick, and resolves to its parsed reply. Operations that replicas must
+   * acknowledge are sent in a separate call, so that they do not delay the others.
    */
-  send<T>(key: string, text: string, read: (answer: OperationReply) => T, confirmation?: ReplicaAck): Promise<T> {
+  send<T>(key: string, text: string, parse: (reply: OperationReply) => T, replicaAck?: ReplicaAck): Promise<T> {
     if (this.closed) return Promise.reject(closedFailure())
     return new Promise((resolve, reject) => {
-      if (!this.flushing) this.turnAtMs = this.clock.now()
+      if (!this.isFlushScheduled) this.tickStartMs = this.clock.now()
       const operation = {
         key,
         text,
-        startedAtMs: this.turnAtMs,
-        replicaAck: confirmation,
-        parse: read,
-        resolve: resolve as (meaning: unknown) => void,
+        startedAtMs: this.tickStartMs,
+        replicaAck,
+        parse,
+        resolve: resolve as (result: unknown) => void,
         reject,
       }
-      if (this.toConfirm.accepts(operation)) this.toConfirm.add(operation)
+      if (this.ackQueue.accepts(operation)) this.ackQueue.add(operation)
       else this.pending.push(operation)
-      if (this.flushing) return
-      this.flushing = true
+      if (this.isFlushScheduled) return
+      this.isFlushScheduled = true
       this.armTimer()
       this.updateKeepAlive()
-      // After all microtasks that are due now, so that their operations go along. This takes no turn of the event loop.
+      // Flush after the pending microtasks, so that their operations join the batch. This costs no event loop iteration.
       nextTick(this.flush)
     })
   }
 
   /**
-   * Converts a time of the server's clock to a moment of this process's clock that is certainly not later. It counts from the last answer:
-   * when its request was sent, the server's clock showed no more than in that answer. NaN before the first answer on this connection.
+   * Converts a server time to a lower bound on the local clock. The reference is the last reply: when its request was sent, the server's
+   * clock showed at most the time in that reply. Returns NaN before the first reply on this connection.
    */
   toLocalTimeLowerBound(serverMs: number): number {
     return this.lastSentAtMs + (serverMs - this.lastServerNowMs)
   }
 
   /**
-   * Connects. `up`, `down` or the timer ends the wait. After a refused password the next attempt is seconds away, so requests fail at once
-   * until then.
+   * Starts connecting. `up`, `down` or the timeout ends the wait. After an authentication error the next attempt is seconds away, so
+   * requests fail immediately until then.
    */
   private connect(): void {
     this.client.connect()
-    const { lastProblem } = this
-    if (!this.client.isUp && lastProblem instanceof ClientError && isAuthError(lastProblem)) this.onDown(lastProblem)
+    const { lastError } = this
+    if (!this.client.isUp && lastError instanceof ClientError && isAuthError(lastError)) this.onDown(lastError)
   }
 
-  /** Fails all requests, also later ones. */
+  /** Fails all pending and future requests. */
   close(): void {
     this.closed = true
     this.unwatch()
     this.timer?.cancel()
     const failure = closedFailure()
     this.commands.close(failure)
-    this.giveUp([...this.backlog.drop(), ...this.pending.splice(0), ...this.toConfirm.drop()], failure)
-    for (const sent of [...this.inFlight]) this.settle(sent, failure)
+    this.failOperations([...this.backlog.drop(), ...this.pending.splice(0), ...this.ackQueue.drop()], failure)
+    for (const batch of [...this.inFlight]) this.failBatch(batch, failure)
     this.keepAlive.close()
   }
 
-  /** Keeps the process alive while a request is under way. */
+  /** Keeps the process alive while a request is in flight. */
   private updateKeepAlive(): void {
-    this.keepAlive.set(this.inFlight.first !== undefined || this.pending.length + this.toConfirm.size + this.commands.inFlightCount > 0)
+    this.keepAlive.set(this.inFlight.first !== undefined || this.pending.length + this.ackQueue.size + this.commands.inFlightCount > 0)
   }
 
   private readonly flush = (): void => {
-    this.flushing = false
-    const count = this.pending.length + this.toConfirm.size
+    this.isFlushScheduled = false
+    const count = this.pending.length + this.ackQueue.size
     if (count === 0) return
-    // The connection may have been lost in this turn, and operations have come since.
+    // The connection may have been lost in this tick, with more operations submitted since.
     this.updateKeepAlive()
-    // Operations of several callers must not run in the async context of the first.
+    // A batch from several callers must not run in the first caller's async context.
     if (count === 1) this.sendAll()
     else runOutsideContext(() => this.sendAll())
   }
@@ -188,170 +188,170 @@ export class ScriptPipeline {
       this.connect()
       return
     }
-    const all = this.pending
+    const operations = this.pending
     this.pending = []
-    this.dispatchNext(all)
-    // Last, so that the others need not wait for the replicas.
-    if (this.toConfirm.size > 0) this.dispatchToConfirm()
+    this.dispatchAdmitted(operations)
+    // Sent last, so that the other operations are not blocked by WAIT.
+    if (this.ackQueue.size > 0) this.dispatchAckQueue()
   }
 
-  /** Sends as many of these, and of those that wait for room, as there is room for. */
-  private dispatchNext(all: readonly ScriptOperation[]): void {
-    const next = this.backlog.admit(all)
-    if (this.quirks.oneNamePerCall) for (const ofOneName of groupByKey(next)) this.dispatchAll(ofOneName)
-    else this.dispatchAll(next)
+  /** Sends as many backlogged and new operations as the in-flight limit allows. */
+  private dispatchAdmitted(operations: readonly ScriptOperation[]): void {
+    const next = this.backlog.admit(operations)
+    if (this.quirks.oneNamePerCall) for (const group of groupByKey(next)) this.dispatchInBatches(group)
+    else this.dispatchInBatches(next)
   }
 
-  private dispatchAll(all: readonly ScriptOperation[]): void {
-    if (all.length > 0 && all.length <= this.batchLimit) return this.dispatch(all)
-    for (let from = 0; from < all.length; from += this.batchLimit) this.dispatch(all.slice(from, from + this.batchLimit))
+  private dispatchInBatches(operations: readonly ScriptOperation[]): void {
+    if (operations.length > 0 && operations.length <= this.batchLimit) return this.dispatch(operations)
+    for (let from = 0; from < operations.length; from += this.batchLimit) this.dispatch(operations.slice(from, from + this.batchLimit))
   }
 
-  /** @param nowMs the time limit begins now, because these operations had to wait for others. Default: it has begun */
-  private dispatchToConfirm(nowMs?: number): void {
+  /** @param nowMs restarts the timeout of the operations, because they had to wait for an earlier WAIT. Default: no restart */
+  private dispatchAckQueue(nowMs?: number): void {
     while (this.client.isUp) {
-      const next = this.toConfirm.takeBatch()
+      const next = this.ackQueue.takeBatch()
       if (next === undefined) return
       if (nowMs !== undefined) for (const operation of next.operations) operation.startedAtMs = nowMs
       this.dispatch(next.operations, next.replicaAck)
     }
   }
 
-  private dispatch(operations: readonly ScriptOperation[], confirmation?: ReplicaAck): void {
-    const demands = confirmation === undefined ? this.quirks : this.toConfirm.getQuirksFor(operations, this.quirks)
+  private dispatch(operations: readonly ScriptOperation[], replicaAck?: ReplicaAck): void {
+    const quirks = replicaAck === undefined ? this.quirks : this.ackQueue.getQuirksFor(operations, this.quirks)
     const sentAtMs = this.clock.now()
-    const sent: ScriptBatch = {
+    const batch: ScriptBatch = {
       operations,
       sentAtMs,
-      replicaAck: confirmation,
-      connectionId: this.connection,
-      quirks: demands,
+      replicaAck,
+      connectionId: this.connectionId,
+      quirks,
       prev: undefined,
       next: undefined,
     }
-    this.inFlight.add(sent)
+    this.inFlight.add(batch)
     this.backlog.recordSent(operations.length)
-    this.carryOut(sent, buildScriptCommand(operations, this.script, demands))
+    this.execute(batch, buildScriptCommand(operations, this.script, quirks))
   }
 
-  private carryOut(sent: ScriptBatch, args: readonly string[]): void {
-    const { replicaAck: confirmation } = sent
-    // On a Cluster, the key tells which node to ask. Each has its own connection and its own scripts.
-    const key = (sent.operations[0] as ScriptOperation).key
-    if (confirmation === undefined) {
-      // Both handlers in one `then`: another promise would take as long as reading the answer.
+  private execute(batch: ScriptBatch, args: readonly string[]): void {
+    const { replicaAck } = batch
+    // On a Cluster, the key selects the node. Each node has its own connection and script cache.
+    const key = (batch.operations[0] as ScriptOperation).key
+    if (replicaAck === undefined) {
+      // Both handlers in one `then`: an extra promise would cost as much as parsing the reply.
       withNativeTimers(() => this.client.command(args, key)).then(
-        (reply) => this.deliver(sent, reply),
-        (error) => this.notCarriedOut(sent, args, error),
+        (reply) => this.deliver(batch, reply),
+        (error) => this.onCommandError(batch, args, error),
       )
       return
     }
-    // WAIT must follow on the same connection, because it waits for the writes of that.
-    const wait = ['WAIT', String(confirmation.replicas), String(confirmation.timeoutMs)]
+    // WAIT must use the same connection, because it waits for that connection's writes.
+    const wait = ['WAIT', String(replicaAck.replicas), String(replicaAck.timeoutMs)]
     withNativeTimers(() => Promise.all([this.client.command(args, key), this.client.command(wait, key)])).then(
-      ([reply, answered]) => this.deliver(sent, reply, Number(replyToString(answered))),
-      (error) => this.notCarriedOut(sent, args, error),
+      ([reply, waitReply]) => this.deliver(batch, reply, Number(replyToString(waitReply))),
+      (error) => this.onCommandError(batch, args, error),
     )
   }
 
-  private notCarriedOut(sent: ScriptBatch, args: readonly string[], error: unknown): void {
+  private onCommandError(batch: ScriptBatch, args: readonly string[], error: unknown): void {
     if (args[0] !== 'EVALSHA' || !(error instanceof ClientError) || error.replyCode !== 'NOSCRIPT') {
-      const key = sent.operations[0]?.key
+      const key = batch.operations[0]?.key
       const failure = toStoreFailure(error, key)
-      const demands = detectQuirks(failure.message, sent.quirks)
-      this.heedRole(failure, key)
-      // On a Cluster, the loss of a single node is not reported by `down`. So these operations are repeated here.
-      if (demands === undefined) return this.settle(sent, failure, this.isCluster && isConnectionError(error))
-      this.sendAgain(sent, sent.operations, demands)
-      return this.leaveFlight(sent)
+      const quirks = detectQuirks(failure.message, batch.quirks)
+      this.refreshIfNotPrimary(failure, key)
+      // On a Cluster, `down` does not report the loss of a single node, so these operations are retried here.
+      if (quirks === undefined) return this.failBatch(batch, failure, this.isCluster && isConnectionError(error))
+      this.resend(batch, batch.operations, quirks)
+      return this.completeBatch(batch)
     }
-    // The server does not know the script, because it was restarted or its scripts were flushed. EVAL loads it again.
-    this.carryOut(sent, ['EVAL', this.script.source, ...args.slice(2)])
+    // The script is not cached, because the server restarted or its script cache was flushed. EVAL loads it again.
+    this.execute(batch, ['EVAL', this.script.source, ...args.slice(2)])
   }
 
-  /** The server has carried out none of these operations, because the call did not meet its demands. Sends them again. */
-  private sendAgain({ replicaAck: confirmation }: ScriptBatch, operations: readonly ScriptOperation[], demands: ServerQuirks): void {
-    this.quirks = mergeQuirks(this.quirks, demands)
-    for (const ofOneName of groupByKey(operations)) this.dispatch(ofOneName, confirmation)
+  /** Resends operations that the server rejected, without executing any of them, because of a newly detected quirk. */
+  private resend({ replicaAck }: ScriptBatch, operations: readonly ScriptOperation[], quirks: ServerQuirks): void {
+    this.quirks = mergeQuirks(this.quirks, quirks)
+    for (const group of groupByKey(operations)) this.dispatch(group, replicaAck)
   }
 
-  /** @param replicas how many replicas have confirmed. Undefined: they were not asked */
-  private deliver(sent: ScriptBatch, reply: unknown, replicas?: number): void {
+  /** @param ackedReplicas the reply to WAIT, if one was sent */
+  private deliver(batch: ScriptBatch, reply: unknown, ackedReplicas?: number): void {
     const receivedAtMs = this.clock.now()
-    const { operations } = sent
-    const found = parseBatchReply(reply, operations.length)
-    if (found === undefined) return this.settle(sent, unexpectedReplyFailure(reply))
-    const { serverNowMs, replies } = found
-    // After the first answer, a shorter time limit holds.
+    const { operations } = batch
+    const parsed = parseBatchReply(reply, operations.length)
+    if (parsed === undefined) return this.failBatch(batch, unexpectedReplyFailure(reply))
+    const { serverNowMs, replies } = parsed
+    // A shorter timeout applies after the first reply.
     if (!this.hasResponded) this.timer = void this.timer?.cancel()
-    if (sent.replicaAck === undefined) this.limit.recordRoundTrip(receivedAtMs - sent.sentAtMs)
-    else this.toConfirm.markScriptLoaded(operations)
-    if (sent.connectionId === this.connection) {
-      this.lastSentAtMs = sent.sentAtMs
+    if (batch.replicaAck === undefined) this.timeout.recordRoundTrip(receivedAtMs - batch.sentAtMs)
+    else this.ackQueue.markScriptLoaded(operations)
+    if (batch.connectionId === this.connectionId) {
+      this.lastSentAtMs = batch.sentAtMs
       this.lastServerNowMs = serverNowMs
     }
-    this.lastProblem = undefined
-    this.silences = 0
-    // This may be a late answer to a call that was given up. That does no harm, because promises settle only once.
+    this.lastError = undefined
+    this.consecutiveTimeouts = 0
+    // This may be a late reply to a batch that has already failed. That is harmless, because a promise settles only once.
     for (let i = 0; i < operations.length; i++) {
-      this.tell(operations[i] as ScriptOperation, replies[i + 1] as RawReply, sent, receivedAtMs, serverNowMs, replicas)
+      this.deliverOne(operations[i] as ScriptOperation, replies[i + 1] as RawReply, batch, receivedAtMs, serverNowMs, ackedReplicas)
     }
-    this.leaveFlight(sent)
+    this.completeBatch(batch)
     this.armTimer()
   }
 
-  private tell(
+  private deliverOne(
     operation: ScriptOperation,
     reply: RawReply,
-    sent: ScriptBatch,
+    batch: ScriptBatch,
     receivedAtMs: number,
     serverNowMs: number,
-    replicas: number | undefined,
+    ackedReplicas: number | undefined,
   ): void {
     const { key, isRepeated } = operation
     const failure = getReplyFailure(reply, key)
-    if (failure?.kind === 'conflict') return void this.explain(key, failure).then(operation.reject, operation.reject)
+    if (failure?.kind === 'conflict') return void this.explainConflict(key, failure).then(operation.reject, operation.reject)
     if (failure !== undefined) {
-      const demands = detectQuirks(failure.message, sent.quirks)
-      if (demands !== undefined) return this.sendAgain(sent, [operation], demands)
-      this.heedRole(failure, key)
+      const quirks = detectQuirks(failure.message, batch.quirks)
+      if (quirks !== undefined) return this.resend(batch, [operation], quirks)
+      this.refreshIfNotPrimary(failure, key)
       return operation.reject(failure)
     }
     try {
       const fields = typeof reply === 'string' ? fastSplit(reply, ' ') : reply
-      const { sentAtMs } = sent
-      operation.resolve(operation.parse({ fields, sentAtMs, receivedAtMs, serverNowMs, ackedReplicas: replicas, isRepeated }))
-    } catch (none) {
-      operation.reject(none)
+      const { sentAtMs } = batch
+      operation.resolve(operation.parse({ fields, sentAtMs, receivedAtMs, serverNowMs, ackedReplicas, isRepeated }))
+    } catch (error) {
+      operation.reject(error)
     }
   }
 
-  private heedRole({ replyCode }: StoreFailure, key?: string): void {
+  private refreshIfNotPrimary({ replyCode }: StoreFailure, key?: string): void {
     if (isNotPrimaryCode(replyCode)) this.client.refreshTopology?.(replyCode, key)
   }
 
-  private settle(sent: ScriptBatch, failure: StoreFailure, isRepeated = false): void {
-    // It was given up before.
-    if (!this.inFlight.has(sent)) return
-    this.giveUp(sent.operations, failure, isRepeated)
-    this.leaveFlight(sent)
+  private failBatch(batch: ScriptBatch, failure: StoreFailure, mayRetry = false): void {
+    // The batch has already failed.
+    if (!this.inFlight.has(batch)) return
+    this.failOperations(batch.operations, failure, mayRetry)
+    this.completeBatch(batch)
   }
 
-  private giveUp(operations: readonly ScriptOperation[], failure: StoreFailure, isRepeated = false): void {
+  private failOperations(operations: readonly ScriptOperation[], failure: StoreFailure, mayRetry = false): void {
     for (const operation of operations) {
-      if (isRepeated && isRetryable(operation, this.isCluster)) this.pending.push(Object.assign(operation, { isRepeated }))
+      if (mayRetry && isRetryable(operation, this.isCluster)) this.pending.push(Object.assign(operation, { isRepeated: mayRetry }))
       else operation.reject(failure)
     }
   }
 
-  private leaveFlight(sent: ScriptBatch): void {
-    if (this.inFlight.has(sent)) {
-      this.inFlight.remove(sent)
-      this.backlog.recordSettled(sent.operations.length)
-      if (this.backlog.size > 0 && this.client.isUp) runOutsideContext(() => this.dispatchNext([]))
-      if (sent.replicaAck !== undefined) {
-        this.toConfirm.completeBatch(sent.operations)
-        if (!this.closed) runOutsideContext(() => this.dispatchToConfirm(this.clock.now()))
+  private completeBatch(batch: ScriptBatch): void {
+    if (this.inFlight.has(batch)) {
+      this.inFlight.remove(batch)
+      this.backlog.recordSettled(batch.operations.length)
+      if (this.backlog.size > 0 && this.client.isUp) runOutsideContext(() => this.dispatchAdmitted([]))
+      if (batch.replicaAck !== undefined) {
+        this.ackQueue.completeBatch(batch.operations)
+        if (!this.closed) runOutsideContext(() => this.dispatchAckQueue(this.clock.now()))
       }
     }
     this.updateKeepAlive()
@@ -364,30 +364,30 @@ export class ScriptPipeline {
   }
 
   private onDown(error: Error): void {
-    this.lastProblem = error
-    this.connection += 1
+    this.lastError = error
+    this.connectionId += 1
     this.lastSentAtMs = Number.NaN
     this.commands.onDisconnect(error)
     const failure = toStoreFailure(error)
-    // A Cluster may report one node after the other. Operations that are repeated wait for all of them.
-    const staysOn = ({ isRepeated }: ScriptOperation): boolean => this.isCluster && isRepeated === true
-    const unsent = [...this.pending.filter((operation) => !staysOn(operation)), ...this.toConfirm.onDisconnect()]
-    const behind = this.backlog.drop()
-    this.pending = this.pending.filter(staysOn)
-    // The server may have carried out the calls under way. Operations that may be carried out twice are sent once more on the next connection.
-    for (const sent of [...this.inFlight]) this.settle(sent, failure, failure.kind === 'unreachable')
-    this.giveUp(behind, failure, failure.kind === 'unreachable')
-    this.giveUp(unsent, failure)
+    // A Cluster may report its nodes as down one at a time. Operations that are being retried stay pending through all these reports.
+    const staysPending = ({ isRepeated }: ScriptOperation): boolean => this.isCluster && isRepeated === true
+    const unsent = [...this.pending.filter((operation) => !staysPending(operation)), ...this.ackQueue.onDisconnect()]
+    const backlogged = this.backlog.drop()
+    this.pending = this.pending.filter(staysPending)
+    // The server may have executed the batches in flight. Operations that are safe to run twice are resent on the next connection.
+    for (const batch of [...this.inFlight]) this.failBatch(batch, failure, failure.kind === 'unreachable')
+    this.failOperations(backlogged, failure, failure.kind === 'unreachable')
+    this.failOperations(unsent, failure)
     if (this.pending.length > 0) this.client.connect()
     this.updateKeepAlive()
   }
 
-  /** One timer is enough for all requests: they have the same time limit, so the oldest reaches it first. */
+  /** One timer serves all requests: they share one timeout, so the oldest expires first. */
   private armTimer(stalled = false): void {
     if (this.timer !== undefined) return
-    const oldest = this.inFlight.first?.operations[0] ?? this.pending[0] ?? this.toConfirm.first
+    const oldest = this.inFlight.first?.operations[0] ?? this.pending[0] ?? this.ackQueue.first
     if (oldest === undefined) return
-    const dueMs = oldest.startedAtMs + this.limitMs
+    const dueMs = oldest.startedAtMs + this.timeoutMs
     this.timer = this.clock.after(stalled ? 0 : Math.max(0, dueMs - this.clock.now()), () => {
       this.timer = undefined
       if (!stalled && this.clock.now() > dueMs + STALL_THRESHOLD_MS) this.armTimer(true)
@@ -396,31 +396,31 @@ export class ScriptPipeline {
   }
 
   private expire(): void {
-    const { limitMs } = this
-    const beforeMs = this.clock.now() - limitMs
-    const reason = this.lastProblem === undefined ? '' : ` (${this.lastProblem.message})`
-    const failure = new StoreFailure('unreachable', `no answer within ${limitMs} ms${reason}`, this.lastProblem)
-    const late: ScriptBatch[] = []
-    for (const sent of this.inFlight) {
-      if ((sent.operations[0] as ScriptOperation).startedAtMs > beforeMs) break
-      late.push(sent)
+    const { timeoutMs } = this
+    const cutoffMs = this.clock.now() - timeoutMs
+    const reason = this.lastError === undefined ? '' : ` (${this.lastError.message})`
+    const failure = new StoreFailure('unreachable', `no answer within ${timeoutMs} ms${reason}`, this.lastError)
+    const timedOut: ScriptBatch[] = []
+    for (const batch of this.inFlight) {
+      if ((batch.operations[0] as ScriptOperation).startedAtMs > cutoffMs) break
+      timedOut.push(batch)
     }
-    if (late.length > 0) {
-      this.silences += 1
-      this.giveUp(this.backlog.drop(beforeMs), failure)
+    if (timedOut.length > 0) {
+      this.consecutiveTimeouts += 1
+      this.failOperations(this.backlog.drop(cutoffMs), failure)
     }
-    // While answers arrive, operations that wait behind a WAIT may go on waiting.
-    if (late.length > 0 || !this.client.isUp) this.giveUp(this.toConfirm.drop(beforeMs), failure)
-    for (const sent of late) {
-      this.settle(sent, failure)
-      // Only one node may be silent. The client finds it by the key.
-      if (this.isCluster) this.client.reconnect(sent.operations[0]?.key)
+    // Operations queued behind a WAIT do not time out as long as replies arrive.
+    if (timedOut.length > 0 || !this.client.isUp) this.failOperations(this.ackQueue.drop(cutoffMs), failure)
+    for (const batch of timedOut) {
+      this.failBatch(batch, failure)
+      // Possibly only one node is unresponsive. The client identifies it by the key.
+      if (this.isCluster) this.client.reconnect(batch.operations[0]?.key)
     }
-    const unsent = this.pending.findIndex((operation) => operation.startedAtMs > beforeMs)
-    this.giveUp(this.pending.splice(0, unsent === -1 ? this.pending.length : unsent), failure)
-    // The connection may be dead, although the system has not noticed. That could take minutes.
-    if (this.silences >= SILENCES && !this.isCluster) {
-      this.silences = 0
+    const firstKept = this.pending.findIndex((operation) => operation.startedAtMs > cutoffMs)
+    this.failOperations(this.pending.splice(0, firstKept === -1 ? this.pending.length : firstKept), failure)
+    // The connection may be dead. The operating system could take minutes to notice.
+    if (this.consecutiveTimeouts >= MAX_CONSECUTIVE_TIMEOUTS && !this.isCluster) {
+      this.consecutiveTimeouts = 0
       this.client.reconnect()
     }
     this.updateKeepAlive()

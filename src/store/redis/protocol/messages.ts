@@ -1,18 +1,18 @@
 /**
- * Reads the messages on an inbox, which `tell` in `lua/includes/queue.lua` writes: words, and a seal, which is a digest of the words and
- * the session. The session is a secret, and never published. So somebody who may publish and subscribe, but not read our keys, can't make a
- * message that is believed.
+ * Parses the notifications that `notify` in `lua/includes/queue.lua` publishes on a session's inbox channel. Each has its fields and
+ * a signature, the digest of the fields and the session id. The id is a secret and is never published, so a client that may publish and
+ * subscribe, but not read the lock keys, cannot forge a notification.
  */
 
 import { hash } from 'node:crypto'
 
 /**
- * A message by which a session checks that it still receives messages (`lua/short/greet.lua`). It needs no seal: from anybody else it would
- * prove the same.
+ * The message with which a session checks that its subscription still works (`lua/fast-path/heartbeat.lua`). It needs no signature, because
+ * a message from any other publisher proves the same.
  */
 export const HEARTBEAT_MESSAGE = 'h'
 
-/** A message about a claim. `g`: it was granted; `c`: its state has changed; `o`: others wait too. */
+/** A notification about a claim. `g`: it was granted; `c`: its state has changed; `o`: other claims are waiting. */
 export type InboxMessage =
   | {
       readonly kind: 'g'
@@ -26,25 +26,25 @@ export type InboxMessage =
   | { readonly kind: 'c' | 'o'; readonly id: string }
 
 /**
- * `g <number> <fencing token> <server's ms> <lease ms> <others wait>`, `c <number>` or `o <number>`, and the seal. A claim's id is
- * `<session>.<number>`.
+ * `g <number> <fencing token> <server time in ms> <lease in ms> <others wait>`, `c <number>` or `o <number>`, then the signature. The
+ * claim id is `<session>.<number>`.
  */
 const MESSAGE = /^(g (\S{1,64}) (\d{1,16}) (\d{1,16}) (\d{1,16}) ([01])|([co]) (\S{1,64})) ([0-9a-f]{40})$/
 
-/** Reads a message. Undefined: it is not from our scripts, or not for this session. */
+/** Parses a notification. Returns undefined if it is malformed or not signed for this session. */
 export function parseMessage(session: string, text: string): InboxMessage | undefined {
-  const found = MESSAGE.exec(text)
-  if (found === null) return undefined
-  const [, words, granted, token, serverMs, leaseMs, followed, hint, hinted] = found
-  if (found[9] !== sha1(words + session)) return undefined
-  if (granted === undefined) return { kind: hint as 'c' | 'o', id: `${session}.${hinted}` }
+  const match = MESSAGE.exec(text)
+  if (match === null) return undefined
+  const [, payload, grantedNumber, token, serverMs, leaseMs, othersWait, hint, hintNumber] = match
+  if (match[9] !== sha1(payload + session)) return undefined
+  if (grantedNumber === undefined) return { kind: hint as 'c' | 'o', id: `${session}.${hintNumber}` }
   return {
     kind: 'g',
-    id: `${session}.${granted}`,
+    id: `${session}.${grantedNumber}`,
     fencingToken: Number(token),
     serverMs: Number(serverMs),
     leaseMs: Number(leaseMs),
-    othersWait: followed === '1',
+    othersWait: othersWait === '1',
   }
 }
 

@@ -1,25 +1,24 @@
 /**
- * Marks claims of `once`, which want the outcome of somebody else's section rather than the lock. The scripts recognize them by the text
- * about their claimant: it is a list in JSON, whose fifth and last element is `"once"`. All versions write and read it there, so it can't
- * move.
+ * Marks the claims of `once`, which accept another caller's cached result in place of the lock. The scripts recognize them by the claim's
+ * `info`, a JSON array whose fifth and last element is `"once"`. Released versions write and read the marker there, so it cannot move.
  */
 
-/** The mark for a text that is no such list. */
-const BESIDE = ' ["once"]'
+/** The marker for an `info` that is not such an array. */
+const MARKER_SUFFIX = ' ["once"]'
 
 export function addOnceMarker(info: string): string {
   if (info.endsWith('"once"]')) return info
-  const list = listIn(info)
-  if (list === undefined || list.length > 4) return info + BESIDE
+  const list = parseNonEmptyArray(info)
+  if (list === undefined || list.length > 4) return info + MARKER_SUFFIX
   return JSON.stringify([...list, ...Array(4 - list.length).fill(null), 'once'])
 }
 
-/** The text without the mark. */
+/** The inverse of {@link addOnceMarker}. */
 export function removeOnceMarker(info: string): string {
-  return info.endsWith(BESIDE) ? info.slice(0, -BESIDE.length) : info.replace(/(,null)*,"once"\]$/, ']')
+  return info.endsWith(MARKER_SUFFIX) ? info.slice(0, -MARKER_SUFFIX.length) : info.replace(/(,null)*,"once"\]$/, ']')
 }
 
-function listIn(info: string): unknown[] | undefined {
+function parseNonEmptyArray(info: string): unknown[] | undefined {
   try {
     const parsed: unknown = JSON.parse(info)
     return Array.isArray(parsed) && parsed.length > 0 ? parsed : undefined

@@ -1,4 +1,4 @@
-/** Reads the replies of the scripts. Client libraries differ: a number may arrive as a text, for example. */
+/** Parses the replies of the Lua script and classifies server errors. Depending on the client library, numbers may be strings. */
 
 import type {
   ClaimDecision,
@@ -16,24 +16,24 @@ import { ClientError } from '../clients/client.js'
 import { batch } from '../scripts.generated.js'
 import { removeOnceMarker } from './once-marker.js'
 
-/** The reply to one operation, and the times that are needed to convert the server's times to this process's clock. */
+/** The reply to one operation, with the timestamps needed to convert server times to the local clock. */
 export interface OperationReply {
-  /** The words of a line, or the array that the script returned. */
+  /** The space-separated fields of a line, or the array that the script returned. */
   readonly fields: readonly unknown[]
-  /** When the request was sent, or a little before, by this process's clock. */
+  /** The local time at which the request was sent, or slightly earlier. */
   readonly sentAtMs: number
-  /** When the reply arrived, by this process's clock. */
+  /** The local time at which the reply arrived. */
   readonly receivedAtMs: number
-  /** The server's time when it handled the request, in ms since 1970. */
+  /** The server's Unix time in ms when it handled the request. */
   readonly serverNowMs: number
-  /** How many replicas have confirmed it. Undefined: they were not asked. */
+  /** How many replicas acknowledged the write. Undefined if no WAIT was sent. */
   readonly ackedReplicas?: number | undefined
-  /** The request was sent twice, and only the second was answered. */
+  /** Whether the request was sent twice, and this is the reply to the second attempt. */
   readonly isRepeated?: boolean | undefined
 }
 
-/** Codes of error replies that may pass, so that it makes sense to ask again. */
-const PASSING = new Set([
+/** Error codes of transient conditions, for which a retry makes sense. */
+const TRANSIENT_CODES = new Set([
   'LOADING',
   'BUSY',
   'MASTERDOWN',
@@ -44,51 +44,51 @@ const PASSING = new Set([
   'MOVED',
   'ASK',
   'MISCONF',
-  // The server has no memory left. MISCONF: it can't write to its disk.
+  // OOM: the server is out of memory. MISCONF: it cannot write to its disk.
   'OOM',
   'NOVOTE',
   // The server became a replica during a WAIT.
   'UNBLOCKED',
 ])
 
-/** Texts of error replies that may pass too. The second one comes while a slot moves, if a script looks for a key that it has just emptied. */
-const PASSING_TEXT =
+/** Transient errors without a code of their own. The second occurs during a slot migration, if a script reads a key it just emptied. */
+const TRANSIENT_MESSAGE =
   /max number of clients (?:\+ cluster connections )?reached|attempted to access a non local key|while the cluster is down/
 
 /**
- * Redis 6, KeyDB and Dragonfly put the place in the script before an error: `@user_script: 81: -READONLY You can't write …`. If the script
- * did not catch it: `ERR Error running script (call to f_…): @user_script:81: @user_script: 81: -READONLY …`.
+ * Redis 6, KeyDB and Dragonfly prefix an error with its location in the script: `@user_script: 81: -READONLY You can't write …`. For an
+ * uncaught error: `ERR Error running script (call to f_…): @user_script:81: @user_script: 81: -READONLY …`.
  */
-const PLACE = /^.*?(?:@?user_script: ?\d+: )+-?/s
+const SCRIPT_LOCATION = /^.*?(?:@?user_script: ?\d+: )+-?/s
 
-/** How a replica refuses WAIT. The write before it was refused with READONLY. */
+/** A replica's error for WAIT. The preceding write was rejected with READONLY. */
 const WAIT_ON_REPLICA = /^ERR (?=WAIT cannot be used with replica)/
 
-/** How our script reports a key that has the right type, but somebody else's data. */
-const FOREIGN = /^FOREIGN (\w+) (.*)$/s
+/** The script's error for a key that has the right type but holds another application's data. */
+const FOREIGN_DATA = /^FOREIGN (\w+) (.*)$/s
 
 /**
- * Turns a server's error into a failure of the store.
+ * Converts an error reply to a StoreFailure.
  *
- * @param code its first word
- * @param text all of it
- * @param key the key that the request was about
+ * @param code the first word of the reply
+ * @param text the whole reply
+ * @param key the key of the request
  */
 export function classifyServerError(code: string, text: string, key?: string): StoreFailure {
-  if (PLACE.test(text)) {
-    const words = text.replace(PLACE, '')
-    const first = /^[A-Z]{2,}(?= )/.exec(words)?.[0]
-    return classifyServerError(first ?? 'ERR', first === undefined ? `ERR ${words}` : words, key)
+  if (SCRIPT_LOCATION.test(text)) {
+    const message = text.replace(SCRIPT_LOCATION, '')
+    const innerCode = /^[A-Z]{2,}(?= )/.exec(message)?.[0]
+    return classifyServerError(innerCode ?? 'ERR', innerCode === undefined ? `ERR ${message}` : message, key)
   }
   if (WAIT_ON_REPLICA.test(text)) return classifyServerError('READONLY', text.replace(WAIT_ON_REPLICA, 'READONLY '), key)
-  const [, type, place] = FOREIGN.exec(text) ?? []
-  if (type !== undefined) return new StoreFailure('conflict', `${place} holds a ${type} that is not ours`)
+  const [, type, foreignKey] = FOREIGN_DATA.exec(text) ?? []
+  if (type !== undefined) return new StoreFailure('conflict', `${foreignKey} holds a ${type} that is not ours`)
   if (code === 'WRONGTYPE') return new StoreFailure('conflict', `${key ?? 'a key'} or a key beside it holds data of another type: ${text}`)
-  if (PASSING.has(code) || PASSING_TEXT.test(text)) return new StoreFailure('unreachable', text, undefined, code)
-  return new StoreFailure('refused', text + missingRight(text, key), undefined, code)
+  if (TRANSIENT_CODES.has(code) || TRANSIENT_MESSAGE.test(text)) return new StoreFailure('unreachable', text, undefined, code)
+  return new StoreFailure('refused', text + getMissingCommandHint(text, key), undefined, code)
 }
 
-/** Turns any error of a client into a failure of the store. */
+/** Converts any client error to a StoreFailure. */
 export function toStoreFailure(error: unknown, key?: string): StoreFailure {
   if (error instanceof StoreFailure) return error
   const { code, replyCode, message } = error instanceof ClientError ? error : new ClientError('CONNECTION', String(error))
@@ -96,38 +96,38 @@ export function toStoreFailure(error: unknown, key?: string): StoreFailure {
   return new StoreFailure(code === 'CLOSED' ? 'refused' : 'unreachable', message, error)
 }
 
-/** What a command is needed for, if the server does not have it. Other missing commands do no harm. */
+/** The feature that needs each command, for servers that lack the command. Other missing commands are harmless. */
 const NEEDED_FOR: Readonly<Record<string, string>> = {
   EVAL: 'every lock',
   SCAN: 'query() without a name',
   WAIT: 'minReplicas',
 }
 
-/** Says which right or command is missing: Redis 7.0 names neither the keys nor, in a script, the command. Empty: nothing can be said. */
-function missingRight(text: string, key: string | undefined): string {
-  const use = NEEDED_FOR[/^ERR .*command\W+(\w+)/i.exec(text)?.[1]?.toUpperCase() ?? '']
-  if (use !== undefined) return `; ${use} needs it`
-  const isKey = /^NOPERM .*\bkeys?\b|^ERR The user executing the script can't access at least one of the keys/.test(text)
-  if (isKey && key !== undefined) return `; grant the user ~${key.slice(0, key.lastIndexOf('{'))}*`
-  const isRight = /^ERR The user executing the script (?:can't run this command|is lacking)/.test(text)
-  if (!isRight && !/^ERR Unknown (?:Redis )?command called from/.test(text)) return ''
-  const commands = Array.from(batch.matchAll(/redis\.call\('(\w+)'/g), ([, command]) => (isRight ? `+${command?.toLowerCase()}` : command))
-  return `; ${isRight ? 'grant the user' : 'locks need'} ${[...new Set(commands)].sort().join(' ')}`
+/** Returns a hint that names the missing permission or command, or ''. Redis 7.0 names neither the keys nor, in a script, the command. */
+function getMissingCommandHint(text: string, key: string | undefined): string {
+  const feature = NEEDED_FOR[/^ERR .*command\W+(\w+)/i.exec(text)?.[1]?.toUpperCase() ?? '']
+  if (feature !== undefined) return `; ${feature} needs it`
+  const isKeyDenied = /^NOPERM .*\bkeys?\b|^ERR The user executing the script can't access at least one of the keys/.test(text)
+  if (isKeyDenied && key !== undefined) return `; grant the user ~${key.slice(0, key.lastIndexOf('{'))}*`
+  const isDenied = /^ERR The user executing the script (?:can't run this command|is lacking)/.test(text)
+  if (!isDenied && !/^ERR Unknown (?:Redis )?command called from/.test(text)) return ''
+  const commands = Array.from(batch.matchAll(/redis\.call\('(\w+)'/g), ([, command]) => (isDenied ? `+${command?.toLowerCase()}` : command))
+  return `; ${isDenied ? 'grant the user' : 'locks need'} ${[...new Set(commands)].sort().join(' ')}`
 }
 
-/** What the script returns for one operation: a line, or an array. */
+/** The script's reply to one operation: a line or an array. */
 export type RawReply = string | readonly unknown[]
 
-/** Splits what the script returned into the server's time and the replies. Undefined: this is not from our script. */
-export function parseBatchReply(returned: unknown, operations: number): { serverNowMs: number; replies: readonly unknown[] } | undefined {
+/** Splits the script's return value into the server time and the replies. Returns undefined if it is malformed. */
+export function parseBatchReply(returned: unknown, count: number): { serverNowMs: number; replies: readonly unknown[] } | undefined {
   const replies: unknown = typeof returned === 'string' ? fastSplit(returned, '\n') : returned
-  if (!Array.isArray(replies) || replies.length !== operations + 1) return undefined
-  // Cut off the microseconds' last three digits first: if the server's date is wrong by centuries, they are too many for a number.
-  const serverNowMs = asNumber(replyToString(replies[0]).slice(0, -3))
+  if (!Array.isArray(replies) || replies.length !== count + 1) return undefined
+  // Drop the last three digits before parsing: if the server's date is off by centuries, its time in µs is not a safe integer.
+  const serverNowMs = parseDigits(replyToString(replies[0]).slice(0, -3))
   return isNatural(serverNowMs) ? { serverNowMs, replies } : undefined
 }
 
-/** Does the same as `text.split(separator)`, but takes half the time if there are few parts. */
+/** Equivalent to `text.split(separator)`, but twice as fast if there are few parts. */
 export function fastSplit(text: string, separator: string): string[] {
   const parts: string[] = []
   let from = 0
@@ -139,7 +139,7 @@ export function fastSplit(text: string, separator: string): string[] {
   return parts
 }
 
-/** The failure of a single operation in a call. Undefined: it has succeeded. */
+/** Returns the failure of one operation in a batch, or undefined if it succeeded. */
 export function getReplyFailure(reply: RawReply, key: string): StoreFailure | undefined {
   if (typeof reply === 'string') return undefined
   if (!Array.isArray(reply)) return unexpectedReplyFailure(reply)
@@ -148,134 +148,138 @@ export function getReplyFailure(reply: RawReply, key: string): StoreFailure | un
   return classifyServerError(/^-?([A-Z]+)\b/.exec(text)?.[1] ?? 'ERR', text, key)
 }
 
-/** Scripts that count in ms round the server's time down by up to this. */
+/** The maximum error of the server time in the scripts, which round it down to ms. */
 export const SERVER_ROUNDING_MS = 1
 
-export function parseClaimReply(answer: OperationReply): ClaimReply {
-  const outcome = claimOutcome(answer)
-  return answer.isRepeated === true ? { ...outcome, isRepeated: true } : outcome
+export function parseClaimReply(reply: OperationReply): ClaimReply {
+  const decision = parseClaimDecision(reply)
+  return reply.isRepeated === true ? { ...decision, isRepeated: true } : decision
 }
 
-function claimOutcome(answer: OperationReply): ClaimDecision {
-  const [outcome, second, third, fourth] = answer.fields
-  switch (parseInteger(outcome)) {
+function parseClaimDecision(reply: OperationReply): ClaimDecision {
+  const [status, second, third, fourth] = reply.fields
+  switch (parseInteger(status)) {
     case 1: {
-      const fencingToken = natural(second)
-      const validUntilMs = answer.sentAtMs + natural(third) - SERVER_ROUNDING_MS
-      const canHandOn = isTokenFromServerTime(fencingToken, answer.serverNowMs)
-      return { status: 'granted', fencingToken, validUntilMs, othersWait: parseInteger(fourth) === 1, allowsHandoff: canHandOn }
+      const fencingToken = parseNatural(second)
+      const validUntilMs = reply.sentAtMs + parseNatural(third) - SERVER_ROUNDING_MS
+      const allowsHandoff = isTokenFromServerTime(fencingToken, reply.serverNowMs)
+      return { status: 'granted', fencingToken, validUntilMs, othersWait: parseInteger(fourth) === 1, allowsHandoff }
     }
     case 0: {
-      const nextEndMs = answer.receivedAtMs + natural(third)
-      const newTicket = (answer.serverNowMs + SERVER_ROUNDING_MS) * 1_000
-      return { status: 'waiting', ticket: natural(second), nextEndMs, waiters: natural(fourth), newTicket }
+      const nextEndMs = reply.receivedAtMs + parseNatural(third)
+      const newTicket = (reply.serverNowMs + SERVER_ROUNDING_MS) * 1_000
+      return { status: 'waiting', ticket: parseNatural(second), nextEndMs, waiters: parseNatural(fourth), newTicket }
     }
     case 2:
       return { status: 'busy' }
     case 3:
-      return { status: 'conflict', limit: natural(second) }
+      return { status: 'conflict', limit: parseNatural(second) }
     case 4:
       return { status: 'withdrawn' }
     case 5:
-      throw oldLock(replyToString(second), third)
+      throw v2KeyFailure(replyToString(second), third)
     case 6:
       return { status: 'known', outcome: replyToString(second) }
     default:
-      throw unexpectedReplyFailure(answer.fields)
+      throw unexpectedReplyFailure(reply.fields)
   }
 }
 
-/** The failure if something is where halocksmith 2 keeps its lock. @param reason why it can't be such a lock. Default: it is one */
-function oldLock(key: string, reason: unknown): StoreFailure {
+/** The failure for an existing key at the location of a halocksmith 2 lock. @param reason why the key is not such a lock, if it is not */
+function v2KeyFailure(key: string, reason: unknown): StoreFailure {
   const text = {
     text: 'holds a string that is not a halocksmith 2 lock, which would be a number',
     type: 'holds data of another type, and halocksmith 2 locks are strings',
   }[replyToString(reason)]
-  const found =
+  const v2LockText =
     "holds a string, as halocksmith 2 writes for a lock: one of its processes holds it, or died with it. protocol: 'setnx' shares locks " +
     'with that version; when none of it runs any more, delete the key'
-  return new StoreFailure('conflict', `${key} ${text ?? found}`)
+  return new StoreFailure('conflict', `${key} ${text ?? v2LockText}`)
 }
 
-/** Whether a token was made from the server's time. False for a while if the server's clock was set back. */
+/** Whether a token was derived from the server time. False for a while after the server's clock was set back. */
 export function isTokenFromServerTime(fencingToken: number, serverNowMs: number): boolean {
   return fencingToken < (serverNowMs + SERVER_ROUNDING_MS) * 1_000
 }
 
-export function parseRenewReply(answer: OperationReply, ttlMs: number): RenewReply {
-  const outcome = parseInteger(answer.fields[0])
-  if (outcome !== 2 && !yes(answer)) return { status: 'lost' }
-  return { status: 'held', validUntilMs: answer.sentAtMs + ttlMs - SERVER_ROUNDING_MS, ...(outcome === 2 && { tokenRefused: true }) }
+export function parseRenewReply(reply: OperationReply, ttlMs: number): RenewReply {
+  const status = parseInteger(reply.fields[0])
+  if (status !== 2 && !parseFlag(reply)) return { status: 'lost' }
+  return { status: 'held', validUntilMs: reply.sentAtMs + ttlMs - SERVER_ROUNDING_MS, ...(status === 2 && { tokenRefused: true }) }
 }
 
 export function parseDowngradeReply({ fields }: OperationReply): DowngradeReply {
-  const outcome = parseInteger(fields[0])
-  if (outcome === 3) return { status: 'conflict', limit: natural(fields[1]) }
-  if (outcome !== 0 && outcome !== 1) throw unexpectedReplyFailure(fields)
-  return { status: outcome === 1 ? 'held' : 'lost' }
+  const status = parseInteger(fields[0])
+  if (status === 3) return { status: 'conflict', limit: parseNatural(fields[1]) }
+  if (status !== 0 && status !== 1) throw unexpectedReplyFailure(fields)
+  return { status: status === 1 ? 'held' : 'lost' }
 }
 
-export function parseReleaseReply(answer: OperationReply): ReleaseReply {
-  return { status: yes(answer) ? 'released' : 'absent' }
+export function parseReleaseReply(reply: OperationReply): ReleaseReply {
+  return { status: parseFlag(reply) ? 'released' : 'absent' }
 }
 
-export function parseCountReply(answer: OperationReply): number {
-  return natural(answer.fields[0])
+export function parseCountReply(reply: OperationReply): number {
+  return parseNatural(reply.fields[0])
 }
 
-/** Reads a reply to SCAN: the next cursor, and the keys. */
+/** Parses a SCAN reply into the next cursor and the keys. */
 export function parseScanReply(reply: unknown): { cursor: string; keys: string[] } {
   if (!Array.isArray(reply) || !Array.isArray(reply[1])) throw unexpectedReplyFailure(reply)
   return { cursor: replyToString(reply[0]), keys: reply[1].map(replyToString) }
 }
 
-/** One object for all names that nobody holds or waits for, because there may be very many. */
+/** Shared by all locks without holders or waiters, because a query may find very many of them. */
 export const EMPTY_SNAPSHOT: StoreSnapshot = { held: [], pending: [] }
 
-/** Lists holders and waiters from the raw content of a name's keys. Leaves out leases that have ended, and entries that are not ours. */
-export function parseInspectReply(name: string, answer: OperationReply): StoreSnapshot {
-  if (answer.fields.length === 1 && parseInteger(answer.fields[0]) === 0) return EMPTY_SNAPSHOT
-  const nowMs = answer.serverNowMs
-  const { state, members, waiters } = sections(answer.fields)
-  const stated = asNumber(state.get('limit') ?? '0')
-  const limit = isNatural(stated) ? stated : 0
+/** Lists holders and waiters from the raw contents of a lock's keys. Skips expired leases and foreign entries. */
+export function parseInspectReply(name: string, reply: OperationReply): StoreSnapshot {
+  if (reply.fields.length === 1 && parseInteger(reply.fields[0]) === 0) return EMPTY_SNAPSHOT
+  const nowMs = reply.serverNowMs
+  const { state, members, waiters } = splitInspectReply(reply.fields)
+  const storedLimit = parseDigits(state.get('limit') ?? '0')
+  const limit = isNatural(storedLimit) ? storedLimit : 0
   const held: HolderRecord[] = []
   for (const [id, record] of state) {
     if (!id.includes('.')) continue
     const holder = parseHolder(record, state)
     if (holder === undefined) continue
     const { mode, permits, expires, lease, token, info } = holder
-    // As in the scripts: if the server's clock was set back, a lease still ends after its length from now.
+    // As in the scripts: even if the server's clock was set back, a lease expires at most its duration from now.
     const expiresInMs = Math.min(expires - nowMs, lease)
     // A token is the time of its grant in µs, unless the server's clock was set back.
     if (expiresInMs > 0)
-      held.push({ ...claim(name, id, mode, permits, limit, token / 1000, info, nowMs), fencingToken: token, expiresInMs })
+      held.push({ ...toClaimRecord(name, id, mode, permits, limit, token / 1000, info, nowMs), fencingToken: token, expiresInMs })
   }
   const pending: WaiterRecord[] = []
   for (const member of members) {
     const id = member.slice(member.indexOf(' ') + 1)
-    const found = /^([xc]) (\d+) (\d+) \d+ (-?\d+) \d+ \d+ (\d+) \S+ (.*)$/s.exec(waiters.get(id) ?? '')
-    if (found === null) continue
-    const [, mode, , , , , info = ''] = found
-    const [permits, wanted, priority, since] = found.slice(2, 6).map(asNumber) as [number, number, number, number]
-    if (![permits, wanted, Math.abs(priority), since].every(isNatural)) continue
-    pending.push({ ...claim(name, id, mode as string, permits, wanted, since, info, nowMs), priority, position: pending.length + 1 })
+    const match = /^([xc]) (\d+) (\d+) \d+ (-?\d+) \d+ \d+ (\d+) \S+ (.*)$/s.exec(waiters.get(id) ?? '')
+    if (match === null) continue
+    const [, mode, , , , , info = ''] = match
+    const [permits, waiterLimit, priority, sinceMs] = match.slice(2, 6).map(parseDigits) as [number, number, number, number]
+    if (![permits, waiterLimit, Math.abs(priority), sinceMs].every(isNatural)) continue
+    pending.push({
+      ...toClaimRecord(name, id, mode as string, permits, waiterLimit, sinceMs, info, nowMs),
+      priority,
+      position: pending.length + 1,
+    })
   }
   return { held, pending }
 }
 
-/** Reads a holder that `lua/includes/records.lua` has written. Undefined: the mark of a withdrawn id, or an entry that is not ours. */
+/** Parses a holder record (`lua/includes/records.lua`). Returns undefined for a tombstone or a foreign entry. */
 function parseHolder(record: string, state: ReadonlyMap<string, string>) {
   const isExclusive = record.startsWith('x')
-  const found = isExclusive ? undefined : /^c(\d+) (\d+) (\d+) (\d+) (.*)$/s.exec(record)
-  if (found === null) return undefined
-  const texts = found?.slice(1, 5) ?? ['1', ...['ends', 'span', 'token'].map((field) => replyToString(state.get(field)))]
-  const [permits, expires, lease, token] = texts.map(asNumber) as [number, number, number, number]
+  const match = isExclusive ? undefined : /^c(\d+) (\d+) (\d+) (\d+) (.*)$/s.exec(record)
+  if (match === null) return undefined
+  const texts = match?.slice(1, 5) ?? ['1', ...['ends', 'span', 'token'].map((field) => replyToString(state.get(field)))]
+  const [permits, expires, lease, token] = texts.map(parseDigits) as [number, number, number, number]
   if (![permits, expires, lease, token].every(isNatural)) return undefined
-  return { mode: isExclusive ? 'x' : 'c', permits, expires, lease, token, info: found?.[5] ?? record.slice(1) }
+  return { mode: isExclusive ? 'x' : 'c', permits, expires, lease, token, info: match?.[5] ?? record.slice(1) }
 }
 
-function claim(
+function toClaimRecord(
   name: string,
   id: string,
   mode: string,
@@ -290,20 +294,20 @@ function claim(
   return { name, id, mode: exclusive ? 'exclusive' : 'counted', permits, limit: exclusive ? 1 : limit, info: removeOnceMarker(info), ageMs }
 }
 
-function yes(answer: OperationReply): boolean {
-  const value = parseInteger(answer.fields[0])
-  if (value !== 0 && value !== 1) throw unexpectedReplyFailure(answer.fields)
+function parseFlag(reply: OperationReply): boolean {
+  const value = parseInteger(reply.fields[0])
+  if (value !== 0 && value !== 1) throw unexpectedReplyFailure(reply.fields)
   return value === 1
 }
 
-/** Reads a whole number, which may be a text. @throws StoreFailure it is none */
+/** Parses an integer, which may arrive as a string. @throws StoreFailure if the value is not a safe integer */
 export function parseInteger(value: unknown): number {
-  const number = typeof value === 'number' ? value : asNumber(replyToString(value))
+  const number = typeof value === 'number' ? value : parseDigits(replyToString(value))
   if (!Number.isSafeInteger(number)) throw unexpectedReplyFailure(value)
   return number
 }
 
-function natural(value: unknown): number {
+function parseNatural(value: unknown): number {
   const number = parseInteger(value)
   if (number < 0) throw unexpectedReplyFailure(value)
   return number
@@ -311,7 +315,7 @@ function natural(value: unknown): number {
 
 const isNatural = (number: number): boolean => Number.isSafeInteger(number) && number >= 0
 
-/** The text of a part of a reply. Some have none: libraries may return an object without a prototype for a map, and String() throws then. */
+/** Converts part of a reply to a string. `String()` throws for the null-prototype objects that some libraries return for maps. */
 export function replyToString(value: unknown): string {
   if (typeof value === 'string') return value
   try {
@@ -321,8 +325,8 @@ export function replyToString(value: unknown): string {
   }
 }
 
-/** Reads a number that is written with digits only. NaN: it is not, although Number() might accept it. */
-function asNumber(text: string): number {
+/** Parses decimal digits with an optional minus sign. Returns NaN for anything else, including other forms that `Number()` accepts. */
+function parseDigits(text: string): number {
   const isNegative = text.charCodeAt(0) === 45
   const first = isNegative ? 1 : 0
   if (text.length === first) return Number.NaN
@@ -335,23 +339,23 @@ function asNumber(text: string): number {
   return isNegative ? -number : number
 }
 
-/** The failure for a reply that our script never gives. */
+/** The failure for a reply that the script never returns. */
 export function unexpectedReplyFailure(value: unknown): StoreFailure {
   return new StoreFailure('refused', `the server's reply is not one of ours: ${JSON.stringify(replyToString(value).slice(0, 120))}`)
 }
 
-/** Splits the reply to an inspection into its three lists. Each is preceded by its length. */
-function sections(fields: readonly unknown[]) {
-  const membersAt = 2 + natural(fields[1])
-  const waitersAt = membersAt + 1 + natural(fields[membersAt])
+/** Splits an inspect reply into its three lists. The first two are preceded by their length. */
+function splitInspectReply(fields: readonly unknown[]) {
+  const membersAt = 2 + parseNatural(fields[1])
+  const waitersAt = membersAt + 1 + parseNatural(fields[membersAt])
   return {
-    state: table(fields.slice(2, membersAt)),
+    state: pairsToMap(fields.slice(2, membersAt)),
     members: fields.slice(membersAt + 1, waitersAt).map(replyToString),
-    waiters: table(fields.slice(waitersAt)),
+    waiters: pairsToMap(fields.slice(waitersAt)),
   }
 }
 
-function table(flat: readonly unknown[]): Map<string, string> {
+function pairsToMap(flat: readonly unknown[]): Map<string, string> {
   const pairs = new Map<string, string>()
   for (let i = 0; i + 1 < flat.length; i += 2) pairs.set(replyToString(flat[i]), replyToString(flat[i + 1]))
   return pairs

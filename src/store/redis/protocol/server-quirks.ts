@@ -1,10 +1,10 @@
-/** What some servers demand of a call, and a plain Redis does not. */
+/** Restrictions on script calls that some servers have and a standalone Redis does not. They are detected from error replies. */
 export interface ServerQuirks {
-  /** A call has keys of one name only, because names are on several nodes. */
+  /** A call may contain the keys of only one lock, because locks are spread over several nodes. */
   readonly oneNamePerCall: boolean
-  /** A call declares all keys that the script uses. Otherwise only the state keys, from which the script makes the others. */
+  /** A call must declare every key that the script accesses. Otherwise it declares the state keys, and the script derives the rest. */
   readonly declareAllKeys: boolean
-  /** Each call has the script's full text, for example because the server has no EVALSHA. */
+  /** Every call must contain the script's source, for example because the server has no EVALSHA. */
   readonly sendFullScript: boolean
 }
 
@@ -12,24 +12,24 @@ export function getDefaultQuirks(isCluster: boolean): ServerQuirks {
   return { oneNamePerCall: isCluster, declareAllKeys: isCluster, sendFullScript: false }
 }
 
-/** How several names in one call are refused: by a proxy in front of a Cluster, or by a Cluster node that was taken for a single server. */
-const SEVERAL_SLOTS = /\bCROSSSLOT\b|\bsame slot\b/
-/** How Dragonfly refuses keys that were not declared, unless an option allows them. */
-const UNDECLARED = /undeclared key/
+/** The error for a call with several locks, from a proxy in front of a Cluster or from a Cluster node mistaken for a standalone server. */
+const CROSS_SLOT_ERROR = /\bCROSSSLOT\b|\bsame slot\b/
+/** Dragonfly's error for undeclared keys, unless a server option allows them. */
+const UNDECLARED_KEY_ERROR = /undeclared key/
 
-/** What the server demands, from its refusal of a call that met the demands in `known`. Undefined: the refusal has another reason. */
-export function detectQuirks(refusal: string, known: ServerQuirks): ServerQuirks | undefined {
-  if (!known.oneNamePerCall && SEVERAL_SLOTS.test(refusal)) return { ...known, oneNamePerCall: true, declareAllKeys: true }
-  if (!known.declareAllKeys && UNDECLARED.test(refusal)) return { ...known, declareAllKeys: true }
-  // Only if the command does not exist. If the user merely has no right to it, the error says so, and the right can be granted.
-  if (!known.sendFullScript && /^ERR .*\bevalsha\b/i.test(refusal)) return { ...known, sendFullScript: true }
+/** Returns `known` plus the quirk that a server error reveals, or undefined if the error has another cause. */
+export function detectQuirks(message: string, known: ServerQuirks): ServerQuirks | undefined {
+  if (!known.oneNamePerCall && CROSS_SLOT_ERROR.test(message)) return { ...known, oneNamePerCall: true, declareAllKeys: true }
+  if (!known.declareAllKeys && UNDECLARED_KEY_ERROR.test(message)) return { ...known, declareAllKeys: true }
+  // Only if the command does not exist. A permission error is reported instead, so that the permission can be granted.
+  if (!known.sendFullScript && /^ERR .*\bevalsha\b/i.test(message)) return { ...known, sendFullScript: true }
   return undefined
 }
 
-export function mergeQuirks(some: ServerQuirks, more: ServerQuirks): ServerQuirks {
+export function mergeQuirks(a: ServerQuirks, b: ServerQuirks): ServerQuirks {
   return {
-    oneNamePerCall: some.oneNamePerCall || more.oneNamePerCall,
-    declareAllKeys: some.declareAllKeys || more.declareAllKeys,
-    sendFullScript: some.sendFullScript || more.sendFullScript,
+    oneNamePerCall: a.oneNamePerCall || b.oneNamePerCall,
+    declareAllKeys: a.declareAllKeys || b.declareAllKeys,
+    sendFullScript: a.sendFullScript || b.sendFullScript,
   }
 }

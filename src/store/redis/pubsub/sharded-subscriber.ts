@@ -1,23 +1,23 @@
 /**
- * Sharded channels on a Cluster, one for each name that a session waits for. SPUBLISH concerns only the node that has the name, while
- * PUBLISH goes through all nodes. It also tells how many subscribers there are, so that a waiter whose process is gone can be skipped at
- * once.
+ * Manages sharded Pub/Sub channels on a Cluster, one for each lock that a session waits for. SPUBLISH involves only the node that owns the
+ * lock, whereas PUBLISH is broadcast to all nodes. It also returns the number of subscribers, so a waiter whose process has exited can be
+ * skipped immediately.
  *
- * No claim waits for such a channel, because PUBLISH reaches its session from the beginning. After the subscription the claim is asked for
- * again, and the server notes that SPUBLISH wakes it from now on.
+ * Claims do not wait for these subscriptions, because PUBLISH reaches the session from the start. Once subscribed, the claim is sent again,
+ * and the server records that it is to be notified with SPUBLISH.
  */
 
 import type { Clock, Timer } from '../../../util/time/clock.js'
 import { ClientError, type RedisClient } from '../clients/client.js'
 
-/** How many channels there may be at a time. Waiters for other names are woken by PUBLISH. */
-const MOST = 1_000
-/** A channel is left when nobody has waited for its name for so long. */
+/** Waiters for further locks are notified with PUBLISH. */
+const MAX_CHANNELS = 1_000
+/** A channel is unsubscribed when no claim has waited for its lock for this long. */
 const IDLE_MS = 60_000
 
 interface ShardedChannel {
   readonly session: string
-  /** The claim that asked last. It is asked for again after the subscription. */
+  /** The most recent waiting claim. It is sent again once the channel is subscribed. */
   claimId: string
   usedAtMs: number
   isSubscribed: boolean
@@ -25,78 +25,78 @@ interface ShardedChannel {
 }
 
 export class ShardedSubscriber {
-  private readonly ears = new Map<string, ShardedChannel>()
+  private readonly channels = new Map<string, ShardedChannel>()
   private timer: Timer | undefined
-  /** The server has no sharded channels, as before version 7, or the user has no right to them. */
-  private refused = false
+  /** Whether the server has no sharded channels (before Redis 7), or the user lacks permission for them. */
+  private isUnsupported = false
 
   constructor(
     private readonly client: RedisClient,
     private readonly clock: Clock,
   ) {}
 
-  /** Whether a waiter can be woken on this channel. */
+  /** Whether a waiter can be notified on this channel. Also marks the channel as used. */
   isSubscribed(channel: string): boolean {
-    const ear = this.ears.get(channel)
-    if (ear === undefined) return false
-    ear.usedAtMs = this.clock.now()
-    return ear.isSubscribed
+    const entry = this.channels.get(channel)
+    if (entry === undefined) return false
+    entry.usedAtMs = this.clock.now()
+    return entry.isSubscribed
   }
 
   /**
-   * Subscribes to a channel, unless that has been done.
+   * Subscribes to a channel, unless already subscribed.
    *
-   * @param id the claim that waits
-   * @param changed called with the id after each subscription, also after a lost connection
+   * @param id the waiting claim
+   * @param onSubscribed called with the claim id after each subscription, including resubscriptions after a reconnect
    */
-  subscribe(channel: string, session: string, id: string, message: (text: string) => void, changed: (id: string) => void): void {
-    const present = this.ears.get(channel)
-    if (present !== undefined) {
-      present.claimId = id
+  subscribe(channel: string, session: string, id: string, message: (text: string) => void, onSubscribed: (id: string) => void): void {
+    const existing = this.channels.get(channel)
+    if (existing !== undefined) {
+      existing.claimId = id
       return
     }
-    if (this.refused || this.ears.size >= MOST || this.client.subscribeSharded === undefined) return
-    const ear: ShardedChannel = { session, claimId: id, usedAtMs: this.clock.now(), isSubscribed: false, unsubscribe: undefined }
-    this.ears.set(channel, ear)
-    this.arm()
-    this.client.subscribeSharded(channel, { message, restored: () => changed(ear.claimId) }).then(
-      (end) => {
-        // The channel was given up meanwhile.
-        if (this.ears.get(channel) !== ear) return void end().catch(() => {})
-        ear.unsubscribe = end
-        ear.isSubscribed = true
-        changed(ear.claimId)
+    if (this.isUnsupported || this.channels.size >= MAX_CHANNELS || this.client.subscribeSharded === undefined) return
+    const entry: ShardedChannel = { session, claimId: id, usedAtMs: this.clock.now(), isSubscribed: false, unsubscribe: undefined }
+    this.channels.set(channel, entry)
+    this.armIdleTimer()
+    this.client.subscribeSharded(channel, { message, restored: () => onSubscribed(entry.claimId) }).then(
+      (unsubscribe) => {
+        // The channel was removed in the meantime.
+        if (this.channels.get(channel) !== entry) return void unsubscribe().catch(() => {})
+        entry.unsubscribe = unsubscribe
+        entry.isSubscribed = true
+        onSubscribed(entry.claimId)
       },
       (error) => {
-        if (this.ears.get(channel) === ear) this.ears.delete(channel)
-        // Other errors pass, such as those of a moving slot or a failover.
-        if (error instanceof ClientError && /^(?:ERR|NOPERM)$/.test(error.replyCode)) this.refused = true
+        if (this.channels.get(channel) === entry) this.channels.delete(channel)
+        // Other errors are transient, such as those during a slot migration or a failover.
+        if (error instanceof ClientError && /^(?:ERR|NOPERM)$/.test(error.replyCode)) this.isUnsupported = true
       },
     )
   }
 
-  /** Leaves all channels of a session. */
+  /** Unsubscribes from all channels of a session. */
   unsubscribeSession(session: string): void {
-    for (const [channel, ear] of this.ears) if (ear.session === session) this.giveUp(channel, ear)
+    for (const [channel, entry] of this.channels) if (entry.session === session) this.remove(channel, entry)
   }
 
   close(): void {
     this.timer?.cancel()
     this.timer = undefined
-    this.ears.clear()
+    this.channels.clear()
   }
 
-  private giveUp(channel: string, ear: ShardedChannel): void {
-    this.ears.delete(channel)
-    ear.unsubscribe?.().catch(() => {})
+  private remove(channel: string, entry: ShardedChannel): void {
+    this.channels.delete(channel)
+    entry.unsubscribe?.().catch(() => {})
   }
 
-  private arm(): void {
+  private armIdleTimer(): void {
     this.timer ??= this.clock.after(IDLE_MS / 2, () => {
       this.timer = undefined
-      const beforeMs = this.clock.now() - IDLE_MS
-      for (const [channel, ear] of this.ears) if (ear.usedAtMs <= beforeMs) this.giveUp(channel, ear)
-      if (this.ears.size > 0) this.arm()
+      const cutoffMs = this.clock.now() - IDLE_MS
+      for (const [channel, entry] of this.channels) if (entry.usedAtMs <= cutoffMs) this.remove(channel, entry)
+      if (this.channels.size > 0) this.armIdleTimer()
     })
   }
 }

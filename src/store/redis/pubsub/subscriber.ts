@@ -1,4 +1,4 @@
-/** Subscribes to the inbox channels of sessions, and reads their messages. Messages may be lost, and nothing depends on them. */
+/** Subscribes to each session's inbox channel and dispatches its notifications. Correctness never depends on them: they may be lost. */
 
 import { withTimeout } from '../../../util/async/timeout.js'
 import { getSessionId } from '../../../util/claim-id.js'
@@ -14,103 +14,102 @@ import { isTokenFromServerTime, type OperationReply, SERVER_ROUNDING_MS } from '
 import { ShardedSubscriber } from './sharded-subscriber.js'
 
 /**
- * How the scripts wake a waiter:
+ * How the scripts notify a waiter:
  *
  * - `p`: by PUBLISH
- * - `c`: by PUBLISH on a Cluster, which does not tell whether anybody has received the message
+ * - `c`: by PUBLISH on a Cluster, where the subscriber count does not show whether the message was received
  * - `s`: by SPUBLISH
  * - `-`: not at all
  */
 export type WakeCode = 'p' | 'c' | 's' | '-'
 
-/** How much the clocks of server and process may drift apart between two requests. */
-const TOLERANCE_MS = 50
+/** How far the server's clock and the local clock may drift apart between two requests. */
+const CLOCK_DRIFT_TOLERANCE_MS = 50
 
-/** How long a claim waits for the subscription, if commands can be sent. */
-const PATIENCE_MS = 1_000
-/** After a failed subscription, try again after this time. It doubles with each failure. */
-const TRY_AGAIN_MS = 1_000
-const LONGEST_TRY_MS = 30_000
+/** How long a claim waits for the subscription while the command connection works. */
+const SUBSCRIBE_TIMEOUT_MS = 1_000
+/** The delay before a failed subscription is retried. It doubles with each failure. */
+const BASE_RETRY_MS = 1_000
+const MAX_RETRY_MS = 30_000
 
 interface SessionSubscription {
   readonly listener: SessionListener
-  /** Settles when the server has confirmed or refused the subscription. */
+  /** Settles when the server has confirmed or rejected the subscription. */
   subscribed: Promise<(() => Promise<void>) | undefined> | undefined
   unsubscribe: (() => Promise<void>) | undefined
   wake: WakeCode
-  /** The timer for the next attempt, if the subscription has failed. Claims go on without it. */
+  /** The timer for the next attempt after a failed subscription. Claims proceed without the subscription. */
   retryTimer?: Timer | undefined
 }
 
 export class Subscriber {
-  /** How many messages were not from our scripts. */
+  /** The number of messages that did not come from the lock scripts. */
   ignoredMessageCount = 0
   private readonly sessions = new Map<string, SessionSubscription>()
   private readonly isCluster: boolean
-  private readonly nearby: ShardedSubscriber
-  private toldPolling = false
-  /** The user has no right to PUBLISH. */
-  private isMute = false
+  private readonly sharded: ShardedSubscriber
+  private hasWarnedPolling = false
+  private isPublishDenied = false
 
   constructor(
     private readonly client: RedisClient,
     private readonly clock: Clock,
     private readonly keys: Keyspace,
-    private readonly exchange: ScriptPipeline,
-    /** Whether the scripts send messages. */
-    private readonly pushes: boolean,
+    private readonly pipeline: ScriptPipeline,
+    /** Whether the scripts publish notifications. */
+    private readonly hasNotifications: boolean,
     private readonly warn: (code: string, message: string) => void,
   ) {
     this.isCluster = client.isCluster === true
-    this.nearby = new ShardedSubscriber(client, clock)
+    this.sharded = new ShardedSubscriber(client, clock)
   }
 
-  /** Whether names are on several nodes, each with its own clock and subscribers: on a Cluster, or behind a proxy that hides one. */
-  private get isSpread(): boolean {
-    return this.exchange.quirks.oneNamePerCall
+  /** Whether locks are spread over several nodes, each with its own clock and subscribers: on a Cluster or behind a sharding proxy. */
+  private get isSharded(): boolean {
+    return this.pipeline.quirks.oneNamePerCall
   }
 
   get listeners(): SessionListener[] {
     return Array.from(this.sessions.values(), (session) => session.listener)
   }
 
-  /** How a waiter of this session can be woken at present, if it waits for this name. */
+  /** Returns how a waiter of this session can currently be notified about this lock. */
   getWakeCode(session: string, name: string): WakeCode {
     const wake = this.sessions.get(session)?.wake ?? '-'
-    if (wake === 'p' && this.isSpread) return 'c'
-    return wake === 'c' && this.nearby.isSubscribed(this.keys.shardedInboxChannel(name, session)) ? 's' : wake
+    if (wake === 'p' && this.isSharded) return 'c'
+    return wake === 'c' && this.sharded.isSubscribed(this.keys.shardedInboxChannel(name, session)) ? 's' : wake
   }
 
   /**
-   * Has the script send a message to the session, if the client is about to check its connection for messages. That saves the client a
-   * command, which would otherwise be sent every two seconds while somebody waits. To be called together with a claim that asks again, so
-   * that both travel in one call.
+   * Makes the script publish a heartbeat to the session if the client is about to check its subscriber connection. That saves the command
+   * that the client would otherwise send every two seconds while a claim waits. Call it in the same tick as a claim's poll, so that both
+   * share one script call.
    */
   requestHeartbeat(session: string, name: string): void {
-    if (this.client.wantsHeartbeat !== true || this.isMute) return
-    const read = ({ fields }: OperationReply): void => {
-      this.isMute = fields[0] === '0'
+    if (this.client.wantsHeartbeat !== true || this.isPublishDenied) return
+    const parse = ({ fields }: OperationReply): void => {
+      this.isPublishDenied = fields[0] === '0'
     }
-    // If this fails, the claim fails too, and reports it.
-    this.exchange.send(this.keys.stateKey(name), `H ${this.keys.inboxChannel(session)}`, read).catch(() => {})
+    // If this fails, the claim fails too and reports the error.
+    this.pipeline.send(this.keys.stateKey(name), `H ${this.keys.inboxChannel(session)}`, parse).catch(() => {})
   }
 
-  /** On a Cluster: if a claim has to wait, subscribes to the sharded channel of its name. */
+  /** On a Cluster: subscribes to the lock's sharded channel if the claim has to wait. */
   async subscribeShardedIfWaiting({ id, name }: { readonly id: string; readonly name: string }, reply: Promise<ClaimReply>): Promise<void> {
     const status = await reply.then(
-      (answer) => answer.status,
+      (claimReply) => claimReply.status,
       () => 'failed',
     )
     const session = getSessionId(id)
     const entry = this.sessions.get(session)
     if (status !== 'waiting' || entry === undefined) return
     const channel = this.keys.shardedInboxChannel(name, session)
-    const hear = (text: string) => this.hear(session, text)
-    this.nearby.subscribe(channel, session, id, hear, (waiting) => entry.listener.changed(waiting))
+    const onMessage = (text: string) => this.onMessage(session, text)
+    this.sharded.subscribe(channel, session, id, onMessage, (claimId) => entry.listener.changed(claimId))
   }
 
   close(): void {
-    this.nearby.close()
+    this.sharded.close()
   }
 
   async addSession(session: string, listener: SessionListener): Promise<() => Promise<void>> {
@@ -119,31 +118,31 @@ export class Subscriber {
       entry = { listener, subscribed: undefined, unsubscribe: undefined, wake: '-' }
       this.sessions.set(session, entry)
     }
-    if (this.pushes) await this.begin(session, entry)
-    return () => this.leave(session)
+    if (this.hasNotifications) await this.subscribeOrPoll(session, entry)
+    return () => this.removeSession(session)
   }
 
   /**
-   * Subscribes for a session. If commands can be sent but the subscription fails, claims go on without it: a free lock needs no messages,
-   * and a waiting claim can poll. For example, the server may accept no further connection.
+   * Subscribes for a session. If commands work but the subscription fails, for example because the server accepts no more connections,
+   * claims proceed without it: a free lock needs no notification, and a waiter can poll.
    */
-  private async begin(session: string, entry: SessionSubscription): Promise<void> {
-    const subscribing = this.exchange.commands.run(() => this.subscribe(session, entry), 'SUBSCRIBE')
-    const patience = { isOver: false }
-    const late = (): Error => {
-      patience.isOver = this.client.isUp
+  private async subscribeOrPoll(session: string, entry: SessionSubscription): Promise<void> {
+    const subscribing = this.pipeline.commands.run(() => this.subscribe(session, entry), 'SUBSCRIBE')
+    const timeout = { hasExpired: false }
+    const timeoutError = (): Error => {
+      timeout.hasExpired = this.client.isUp
       return new StoreFailure('unreachable', 'SUBSCRIBE: no answer yet')
     }
     try {
-      await withTimeout(PATIENCE_MS, this.clock, subscribing, late).catch((error) =>
-        patience.isOver ? Promise.reject(error) : subscribing,
+      await withTimeout(SUBSCRIBE_TIMEOUT_MS, this.clock, subscribing, timeoutError).catch((error) =>
+        timeout.hasExpired ? Promise.reject(error) : subscribing,
       )
     } catch (error) {
       if (!this.client.isUp || !(error instanceof StoreFailure) || error.kind !== 'unreachable') throw error
-      if (!patience.isOver) return this.subscribeLater(session, entry, TRY_AGAIN_MS)
+      if (!timeout.hasExpired) return this.subscribeLater(session, entry, BASE_RETRY_MS)
       subscribing.then(
         () => entry.listener.restored(true),
-        () => this.subscribeLater(session, entry, TRY_AGAIN_MS),
+        () => this.subscribeLater(session, entry, BASE_RETRY_MS),
       )
     }
   }
@@ -153,46 +152,46 @@ export class Subscriber {
     entry.retryTimer = this.clock.after(delayMs, () => {
       entry.retryTimer = undefined
       this.subscribe(session, entry).then(
-        // Waiting claims ask again, and tell the server how to wake them.
+        // Waiters poll again, which sends their new wake code to the server.
         () => entry.listener.restored(true),
         (error) => {
-          // If there is no connection at all, there is another warning.
-          if (this.client.isUp) this.tellPolling(error)
-          this.subscribeLater(session, entry, Math.min(2 * delayMs, LONGEST_TRY_MS))
+          // A complete outage has its own warning.
+          if (this.client.isUp) this.warnPolling(error)
+          this.subscribeLater(session, entry, Math.min(2 * delayMs, MAX_RETRY_MS))
         },
       )
     })
   }
 
-  /** Warns that waiting claims poll. Only once, because the text may differ each time. */
-  private tellPolling(error: Error): void {
-    if (this.toldPolling) return
-    this.toldPolling = true
-    const guess = isConnectionError(error) ? '. The server, or a proxy before it, may allow no further connection, or no SUBSCRIBE' : ''
-    this.warn('NO_WAKE_UP', `messages can't be heard, and waiters poll instead of being woken: ${error.message}${guess}`)
+  /** Warns that waiters fall back to polling. Warns only once, because the error message may differ each time. */
+  private warnPolling(error: Error): void {
+    if (this.hasWarnedPolling) return
+    this.hasWarnedPolling = true
+    const hint = isConnectionError(error) ? '. The server, or a proxy before it, may allow no further connection, or no SUBSCRIBE' : ''
+    this.warn('NO_WAKE_UP', `messages can't be heard, and waiters poll instead of being woken: ${error.message}${hint}`)
   }
 
-  private async leave(session: string): Promise<void> {
+  private async removeSession(session: string): Promise<void> {
     const entry = this.sessions.get(session)
     if (entry === undefined) return
     this.sessions.delete(session)
-    this.nearby.unsubscribeSession(session)
+    this.sharded.unsubscribeSession(session)
     entry.retryTimer?.cancel()
     const { unsubscribe, subscribed } = entry
     if (unsubscribe === undefined) {
-      // The subscription is not confirmed yet, and may never be. Don't wait for it.
-      void subscribed?.then((late) => late?.()).catch(() => undefined)
+      // The subscription is not confirmed yet and may never be, so do not wait for it.
+      void subscribed?.then((lateUnsubscribe) => lateUnsubscribe?.()).catch(() => undefined)
       return
     }
-    // If the connection is lost, the subscription has ended too. Don't wait for another connection.
-    await (this.client.isUp ? this.exchange.commands.run(unsubscribe, 'UNSUBSCRIBE') : unsubscribe()).catch(() => undefined)
+    // A lost connection has already ended the subscription, so do not wait for a reconnect.
+    await (this.client.isUp ? this.pipeline.commands.run(unsubscribe, 'UNSUBSCRIBE') : unsubscribe()).catch(() => undefined)
   }
 
-  /** Subscribes, unless that has been done. If it has failed because there was no connection, the next call tries again. */
+  /** Subscribes, unless already subscribed. After a connection failure, the next call tries again. */
   private subscribe(session: string, entry: SessionSubscription): Promise<unknown> {
     entry.subscribed ??= this.client
       .subscribe(this.keys.inboxChannel(session), {
-        message: (text) => this.hear(session, text),
+        message: (text) => this.onMessage(session, text),
         restored: () => entry.listener.restored(),
       })
       .then(
@@ -218,30 +217,29 @@ export class Subscriber {
     return entry.subscribed
   }
 
-  private hear(session: string, text: string): void {
+  private onMessage(session: string, text: string): void {
     if (text === HEARTBEAT_MESSAGE) return
     const entry = this.sessions.get(session)
     const message = parseMessage(session, text)
     if (entry === undefined || message === undefined) this.ignoredMessageCount += 1
-    else if (message.kind === 'g') this.heardGrant(entry.listener, message)
+    else if (message.kind === 'g') this.onGrant(entry.listener, message)
     else if (message.kind === 'c') entry.listener.changed(message.id)
     else entry.listener.othersWait(message.id)
   }
 
   /**
-   * Checks whether a pushed grant is still valid, by the server's time in it. That is converted by our last exchange with the server. On a
-   * Cluster that exchange may have been with another node, whose clock differs. So there the claim always asks again, and the answer is a
-   * grant with the whole lease.
+   * Checks whether a pushed grant is still valid, by converting its server time to local time with the pipeline's last reply. On a Cluster
+   * that reply may have come from another node with another clock, so there the claim always polls, and receives a grant with a full lease.
    */
-  private heardGrant(listener: SessionListener, message: Extract<InboxMessage, { kind: 'g' }>): void {
+  private onGrant(listener: SessionListener, message: Extract<InboxMessage, { kind: 'g' }>): void {
     const { id, fencingToken, serverMs, leaseMs, othersWait } = message
-    if (this.isSpread) return listener.changed(id)
+    if (this.isSharded) return listener.changed(id)
     const nowMs = this.clock.now()
-    const sentAtMs = this.exchange.toLocalTimeLowerBound(serverMs)
+    const sentAtMs = this.pipeline.toLocalTimeLowerBound(serverMs)
     const validUntilMs = Math.min(sentAtMs + leaseMs - SERVER_ROUNDING_MS, nowMs + leaseMs)
-    // If the message seems to come from the future, the server's clock was set, or ours stood still. Then the grant may be old.
-    const isPossible = sentAtMs < nowMs + TOLERANCE_MS
-    if (isPossible && validUntilMs > nowMs && Number.isSafeInteger(fencingToken)) {
+    // A message from the future means that the server's clock was changed or the local clock was suspended. The grant may then be stale.
+    const isPlausible = sentAtMs < nowMs + CLOCK_DRIFT_TOLERANCE_MS
+    if (isPlausible && validUntilMs > nowMs && Number.isSafeInteger(fencingToken)) {
       listener.granted(id, { fencingToken, validUntilMs, othersWait, allowsHandoff: isTokenFromServerTime(fencingToken, serverMs) })
     } else {
       listener.changed(id)

@@ -1,36 +1,35 @@
 /**
- * Makes the times that requests propose to all servers, for tickets and tokens, in µs. They always grow, stay close to the real time, and
- * are larger than every token that was seen here. This is a hybrid of a clock and a counter (Kulkarni et al., "Logical Physical Clocks",
- * 2014).
+ * Generates the timestamps in µs that requests propose to all quorum nodes for tickets and tokens. They increase strictly, stay close to
+ * the wall clock, and exceed every token observed here: a hybrid logical clock (Kulkarni et al., "Logical Physical Clocks", 2014).
  */
 
 import { monotonicMs, wallMs } from '../../../util/time/native-timers.js'
 import { toTokenTimeUs } from '../../token-time.js'
 
 export class HybridClock {
-  private last = 0
+  private lastUs = 0
 
-  constructor(private readonly wallMs: () => number = fineWallMs) {}
+  constructor(private readonly wallMs: () => number = highResolutionWallMs) {}
 
   next(): number {
-    this.last = Math.max(this.last + 1, toTokenTimeUs(this.wallMs()))
-    return this.last
+    this.lastUs = Math.max(this.lastUs + 1, toTokenTimeUs(this.wallMs()))
+    return this.lastUs
   }
 
-  /** From now on, all times are larger than this one. */
+  /** Makes all later timestamps exceed `us`. */
   observe(us: number): void {
-    this.last = Math.max(this.last, us)
+    this.lastUs = Math.max(this.lastUs, us)
   }
 }
 
-/** If the finer clock is further than this from the wall clock, it is set again. */
+/** The high-resolution clock is resynchronized when it differs from the wall clock by more than this. */
 const TOLERANCE_MS = 2
-let anchorMs = wallMs() - monotonicMs()
+let originMs = wallMs() - monotonicMs()
 
-/** The wall clock, but with fractions of a millisecond, so that claims within one millisecond have an order. All locksmiths of a process share it. */
-function fineWallMs(): number {
+/** The wall clock with sub-millisecond resolution, so that claims within one millisecond are ordered. Shared by the whole process. */
+function highResolutionWallMs(): number {
   const nowMs = wallMs()
-  const sinceMs = monotonicMs()
-  if (Math.abs(anchorMs + sinceMs - nowMs) > TOLERANCE_MS) anchorMs = nowMs - sinceMs
-  return anchorMs + sinceMs
+  const elapsedMs = monotonicMs()
+  if (Math.abs(originMs + elapsedMs - nowMs) > TOLERANCE_MS) originMs = nowMs - elapsedMs
+  return originMs + elapsedMs
 }

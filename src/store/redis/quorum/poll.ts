@@ -1,10 +1,10 @@
-/** Asks all servers of a quorum the same question, and decides by a majority of the answers. */
+/** Sends one request to all nodes of a quorum and decides by a majority of the replies. */
 
 import { majoritySize } from '../../../util/majority.js'
 import type { Clock, Timer } from '../../../util/time/clock.js'
 import { StoreFailure } from '../../store.js'
 
-/** The answers and failures so far, in the order of the servers. */
+/** The replies and failures so far, indexed by node. */
 export class QuorumReplies<T> {
   readonly values: (T | undefined)[]
   readonly failures: (StoreFailure | undefined)[]
@@ -26,9 +26,9 @@ export class QuorumReplies<T> {
     this.pendingCount -= 1
   }
 
-  /** How many answers fulfil a condition. Default: all answers. */
-  countReplies(matters: (value: T) => boolean = () => true): number {
-    return this.values.filter((value) => value !== undefined && matters(value)).length
+  /** Counts the replies that satisfy a predicate. Default: all replies. */
+  countReplies(predicate: (value: T) => boolean = () => true): number {
+    return this.values.filter((value) => value !== undefined && predicate(value)).length
   }
 
   get replyCount(): number {
@@ -40,69 +40,69 @@ export class QuorumReplies<T> {
   }
 }
 
-/** How long to wait for the other servers after the decision. */
+/** How long to wait for the remaining nodes once there is a result. */
 export interface GracePeriod {
   readonly clock: Clock
   readonly graceMs: number
 }
 
 /**
- * Asks all servers at once. Resolves as soon as `decide` returns a result for the answers so far. Later answers are ignored.
+ * Sends a request to all nodes concurrently. Resolves as soon as `decide` returns a result for the replies so far, and ignores later ones.
  *
- * @param grace gives the others some time to answer too. Default: none
- * @throws StoreFailure no majority has answered, or there was no result. It names every server that has failed
+ * @param grace gives the remaining nodes time to reply. Default: none
+ * @throws StoreFailure if no majority replied or there was no result. The message names every node that failed
  */
 export function pollQuorum<V extends { readonly label: string }, T, R>(
-  voters: readonly V[],
-  ask: (voter: V, index: number) => Promise<T>,
-  decide: (returns: QuorumReplies<T>) => R | undefined,
+  nodes: readonly V[],
+  request: (node: V, index: number) => Promise<T>,
+  decide: (replies: QuorumReplies<T>) => R | undefined,
   grace?: GracePeriod,
 ): Promise<R> {
   return new Promise((resolve, reject) => {
-    const returns = new QuorumReplies<T>(voters.length)
+    const replies = new QuorumReplies<T>(nodes.length)
     let timer: Timer | undefined
-    const look = () => {
-      const result = decide(returns)
+    const evaluate = () => {
+      const result = decide(replies)
       if (result !== undefined) {
-        if (grace === undefined || returns.pendingCount === 0) {
+        if (grace === undefined || replies.pendingCount === 0) {
           timer?.cancel()
           return resolve(result)
         }
-        timer ??= grace.clock.after(grace.graceMs, () => resolve(decide(returns) ?? result))
+        timer ??= grace.clock.after(grace.graceMs, () => resolve(decide(replies) ?? result))
         return
       }
-      if (returns.pendingCount === 0 || voters.length - returns.failureCount < majoritySize(voters.length))
-        reject(noMajorityFailure(voters, returns))
+      if (replies.pendingCount === 0 || nodes.length - replies.failureCount < majoritySize(nodes.length))
+        reject(noMajorityFailure(nodes, replies))
     }
-    for (const [index, voter] of voters.entries()) {
-      ask(voter, index).then(
+    for (const [index, node] of nodes.entries()) {
+      request(node, index).then(
         (value) => {
-          returns.recordReply(index, value)
-          look()
+          replies.recordReply(index, value)
+          evaluate()
         },
         (error) => {
-          returns.recordFailure(index, asStoreFailure(error))
-          look()
+          replies.recordFailure(index, asStoreFailure(error))
+          evaluate()
         },
       )
     }
   })
 }
 
-/** The failure if no majority has answered, with the reason of each server. */
-export function noMajorityFailure(voters: readonly { readonly label: string }[], returns: QuorumReplies<unknown>): StoreFailure {
-  const reasons = voters.flatMap(({ label: describe }, index) => {
-    if (returns.values[index] !== undefined) return []
-    const text = returns.failures[index]?.message ?? 'no answer'
-    return [text.startsWith(`${describe}: `) ? text : `${describe}: ${text}`]
+/** The failure for a request that no majority answered, with the reason for each node. */
+export function noMajorityFailure(nodes: readonly { readonly label: string }[], replies: QuorumReplies<unknown>): StoreFailure {
+  const reasons = nodes.flatMap(({ label }, index) => {
+    if (replies.values[index] !== undefined) return []
+    const text = replies.failures[index]?.message ?? 'no answer'
+    return [text.startsWith(`${label}: `) ? text : `${label}: ${text}`]
   })
-  const needed = majoritySize(voters.length)
-  const failures = returns.failures.filter((failure) => failure !== undefined)
-  // Asking again does not help if so many servers refuse for good that the rest is no majority.
+  const majority = majoritySize(nodes.length)
+  const failures = replies.failures.filter((failure) => failure !== undefined)
+  // Retrying is pointless if so many nodes fail permanently that the rest are not a majority.
   const kinds = (['conflict', 'refused'] as const).filter(
-    (kind) => voters.length - failures.filter((failure) => failure.kind === kind).length < needed,
+    (kind) => nodes.length - failures.filter((failure) => failure.kind === kind).length < majority,
   )
-  const message = `fewer than ${needed} of ${voters.length} servers answered: ${reasons.join('; ')}`
+  const message = `fewer than ${majority} of ${nodes.length} servers answered: ${reasons.join('; ')}`
   return new StoreFailure(kinds[0] ?? 'unreachable', message, failures[0])
 }
 

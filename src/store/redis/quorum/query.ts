@@ -1,4 +1,4 @@
-/** Merges what the servers of a quorum say about holders and waiters. */
+/** Merges the holders and waiters that the nodes of a quorum report into one snapshot. */
 
 import type { HolderRecord, StoreSnapshot, WaiterRecord } from '../../store.js'
 
@@ -7,31 +7,31 @@ interface NodeSnapshot {
   readonly pending: readonly WaiterRecord[]
 }
 
-/** A claim holds the lock if a majority says so. It waits if a majority knows it, but not as a holder. The order is that of the longest queue. */
-export function mergeSnapshots(views: readonly NodeSnapshot[], majority: number): StoreSnapshot {
-  const holding = new Map<string, HolderRecord[]>()
-  const known = new Map<string, number>()
-  const waiting = new Map<string, WaiterRecord>()
-  for (const { held, pending } of [...views].sort((a, b) => b.pending.length - a.pending.length)) {
-    for (const { id } of [...held, ...pending]) known.set(id, (known.get(id) ?? 0) + 1)
-    for (const record of held) holding.set(record.id, [...(holding.get(record.id) ?? []), record])
-    for (const record of pending) if (!waiting.has(record.id)) waiting.set(record.id, record)
+/** A claim is a holder if a majority lists it as one, and otherwise a waiter if a majority knows it. The longest queue sets the order. */
+export function mergeSnapshots(snapshots: readonly NodeSnapshot[], majority: number): StoreSnapshot {
+  const holderRecords = new Map<string, HolderRecord[]>()
+  const nodeCounts = new Map<string, number>()
+  const waiterRecords = new Map<string, WaiterRecord>()
+  for (const { held, pending } of [...snapshots].sort((a, b) => b.pending.length - a.pending.length)) {
+    for (const { id } of [...held, ...pending]) nodeCounts.set(id, (nodeCounts.get(id) ?? 0) + 1)
+    for (const record of held) holderRecords.set(record.id, [...(holderRecords.get(record.id) ?? []), record])
+    for (const record of pending) if (!waiterRecords.has(record.id)) waiterRecords.set(record.id, record)
   }
-  const isHeld = (id: string) => (holding.get(id)?.length ?? 0) >= majority
-  const held = [...holding].filter(([id]) => isHeld(id)).map(([, records]) => latest(records, majority))
-  const pending = [...waiting.values()].filter(({ id }) => !isHeld(id) && (known.get(id) ?? 0) >= majority)
-  return { held, pending: positioned(pending) }
+  const isHeld = (id: string) => (holderRecords.get(id)?.length ?? 0) >= majority
+  const held = [...holderRecords].filter(([id]) => isHeld(id)).map(([, records]) => mergeHolder(records, majority))
+  const pending = [...waiterRecords.values()].filter(({ id }) => !isHeld(id) && (nodeCounts.get(id) ?? 0) >= majority)
+  return { held, pending: renumber(pending) }
 }
 
-/** Merges the records of one holder: the lease lasts as long as on a majority, and the token is the largest. */
-function latest(records: readonly HolderRecord[], majority: number): HolderRecord {
-  const ends = records.map(({ expiresInMs }) => expiresInMs).sort((a, b) => b - a)
+/** Merges the records of one holder: the expiry that a majority guarantees, and the largest token. */
+function mergeHolder(records: readonly HolderRecord[], majority: number): HolderRecord {
+  const expiries = records.map(({ expiresInMs }) => expiresInMs).sort((a, b) => b - a)
   const fencingToken = Math.max(...records.map((record) => record.fencingToken))
-  return { ...(records[0] as HolderRecord), fencingToken, expiresInMs: ends[majority - 1] as number }
+  return { ...(records[0] as HolderRecord), fencingToken, expiresInMs: expiries[majority - 1] as number }
 }
 
-/** Numbers the places in each queue again, because holders were taken out. */
-function positioned(records: readonly WaiterRecord[]): WaiterRecord[] {
+/** Renumbers the positions in each queue, because holders were removed from it. */
+function renumber(records: readonly WaiterRecord[]): WaiterRecord[] {
   const positions = new Map<string, number>()
   return records.map((record) => {
     const position = (positions.get(record.name) ?? 0) + 1

@@ -1,9 +1,9 @@
 /**
- * Puts a claim to all servers of a quorum until a majority grants it.
+ * Sends a claim to all nodes of a quorum until a majority grants it.
  *
- * All servers order their queues by priority and by the ticket that the claim proposes. So they have the same next holder, unless a request
- * came late or not at all. Then the votes may be split: a claim with too few grants gives them back (`yield`), and each server grants the
- * lock to the first in its queue, which is the same claim everywhere. Servers that have not answered are asked again.
+ * Every node orders its queue by priority and by the ticket that the claim proposes, so all agree on the next holder unless a request was
+ * delayed or lost. Then the vote may be split: a claim with too few grants yields them, and each node grants the lock to the head of its
+ * queue, which is the same claim everywhere. The request is sent again to nodes that did not reply.
  */
 
 import { majoritySize } from '../../../util/majority.js'
@@ -15,27 +15,27 @@ import { asStoreFailure, noMajorityFailure, pollQuorum, QuorumReplies } from './
 import type { QuorumNode } from './quorum-node.js'
 import { VoteTally } from './vote-tally.js'
 
-/** If a majority has answered and not granted, the others have as long again, and at least this time. */
-const GRACE_MS = 50
+/** Once a majority has replied without a result, the other nodes get as long again as the round has taken, and at least this long. */
+const MIN_GRACE_MS = 50
 
-/** How long to keep too few grants, because the others may be on their way. The time doubles with each attempt. */
-const SETTLE_MS = 20
-const LONGEST_SETTLE_MS = 500
+/** How long to keep a minority of grants, because the other grants may be in flight. The delay doubles with each split vote. */
+const BASE_SPLIT_VOTE_DELAY_MS = 20
+const MAX_SPLIT_VOTE_DELAY_MS = 500
 
-/** If too few servers have answered after this time, it is reported. */
-const WORRY_MS = 500
+/** An outage is reported if no majority has replied within this time. */
+const OUTAGE_THRESHOLD_MS = 500
 
-/** Normally all servers push their grants of a claim within this time. */
-const TOGETHER_MS = 40
+/** All nodes normally push their grants for a claim within this time of each other. */
+const PUSH_WINDOW_MS = 40
 
-/** How long a failed claim waits until its grants were given back. */
-const GIVE_BACK_MS = 20
+/** How long a failed claim waits for its grants to be released. */
+const CANCEL_WAIT_MS = 20
 
-/** How many attempts in a row a claim makes to get a majority. After that it waits in the queue. */
-const SETTLINGS = 5
+/** How many consecutive split votes a claim tries to resolve. After that it waits for its next poll. */
+const MAX_SPLIT_VOTES = 5
 
-/** A claim is forgotten if nobody has asked for it again in this time and its lease. */
-const FORGET_MS = 60_000
+/** A claim's state is discarded if the claim has been inactive for its lease plus this time. */
+const ATTEMPT_TTL_MS = 60_000
 
 type NodeRequest = (store: RedisStore) => Promise<ClaimReply>
 
@@ -44,352 +44,355 @@ interface VotingRound {
   readonly startedAtMs: number
   graceTimer: Timer | undefined
   hasGraceExpired: boolean
-  /** The result, for all who ask for the same claim meanwhile. */
+  /** Shared by all requests for the same claim during this round. */
   readonly result: Promise<ClaimReply>
   resolve(reply: ClaimReply): void
   reject(failure: StoreFailure): void
 }
 
-/** A claim, and how far it has got. */
+/** The state of one claim on a quorum. */
 export class QuorumAttempt {
   round: VotingRound | undefined
   splitVoteTimer: Timer | undefined
   splitVoteCount = 0
-  /** The grant that was reported. Undefined: none was. */
+  /** The grant that was reported to the caller, if any. */
   reportedGrant: Grant | undefined
   reportedAtMs = 0
-  /** Whether the servers are being told its token. */
+  /** Whether the chosen token is being written to the nodes. */
   isRaisingToken = false
   hasEnded = false
   expiresAtMs = 0
-  /** The hints that came since the last request, with their servers. */
+  /** The hints received since the last request, as `<node index> <hint>`. */
   readonly hints = new Set<string>()
-  /** Servers that did not have it at the last renewal, although a majority had. */
+  /** The nodes that did not hold the lock at the last renewal, although a majority did. */
   readonly missingNodes = new Set<number>()
 
   constructor(readonly tally: VoteTally) {}
 }
 
-function beginRound(voters: number, startedAtMs: number): VotingRound {
+function createRound(nodeCount: number, startedAtMs: number): VotingRound {
   let resolve: VotingRound['resolve'] = () => {}
   let reject: VotingRound['reject'] = () => {}
-  const ended = new Promise<ClaimReply>((yes, no) => {
-    resolve = yes
-    reject = no
+  const result = new Promise<ClaimReply>((onResolve, onReject) => {
+    resolve = onResolve
+    reject = onReject
   })
-  return { replies: new QuorumReplies(voters), startedAtMs, graceTimer: undefined, hasGraceExpired: false, result: ended, resolve, reject }
+  return { replies: new QuorumReplies(nodeCount), startedAtMs, graceTimer: undefined, hasGraceExpired: false, result, resolve, reject }
 }
 
 export class QuorumAcquirer {
-  private readonly byId = new Map<string, QuorumAttempt>()
-  private sweepAt = 1_000
-  private worry: Timer | undefined
+  private readonly attempts = new Map<string, QuorumAttempt>()
+  private sweepThreshold = 1_000
+  private outageTimer: Timer | undefined
 
   constructor(
-    private readonly voters: readonly QuorumNode[],
+    private readonly nodes: readonly QuorumNode[],
     private readonly clock: Clock,
-    private readonly proposals: HybridClock,
-    /** Called when a waiting claim was granted. */
-    private readonly granted: (id: string, grant: Grant) => void,
-    /** Withdraws a claim from a server. `isKnown`: the server has certainly granted it. */
-    private readonly giveBack: (index: number, request: ClaimRequest, isKnown: boolean) => Promise<void>,
-    /** Called when no majority answers. */
-    private readonly troubled: (failure: StoreFailure) => void,
+    private readonly hybridClock: HybridClock,
+    /** Called when a waiting claim is granted. */
+    private readonly onGranted: (id: string, grant: Grant) => void,
+    /** Releases or cancels a claim on one node. `isGranted`: the node has certainly granted it. */
+    private readonly releaseOnNode: (index: number, request: ClaimRequest, isGranted: boolean) => Promise<void>,
+    /** Called when no majority replies. */
+    private readonly onOutage: (failure: StoreFailure) => void,
   ) {}
 
   get(id: string): QuorumAttempt | undefined {
-    return this.byId.get(id)
+    return this.attempts.get(id)
   }
 
   /** Whether any claim holds a lock. */
   get isHolding(): boolean {
-    return Array.from(this.byId.values()).some(({ reportedGrant: told }) => told !== undefined)
+    return Array.from(this.attempts.values()).some(({ reportedGrant }) => reportedGrant !== undefined)
   }
 
-  /** Puts a claim to all servers. */
+  /** Sends a claim to all nodes. */
   acquire(request: ClaimRequest): Promise<ClaimReply> {
-    const proposedUs = this.proposals.next()
-    let candidacy = this.byId.get(request.id)
-    if (candidacy === undefined) {
-      candidacy = new QuorumAttempt(new VoteTally(request, proposedUs, this.voters.length))
+    const proposedUs = this.hybridClock.next()
+    let attempt = this.attempts.get(request.id)
+    if (attempt === undefined) {
+      attempt = new QuorumAttempt(new VoteTally(request, proposedUs, this.nodes.length))
       this.sweep()
-      this.byId.set(request.id, candidacy)
+      this.attempts.set(request.id, attempt)
     }
-    const { tally: ballot } = candidacy
-    if (candidacy.round !== undefined) return candidacy.round.result
-    // No ticket in the first request, because the script is faster without one.
-    ballot.request = ballot.sent.includes(true) ? { ...request, ticket: ballot.ticket } : request
-    candidacy.reportedGrant = undefined
-    candidacy.splitVoteCount = 0
-    candidacy.hints.clear()
-    this.stopSettling(candidacy)
-    this.touch(candidacy)
-    const round = beginRound(this.voters.length, this.clock.now())
-    candidacy.round = round
-    for (const index of this.voters.keys()) this.request(candidacy, index, proposedUs, round)
-    this.worry ??= this.clock.after(WORRY_MS, () => this.lookForSilence())
+    const { tally } = attempt
+    if (attempt.round !== undefined) return attempt.round.result
+    // The first request has no ticket, because the script is faster without one.
+    tally.request = tally.sent.includes(true) ? { ...request, ticket: tally.ticket } : request
+    attempt.reportedGrant = undefined
+    attempt.splitVoteCount = 0
+    attempt.hints.clear()
+    this.cancelSplitVoteTimer(attempt)
+    this.touch(attempt)
+    const round = createRound(this.nodes.length, this.clock.now())
+    attempt.round = round
+    for (const index of this.nodes.keys()) this.sendClaim(attempt, index, proposedUs, round)
+    this.outageTimer ??= this.clock.after(OUTAGE_THRESHOLD_MS, () => this.checkForOutage())
     return round.result
   }
 
-  /** A server has pushed a grant. False: the claim is not known here. */
+  /** Handles a grant that a node pushed. Returns false if the claim is unknown. */
   onPushedGrant(index: number, id: string, grant: Grant): boolean {
-    const candidacy = this.byId.get(id)
-    if (candidacy === undefined) return false
-    this.proposals.observe(grant.fencingToken + SPARE_TOKENS)
-    if (!candidacy.tally.recordPush(index, grant)) return true
-    if (candidacy.reportedGrant !== undefined) {
-      // If the grant comes with the others, it will be confirmed together with them.
-      if (this.clock.now() - candidacy.reportedAtMs > TOGETHER_MS) this.confirm(candidacy, index)
+    const attempt = this.attempts.get(id)
+    if (attempt === undefined) return false
+    this.hybridClock.observe(grant.fencingToken + SPARE_TOKENS)
+    if (!attempt.tally.recordPush(index, grant)) return true
+    if (attempt.reportedGrant !== undefined) {
+      // A grant that arrives together with the others is confirmed together with them.
+      if (this.clock.now() - attempt.reportedAtMs > PUSH_WINDOW_MS) this.confirmLateGrant(attempt, index)
     } else {
-      candidacy.splitVoteCount = 0
-      this.consider(candidacy)
+      attempt.splitVoteCount = 0
+      this.evaluate(attempt)
     }
     return true
   }
 
-  /** Reports claims that no majority has answered for a while. A claim may be given up before its requests fail, and its error should say why. */
-  private lookForSilence(): void {
-    this.worry = undefined
-    const rounds = [...this.byId.values()].flatMap(({ round }) => round ?? [])
+  /** Reports rounds that still have no majority of replies. A claim may time out before its requests fail, and its error should say why. */
+  private checkForOutage(): void {
+    this.outageTimer = undefined
+    const rounds = [...this.attempts.values()].flatMap(({ round }) => round ?? [])
     if (rounds.length === 0) return
     const nowMs = this.clock.now()
-    const beforeMs = nowMs - WORRY_MS
-    const silent = rounds.find((round) => round.startedAtMs <= beforeMs && round.replies.replyCount < majoritySize(this.voters.length))
-    if (silent !== undefined) this.troubled(noMajorityFailure(this.voters, silent.replies))
-    // Look again when the next round will be as old.
-    const nextMs = rounds.reduce((first, { startedAtMs }) => (startedAtMs > beforeMs ? Math.min(first, startedAtMs) : first), nowMs)
-    this.worry = this.clock.after(nextMs - beforeMs, () => this.lookForSilence())
+    const cutoffMs = nowMs - OUTAGE_THRESHOLD_MS
+    const stalledRound = rounds.find((round) => round.startedAtMs <= cutoffMs && round.replies.replyCount < majoritySize(this.nodes.length))
+    if (stalledRound !== undefined) this.onOutage(noMajorityFailure(this.nodes, stalledRound.replies))
+    // Check again when the next round reaches the same age.
+    const nextMs = rounds.reduce((first, { startedAtMs }) => (startedAtMs > cutoffMs ? Math.min(first, startedAtMs) : first), nowMs)
+    this.outageTimer = this.clock.after(nextMs - cutoffMs, () => this.checkForOutage())
   }
 
-  /** A server has granted a lock that a majority has granted before. Makes its lease as long as theirs. */
-  private confirm({ tally: ballot, reportedGrant: told }: QuorumAttempt, index: number): void {
-    const { name, id } = ballot.request
-    const leftMs = Math.max(1, Math.floor((told?.validUntilMs ?? 0) - this.clock.now()))
-    ;(this.voters[index] as QuorumNode)
-      .request(this.proposals.next(), (store) => store.renew(name, id, leftMs))
+  /** Extends the lease on a node that granted the lock later than the majority, to match the majority's lease. */
+  private confirmLateGrant({ tally, reportedGrant }: QuorumAttempt, index: number): void {
+    const { name, id } = tally.request
+    const remainingMs = Math.max(1, Math.floor((reportedGrant?.validUntilMs ?? 0) - this.clock.now()))
+    ;(this.nodes[index] as QuorumNode)
+      .request(this.hybridClock.next(), (store) => store.renew(name, id, remainingMs))
       .then(
         (reply) => {
-          if (reply.status === 'held') ballot.recordRenewal(index, 0, reply.validUntilMs)
-          else ballot.clearVote(index)
+          if (reply.status === 'held') tally.recordRenewal(index, 0, reply.validUntilMs)
+          else tally.clearVote(index)
         },
-        // The next renewal will find out.
+        // The next renewal determines the node's state.
         () => undefined,
       )
   }
 
-  /** A server can be reached again: asks it for all waiting claims. */
+  /** Resends all waiting claims to a node that has become reachable again. */
   resendWaitingClaims(index: number): void {
-    const proposedUs = this.proposals.next()
-    for (const candidacy of this.byId.values()) {
-      const { tally: ballot, reportedGrant: told } = candidacy
-      if (told !== undefined || !ballot.request.queue || ballot.votes[index]?.status === 'waiting') continue
-      this.request(candidacy, index, proposedUs)
+    const proposedUs = this.hybridClock.next()
+    for (const attempt of this.attempts.values()) {
+      const { tally, reportedGrant } = attempt
+      if (reportedGrant !== undefined || !tally.request.queue || tally.votes[index]?.status === 'waiting') continue
+      this.sendClaim(attempt, index, proposedUs)
     }
   }
 
-  /** Stops asking for a claim, and returns what is known of it. */
+  /** Stops all activity for a claim and returns its last state. */
   end(id: string): QuorumAttempt | undefined {
-    const candidacy = this.byId.get(id)
-    if (candidacy === undefined) return undefined
-    this.byId.delete(id)
-    candidacy.hasEnded = true
-    candidacy.splitVoteTimer?.cancel()
-    this.endRound(candidacy)
-    return candidacy
+    const attempt = this.attempts.get(id)
+    if (attempt === undefined) return undefined
+    this.attempts.delete(id)
+    attempt.hasEnded = true
+    attempt.splitVoteTimer?.cancel()
+    this.endRound(attempt)
+    return attempt
   }
 
-  touch(candidacy: QuorumAttempt): void {
-    candidacy.expiresAtMs = this.clock.now() + candidacy.tally.request.ttlMs + FORGET_MS
+  touch(attempt: QuorumAttempt): void {
+    attempt.expiresAtMs = this.clock.now() + attempt.tally.request.ttlMs + ATTEMPT_TTL_MS
   }
 
   close(): void {
-    for (const id of [...this.byId.keys()]) this.end(id)
-    this.worry?.cancel()
+    for (const id of [...this.attempts.keys()]) this.end(id)
+    this.outageTimer?.cancel()
   }
 
-  private request(candidacy: QuorumAttempt, index: number, proposedUs: number, round?: VotingRound): void {
-    const { request } = candidacy.tally
-    const token = candidacy.tally.getYieldedToken(index)
-    this.put(candidacy, index, proposedUs, (store) => (token > 0 ? store.yieldGrant(request, token) : store.acquire(request)), round)
+  private sendClaim(attempt: QuorumAttempt, index: number, proposedUs: number, round?: VotingRound): void {
+    const { request } = attempt.tally
+    const token = attempt.tally.getYieldedToken(index)
+    this.send(attempt, index, proposedUs, (store) => (token > 0 ? store.yieldGrant(request, token) : store.acquire(request)), round)
   }
 
-  /** Sends one server a request for a claim, and takes its answer into account. */
-  private put(candidacy: QuorumAttempt, index: number, proposedUs: number, ask: NodeRequest, round?: VotingRound): void {
-    const { tally: ballot } = candidacy
-    ballot.sent[index] = true
-    const pushes = ballot.getPushCount(index)
-    const look = () => candidacy.hasEnded || this.consider(candidacy)
-    ;(this.voters[index] as QuorumNode).request(proposedUs, ask).then(
+  /** Sends a request for a claim to one node and records the reply. */
+  private send(attempt: QuorumAttempt, index: number, proposedUs: number, request: NodeRequest, round?: VotingRound): void {
+    const { tally } = attempt
+    tally.sent[index] = true
+    const pushCount = tally.getPushCount(index)
+    const onSettled = () => attempt.hasEnded || this.evaluate(attempt)
+    ;(this.nodes[index] as QuorumNode).request(proposedUs, request).then(
       (reply) => {
-        if (reply.status === 'granted') this.proposals.observe(reply.fencingToken + SPARE_TOKENS)
-        ballot.recordReply(index, reply, pushes)
+        if (reply.status === 'granted') this.hybridClock.observe(reply.fencingToken + SPARE_TOKENS)
+        tally.recordReply(index, reply, pushCount)
         round?.replies.recordReply(index, reply)
-        look()
+        onSettled()
       },
       (error) => {
         const failure = asStoreFailure(error)
         if (failure.kind === 'unreachable') {
-          ballot.inDoubt[index] = true
-          // The claim has ended meanwhile, but this request may still reach the server, which must then refuse it.
-          if (candidacy.hasEnded && !this.byId.has(ballot.request.id)) void this.giveBack(index, ballot.request, false)
+          tally.inDoubt[index] = true
+          // The claim has ended in the meantime, but this request may still reach the node, which must then reject it.
+          if (attempt.hasEnded && !this.attempts.has(tally.request.id)) void this.releaseOnNode(index, tally.request, false)
         }
-        ballot.clearVote(index)
+        tally.clearVote(index)
         round?.replies.recordFailure(index, failure)
-        look()
+        onSettled()
       },
     )
   }
 
-  /** Decides what to do after each answer. */
-  private consider(candidacy: QuorumAttempt): void {
-    const { tally: ballot, round } = candidacy
-    if (candidacy.reportedGrant !== undefined) return
-    const won = ballot.getQuorumGrant(this.clock.now())
-    // Grants from before this round have shorter leases. So wait for a majority of new answers.
-    const isAnswered = round === undefined || round.replies.replyCount >= majoritySize(this.voters.length)
-    if (won !== undefined && isAnswered) {
-      if (won.isTokenConfirmed) this.tell(candidacy, won.grant)
-      else this.raise(candidacy, won.grant)
+  /** Decides the next step after each reply. */
+  private evaluate(attempt: QuorumAttempt): void {
+    const { tally, round } = attempt
+    if (attempt.reportedGrant !== undefined) return
+    const quorumGrant = tally.getQuorumGrant(this.clock.now())
+    // Grants from before this round have shorter leases, so wait for a majority of new replies.
+    const hasMajorityReplied = round === undefined || round.replies.replyCount >= majoritySize(this.nodes.length)
+    if (quorumGrant !== undefined && hasMajorityReplied) {
+      if (quorumGrant.isTokenConfirmed) this.reportGrant(attempt, quorumGrant.grant)
+      else this.raiseToken(attempt, quorumGrant.grant)
     } else if (round !== undefined) {
-      this.conclude(candidacy, round)
-    } else if (ballot.getValidGrants(this.clock.now()).length > 0) {
-      this.settleLater(candidacy)
+      this.concludeRound(attempt, round)
+    } else if (tally.getValidGrants(this.clock.now()).length > 0) {
+      this.scheduleSplitVote(attempt)
     }
   }
 
-  private tell(candidacy: QuorumAttempt, grant: Grant): void {
-    const { round, tally: ballot } = candidacy
-    candidacy.reportedGrant = grant
-    candidacy.reportedAtMs = this.clock.now()
-    this.stopSettling(candidacy)
-    this.touch(candidacy)
-    this.proposals.observe(grant.fencingToken + SPARE_TOKENS)
-    this.endRound(candidacy)
+  private reportGrant(attempt: QuorumAttempt, grant: Grant): void {
+    const { round, tally } = attempt
+    attempt.reportedGrant = grant
+    attempt.reportedAtMs = this.clock.now()
+    this.cancelSplitVoteTimer(attempt)
+    this.touch(attempt)
+    this.hybridClock.observe(grant.fencingToken + SPARE_TOKENS)
+    this.endRound(attempt)
     if (round !== undefined) round.resolve({ status: 'granted', ...grant })
-    else this.granted(ballot.request.id, grant)
+    else this.onGranted(tally.request.id, grant)
   }
 
-  /** Too few servers know the token. Tells it to them by a renewal for 1 ms, which does not change the lease. */
-  private raise(candidacy: QuorumAttempt, grant: Grant): void {
-    if (candidacy.isRaisingToken) return
-    candidacy.isRaisingToken = true
-    const { tally: ballot } = candidacy
-    const { name, id, info, mode } = ballot.request
-    const proposedUs = this.proposals.next()
+  /** Writes the chosen token to the nodes when too few know it. Uses a renewal for 1 ms, which does not change the lease. */
+  private raiseToken(attempt: QuorumAttempt, grant: Grant): void {
+    if (attempt.isRaisingToken) return
+    attempt.isRaisingToken = true
+    const { tally } = attempt
+    const { name, id, info, mode } = tally.request
+    const proposedUs = this.hybridClock.next()
     const fencingToken = mode === 'exclusive' ? grant.fencingToken : proposedUs
-    const known = pollQuorum(
-      this.voters,
-      async (voter, index) => {
-        if (!ballot.isGrantedBy(index)) return false
-        const reply = await voter.request(proposedUs, (store) => store.renew(name, id, 1, { fencingToken, info }))
-        if (reply.status === 'lost') ballot.clearVote(index)
-        else ballot.recordRenewal(index, reply.tokenRefused ? 0 : fencingToken, reply.validUntilMs)
+    const raising = pollQuorum(
+      this.nodes,
+      async (node, index) => {
+        if (!tally.isGrantedBy(index)) return false
+        const reply = await node.request(proposedUs, (store) => store.renew(name, id, 1, { fencingToken, info }))
+        if (reply.status === 'lost') tally.clearVote(index)
+        else tally.recordRenewal(index, reply.tokenRefused ? 0 : fencingToken, reply.validUntilMs)
         return true
       },
-      (returns) => (returns.pendingCount === 0 || ballot.getQuorumGrant(this.clock.now())?.isTokenConfirmed ? true : undefined),
+      (replies) => (replies.pendingCount === 0 || tally.getQuorumGrant(this.clock.now())?.isTokenConfirmed ? true : undefined),
     )
-    void known
+    void raising
       .catch(() => undefined)
       .then(() => {
-        candidacy.isRaisingToken = false
-        const won = ballot.getQuorumGrant(this.clock.now())
-        if (candidacy.hasEnded || candidacy.reportedGrant !== undefined) return
-        // Another grant has come meanwhile, and the token has changed. Try again after a while.
-        if (won?.isTokenConfirmed) this.tell(candidacy, won.grant)
-        else if (candidacy.round !== undefined) this.conclude(candidacy, candidacy.round)
-        else this.settleLater(candidacy)
+        attempt.isRaisingToken = false
+        const quorumGrant = tally.getQuorumGrant(this.clock.now())
+        if (attempt.hasEnded || attempt.reportedGrant !== undefined) return
+        // If the token is still unconfirmed, another grant has arrived and changed it. Retry after a delay.
+        if (quorumGrant?.isTokenConfirmed) this.reportGrant(attempt, quorumGrant.grant)
+        else if (attempt.round !== undefined) this.concludeRound(attempt, attempt.round)
+        else this.scheduleSplitVote(attempt)
       })
   }
 
-  /** Ends a round without a majority of grants, as soon as nothing more is to be expected. */
-  private conclude(candidacy: QuorumAttempt, round: VotingRound): void {
-    const { tally: ballot } = candidacy
+  /** Ends a round that has no majority of grants, once no further replies are expected. */
+  private concludeRound(attempt: QuorumAttempt, round: VotingRound): void {
+    const { tally } = attempt
     const nowMs = this.clock.now()
-    const majority = majoritySize(this.voters.length)
-    const { replyCount: answered, pendingCount: open, failureCount: failed } = round.replies
-    // Only answers of this round tell whether a majority can be reached now.
-    const summary = answered >= majority ? ballot.summarize(nowMs) : undefined
+    const majority = majoritySize(this.nodes.length)
+    const { replyCount, pendingCount, failureCount } = round.replies
+    // Only this round's replies show whether a majority is reachable now.
+    const summary = replyCount >= majority ? tally.summarize(nowMs) : undefined
     if (summary === undefined) {
-      if (open > 0 && this.voters.length - failed >= majority) return
-      this.endRound(candidacy)
-      round.reject(noMajorityFailure(this.voters, round.replies))
+      if (pendingCount > 0 && this.nodes.length - failureCount >= majority) return
+      this.endRound(attempt)
+      round.reject(noMajorityFailure(this.nodes, round.replies))
       return
     }
-    if (open > 0 && !round.hasGraceExpired) {
-      round.graceTimer ??= this.clock.after(Math.max(GRACE_MS, nowMs - round.startedAtMs), () => {
+    if (pendingCount > 0 && !round.hasGraceExpired) {
+      round.graceTimer ??= this.clock.after(Math.max(MIN_GRACE_MS, nowMs - round.startedAtMs), () => {
         round.hasGraceExpired = true
-        if (candidacy.round === round) this.consider(candidacy)
+        if (attempt.round === round) this.evaluate(attempt)
       })
       return
     }
-    this.endRound(candidacy)
-    if (summary.status !== 'waiting' && summary.status !== 'granted') return this.abandon(candidacy, () => round.resolve(summary))
+    this.endRound(attempt)
+    if (summary.status !== 'waiting' && summary.status !== 'granted') return this.abandon(attempt, () => round.resolve(summary))
     round.resolve(summary)
-    if (ballot.getValidGrants(nowMs).length > 0) this.settle(candidacy)
+    if (tally.getValidGrants(nowMs).length > 0) this.resolveSplitVote(attempt)
   }
 
-  /** Gives the grants back and asks again, so that all servers agree on one holder. */
-  private settle(candidacy: QuorumAttempt): void {
-    const { tally: ballot } = candidacy
-    this.stopSettling(candidacy)
-    if (candidacy.hasEnded || candidacy.reportedGrant !== undefined || candidacy.round !== undefined || candidacy.isRaisingToken) return
-    if (ballot.getValidGrants(this.clock.now()).length === 0) return
-    candidacy.splitVoteCount += 1
-    ballot.request = { ...ballot.request, ticket: ballot.ticket }
-    const proposedUs = this.proposals.next()
-    const { request } = ballot
-    const goes = candidacy.splitVoteCount > SETTLINGS
-    for (const index of this.voters.keys()) {
-      const token = ballot.yieldGrant(index)
-      // The server may have granted the lock without being able to say so. Asking again finds out.
-      if (token === undefined) this.request(candidacy, index, proposedUs)
-      // After several attempts, the claim leaves: another one holds the other servers. It is asked for again later.
-      else this.put(candidacy, index, proposedUs, (store) => (goes ? store.releaseGrant(request, token) : store.yieldGrant(request, token)))
+  /** Yields the claim's grants and sends the claim again, so that all nodes agree on one holder. */
+  private resolveSplitVote(attempt: QuorumAttempt): void {
+    const { tally } = attempt
+    this.cancelSplitVoteTimer(attempt)
+    if (attempt.hasEnded || attempt.reportedGrant !== undefined || attempt.round !== undefined || attempt.isRaisingToken) return
+    if (tally.getValidGrants(this.clock.now()).length === 0) return
+    attempt.splitVoteCount += 1
+    tally.request = { ...tally.request, ticket: tally.ticket }
+    const proposedUs = this.hybridClock.next()
+    const { request } = tally
+    const shouldLeave = attempt.splitVoteCount > MAX_SPLIT_VOTES
+    for (const index of this.nodes.keys()) {
+      const token = tally.yieldGrant(index)
+      // The node may have granted the lock and the notification may have been lost. A new request finds out.
+      if (token === undefined) this.sendClaim(attempt, index, proposedUs)
+      // After several split votes the claim leaves the queue, because another claim holds the other nodes. Its next poll queues it again.
+      else
+        this.send(attempt, index, proposedUs, (store) =>
+          shouldLeave ? store.releaseGrant(request, token) : store.yieldGrant(request, token),
+        )
     }
   }
 
-  private settleLater(candidacy: QuorumAttempt): void {
-    const delayMs = Math.min(LONGEST_SETTLE_MS, SETTLE_MS * 2 ** candidacy.splitVoteCount) * (0.5 + Math.random())
-    candidacy.splitVoteTimer ??= this.clock.after(delayMs, () => this.settle(candidacy))
+  private scheduleSplitVote(attempt: QuorumAttempt): void {
+    const delayMs = Math.min(MAX_SPLIT_VOTE_DELAY_MS, BASE_SPLIT_VOTE_DELAY_MS * 2 ** attempt.splitVoteCount) * (0.5 + Math.random())
+    attempt.splitVoteTimer ??= this.clock.after(delayMs, () => this.resolveSplitVote(attempt))
   }
 
-  private stopSettling(candidacy: QuorumAttempt): void {
-    candidacy.splitVoteTimer?.cancel()
-    candidacy.splitVoteTimer = undefined
+  private cancelSplitVoteTimer(attempt: QuorumAttempt): void {
+    attempt.splitVoteTimer?.cancel()
+    attempt.splitVoteTimer = undefined
   }
 
-  /** The claim has failed. Withdraws it everywhere, and reports the result when that is done, or after {@link GIVE_BACK_MS}. */
-  private abandon({ tally: ballot }: QuorumAttempt, tell: () => void): void {
-    this.end(ballot.request.id)
-    const left: Promise<void>[] = []
-    for (const [index, vote] of ballot.votes.entries()) {
-      const isUnknown = vote === undefined && ballot.sent[index] === true
+  /** Cancels a failed claim on all nodes, and calls `report` when that is done or after {@link CANCEL_WAIT_MS}. */
+  private abandon({ tally }: QuorumAttempt, report: () => void): void {
+    this.end(tally.request.id)
+    const cancellations: Promise<void>[] = []
+    for (const [index, vote] of tally.votes.entries()) {
+      const isUnknown = vote === undefined && tally.sent[index] === true
       if (isUnknown || vote?.status === 'granted' || vote?.status === 'waiting') {
-        left.push(this.giveBack(index, ballot.request, !isUnknown))
+        cancellations.push(this.releaseOnNode(index, tally.request, !isUnknown))
       }
     }
-    if (left.length === 0) return tell()
-    const timer = this.clock.after(GIVE_BACK_MS, tell)
-    void Promise.all(left).then(() => {
+    if (cancellations.length === 0) return report()
+    const timer = this.clock.after(CANCEL_WAIT_MS, report)
+    void Promise.all(cancellations).then(() => {
       timer.cancel()
-      tell()
+      report()
     })
   }
 
-  /** Ends the present round, if there is one. */
-  private endRound(candidacy: QuorumAttempt): void {
-    const { round } = candidacy
-    candidacy.round = undefined
+  /** Ends the current round, if any. */
+  private endRound(attempt: QuorumAttempt): void {
+    const { round } = attempt
+    attempt.round = undefined
     round?.graceTimer?.cancel()
-    // Does nothing if the round has a result.
-    if (candidacy.hasEnded) round?.reject(new StoreFailure('unreachable', 'the claim was given up'))
+    // Has no effect if the round is already settled.
+    if (attempt.hasEnded) round?.reject(new StoreFailure('unreachable', 'the claim was given up'))
   }
 
-  /** Forgets claims whose locks were never released. */
+  /** Discards the state of claims whose locks were never released. */
   private sweep(): void {
-    if (this.byId.size < this.sweepAt) return
+    if (this.attempts.size < this.sweepThreshold) return
     const nowMs = this.clock.now()
-    for (const [id, { expiresAtMs: forgetAtMs }] of this.byId) if (forgetAtMs < nowMs) this.end(id)
-    this.sweepAt = Math.max(1_000, 2 * this.byId.size)
+    for (const [id, { expiresAtMs }] of this.attempts) if (expiresAtMs < nowMs) this.end(id)
+    this.sweepThreshold = Math.max(1_000, 2 * this.attempts.size)
   }
 }

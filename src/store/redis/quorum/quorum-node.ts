@@ -1,4 +1,4 @@
-/** One server of a quorum. If it does not answer, it is left alone for a while. */
+/** One Redis server of a quorum, behind a circuit breaker: after a failure, requests to it fail immediately for a while. */
 
 import type { Clock } from '../../../util/time/clock.js'
 import { formatIsoDate, wallMs } from '../../../util/time/native-timers.js'
@@ -9,10 +9,10 @@ import { asStoreFailure } from './poll.js'
 
 export interface QuorumNodeOptions {
   readonly client: RedisClient
-  /** `host:port`, for errors. */
+  /** `host:port`, for error messages. */
   readonly label: string
   readonly prefix: string
-  /** The key in which the server notes whether it may vote. */
+  /** The key of the node's voter record. */
   readonly voterKey: string
   readonly clock: Clock
   readonly batchLimit?: number | undefined
@@ -21,13 +21,13 @@ export interface QuorumNodeOptions {
   readonly waiterLifeMs?: number | undefined
 }
 
-/** If a server has not answered, or may not vote yet, it gets one request after this time. */
+/** An unresponsive or quarantined node receives one trial request after this time. */
 const SKIP_MS = 1_000
 
-/** The answer of a server that does not know whether it may vote: see lua/includes/voter.lua. */
-const FORGOTTEN = /^NOVOTE (?:no memory|restarted)/
-/** The answer of a server that must not vote for some time. */
-const SITS_OUT = /^NOVOTE for (\d+) ms/
+/** The error of a node whose voter record is missing or from an earlier run: see lua/includes/voter.lua. */
+const NEEDS_ADMISSION = /^NOVOTE (?:no memory|restarted)/
+/** The error of a quarantined node. */
+const QUARANTINED = /^NOVOTE for (\d+) ms/
 
 export class QuorumNode {
   readonly label: string
@@ -39,19 +39,19 @@ export class QuorumNode {
   private proposedUs = 0
   private skipUntilMs = Number.NEGATIVE_INFINITY
   private lastFailure: StoreFailure | undefined
-  /** The call of `admit` that is under way. */
+  /** The pending call of `admit`. */
   private admission: Promise<void> | undefined
 
   constructor(
     options: QuorumNodeOptions,
-    /** Called if the server may have forgotten its grants. Resolves when it has been decided when it may vote. */
-    private readonly admit: (voter: QuorumNode) => Promise<void>,
+    /** Called if the node may have lost its grants. Resolves once its quarantine has been decided. */
+    private readonly admit: (node: QuorumNode) => Promise<void>,
   ) {
-    const { client, label: describe, voterKey: memoryKey, clock } = options
-    this.label = describe
+    const { client, label, voterKey, clock } = options
+    this.label = label
     this.client = client
     this.clock = clock
-    this.store = new RedisStore({ ...options, voter: { key: memoryKey, getProposedUs: () => this.proposedUs } })
+    this.store = new RedisStore({ ...options, voter: { key: voterKey, getProposedUs: () => this.proposedUs } })
     this.unwatch = client.watch({
       up: () => this.onUp(),
       down: (error) => {
@@ -65,16 +65,16 @@ export class QuorumNode {
   }
 
   /**
-   * Makes a request.
+   * Sends a request.
    *
-   * @param proposedUs the time that is proposed to all servers, for tickets and tokens
-   * @throws StoreFailure at once while the server does not answer
+   * @param proposedUs the timestamp proposed to all nodes, for tickets and tokens
+   * @throws StoreFailure immediately while the node is being skipped
    */
   request<T>(proposedUs: number, request: (store: RedisStore) => Promise<T>): Promise<T> {
-    // Keep the order of the requests, or the servers' queues would differ.
+    // Preserve the order of requests, or the nodes' queues would differ.
     if (this.admission !== undefined) return this.admission.then(() => this.request(proposedUs, request))
-    const known = this.reasonToSkip()
-    if (known !== undefined) return Promise.reject(known)
+    const skipReason = this.getSkipReason()
+    if (skipReason !== undefined) return Promise.reject(skipReason)
     this.proposedUs = proposedUs
     return request(this.store).then(
       (reply) => {
@@ -84,20 +84,20 @@ export class QuorumNode {
       },
       (error) => {
         const failure = asStoreFailure(error)
-        if (FORGOTTEN.test(failure.message)) return this.askWhenAdmitted(proposedUs, request)
-        return this.failed(failure)
+        if (NEEDS_ADMISSION.test(failure.message)) return this.retryAfterAdmission(proposedUs, request)
+        return this.recordAndThrow(failure)
       },
     )
   }
 
-  /** Subscribes for a session. Rejects if the server can't be reached at present, and subscribes later then. */
+  /** Subscribes for a session. If the node is unreachable, rejects and subscribes when it reconnects. */
   async listen(session: string, listener: SessionListener): Promise<void> {
     const entry: { listener: SessionListener; unsubscribe?: () => Promise<void> } = this.sessions.get(session) ?? { listener }
     this.sessions.set(session, entry)
     if (entry.unsubscribe !== undefined) return
-    const leave = await this.store.listen(session, listener)
-    if (this.sessions.get(session) === entry) entry.unsubscribe = leave
-    else await leave()
+    const unsubscribe = await this.store.listen(session, listener)
+    if (this.sessions.get(session) === entry) entry.unsubscribe = unsubscribe
+    else await unsubscribe()
   }
 
   async unsubscribe(session: string): Promise<void> {
@@ -112,22 +112,22 @@ export class QuorumNode {
     await this.store.close()
   }
 
-  private reasonToSkip(): StoreFailure | undefined {
+  private getSkipReason(): StoreFailure | undefined {
     if (this.lastFailure === undefined) return undefined
     if (!this.client.isUp) {
-      // Most clients connect again by themselves. Some have to be asked.
+      // Most clients reconnect automatically, but some need this call.
       this.client.connect()
       return this.lastFailure
     }
     const nowMs = this.clock.now()
     if (nowMs < this.skipUntilMs) return this.lastFailure
-    // Let this one request find out whether the server answers again.
+    // Let this one request through, to test whether the node has recovered.
     this.skipUntilMs = nowMs + SKIP_MS
     return undefined
   }
 
-  private failed(cause: StoreFailure): never {
-    const failure = forPeople(cause)
+  private recordAndThrow(cause: StoreFailure): never {
+    const failure = withQuarantineEnd(cause)
     if (failure.kind === 'unreachable' && (failure.replyCode === '' || failure.replyCode === 'NOVOTE')) {
       this.lastFailure = failure
       this.skipUntilMs = this.clock.now() + SKIP_MS
@@ -135,38 +135,38 @@ export class QuorumNode {
     throw failure
   }
 
-  private async askWhenAdmitted<T>(proposedUs: number, request: (store: RedisStore) => Promise<T>): Promise<T> {
+  private async retryAfterAdmission<T>(proposedUs: number, request: (store: RedisStore) => Promise<T>): Promise<T> {
     this.admission ??= this.admit(this)
-      .catch((error) => this.failed(asStoreFailure(error)))
+      .catch((error) => this.recordAndThrow(asStoreFailure(error)))
       .finally(() => {
         this.admission = undefined
       })
     await this.admission
     this.proposedUs = proposedUs
-    return request(this.store).catch((error) => this.failed(asStoreFailure(error)))
+    return request(this.store).catch((error) => this.recordAndThrow(asStoreFailure(error)))
   }
 
   private onUp(): void {
-    // The server may have lost its data. This process may hold locks there, so it should check that soon: others might take the server for a new one.
+    // The node may have lost its data. This process may hold locks there, so check now, before other processes mistake the node for new.
     if (this.lastFailure !== undefined) this.admit(this).catch(() => undefined)
     this.lastFailure = undefined
     this.skipUntilMs = Number.NEGATIVE_INFINITY
-    // Repeat subscriptions that have failed. If one fails again, it is repeated the next time.
-    for (const [session, { listener, unsubscribe: leave }] of this.sessions) {
-      if (leave === undefined) this.listen(session, listener).catch(() => undefined)
+    // Retry failed subscriptions. One that fails again is retried on the next reconnect.
+    for (const [session, { listener, unsubscribe }] of this.sessions) {
+      if (unsubscribe === undefined) this.listen(session, listener).catch(() => undefined)
     }
   }
 }
 
-/** Says in the error until when the server must not vote. A moment stays true, however late somebody reads it. */
-function forPeople(failure: StoreFailure): StoreFailure {
-  const leftMs = SITS_OUT.exec(failure.message)?.[1]
-  if (leftMs === undefined) return failure
-  const message = `NOVOTE until ${formatTimeFromNow(Number(leftMs))}: it may have forgotten locks that are held`
+/** Rewrites a quarantine error with an absolute time, which stays correct however late the message is read. */
+function withQuarantineEnd(failure: StoreFailure): StoreFailure {
+  const remainingMs = QUARANTINED.exec(failure.message)?.[1]
+  if (remainingMs === undefined) return failure
+  const message = `NOVOTE until ${formatTimeFromNow(Number(remainingMs))}: it may have forgotten locks that are held`
   return new StoreFailure(failure.kind, message, failure, failure.replyCode)
 }
 
-/** The date and time in so many ms, for errors. */
+/** Formats the time `ms` from now, for error messages. */
 export function formatTimeFromNow(ms: number): string {
   return formatIsoDate(wallMs() + ms)
 }

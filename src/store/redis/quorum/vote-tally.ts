@@ -1,18 +1,18 @@
 /**
- * The servers' answers to one claim of a quorum, and the result of the vote. No requests and no timers.
+ * Records each quorum node's reply to one claim and computes the result of the vote. Performs no I/O and has no timers.
  *
- * A claim is granted when a majority has granted it at the same time. The servers may give different tokens, so one has to be chosen:
+ * A claim is granted when a majority of nodes grant it at the same time. The nodes may issue different tokens, so one must be chosen:
  *
- * - An exclusive claim sorts them, smallest first, and takes the one that completes a majority. A server of this majority knows the token
- *   of each earlier claim, so the chosen one is larger. It may be used when a majority knows it, so that the next one is larger again.
- * - Readers hold at the same time, and the servers may have granted them in different orders. A reader needs the same token from a
- *   majority. No server gives a token twice.
+ * - An exclusive claim sorts the tokens in ascending order and takes the one that completes a majority. For each earlier claim, some node
+ *   of that majority knows its token, so the chosen token is larger. It may be used once a majority knows it, so the next is larger again.
+ * - Readers hold the lock concurrently, and the nodes may have granted them in different orders. A reader needs the same token from a
+ *   majority. No node issues a token twice.
  */
 
 import { majoritySize } from '../../../util/majority.js'
 import { type ClaimReply, type ClaimRequest, type Grant, SPARE_TOKENS } from '../../store.js'
 
-/** A server's last answer. Undefined: there is none yet, or it may be out of date. */
+/** A node's last reply. Undefined if there is none yet or it may be stale. */
 type Vote = ClaimReply | undefined
 
 type GrantedReply = Extract<ClaimReply, { status: 'granted' }>
@@ -20,43 +20,43 @@ type WaitingReply = Extract<ClaimReply, { status: 'waiting' }>
 
 export class VoteTally {
   request: ClaimRequest
-  /** The claim's place in the queue of every server, proposed with the first request. */
+  /** The claim's queue position on every node, proposed with the first request. */
   readonly ticket: number
   readonly votes: Vote[]
-  /** Whether a request may have reached the server. */
+  /** Per node: whether a request may have reached it. */
   readonly sent: boolean[]
-  /** Whether a request was never answered, and may still reach the server. */
+  /** Per node: whether a request got no reply and may still reach it. */
   readonly inDoubt: boolean[]
-  /** For each server: grants with tokens up to this were given back, and do not count, even if they arrive later. */
-  private readonly yielded: number[]
-  private readonly pushes: number[]
+  /** Per node: grants with tokens up to this one were yielded and do not count, even if they arrive later. */
+  private readonly yieldedTokens: number[]
+  private readonly pushCounts: number[]
 
   constructor(
     request: ClaimRequest,
     proposedUs: number,
-    private readonly voters: number,
+    private readonly nodeCount: number,
   ) {
     this.request = request
     this.ticket = request.ticket > 0 ? request.ticket : proposedUs
-    this.votes = new Array(voters).fill(undefined)
-    this.sent = new Array(voters).fill(false)
-    this.inDoubt = new Array(voters).fill(false)
-    this.yielded = new Array(voters).fill(0)
-    this.pushes = new Array(voters).fill(0)
+    this.votes = new Array(nodeCount).fill(undefined)
+    this.sent = new Array(nodeCount).fill(false)
+    this.inDoubt = new Array(nodeCount).fill(false)
+    this.yieldedTokens = new Array(nodeCount).fill(0)
+    this.pushCounts = new Array(nodeCount).fill(0)
   }
 
-  /** How often the server has pushed a grant. Pass this number to {@link recordReply} with the answer to a request that is sent now. */
+  /** How many grants the node has pushed. Read it when sending a request, and pass it to {@link recordReply} with the reply. */
   getPushCount(index: number): number {
-    return this.pushes[index] as number
+    return this.pushCounts[index] as number
   }
 
-  /** Takes a server's answer to a request. If a grant was pushed meanwhile, it is newer than the answer that the claim has to wait. */
-  recordReply(index: number, reply: ClaimReply, pushesBefore: number): void {
+  /** Records a node's reply. A grant that was pushed while the request was in flight supersedes a `waiting` reply. */
+  recordReply(index: number, reply: ClaimReply, pushCountAtSend: number): void {
     const vote = this.votes[index]
-    if (reply.status === 'granted' && reply.fencingToken <= (this.yielded[index] as number)) return
+    if (reply.status === 'granted' && reply.fencingToken <= (this.yieldedTokens[index] as number)) return
     if (vote?.status === 'granted') {
-      if (reply.status === 'waiting' && this.pushes[index] !== pushesBefore) return
-      // Servers never shorten a lease, even if a shorter one is asked for.
+      if (reply.status === 'waiting' && this.pushCounts[index] !== pushCountAtSend) return
+      // A node never shortens a lease, even if a shorter one is requested.
       if (reply.status === 'granted' && vote.fencingToken === reply.fencingToken) {
         this.votes[index] = reply
         return this.recordRenewal(index, reply.fencingToken, vote.validUntilMs)
@@ -65,45 +65,44 @@ export class VoteTally {
     this.votes[index] = reply
   }
 
-  /** Takes a grant that a server has pushed. False: it was given back already. */
+  /** Records a grant that a node pushed. Returns false if that grant was already yielded. */
   recordPush(index: number, grant: Grant): boolean {
-    if (grant.fencingToken <= (this.yielded[index] as number)) return false
+    if (grant.fencingToken <= (this.yieldedTokens[index] as number)) return false
     this.votes[index] = { status: 'granted', ...grant }
-    this.pushes[index] = (this.pushes[index] as number) + 1
+    this.pushCounts[index] = (this.pushCounts[index] as number) + 1
     return true
   }
 
-  /** The server did not answer, or its last answer does not hold any more. */
+  /** Called when the node did not reply, or its last reply is no longer valid. */
   clearVote(index: number): void {
     this.votes[index] = undefined
   }
 
-  /** Notes that a server's grant will be given back. Returns its token, or undefined if there is no grant. */
+  /** Records that a node's grant will be yielded. Returns its token, or undefined if there is no grant. */
   yieldGrant(index: number): number | undefined {
     const vote = this.votes[index]
     if (vote?.status !== 'granted') return undefined
-    this.yielded[index] = vote.fencingToken
+    this.yieldedTokens[index] = vote.fencingToken
     this.votes[index] = undefined
     return vote.fencingToken
   }
 
   /**
-   * The token up to which grants were given back, although the server may not know that, because it did not answer. Each further request
-   * has to name this token again, until the server makes a new grant. Otherwise the server would keep a lock for this claim that the claim
-   * does not count. 0: there is none.
+   * Returns the token up to which grants were yielded, or 0. The node may not know of the yield if it did not reply, so every request must
+   * repeat this token until the node issues a new grant. Otherwise the node would keep a grant that the claim does not count.
    */
   getYieldedToken(index: number): number {
-    return this.isGrantedBy(index) ? 0 : (this.yielded[index] as number)
+    return this.isGrantedBy(index) ? 0 : (this.yieldedTokens[index] as number)
   }
 
-  /** A server has confirmed the lease, and knows this token or a larger one. */
+  /** Records that a node has confirmed the lease and knows this token or a larger one. */
   recordRenewal(index: number, fencingToken: number, validUntilMs: number): void {
     const vote = this.votes[index]
-    const known = vote?.status === 'granted' ? vote : { status: 'granted' as const, fencingToken, validUntilMs }
+    const previous = vote?.status === 'granted' ? vote : { status: 'granted' as const, fencingToken, validUntilMs }
     this.votes[index] = {
-      ...known,
-      fencingToken: Math.max(known.fencingToken, fencingToken),
-      validUntilMs: Math.max(known.validUntilMs, validUntilMs),
+      ...previous,
+      fencingToken: Math.max(previous.fencingToken, fencingToken),
+      validUntilMs: Math.max(previous.validUntilMs, validUntilMs),
     }
   }
 
@@ -111,69 +110,68 @@ export class VoteTally {
     return this.votes[index]?.status === 'granted'
   }
 
-  /** The grants that are still valid. */
   getValidGrants(nowMs: number): GrantedReply[] {
     return this.votes.filter((vote): vote is GrantedReply => vote?.status === 'granted' && vote.validUntilMs > nowMs)
   }
 
-  /** The grant of the whole quorum. Undefined: no majority has granted. `isKnown`: a majority knows its token, so that it may be used. */
+  /** Returns the quorum's grant, or undefined without a majority. `isTokenConfirmed`: a majority knows the token, so it may be used. */
   getQuorumGrant(nowMs: number): { grant: Grant; isTokenConfirmed: boolean } | undefined {
-    return this.grantOf(this.getValidGrants(nowMs))
+    return this.combineGrants(this.getValidGrants(nowMs))
   }
 
-  private grantOf(grants: readonly GrantedReply[]): { grant: Grant; isTokenConfirmed: boolean } | undefined {
-    const majority = majoritySize(this.voters)
+  private combineGrants(grants: readonly GrantedReply[]): { grant: Grant; isTokenConfirmed: boolean } | undefined {
+    const majority = majoritySize(this.nodeCount)
     if (grants.length < majority) return undefined
     const tokens = grants.map(({ fencingToken }) => fencingToken).sort((a, b) => a - b)
-    const ends = grants.map(({ validUntilMs }) => validUntilMs).sort((a, b) => b - a)
-    const known = this.request.mode === 'exclusive' ? knownToken(tokens, majority) : sharedToken(tokens, majority)
-    const fencingToken = known ?? (tokens[majority - 1] as number)
+    const expiries = grants.map(({ validUntilMs }) => validUntilMs).sort((a, b) => b - a)
+    const confirmedToken = this.request.mode === 'exclusive' ? findExclusiveToken(tokens, majority) : findSharedToken(tokens, majority)
+    const fencingToken = confirmedToken ?? (tokens[majority - 1] as number)
     const grant: Grant = {
       fencingToken,
-      // A majority keeps the lock until then.
-      validUntilMs: ends[majority - 1] as number,
-      // A single server may be behind. This is only a hint, so the majority decides.
+      // A majority holds the lock until this time.
+      validUntilMs: expiries[majority - 1] as number,
+      // A single node may lag behind. This is only a hint, so the majority decides.
       othersWait: grants.filter(({ othersWait }) => othersWait === false).length < majority,
       allowsHandoff: Number.isSafeInteger(fencingToken + SPARE_TOKENS),
       spareTokensOnly: true,
     }
-    return { grant, isTokenConfirmed: known !== undefined }
+    return { grant, isTokenConfirmed: confirmedToken !== undefined }
   }
 
-  /** The result if no majority has granted the claim. Undefined: there are too few answers. */
+  /** Returns the result for a claim without a majority of valid grants, or undefined if too few nodes have replied. */
   summarize(nowMs: number): ClaimReply | undefined {
     const votes = this.votes.filter((vote) => vote !== undefined)
-    if (votes.length < majoritySize(this.voters)) return undefined
+    if (votes.length < majoritySize(this.nodeCount)) return undefined
     const decided = votes.find(({ status }) => status === 'withdrawn') ?? votes.find(({ status }) => status === 'conflict')
     if (decided !== undefined) return decided
-    // The claim was granted, but the grant was over too soon. Report it as granted, because nobody else had the lock.
+    // A majority granted the claim, but the grant expired too soon. Report it as granted, because no other claim held the lock.
     const granted = votes.filter((vote): vote is GrantedReply => vote.status === 'granted')
-    const late = this.getValidGrants(nowMs).length < granted.length ? this.grantOf(granted) : undefined
-    if (late !== undefined) return { status: 'granted', ...late.grant }
-    return this.request.queue ? this.waiting(votes, nowMs) : { status: 'busy' }
+    const expired = this.getValidGrants(nowMs).length < granted.length ? this.combineGrants(granted) : undefined
+    if (expired !== undefined) return { status: 'granted', ...expired.grant }
+    return this.request.queue ? this.toWaitingReply(votes, nowMs) : { status: 'busy' }
   }
 
-  /** The claim waits. `nextEndMs` is when enough of the other leases have ended for a majority to be free. */
-  private waiting(votes: readonly ClaimReply[], nowMs: number): WaitingReply {
+  /** Builds the `waiting` reply. `nextEndMs` is when enough other leases have expired for a majority of nodes to be free. */
+  private toWaitingReply(votes: readonly ClaimReply[], nowMs: number): WaitingReply {
     const waiting = votes.filter((vote): vote is WaitingReply => vote.status === 'waiting')
-    const granted = this.getValidGrants(nowMs).length
-    const ends = waiting.map(({ nextEndMs }) => nextEndMs).sort((a, b) => a - b)
+    const grantCount = this.getValidGrants(nowMs).length
+    const expiries = waiting.map(({ nextEndMs }) => nextEndMs).sort((a, b) => a - b)
     return {
       status: 'waiting',
       ticket: this.ticket,
-      nextEndMs: ends[Math.max(0, majoritySize(this.voters) - granted - 1)] ?? nowMs,
+      nextEndMs: expiries[Math.max(0, majoritySize(this.nodeCount) - grantCount - 1)] ?? nowMs,
       waiters: Math.max(1, ...waiting.map(({ waiters }) => waiters ?? 1)),
     }
   }
 }
 
-/** The token that completes a majority, if a majority has this one or a larger one. @param tokens the smallest first */
-function knownToken(tokens: readonly number[], majority: number): number | undefined {
+/** Returns the token that completes a majority, if a majority has that token or a larger one. @param tokens in ascending order */
+function findExclusiveToken(tokens: readonly number[], majority: number): number | undefined {
   const token = tokens[majority - 1] as number
-  return tokens.filter((one) => one >= token).length >= majority ? token : undefined
+  return tokens.filter((other) => other >= token).length >= majority ? token : undefined
 }
 
-/** The token that a majority has given. @param tokens the smallest first */
-function sharedToken(tokens: readonly number[], majority: number): number | undefined {
+/** Returns the token that a majority has issued. @param tokens in ascending order */
+function findSharedToken(tokens: readonly number[], majority: number): number | undefined {
   return tokens.find((token, i) => tokens[i + majority - 1] === token)
 }

@@ -1,59 +1,59 @@
-/** Reads and writes what each server of a quorum notes about itself: whether it may vote, and how long its leases may be. */
+/** Reads and writes a quorum node's voter record (`lua/mark-voter.lua`): whether the node may vote, and its longest possible lease. */
 
 import { parseInteger, replyToString } from '../protocol/replies.js'
 import { markVoter } from '../scripts.generated.js'
 
-/** A server forgets its notes if no quorum has used it for this long. */
-const REMEMBER_MS = 30 * 24 * 3_600_000
+/** The record expires if no quorum has used the node for this long. */
+const RECORD_TTL_MS = 30 * 24 * 3_600_000
 
-/** The part of a store that is needed here. */
+/** The subset of RedisStore that this file needs. */
 interface CommandSender {
   command(args: readonly string[]): Promise<unknown>
 }
 
 export interface VoterRecord {
   /**
-   * - `present`: the server knows from when on it may vote.
-   * - `former`: the same, but the server was restarted since, and may have forgotten grants.
-   * - `blank`: it has no notes. It has lost them, or is new.
-   * - `lost`: it has lost them, because somebody still holds a lock there.
+   * - `present`: the record is current, and says from when the node may vote.
+   * - `former`: the record is from before a restart, so the node may have lost grants.
+   * - `blank`: there is no record. The node is new or has lost its data.
+   * - `lost`: there is no record, and the node is known to have lost its data because a process still holds a lock there.
    */
   readonly state: 'present' | 'former' | 'blank' | 'lost'
-  /** A name for these notes. After a loss they get another one. */
+  /** Identifies this record. It changes after each data loss. */
   readonly name: string
-  /** The longest lease that it may have granted, as far as it knows. */
+  /** The longest lease that the node may have granted, as far as it knows. */
   readonly maxLeaseMs: number
-  /** For how long it has certainly granted nothing. 0: not known. */
+  /** How long the node has certainly granted nothing. 0 if unknown. */
   readonly idleMs: number
-  /** The names of all servers' notes that were blank at the same time, as it was told. */
+  /** The names of all records that were blank at the same time, as written by a client. */
   readonly peers: readonly string[]
 }
 
-/** What somebody has decided about a server. */
+/** A client's decision about when a node may vote. */
 export interface AdmissionDecision {
-  /** The notes on which the decision relies. If the server has others by now, nothing changes. */
+  /** The record on which the decision is based. The decision is ignored if the node's record has been replaced since. */
   readonly basedOn: VoterRecord
-  /** For how long it must not vote, from now. Undefined: it is only told of its peers, if it does not know them. */
+  /** How long the node must not vote, from now. If undefined, only `peers` is written, unless it is already set. */
   readonly quarantineMs?: number
-  /** The names of notes that were blank at the same time. Empty: the decision is not final, and the server does not vote yet. */
+  /** The names of the records that were blank at the same time. If empty, the decision is provisional and the node does not vote yet. */
   readonly peers: readonly string[]
 }
 
-/** Resolves to the server's notes. If it has none, it notes that it was asked. */
+/** Resolves to the node's voter record. A node without one records that it was found blank. */
 export async function readVoterRecord(server: CommandSender, key: string): Promise<VoterRecord> {
   return writeVoterRecord(server, key, { maxLeaseMs: 0 })
 }
 
-/** Notes how long leases may be, and a verdict. Resolves to the server's notes before that, with its present peers. */
+/** Writes the longest lease and an optional decision. Resolves to the previous record, with the current peers. */
 export async function writeVoterRecord(
   server: CommandSender,
   key: string,
-  taken: { maxLeaseMs: number; decision?: AdmissionDecision },
+  update: { maxLeaseMs: number; decision?: AdmissionDecision },
 ): Promise<VoterRecord> {
-  const { maxLeaseMs: longestMs, decision: verdict } = taken
-  const sitOut = verdict?.quarantineMs === undefined ? '-' : String(Math.ceil(verdict.quarantineMs))
-  const conclusion = [sitOut, String(longestMs), String(REMEMBER_MS), verdict?.basedOn.name ?? '', verdict?.peers.join(' ') ?? '']
-  const [state, name, longest, idle, peers] = (await server.command(['EVAL', markVoter, '1', key, ...conclusion])) as unknown[]
+  const { maxLeaseMs, decision } = update
+  const quarantine = decision?.quarantineMs === undefined ? '-' : String(Math.ceil(decision.quarantineMs))
+  const args = [quarantine, String(maxLeaseMs), String(RECORD_TTL_MS), decision?.basedOn.name ?? '', decision?.peers.join(' ') ?? '']
+  const [state, name, longest, idle, peers] = (await server.command(['EVAL', markVoter, '1', key, ...args])) as unknown[]
   return {
     state: replyToString(state) as VoterRecord['state'],
     name: replyToString(name),
@@ -63,11 +63,11 @@ export async function writeVoterRecord(
   }
 }
 
-/** Whether the server forgets nothing in a restart, because it writes each change to disk before it answers. */
+/** Whether the server syncs each write to disk before replying, and so loses nothing in a restart. */
 export async function hasDurableWrites(server: CommandSender): Promise<boolean> {
   const info = await server.command(['INFO', 'persistence']).catch(() => '')
   if (!/^aof_enabled:1/m.test(String(info))) return false
   const setting = await server.command(['CONFIG', 'GET', 'appendfsync']).catch(() => '')
-  // An array or an object, depending on the protocol's version.
+  // The reply is an array in RESP2 and an object in RESP3.
   return /\balways\b/.test(JSON.stringify(setting))
 }

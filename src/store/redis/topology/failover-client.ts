@@ -1,4 +1,4 @@
-/** A client that is always connected to the primary. Each attempt to connect asks where that is, and when it changes, the client connects anew. */
+/** A client that follows the primary. It resolves the primary's address before each connection attempt, and reconnects on a change. */
 
 import type { Clock } from '../../../util/time/clock.js'
 import { type BuiltinRedisClient, createBuiltinClient } from '../clients/builtin/client.js'
@@ -9,16 +9,16 @@ import { PrimaryMonitor, type PrimaryResolver } from './primary-monitor.js'
 
 export interface FailoverClientOptions {
   readonly resolver: PrimaryResolver
-  /** Options for connections to all nodes: the time limit of an attempt, and the wait before the next. */
+  /** The options common to all nodes: the connect timeout and the reconnect delay. */
   readonly options: NodeRedisOptions
-  /** The passwords for all nodes, to keep them out of errors. */
+  /** The passwords of all nodes, to be redacted from errors. */
   readonly secrets: readonly string[]
-  /** Gives up the connection if no primary was found for so long, even if it still works. Default: never. */
+  /** Drops the connection, even a working one, if no primary has been found for this long. Default: never. */
   readonly staleAfterMs?: number | undefined
   readonly clock: Clock
 }
 
-/** Makes a client that connects at its first use. */
+/** Creates a client that connects on first use. */
 export function createFailoverClient(options: FailoverClientOptions): RedisClient {
   return new FailoverClient(options)
 }
@@ -29,18 +29,18 @@ class FailoverClient implements RedisClient {
   readonly followsPrimary = true
   readonly warnings = []
   private readonly inner: BuiltinRedisClient
-  private readonly lookout: PrimaryMonitor
+  private readonly monitor: PrimaryMonitor
 
-  constructor({ resolver: finder, options, secrets, staleAfterMs: doubtAfterMs, clock }: FailoverClientOptions) {
-    this.lookout = new PrimaryMonitor(finder, clock, (reason) => this.inner.redirect(reason), doubtAfterMs)
-    const { lookout } = this
+  constructor({ resolver, options, secrets, staleAfterMs, clock }: FailoverClientOptions) {
+    this.monitor = new PrimaryMonitor(resolver, clock, (reason) => this.inner.redirect(reason), staleAfterMs)
+    const { monitor } = this
     this.inner = createBuiltinClient({
       options,
       get label() {
-        return lookout.label
+        return monitor.label
       },
-      resolveOptions: async () => (await lookout.resolvePrimary()).options,
-      validateConnection: (send) => expectPrimary(send, finder),
+      resolveOptions: async () => (await monitor.resolvePrimary()).options,
+      validateConnection: (send) => assertPrimary(send, resolver),
       secrets,
       clock,
     })
@@ -57,11 +57,11 @@ class FailoverClient implements RedisClient {
 
   reconnect(): void {
     this.inner.reconnect()
-    this.lookout.refresh()
+    this.monitor.refresh()
   }
 
   refreshTopology(): void {
-    this.lookout.refresh()
+    this.monitor.refresh()
   }
 
   command(args: readonly string[]): Promise<unknown> {
@@ -81,27 +81,27 @@ class FailoverClient implements RedisClient {
   }
 
   keepProcessAlive(active: boolean): void {
-    this.lookout.setBusy(active)
+    this.monitor.setBusy(active)
     this.inner.keepProcessAlive(active)
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.inner.close(), this.lookout.close()])
+    await Promise.all([this.inner.close(), this.monitor.close()])
   }
 }
 
-/** Checks that a new connection leads to a primary: the node that named it may not know of a failover yet. */
-async function expectPrimary(send: NodeCommand, finder: PrimaryResolver): Promise<void> {
+/** Verifies that a new connection reaches a primary. The node that reported its address may not know of a failover yet. */
+async function assertPrimary(send: NodeCommand, resolver: PrimaryResolver): Promise<void> {
   const info = await send(['INFO', 'replication']).catch((error) => toClientError(error))
-  // Without the right to use INFO, errors of later writes will tell.
-  if (isFailure(info) && info.code === 'REPLY') return
-  if (isFailure(info)) throw info
+  // Without permission for INFO, a replica is detected by the errors of later writes.
+  if (isClientError(info) && info.code === 'REPLY') return
+  if (isClientError(info)) throw info
   const role = /^role:(\w+)/m.exec(String(info))?.[1]
   if (role !== 'slave') return
-  finder.invalidate?.()
+  resolver.invalidate?.()
   throw new ClientError('CONNECTION', 'it is a replica, and not the primary')
 }
 
-function isFailure(value: unknown): value is ClientError {
+function isClientError(value: unknown): value is ClientError {
   return value instanceof ClientError
 }

@@ -1,37 +1,37 @@
-/** Asks several servers at once, and does not wait for slow ones when enough is known. */
+/** Sends a request to several nodes concurrently, without waiting for slow nodes once the replies are sufficient. */
 
 import type { Clock, Timer } from '../../../util/time/clock.js'
 
-export interface FanOutOptions<Node, Answer> {
-  /** Must not reject, and must settle within some time. */
-  request(node: Node): Promise<Answer>
-  /** The answer for a node that has not answered. */
-  placeholder(node: Node): Answer
-  isSufficient(answers: readonly Answer[]): boolean
-  /** When enough is known, the others still have this time to answer. */
+export interface FanOutOptions<Node, Reply> {
+  /** Must not reject, and must have its own timeout. */
+  request(node: Node): Promise<Reply>
+  /** Returns the value that stands for a node that has not replied. */
+  placeholder(node: Node): Reply
+  isSufficient(replies: readonly Reply[]): boolean
+  /** How long to wait for the remaining nodes once the replies are sufficient. */
   readonly graceMs: number
   readonly clock: Clock
 }
 
-/** Resolves when all have answered or enough is known, to one answer for each node, in their order. */
-export function fanOut<Node, Answer>(
+/** Resolves to one reply per node, in order, when all nodes have replied or the replies are sufficient. */
+export function fanOut<Node, Reply>(
   nodes: readonly Node[],
-  { request: ask, placeholder: unanswered, isSufficient: enough, graceMs, clock }: FanOutOptions<Node, Answer>,
-): Promise<Answer[]> {
-  const answers = nodes.map(unanswered)
+  { request, placeholder, isSufficient, graceMs, clock }: FanOutOptions<Node, Reply>,
+): Promise<Reply[]> {
+  const replies = nodes.map(placeholder)
   return new Promise((resolve) => {
-    let open = nodes.length
-    let grace: Timer | undefined
+    let pendingCount = nodes.length
+    let graceTimer: Timer | undefined
     const finish = () => {
-      grace?.cancel()
-      resolve([...answers])
+      graceTimer?.cancel()
+      resolve([...replies])
     }
     nodes.forEach((node, i) => {
-      void ask(node).then((answer) => {
-        answers[i] = answer
-        open -= 1
-        if (open === 0 || (graceMs === 0 && enough(answers))) finish()
-        else if (grace === undefined && enough(answers)) grace = clock.after(graceMs, finish)
+      void request(node).then((reply) => {
+        replies[i] = reply
+        pendingCount -= 1
+        if (pendingCount === 0 || (graceMs === 0 && isSufficient(replies))) finish()
+        else if (graceTimer === undefined && isSufficient(replies)) graceTimer = clock.after(graceMs, finish)
       })
     })
   })

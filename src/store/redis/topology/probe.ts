@@ -1,4 +1,4 @@
-/** Asks nodes what they are. The command `INFO` tells all of it, also on sentinels and Cluster nodes. */
+/** Probes the role of Redis nodes with `INFO`, which also works on sentinels and Cluster nodes. */
 
 import type { Clock } from '../../../util/time/clock.js'
 import type { BuiltinRedisClient } from '../clients/builtin/client.js'
@@ -8,69 +8,68 @@ import { withReplyTimeout } from '../clients/shared/reply-timeout.js'
 import type { RedisTarget } from '../options/targets.js'
 import { type FanOutOptions, fanOut } from './fan-out.js'
 
-/** What a node says about itself. */
+/** The relevant fields of a node's INFO reply. */
 export interface NodeInfo {
   readonly kind: 'primary' | 'replica' | 'sentinel' | 'cluster'
-  /** The ids of its data's history. Replicas have the same first id as their primary. After a promotion, the second one is the former id. */
+  /** The current replication id, which replicas share with their primary, followed after a promotion by the previous one. */
   readonly replicationIds: readonly string[]
-  /** The primary that a replica follows, as `host:port`. */
+  /** For a replica: `host:port` of its primary. */
   readonly primaryAddress: string | undefined
-  /** Whether the replica reaches that primary. */
+  /** For a replica: whether its link to the primary is up. */
   readonly linkUp: boolean
-  /** How much of the history it has received. */
+  /** The replication offset. */
   readonly offset: number
-  /** Whether it may be promoted: its `replica-priority` is not 0. */
+  /** Whether the node may be promoted: its `replica-priority` is not 0. */
   readonly promotable: boolean
-  /** The names of the primaries that a sentinel watches. */
+  /** For a sentinel: the names of the primaries that it monitors. */
   readonly monitoredPrimaries: readonly string[]
 }
 
-/** A node from the options. */
+/** A node listed in the options. */
 export interface SeedNode {
   readonly client: RedisClient & Pick<BuiltinRedisClient, 'whenOpen' | 'redirect'>
   /** `host:port` or a path, without credentials. */
   readonly label: string
 }
 
-/** A node, and how to connect to it. */
+/** A seed node with its connection options. */
 export interface ReplicaSetNode extends SeedNode {
   readonly target: RedisTarget
 }
 
-/** What a node has answered, or why it has not. */
+/** A node's info, or the reason why it did not reply. */
 export type ProbeReply = NodeInfo | ClientError
 
-/** A node, and its answer. */
 export interface ProbeResult {
   readonly label: string
   readonly reply: ProbeReply
 }
 
 export interface ProbeOptions extends Pick<FanOutOptions<SeedNode, ProbeResult>, 'graceMs' | 'clock' | 'isSufficient'> {
-  /** How long a node has to answer, in ms. */
+  /** The timeout for each node. */
   readonly timeoutMs: number
 }
 
-/** Asks all nodes at once. Resolves when all have answered or failed, the time is over, or enough is known. Never rejects. */
-export function probeNodes(nodes: readonly SeedNode[], { timeoutMs: limitMs, ...asking }: ProbeOptions): Promise<ProbeResult[]> {
+/** Probes all nodes concurrently. Resolves when each has replied, failed or timed out, or the replies are sufficient. Never rejects. */
+export function probeNodes(nodes: readonly SeedNode[], { timeoutMs, ...options }: ProbeOptions): Promise<ProbeResult[]> {
   return fanOut<SeedNode, ProbeResult>(nodes, {
-    ...asking,
-    request: async (node) => ({ label: node.label, reply: await askNode(node, limitMs, asking.clock) }),
-    placeholder: ({ label: describe }) => ({ label: describe, reply: new ClientError('CONNECTION', `${describe}: no answer yet`) }),
+    ...options,
+    request: async (node) => ({ label: node.label, reply: await probeNode(node, timeoutMs, options.clock) }),
+    placeholder: ({ label }) => ({ label, reply: new ClientError('CONNECTION', `${label}: no answer yet`) }),
   })
 }
 
-/** Asks one node. Resolves within the limit, to an error if there is no answer. Never rejects. */
-async function askNode({ client }: SeedNode, limitMs: number, clock: Clock): Promise<ProbeReply> {
-  const answer = (async () => {
+/** Probes one node. Resolves within the timeout, to an error if there is no reply. Never rejects. */
+async function probeNode({ client }: SeedNode, timeoutMs: number, clock: Clock): Promise<ProbeReply> {
+  const reply = (async () => {
     await client.whenOpen()
     return parseInfo(String(await client.command(['INFO'])))
   })()
-  // Without an answer, the connection may be dead. So make another one.
-  return withReplyTimeout(limitMs, clock, answer, () => client.reconnect()).catch((error) => toClientError(error))
+  // After a timeout the connection may be dead, so replace it.
+  return withReplyTimeout(timeoutMs, clock, reply, () => client.reconnect()).catch((error) => toClientError(error))
 }
 
-/** Reads a reply to `INFO`. */
+/** Parses an `INFO` reply. */
 export function parseInfo(text: string): NodeInfo {
   const field = (name: string) => new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(text)?.[1]
   const mode = field('redis_mode') ?? field('server_mode')
@@ -86,7 +85,7 @@ export function parseInfo(text: string): NodeInfo {
           : 'primary'
   return {
     kind,
-    // All zeros: there is none.
+    // An id of all zeros means none.
     replicationIds: [field('master_replid'), field('master_replid2')].filter((id): id is string => id !== undefined && /[^0]/.test(id)),
     primaryAddress: isReplica ? `${host.includes(':') ? `[${host}]` : host}:${field('master_port')}` : undefined,
     linkUp: field('master_link_status') === 'up',

@@ -1,7 +1,7 @@
 /**
- * Promotes a replica when the primary is gone and there are no sentinels. Only one process may do that at a time: the one with the votes of
- * a majority of the nodes. A process has a node's vote while it is the only subscriber of a channel there. This works on replicas, which
- * can't be written to, and a process that dies loses its votes. docs/internals/decisions.md says what this does not protect against.
+ * Promotes a replica when the primary is down and there are no sentinels. Only the process that holds the votes of a majority of nodes may
+ * do so. A process holds a node's vote while it is the only subscriber of a channel on that node. This works on read-only replicas, and a
+ * process that dies loses its votes. docs/internals/decisions.md lists the failures that this does not protect against.
  */
 
 import { majoritySize } from '../../../util/majority.js'
@@ -15,60 +15,61 @@ import { type NodeInfo, type ProbeResult, probeNodes, type ReplicaSetNode } from
 
 export interface ReplicaPromoterOptions {
   readonly nodes: readonly ReplicaSetNode[]
-  /** The channel for votes. */
+  /** The channel used for voting. */
   readonly channel: string
-  /** How long the primary must have been away, in ms. */
+  /** How long the primary must have been unreachable. */
   readonly promoteAfterMs: number
   readonly clock: Clock
-  /** Called with a text for operators about what was done. */
+  /** Reports each role change to the operator. */
   warn(message: string): void
 }
 
-/** The time limit for each step with one node. */
-const STEP_MS = 1_000
-/** After an attempt, wait for a random time up to this. */
-const BACK_OFF_MS = 500
-/** If two looks are further apart than this, nobody knows whether the primary was away in between. */
-const LOOKS_APART_MS = 5_000
+/** The timeout of each request to a node. */
+const STEP_TIMEOUT_MS = 1_000
+/** The delay after an attempt is random, up to this value. */
+const MAX_BACKOFF_MS = 500
+/** If two probes are further apart than this, the primary may have been reachable between them. */
+const MAX_PROBE_GAP_MS = 5_000
 
-/** A node's vote. `held`: until the connection to the node is lost. */
+/** A node's vote. `held` becomes false when the connection to the node is lost. */
 interface PromotionVote {
   held: boolean
   release(): void
 }
 
 export class ReplicaPromoter {
-  /** Why the last attempt has failed. Undefined: it did not, or another process was faster. */
+  /** Why the last attempt failed. Undefined if it succeeded or another process won the election. */
   lastError: ClientError | undefined
-  private awaySinceMs: number | undefined
-  private lookedAtMs = Number.NEGATIVE_INFINITY
+  private downSinceMs: number | undefined
+  private probedAtMs = Number.NEGATIVE_INFINITY
   private notBeforeMs = Number.NEGATIVE_INFINITY
   private busy = false
   private closed = false
-  /** Sorted by address, so that two processes meet at the first node, and not after each has half of the votes. */
+  /** Sorted by address, so that two processes collide at the first node instead of each taking half of the votes. */
   private readonly voters: readonly ReplicaSetNode[]
 
   constructor(private readonly options: ReplicaPromoterOptions) {
     this.voters = [...options.nodes].sort((a, b) => (a.label < b.label ? -1 : 1))
   }
 
-  /** Looks at the nodes' answers. If necessary, promotes a replica or brings back former primaries, in the background. */
-  onProbeResults(asked: readonly ProbeResult[]): void {
+  /** Evaluates a probe of all nodes. If necessary, promotes a replica or reattaches former primaries in the background. */
+  onProbeResults(results: readonly ProbeResult[]): void {
     const nowMs = this.options.clock.now()
-    if (nowMs - this.lookedAtMs > LOOKS_APART_MS) this.awaySinceMs = undefined
-    this.lookedAtMs = nowMs
-    const primary = asked[findPrimaryIndex(asked)]
+    if (nowMs - this.probedAtMs > MAX_PROBE_GAP_MS) this.downSinceMs = undefined
+    this.probedAtMs = nowMs
+    const primary = results[findPrimaryIndex(results)]
     if (primary !== undefined) {
-      this.awaySinceMs = undefined
-      if (findDetachedNodes(asked, primary).length > 0 && nowMs >= this.notBeforeMs) this.run((isElected) => this.gather(isElected))
+      this.downSinceMs = undefined
+      if (findDetachedNodes(results, primary).length > 0 && nowMs >= this.notBeforeMs)
+        this.run((isElected) => this.reattachNodes(isElected))
       return
     }
-    if (!hasMajority(asked)) {
-      this.awaySinceMs = undefined
+    if (!hasMajority(results)) {
+      this.downSinceMs = undefined
       return
     }
-    this.awaySinceMs ??= nowMs
-    if (nowMs - this.awaySinceMs >= this.options.promoteAfterMs && nowMs >= this.notBeforeMs)
+    this.downSinceMs ??= nowMs
+    if (nowMs - this.downSinceMs >= this.options.promoteAfterMs && nowMs >= this.notBeforeMs)
       this.run((isElected) => this.promote(isElected))
   }
 
@@ -80,26 +81,26 @@ export class ReplicaPromoter {
     if (this.busy || this.closed) return
     this.busy = true
     this.lastError = undefined
-    void this.stand(work)
+    void this.runIfElected(work)
       .catch((error) => {
         this.lastError = toClientError(error)
       })
       .finally(() => {
         this.busy = false
-        this.notBeforeMs = this.options.clock.now() + BACK_OFF_MS * Math.random()
+        this.notBeforeMs = this.options.clock.now() + MAX_BACKOFF_MS * Math.random()
       })
   }
 
   /**
-   * Takes votes, and does the work with a majority of them. All kinds of work need the votes. Otherwise one process could make the old
-   * primary a replica of the new one, while another does the opposite.
+   * Collects votes, and runs `work` if they are a majority. Every role change needs the votes. Otherwise one process could make the old
+   * primary a replica of the new one while another does the opposite.
    */
-  private async stand(work: (isElected: () => boolean) => Promise<void>): Promise<void> {
+  private async runIfElected(work: (isElected: () => boolean) => Promise<void>): Promise<void> {
     const votes: PromotionVote[] = []
     try {
       for (const node of this.voters) {
         const vote = await this.takeVote(node)
-        // Another process was faster.
+        // Another process won the election.
         if (vote === 'taken') return
         if (vote !== undefined) votes.push(vote)
       }
@@ -110,7 +111,7 @@ export class ReplicaPromoter {
     }
   }
 
-  /** Takes a node's vote. `taken`: another process has it. Undefined: the node does not answer. */
+  /** Takes a node's vote. Resolves to `taken` if another process holds it, and to undefined if the node does not reply. */
   private async takeVote({ client }: ReplicaSetNode): Promise<PromotionVote | 'taken' | undefined> {
     const { channel, clock } = this.options
     const vote: PromotionVote = { held: true, release: () => {} }
@@ -119,112 +120,108 @@ export class ReplicaPromoter {
     }
     const unwatch = client.watch({ up: () => {}, down: lose })
     try {
-      await withReplyTimeout(STEP_MS, clock, client.whenOpen())
+      await withReplyTimeout(STEP_TIMEOUT_MS, clock, client.whenOpen())
       const subscribing = client.subscribe(channel, { message: () => {}, restored: lose })
       vote.release = () => {
         unwatch()
-        // The subscription may still be confirmed after this.
+        // The subscription may be confirmed only after the vote is released.
         void subscribing.then((unsubscribe) => unsubscribe()).catch(() => {})
       }
-      await withReplyTimeout(STEP_MS, clock, subscribing)
-      const count = await withReplyTimeout(STEP_MS, clock, client.command(['PUBSUB', 'NUMSUB', channel]))
+      await withReplyTimeout(STEP_TIMEOUT_MS, clock, subscribing)
+      const count = await withReplyTimeout(STEP_TIMEOUT_MS, clock, client.command(['PUBSUB', 'NUMSUB', channel]))
       if (vote.held && Array.isArray(count) && Number(count[1]) === 1) return vote
       vote.release()
       return vote.held ? 'taken' : undefined
     } catch (error) {
       vote.release()
       unwatch()
-      const plain = toClientError(error)
-      if (plain.code === 'REPLY') throw plain
+      const clientError = toClientError(error)
+      if (clientError.code === 'REPLY') throw clientError
       return undefined
     }
   }
 
-  /** Promotes a replica, if there is still no primary after the votes were taken, and the replicas don't reach the old one either. */
+  /** Promotes a replica if there is still no primary after the election, and the replicas cannot reach the old primary either. */
   private async promote(isElected: () => boolean): Promise<void> {
     const { nodes, clock } = this.options
-    const asked = await this.askAgain()
-    if (findPrimaryIndex(asked) !== -1 || !hasMajority(asked)) return
-    const chosen = choosePromotionCandidate(asked)
-    if (chosen === undefined || !isElected()) return
-    const { client, label: describe } = nodes.find((node) => node.label === chosen.label) as ReplicaSetNode
-    // It may be a primary already, which nobody follows: another process has promoted it and then died.
-    if (reportOf(chosen)?.kind === 'replica') {
-      await withReplyTimeout(STEP_MS, clock, client.command(['REPLICAOF', 'NO', 'ONE']))
-      await withReplyTimeout(STEP_MS, clock, client.command(['CONFIG', 'REWRITE'])).catch(() => {})
+    const results = await this.probeAll()
+    if (findPrimaryIndex(results) !== -1 || !hasMajority(results)) return
+    const candidate = choosePromotionCandidate(results)
+    if (candidate === undefined || !isElected()) return
+    const { client, label } = nodes.find((node) => node.label === candidate.label) as ReplicaSetNode
+    // The candidate may already be a primary without replicas, if another process promoted it and then died.
+    if (getInfo(candidate)?.kind === 'replica') {
+      await withReplyTimeout(STEP_TIMEOUT_MS, clock, client.command(['REPLICAOF', 'NO', 'ONE']))
+      await withReplyTimeout(STEP_TIMEOUT_MS, clock, client.command(['CONFIG', 'REWRITE'])).catch(() => {})
     }
-    this.options.warn(`the primary was away, and ${describe} was made the primary in its place`)
-    const others = asked.filter((one) => one !== chosen && reportOf(one)?.kind === 'replica')
-    await this.follow(others, describe)
+    this.options.warn(`the primary was away, and ${label} was made the primary in its place`)
+    const others = results.filter((result) => result !== candidate && getInfo(result)?.kind === 'replica')
+    await this.replicateFrom(others, label)
   }
 
-  /** Makes nodes follow the primary that were away when it was promoted. */
-  private async gather(isElected: () => boolean): Promise<void> {
-    const asked = await this.askAgain()
-    const primary = asked[findPrimaryIndex(asked)]
-    const lost = primary === undefined ? [] : findDetachedNodes(asked, primary)
-    if (primary === undefined || lost.length === 0 || !isElected()) return
-    await this.follow(lost, primary.label)
-    const names = lost.map(({ label: describe }) => describe).join(', ')
+  /** Makes nodes that were unreachable during the promotion replicate from the new primary. */
+  private async reattachNodes(isElected: () => boolean): Promise<void> {
+    const results = await this.probeAll()
+    const primary = results[findPrimaryIndex(results)]
+    const detached = primary === undefined ? [] : findDetachedNodes(results, primary)
+    if (primary === undefined || detached.length === 0 || !isElected()) return
+    await this.replicateFrom(detached, primary.label)
+    const names = detached.map(({ label }) => label).join(', ')
     this.options.warn(`${names} came back, and was made a replica of ${primary.label}`)
   }
 
-  /** Asks all nodes again, because another process may have changed them before we had the votes. */
-  private askAgain(): Promise<ProbeResult[]> {
+  /** Probes all nodes again, because another process may have changed their roles before the election. */
+  private probeAll(): Promise<ProbeResult[]> {
     const { nodes, clock } = this.options
-    return probeNodes(nodes, { timeoutMs: STEP_MS, graceMs: 0, clock, isSufficient: () => false })
+    return probeNodes(nodes, { timeoutMs: STEP_TIMEOUT_MS, graceMs: 0, clock, isSufficient: () => false })
   }
 
-  private async follow(others: readonly ProbeResult[], primary: string): Promise<void> {
+  private async replicateFrom(others: readonly ProbeResult[], primary: string): Promise<void> {
     const { nodes, clock } = this.options
     const { host = '', port = '' } = parseHostPort(primary) ?? {}
     await Promise.all(
-      others.map(async ({ label: describe }) => {
-        const { client } = nodes.find((node) => node.label === describe) as ReplicaSetNode
-        await withReplyTimeout(STEP_MS, clock, client.command(['REPLICAOF', host, String(port)]))
-        // So that the node remembers it after a restart. Fails if the server has no configuration file.
-        await withReplyTimeout(STEP_MS, clock, client.command(['CONFIG', 'REWRITE'])).catch(() => {})
+      others.map(async ({ label }) => {
+        const { client } = nodes.find((node) => node.label === label) as ReplicaSetNode
+        await withReplyTimeout(STEP_TIMEOUT_MS, clock, client.command(['REPLICAOF', host, String(port)]))
+        // Persist the role across restarts. This fails if the server has no configuration file.
+        await withReplyTimeout(STEP_TIMEOUT_MS, clock, client.command(['CONFIG', 'REWRITE'])).catch(() => {})
       }),
     )
   }
 }
 
-const reportOf = ({ reply: answer }: ProbeResult): NodeInfo | undefined => (answer instanceof ClientError ? undefined : answer)
+const getInfo = ({ reply }: ProbeResult): NodeInfo | undefined => (reply instanceof ClientError ? undefined : reply)
 
-function hasMajority(asked: readonly ProbeResult[]): boolean {
-  return asked.filter((one) => reportOf(one) !== undefined).length >= majoritySize(asked.length)
+function hasMajority(results: readonly ProbeResult[]): boolean {
+  return results.filter((result) => getInfo(result) !== undefined).length >= majoritySize(results.length)
 }
 
-/** Chooses the node that is to be the primary. Undefined: there is none, or a replica still reaches the old primary. */
-export function choosePromotionCandidate(asked: readonly ProbeResult[]): ProbeResult | undefined {
-  const replicas = asked.filter((one) => reportOf(one)?.kind === 'replica')
-  // A replica may follow another replica, even in a circle. That does not count as reaching a primary.
-  const isReplica = (address: string | undefined) => replicas.some(({ label: describe }) => describe === address)
-  const reachesPrimary = (one: ProbeResult) => reportOf(one)?.linkUp && !isReplica(reportOf(one)?.primaryAddress)
+/** Chooses the node to promote. Returns undefined if there is no candidate, or if a replica still reaches the old primary. */
+export function choosePromotionCandidate(results: readonly ProbeResult[]): ProbeResult | undefined {
+  const replicas = results.filter((result) => getInfo(result)?.kind === 'replica')
+  // A replica may replicate from another replica, even in a cycle. That does not count as reaching a primary.
+  const isReplica = (address: string | undefined) => replicas.some(({ label }) => label === address)
+  const reachesPrimary = (result: ProbeResult) => getInfo(result)?.linkUp && !isReplica(getInfo(result)?.primaryAddress)
   if (replicas.length === 0 || replicas.some(reachesPrimary)) return undefined
-  const histories = replicas.map((one) => reportOf(one)?.replicationIds[0])
-  const common = mostCommon(histories)
-  const promoted = asked.find((one) => reportOf(one)?.kind === 'primary' && reportOf(one)?.replicationIds[1] === common)
+  const replicationIds = replicas.map((result) => getInfo(result)?.replicationIds[0])
+  const commonId = mostCommon(replicationIds)
+  const promoted = results.find((result) => getInfo(result)?.kind === 'primary' && getInfo(result)?.replicationIds[1] === commonId)
   if (promoted !== undefined) return promoted
-  const able = replicas.filter((one) => reportOf(one)?.replicationIds[0] === common && reportOf(one)?.promotable)
-  const offsetOf = (one: ProbeResult) => reportOf(one)?.offset ?? -1
-  return able.sort((a, b) => offsetOf(b) - offsetOf(a) || (a.label < b.label ? -1 : 1))[0]
+  const eligible = replicas.filter((result) => getInfo(result)?.replicationIds[0] === commonId && getInfo(result)?.promotable)
+  const getOffset = (result: ProbeResult) => getInfo(result)?.offset ?? -1
+  return eligible.sort((a, b) => getOffset(b) - getOffset(a) || (a.label < b.label ? -1 : 1))[0]
 }
 
-/** The nodes that should follow the primary but don't: former primaries, and replicas of a primary that is gone. */
-export function findDetachedNodes(asked: readonly ProbeResult[], primary: ProbeResult): ProbeResult[] {
-  const followers = asked.filter((one) => reportOf(one)?.primaryAddress === primary.label)
-  // Only if a majority follows the primary already. Then all processes agree on it.
-  if (followers.length + 1 < majoritySize(asked.length)) return []
-  return asked.filter((one) => {
-    const report = reportOf(one)
-    if (one === primary || report === undefined) return false
-    if (report.kind === 'primary') return true
-    return (
-      report.kind === 'replica' &&
-      !report.linkUp &&
-      asked.some(({ label: describe }) => describe !== primary.label && describe === report.primaryAddress)
-    )
+/** Returns the nodes that should replicate from the primary but do not: former primaries, and replicas of a primary that is down. */
+export function findDetachedNodes(results: readonly ProbeResult[], primary: ProbeResult): ProbeResult[] {
+  const followers = results.filter((result) => getInfo(result)?.primaryAddress === primary.label)
+  // Require that the primary and its replicas are already a majority, so that all processes agree on the primary.
+  if (followers.length + 1 < majoritySize(results.length)) return []
+  return results.filter((result) => {
+    const info = getInfo(result)
+    if (result === primary || info === undefined) return false
+    if (info.kind === 'primary') return true
+    return info.kind === 'replica' && !info.linkUp && results.some(({ label }) => label !== primary.label && label === info.primaryAddress)
   })
 }
 

@@ -1,4 +1,4 @@
-/** Finds the primary among a primary and its replicas, without sentinels. */
+/** Finds the primary in a list of a primary and its replicas, without sentinels. */
 
 import { majoritySize } from '../../../util/majority.js'
 import type { Clock } from '../../../util/time/clock.js'
@@ -9,33 +9,33 @@ import type { PrimaryResolver } from './primary-monitor.js'
 import { type ProbeResult, probeNodes, type ReplicaSetNode } from './probe.js'
 import type { ReplicaPromoter } from './replica-promoter.js'
 
-/** A node that does not answer in this time does not count. */
-const LOOK_MS = 1_000
+/** A node that does not reply within this time is ignored. */
+const PROBE_TIMEOUT_MS = 1_000
 
 export class ReplicaSetResolver implements PrimaryResolver {
   constructor(
     private readonly nodes: readonly ReplicaSetNode[],
     private readonly clock: Clock,
-    /** Promotes a replica when the primary is gone. Undefined: somebody else does. */
+    /** Promotes a replica when the primary is down. Undefined if failover is handled externally. */
     private readonly promoter?: ReplicaPromoter,
   ) {}
 
   async findPrimary(): Promise<RedisTarget> {
     const { nodes, clock, promoter } = this
-    // The promoter needs all answers.
-    const enough = promoter === undefined ? isSettled : () => false
-    const asked = await probeNodes(nodes, { timeoutMs: LOOK_MS, graceMs: 0, clock, isSufficient: enough })
-    promoter?.onProbeResults(asked)
-    const found = nodes[findPrimaryIndex(asked)]
-    const said = asked.map(formatProbeResult).join('; ')
-    if (found === undefined) {
-      const problem = promoter?.lastError === undefined ? '' : `; no replica could be promoted: ${promoter.lastError.message}`
-      throw new ClientError('CONNECTION', `no primary: ${said}${problem}`)
+    // The promoter needs all replies.
+    const isSufficient = promoter === undefined ? isPrimaryCertain : () => false
+    const results = await probeNodes(nodes, { timeoutMs: PROBE_TIMEOUT_MS, graceMs: 0, clock, isSufficient })
+    promoter?.onProbeResults(results)
+    const primary = nodes[findPrimaryIndex(results)]
+    const summary = results.map(formatProbeResult).join('; ')
+    if (primary === undefined) {
+      const promotionError = promoter?.lastError === undefined ? '' : `; no replica could be promoted: ${promoter.lastError.message}`
+      throw new ClientError('CONNECTION', `no primary: ${summary}${promotionError}`)
     }
-    // Without a majority, other processes may have promoted another node by now.
-    const answers = asked.filter(({ reply: answer }) => !(answer instanceof ClientError)).length
-    if (promoter !== undefined && answers < majoritySize(nodes.length)) throw new ClientError('CONNECTION', `no majority: ${said}`)
-    return found.target
+    // If no majority is reachable, other processes may have promoted another node by now.
+    const replyCount = results.filter(({ reply }) => !(reply instanceof ClientError)).length
+    if (promoter !== undefined && replyCount < majoritySize(nodes.length)) throw new ClientError('CONNECTION', `no majority: ${summary}`)
+    return primary.target
   }
 
   invalidate(): void {
@@ -48,10 +48,10 @@ export class ReplicaSetResolver implements PrimaryResolver {
   }
 }
 
-/** Whether the answers that are still missing can't change which node is the primary. */
-function isSettled(asked: readonly ProbeResult[]): boolean {
-  const primary = asked[findPrimaryIndex(asked)]
+/** Whether the outstanding replies can no longer change which node is the primary. */
+function isPrimaryCertain(results: readonly ProbeResult[]): boolean {
+  const primary = results[findPrimaryIndex(results)]
   if (primary === undefined) return false
-  const followers = asked.filter(({ reply: answer }) => !(answer instanceof ClientError) && answer.primaryAddress === primary.label)
-  return followers.length + 1 >= majoritySize(asked.length)
+  const followers = results.filter(({ reply }) => !(reply instanceof ClientError) && reply.primaryAddress === primary.label)
+  return followers.length + 1 >= majoritySize(results.length)
 }

@@ -1,4 +1,4 @@
-/** Finds the primary by asking its sentinels, which also report when it changes. */
+/** Finds the primary by querying its sentinels, and subscribes to their failover notifications. */
 
 import { majoritySize } from '../../../util/majority.js'
 import type { Clock } from '../../../util/time/clock.js'
@@ -13,16 +13,16 @@ import { fanOut } from './fan-out.js'
 import type { PrimaryResolver } from './primary-monitor.js'
 import type { SeedNode } from './probe.js'
 
-/** A sentinel that does not answer in this time does not count. */
-const LOOK_MS = 1_000
-/** When a majority has answered, the others still have this time. */
+/** A sentinel that does not reply within this time is ignored. */
+const QUERY_TIMEOUT_MS = 1_000
+/** How long to wait for the remaining sentinels once a majority has replied. */
 const GRACE_MS = 100
-/** Sentinels tell each other of a failover every two seconds. If a majority does not know of it after this time, the sentinels were set up anew. */
-const FORGET_MS = 10_000
-/** Sentinels publish on these when a replica was promoted, and when the failover is over. The texts of the messages are not needed. */
+/** Sentinels exchange their configuration every two seconds. If a majority still lacks a failover after this time, they were reset. */
+const EPOCH_RESET_MS = 10_000
+/** Sentinels publish on these channels when a replica is promoted and when the failover completes. The payload is not needed. */
 const CHANNELS = ['+promoted-slave', '+switch-master'] as const
 
-/** What a sentinel has answered: where the primary is, and how many failovers it knows of. */
+/** A sentinel's reply: the primary's address, and the configuration epoch, which increases with each failover. */
 interface SentinelReply {
   readonly host: string
   readonly port: number
@@ -33,15 +33,15 @@ export interface SentinelSet {
   readonly sentinels: readonly SeedNode[]
   /** The sentinels' name for the primary. */
   readonly primaryName: string
-  /** How to connect to the primary at this address. */
+  /** Returns the connection options for the primary at this address. */
   createTarget(host: string, port: number): RedisTarget
 }
 
 export class SentinelResolver implements PrimaryResolver {
-  private readonly ends: (() => void)[] = []
-  /** The answer with the latest failover so far. */
+  private readonly cleanups: (() => void)[] = []
+  /** The reply with the highest epoch so far. */
   private newest: SentinelReply | undefined
-  /** Since when no sentinel knows of that failover any more. */
+  /** Since when every reply has had a lower epoch than `newest`. */
   private behindSinceMs: number | undefined
   private closed = false
 
@@ -51,111 +51,116 @@ export class SentinelResolver implements PrimaryResolver {
   ) {}
 
   async findPrimary(): Promise<RedisTarget> {
-    const words = await this.askAll()
-    const known = words.filter((word): word is SentinelReply => !(word instanceof ClientError))
-    if (known.length === 0) {
-      const errors = words.map((word, i) => describeError(this.set.sentinels[i] as SeedNode, word as ClientError))
+    const results = await this.queryAll()
+    const replies = results.filter((result): result is SentinelReply => !(result instanceof ClientError))
+    if (replies.length === 0) {
+      const errors = results.map((result, i) => formatError(this.set.sentinels[i] as SeedNode, result as ClientError))
       throw new ClientError(
         'CONNECTION',
         `no sentinel tells where the primary ${JSON.stringify(this.set.primaryName)} is: ${errors.join('; ')}`,
       )
     }
-    const { host, port } = this.believe(known)
-    const { options, label: describe } = this.set.createTarget(host, port)
-    const named = this.set.sentinels.map((sentinel) => getHost(sentinel.label))
+    const { host, port } = this.selectReply(replies)
+    const { options, label } = this.set.createTarget(host, port)
+    const sentinelHosts = this.set.sentinels.map((sentinel) => getHost(sentinel.label))
     return {
-      options: { ...options, socket: getDiscoveredSocketOptions(host, port, (options.socket ?? {}) as NodeRedisSocketOptions, named) },
-      label: describe,
+      options: {
+        ...options,
+        socket: getDiscoveredSocketOptions(host, port, (options.socket ?? {}) as NodeRedisSocketOptions, sentinelHosts),
+      },
+      label,
     }
   }
 
   /**
-   * Chooses the answer to believe: the one with the latest failover. Some sentinels learn of a failover later than others, so an older
-   * answer never replaces a newer one, unless the sentinels were set up anew.
+   * Selects the reply with the highest epoch. Sentinels learn of a failover at different times, so a lower epoch never replaces a higher
+   * one, unless the sentinels were reset.
    */
-  private believe(known: readonly SentinelReply[]): SentinelReply {
-    const word = known.reduce((best, one) => (one.epoch > best.epoch ? one : best))
-    if (this.newest === undefined || word.epoch >= this.newest.epoch) {
-      this.newest = word
+  private selectReply(replies: readonly SentinelReply[]): SentinelReply {
+    const reply = replies.reduce((best, other) => (other.epoch > best.epoch ? other : best))
+    if (this.newest === undefined || reply.epoch >= this.newest.epoch) {
+      this.newest = reply
       this.behindSinceMs = undefined
-      return word
+      return reply
     }
     const nowMs = this.clock.now()
     this.behindSinceMs ??= nowMs
-    const isMajority = known.length >= majoritySize(this.set.sentinels.length)
-    if (!isMajority || nowMs - this.behindSinceMs < FORGET_MS) return this.newest
-    this.newest = word
+    const isMajority = replies.length >= majoritySize(this.set.sentinels.length)
+    if (!isMajority || nowMs - this.behindSinceMs < EPOCH_RESET_MS) return this.newest
+    this.newest = reply
     this.behindSinceMs = undefined
-    return word
+    return reply
   }
 
-  watchChanges(news: () => void): void {
+  watchChanges(onChange: () => void): void {
     for (const { client } of this.set.sentinels) {
-      for (const channel of CHANNELS) this.subscribe(client, channel, news)
-      // Messages may have been missed while the connection was lost. So ask when it is back.
-      this.ends.push(client.watch({ up: news, down: () => {} }))
+      for (const channel of CHANNELS) this.subscribe(client, channel, onChange)
+      // Notifications may have been missed while disconnected, so refresh after a reconnect.
+      this.cleanups.push(client.watch({ up: onChange, down: () => {} }))
     }
   }
 
   async close(): Promise<void> {
     this.closed = true
-    for (const end of this.ends.splice(0)) end()
+    for (const cleanup of this.cleanups.splice(0)) cleanup()
     await Promise.all(this.set.sentinels.map(({ client }) => client.close()))
   }
 
-  /** Subscribes as soon as there is a connection. From then on, the client renews the subscription by itself. */
-  private subscribe(client: SeedNode['client'], channel: string, news: () => void): void {
-    client.subscribe(channel, { message: news, restored: news }).catch(() => {
+  /** Subscribes as soon as there is a connection. After that, the client resubscribes automatically. */
+  private subscribe(client: SeedNode['client'], channel: string, onChange: () => void): void {
+    client.subscribe(channel, { message: onChange, restored: onChange }).catch(() => {
       if (this.closed) return
       const unwatch = client.watch({
         up: () => {
           unwatch()
-          this.subscribe(client, channel, news)
+          this.subscribe(client, channel, onChange)
         },
         down: () => {},
       })
-      this.ends.push(unwatch)
+      this.cleanups.push(unwatch)
     })
   }
 
-  private askAll(): Promise<(SentinelReply | ClientError)[]> {
+  private queryAll(): Promise<(SentinelReply | ClientError)[]> {
     const { sentinels } = this.set
     return fanOut<SeedNode, SentinelReply | ClientError>(sentinels, {
-      request: (sentinel) => this.ask(sentinel),
+      request: (sentinel) => this.queryWithTimeout(sentinel),
       placeholder: () => new ClientError('CONNECTION', 'no answer yet'),
-      isSufficient: (words) => words.filter((word) => !(word instanceof ClientError)).length >= majoritySize(sentinels.length),
+      isSufficient: (results) => results.filter((result) => !(result instanceof ClientError)).length >= majoritySize(sentinels.length),
       graceMs: GRACE_MS,
       clock: this.clock,
     })
   }
 
-  private ask({ client }: SeedNode): Promise<SentinelReply | ClientError> {
-    return withReplyTimeout(LOOK_MS, this.clock, this.wordOf(client), () => client.reconnect()).catch((error) => toClientError(error))
+  private queryWithTimeout({ client }: SeedNode): Promise<SentinelReply | ClientError> {
+    return withReplyTimeout(QUERY_TIMEOUT_MS, this.clock, this.query(client), () => client.reconnect()).catch((error) =>
+      toClientError(error),
+    )
   }
 
-  private async wordOf(client: SeedNode['client']): Promise<SentinelReply | ClientError> {
+  private async query(client: SeedNode['client']): Promise<SentinelReply | ClientError> {
     const { primaryName: name } = this.set
     await client.whenOpen()
-    // During a failover, the first command knows the new primary sooner, but only the second tells the number of failovers.
+    // During a failover, the first command reports the new primary sooner, but only the second reports the epoch.
     const [address, details] = await Promise.all([
       client.command(['SENTINEL', 'GET-MASTER-ADDR-BY-NAME', name]),
       client.command(['SENTINEL', 'MASTER', name]),
     ])
     if (!Array.isArray(address)) return new ClientError('REPLY', `it watches no primary with the name ${JSON.stringify(name)}`)
     const [host, port] = address as unknown[]
-    const epoch = Number(fieldOf(details, 'config-epoch') ?? 0)
+    const epoch = Number(getField(details, 'config-epoch') ?? 0)
     const isAddress = typeof host === 'string' && host !== '' && Number(port) > 0 && Number(port) <= 65_535
     if (!isAddress || !Number.isSafeInteger(epoch)) return new ClientError('REPLY', 'its answer is not the address of a primary')
     return { host, port: Number(port), epoch }
   }
 }
 
-/** A field of a map, which is an object in RESP3 and a flat list in RESP2. */
-function fieldOf(map: unknown, name: string): unknown {
+/** Returns a field of a map reply, which is an object in RESP3 and a flat array in RESP2. */
+function getField(map: unknown, name: string): unknown {
   if (Array.isArray(map)) return map[map.indexOf(name) + 1]
   return typeof map === 'object' && map !== null ? (map as Record<string, unknown>)[name] : undefined
 }
 
-function describeError({ label: describe }: SeedNode, { message }: ClientError): string {
-  return message.includes(describe) ? message : `${describe}: ${message}`
+function formatError({ label }: SeedNode, { message }: ClientError): string {
+  return message.includes(label) ? message : `${label}: ${message}`
 }

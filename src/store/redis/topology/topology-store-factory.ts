@@ -1,4 +1,4 @@
-/** Makes the store that fits a list of nodes. */
+/** Creates the store for a discovered topology. The code for each topology is loaded on first use. */
 
 import { lazy } from '../../../util/lazy.js'
 import type { Clock } from '../../../util/time/clock.js'
@@ -15,27 +15,27 @@ import type { ReplicaPromoter } from './replica-promoter.js'
 
 const cluster = lazy((): typeof import('../clients/builtin/cluster.js') => require('../clients/builtin/cluster.js'))
 const quorum = lazy((): typeof import('../quorum/quorum-store.js') => require('../quorum/quorum-store.js'))
-const amongNodes = lazy((): typeof import('./replica-set-resolver.js') => require('./replica-set-resolver.js'))
-const bySentinels = lazy((): typeof import('./sentinel-resolver.js') => require('./sentinel-resolver.js'))
-const following = lazy((): typeof import('./failover-client.js') => require('./failover-client.js'))
+const replicaSet = lazy((): typeof import('./replica-set-resolver.js') => require('./replica-set-resolver.js'))
+const sentinel = lazy((): typeof import('./sentinel-resolver.js') => require('./sentinel-resolver.js'))
+const failover = lazy((): typeof import('./failover-client.js') => require('./failover-client.js'))
 const promoter = lazy((): typeof import('./replica-promoter.js') => require('./replica-promoter.js'))
 
 export interface DiscoveringStoreOptions {
-  /** The option that has the nodes, for errors. With `sentinels` they must be sentinels, and one answer is enough. */
+  /** The option that listed the nodes, for error messages. With `sentinels`, the nodes must be sentinels and one reply is enough. */
   readonly option: 'url' | 'nodes' | 'sentinels'
   readonly nodes: readonly RedisTarget[]
-  /** The sentinels' name for the primary. Undefined: they watch only one. */
+  /** The sentinels' name for the primary. May be undefined if they monitor only one. */
   readonly sentinelName: string | undefined
-  /** How to connect to a primary that sentinels name, without its address. */
+  /** The connection options for a primary that sentinels report, without its address. */
   readonly primary: RedisTarget
-  /** Promote a replica when the primary was away for so long, in ms. Undefined: never. */
+  /** How long the primary must be unreachable before a replica is promoted. Undefined disables promotion. */
   readonly promoteAfterMs: number | undefined
   readonly prefix: string
   readonly batchLimit: number | undefined
   readonly clock?: Clock
 }
 
-/** A store, and what the nodes were when the store was made. */
+/** A store, and the topology for which it was created. */
 export interface TopologyStore {
   readonly kind: Topology['kind']
   readonly store: LockStore
@@ -58,36 +58,39 @@ export class TopologyStoreFactory {
       case 'quorum':
         return { kind, store: new (quorum().QuorumStore)({ nodes, prefix, batchLimit, clock }) }
       case 'replicas': {
-        const set = nodes.map((node, i) => ({ ...node, target: targets[i] as RedisTarget }))
-        return { kind, store: this.follow(new (amongNodes().ReplicaSetResolver)(set, clock, this.makePromoter(set)), targets) }
+        const members = nodes.map((node, i) => ({ ...node, target: targets[i] as RedisTarget }))
+        return {
+          kind,
+          store: this.createFailoverStore(new (replicaSet().ReplicaSetResolver)(members, clock, this.createPromoter(members)), targets),
+        }
       }
       case 'sentinels': {
         const [name] = sentinelName === undefined ? topology.monitoredPrimaries : [sentinelName]
-        const at = (host: string, port: number) => withAddress(primary, host, port)
-        const finder = new (bySentinels().SentinelResolver)({ sentinels: nodes, primaryName: name as string, createTarget: at }, clock)
-        return { kind, store: this.follow(finder, [...targets, primary]) }
+        const createTarget = (host: string, port: number) => withAddress(primary, host, port)
+        const resolver = new (sentinel().SentinelResolver)({ sentinels: nodes, primaryName: name as string, createTarget }, clock)
+        return { kind, store: this.createFailoverStore(resolver, [...targets, primary]) }
       }
       case 'cluster':
-        return { kind, store: new RedisStore({ client: this.clusterClient(nodes), prefix, batchLimit, clock }) }
+        return { kind, store: new RedisStore({ client: this.createClusterClient(nodes), prefix, batchLimit, clock }) }
     }
   }
 
-  private clusterClient(nodes: readonly SeedNode[]): RedisClient {
-    // The cluster client makes its own connections, to the primaries.
+  private createClusterClient(nodes: readonly SeedNode[]): RedisClient {
+    // The cluster client opens its own connections to the primaries.
     for (const { client } of nodes) void client.close()
     const [target] = this.options.nodes as [RedisTarget]
-    const seeds = nodes.flatMap(({ label: describe }) => parseHostPort(describe) ?? [])
-    const describe = nodes.map((node) => node.label).join(', ')
-    return cluster().createBuiltinClusterClient({ seeds, options: withoutAddress(target), label: describe, clock: this.clock })
+    const seeds = nodes.flatMap(({ label }) => parseHostPort(label) ?? [])
+    const label = nodes.map((node) => node.label).join(', ')
+    return cluster().createBuiltinClusterClient({ seeds, options: withoutAddress(target), label, clock: this.clock })
   }
 
-  private follow(finder: PrimaryResolver, targets: readonly RedisTarget[]): RedisStore {
+  private createFailoverStore(resolver: PrimaryResolver, targets: readonly RedisTarget[]): RedisStore {
     const { prefix, batchLimit } = this.options
     const { clock } = this
     const secrets = targets.flatMap(({ options }) => getSecrets(options))
     const { options } = targets.at(-1) as RedisTarget
-    const client = following().createFailoverClient({
-      resolver: finder,
+    const client = failover().createFailoverClient({
+      resolver,
       options,
       secrets,
       staleAfterMs: this.options.promoteAfterMs,
@@ -96,16 +99,16 @@ export class TopologyStoreFactory {
     return new RedisStore({ client, prefix, batchLimit, clock })
   }
 
-  private makePromoter(nodes: readonly ReplicaSetNode[]): ReplicaPromoter | undefined {
-    const { promoteAfterMs: afterMs, prefix } = this.options
-    if (afterMs === undefined) return undefined
-    const tell = (message: string) => this.warn('FAILOVER', message)
+  private createPromoter(nodes: readonly ReplicaSetNode[]): ReplicaPromoter | undefined {
+    const { promoteAfterMs, prefix } = this.options
+    if (promoteAfterMs === undefined) return undefined
+    const warn = (message: string) => this.warn('FAILOVER', message)
     return new (promoter().ReplicaPromoter)({
       nodes,
       channel: promoterChannel(prefix),
-      promoteAfterMs: afterMs,
+      promoteAfterMs,
       clock: this.clock,
-      warn: tell,
+      warn,
     })
   }
 }

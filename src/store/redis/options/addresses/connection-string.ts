@@ -1,6 +1,6 @@
 /**
- * Reads addresses that are texts, in the forms that people know from Redis clients and `.env` files. A text may have several addresses with
- * commas between them. Settings such as a password also count for the addresses that follow.
+ * Parses Redis connection strings, in the forms common in Redis clients and `.env` files. A string may contain several comma-separated
+ * addresses. Settings such as a password also apply to the addresses that follow.
  */
 
 import { LockOptionError, REDACTED } from '../../../../errors.js'
@@ -18,7 +18,7 @@ import {
 } from './server-settings.js'
 import { parseUserinfo, percentDecode, splitUserinfo } from './userinfo.js'
 
-/** Whether a scheme means TLS. Undefined: it is for Unix sockets. */
+/** Whether each scheme implies TLS. Undefined for Unix sockets. */
 const SCHEMES: Readonly<Record<string, boolean | undefined>> = {
   redis: false,
   rediss: true,
@@ -30,88 +30,89 @@ const SCHEME = /^([a-z][a-z\d+.-]*):\/\/(.*)$/is
 const NEXT_URL = /,(?=\s*[a-z][a-z\d+.-]*:\/\/)/i
 
 /**
- * Reads the servers in a text.
+ * Returns the settings of each server in a connection string.
  *
- * @param option the option that has the text, for errors
- * @param before the settings of the address before it in the same list. They don't count for an address with a scheme
- * @throws LockOptionError there is no server in it, or it can be read in several ways. The error shows no part that may be a password
+ * @param option the option that contained the string, for error messages
+ * @param previous the settings of the preceding address in the same list. An address with a scheme does not inherit them
+ * @throws LockOptionError if the string contains no server or is ambiguous. The error never includes a part that may be a password
  */
-export function parseConnectionString(text: string, option: 'url' | 'node', before: ServerSettings = {}): ServerSettings[] {
-  const plain = trimAndUnquote(text)
-  if (plain === '') throw new LockOptionError(option, text, EMPTY_VALUE_REASON)
-  const urls = plain.split(NEXT_URL).map((url) => url.trim())
+export function parseConnectionString(text: string, option: 'url' | 'node', previous: ServerSettings = {}): ServerSettings[] {
+  const trimmed = trimAndUnquote(text)
+  if (trimmed === '') throw new LockOptionError(option, text, EMPTY_VALUE_REASON)
+  const urls = trimmed.split(NEXT_URL).map((url) => url.trim())
   return urls.flatMap((url) => {
     const [, scheme, rest = ''] = SCHEME.exec(url) ?? []
     const isNode = option === 'node' && scheme === undefined
-    const refuse: RejectAddress = (reason, part) => {
+    const reject: RejectAddress = (reason, part) => {
       if (isNode) throw new LockOptionError(part ?? 'node', REDACTED, reason)
       throw new LockOptionError('url', REDACTED, part === undefined ? reason : `has a ${part} that ${reason}`)
     }
     if (scheme === undefined && urls.length > 1)
-      refuse('must begin with a scheme where one of its addresses has one: it says whether TLS is used')
-    const found = scheme === undefined ? readPlain(url, omitAddress(before), refuse) : readUrl(scheme.toLowerCase(), rest, refuse)
-    // In a list of nodes, a port alone means this machine. Everywhere else, the host is missing by mistake.
-    const isLost = !isNode && found.some(({ host, path }) => host === undefined && path === undefined)
-    return isLost ? refuse('names no host: perhaps an environment variable is not set; this machine is 127.0.0.1') : found
+      reject('must begin with a scheme where one of its addresses has one: it says whether TLS is used')
+    const servers =
+      scheme === undefined ? parseSchemeless(url, omitAddress(previous), reject) : parseUrl(scheme.toLowerCase(), rest, reject)
+    // In a node list, a bare port means localhost. Anywhere else, a missing host is a mistake.
+    const isHostMissing = !isNode && servers.some(({ host, path }) => host === undefined && path === undefined)
+    return isHostMissing ? reject('names no host: perhaps an environment variable is not set; this machine is 127.0.0.1') : servers
   })
 }
 
-function readUrl(scheme: string, rest: string, refuse: RejectAddress): ServerSettings[] {
+function parseUrl(scheme: string, rest: string, reject: RejectAddress): ServerSettings[] {
   if (!Object.hasOwn(SCHEMES, scheme))
-    refuse(`must begin with ${Object.keys(SCHEMES).join('://, ')}://, postgres:// or file:, or be 'host:port'`)
+    reject(`must begin with ${Object.keys(SCHEMES).join('://, ')}://, postgres:// or file:, or be 'host:port'`)
   const tls = SCHEMES[scheme]
-  // There is no login before the path, so an @ belongs to the path or the query.
-  if (tls === undefined && rest.startsWith('/')) return [readPath(rest, {}, refuse)]
-  const [login, places] = splitUserinfo(rest, refuse)
-  const user = login === undefined ? {} : parseUserinfo(login, refuse)
-  if (tls === undefined) return [readPath(places, user, refuse)]
-  return readPlaces(places, user, refuse).map((one) => {
-    if (tls && one.tls === false) refuse(`begins with ${scheme}://, which is with TLS, and has a parameter that says the opposite`)
-    return mergeSettings({ tls }, one)
+  // There is no userinfo before the path, so any @ belongs to the path or the query.
+  if (tls === undefined && rest.startsWith('/')) return [parseSocketPath(rest, {}, reject)]
+  const [userinfo, location] = splitUserinfo(rest, reject)
+  const credentials = userinfo === undefined ? {} : parseUserinfo(userinfo, reject)
+  if (tls === undefined) return [parseSocketPath(location, credentials, reject)]
+  return parseHostList(location, credentials, reject).map((settings) => {
+    if (tls && settings.tls === false) reject(`begins with ${scheme}://, which is with TLS, and has a parameter that says the opposite`)
+    return mergeSettings({ tls }, settings)
   })
 }
 
-/** Reads an address without a scheme. */
-function readPlain(text: string, before: ServerSettings, refuse: RejectAddress): ServerSettings[] {
-  if (text.startsWith('/')) return text.split(',').map((path) => readPath(path, {}, refuse))
-  if (text.includes('@')) refuse('has a user or a password and no scheme: write redis://user:password@host:port, or rediss:// for TLS')
+/** Parses an address without a scheme. */
+function parseSchemeless(text: string, previous: ServerSettings, reject: RejectAddress): ServerSettings[] {
+  if (text.startsWith('/')) return text.split(',').map((path) => parseSocketPath(path, {}, reject))
+  if (text.includes('@')) reject('has a user or a password and no scheme: write redis://user:password@host:port, or rediss:// for TLS')
   if (text.includes('=') && !text.includes('?')) {
-    refuse('has the form name=value, as other libraries have it: write redis://user:password@host:port, or rediss:// for TLS')
+    reject('has the form name=value, as other libraries have it: write redis://user:password@host:port, or rediss:// for TLS')
   }
-  return readPlaces(text, {}, refuse).map((one) => mergeSettings(before, one))
+  return parseHostList(text, {}, reject).map((settings) => mergeSettings(previous, settings))
 }
 
-/** Reads `host:port,host:port/database?parameters`. */
-function readPlaces(text: string, user: ServerSettings, refuse: RejectAddress): ServerSettings[] {
+/** Parses `host:port,host:port/database?parameters`. */
+function parseHostList(text: string, credentials: ServerSettings, reject: RejectAddress): ServerSettings[] {
   const [, hosts = '', path = '', query = '', fragment] = /^([^/?#]*)(?:\/([^?#]*))?(?:\?([^#]*))?(#.*)?$/s.exec(text) ?? []
-  if (fragment !== undefined) refuse('has a # in it, which means nothing here: in a user or a password it is written %23')
-  const common = together([user, readDatabase(path, refuse), ...parseQueryParameters(query, refuse)], refuse)
-  return hosts.split(',').map((host) => ({ ...common, ...parseHost(host, refuse) }))
+  if (fragment !== undefined) reject('has a # in it, which means nothing here: in a user or a password it is written %23')
+  const common = mergeConsistent([credentials, parseDatabase(path, reject), ...parseQueryParameters(query, reject)], reject)
+  return hosts.split(',').map((host) => ({ ...common, ...parseHost(host, reject) }))
 }
 
-function readPath(text: string, user: ServerSettings, refuse: RejectAddress): ServerSettings {
+function parseSocketPath(text: string, credentials: ServerSettings, reject: RejectAddress): ServerSettings {
   const [, path = '', query = ''] = /^([^?]*)(?:\?(.*))?$/s.exec(text.trim()) ?? []
-  if (!/^\/[^/]/.test(path)) refuse('must have the whole path of the socket: unix:///run/redis.sock')
-  return { ...together([user, ...parseQueryParameters(query, refuse)], refuse), path: percentDecode(path, refuse) }
+  if (!/^\/[^/]/.test(path)) reject('must have the whole path of the socket: unix:///run/redis.sock')
+  return { ...mergeConsistent([credentials, ...parseQueryParameters(query, reject)], reject), path: percentDecode(path, reject) }
 }
 
-function readDatabase(path: string, refuse: RejectAddress): ServerSettings {
-  if (isUnsetPlaceholder(path)) refuse('has no database behind the /: perhaps an environment variable is not set')
+function parseDatabase(path: string, reject: RejectAddress): ServerSettings {
+  if (isUnsetPlaceholder(path)) reject('has no database behind the /: perhaps an environment variable is not set')
   const [, number] = /^\s*(\d*)\/*\s*$/.exec(path) ?? []
   const database = Number(number)
   if (number === undefined || database > MAX_DATABASE) {
-    refuse("must have a number as the database, behind the last host; a socket's path is written unix:///run/redis.sock")
+    reject("must have a number as the database, behind the last host; a socket's path is written unix:///run/redis.sock")
   }
   return number === '' ? {} : { database }
 }
 
-/** Combines settings. The same value may be given twice, but not two different ones. */
-function together(said: readonly ServerSettings[], refuse: RejectAddress): ServerSettings {
-  return said.reduce((all, one) => {
+/** Merges settings. A setting may be repeated only with the same value. */
+function mergeConsistent(sources: readonly ServerSettings[], reject: RejectAddress): ServerSettings {
+  return sources.reduce((merged, settings) => {
     for (const name of ['tls', 'username', 'password', 'database'] as const) {
-      const [first, second] = [all[name], one[name]]
-      if (first !== undefined && second !== undefined && first !== second) refuse(`has two different values for the ${name}`)
+      const [first, second] = [merged[name], settings[name]]
+      if (first !== undefined && second !== undefined && first !== second) reject(`has two different values for the ${name}`)
     }
-    return mergeSettings(all, one)
+    return mergeSettings(merged, settings)
   }, {})
 }

@@ -1,4 +1,4 @@
-/** Reads one entry of a list of nodes, in any of its forms. */
+/** Parses one entry of the `nodes` or `sentinels` option, in any of its forms. */
 
 import { checkInteger, checkObject } from '../../../../checks.js'
 import { LockOptionError, REDACTED } from '../../../../errors.js'
@@ -7,37 +7,40 @@ import { parseConnectionOptions } from './connection-options.js'
 import { parseConnectionString } from './connection-string.js'
 import { EMPTY_VALUE_REASON, mergeSettings, type ServerSettings } from './server-settings.js'
 
-/** Options of the client that are texts, but can't be meant as an address. */
-const OTHER_TEXTS = new Set(['name', 'keyPrefix', 'clientInfoTag', 'maintNotifications', 'maintEndpointType'])
+/** String options of the client that cannot be a misnamed address. */
+const NON_ADDRESS_OPTIONS = new Set(['name', 'keyPrefix', 'clientInfoTag', 'maintNotifications', 'maintEndpointType'])
 
-/** For errors about two addresses for one server. */
+/** The error reason when two options specify the address of one server. */
 export const CONFLICTING_ADDRESS_REASON = "can't be given together with another address: choose one"
 
-/** Reads an entry. A text may name several nodes. @param before the settings of the text before it in the list, which also count here */
-export function parseNode(given: unknown, before: ServerSettings): ServerSettings[] {
-  if (isUrl(given)) return parseUrlOption(given)
-  const node = typeof given === 'object' && given !== null ? copyInheritedOptions(given as Record<string, unknown>) : given
-  if (typeof node === 'string') return parseConnectionString(node, 'node', before)
+/** Parses an entry. A string may list several nodes. @param previous the settings of the preceding string in the list, which it inherits */
+export function parseNode(entry: unknown, previous: ServerSettings): ServerSettings[] {
+  if (isUrl(entry)) return parseUrlOption(entry)
+  const node = typeof entry === 'object' && entry !== null ? copyInheritedOptions(entry as Record<string, unknown>) : entry
+  if (typeof node === 'string') return parseConnectionString(node, 'node', previous)
   if (typeof node === 'number') return [{ port: checkInteger('port', node, 1, 65_535) }]
   if (node === undefined || node === null) throw new LockOptionError('node', node, EMPTY_VALUE_REASON)
   checkObject('node', node)
-  const own = parseConnectionOptions(node)
+  const settings = parseConnectionOptions(node)
   if (node.url !== undefined) {
-    if ((own.host ?? own.port ?? own.path) !== undefined) throw new LockOptionError('url', REDACTED, CONFLICTING_ADDRESS_REASON)
-    return parseUrlOption(node.url).map((text) => mergeWithAddress(own, text))
+    if ((settings.host ?? settings.port ?? settings.path) !== undefined)
+      throw new LockOptionError('url', REDACTED, CONFLICTING_ADDRESS_REASON)
+    return parseUrlOption(node.url).map((address) => mergeWithAddress(settings, address))
   }
-  rejectUnsetHost(node, own)
-  if ((own.host ?? own.port ?? own.path) === undefined) {
+  rejectUnsetHost(node, settings)
+  if ((settings.host ?? settings.port ?? settings.path) === undefined) {
     throw new LockOptionError('node', node, 'must have a host: perhaps an environment variable is not set')
   }
-  const lost = Object.keys(own.client ?? {}).find((name) => typeof own.client?.[name] === 'string' && !OTHER_TEXTS.has(name))
-  if (own.host === undefined && own.path === undefined && lost !== undefined) {
-    throw new LockOptionError('node', node, `must have a host, and ${lost} is no name of it`)
+  const misnamedHost = Object.keys(settings.client ?? {}).find(
+    (name) => typeof settings.client?.[name] === 'string' && !NON_ADDRESS_OPTIONS.has(name),
+  )
+  if (settings.host === undefined && settings.path === undefined && misnamedHost !== undefined) {
+    throw new LockOptionError('node', node, `must have a host, and ${misnamedHost} is no name of it`)
   }
-  return [own]
+  return [settings]
 }
 
-/** Reads the value of an option `url`. */
+/** Parses the value of a `url` option. */
 export function parseUrlOption(url: unknown): ServerSettings[] {
   if (typeof url === 'string') return parseConnectionString(url, 'url')
   if (isUrl(url)) return parseConnectionString(url.href, 'url')
@@ -45,22 +48,22 @@ export function parseUrlOption(url: unknown): ServerSettings[] {
 }
 
 /**
- * Combines options with an address. The address takes precedence, as in node-redis.
+ * Merges connection options with a parsed address. The address takes precedence, as in node-redis.
  *
- * @throws LockOptionError one says that TLS is on, and the other that it is off
+ * @throws LockOptionError if one enables TLS and the other disables it
  */
-export function mergeWithAddress(options: ServerSettings, text: ServerSettings): ServerSettings {
-  if (options.tls !== undefined && text.tls !== undefined && options.tls !== text.tls) {
-    const reason = text.tls ? 'with TLS' : 'without TLS: rediss:// is with it'
+export function mergeWithAddress(options: ServerSettings, address: ServerSettings): ServerSettings {
+  if (options.tls !== undefined && address.tls !== undefined && options.tls !== address.tls) {
+    const reason = address.tls ? 'with TLS' : 'without TLS: rediss:// is with it'
     throw new LockOptionError('tls', options.tls, `contradicts the address, which is ${reason}`)
   }
-  if (text.username === undefined && text.password === undefined) return mergeSettings(options, text)
-  // The provider would take precedence over the login in the address.
+  if (address.username === undefined && address.password === undefined) return mergeSettings(options, address)
+  // Drop the provider, which would override the credentials in the address.
   const { credentialsProvider: _, ...client } = options.client ?? {}
-  return mergeSettings({ ...options, client }, text)
+  return mergeSettings({ ...options, client }, address)
 }
 
-/** Refuses an option `host` whose value is undefined. It most likely comes from a variable that is not set, and does not mean this machine. */
+/** Rejects a `host` option that is present but undefined. It most likely comes from an unset variable, and does not mean localhost. */
 export function rejectUnsetHost(options: Readonly<Record<string, unknown>>, { host, path }: ServerSettings): void {
   if (host !== undefined || path !== undefined) return
   for (const name of ['host', 'hostname']) {

@@ -1,63 +1,63 @@
-/** The settings of a connection to a server, in one form, however they were written. */
+/** The normalized connection settings of one Redis server, and the helpers that all address parsers share. */
 
 import { isIPv6 } from 'node:net'
 
-/** A setting is undefined if it was not given. */
+/** A setting is undefined if it was not specified. */
 export interface ServerSettings {
   readonly host?: string | undefined
   readonly port?: number | undefined
-  /** The path of a Unix socket, in place of host and port. */
+  /** The path of a Unix socket, instead of host and port. */
   readonly path?: string | undefined
   readonly tls?: boolean | undefined
   readonly username?: string | undefined
   readonly password?: string | undefined
   readonly database?: number | undefined
-  /** Further options of the socket, including those for TLS. */
+  /** Other socket options, including TLS options. */
   readonly socket?: Readonly<Record<string, unknown>> | undefined
-  /** Further options of the client, unchanged. */
+  /** Other client options, passed through unchanged. */
   readonly client?: Readonly<Record<string, unknown>> | undefined
 }
 
-/** The largest number of a database. */
+/** The highest database number. */
 export const MAX_DATABASE = 2 ** 31 - 1
 
-/** Throws a LockOptionError with this reason, which must never show the text itself. `part`: the wrong part of an address. */
+/** Throws a LockOptionError. `reason` must never include the address itself. `part` names the invalid part of the address. */
 export type RejectAddress = (reason: string, part?: 'port') => never
 
-/** The reason if a value is empty. */
+/** The error reason for an empty value. */
 export const EMPTY_VALUE_REASON = 'is empty: perhaps an environment variable is not set'
 
-/** Whether a text comes from a variable that is not set, by a template or `String()`. */
+/** Whether a string is what a template literal or `String()` produces for an unset variable. */
 export function isUnsetPlaceholder(text: string): boolean {
   return /^(undefined|null|nan)$/i.test(text)
 }
 
-/** The settings of `own`, and those of `base` that `own` does not have. A host in `own` replaces a path in `base`. */
-export function mergeSettings(base: ServerSettings, own: ServerSettings): ServerSettings {
-  const said = Object.fromEntries(Object.entries(own).filter(([, value]) => value !== undefined))
+/** Returns `base` with the defined settings of `overrides` applied. A host in `overrides` replaces a path in `base`. */
+export function mergeSettings(base: ServerSettings, overrides: ServerSettings): ServerSettings {
+  const defined = Object.fromEntries(Object.entries(overrides).filter(([, value]) => value !== undefined))
   return {
     ...base,
-    ...(own.host !== undefined && { path: undefined }),
-    ...said,
-    socket: { ...base.socket, ...own.socket },
-    client: { ...base.client, ...own.client },
+    ...(overrides.host !== undefined && { path: undefined }),
+    ...defined,
+    socket: { ...base.socket, ...overrides.socket },
+    client: { ...base.client, ...overrides.client },
   }
 }
 
-/** Settings without the address. */
+/** Returns the settings without host, port and path. */
 export function omitAddress(settings: ServerSettings): ServerSettings {
   return { ...settings, host: undefined, port: undefined, path: undefined }
 }
 
-/** Removes blanks and quotes around a text, which may come from an `.env` file, and all tabs and line ends, as in any URL. */
+/** Removes surrounding whitespace and quotes, which may come from an `.env` file, and all tabs and newlines, as URL parsers do. */
 export function trimAndUnquote(text: string): string {
-  const plain = text.replace(/[\t\r\n]/g, '').trim()
-  const quote = plain[0]
-  const isQuoted = plain.length > 1 && (quote === '"' || quote === "'" || quote === '`') && plain.endsWith(quote)
-  return isQuoted ? plain.slice(1, -1).trim() : plain
+  const trimmed = text.replace(/[\t\r\n]/g, '').trim()
+  const quote = trimmed[0]
+  const isQuoted = trimmed.length > 1 && (quote === '"' || quote === "'" || quote === '`') && trimmed.endsWith(quote)
+  return isQuoted ? trimmed.slice(1, -1).trim() : trimmed
 }
 
-/** Reads `true` and `false` in all forms in which environment variables, URLs and other libraries have them. Undefined: it is neither. */
+/** Parses the spellings of `true` and `false` used in environment variables, URLs and other libraries. Otherwise returns undefined. */
 export function parseBoolean(value: unknown): boolean | undefined {
   if (typeof value === 'boolean') return value
   if (typeof value !== 'string') return undefined
@@ -65,33 +65,34 @@ export function parseBoolean(value: unknown): boolean | undefined {
   return /^(false|no|0)$/i.test(value) ? false : undefined
 }
 
-const FORMS = "must be 'host:port', 'host', a port, the path of a socket, or a URL such as redis://user:password@host:6379/0"
+const INVALID_ADDRESS_REASON =
+  "must be 'host:port', 'host', a port, the path of a socket, or a URL such as redis://user:password@host:6379/0"
 
 /**
- * Reads `host:port`, `host`, `:port`, `[ipv6]:port`, an IPv6 address, or only a port. Errors don't show the text, because it may be a
+ * Parses `host:port`, `host`, `:port`, `[ipv6]:port`, an IPv6 address, or a bare port. Errors never include the input, because it may be a
  * misplaced password.
  */
-export function parseHost(text: string, refuse: RejectAddress): { host?: string; port?: number } {
-  const place = text.trim()
-  if (place === '') refuse('has nothing where a host belongs: perhaps an environment variable is not set')
-  if (/^\d+$/.test(place)) return { port: readPort(place, refuse) }
-  // An IPv6 address has at least two colons. Checking that first saves 6 ms, which Node.js needs for the first call of `isIPv6`.
-  if (/:.*:/.test(place) && isIPv6(place)) {
-    // `::1:6379` is a valid address, but most likely somebody meant a port.
-    if (/:\d{4,}$/.test(place) && isIPv6(place.slice(0, place.lastIndexOf(':')))) refuse('must have brackets: [::1]:6379')
-    return { host: place }
+export function parseHost(text: string, reject: RejectAddress): { host?: string; port?: number } {
+  const address = text.trim()
+  if (address === '') reject('has nothing where a host belongs: perhaps an environment variable is not set')
+  if (/^\d+$/.test(address)) return { port: parsePort(address, reject) }
+  // An IPv6 address has at least two colons. Checking that first avoids the 6 ms that the first call of `isIPv6` takes.
+  if (/:.*:/.test(address) && isIPv6(address)) {
+    // `::1:6379` is a valid address, but its last group was most likely meant as a port.
+    if (/:\d{4,}$/.test(address) && isIPv6(address.slice(0, address.lastIndexOf(':')))) reject('must have brackets: [::1]:6379')
+    return { host: address }
   }
-  const [, ipv6, name = '', port] = /^(?:\[([^[\]]*)\]|([^:[\]]*))(?::(.*))?$/s.exec(place) ?? refuse(FORMS)
-  const rest = port === undefined ? {} : { port: readPort(port, refuse) }
-  if (ipv6 !== undefined) return isIPv6(ipv6) ? { host: ipv6.replace('%25', '%'), ...rest } : refuse(FORMS)
-  if (name === '') return rest
-  if (isUnsetPlaceholder(name)) refuse(`has the text ${name} where a host belongs: perhaps an environment variable is not set`)
-  return /^[\w.\-\u0080-\uffff]+$/.test(name) ? { host: name, ...rest } : refuse(FORMS)
+  const [, ipv6, name = '', port] = /^(?:\[([^[\]]*)\]|([^:[\]]*))(?::(.*))?$/s.exec(address) ?? reject(INVALID_ADDRESS_REASON)
+  const portSetting = port === undefined ? {} : { port: parsePort(port, reject) }
+  if (ipv6 !== undefined) return isIPv6(ipv6) ? { host: ipv6.replace('%25', '%'), ...portSetting } : reject(INVALID_ADDRESS_REASON)
+  if (name === '') return portSetting
+  if (isUnsetPlaceholder(name)) reject(`has the text ${name} where a host belongs: perhaps an environment variable is not set`)
+  return /^[\w.\-\u0080-\uffff]+$/.test(name) ? { host: name, ...portSetting } : reject(INVALID_ADDRESS_REASON)
 }
 
-function readPort(text: string, refuse: RejectAddress): number {
-  if (text === '' || isUnsetPlaceholder(text)) refuse('has nothing where a port belongs: perhaps an environment variable is not set')
-  if (!/^\d+$/.test(text)) refuse('must have a number as its port; a password stands before the host: redis://:password@host:6379')
+function parsePort(text: string, reject: RejectAddress): number {
+  if (text === '' || isUnsetPlaceholder(text)) reject('has nothing where a port belongs: perhaps an environment variable is not set')
+  if (!/^\d+$/.test(text)) reject('must have a number as its port; a password stands before the host: redis://:password@host:6379')
   const port = Number(text)
-  return port >= 1 && port <= 65_535 ? port : refuse('must be a whole number from 1 to 65535', 'port')
+  return port >= 1 && port <= 65_535 ? port : reject('must be a whole number from 1 to 65535', 'port')
 }

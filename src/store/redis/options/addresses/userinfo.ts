@@ -1,65 +1,65 @@
 /**
- * Reads user and password from a URL. People often paste a password as it is, although some characters have a meaning in a URL. If only one
- * reading makes sense, that is used. Otherwise an error names the character, and never shows the password.
+ * Parses the username and password of a URL. Passwords are often pasted without percent-encoding. If only one interpretation makes sense,
+ * it is used. Otherwise the error names the ambiguous character, and never includes the password.
  */
 
 import { isUnsetPlaceholder, type RejectAddress, type ServerSettings } from './server-settings.js'
 
-/** Splits `user:password@host:port/…` into the login, if there is one, and the rest. */
-export function splitUserinfo(text: string, refuse: RejectAddress): [login: string | undefined, rest: string] {
+/** Splits `user:password@host:port/…` into the userinfo, if any, and the rest. */
+export function splitUserinfo(text: string, reject: RejectAddress): [userinfo: string | undefined, rest: string] {
   const at = text.lastIndexOf('@')
   if (at === -1) return [undefined, text]
-  const login = text.slice(0, at)
-  const end = endOfAddress(login)
-  if (end !== undefined) refuse(`${escapeOf(end)}, and an @ behind the host %40`)
-  // `a:6379,:password@b:6379`: a list of which one has a login, or the password `6379,:password`.
-  if (login.includes(',') && isAddresses(text.replace(/[/?#].*$/s, ''))) refuse(escapeOf(','))
-  return [login, text.slice(at + 1)]
+  const userinfo = text.slice(0, at)
+  const delimiter = findAddressDelimiter(userinfo)
+  if (delimiter !== undefined) reject(`${formatAmbiguity(delimiter)}, and an @ behind the host %40`)
+  // `a:6379,:password@b:6379` is either a list in which one address has a password, or one address with the password `6379,:password`.
+  if (userinfo.includes(',') && isAddressList(text.replace(/[/?#].*$/s, ''))) reject(formatAmbiguity(','))
+  return [userinfo, text.slice(at + 1)]
 }
 
-/** Finds a character that may end the address before the last @, which then belongs to a parameter or a comment. Undefined: there is none. */
-function endOfAddress(login: string): string | undefined {
-  // `cache:6379/0?name=me@home`. But `:a/b@cache` is no address before the /.
-  const first = login.search(/[/?#]/)
-  if (first !== -1 && !login.slice(0, first).includes('@') && isAddresses(login.slice(0, first))) return login[first]
-  // `:password@cache:6379/0?name=me@home`. A parameter has a value.
-  const lastValue = login.lastIndexOf('=')
-  for (const { index, 1: hosts = '', 2: end = '' } of login.matchAll(/@([^@/?#]*)(?:\/[\s\d/]*)?([?#])/g)) {
-    if (isAddresses(hosts) && (end === '#' || lastValue > index)) return end
+/** Returns a character that may end the address before the last @, which would then belong to the query or the fragment. */
+function findAddressDelimiter(userinfo: string): string | undefined {
+  // `cache:6379/0?name=me@home`. In `:a/b@cache`, by contrast, the part before the / is not an address.
+  const first = userinfo.search(/[/?#]/)
+  if (first !== -1 && !userinfo.slice(0, first).includes('@') && isAddressList(userinfo.slice(0, first))) return userinfo[first]
+  // `:password@cache:6379/0?name=me@home`. A query parameter has a value.
+  const lastValue = userinfo.lastIndexOf('=')
+  for (const { index, 1: hosts = '', 2: delimiter = '' } of userinfo.matchAll(/@([^@/?#]*)(?:\/[\s\d/]*)?([?#])/g)) {
+    if (isAddressList(hosts) && (delimiter === '#' || lastValue > index)) return delimiter
   }
   return undefined
 }
 
-export function parseUserinfo(login: string, refuse: RejectAddress): Pick<ServerSettings, 'username' | 'password'> {
-  const colon = login.indexOf(':')
-  const username = percentDecode(colon === -1 ? login : login.slice(0, colon), refuse)
-  const password = colon === -1 ? '' : percentDecode(login.slice(colon + 1), refuse)
+export function parseUserinfo(userinfo: string, reject: RejectAddress): Pick<ServerSettings, 'username' | 'password'> {
+  const colon = userinfo.indexOf(':')
+  const username = percentDecode(colon === -1 ? userinfo : userinfo.slice(0, colon), reject)
+  const password = colon === -1 ? '' : percentDecode(userinfo.slice(colon + 1), reject)
   if (isUnsetPlaceholder(username) || isUnsetPlaceholder(password))
-    refuse('has no user or password before the @: perhaps an environment variable is not set')
+    reject('has no user or password before the @: perhaps an environment variable is not set')
   return { username: username || undefined, password: password || undefined }
 }
 
-/** Decodes a part of a URL. Unlike `decodeURIComponent()`, it accepts a plain % if the text has no escapes. */
-export function percentDecode(text: string, refuse: RejectAddress): string {
-  const hasOthers = /%(?![\da-f]{2})/i.test(text)
-  if (hasOthers && !/%[\da-f]{2}/i.test(text)) return text
+/** Decodes a URL component. Unlike `decodeURIComponent()`, it accepts a literal % if the string contains no escape sequences. */
+export function percentDecode(text: string, reject: RejectAddress): string {
+  const hasLiteralPercent = /%(?![\da-f]{2})/i.test(text)
+  if (hasLiteralPercent && !/%[\da-f]{2}/i.test(text)) return text
   try {
     return decodeURIComponent(text)
   } catch {
-    return refuse(escapeOf('%'))
+    return reject(formatAmbiguity('%'))
   }
 }
 
-function escapeOf(character: string): string {
+function formatAmbiguity(character: string): string {
   return `can be read in two ways: a ${character} in a user or a password is written ${encodeURIComponent(character)}`
 }
 
-/** Whether each part between commas can be `host:port`, with or without a login before it. */
-function isAddresses(text: string): boolean {
-  return text.split(',').every((one, i) => {
-    const at = one.lastIndexOf('@')
-    // In the middle of a list, a single word before an @ is most likely part of a password.
-    if (i > 0 && at !== -1 && !one.slice(0, at).includes(':')) return false
-    return /^\s*(\[[^[\]]+\]|[^:[\]\s]+)(:\d*)?\s*$/.test(one.slice(at + 1))
+/** Whether each comma-separated part can be `host:port`, with or without userinfo. */
+function isAddressList(text: string): boolean {
+  return text.split(',').every((part, i) => {
+    const at = part.lastIndexOf('@')
+    // After the first part, a single word before an @ is most likely part of a password.
+    if (i > 0 && at !== -1 && !part.slice(0, at).includes(':')) return false
+    return /^\s*(\[[^[\]]+\]|[^:[\]\s]+)(:\d*)?\s*$/.test(part.slice(at + 1))
   })
 }

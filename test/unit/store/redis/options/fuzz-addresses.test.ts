@@ -43,7 +43,7 @@ test('never resolves a URL with an unencoded password to another server', () => 
       const secret = rawPassword.replace(/[\t\r\n]/g, '')
       const parse = () => {
         const targets = targetsFromUrl(`${protocol}://${username}:${secret}@${host}:${number}/${database}`)
-        expect(targets.map(({ label: describe }) => describe)).toEqual([`${host}:${number}`])
+        expect(targets.map(({ label }) => label)).toEqual([`${host}:${number}`])
         const { password: parsedPassword = '', database: parsedDatabase } = targets[0]!.options
         expect(parsedDatabase).toBe(database)
         // A sequence that happens to be a valid percent escape is decoded.

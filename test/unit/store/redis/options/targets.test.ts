@@ -342,8 +342,8 @@ describe('reusing connection settings for another server', () => {
     ['[::1]:7000', { host: '::1', port: 7000 }],
     ['/run/redis.sock', undefined],
     ['/run/redis:1', undefined],
-  ])('splits %s into host and port', (describe, parts) => {
-    expect(parseHostPort(describe)).toEqual(parts)
+  ])('splits %s into host and port', (label, parts) => {
+    expect(parseHostPort(label)).toEqual(parts)
   })
 })
 
@@ -354,7 +354,7 @@ describe('a list of nodes', () => {
 
   test('merges per-node and shared options', () => {
     const targets = targetsFromNodes(['h:1', { host: 'h', port: 2, password: 'p' }], 'nodes', { username: 'me' })
-    expect(targets.map(({ label: describe }) => describe)).toEqual(['h:1', 'h:2'])
+    expect(targets.map(({ label }) => label)).toEqual(['h:1', 'h:2'])
     expect(targets.map(({ options }) => [options.username, options.password])).toEqual([
       ['me', undefined],
       ['me', 'p'],
@@ -362,7 +362,7 @@ describe('a list of nodes', () => {
   })
 
   test('may contain several nodes in one string', () => {
-    expect(targetsFromNodes(['a:1,b:2', 3], 'nodes').map(({ label: describe }) => describe)).toEqual(['a:1', 'b:2', '127.0.0.1:3'])
+    expect(targetsFromNodes(['a:1,b:2', 3], 'nodes').map(({ label }) => label)).toEqual(['a:1', 'b:2', '127.0.0.1:3'])
   })
 
   test.each([

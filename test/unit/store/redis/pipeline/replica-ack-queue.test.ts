@@ -17,8 +17,8 @@ describe('the WAIT timeout', () => {
     [20, 5],
     [2, 5],
     [1, 1_000],
-  ])('for a lease of %i ms is %i ms', (ttlMs, withinMs) => {
-    expect(getReplicaAck(2, ttlMs)).toEqual({ replicas: 2, timeoutMs: withinMs })
+  ])('for a lease of %i ms is %i ms', (ttlMs, timeoutMs) => {
+    expect(getReplicaAck(2, ttlMs)).toEqual({ replicas: 2, timeoutMs })
   })
 
   test('is absent when no replicas are required', () => {
@@ -28,16 +28,16 @@ describe('the WAIT timeout', () => {
 })
 
 describe('checking replica acknowledgments', () => {
-  const confirmation = { replicas: 2, timeoutMs: 500 }
+  const replicaAck = { replicas: 2, timeoutMs: 500 }
 
   test.each([0, 1, undefined, Number.NaN])('throws for %j of 2', (ackedReplicas) => {
-    expect(() => checkReplicaAck(confirmation, ackedReplicas, 'grant')).toThrow(`only ${ackedReplicas || 0} of the 2 replicas`)
-    expect(() => checkReplicaAck(confirmation, ackedReplicas, 'grant')).toThrow(expect.objectContaining({ kind: 'refused' }))
-    expect(() => checkReplicaAck(confirmation, ackedReplicas, 'renewal')).toThrow(expect.objectContaining({ kind: 'unreachable' }))
+    expect(() => checkReplicaAck(replicaAck, ackedReplicas, 'grant')).toThrow(`only ${ackedReplicas || 0} of the 2 replicas`)
+    expect(() => checkReplicaAck(replicaAck, ackedReplicas, 'grant')).toThrow(expect.objectContaining({ kind: 'refused' }))
+    expect(() => checkReplicaAck(replicaAck, ackedReplicas, 'renewal')).toThrow(expect.objectContaining({ kind: 'unreachable' }))
   })
 
   test.each([2, 3])('accepts %i of 2', (ackedReplicas) => {
-    expect(() => checkReplicaAck(confirmation, ackedReplicas, 'grant')).not.toThrow()
+    expect(() => checkReplicaAck(replicaAck, ackedReplicas, 'grant')).not.toThrow()
   })
 })
 
@@ -47,11 +47,11 @@ function createFixture(isCluster = false, batchLimit?: number) {
   const client = Object.assign(new FakeClient(), { isCluster })
   const pipeline = new ScriptPipeline(client, clock, { source: 'text', sha1: 'sha' }, batchLimit)
   const send = (key: string, replicas = 0, ttlMs = 30_000) => {
-    const state: { answer?: OperationReply; error?: any } = {}
+    const state: { reply?: OperationReply; error?: any } = {}
     pipeline
-      .send(key, key, (answer) => answer, getReplicaAck(replicas, ttlMs))
+      .send(key, key, (reply) => reply, getReplicaAck(replicas, ttlMs))
       .then(
-        (answer) => Object.assign(state, { answer }),
+        (reply) => Object.assign(state, { reply }),
         (error) => Object.assign(state, { error }),
       )
     return state
@@ -59,7 +59,7 @@ function createFixture(isCluster = false, batchLimit?: number) {
   /** Takes the next script call, whether EVAL or EVALSHA. */
   const call = () => client.take(client.pending[0] === 'EVAL' ? 'EVAL' : 'EVALSHA')
   const keysIn = (args: readonly string[]) => args.slice(3, 3 + Number(args[2]))
-  return { clock, client, exchange: pipeline, send, call, keysIn }
+  return { clock, client, pipeline, send, call, keysIn }
 }
 
 const successReply = (count: number) => `777000${'\n1'.repeat(count)}`
@@ -75,9 +75,9 @@ describe('operations that require replica acknowledgment', () => {
     expect(wait.args).toEqual(['WAIT', '2', '1000'])
     await plain.reply(successReply(1))
     await confirmed.reply(successReply(2))
-    expect(results.map(({ answer }) => answer !== undefined)).toEqual([false, true, false])
+    expect(results.map(({ reply }) => reply !== undefined)).toEqual([false, true, false])
     await wait.reply(2)
-    expect(results.map(({ answer }) => answer?.ackedReplicas)).toEqual([2, undefined, 2])
+    expect(results.map(({ reply }) => reply?.ackedReplicas)).toEqual([2, undefined, 2])
   })
 
   test('accept a replica count returned as a string', async () => {
@@ -86,7 +86,7 @@ describe('operations that require replica acknowledgment', () => {
     await flushPromises()
     await call().reply(successReply(1))
     await client.take('WAIT').reply('1')
-    expect(sent.answer?.ackedReplicas).toBe(1)
+    expect(sent.reply?.ackedReplicas).toBe(1)
   })
 
   test('count no replicas if the WAIT reply is not a number', async () => {
@@ -95,7 +95,7 @@ describe('operations that require replica acknowledgment', () => {
     await flushPromises()
     await call().reply(successReply(1))
     await client.take('WAIT').reply(Object.create(null))
-    expect(sent.answer?.ackedReplicas).toBeNaN()
+    expect(sent.reply?.ackedReplicas).toBeNaN()
   })
 
   test('have one call in flight at a time, and the next call batches the queued operations', async () => {
@@ -110,11 +110,11 @@ describe('operations that require replica acknowledgment', () => {
     expect(client.pending).toEqual([])
     await script.reply(successReply(1))
     await wait.reply(0)
-    expect(first.answer?.ackedReplicas).toBe(0)
+    expect(first.reply?.ackedReplicas).toBe(0)
     // Excludes the operation with the shorter lease, which needs a shorter WAIT timeout.
     expect(keysIn(call().args)).toEqual(['b', 'c'])
     expect(client.take('WAIT').args).toEqual(['WAIT', '2', '1000'])
-    expect(others.map(({ answer }) => answer)).toEqual([undefined, undefined, undefined])
+    expect(others.map(({ reply }) => reply)).toEqual([undefined, undefined, undefined])
   })
 
   test('are not overtaken by later operations on the same key', async () => {
@@ -208,10 +208,10 @@ describe('operations that require replica acknowledgment', () => {
     const [script, wait] = [client.take('EVALSHA'), client.take('WAIT')]
     await script.fail(replyError('NOSCRIPT No matching script.'))
     await wait.reply(2)
-    expect(sent.answer).toBeUndefined()
+    expect(sent.reply).toBeUndefined()
     await client.take('EVAL').reply(successReply(1))
     await client.take('WAIT').reply(1)
-    expect(sent.answer?.ackedReplicas).toBe(1)
+    expect(sent.reply?.ackedReplicas).toBe(1)
   })
 
   test("fail with the server's message if WAIT is not permitted", async () => {
@@ -264,11 +264,11 @@ describe('operations that require replica acknowledgment', () => {
   })
 
   test('are rejected when the pipeline is closed', async () => {
-    const { client, exchange, send } = createFixture()
+    const { client, pipeline, send } = createFixture()
     const results = [send('a', 1)]
     await flushPromises()
     results.push(send('b', 1))
-    exchange.close()
+    pipeline.close()
     results.push(send('c', 1))
     await flushPromises()
     for (const { error } of results) expect(error).toMatchObject({ kind: 'refused', message: 'the store was closed' })

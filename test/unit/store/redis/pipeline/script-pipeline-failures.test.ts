@@ -4,9 +4,9 @@ import { REQUEST_TIMEOUT_MS } from '../../../../../src/store/redis/pipeline/adap
 import { flushPromises } from '../../../../support/store/fake-store.js'
 import { ScriptPipelineFixture } from './script-pipeline-fixture.js'
 
-let { clock, client, pipeline: exchange, send, expectIdle: expectLetGo, completeFirstRequest: answerFirst } = new ScriptPipelineFixture()
+let { clock, client, pipeline, send, expectIdle, completeFirstRequest } = new ScriptPipelineFixture()
 beforeEach(() => {
-  ;({ clock, client, pipeline: exchange, send, expectIdle: expectLetGo, completeFirstRequest: answerFirst } = new ScriptPipelineFixture())
+  ;({ clock, client, pipeline, send, expectIdle, completeFirstRequest } = new ScriptPipelineFixture())
 })
 
 describe('a failure', () => {
@@ -25,7 +25,7 @@ describe('a failure', () => {
       expect(sent.error).toMatchObject({ name: 'StoreFailure', kind })
       expect(sent.error.message).toContain(message)
     }
-    await expectLetGo()
+    await expectIdle()
   })
 
   test.each([
@@ -54,7 +54,7 @@ describe('a failure', () => {
     await flushPromises()
     await client.take('EVALSHA').reply(reply)
     expect(sent.error).toMatchObject({ kind: 'refused' })
-    await expectLetGo()
+    await expectIdle()
   })
 })
 
@@ -66,7 +66,7 @@ describe('while disconnected', () => {
     expect([client.connectCount, client.pending]).toEqual([1, []])
     await client.up()
     await client.take('EVALSHA').reply('777000\n1')
-    expect(sent.answer?.fields).toEqual(['1'])
+    expect(sent.reply?.fields).toEqual(['1'])
   })
 
   test('fails queued operations when the connection attempt fails', async () => {
@@ -75,11 +75,11 @@ describe('while disconnected', () => {
     await flushPromises()
     await client.down('connect ECONNREFUSED')
     expect(sent.error).toMatchObject({ kind: 'unreachable', message: 'connect ECONNREFUSED' })
-    await expectLetGo()
+    await expectIdle()
   })
 
   test('times out queued operations if the connection never opens', async () => {
-    await answerFirst()
+    await completeFirstRequest()
     client.isUp = false
     const sent = send()
     await clock.advance(REQUEST_TIMEOUT_MS - 1)
@@ -112,7 +112,7 @@ test('applies the shorter timeout after the first reply, including to requests i
 })
 
 describe('the request timeout', () => {
-  beforeEach(() => answerFirst())
+  beforeEach(() => completeFirstRequest())
 
   test('fails the request and includes the last connection error', async () => {
     await client.down('the line was cut')
@@ -120,7 +120,7 @@ describe('the request timeout', () => {
     const sent = send()
     await clock.advance(REQUEST_TIMEOUT_MS)
     expect(sent.error.message).toBe(`no answer within ${REQUEST_TIMEOUT_MS} ms (the line was cut)`)
-    await expectLetGo()
+    await expectIdle()
   })
 
   test('fails each request at its own deadline, using one timer', async () => {
@@ -133,7 +133,7 @@ describe('the request timeout', () => {
     expect([first.error !== undefined, second.error !== undefined]).toEqual([true, false])
     await clock.advance(500)
     expect(second.error).toBeDefined()
-    await expectLetGo()
+    await expectIdle()
     expect(clock.pending).toBe(0)
   })
 
@@ -173,7 +173,7 @@ describe('the request timeout', () => {
   })
 
   test('grows when replies are slow', async () => {
-    await answerFirst()
+    await completeFirstRequest()
     const late = send()
     await flushPromises()
     await clock.advance(2_400)
@@ -184,7 +184,7 @@ describe('the request timeout', () => {
     await clock.advance(2_400)
     expect(second.error).toBeUndefined()
     await client.take('EVALSHA').reply('777000\n1')
-    expect(second.answer).toBeDefined()
+    expect(second.reply).toBeDefined()
     const third = send()
     await flushPromises()
     await clock.advance(4_800)
@@ -197,8 +197,8 @@ describe('the request timeout', () => {
     const call = client.take('EVALSHA')
     await clock.advance(REQUEST_TIMEOUT_MS)
     await call.reply('777000\n1')
-    expect(sent.answer).toBeUndefined()
-    expect(exchange.hasResponded).toBe(true)
+    expect(sent.reply).toBeUndefined()
+    expect(pipeline.hasResponded).toBe(true)
   })
 
   test('waits one more event loop tick if the process was stalled', async () => {
@@ -212,7 +212,7 @@ describe('the request timeout', () => {
     await call.reply('777000\n1')
     await advancing
     expect(sent.error).toBeUndefined()
-    expect(sent.answer?.fields).toEqual(['1'])
+    expect(sent.reply?.fields).toEqual(['1'])
   })
 })
 
@@ -223,22 +223,22 @@ describe('close()', () => {
     const call = client.take('EVALSHA')
     const unsent = send()
     client.isUp = false
-    const command = expect(exchange.commands.command(['INFO'])).rejects.toMatchObject({ kind: 'refused' })
-    exchange.close()
+    const command = expect(pipeline.commands.command(['INFO'])).rejects.toMatchObject({ kind: 'refused' })
+    pipeline.close()
     await command
     expect(sent.error).toMatchObject({ kind: 'refused', message: 'the store was closed' })
     expect(unsent.error).toMatchObject({ kind: 'refused' })
     expect([client.keepsAlive, client.watchers.size, clock.pending]).toEqual([false, 0, 0])
     await call.reply('777000\n1')
-    expect(sent.answer).toBeUndefined()
+    expect(sent.reply).toBeUndefined()
   })
 
   test('fails later requests immediately, without sending a command', async () => {
-    exchange.close()
+    pipeline.close()
     const sent = send()
     await flushPromises()
     expect(sent.error).toMatchObject({ kind: 'refused', message: 'the store was closed' })
-    await expect(exchange.commands.command(['INFO'])).rejects.toMatchObject({ kind: 'refused', message: 'the store was closed' })
+    await expect(pipeline.commands.command(['INFO'])).rejects.toMatchObject({ kind: 'refused', message: 'the store was closed' })
     expect([client.pending, clock.pending, client.connectCount]).toEqual([[], 0, 0])
   })
 })

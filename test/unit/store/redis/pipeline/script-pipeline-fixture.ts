@@ -20,11 +20,11 @@ export class ScriptPipelineFixture {
 
   /** Sends an operation and returns an object that receives its reply or error. */
   readonly send = (key = 'k', text = 'Q') => {
-    const state: { answer?: OperationReply; error?: any } = {}
+    const state: { reply?: OperationReply; error?: any } = {}
     this.pipeline
-      .send(key, text, (answer) => answer)
+      .send(key, text, (reply) => reply)
       .then(
-        (answer) => Object.assign(state, { answer }),
+        (reply) => Object.assign(state, { reply }),
         (error) => Object.assign(state, { error }),
       )
     return state

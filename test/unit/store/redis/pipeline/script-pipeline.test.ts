@@ -6,9 +6,9 @@ import { LINGER_MS } from '../../../../../src/util/process/keep-alive.js'
 import { flushPromises } from '../../../../support/store/fake-store.js'
 import { getBatchOperations, SCRIPT, ScriptPipelineFixture } from './script-pipeline-fixture.js'
 
-let { clock, client, pipeline: exchange, send, expectIdle: expectLetGo, completeFirstRequest: answerFirst } = new ScriptPipelineFixture()
+let { clock, client, pipeline, send, expectIdle, completeFirstRequest } = new ScriptPipelineFixture()
 beforeEach(() => {
-  ;({ clock, client, pipeline: exchange, send, expectIdle: expectLetGo, completeFirstRequest: answerFirst } = new ScriptPipelineFixture())
+  ;({ clock, client, pipeline, send, expectIdle, completeFirstRequest } = new ScriptPipelineFixture())
 })
 
 describe('an operation', () => {
@@ -20,7 +20,7 @@ describe('an operation', () => {
     expect(call.args).toEqual(['EVALSHA', SCRIPT.sha1, '1', 'p:{a}', 'R s.1 500'])
     await clock.advance(30)
     await call.reply('777999\n1 x')
-    expect(sent.answer).toEqual({ fields: ['1', 'x'], sentAtMs: 1_000_000, receivedAtMs: 1_000_030, serverNowMs: 777 })
+    expect(sent.reply).toEqual({ fields: ['1', 'x'], sentAtMs: 1_000_000, receivedAtMs: 1_000_030, serverNowMs: 777 })
   })
 
   test('is batched with the other operations of the same tick', async () => {
@@ -36,7 +36,7 @@ describe('an operation', () => {
     ])
     expect(client.pending).toEqual([])
     await call.reply('777000\n1 a\n2\n3 ')
-    expect(results.map(({ answer }) => answer?.fields)).toEqual([['1', 'a'], ['2'], ['3', '']])
+    expect(results.map(({ reply }) => reply?.fields)).toEqual([['1', 'a'], ['2'], ['3', '']])
   })
 
   test('is sent in a batch of at most 128', async () => {
@@ -66,8 +66,8 @@ describe('a large number of operations in one tick', () => {
     const counts = [await replyToAll(), await replyToAll(), await replyToAll(), await replyToAll()]
     expect(Math.max(...counts)).toBeLessThanOrEqual(4_096)
     expect(counts.reduce((sum, count) => sum + count)).toBe(COUNT)
-    expect(results.filter(({ answer }) => answer !== undefined)).toHaveLength(COUNT)
-    await expectLetGo()
+    expect(results.filter(({ reply }) => reply !== undefined)).toHaveLength(COUNT)
+    await expectIdle()
   })
 
   test('all fail when the server is unresponsive or disconnected', async () => {
@@ -79,7 +79,7 @@ describe('a large number of operations in one tick', () => {
     await flushPromises()
     await client.down()
     expect(others.every(({ error }) => error?.kind === 'unreachable')).toBe(true)
-    await expectLetGo()
+    await expectIdle()
   })
 
   test('are resent on the next connection if retryable, including those not yet sent', async () => {
@@ -92,13 +92,13 @@ describe('a large number of operations in one tick', () => {
     client.isUp = true
     await client.up()
     while (client.pending.length > 0) await replyToAll()
-    expect(results.filter(({ answer }) => answer !== undefined)).toHaveLength(COUNT)
+    expect(results.filter(({ reply }) => reply !== undefined)).toHaveLength(COUNT)
   })
 
   test('are acknowledged by replicas one call at a time, each with its own timeout', async () => {
-    const confirmation = { replicas: 1, timeoutMs: 1_000 }
+    const replicaAck = { replicas: 1, timeoutMs: 1_000 }
     const results = Array.from({ length: 600 }, (_, i) =>
-      exchange.send(`k${i}`, 'A', ({ ackedReplicas: replicas }) => replicas, confirmation),
+      pipeline.send(`k${i}`, 'A', ({ ackedReplicas }) => ackedReplicas, replicaAck),
     )
     const counts: number[] = []
     for (await flushPromises(); client.pending.length > 0; ) {
@@ -115,7 +115,7 @@ describe('a large number of operations in one tick', () => {
   test('fail when the pipeline is closed', async () => {
     const results = Array.from({ length: COUNT }, (_, i) => send(`k${i}`))
     await flushPromises()
-    exchange.close()
+    pipeline.close()
     await flushPromises()
     expect(results.every(({ error }) => error?.kind === 'refused')).toBe(true)
   })
@@ -129,7 +129,7 @@ describe('an uncached script', () => {
     const call = client.take('EVAL')
     expect(call.args).toEqual(['EVAL', SCRIPT.source, '1', 'k', 'Q'])
     await call.reply('777000\n1')
-    expect(sent.answer?.fields).toEqual(['1'])
+    expect(sent.reply?.fields).toEqual(['1'])
   })
 
   test('is not assumed for other errors, which are not retried', async () => {
@@ -146,17 +146,17 @@ describe('within one batch', () => {
     const [good, bad] = [send('a'), send('b')]
     await flushPromises()
     await client.take('EVALSHA').reply(['777000', '1 5', [-1, 'OOM no memory']])
-    expect(good.answer?.fields).toEqual(['1', '5'])
+    expect(good.reply?.fields).toEqual(['1', '5'])
     expect(bad.error).toMatchObject({ kind: 'unreachable', message: 'OOM no memory' })
   })
 
   test('an operation whose reply cannot be parsed does not affect the others', async () => {
-    const failing = expect(exchange.send('a', 'Q', () => JSON.parse('x'))).rejects.toThrow(SyntaxError)
+    const failing = expect(pipeline.send('a', 'Q', () => JSON.parse('x'))).rejects.toThrow(SyntaxError)
     const good = send('b')
     await flushPromises()
     await client.take('EVALSHA').reply('777000\n1\n2')
     await failing
-    expect(good.answer?.fields).toEqual(['2'])
+    expect(good.reply?.fields).toEqual(['2'])
   })
 
   test('a conflict is diagnosed before it is reported', async () => {
@@ -174,16 +174,16 @@ describe('within one batch', () => {
 
 describe("the server's clock", () => {
   test('is bounded by the last round trip', async () => {
-    expect(exchange.hasResponded).toBe(false)
-    expect(exchange.toLocalTimeLowerBound(5)).toBeNaN()
+    expect(pipeline.hasResponded).toBe(false)
+    expect(pipeline.toLocalTimeLowerBound(5)).toBeNaN()
     send()
     await flushPromises()
     const sentAtMs = clock.now()
     await clock.advance(40)
     await client.take('EVALSHA').reply('50000000\n1')
-    expect(exchange.hasResponded).toBe(true)
-    expect(exchange.toLocalTimeLowerBound(50_000)).toBe(sentAtMs)
-    expect(exchange.toLocalTimeLowerBound(49_000)).toBe(sentAtMs - 1_000)
+    expect(pipeline.hasResponded).toBe(true)
+    expect(pipeline.toLocalTimeLowerBound(50_000)).toBe(sentAtMs)
+    expect(pipeline.toLocalTimeLowerBound(49_000)).toBe(sentAtMs - 1_000)
   })
 
   test('is reset on disconnect, because another server may reply next', async () => {
@@ -194,17 +194,17 @@ describe("the server's clock", () => {
     await flushPromises()
     const late = client.take('EVALSHA')
     for (const watcher of client.watchers) watcher.down(new ClientError('CONNECTION', 'gone'))
-    expect(exchange.hasResponded).toBe(true)
-    expect(exchange.toLocalTimeLowerBound(50_000)).toBeNaN()
+    expect(pipeline.hasResponded).toBe(true)
+    expect(pipeline.toLocalTimeLowerBound(50_000)).toBeNaN()
     // This reply belongs to the previous connection.
     await late.reply('50000000\n1')
-    expect(exchange.toLocalTimeLowerBound(50_000)).toBeNaN()
+    expect(pipeline.toLocalTimeLowerBound(50_000)).toBeNaN()
     for (const watcher of client.watchers) watcher.up()
     send()
     await flushPromises()
     const sentAtMs = clock.now()
     await client.take('EVALSHA').reply('90000000\n1')
-    expect(exchange.toLocalTimeLowerBound(90_000)).toBe(sentAtMs)
+    expect(pipeline.toLocalTimeLowerBound(90_000)).toBe(sentAtMs)
   })
 
   test.each(['READONLY', 'MASTERDOWN', 'NOREPLICAS', 'LOADING'])(
@@ -241,23 +241,23 @@ describe('the process', () => {
   })
 
   test('is kept alive by a request that is in flight when the linger period ends', async () => {
-    await answerFirst()
+    await completeFirstRequest()
     await clock.advance(LINGER_MS - 1)
     send()
     await clock.advance(LINGER_MS)
     const second = client.take('EVALSHA')
     expect(client.keepsAlive).toBe(true)
     await second.reply('777000\n1')
-    await expectLetGo()
+    await expectIdle()
   })
 
   test('is also kept alive by a plain command', async () => {
-    const reply = exchange.commands.command(['INFO', 'memory'])
+    const reply = pipeline.commands.command(['INFO', 'memory'])
     expect(client.keepsAlive).toBe(true)
     await flushPromises()
     await client.take('INFO').reply('maxmemory:0')
     await expect(reply).resolves.toBe('maxmemory:0')
-    await expectLetGo()
+    await expectIdle()
     expect(clock.pending).toBe(0)
   })
 })
@@ -265,7 +265,7 @@ describe('the process', () => {
 describe('a plain command', () => {
   test('waits for the connection', async () => {
     client.isUp = false
-    const reply = exchange.commands.command(['INFO'])
+    const reply = pipeline.commands.command(['INFO'])
     await flushPromises()
     expect([client.connectCount, client.pending]).toEqual([1, []])
     await client.up()
@@ -275,25 +275,25 @@ describe('a plain command', () => {
 
   test('fails when the connection fails', async () => {
     client.isUp = false
-    const reply = expect(exchange.commands.command(['INFO'])).rejects.toMatchObject({ kind: 'unreachable', message: 'connection lost' })
+    const reply = expect(pipeline.commands.command(['INFO'])).rejects.toMatchObject({ kind: 'unreachable', message: 'connection lost' })
     await client.down()
     await reply
-    await expectLetGo()
+    await expectIdle()
     expect(clock.pending).toBe(0)
   })
 
   test('fails on an error reply', async () => {
-    const reply = expect(exchange.commands.command(['INFO'])).rejects.toMatchObject({ kind: 'refused' })
+    const reply = expect(pipeline.commands.command(['INFO'])).rejects.toMatchObject({ kind: 'refused' })
     await flushPromises()
     await client.take('INFO').fail(replyError('NOPERM no rights'))
     await reply
   })
 
   test('times out', async () => {
-    await answerFirst()
-    const reply = expect(exchange.commands.command(['SCAN', '0'])).rejects.toMatchObject({ message: 'SCAN: no answer within 2000 ms' })
+    await completeFirstRequest()
+    const reply = expect(pipeline.commands.command(['SCAN', '0'])).rejects.toMatchObject({ message: 'SCAN: no answer within 2000 ms' })
     await clock.advance(REQUEST_TIMEOUT_MS)
     await reply
-    await expectLetGo()
+    await expectIdle()
   })
 })

@@ -41,14 +41,14 @@ const reply = fc.oneof(
 )
 
 class HostileClient extends FakeClient {
-  answered = 0
+  replyCount = 0
   constructor(private readonly replies: readonly unknown[]) {
     super()
   }
   override async command(): Promise<unknown> {
     // Ends the scan, which would otherwise continue for 10,000 iterations.
-    const next = this.answered < 20 ? this.replies[this.answered % this.replies.length] : ['0', []]
-    this.answered += 1
+    const next = this.replyCount < 20 ? this.replies[this.replyCount % this.replies.length] : ['0', []]
+    this.replyCount += 1
     if (next instanceof Error) throw next
     return next
   }
@@ -90,13 +90,13 @@ function expectValidNumbers(result: unknown): void {
 }
 
 test.each(Object.keys(REQUESTS))('%s', async (operation) => {
-  const counts = { answered: 0, failed: 0 }
+  const counts = { replyCount: 0, failed: 0 }
   const property = fc.asyncProperty(fc.array(reply, { minLength: 1, maxLength: 4 }), async (replies) => {
     const client = new HostileClient(replies)
     const store = new RedisStore({ client, prefix: 'p:', clock: new FakeClock() })
     try {
       expectValidNumbers(await REQUESTS[operation]?.(store))
-      counts.answered += 1
+      counts.replyCount += 1
     } catch (error) {
       if (!(error instanceof StoreFailure)) throw error
       expect(error.message.length).toBeLessThan(2_000)
@@ -106,7 +106,7 @@ test.each(Object.keys(REQUESTS))('%s', async (operation) => {
     }
   })
   await fc.assert(property, fuzzParams(150))
-  expect(Math.min(counts.answered, counts.failed)).toBeGreaterThan(0)
+  expect(Math.min(counts.replyCount, counts.failed)).toBeGreaterThan(0)
 })
 
 /** Topology replies from nodes, sentinels and Clusters either yield valid server addresses or are rejected. */
@@ -196,8 +196,8 @@ test('sentinels', async () => {
   let resolvedCount = 0
   const property = fc.asyncProperty(fc.array(sentinelReply, { minLength: 1, maxLength: 3 }), async (sentinelReplies) => {
     const sentinels = sentinelReplies.map((replies, i) => ({ client: new HostileSentinel(replies), label: `s${i}:26379` }))
-    const targetAt = (hostname: string, number: number) => ({ options: {}, label: `${hostname}:${number}` })
-    const resolver = new SentinelResolver({ sentinels, primaryName: 'm', createTarget: targetAt }, new FakeClock())
+    const createTarget = (hostname: string, number: number) => ({ options: {}, label: `${hostname}:${number}` })
+    const resolver = new SentinelResolver({ sentinels, primaryName: 'm', createTarget }, new FakeClock())
     try {
       expectAddress((await resolver.findPrimary()).label)
       resolvedCount += 1

@@ -4,14 +4,14 @@ import { pollQuorum } from '../../../../../src/store/redis/quorum/poll.js'
 import { mergeSnapshots } from '../../../../../src/store/redis/quorum/query.js'
 import { type HolderRecord, StoreFailure, type WaiterRecord } from '../../../../../src/store/store.js'
 
-const voters = ['a:1', 'b:2', 'c:3'].map((label) => ({ label }))
+const nodes = ['a:1', 'b:2', 'c:3'].map((label) => ({ label }))
 const never = new Promise<never>(() => {})
 const unreachable = (message: string) => Promise.reject(new StoreFailure('unreachable', message))
 
 describe('a poll', () => {
   const majority = (replies: Promise<number>[]) =>
     pollQuorum(
-      voters,
+      nodes,
       (_, i) => replies[i] as Promise<number>,
       (collected) => collected.countReplies() >= 2 || undefined,
     )
@@ -38,7 +38,7 @@ describe('a poll', () => {
   test('fails if all replies arrive without a decision', async () => {
     await expect(
       pollQuorum(
-        voters,
+        nodes,
         async () => 1,
         () => undefined,
       ),

@@ -30,17 +30,17 @@ function createFixture() {
   const commands: PendingRequest[] = []
   const released: number[] = []
   const warnings: { atMs: number; message: string }[] = []
-  const createNode = (describe: string) => ({
-    label: describe,
+  const createNode = (label: string) => ({
+    label,
     request: () =>
       new Promise((resolve, reject) => {
         commands.push({ reply: resolve, fail: () => reject(new StoreFailure('unreachable', 'cut off')) })
       }),
   })
-  const voters = ['a', 'b', 'c'].map(createNode) as unknown as QuorumNode[]
+  const nodes = ['a', 'b', 'c'].map(createNode) as unknown as QuorumNode[]
   const release = async (index: number) => void released.push(index)
   const acquirer = new QuorumAcquirer(
-    voters,
+    nodes,
     clock,
     new HybridClock(),
     () => {},

@@ -55,17 +55,17 @@ describe('a granting majority', () => {
 
 describe('the token', () => {
   test.each([
-    { tokens: [5, 5, 5], token: 5, isKnown: true },
-    { tokens: [5, 5, undefined], token: 5, isKnown: true },
+    { tokens: [5, 5, 5], token: 5, isTokenConfirmed: true },
+    { tokens: [5, 5, undefined], token: 5, isTokenConfirmed: true },
     // One of any two servers knows the last token, so the larger of the two tokens exceeds it.
-    { tokens: [5, 8, undefined], token: 8, isKnown: false },
-    { tokens: [5, 8, 8], token: 8, isKnown: true },
-    { tokens: [5, 5, 8], token: 5, isKnown: true },
-    { tokens: [5, 6, 7, 8, 9], token: 7, isKnown: true },
-    { tokens: [5, 6, 7, undefined, undefined], token: 7, isKnown: false },
-  ])('for $tokens is $token, confirmed by a majority: $isKnown', ({ tokens, token, isKnown }) => {
+    { tokens: [5, 8, undefined], token: 8, isTokenConfirmed: false },
+    { tokens: [5, 8, 8], token: 8, isTokenConfirmed: true },
+    { tokens: [5, 5, 8], token: 5, isTokenConfirmed: true },
+    { tokens: [5, 6, 7, 8, 9], token: 7, isTokenConfirmed: true },
+    { tokens: [5, 6, 7, undefined, undefined], token: 7, isTokenConfirmed: false },
+  ])('for $tokens is $token, confirmed by a majority: $isTokenConfirmed', ({ tokens, token, isTokenConfirmed }) => {
     const result = createTally(tokens.map((value) => (value === undefined ? undefined : granted(value)))).getQuorumGrant(NOW)
-    expect([result?.grant.fencingToken, result?.isTokenConfirmed]).toEqual([token, isKnown])
+    expect([result?.grant.fencingToken, result?.isTokenConfirmed]).toEqual([token, isTokenConfirmed])
   })
 
   test('is confirmed once a renewal has propagated it', () => {

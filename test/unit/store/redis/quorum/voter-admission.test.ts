@@ -18,7 +18,7 @@ beforeEach(() => {
     announced.push(args[5] as string)
     return getReply()
   }
-  admission.voters = ['a', 'b', 'c'].map((describe) => ({ label: describe, store: { command } })) as unknown as QuorumNode[]
+  admission.nodes = ['a', 'b', 'c'].map((label) => ({ label, store: { command } })) as unknown as QuorumNode[]
 })
 
 test('does not announce a lease of the default duration', () => {
@@ -60,7 +60,7 @@ describe('the first of several servers', () => {
   async function admitFirst(records: readonly (MockRecord | null)[], isHolding = false): Promise<string[]> {
     const written: string[] = []
     const admission = new VoterAdmission('voter', new FakeClock(), () => isHolding)
-    const voters = records.map((record, i) => {
+    const nodes = records.map((record, i) => {
       let { peers = '' } = record ?? {}
       const command = async ([name, , , , quarantine, , , , newPeers = '']: string[]) => {
         if (name === 'INFO') return ''
@@ -71,8 +71,8 @@ describe('the first of several servers', () => {
       }
       return { label: `s${i}`, store: { command } } as unknown as QuorumNode
     })
-    admission.voters = voters
-    await admission.admit(voters[0] as QuorumNode)
+    admission.nodes = nodes
+    await admission.admit(nodes[0] as QuorumNode)
     return written
   }
 

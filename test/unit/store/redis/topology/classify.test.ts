@@ -4,7 +4,7 @@ import { classifyTopology, findPrimaryIndex } from '../../../../../src/store/red
 import { type NodeInfo, type ProbeResult, parseInfo } from '../../../../../src/store/redis/topology/probe.js'
 
 /** Default node info. See `node` for the shorthand that overrides it. */
-const REPORT: NodeInfo = {
+const INFO: NodeInfo = {
   kind: 'primary',
   replicationIds: [],
   primaryAddress: undefined,
@@ -22,25 +22,25 @@ const REPORT: NodeInfo = {
  * - `S m`: a sentinel that monitors m; `C`: a Cluster node; `-`: unreachable; `!`: rejects the password
  */
 function node(spec: string, index: number): ProbeResult {
-  const describe = `${'abcdefg'[index]}:1`
+  const label = `${'abcdefg'[index]}:1`
   const [kind, first = '', second = ''] = spec.split(' ')
   switch (kind) {
     case 'P':
-      return { label: describe, reply: { ...REPORT, replicationIds: [first, second].filter(Boolean) } }
+      return { label, reply: { ...INFO, replicationIds: [first, second].filter(Boolean) } }
     case 'R':
     case 'r':
       return {
-        label: describe,
-        reply: { ...REPORT, kind: 'replica', replicationIds: [first], primaryAddress: `${second}:1`, linkUp: kind === 'R' },
+        label,
+        reply: { ...INFO, kind: 'replica', replicationIds: [first], primaryAddress: `${second}:1`, linkUp: kind === 'R' },
       }
     case 'S':
-      return { label: describe, reply: { ...REPORT, kind: 'sentinel', monitoredPrimaries: first.split(',').filter(Boolean) } }
+      return { label, reply: { ...INFO, kind: 'sentinel', monitoredPrimaries: first.split(',').filter(Boolean) } }
     case 'C':
-      return { label: describe, reply: { ...REPORT, kind: 'cluster' } }
+      return { label, reply: { ...INFO, kind: 'cluster' } }
     case '!':
-      return { label: describe, reply: new ClientError('REPLY', 'WRONGPASS no', 'WRONGPASS') }
+      return { label, reply: new ClientError('REPLY', 'WRONGPASS no', 'WRONGPASS') }
     default:
-      return { label: describe, reply: new ClientError('CONNECTION', `connect ECONNREFUSED ${describe}`) }
+      return { label, reply: new ClientError('CONNECTION', `connect ECONNREFUSED ${label}`) }
   }
 }
 
@@ -150,14 +150,14 @@ describe('parsing INFO', () => {
 
   test('a primary', () => {
     const text = info({ redis_mode: 'standalone', role: 'master', master_replid: 'x', master_replid2: zeros, master_repl_offset: 12 })
-    expect(parseInfo(text)).toEqual({ ...REPORT, replicationIds: ['x'], offset: 12 })
+    expect(parseInfo(text)).toEqual({ ...INFO, replicationIds: ['x'], offset: 12 })
   })
 
   test('a replica of a primary with an IPv6 address', () => {
     const link = { master_host: '::1', master_port: 7000, master_link_status: 'up', slave_repl_offset: 5, master_repl_offset: 4 }
     const text = info({ server_mode: 'standalone', role: 'slave', ...link, master_replid: 'x', master_replid2: 'y' })
     expect(parseInfo(text)).toEqual({
-      ...REPORT,
+      ...INFO,
       kind: 'replica',
       replicationIds: ['x', 'y'],
       primaryAddress: '[::1]:7000',
@@ -168,7 +168,7 @@ describe('parsing INFO', () => {
 
   test('a sentinel', () => {
     const text = info({ redis_mode: 'sentinel', sentinel_masters: 2, master0: 'name=m,status=ok', master1: 'name=o,status=ok' })
-    expect(parseInfo(text)).toEqual({ ...REPORT, kind: 'sentinel', monitoredPrimaries: ['m', 'o'] })
+    expect(parseInfo(text)).toEqual({ ...INFO, kind: 'sentinel', monitoredPrimaries: ['m', 'o'] })
   })
 
   test('a Cluster node', () => {

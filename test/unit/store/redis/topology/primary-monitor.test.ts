@@ -3,7 +3,7 @@ import type { RedisTarget } from '../../../../../src/store/redis/options/targets
 import { PrimaryMonitor } from '../../../../../src/store/redis/topology/primary-monitor.js'
 import { FakeClock } from '../../../../../src/testing/fake-clock.js'
 
-const target = (describe: string): RedisTarget => ({ options: {}, label: describe })
+const target = (label: string): RedisTarget => ({ options: {}, label })
 
 let clock: FakeClock
 let primary: string | Error

@@ -3,7 +3,7 @@ import { ClientError } from '../../../../../src/store/redis/clients/client.js'
 import type { NodeInfo, ProbeResult } from '../../../../../src/store/redis/topology/probe.js'
 import { choosePromotionCandidate, findDetachedNodes } from '../../../../../src/store/redis/topology/replica-promoter.js'
 
-const REPORT: NodeInfo = {
+const INFO: NodeInfo = {
   kind: 'primary',
   replicationIds: [],
   primaryAddress: undefined,
@@ -13,17 +13,17 @@ const REPORT: NodeInfo = {
   monitoredPrimaries: [],
 }
 
-function unreachable(describe: string): ProbeResult {
-  return { label: describe, reply: new ClientError('CONNECTION', 'connect ECONNREFUSED') }
+function unreachable(label: string): ProbeResult {
+  return { label, reply: new ClientError('CONNECTION', 'connect ECONNREFUSED') }
 }
 
-function primary(describe: string, ...histories: string[]): ProbeResult {
-  return { label: describe, reply: { ...REPORT, replicationIds: histories } }
+function primary(label: string, ...replicationIds: string[]): ProbeResult {
+  return { label, reply: { ...INFO, replicationIds } }
 }
 
 /** A replica of `a:1` whose link is down. */
-function replica(describe: string, offset: number, overrides: Partial<NodeInfo> = {}): ProbeResult {
-  return { label: describe, reply: { ...REPORT, kind: 'replica', replicationIds: ['x'], primaryAddress: 'a:1', offset, ...overrides } }
+function replica(label: string, offset: number, overrides: Partial<NodeInfo> = {}): ProbeResult {
+  return { label, reply: { ...INFO, kind: 'replica', replicationIds: ['x'], primaryAddress: 'a:1', offset, ...overrides } }
 }
 
 describe('choosing the replica to promote', () => {
@@ -68,7 +68,7 @@ describe('choosing the replica to promote', () => {
 })
 
 describe('choosing the nodes to reattach to the primary', () => {
-  const follower = (describe: string) => replica(describe, 0, { primaryAddress: 'b:1', linkUp: true })
+  const follower = (label: string) => replica(label, 0, { primaryAddress: 'b:1', linkUp: true })
 
   test.each<[string, ProbeResult[], string[]]>([
     ['a former primary', [primary('a:1', 'x'), primary('b:1', 'y', 'x'), follower('c:1')], ['a:1']],
@@ -95,6 +95,6 @@ describe('choosing the nodes to reattach to the primary', () => {
     ['none until a majority agrees', [primary('a:1', 'x'), primary('b:1', 'y', 'x'), unreachable('c:1')], []],
     ['not an unreachable node', [unreachable('a:1'), primary('b:1', 'y', 'x'), follower('c:1')], []],
   ])('%s', (_, results, expected) => {
-    expect(findDetachedNodes(results, results[1] as ProbeResult).map(({ label: describe }) => describe)).toEqual(expected)
+    expect(findDetachedNodes(results, results[1] as ProbeResult).map(({ label }) => label)).toEqual(expected)
   })
 })

@@ -28,8 +28,8 @@ beforeEach(() => {
   clock = new FakeClock()
   sentinels = [new FakeSentinel(), new FakeSentinel(), new FakeSentinel()]
   const named = sentinels.map((client, i) => ({ client, label: `s${i}:26379` }))
-  const targetAt = (host: string, port: number) => ({ options: {}, label: `${host}:${port}` })
-  resolver = new SentinelResolver({ sentinels: named, primaryName: 'm', createTarget: targetAt }, clock)
+  const createTarget = (host: string, port: number) => ({ options: {}, label: `${host}:${port}` })
+  resolver = new SentinelResolver({ sentinels: named, primaryName: 'm', createTarget }, clock)
 })
 
 async function resolvePrimary(...replies: ([port: number, epoch: number] | undefined)[]): Promise<string> {
