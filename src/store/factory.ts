@@ -4,6 +4,7 @@ import { checkObject } from '../checks.js'
 import { LockOptionError } from '../errors.js'
 import { lazy } from '../util/lazy.js'
 import { warn } from '../warnings.js'
+import { adaptStore } from './deprecated-names.js'
 import { parseFileUrl } from './file/url.js'
 import { type ClientDetector, findMissingStoreMethod } from './misplaced-options.js'
 import type { PostgresOptions } from './postgres/options.js'
@@ -77,7 +78,7 @@ export function resolveStoreOptions(options: StoreOptions): StoreConfig {
 }
 
 export function openStore(place: StoreConfig): OpenedStore {
-  if ('acquire' in place) return { store: place, ownsStore: false }
+  if ('acquire' in place) return { store: adaptStore(place), ownsStore: false }
   if ('dir' in place) return { store: file().openFileStore(place.dir, place.prefix), ownsStore: true }
   return { store: 'table' in place ? postgres().openPostgresStore(place) : redis().openRedisStore(place), ownsStore: true }
 }

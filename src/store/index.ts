@@ -1,8 +1,9 @@
 /** `halocksmith/store`: the interface that a store of your own implements. The conformance suite in `halocksmith/testing` checks it. */
 
 export type { Clock, Timer } from '../util/time/clock.js'
+export type { Life, SectionOutcome, StoreOverview, Successor } from './deprecated-names.js'
 export type {
-  CachedResult as SectionOutcome,
+  CachedResult,
   ClaimRecord,
   ClaimReply,
   ClaimRequest,
@@ -10,15 +11,15 @@ export type {
   Grant,
   GuardRow,
   HolderRecord,
-  HolderUpdate as Successor,
+  HolderUpdate,
   LockStore,
-  OwnerBinding as Life,
+  OwnerBinding,
   ReleaseOptions,
   ReleaseReply,
   RenewReply,
   SessionListener,
   StoreFilter,
-  StoreSnapshot as StoreOverview,
+  StoreSnapshot,
   WaiterRecord,
 } from './store.js'
 export { OptionFailure, SPARE_TOKENS, StoreFailure, type StoreFailureKind } from './store.js'

@@ -45,6 +45,8 @@ export interface ClaimRequest {
    * claims, and only if the store has {@link LockStore.forget}. Absent: false.
    */
   readonly acceptCachedResult?: boolean | undefined
+  /** @deprecated Use `acceptCachedResult`. */
+  readonly orOutcome?: boolean | undefined
   /**
    * Take the name from its holders, who hear `changed`, and grant it to this claim before all waiters. Only for exclusive claims that do not queue.
    * A store that can't do it rejects with {@link OptionFailure}. Absent: false.
@@ -66,6 +68,8 @@ export interface Grant {
    * The release tells the store the last token in use, so that the next grant gets a larger one. Absent: false.
    */
   readonly allowsHandoff?: boolean | undefined
+  /** @deprecated Use `allowsHandoff`. */
+  readonly canHandOn?: boolean | undefined
   /** An exclusive grant, too, has only {@link SPARE_TOKENS}: several servers have no common clock to count by. Absent: false. */
   readonly spareTokensOnly?: boolean | undefined
 }
@@ -94,6 +98,8 @@ export type ClaimDecision =
       readonly newTicket?: number | undefined
       /** How many times the usual interval may pass until the claim asks again, because others are ahead of it. Absent: 1. */
       readonly pollMultiplier?: number | undefined
+      /** @deprecated Use `pollMultiplier`. */
+      readonly patience?: number | undefined
     }
   /** There are too few permits, and `queue` was false. */
   | { readonly status: 'busy' }
@@ -245,15 +251,23 @@ export interface LockStore {
   readonly claimWindowMs: number
   /** After how many ms a waiter should ask again although it has heard nothing. */
   readonly checkEveryMs: number
-  /** Whether the server has ever answered. */
-  readonly hasResponded: boolean
+  /** Whether the store has ever responded to a request. Every store must have this property, or the deprecated `hasAnswered`. */
+  readonly hasResponded?: boolean | undefined
+  // biome-ignore-start lint/suspicious/noExplicitAny: it must be optional, but existing code reads it as a boolean
+  /** @deprecated Use `hasResponded`. */
+  readonly hasAnswered?: any
+  // biome-ignore-end lint/suspicious/noExplicitAny: see above
   /** Why it can't be reached now, for messages. Undefined: it can, or that is not known. */
   readonly lastError?: StoreFailure | undefined
+  /** @deprecated Use `lastError`. */
+  readonly problem?: StoreFailure | undefined
   /**
    * Whether the store notices when a process ends, and then frees what that held and waited for. It gets {@link ClaimRequest.keepForMs},
    * and `renew` a {@link OwnerBinding}. Absent: false.
    */
   readonly detectsProcessExit?: boolean | undefined
+  /** @deprecated Use `detectsProcessExit`. */
+  readonly knowsDeath?: boolean | undefined
   /**
    * The row that says who holds the name, for a store in a database. While a transaction has locked it, nobody else is granted the name.
    * Absent: there is none.
@@ -264,6 +278,8 @@ export interface LockStore {
    * subscription. Absent: false.
    */
   readonly canAcquireBeforeSubscribe?: boolean | undefined
+  /** @deprecated Use `canAcquireBeforeSubscribe`. */
+  readonly listensLater?: boolean | undefined
   /**
    * Loads code that is needed to connect; never rejects. The time of a wait counts from the end of loading. Undefined: there is nothing to
    * load, or no longer.

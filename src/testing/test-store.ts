@@ -4,6 +4,7 @@ import {
   type ClaimReply,
   type ClaimRequest,
   type Clock,
+  type HolderUpdate,
   MemoryStore,
   type ReleaseOptions,
   type ReleaseReply,
@@ -11,7 +12,6 @@ import {
   type SessionListener,
   StoreFailure,
   type StoreFilter,
-  type Successor,
   type Timer,
 } from '../memory.js'
 import { clearTimeout, setTimeout } from '../util/time/native-timers.js'
@@ -96,7 +96,7 @@ export class TestStore extends MemoryStore {
     return super.acquire(request)
   }
 
-  override async renew(name: string, id: string, ttlMs: number, holder?: Successor, minReplicas?: number): Promise<RenewReply> {
+  override async renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate, minReplicas?: number): Promise<RenewReply> {
     this.assertConnected()
     return super.renew(name, id, ttlMs, holder, minReplicas)
   }

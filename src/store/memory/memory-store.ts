@@ -6,6 +6,7 @@ import { TickBudget } from '../../util/async/yielding.js'
 import { getSessionId } from '../../util/claim-id.js'
 import { type Clock, memoryClock } from '../../util/time/clock.js'
 import { wallMs } from '../../util/time/native-timers.js'
+import { addDeprecatedReplyFields, builtinStores, defineDeprecatedNames, normalizeRequest } from '../deprecated-names.js'
 import { createLockState } from '../rules/lock-state.js'
 import { LockStateMachine } from '../rules/lock-state-machine.js'
 import type { RulesContext } from '../rules/rules-context.js'
@@ -58,6 +59,8 @@ export class MemoryStore implements LockStore {
   readonly claimWindowMs: number
   readonly checkEveryMs: number
   readonly hasResponded = true
+  /** @deprecated Use `hasResponded`. */
+  declare readonly hasAnswered: true
   private readonly surroundings: RulesContext
   private readonly names = new Map<string, LockStateMachine>()
   private readonly listeners = new Map<string, SessionListener>()
@@ -81,10 +84,11 @@ export class MemoryStore implements LockStore {
       toEpochUs: (nowMs) => startUs + Math.floor((nowMs - startMs) * 1_000),
       getSession: getSessionId,
       isListening: (id) => this.listeners.has(getSessionId(id)),
-      notifyGranted: (id, grant) => this.tell(id, (listener) => listener.granted(id, grant)),
+      notifyGranted: (id, grant) => this.tell(id, (listener) => listener.granted(id, addDeprecatedReplyFields(grant))),
       notifyChanged: (id) => this.tell(id, (listener) => listener.changed(id)),
       notifyOthersWait: (id) => this.tell(id, (listener) => listener.othersWait(id)),
     }
+    if (new.target === MemoryStore) builtinStores.add(this)
   }
 
   /** How many names are in memory: those held, waited for, or used in the last hour. */
@@ -109,7 +113,7 @@ export class MemoryStore implements LockStore {
       state = new LockStateMachine(request.name, createLockState(), this.surroundings)
       this.names.set(request.name, state)
     }
-    const reply = state.acquire(request, nowMs)
+    const reply = addDeprecatedReplyFields(state.acquire(normalizeRequest(request), nowMs))
     const turnOver = this.turn.yieldIfExhausted()
     if (turnOver !== undefined) await turnOver
     return reply
@@ -190,6 +194,8 @@ export class MemoryStore implements LockStore {
     })
   }
 }
+
+defineDeprecatedNames(MemoryStore.prototype, 'store')
 
 function refuseReplicas(minReplicas = 0): void {
   if (minReplicas > 0) throw new OptionFailure('minReplicas', minReplicas, 'must be 0: locks in the memory of a process have no replicas')

@@ -1,6 +1,7 @@
 /** What the author of a store passes to the suite. */
 
 import type { LockStore } from '../../../memory.js'
+import { adaptStore, createView } from '../../../store/deprecated-names.js'
 
 /** A store whose names nobody else uses. */
 export interface StoreUnderTest {
@@ -28,14 +29,20 @@ export interface StoreHarness {
   readonly waiterLifeMs?: number
   /** Whether the store notices at once when a waiter's session no longer listens, and skips it. */
   readonly detectsDeadWaiters?: boolean
+  /** @deprecated Use `detectsDeadWaiters`. */
+  readonly seesWhoIsGone?: boolean
   /** Why the store refuses semaphores with more than one permit. Default: it does not. */
   readonly refusesLimits?: string
   /** Whether a pushed grant may be missing or unusable, so that waiters have to ask every `checkEveryMs`, as they do in a locksmith. */
   readonly polls?: boolean
+  /** @deprecated Use `polls`. */
+  readonly asksRegularly?: boolean
   /** Whether the store only tells a waiter to ask, instead of sending the grant, as on a Cluster. */
   readonly hintsOnly?: boolean
   /** Whether the store has `forget`, and gives outcomes to claims with `orOutcome`. */
   readonly cachesResults?: boolean
+  /** @deprecated Use `cachesResults`. */
+  readonly knowsOutcomes?: boolean
   /** Whether the store supports `steal`. */
   readonly canSteal?: boolean
   /** Whether `forceRelease` takes the id of a holder. */
@@ -46,8 +53,21 @@ export interface StoreHarness {
   readonly canChangeLimit?: boolean
   /** Whether the store has `knowsDeath`. */
   readonly detectsProcessExit?: boolean
+  /** @deprecated Use `detectsProcessExit`. */
+  readonly knowsDeath?: boolean
   /** Sets the date of the store's server `aheadMs` ahead of the right one. 0 corrects it. */
   setClock?(aheadMs: number): Promise<void>
   /** Makes the server refuse everything that needs more memory, until the function that it resolves to is called. */
   fillMemory?(): Promise<() => Promise<void>>
+}
+
+/** Returns a view of the harness, and of the stores that it opens, that also accepts deprecated names. */
+export function adaptHarness(harness: StoreHarness): StoreHarness {
+  return createView(harness, 'harness', {
+    async open() {
+      const opened = await harness.open()
+      const store = adaptStore(opened.store)
+      return createView(opened, undefined, { store, peer: opened.peer ? adaptStore(opened.peer) : store })
+    },
+  })
 }
