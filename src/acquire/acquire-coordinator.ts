@@ -103,7 +103,7 @@ export class AcquireCoordinator {
     if (queue?.parkedSlot !== undefined) this.abandonParkedSlot(queue, queue.parkedSlot)
     if (queue === undefined || nextWaiter === undefined || !isHandoffCompatible(sharedGrant.request, nextWaiter.claim)) return false
     if (this.maybeRevoked.get(sharedGrant.id)) return false
-    const fencingToken = sharedGrant.handOff(nowMs, nextWaiter.priority, queue.contendedSinceMs, this.limits, this.store.claimWindowMs)
+    const fencingToken = sharedGrant.handOff(nowMs, nextWaiter.priority, queue.contention, this.limits, this.store.claimWindowMs)
     if (fencingToken === undefined) return false
     nextWaiter.reportWaiting()
     this.settle(nextWaiter, () => this.throttle.runOrDefer(nowMs, () => nextWaiter.grant(sharedGrant, fencingToken, nowMs)))
@@ -154,7 +154,7 @@ export class AcquireCoordinator {
   /** Handles a change notification by resending the pending request. Returns false if it may concern a lock that was just granted. */
   onChanged(id: string): boolean {
     const slot = this.slotsById.get(id)
-    const isHandled = slot !== undefined && !slot.isInFlight
+    const isHandled = slot?.isIdle === true
     if (!isHandled) this.maybeRevoked.set(id, true)
     if (slot !== undefined) this.requester.resend(slot)
     return isHandled
@@ -348,7 +348,7 @@ export class AcquireCoordinator {
   }
 
   private closeSlot(slot: QueueSlot): void {
-    slot.isClosed = true
+    slot.close()
     this.slotsById.delete(slot.id)
     slot.pending.queue?.removeSlot(slot)
   }

@@ -53,36 +53,34 @@ export class AcquireRequester {
     this.gate = new SubscriptionGate(
       store,
       notifications,
-      (slot) => this.sendNow(slot),
+      (slot, isProbe) => this.sendNow(slot, isProbe),
       (slot, error) => this.onFailure(slot, error),
     )
   }
 
-  /** Sends a slot's request, unless one is in flight. */
+  /** Sends a slot's request, unless one is outstanding. */
   send(slot: QueueSlot): void {
-    if (slot.isInFlight || slot.isClosed) return
-    slot.isInFlight = true
-    this.gate.submit(slot)
+    if (slot.submit(false)) this.gate.submit(slot)
   }
 
-  private sendNow(slot: QueueSlot): void {
+  /** Sends the request again, now or after the next reply, because something has changed since the last one. */
+  resend(slot: QueueSlot): void {
+    if (slot.submit(true)) this.gate.submit(slot)
+  }
+
+  private sendNow(slot: QueueSlot, isProbe: boolean): void {
     if (slot.isClosed) return
-    slot.sentAtMs = this.clock.now()
-    slot.isContended = false
-    slot.sentInfo = slot.pending.currentInfo
+    slot.markSent(this.clock.now(), isProbe)
     const claimCount = slot.pending.queue?.reportClaimCount(slot) ?? 1
     slot.request.info = claimCount > 1 ? this.appendClaimCount(slot.sentInfo, claimCount) : slot.sentInfo
-    const { isProbe } = slot
     this.store.acquire(isProbe ? { ...slot.request, queue: false } : slot.request).then(
       (reply) => {
-        slot.isProbe = false
         slot.inDoubt ||= reply.isRepeated === true
         if (isProbe && reply.status === 'busy' && slot.request.queue && !slot.isClosed) return this.enqueueAfterProbe(slot)
         this.onReply(slot, reply)
         if (isProbe) this.gate.onProbeSettled(slot, false)
       },
       (error) => {
-        slot.isProbe = false
         // A rejection is a definite reply. After any other error, the request may still reach the store.
         if (!(error instanceof StoreFailure && error.kind === 'refused')) slot.inDoubt = true
         this.onFailure(slot, error)
@@ -94,25 +92,21 @@ export class AcquireRequester {
   /** The probe found the lock busy: subscribe, then join the queue. */
   private enqueueAfterProbe(slot: QueueSlot): void {
     this.queues.getForClaim(slot.pending)?.recordReply()
-    // The probe left nothing in the store that would have to be canceled.
-    if (!slot.inDoubt) slot.sentAtMs = undefined
+    slot.markProbeBusy()
     this.gate.onProbeSettled(slot, true)
   }
 
   private onReply(slot: QueueSlot, reply: ClaimReply): void {
-    slot.isInFlight = false
+    slot.markReplied()
     this.canceller.onReply(slot, reply.status)
     if (slot.isClosed) return
     this.handleReply(slot, reply)
-    if (!slot.needsResend) return
-    slot.needsResend = false
-    this.send(slot)
+    if (slot.takeResend()) this.send(slot)
   }
 
   private handleReply(slot: QueueSlot, reply: ClaimReply): void {
     const { pending } = slot
     const { claim } = pending
-    slot.failureCount = 0
     const queue = reply.status === 'granted' ? pending.queue : this.queues.getForClaim(pending)
     queue?.recordReply()
     if (reply.status === 'waiting') return this.handleWaiting(slot, reply)
@@ -175,7 +169,7 @@ export class AcquireRequester {
   }
 
   private onFailure(slot: QueueSlot, error: unknown): void {
-    slot.isInFlight = false
+    slot.markFailed()
     if (slot.isClosed) return this.canceller.onFailure(slot)
     if (slot.isParked) return this.onResult(slot, { kind: 'unclaimed' })
     const failure = error instanceof StoreFailure ? error : new StoreFailure('refused', String(error), error)
@@ -190,13 +184,6 @@ export class AcquireRequester {
     }
     queue.recordFailure(failure)
     this.outageReporter.watch()
-    queue.pollTimer.scheduleRetry(this.store.checkEveryMs, slot.failureCount)
-    slot.failureCount += 1
-  }
-
-  /** Sends the request again, because something has changed since the last one. */
-  resend(slot: QueueSlot): void {
-    if (slot.isInFlight) slot.needsResend = true
-    else this.send(slot)
+    queue.pollTimer.scheduleRetry(this.store.checkEveryMs, slot.failureCount - 1)
   }
 }

@@ -25,10 +25,10 @@ export class ClaimCanceller {
     return this.inFlight.size + this.abandoned.size
   }
 
-  /** Abandons a slot that no claim needs anymore. */
+  /** Abandons a closed slot that no claim needs anymore. */
   abandon(slot: QueueSlot): void {
     // A try-acquire leaves nothing in the store unless it succeeds. Wait for its reply: canceling now would leave a tombstone for the id.
-    if (slot.isInFlight && slot.sentAtMs !== undefined && (slot.isProbe || !slot.request.queue)) this.abandoned.add(slot)
+    if (slot.isClosing) this.abandoned.add(slot)
     else this.cancel(slot)
   }
 

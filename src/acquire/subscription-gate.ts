@@ -25,31 +25,31 @@ interface DeferredRequests {
 }
 
 export class SubscriptionGate {
-  private readonly deferredByName = new Map<string, DeferredRequests>()
+  private readonly byName = new Map<string, DeferredRequests>()
 
   constructor(
     private readonly store: Pick<LockStore, 'canAcquireBeforeSubscribe'>,
     private readonly notifications: NotificationSource,
-    private readonly request: (slot: QueueSlot) => void,
+    private readonly request: (slot: QueueSlot, isProbe: boolean) => void,
     private readonly onFailure: (slot: QueueSlot, error: unknown) => void,
   ) {}
 
   /** Sends a slot's request, now or when the subscription is ready. */
   submit(slot: QueueSlot): void {
     const { name } = slot.request
-    const deferred = this.deferredByName.size === 0 ? undefined : this.deferredByName.get(name)
+    const deferred = this.byName.size === 0 ? undefined : this.byName.get(name)
     if (deferred !== undefined) return void deferred.slots.push(slot)
-    if (this.notifications.isReady) return this.request(slot)
-    slot.isProbe = this.canProbe(slot)
-    this.deferredByName.set(name, { slots: slot.isProbe ? [] : [slot], listeners: [] })
-    if (slot.isProbe) this.request(slot)
+    if (this.notifications.isReady) return this.request(slot, false)
+    const isProbe = this.canProbe(slot)
+    this.byName.set(name, { slots: isProbe ? [] : [slot], listeners: [] })
+    if (isProbe) this.request(slot, true)
     else this.flushWhenReady(name)
   }
 
   /** Called when a probe got a reply or failed. @param shouldEnqueue the lock was busy, and the claim waits for it */
   onProbeSettled(probe: QueueSlot, shouldEnqueue: boolean): void {
     const { name } = probe.request
-    const { slots } = this.deferredByName.get(name) as DeferredRequests
+    const { slots } = this.byName.get(name) as DeferredRequests
     if (shouldEnqueue) slots.unshift(probe)
     if (slots.length === 0) this.flush(name, () => {})
     else this.flushWhenReady(name)
@@ -57,8 +57,7 @@ export class SubscriptionGate {
 
   /** Resolves when the deferred requests for a name, or for all names, have been sent or have failed. Undefined if there are none. */
   whenFlushed(name: string | undefined): Promise<unknown> | undefined {
-    const all =
-      name === undefined ? [...this.deferredByName.values()] : [this.deferredByName.get(name)].filter((deferred) => deferred !== undefined)
+    const all = name === undefined ? [...this.byName.values()] : [this.byName.get(name)].filter((deferred) => deferred !== undefined)
     if (all.length === 0) return undefined
     return Promise.all(all.map(({ listeners }) => new Promise<void>((resolve) => listeners.push(resolve))))
   }
@@ -76,7 +75,7 @@ export class SubscriptionGate {
   private flushWhenReady(name: string): void {
     const send = (slot: QueueSlot): void => {
       try {
-        this.request(slot)
+        this.request(slot, false)
       } catch (error) {
         // A custom store may throw instead of rejecting.
         this.onFailure(slot, error)
@@ -89,8 +88,8 @@ export class SubscriptionGate {
   }
 
   private flush(name: string, callback: (slot: QueueSlot) => void): void {
-    const { slots, listeners } = this.deferredByName.get(name) as DeferredRequests
-    this.deferredByName.delete(name)
+    const { slots, listeners } = this.byName.get(name) as DeferredRequests
+    this.byName.delete(name)
     for (const slot of slots) callback(slot)
     for (const listener of listeners) listener()
   }

@@ -1,7 +1,7 @@
 /** The local wait queue of one lock name: this locksmith's pending claims, and their requests in the store's queue (queue slots). */
 
 import { hasSubscribers, type LockEvents, publish } from '../events.js'
-import type { SharedGrant } from '../lease/shared-grant.js'
+import type { Contention, SharedGrant } from '../lease/shared-grant.js'
 import type { ClaimRequest, StoreFailure } from '../store/store.js'
 import { captureContext, runInContext } from '../util/async/context.js'
 import type { ClaimId } from '../util/claim-id.js'
@@ -29,8 +29,7 @@ export class WaitQueue {
   private hasFailed = false
   /** The store had no permit for one of these claims. Requests for the claims behind it would only lengthen the store's queue. */
   isFull = false
-  /** When other processes started waiting. Infinity if none wait, undefined if unknown. */
-  contendedSinceMs: number | undefined
+  contention: Contention = 'unknown'
   /** The ticket that a new claim would have received at the last reply, and a local time no later than that reply. */
   ticketBaseline: { readonly newTicket: number; readonly atMs: number } | undefined
   /** The number of claims reported in the first slot's last request. */
@@ -140,8 +139,8 @@ export class WaitQueue {
 
   /** Records whether, according to the store, other processes are waiting. */
   setContended(isContended: boolean): void {
-    if (!isContended) this.contendedSinceMs = Number.POSITIVE_INFINITY
-    else this.contendedSinceMs = Math.min(this.contendedSinceMs ?? Number.POSITIVE_INFINITY, this.scheduler.clock.now())
+    if (!isContended) this.contention = 'none'
+    else if (typeof this.contention !== 'number') this.contention = this.scheduler.clock.now()
   }
 }
 
@@ -229,30 +228,37 @@ export class PendingClaim implements PriorityQueueEntry<PendingClaim> {
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
 /**
+ * ```text
+ * idle ──submit──▶ submitted ──markSent──▶ probing | inFlight ──markReplied, markFailed──▶ idle
+ *                      ▲──markProbeBusy───────┘
+ * any state ──close──▶ closed, or closing if a try-acquire is outstanding ──markReplied, markFailed──▶ closed
+ * ```
+ *
+ * An `idle` slot is new, queued in the store, or waiting to retry. A `submitted` one is in the `SubscriptionGate`, and may fail there.
+ */
+type SlotState = 'idle' | 'submitted' | 'probing' | 'inFlight' | 'closing' | 'closed'
+
+/**
  * One request id in the store, with an entry in the store's queue if the lock is busy. Compatible local claims share a slot: it belongs to
  * the first of them, and when that claim settles, the next one takes it over together with its queue position.
  */
 export class QueueSlot {
   /** Reused for every request. */
   readonly request: Mutable<ClaimRequest>
-  isInFlight = false
-  /** The request in flight does not join the store's queue, because the subscription is not ready. See `SubscriptionGate`. */
-  isProbe = false
+  private state: SlotState = 'idle'
+  /** Something changed while a request was outstanding, so its reply may be stale. Survives a failure. */
+  private needsResend = false
   /** When the last request was sent. Undefined if no request can have left state in the store. */
   sentAtMs: number | undefined
-  /** Something changed while a request was in flight, so its reply may be stale. */
-  needsResend = false
-  /** A request got no reply and may still reach the store. */
+  /** The claim info in the last request. */
+  sentInfo = ''
+  /** A request got no reply and may still reach the store. Not part of the state, because it outlives every state. */
   inDoubt = false
-  sharedGrant: SharedGrant | undefined
-  /** The slot was granted, abandoned or rejected. No further acquire request is sent with this id. */
-  isClosed = false
   /** A notification since the last request said that other processes wait. The reply may be older than that notification. */
   isContended = false
   /** The number of failed requests since the last reply. */
   failureCount = 0
-  /** The claim info in the last request. */
-  sentInfo = ''
+  sharedGrant: SharedGrant | undefined
 
   constructor(
     /** The claim that receives the grant. */
@@ -296,5 +302,63 @@ export class QueueSlot {
   transferTo(pending: PendingClaim): void {
     this.pending = pending
     pending.slot = this
+  }
+
+  get isIdle(): boolean {
+    return this.state === 'idle'
+  }
+
+  /** The slot was granted, abandoned or rejected, and sends no further request. */
+  get isClosed(): boolean {
+    return this.state === 'closed' || this.state === 'closing'
+  }
+
+  /** The slot is closed, but the reply to its try-acquire will show whether there is anything to cancel. */
+  get isClosing(): boolean {
+    return this.state === 'closing'
+  }
+
+  /** Starts a request if the slot is idle, and returns whether it did. @param isResend otherwise, send one after the next reply */
+  submit(isResend: boolean): boolean {
+    const { isIdle } = this
+    if (isIdle) this.state = 'submitted'
+    else this.needsResend ||= isResend
+    return isIdle
+  }
+
+  markSent(nowMs: number, isProbe: boolean): void {
+    this.state = isProbe ? 'probing' : 'inFlight'
+    this.sentAtMs = nowMs
+    this.sentInfo = this.pending.currentInfo
+    this.isContended = false
+  }
+
+  markProbeBusy(): void {
+    this.state = 'submitted'
+    // The probe left nothing in the store that would have to be canceled.
+    if (!this.inDoubt) this.sentAtMs = undefined
+  }
+
+  markReplied(): void {
+    this.state = this.isClosed ? 'closed' : 'idle'
+    this.failureCount = 0
+  }
+
+  markFailed(): void {
+    this.state = this.isClosed ? 'closed' : 'idle'
+    this.failureCount += 1
+  }
+
+  /** Returns whether a resend was requested, and clears the request. */
+  takeResend(): boolean {
+    const { needsResend } = this
+    this.needsResend = false
+    return needsResend
+  }
+
+  close(): void {
+    if (this.isClosed) return
+    const isTryOutstanding = this.state === 'probing' || (!this.isIdle && !this.request.queue && this.sentAtMs !== undefined)
+    this.state = isTryOutstanding ? 'closing' : 'closed'
   }
 }

@@ -14,6 +14,9 @@ const TOKENS_PER_MS = 990
 /** The lock is not handed off if less than this fraction of the lease remains. */
 const MIN_REMAINING_FRACTION = 2 / 3
 
+/** Whether other processes wait for a lock: `unknown`, `none`, or the time at which they started waiting. */
+export type Contention = 'unknown' | 'none' | number
+
 export class SharedGrant {
   readonly firstToken: number
   /** The largest token used so far. */
@@ -129,21 +132,14 @@ export class SharedGrant {
    * Hands the lock off to the next local waiter and returns its token, or undefined if the lock must be released in the store.
    *
    * @param priority of the next waiter. Remote priorities are unknown, so under contention it must not be lower than the current holder's
-   * @param contendedSinceMs when other processes started waiting. Infinity if none wait, undefined if unknown since the grant
    * @param claimWindowMs how long the store keeps an unconfirmed grant
    */
-  handOff(
-    nowMs: number,
-    priority: number,
-    contendedSinceMs: number | undefined,
-    limits: HandoffLimits,
-    claimWindowMs: number,
-  ): number | undefined {
+  handOff(nowMs: number, priority: number, contention: Contention, limits: HandoffLimits, claimWindowMs: number): number | undefined {
     if (!this.allowsHandoff || this.isHandoffDisabled || limits.maxCount === 0) return undefined
     const remainingMs = this.validUntilMs - nowMs
     // `extend` may have made the lease longer than the next holder requested. After a crash, other processes would have to wait it out.
     if (remainingMs > this.leaseMs || remainingMs < Math.min(claimWindowMs, this.request.ttlMs) * MIN_REMAINING_FRACTION) return undefined
-    if (this.mustYieldToRemoteWaiters(nowMs, priority, contendedSinceMs, limits)) return undefined
+    if (this.mustYieldToRemoteWaiters(nowMs, priority, contention, limits)) return undefined
     const token = this.nextToken(nowMs)
     if (token === undefined) return undefined
     this.lastToken = token
@@ -151,21 +147,16 @@ export class SharedGrant {
     return token
   }
 
-  private mustYieldToRemoteWaiters(
-    nowMs: number,
-    priority: number,
-    contendedSinceMs: number | undefined,
-    { maxCount, maxDurationMs }: HandoffLimits,
-  ): boolean {
-    if (contendedSinceMs === Number.POSITIVE_INFINITY) {
-      this.contendedSinceMs = contendedSinceMs
+  private mustYieldToRemoteWaiters(nowMs: number, priority: number, contention: Contention, limits: HandoffLimits): boolean {
+    if (contention === 'none') {
+      this.contendedSinceMs = Number.POSITIVE_INFINITY
       this.handoffCount = 0
       return false
     }
     // If unknown, assume contention. Claims with very short waits never get that information, and would keep the lock local forever.
-    const sinceMs = contendedSinceMs ?? (this.wasUncontended ? nowMs : this.receivedAtMs)
+    const sinceMs = contention !== 'unknown' ? contention : this.wasUncontended ? nowMs : this.receivedAtMs
     this.contendedSinceMs = Math.min(this.contendedSinceMs, Math.max(sinceMs, this.receivedAtMs))
-    if (priority < this.priority || this.handoffCount >= maxCount || nowMs - this.contendedSinceMs >= maxDurationMs) return true
+    if (priority < this.priority || this.handoffCount >= limits.maxCount || nowMs - this.contendedSinceMs >= limits.maxDurationMs) return true
     this.handoffCount += 1
     return false
   }

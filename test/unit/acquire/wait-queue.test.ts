@@ -125,14 +125,14 @@ describe('polling', () => {
 })
 
 test('records when contention was first reported, and resets the time when contention ends', () => {
-  expect(queue.contendedSinceMs).toBeUndefined()
+  expect(queue.contention).toBe('unknown')
   const sinceMs = clock.now()
   queue.setContended(true)
   vi.spyOn(clock, 'now').mockReturnValue(sinceMs + 100)
   queue.setContended(true)
-  expect(queue.contendedSinceMs).toBe(sinceMs)
+  expect(queue.contention).toBe(sinceMs)
   queue.setContended(false)
-  expect(queue.contendedSinceMs).toBe(Number.POSITIVE_INFINITY)
+  expect(queue.contention).toBe('none')
   queue.setContended(true)
-  expect(queue.contendedSinceMs).toBe(sinceMs + 100)
+  expect(queue.contention).toBe(sinceMs + 100)
 })

@@ -7,7 +7,7 @@ import { HANDOFF_LIMITS } from '../../support/store/lock-manager.js'
 const START_MS = 1_000
 const FIRST_TOKEN = 1_000_000
 const WINDOW_MS = 5_000
-const UNCONTENDED = Number.POSITIVE_INFINITY
+const UNCONTENDED = 'none'
 
 const createGrant = (overrides: SharedGrantOverrides = {}) =>
   createSharedGrant(START_MS, { fencingToken: FIRST_TOKEN, allowsHandoff: true, othersWait: false, ...overrides })
@@ -185,23 +185,23 @@ describe('while other processes wait', () => {
 describe('while contention is unknown', () => {
   test.each([true, undefined])('assumes contention since the grant, unless the grant ruled it out: othersWait %s', (othersWait) => {
     const sharedGrant = createGrant({ othersWait })
-    expect(sharedGrant.handOff(START_MS + 49, 0, undefined, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    expect(sharedGrant.handOff(START_MS + 50, 0, undefined, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
+    expect(sharedGrant.handOff(START_MS + 49, 0, 'unknown', HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 50, 0, 'unknown', HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
   })
 
   test('assumes that contention began after an uncontended grant', () => {
     const sharedGrant = createGrant({ othersWait: false })
-    for (let i = 1; i <= 16; i++) expect(sharedGrant.handOff(START_MS + 100 + i, 0, undefined, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    expect(sharedGrant.handOff(START_MS + 117, 0, undefined, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
+    for (let i = 1; i <= 16; i++) expect(sharedGrant.handOff(START_MS + 100 + i, 0, 'unknown', HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 117, 0, 'unknown', HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
     // The store reports that no other process waits.
     expect(sharedGrant.handOff(START_MS + 118, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    expect(sharedGrant.handOff(START_MS + 119, 0, undefined, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 119, 0, 'unknown', HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
   })
 
   test('keeps counting from the contention that was reported earlier', () => {
     const sharedGrant = createGrant({ othersWait: false })
     for (let i = 1; i <= 16; i++) sharedGrant.handOff(START_MS + i, 0, i % 2 === 0 ? START_MS : undefined, HANDOFF_LIMITS, WINDOW_MS)
-    expect(sharedGrant.handOff(START_MS + 17, 0, undefined, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
+    expect(sharedGrant.handOff(START_MS + 17, 0, 'unknown', HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
   })
 })
 
