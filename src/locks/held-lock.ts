@@ -1,15 +1,13 @@
 /** The lock handle that a successful acquire returns. It implements release, and delegates state and renewal to its `Lease`. */
 
-import { isLockError, LockOptionError, LockUnavailableError, REDACTED } from '../errors.js'
+import { isLockError, LockConflictError, LockLostError, LockOptionError, LockUnavailableError, REDACTED } from '../errors.js'
 import type { Lease, LeaseState } from '../lease/lease.js'
 import type { LeaseManager } from '../lease/lease-manager.js'
 import type { SharedGrant } from '../lease/shared-grant.js'
 import { checkTtlMs } from '../options/acquire.js'
 import { releaseWithRetry } from '../store/release-with-retry.js'
-import { type CachedResult, type LockStore, OptionFailure, StoreFailure } from '../store/store.js'
+import { type CachedResult, type LockStore, OptionFailure, type ReleaseOptions, StoreFailure } from '../store/store.js'
 import { type Clock, missedMs } from '../util/time/clock.js'
-import { createDowngradeConflictError, createNotHeldError, describeError } from './held-lock-errors.js'
-import { buildReleaseOptions } from './release-options.js'
 import { serializeLock } from './serialization.js'
 import { GUARDED, type GuardTarget, prepareGuardTarget, waitForWriterCommit, waitUntilUnguarded } from './transaction-guard.js'
 
@@ -395,4 +393,30 @@ export class SingleHeldLock implements ManagedLock {
 /** Ignores the failure of a release that nothing awaits: the lease then expires by itself. */
 function inBackground(task: Promise<unknown>): void {
   task.catch(() => undefined)
+}
+
+/** Returns undefined if no option applies, which saves an allocation for most releases. */
+function buildReleaseOptions(keepMs: number, sharedGrant: SharedGrant, outcome?: CachedResult): ReleaseOptions | undefined {
+  const { hasUnreportedToken, lastToken, inDoubt } = sharedGrant
+  if (keepMs === 0 && !hasUnreportedToken && !inDoubt && outcome === undefined) return undefined
+  const options = {
+    ...(keepMs > 0 && { keepMs }),
+    ...(hasUnreportedToken && { fencingToken: lastToken }),
+    ...(inDoubt && { withdraw: true }),
+  }
+  return outcome === undefined ? options : { ...options, outcome }
+}
+
+function createNotHeldError(name: string, state: LeaseState): LockLostError {
+  const status =
+    state === 'released' ? 'was released' : 'may have been lost while this machine was paused, and the server has not answered yet'
+  return new LockLostError(`the lock ${JSON.stringify(name)} ${status}`, { key: name })
+}
+
+function createDowngradeConflictError(name: string, limit: number): LockConflictError {
+  return new LockConflictError(`others use the name ${JSON.stringify(name)} with the limit ${limit}: it can't have readers`, { key: name })
+}
+
+function describeError(error: unknown): string {
+  return error instanceof StoreFailure ? error.message : String(error)
 }
