@@ -1,5 +1,6 @@
 /** Schedules the polling of the store for pending claims: the fallback for lost notifications, and the retry after a failed request. */
 
+import { backoff } from '../util/async/backoff.js'
 import type { HeapEntry } from '../util/collections/deadline-heap.js'
 import type { Clock } from '../util/time/clock.js'
 import { DeadlineTimer } from '../util/time/deadline-timer.js'
@@ -8,7 +9,7 @@ import { DeadlineTimer } from '../util/time/deadline-timer.js'
 const LEASE_EXPIRY_JITTER_MS = 20
 
 /** The delay after a failed request. It doubles with each failure, up to the regular poll interval. */
-const FIRST_RETRY_MS = 100
+const getRetryDelayMs = backoff({ baseMs: 100, maxMs: 100 * 2 ** 10 })
 
 /** The minimum poll interval, however short the leases are. */
 const MIN_POLL_INTERVAL_MS = 50
@@ -65,7 +66,7 @@ export class PollTimer implements HeapEntry {
 
   /** Schedules a retry after a failed request. @param failureCount the number of consecutive failures before this one */
   scheduleRetry(intervalMs: number, failureCount: number): void {
-    this.pollWithin(Math.min(intervalMs, FIRST_RETRY_MS * 2 ** Math.min(failureCount, 10)))
+    this.pollWithin(Math.min(intervalMs, getRetryDelayMs(failureCount)))
   }
 
   stop(): void {
