@@ -53,6 +53,8 @@ declare module '../errors.js' {
      * and the last is held by the callback that made the request.
      */
     readonly cycle: readonly LockInfo[]
+    /** @deprecated Use `cycle`. */
+    readonly circle: readonly LockInfo[]
   }
 }
 
