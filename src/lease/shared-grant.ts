@@ -156,7 +156,8 @@ export class SharedGrant {
     // If unknown, assume contention. Claims with very short waits never get that information, and would keep the lock local forever.
     const sinceMs = contention !== 'unknown' ? contention : this.wasUncontended ? nowMs : this.receivedAtMs
     this.contendedSinceMs = Math.min(this.contendedSinceMs, Math.max(sinceMs, this.receivedAtMs))
-    if (priority < this.priority || this.handoffCount >= limits.maxCount || nowMs - this.contendedSinceMs >= limits.maxDurationMs) return true
+    if (priority < this.priority || this.handoffCount >= limits.maxCount || nowMs - this.contendedSinceMs >= limits.maxDurationMs)
+      return true
     this.handoffCount += 1
     return false
   }
