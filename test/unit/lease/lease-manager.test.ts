@@ -287,7 +287,21 @@ describe('a notification that a lock may have been force-released', () => {
     await renewal.reply(held())
     await store.take('renew').reply(held(1))
     expect(store.pending).toEqual([])
-    expect(store.pending).toEqual([])
+    expect(lease.state).toBe('held')
+  })
+
+  test('is verified with the full TTL if the in-flight renewal fails', async () => {
+    const lease = addLease()
+    await clock.advance(FIRST_RENEWAL_MS)
+    const renewal = store.take('renew')
+    manager.verify(lease.id)
+    await renewal.fail(unreachableFailure())
+    expect(lease.state).toBe('unknown')
+    const verification = store.take('renew')
+    expect(verification.args).toEqual(['a', lease.id, TTL_MS, undefined, undefined])
+    await verification.reply(held())
+    expect(lease.state).toBe('held')
+    expect(lease.remainingMs).toBeCloseTo(DEADLINE_MS)
   })
 
   test('is ignored for an unknown lease', () => {

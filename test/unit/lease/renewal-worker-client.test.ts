@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { setImmediate } from 'node:timers/promises'
 import type { Worker } from 'node:worker_threads'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { Lease } from '../../../src/lease/lease.js'
@@ -64,7 +65,7 @@ test('sends no message for handoffs under the same grant id', async () => {
   expect(post.mock.calls).toEqual([[['s.1']]])
 })
 
-test('close() terminates the worker and leaves no timer', async () => {
+test('close() terminates the worker for good and leaves no timer', async () => {
   client.track(createLease('s.1'))
   await until(() => workers.length === 1)
   const exited = once(workers[0] as Worker, 'exit')
@@ -72,5 +73,8 @@ test('close() terminates the worker and leaves no timer', async () => {
   await exited
   expect(clock.pending).toBe(0)
   client.track(createLease('s.2'))
+  // Node.js emits the `worker` event asynchronously.
+  await setImmediate()
   expect(workers).toHaveLength(1)
+  expect(clock.pending).toBe(0)
 })
