@@ -9,7 +9,7 @@ import { useRedis } from '../support/servers/redis.js'
 
 const redis = useRedis()
 const library = getLibrary(LIBRARIES, 'ioredis 6')
-const CASE_NAME = 'what locks need stays in one database, whatever its owner selects'
+const CASE_NAME = 'keeps scripts, SCAN and TYPE in the pinned database when the application selects another'
 
 /** Returns the adapter members to override. `second` is another adapter for the same client. */
 type Override = (client: RedisClient, second: RedisClient) => Partial<RedisClient>
@@ -34,8 +34,8 @@ function findCase(override: Override, rest: Partial<ClientHarness> = {}) {
 }
 
 test.each<[string, Override, RegExp]>([
-  ['follows the database that the application selects', () => ({ pinDatabase: () => {} }), /went along with its owner/],
-  ['cannot pin the database', () => ({ pinDatabase: undefined }), /has no keepDatabase/],
+  ['follows the database that the application selects', () => ({ pinDatabase: () => {} }), /must not run in the selected database/],
+  ['cannot pin the database', () => ({ pinDatabase: undefined }), /must implement pinDatabase/],
   [
     'runs scripts in the pinned database, but scans the selected one',
     (client, second) => ({ command: (args, key) => (args[0] === 'SCAN' ? second : client).command(args, key) }),
@@ -47,5 +47,5 @@ test.each<[string, Override, RegExp]>([
 
 test('passes a conforming adapter, and skips the case if the harness cannot select a database', async () => {
   await findCase(() => ({}))?.run()
-  expect(findCase(() => ({}), { select: undefined })?.skip).toBe('its owner selects no database')
+  expect(findCase(() => ({}), { select: undefined })?.skip).toBe('the harness does not implement select()')
 })

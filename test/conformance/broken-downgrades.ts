@@ -70,12 +70,12 @@ class DowngradeIgnoresLimitConflict extends DelegatingStore {
 }
 
 export const BROKEN_DOWNGRADES: readonly BrokenStore[] = [
-  [DowngradeIsNoOp, 'downgrades: readers who wait enter'],
-  [DowngradeIsNotAtomic, 'downgrades: a writer that is first in the queue'],
-  [DowngradeRestartsLease, 'downgrades: the lease is what it was'],
-  [DowngradedLockCannotRenew, 'downgrades: the lease is what it was'],
-  [DowngradeIgnoresToken, 'downgrades: readers who come afterwards'],
-  [DowngradeOfReaderReportsLost, 'downgrades: a reader stays one'],
-  [NonHolderMayDowngrade, 'downgrades: whoever holds nothing'],
-  [DowngradeIgnoresLimitConflict, 'downgrades: while others want permits'],
+  [DowngradeIsNoOp, 'downgrades: grants queued readers up to the first queued writer'],
+  [DowngradeIsNotAtomic, 'downgrades: does not let a writer at the head of the queue acquire the lock during the downgrade'],
+  [DowngradeRestartsLease, 'downgrades: preserves the lease and allows its renewal'],
+  [DowngradedLockCannotRenew, 'downgrades: preserves the lease and allows its renewal'],
+  [DowngradeIgnoresToken, 'downgrades: gives later readers a larger token than the last one that the writer used'],
+  [DowngradeOfReaderReportsLost, 'downgrades: is idempotent and has no effect on a reader'],
+  [NonHolderMayDowngrade, 'downgrades: replies lost to an id that does not hold the lock'],
+  [DowngradeIgnoresLimitConflict, 'downgrades: replies conflict and changes nothing while semaphore claims wait'],
 ]

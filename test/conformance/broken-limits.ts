@@ -40,8 +40,8 @@ class CanceledWaiterBlocksQueue extends DelegatingStore {
 }
 
 export const BROKEN_LIMITS: readonly BrokenStore[] = [
-  [SingleLimitStore, 'limits: a larger one lets more in'],
-  [LargestLimitAppliesToAll, 'limits: a claim of the smaller one waits'],
-  [SmallerLimitIsOvertaken, 'limits: they wait in one queue'],
-  [CanceledWaiterBlocksQueue, 'limits: whoever gives up'],
+  [SingleLimitStore, 'limits: grants claims with a larger limit alongside those with a smaller limit, up to the larger limit'],
+  [LargestLimitAppliesToAll, 'limits: queues a claim with a smaller limit until usage is below its own limit'],
+  [SmallerLimitIsOvertaken, 'limits: keeps claims with different limits in one queue, and grants all that fit on release'],
+  [CanceledWaiterBlocksQueue, 'limits: grants a waiter with a larger limit when the waiter ahead of it cancels'],
 ]

@@ -47,12 +47,12 @@ class RenewalIgnoresOwnerBinding extends DelegatingStore {
 }
 
 export const BROKEN_PROCESS_EXITS: readonly BrokenStore[] = [
-  [OwnerBindingIgnored, 'lives: a lock outlasts'],
-  [InfinityIsDropped, 'lives: so does one that was waited for'],
-  [DeadHolderKeepsLock, 'lives: a holder that has ended'],
-  [DeadHolderKeepsLock, 'lives: nor is it in the way'],
-  [EveryLockIsBoundToItsProcess, 'lives: who does not renew'],
-  [EveryLockIsBoundToItsProcess, 'lives: who renews for so long'],
-  [TransferredLockStaysBound, 'lives: a lock that was passed on'],
-  [RenewalIgnoresOwnerBinding, 'lives: one that nobody takes over'],
+  [OwnerBindingIgnored, 'lives: keeps a lock beyond ttlMs while its process runs, and reports no expiry'],
+  [InfinityIsDropped, 'lives: keeps a lock that was granted from the queue beyond ttlMs once the holder confirms it'],
+  [DeadHolderKeepsLock, 'lives: releases the lock and notifies the next waiter when the holder exits'],
+  [DeadHolderKeepsLock, 'lives: grants a try-acquire after the holder exits, regardless of its lease'],
+  [EveryLockIsBoundToItsProcess, 'lives: expires a lock without keepForMs after ttlMs'],
+  [EveryLockIsBoundToItsProcess, 'lives: expires a lock after a finite keepForMs'],
+  [TransferredLockStaysBound, 'lives: keeps a detached lock for its lease, and binds it to the process that takes it over'],
+  [RenewalIgnoresOwnerBinding, 'lives: expires a detached lock that no process takes over'],
 ]

@@ -95,14 +95,14 @@ class ThrowsPlainErrors extends DelegatingStore {
 }
 
 export const BROKEN_QUERIES: readonly BrokenStore[] = [
-  [ForceReleaseDoesNotNotify, 'overview: a release by force takes the name from all'],
-  [ForceReleaseRemovesOneHolder, 'overview: a release by force takes the name from all'],
-  [ForceReleaseIgnoresHolderId, 'overview: a release by force of one holder'],
-  [ForceReleaseOfHolderDoesNotNotify, 'overview: a release by force of one holder'],
-  [QueryShowsHoldersOnly, 'overview: a query shows waiters'],
-  [PrefixIsAPattern, 'overview: a query without a filter'],
-  [NamesAreTrimmed, 'names: any text is a name'],
-  [BracesBecomePercents, 'names: any text is a name'],
-  [NamesAreNormalized, 'names: any text is a name'],
-  [ThrowsPlainErrors, 'overview: a store that was closed'],
+  [ForceReleaseDoesNotNotify, 'overview: forceRelease removes and notifies all holders, and grants the next waiter'],
+  [ForceReleaseRemovesOneHolder, 'overview: forceRelease removes and notifies all holders, and grants the next waiter'],
+  [ForceReleaseIgnoresHolderId, 'overview: forceRelease with an id removes only that holder, and grants the next waiter'],
+  [ForceReleaseOfHolderDoesNotNotify, 'overview: forceRelease with an id removes only that holder, and grants the next waiter'],
+  [QueryShowsHoldersOnly, 'overview: query returns waiters with the fields of their requests, in queue order'],
+  [PrefixIsAPattern, 'overview: query returns all locks, or filters them by name or prefix'],
+  [NamesAreTrimmed, 'names: treats every string as a distinct lock name'],
+  [BracesBecomePercents, 'names: treats every string as a distinct lock name'],
+  [NamesAreNormalized, 'names: treats every string as a distinct lock name'],
+  [ThrowsPlainErrors, 'overview: rejects every call with a StoreFailure after close, and allows a second close'],
 ]

@@ -113,15 +113,15 @@ class ResultsNeedMemory extends DelegatingStore {
 }
 
 export const BROKEN_SERVERS: readonly BrokenStore[] = [
-  [LeasesExpireByWallClock, 'dates: a lease ends after its length'],
-  [TokensFollowWallClock, 'dates: a name can be locked'],
-  [ResultsExpireByWallClock, 'dates: an outcome is told for no longer'],
-  [TicketsFollowWallClock, 'dates: who comes to wait'],
-  [HolderUpdatesNeedMemory, 'full memory: a lock is renewed'],
-  [ReleasesNeedMemory, 'full memory: a lock is released'],
-  [WaitersNeedMemory, 'full memory: whoever waits'],
-  [CancellationsNeedMemory, 'full memory: a claim that was given up'],
-  [DowngradesNeedMemory, 'full memory: an exclusive holder'],
-  [ResultsNeedMemory, 'full memory: what came of a section'],
-  [LargeClockSkewIsAConflict, 'dates: a name can be locked'],
+  [LeasesExpireByWallClock, 'dates: expires a lease on time when the clock is set back'],
+  [TokensFollowWallClock, 'dates: grants locks with increasing tokens across clock changes'],
+  [ResultsExpireByWallClock, 'dates: expires a cached result on time when the clock is set back'],
+  [TicketsFollowWallClock, 'dates: does not deliver an earlier result to a claim that queues after the clock is set back'],
+  [HolderUpdatesNeedMemory, 'full memory: renews a lock, including after a local handoff'],
+  [ReleasesNeedMemory, 'full memory: releases a lock with its last token and grants the next waiter'],
+  [WaitersNeedMemory, 'full memory: keeps the queue positions of waiters'],
+  [CancellationsNeedMemory, 'full memory: cancels a claim, so that its delayed request is not granted'],
+  [DowngradesNeedMemory, 'full memory: downgrades an exclusive holder to a reader'],
+  [ResultsNeedMemory, 'full memory: stores, delivers and forgets a cached result'],
+  [LargeClockSkewIsAConflict, 'dates: grants locks with increasing tokens across clock changes'],
 ]

@@ -56,12 +56,12 @@ class RetryDoesNotSteal extends DelegatingStore {
 }
 
 export const BROKEN_STEALS: readonly BrokenStore[] = [
-  [StealIgnored, 'steals: whoever steals a name'],
-  [StealDoesNotNotifyHolders, 'steals: whoever steals a name'],
-  [StealIsNotAtomic, 'steals: a thief goes before'],
-  [StealEmptiesQueue, 'steals: a thief goes before'],
-  [StealOfFreeLockFails, 'steals: a name that nobody holds'],
-  [StealIsNotIdempotent, 'steals: a request to steal that is sent again finds'],
-  [RetryDoesNotSteal, 'steals: a request to steal that is sent again after'],
-  [StealIsNotIdempotent, 'steals: an id that was withdrawn'],
+  [StealIgnored, 'steals: grants the lock exclusively and notifies the previous holders'],
+  [StealDoesNotNotifyHolders, 'steals: grants the lock exclusively and notifies the previous holders'],
+  [StealIsNotAtomic, 'steals: bypasses waiters of any priority and preserves their order'],
+  [StealEmptiesQueue, 'steals: bypasses waiters of any priority and preserves their order'],
+  [StealOfFreeLockFails, 'steals: grants a free lock'],
+  [StealIsNotIdempotent, 'steals: returns the existing grant when the request is resent'],
+  [RetryDoesNotSteal, 'steals: steals the lock again when the request is resent after its lease expired'],
+  [StealIsNotIdempotent, 'steals: does not steal the lock for a canceled id'],
 ]

@@ -73,9 +73,9 @@ describe('with a slow store', () => {
 
   test('fails a case if no lease is long enough', async () => {
     const testCase = createSuite(createSlowStore(10_000)).find(
-      ({ name }) => name === 'leases: a request that is sent again for less never shortens a lease',
+      ({ name }) => name === 'leases: never shortens a lease when the request is resent with a smaller ttlMs',
     )
-    await expect(testCase?.run()).rejects.toThrow('after the end of a lease')
+    await expect(testCase?.run()).rejects.toThrow('after a lease expired')
   })
 })
 

@@ -26,8 +26,8 @@ export function quorumSuite(servers: readonly TestRedis[], overrides?: Partial<S
 
 export function openQuorumStore(servers: readonly TestRedis[], prefix: string): QuorumStore {
   const nodes = servers.map(({ host, port }) => {
-    const describe = `${host}:${port}`
-    return { client: createBuiltinClient({ options: { socket: { host, port } }, label: describe }), label: describe }
+    const label = `${host}:${port}`
+    return { client: createBuiltinClient({ options: { socket: { host, port } }, label }), label }
   })
   return new QuorumStore({ nodes, prefix, ...TEST_TIMINGS })
 }

@@ -1,9 +1,9 @@
-/** A case of a conformance suite, for any test runner: `test(one.name, () => one.run())`. */
+/** A test case of a conformance suite. Works with any test runner: `test(name, { skip }, run)`. */
 export interface ConformanceCase {
-  /** The rule that it tests. */
+  /** The behavior that the case tests. In the store suite, the name starts with a group and a colon, such as `leases:`. */
   readonly name: string
-  /** Why the case does not apply here. Show the reason, and don't call `run`. */
+  /** If set, the reason why the case does not apply. Report the case as skipped and do not call `run`. */
   readonly skip?: string
-  /** Rejects with an AssertionError if the rule is broken. */
+  /** Runs the case. Rejects with an `AssertionError` if the implementation does not conform. */
   run(): Promise<void>
 }

@@ -44,7 +44,7 @@ describe.each(ON_ALL_STORES)('$commit alternating with the current version', (re
     alternate(openReleasedStore(Older, open, clock, times), new DocumentStore(open, clock, times)),
   )
   // This case checks an error's class, and each version has its own error classes.
-  const isExcluded = (name: string) => name.startsWith('claims: more replicas than there are')
+  const isExcluded = (name: string) => name.startsWith('claims: rejects a claim and a renewal whose minReplicas cannot be met')
   testCases(
     'in-memory backend',
     cases.filter(({ name }) => !isExcluded(name)),

@@ -25,16 +25,21 @@ testCases(
 
 /** Conformance cases that can only pass if notifications are delivered. */
 const NOTIFICATION_CASES = [
-  'requests: a ticket brings a claim back',
-  'grants: a pushed grant',
-  'grants: asking again makes a pushed grant',
-  'handing on: a lone waiter hears',
-  'overview: a release by force',
-  'outcomes: whoever waits when a section ends',
-  'outcomes: a waiter that was granted the lock meanwhile',
-  'outcomes: who wants the lock gets it',
-  'outcomes: what is forgotten is told',
-  'steals: whoever steals a name',
+  'requests: restores the queue position from the ticket after an unconfirmed grant expires',
+  'grants: limits a pushed grant to the claim window and reports its expiry accurately',
+  'grants: passes a pushed grant to the next waiter if it is not confirmed',
+  'grants: limits a pushed grant to ttlMs if that is shorter than the claim window',
+  'grants: extends a pushed grant to a full lease with the same token when the request is resent',
+  'handing on: notifies the only waiter once when another session queues, but not when its own session does',
+  'overview: forceRelease removes and notifies all holders, and grants the next waiter',
+  'overview: forceRelease with an id removes only that holder, and grants the next waiter',
+  'overview: forceRelease does not affect other locks',
+  'overview: forceRelease does not count expired holders',
+  'outcomes: delivers the result to all waiters on release and dequeues them',
+  'outcomes: releases the grant of a waiter that receives the result, and grants the next waiter',
+  'outcomes: grants the lock to a waiter that accepts no result, and delivers the result to the waiters behind it',
+  'outcomes: forget removes the result for new claims but not for existing waiters',
+  'steals: grants the lock exclusively and notifies the previous holders',
 ]
 const pooledCases = postgresSuite(postgres, () => ({ url: url() }), { polls: true })
 testCases(

@@ -1,55 +1,55 @@
-/** What the cases for client adapters have in common. */
+/** The fixture and helpers that the cases of the Redis client adapter suite share. */
 
 import assert from 'node:assert/strict'
 import { inspect } from 'node:util'
 import { type ChannelListener, ClientError, type RedisClient } from '../../../store/redis/clients/index.js'
 import { clearTimeout, monotonicMs, setTimeout } from '../../../util/time/native-timers.js'
 
-/** An adapter, with access to the library's client behind it. */
+/** A Redis client adapter under test, with access to the library client that it wraps. Returned by `ClientHarness.make()`. */
 export interface ClientUnderTest {
-  /** The adapter itself. */
+  /** The adapter under test. */
   readonly client: RedisClient
-  /** Sends PING on the library's client, without the adapter. Absent: the adapter owns the connection. */
+  /** Sends `PING` directly on the library client, bypassing the adapter. Omit this method if the adapter owns the connection. */
   ownerPing?(): Promise<unknown>
-  /** Counts the listeners on the library's client, for all events that the adapter uses. */
+  /** Returns the number of listeners on the library client, summed over all events that the adapter listens to. */
   countListeners?(): number
-  /** Closes the adapter and the library's client. */
+  /** Closes the adapter and the library client. */
   dispose(): Promise<void>
 }
 
 export interface ClientFixture extends ClientUnderTest {
   readonly hidesDisconnects: boolean
   readonly preservesOrder: boolean
-  /** A new channel for each case, because on a Cluster messages of an earlier case may still arrive. */
+  /** Unique to each case, because on Redis Cluster the messages of an earlier case may still arrive. */
   readonly channel: string
-  /** The messages that were heard, without repetitions on a Cluster: a subscriber that moves to another node may hear a message again. */
+  /** Returns the received messages. Deduplicates them on Redis Cluster, where a subscriber that changes nodes may receive one twice. */
   getReceived(recorder: RecordingListener): string[]
   command(...args: string[]): Promise<unknown>
-  /** Makes the owner of the library's client select another database. */
+  /** Selects another database on the library client, as the application would. */
   select(database: number): Promise<unknown>
-  /** Ends all connections to the server except that of the harness. */
+  /** Kills every connection to the server except the harness's. */
   killConnections(): Promise<void>
 }
 
-export type ClientCase = (scene: ClientFixture) => Promise<void>
+export type ClientCase = (fixture: ClientFixture) => Promise<void>
 
-/** The cases by name. */
+/** Cases by name. */
 export type ClientCases = Readonly<Record<string, ClientCase>>
 
-const PATIENCE_MS = 15_000
+const WAIT_TIMEOUT_MS = 15_000
 
-/** Ends all connections. If the library does not report that, it is done while a command waits, whose failure shows it. */
-export async function forceConnectionLoss(scene: ClientFixture): Promise<void> {
-  if (scene.hidesDisconnects) await sendBlockingCommand(scene)
-  await scene.killConnections()
+/** Kills all connections. If the library does not report disconnects, first sends a blocking command, whose failure reveals the loss. */
+export async function forceConnectionLoss(fixture: ClientFixture): Promise<void> {
+  if (fixture.hidesDisconnects) await sendBlockingCommand(fixture)
+  await fixture.killConnections()
 }
 
-/** Sends a command that the server does not answer. */
+/** Sends a command that blocks on the server. */
 export async function sendBlockingCommand({ client, command }: ClientFixture): Promise<{ reply: Promise<unknown> }> {
   const reply = client.command(['BLPOP', 'list', '0'], 'list')
   reply.catch(() => {})
-  await waitUntil('the command waits', async () => /cmd=blpop/.test(String(await command('CLIENT', 'LIST'))))
-  // In an object, because `await` would wait for a promise.
+  await waitUntil('the command blocks', async () => /cmd=blpop/.test(String(await command('CLIENT', 'LIST'))))
+  // Wrapped in an object, because an async function would adopt the promise.
   return { reply }
 }
 
@@ -70,40 +70,43 @@ export const noopListener: ChannelListener = { message: () => {}, restored: () =
 
 export async function assertClientError(promise: Promise<unknown>, code: string, replyCode = ''): Promise<ClientError> {
   const error = await withDeadline('the rejection', promise).then(
-    (value) => assert.fail(`resolved to ${inspect(value)}`),
+    (value) => assert.fail(`expected a rejection, but the promise resolved to ${inspect(value)}`),
     (reason: unknown) => reason,
   )
-  assert.ok(error instanceof ClientError, `not a ClientError: ${inspect(error)}`)
+  assert.ok(error instanceof ClientError, `expected a ClientError, but got ${inspect(error)}`)
   assert.deepEqual([error.code, error.replyCode], [code, replyCode], error.message)
   return error
 }
 
 /**
- * Resolves when the client is up and answers.
+ * Resolves when the client is connected and replies to `PING`.
  *
- * @param onlyUp do not wait for an answer. A library that sends commands again would first wait for the blocked one
+ * @param skipPing only wait for the connection. With a library that resends commands, `PING` would queue behind the blocking command
  */
-export async function waitUntilResponsive(client: RedisClient, onlyUp = false): Promise<void> {
-  await waitUntil('the client answers again', async () => {
+export async function waitUntilResponsive(client: RedisClient, skipPing = false): Promise<void> {
+  await waitUntil('the client responds again', async () => {
     if (!client.isUp) return false
-    return onlyUp || client.command(['PING']).then(Boolean, () => false)
+    return skipPing || client.command(['PING']).then(Boolean, () => false)
   })
 }
 
-export async function waitUntil(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
-  const endMs = monotonicMs() + PATIENCE_MS
+export async function waitUntil(description: string, condition: () => boolean | Promise<boolean>): Promise<void> {
+  const deadlineMs = monotonicMs() + WAIT_TIMEOUT_MS
   while (!(await condition())) {
-    assert.ok(monotonicMs() < endMs, `waited ${PATIENCE_MS} ms in vain until ${what}`)
+    assert.ok(monotonicMs() < deadlineMs, `timed out after ${WAIT_TIMEOUT_MS} ms waiting until ${description}`)
     await sleep(5)
   }
 }
 
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
-export async function withDeadline<T>(what: string, promise: Promise<T>): Promise<T> {
+export async function withDeadline<T>(description: string, promise: Promise<T>): Promise<T> {
   let timer: NodeJS.Timeout | undefined
-  const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new assert.AssertionError({ message: `waited ${PATIENCE_MS} ms in vain for ${what}` })), PATIENCE_MS)
+  const timeout = new Promise<never>((_, reject) => {
+    timer = setTimeout(
+      () => reject(new assert.AssertionError({ message: `timed out after ${WAIT_TIMEOUT_MS} ms waiting for ${description}` })),
+      WAIT_TIMEOUT_MS,
+    )
   })
-  return Promise.race([promise, late]).finally(() => clearTimeout(timer))
+  return Promise.race([promise, timeout]).finally(() => clearTimeout(timer))
 }

@@ -1,4 +1,4 @@
-/** Tests for all client adapters, for any test runner. They need a Redis server that nobody else uses. */
+/** The conformance suite for the `RedisClient` contract in `src/store/redis/clients/client.ts`, which client adapters implement. */
 
 import type { RedisClient } from '../../../store/redis/clients/index.js'
 import type { ConformanceCase } from '../case.js'
@@ -10,85 +10,91 @@ import { type ClientCase, type ClientCases, type ClientUnderTest, waitUntil } fr
 
 export type { ClientUnderTest }
 
-/** How the suite uses the client under test and its server. */
+/** Tells `clientConformance()` how to create the adapter under test and how to control its Redis server. */
 export interface ClientHarness {
-  /** Makes an adapter on a new, connected client. Called at least once in every case. */
+  /** Creates an adapter for a new, connected library client. Called at least once per case. */
   make(): Promise<ClientUnderTest>
   /**
-   * Sends a command on a separate connection. Cases delete all data of the server and end its other connections. On a Cluster, FLUSHALL and
-   * CLIENT must go to every node, with their lists joined; PUBLISH must return the number of receivers on all nodes; other commands go to
-   * the node of their first argument.
+   * Sends a command on a separate connection. On Redis Cluster, `FLUSHALL` and `CLIENT` must go to every node, with their lists
+   * concatenated; `PUBLISH` must return the number of receivers on all nodes; other commands go to the node that serves their first argument.
    */
   command(...args: string[]): Promise<unknown>
   /**
-   * Makes the owner of the library's client select another database. Absent: there is only one, or the adapter owns the connection. The
-   * case that needs it is skipped then.
+   * Selects another database on the library client, as an application would. Omit this method if there is only one database or the adapter
+   * owns the connection. The case that needs it is then skipped.
    */
   select?(client: ClientUnderTest, database: number): Promise<unknown>
-  /** Whether the server is a Cluster. Default false. */
+  /** Whether the server is a Redis Cluster. @default false */
   readonly isCluster?: boolean | undefined
-  /** Whether the library sends unanswered commands again after a lost connection. Default false. */
+  /** Whether the library resends pending commands after a reconnect. @default false */
   readonly resends?: boolean | undefined
-  /** Whether the library reports no lost connection, so that only a failed command shows it. Default false. */
+  /** Whether the library does not report disconnects, so that only a failed command reveals one. @default false */
   readonly silent?: boolean | undefined
-  /** Why the library does not keep the order of commands. Default: it does. */
+  /** If the library does not preserve the order of commands, the reason. It is shown when the case that checks the order is skipped. */
   readonly unordered?: string | undefined
 }
 
 /**
- * All cases for implementations of `RedisClient`.
+ * Returns the conformance test cases for a custom `RedisClient` adapter. They work with any test runner, and need a dedicated Redis server:
+ * they delete all of its data and kill its connections.
  *
- * @param wake the adapter's property `wake`. If it is `none`, cases that need messages are skipped
+ * @param harness creates the adapter under test and controls the server
+ * @param wake the adapter's `wake` property. If it is `'none'`, the Pub/Sub cases are skipped
+ * @example
+ * declare const harness: ClientHarness
+ * for (const { name, skip, run } of clientConformance(harness, 'publish')) test(name, { skip }, run) // node:test
  */
 export function clientConformance(harness: ClientHarness, wake: RedisClient['wake']): ConformanceCase[] {
-  const all = {
+  const cases = {
     ...commandCases,
     ...createConnectionCases(harness.resends ?? false),
-    ...(wake === 'none' ? { 'refuses to subscribe': rejectsSubscribeCase } : {}),
+    ...(wake === 'none' ? { 'rejects subscribe() if wake is none': rejectsSubscribeCase } : {}),
     ...pubsubCases,
     ...(harness.isCluster ? shardedPubsubCases : {}),
     ...databaseCases,
   }
-  const skips = new Map(skipped(harness, wake).flatMap(([reason, cases]) => Object.keys(cases).map((name) => [name, reason])))
-  return Object.entries(all).map(([name, run]) => ({ name, skip: skips.get(name), run: () => play(harness, run) }))
+  const skips = new Map(
+    getSkippedCases(harness, wake).flatMap(([reason, skippedCases]) => Object.keys(skippedCases).map((name) => [name, reason])),
+  )
+  return Object.entries(cases).map(([name, run]) => ({ name, skip: skips.get(name), run: () => runCase(harness, run) }))
 }
 
-/** Cases that can't be run, with the reason. */
-function skipped({ isCluster, unordered, select }: ClientHarness, wake: RedisClient['wake']): [string, ClientCases][] {
+/** Returns the cases that do not apply, each group with its reason. */
+function getSkippedCases({ isCluster, unordered, select }: ClientHarness, wake: RedisClient['wake']): [string, ClientCases][] {
   const skips: [string, ClientCases][] = []
   if (unordered !== undefined) skips.push([unordered, orderCases])
-  if (isCluster) skips.push(['on a Cluster a client is up while it can reach any node', connectionLossCases])
-  if (isCluster) skips.push(['on a Cluster PUBLISH counts who hears on one node only', receiverCountCases])
-  if (select === undefined) skips.push(['its owner selects no database', databaseCases])
-  if (wake === 'none') skips.push(['its library has no connection that hears messages', { ...pubsubCases, ...shardedPubsubCases }])
+  if (isCluster) skips.push(['a Redis Cluster client is up as long as it can reach any node', connectionLossCases])
+  if (isCluster) skips.push(['on Redis Cluster, PUBLISH counts only the receivers on one node', receiverCountCases])
+  if (select === undefined) skips.push(['the harness does not implement select()', databaseCases])
+  if (wake === 'none') skips.push(['the adapter does not support Pub/Sub', { ...pubsubCases, ...shardedPubsubCases }])
   return skips
 }
 
-let played = 0
+let runCount = 0
 
-async function play(harness: ClientHarness, run: ClientCase): Promise<void> {
-  played += 1
+async function runCase(harness: ClientHarness, run: ClientCase): Promise<void> {
+  runCount += 1
   await harness.command('FLUSHALL')
-  const made = await harness.make()
-  const cutAll = async (): Promise<void> => {
-    // With RESP3 a subscribed connection counts as pubsub, even if it also sends commands.
+  const underTest = await harness.make()
+  const killConnections = async (): Promise<void> => {
+    // With RESP3, a subscribed connection has the type `pubsub` even if it also sends commands.
     await harness.command('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes')
     await harness.command('CLIENT', 'KILL', 'TYPE', 'pubsub', 'SKIPME', 'yes')
   }
   try {
-    await waitUntil('the client is up', () => made.client.isUp)
+    await waitUntil('the client is up', () => underTest.client.isUp)
     await run({
-      ...made,
+      ...underTest,
       hidesDisconnects: harness.silent ?? false,
       preservesOrder: harness.unordered === undefined,
-      channel: `channel${played}`,
-      getReceived: ({ received: heard }) => (harness.isCluster ? [...new Set(heard)] : heard),
+      channel: `channel${runCount}`,
+      getReceived: ({ received }) => (harness.isCluster ? [...new Set(received)] : received),
       command: (...args) => harness.command(...args),
-      select: async (database) => harness.select?.(made, database),
-      killConnections: cutAll,
+      select: async (database) => harness.select?.(underTest, database),
+      killConnections: killConnections,
     })
   } finally {
-    await made.client.close()
-    await made.dispose()
+    await underTest.client.close()
+    await underTest.dispose()
   }
 }

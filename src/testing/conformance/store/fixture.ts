@@ -1,4 +1,4 @@
-/** What the cases of the store suite use: a store, sessions, and time. */
+/** The fixture that each case of the store suite receives: the store under test, sessions, control over time, and shared assertions. */
 
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -7,65 +7,65 @@ import { monotonicMs, setImmediate } from '../../../util/time/native-timers.js'
 import type { StoreHarness, StoreUnderTest } from './harness.js'
 import { type GrantedReply, type SentClaim, TestSession, TooSlowError, WAIT_TIMEOUT_MS } from './session.js'
 
-/** How much faster the server's clock may run. Holders keep a margin for that. */
-const DRIFT = 0.01
-/** With a clock that stands still: after how many turns of the event loop something counts as not happening. */
-const PATIENCE_TURNS = 50
+/** The fraction by which the server's clock may run fast. Holders keep a safety margin for this drift. */
+const MAX_CLOCK_DRIFT = 0.01
+/** With a fake clock, the number of event loop ticks after which an expected event counts as missing. */
+const MAX_WAIT_TICKS = 50
 
 export class StoreFixture {
   /** Set by a case that closes its store. */
   closedByCase = false
-  /** How far the date of the server was set ahead, in ms. */
-  private aheadMs = 0
-  /** All names that were claimed. */
+  /** The current offset of the server's wall clock. */
+  private clockOffsetMs = 0
+  /** Every lock name that the case has claimed. */
   readonly names = new Set<string>()
-  private readonly sinceMs: number
-  /** How much time the case has let pass on purpose. */
-  private passedMs = 0
-  private readonly leave: (() => Promise<void>)[] = []
+  private readonly startedAtMs: number
+  /** The total time that the case has spent in `advance`. */
+  private advancedMs = 0
+  private readonly unsubscribers: (() => Promise<void>)[] = []
 
   constructor(
     private readonly underTest: StoreUnderTest,
     readonly harness: StoreHarness,
-    /** How many times longer than usual short leases are. */
-    private readonly pace = 1,
+    /** The factor that `scaleLeaseMs` applies. */
+    private readonly leaseScale = 1,
   ) {
-    this.sinceMs = this.now()
+    this.startedAtMs = this.now()
   }
 
   get store(): LockStore {
     return this.underTest.store
   }
 
-  /** The same locks, as another process sees them. */
+  /** A second store for the same locks, which simulates another process. */
   get peer(): LockStore {
     return this.underTest.peer ?? this.underTest.store
   }
 
   now(): number {
-    // biome-ignore lint/style/noRestrictedGlobals: what a store without a clock goes by
+    // biome-ignore lint/style/noRestrictedGlobals: the default clock of a store
     return (this.store.clock ?? performance).now()
   }
 
-  /** A session that listens. */
+  /** Opens a session that is subscribed to notifications. */
   async openSession(store = this.store): Promise<TestSession> {
     const session = new TestSession(this, store)
-    const leave = await store.listen(session.name, session)
-    session.unsubscribe = leave
-    this.leave.push(leave)
+    const unsubscribe = await store.listen(session.name, session)
+    session.unsubscribe = unsubscribe
+    this.unsubscribers.push(unsubscribe)
     return session
   }
 
-  /** Removes all holders and waiters that a case has left, and checks that nothing else is left. */
+  /** Removes the holders and waiters that the case left behind, and asserts that the store is then empty. */
   async clear(): Promise<void> {
     if (this.closedByCase) return
     const { held, pending } = await this.peer.query({})
     for (const { name, id } of pending) await this.peer.release(name, id, { withdraw: true })
-    for (const name of new Set(held.map((one) => one.name))) await this.peer.forceRelease(name)
-    assert.deepEqual(await this.peer.query({}), { held: [], pending: [] }, 'nothing is left')
+    for (const name of new Set(held.map((holder) => holder.name))) await this.peer.forceRelease(name)
+    assert.deepEqual(await this.peer.query({}), { held: [], pending: [] }, 'the store must be empty after all claims are released')
   }
 
-  /** Cleans up after a case that was interrupted. Its leases may have ended without anybody noticing. */
+  /** Cleans up after an aborted case, whose leases may have expired without the store noticing. */
   async clearAfterAbort(): Promise<void> {
     for (const name of this.names) await this.peer.forceRelease(name)
     await this.clear()
@@ -73,83 +73,84 @@ export class StoreFixture {
 
   async close(): Promise<void> {
     try {
-      if (this.aheadMs !== 0) await this.setClock(0)
-      for (const leave of this.leave) await leave().catch(() => undefined)
+      if (this.clockOffsetMs !== 0) await this.setClock(0)
+      for (const unsubscribe of this.unsubscribers) await unsubscribe().catch(() => undefined)
     } finally {
       await this.underTest.close()
     }
   }
 
-  /** Lets at least `ms` pass on the store's clock. */
+  /** Waits until at least `ms` have elapsed on the store's clock. */
   async advance(ms: number): Promise<void> {
     const untilMs = this.now() + ms
-    this.passedMs += ms
+    this.advancedMs += ms
     if (this.underTest.advance) await this.underTest.advance(ms)
-    // A timer may fire a little early.
+    // A timer may fire slightly early.
     while (this.now() < untilMs) await delay(Math.max(1, untilMs - this.now()))
   }
 
   /**
-   * Checks that a holder was told a lease until `leastMs` or later. A store that estimates its server's clock from earlier answers is unsure
-   * by as long as they took, so the duration of the requests is tolerated.
+   * Asserts that a reported lease lasts at least until `minMs`. A store that estimates the server's clock from earlier replies can be off
+   * by their round-trip time, so the time spent in requests is tolerated.
    */
-  assertValidUntil(validUntilMs: number, leastMs: number, why: string): void {
-    const requestsMs = Math.max(0, this.now() - this.sinceMs - this.passedMs)
-    assert.ok(validUntilMs >= leastMs - requestsMs, `${why}: ${leastMs - validUntilMs} ms are missing`)
+  assertValidUntil(validUntilMs: number, minMs: number, message: string): void {
+    const requestsMs = Math.max(0, this.now() - this.startedAtMs - this.advancedMs)
+    assert.ok(validUntilMs >= minMs - requestsMs, `${message}, but it is ${minMs - validUntilMs} ms too short`)
   }
 
-  /** Sets the date of the store's server wrong. It is corrected after the case. */
+  /** Offsets the server's wall clock. `close` resets it. */
   async setClock(aheadMs: number): Promise<void> {
-    this.aheadMs = aheadMs
+    this.clockOffsetMs = aheadMs
     await this.harness.setClock?.(aheadMs)
   }
 
-  /** Runs `work` while the server's memory is full, and checks that the store does not refuse it. */
+  /** Runs `work` while the server is out of memory, and asserts that the store does not reject it. */
   async withFullMemory<T>(work: () => Promise<T>): Promise<T> {
-    const end = await this.harness.fillMemory?.()
+    const freeMemory = await this.harness.fillMemory?.()
     try {
       return await assertNotRefused(work)
     } finally {
-      await end?.()
+      await freeMemory?.()
     }
   }
 
-  /** The length of a lease that ends during the case. It is longer on a slow machine. */
+  /** Returns the duration for a lease that must expire during the case. It is longer on a slow machine. */
   scaleLeaseMs(ms: number): number {
-    return ms * this.pace
+    return ms * this.leaseScale
   }
 
   /**
-   * Runs `work`, which must be finished before a lease ends.
+   * Runs `work`, which must finish before a lease expires at `deadlineMs`.
    *
-   * @throws TooSlow it was not finished by then, so that its result proves nothing: the case is repeated with longer leases
+   * @throws {TooSlowError} if `work` finished later, so that its result is inconclusive
    */
-  async runBefore<T>(endMs: number, work: () => Promise<T>): Promise<T> {
-    const done = work()
-    await done.catch(() => undefined)
-    if (this.now() >= endMs) throw new TooSlowError(`not done until ${this.now() - endMs} ms after the end of a lease`)
-    return done
+  async runBefore<T>(deadlineMs: number, work: () => Promise<T>): Promise<T> {
+    const promise = work()
+    await promise.catch(() => undefined)
+    if (this.now() >= deadlineMs)
+      throw new TooSlowError(`the store or the machine is too slow: a step finished ${this.now() - deadlineMs} ms after a lease expired`)
+    return promise
   }
 
-  /** Calls `look` again and again, while time passes, until it returns something other than undefined or false. */
-  async pollUntil<T>(what: string, look: () => Promise<T | undefined | false> | T | undefined | false, stepMs = 5): Promise<T> {
-    const endMs = this.now() + WAIT_TIMEOUT_MS
+  /** Advances the clock in steps until `check` returns a value other than `undefined` or `false`. */
+  async pollUntil<T>(description: string, check: () => Promise<T | undefined | false> | T | undefined | false, stepMs = 5): Promise<T> {
+    const deadlineMs = this.now() + WAIT_TIMEOUT_MS
     for (;;) {
-      const found = await look()
-      if (found !== undefined && found !== false) return found
-      assert.ok(this.now() < endMs, `${what}: not within ${WAIT_TIMEOUT_MS} ms`)
+      const result = await check()
+      if (result !== undefined && result !== false) return result
+      assert.ok(this.now() < deadlineMs, `timed out after ${WAIT_TIMEOUT_MS} ms waiting for ${description}`)
       await this.advance(stepMs)
     }
   }
 
-  /** Waits for something that will happen without time passing on the store's clock. */
-  async waitFor<T>(what: string, look: () => T | undefined): Promise<T> {
-    const endMs = monotonicMs() + WAIT_TIMEOUT_MS
-    for (let turn = 0; ; turn++) {
-      const found = look()
-      if (found !== undefined) return found
-      const patient = this.underTest.advance ? turn < PATIENCE_TURNS : monotonicMs() < endMs
-      assert.ok(patient, `${what} did not arrive`)
+  /** Waits for an event that does not depend on the store's clock advancing. */
+  async waitFor<T>(description: string, check: () => T | undefined): Promise<T> {
+    const deadlineMs = monotonicMs() + WAIT_TIMEOUT_MS
+    for (let tick = 0; ; tick++) {
+      const result = check()
+      if (result !== undefined) return result
+      const hasTimeLeft = this.underTest.advance ? tick < MAX_WAIT_TICKS : monotonicMs() < deadlineMs
+      assert.ok(hasTimeLeft, `timed out waiting for ${description}`)
       await (this.underTest.advance ? new Promise((resolve) => setImmediate(resolve)) : delay(1))
     }
   }
@@ -162,84 +163,84 @@ export class StoreFixture {
     return (await this.peer.query({ name })).pending
   }
 
-  /** Checks that nobody holds or waits, and that a new claim gets the name at once. */
+  /** Asserts that the lock has no holders or waiters, and that a new claim is granted immediately. */
   async assertFree(name: string): Promise<void> {
-    assert.deepEqual(await this.peer.query({ name }), { held: [], pending: [] }, 'nobody holds and nobody waits')
+    assert.deepEqual(await this.peer.query({ name }), { held: [], pending: [] }, 'the lock must have no holders or waiters')
     const other = await this.openSession(this.peer)
     const { id } = await other.claimGranted(name)
     assert.equal((await this.peer.release(name, id)).status, 'released')
   }
 
-  /** Checks that the name is taken: a single attempt by another session is busy. */
+  /** Asserts that the lock is held: a try-acquire (`queue: false`) from another session replies `busy`. */
   async assertHeld(name: string): Promise<void> {
     const other = await this.openSession(this.peer)
     const { reply } = await other.claim(name, { queue: false })
-    assert.equal(reply.status, 'busy', 'the name is taken')
+    assert.equal(reply.status, 'busy', 'the lock must be held')
   }
 
   /**
-   * Tries to get the name from another session until it is granted, and checks that this is not before `notBeforeMs`. So a lease lasts as
-   * long as its holder was told. An attempt after `notAfterMs` must succeed.
+   * Polls from another session until the lock is granted, and asserts that this does not happen before `notBeforeMs`. This proves that a
+   * lease lasts as long as the store reported. An attempt after `notAfterMs` must succeed.
    */
   async assertHeldUntil(name: string, notBeforeMs: number, notAfterMs = Number.POSITIVE_INFINITY): Promise<SentClaim<GrantedReply>> {
     const other = await this.openSession(this.peer)
-    const watch = async (): Promise<SentClaim<GrantedReply> | undefined> => {
-      const askedMs = this.now()
+    const tryAcquire = async (): Promise<SentClaim<GrantedReply> | undefined> => {
+      const sentMs = this.now()
       const { request, id, reply } = await other.claim(name, { queue: false })
-      const atMs = this.now()
+      const repliedMs = this.now()
       if (reply.status !== 'granted') {
-        assert.ok(askedMs <= notAfterMs, `another was turned away ${askedMs - notAfterMs} ms after the time`)
+        assert.ok(sentMs <= notAfterMs, `the lock was still held ${sentMs - notAfterMs} ms after it should have been free`)
         return undefined
       }
-      const driftMs = this.underTest.advance ? 0 : (atMs - this.sinceMs) * DRIFT
-      assert.ok(atMs >= notBeforeMs - driftMs, `another was let in ${notBeforeMs - atMs} ms before the time`)
+      const driftMs = this.underTest.advance ? 0 : (repliedMs - this.startedAtMs) * MAX_CLOCK_DRIFT
+      assert.ok(repliedMs >= notBeforeMs - driftMs, `another claim was granted ${notBeforeMs - repliedMs} ms too early`)
       return { request, id, reply }
     }
-    // Around the end of the lease it tries without pauses, because that is the time to be checked.
+    // Poll without pausing near the expiry, where an early grant would occur.
     return this.pollUntil(
-      `the end of the lease on ${JSON.stringify(name)}`,
+      `the lease on ${JSON.stringify(name)} to expire`,
       async () => {
-        const near = Math.abs(notBeforeMs - this.now()) < 6
-        for (let i = 0; near && i < 20; i++) {
-          const got = await watch()
-          if (got) return got
+        const isNearExpiry = Math.abs(notBeforeMs - this.now()) < 6
+        for (let i = 0; isNearExpiry && i < 20; i++) {
+          const granted = await tryAcquire()
+          if (granted) return granted
         }
-        return watch()
+        return tryAcquire()
       },
       1,
     )
   }
 }
 
-/** Runs `work`, and fails if the store refuses it. */
+/** Runs `work`, and turns a `StoreFailure` into an assertion failure. */
 export async function assertNotRefused<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work()
   } catch (error) {
     if ((error as Error).name !== 'StoreFailure') throw error
-    return assert.fail(`the store refuses: ${(error as Error).message}`)
+    return assert.fail(`the store must not reject this call: ${(error as Error).message}`)
   }
 }
 
-/** A case of the suite. It gets a new store. */
+/** A case of the store suite. Each run gets a new store. */
 export interface StoreCase {
   readonly name: string
-  /** Why the case does not apply to a store. Undefined: it does. */
+  /** Returns the reason why the case does not apply to a store, or `undefined` if it applies. */
   skip?(harness: StoreHarness): string | undefined
-  /** The case uses limits above 1. */
+  /** Whether the case uses a semaphore limit above 1. */
   readonly needsLimits?: boolean
-  run(lab: StoreFixture): Promise<void>
+  run(fixture: StoreFixture): Promise<void>
 }
 
-/** For cases about the time between a grant and the waiter's next request: why they are skipped, if they are. */
+/** Skip condition for cases that test the interval between a pushed grant and the waiter's next request. */
 export function needsPushedGrants(harness: StoreHarness): string | undefined {
-  return harness.hintsOnly ? 'the store does not tell a waiter of its grant, but that it should ask' : undefined
+  return harness.hintsOnly ? 'the store sends hints instead of pushing grants (hintsOnly)' : undefined
 }
 
-/** A reader: one permit of no limit. */
+/** A shared (read) claim: one permit with no limit. */
 export const READER = { mode: 'counted', permits: 1, limit: 0 } as const
 
-/** k permits of n. */
+/** A semaphore claim for `permits` out of `limit`. */
 export function countedClaim(permits: number, limit: number) {
   return { mode: 'counted', permits, limit } as const
 }

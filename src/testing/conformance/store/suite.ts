@@ -1,6 +1,6 @@
 /**
- * Tests for all stores of what `src/store/store.ts` says. Each case gets a new store and checks the result as another process would see it.
- * None relies on a pause being long enough.
+ * The conformance suite for the `LockStore` contract in `src/store/store.ts`. Each case opens a new store and checks the result as another
+ * process would see it. No case depends on a sleep being long enough.
  */
 
 import type { ConformanceCase } from '../case.js'
@@ -28,10 +28,11 @@ import { TooSlowError } from './session.js'
 
 export type { StoreHarness, StoreUnderTest } from './harness.js'
 
-/** How much longer leases may become on a slow machine: 40 ms then are 1.28 s. */
-const SLOWEST_PACE = 32
+/** The largest factor by which short leases are extended on a slow machine: 40 ms becomes 1.28 s. */
+const MAX_LEASE_SCALE = 32
 
-const TOPICS = {
+/** The keys are the prefixes of the case names. Users filter by them, so they must not change. */
+const GROUPS = {
   claims: claimCases,
   limits: limitCases,
   requests: requestCases,
@@ -53,35 +54,41 @@ const TOPICS = {
 }
 
 /**
- * All cases of the suite, for any test runner.
+ * Returns the conformance test cases for a custom `LockStore`. They work with any test runner.
  *
- * ```js
- * for (const { name, skip, run } of storeConformance({ open: () => openMyStore() })) test(name, { skip }, run) // as in node:test
- * ```
+ * @param harness opens the store under test and declares its optional capabilities
+ * @example
+ * const cases = storeConformance({
+ *   async open() {
+ *     const store = new MemoryStore()
+ *     return { store, close: () => store.close() }
+ *   },
+ * })
+ * for (const { name, skip, run } of cases) test(name, { skip }, run) // node:test
  */
 export function storeConformance(harness: StoreHarness): ConformanceCase[] {
-  return Object.entries(TOPICS).flatMap(([topic, cases]) =>
-    cases.map((one) => ({
-      name: `${topic}: ${one.name}`,
-      skip: one.skip?.(harness) ?? (one.needsLimits ? harness.refusesLimits : undefined),
-      run: () => runCase(one, harness),
+  return Object.entries(GROUPS).flatMap(([group, cases]) =>
+    cases.map((storeCase) => ({
+      name: `${group}: ${storeCase.name}`,
+      skip: storeCase.skip?.(harness) ?? (storeCase.needsLimits ? harness.refusesLimits : undefined),
+      run: () => runCase(storeCase, harness),
     })),
   )
 }
 
-/** Leases that end during a case are short, to save time. If the machine is too slow for that, the case is repeated with leases twice as long. */
-async function runCase(one: StoreCase, harness: StoreHarness, pace = 1): Promise<void> {
-  const lab = new StoreFixture(await harness.open(), harness, pace)
+/** Leases that expire during a case are short, to save time. If the machine is too slow for them, retries with leases twice as long. */
+async function runCase(storeCase: StoreCase, harness: StoreHarness, leaseScale = 1): Promise<void> {
+  const fixture = new StoreFixture(await harness.open(), harness, leaseScale)
   try {
-    await one.run(lab)
-    await lab.clear()
+    await storeCase.run(fixture)
+    await fixture.clear()
   } catch (error) {
-    const again = error instanceof TooSlowError && pace < SLOWEST_PACE
-    if (again) await lab.clearAfterAbort().catch(() => undefined)
-    // The first error must not be hidden by one of the clean-up.
-    await lab.close().catch(() => undefined)
-    if (again) return runCase(one, harness, 2 * pace)
+    const shouldRetry = error instanceof TooSlowError && leaseScale < MAX_LEASE_SCALE
+    if (shouldRetry) await fixture.clearAfterAbort().catch(() => undefined)
+    // A cleanup error must not hide the original error.
+    await fixture.close().catch(() => undefined)
+    if (shouldRetry) return runCase(storeCase, harness, 2 * leaseScale)
     throw error
   }
-  await lab.close()
+  await fixture.close()
 }

@@ -1,4 +1,4 @@
-/** Cases: commands and their replies. */
+/** Client adapter conformance cases for commands and their replies. */
 
 import assert from 'node:assert/strict'
 import { inspect } from 'node:util'
@@ -12,7 +12,7 @@ const SCRIPT = {
 }
 
 export const orderCases: ClientCases = {
-  'commands are carried out in the order of their sending': async ({ client }) => {
+  'executes commands in the order in which they were sent': async ({ client }) => {
     const replies = await Promise.all(Array.from({ length: 500 }, () => client.command(['INCR', 'counter'], 'counter')))
     assert.deepEqual(
       replies.map(Number),
@@ -24,7 +24,7 @@ export const orderCases: ClientCases = {
 export const commandCases: ClientCases = {
   ...orderCases,
 
-  'a command resolves to its reply': async ({ client }) => {
+  'resolves a command to its reply': async ({ client }) => {
     assert.equal(await client.command(['SET', 'key', 'value'], 'key'), 'OK')
     assert.equal(await client.command(['GET', 'key'], 'key'), 'value')
     assert.equal(Number(await client.command(['INCR', 'counter'], 'counter')), 1)
@@ -33,12 +33,12 @@ export const commandCases: ClientCases = {
     assert.deepEqual(nested, [1, 'two', [3, 'four'], [], [5], 'six', null])
   },
 
-  'arguments arrive as they are': async ({ client }) => {
-    const texts = ['', ' ', 'a b', '"', "'", '{x}', '\r\n', '\0', 'ünïcödé 鍵 🔒', 'x'.repeat(100_000)]
-    assert.deepEqual(await client.command(['EVAL', SCRIPT.echo, '0', ...texts], 'key'), texts)
+  'sends arguments unchanged': async ({ client }) => {
+    const args = ['', ' ', 'a b', '"', "'", '{x}', '\r\n', '\0', 'ünïcödé 鍵 🔒', 'x'.repeat(100_000)]
+    assert.deepEqual(await client.command(['EVAL', SCRIPT.echo, '0', ...args], 'key'), args)
   },
 
-  'an error reply rejects with its code': async ({ client }) => {
+  'rejects with the code of an error reply': async ({ client }) => {
     await client.command(['SET', 'text', 'x'], 'text')
     await assertClientError(client.command(['EVALSHA', '0'.repeat(40), '0'], 'key'), 'REPLY', 'NOSCRIPT')
     await assertClientError(client.command(['INCRBY', 'text', '1'], 'text'), 'REPLY', 'ERR')
@@ -47,7 +47,7 @@ export const commandCases: ClientCases = {
     assert.match(error.message, /^CUSTOM_CODE.*with a text/)
   },
 
-  'no error carries arguments': async ({ client }) => {
+  'does not include command arguments in errors': async ({ client }) => {
     const errors = [
       await assertClientError(client.command(['EVALSHA', '0'.repeat(40), '0', SECRET], 'key'), 'REPLY', 'NOSCRIPT'),
       await assertClientError(client.command(['NO-SUCH-COMMAND', SECRET]), 'REPLY', 'ERR'),

@@ -1,4 +1,4 @@
-/** Cases: what happens when connections are lost, and when the adapter is closed. */
+/** Client adapter conformance cases for lost connections and for `close()`. */
 
 import assert from 'node:assert/strict'
 import { inspect } from 'node:util'
@@ -16,55 +16,55 @@ import {
 } from '../fixture.js'
 
 export const connectionLossCases: ClientCases = {
-  'a lost connection comes back, and both are told': async (scene) => {
-    const { client } = scene
-    const heard: string[] = []
-    const stop = client.watch({
-      up: () => heard.push(`up ${client.isUp}`),
-      down: (error) => heard.push(`down ${client.isUp} ${error instanceof ClientError}`),
+  'reconnects after a lost connection, and reports down and then up': async (fixture) => {
+    const { client } = fixture
+    const events: string[] = []
+    const unwatch = client.watch({
+      up: () => events.push(`up ${client.isUp}`),
+      down: (error) => events.push(`down ${client.isUp} ${error instanceof ClientError}`),
     })
-    await forceConnectionLoss(scene)
-    await waitUntil('the client is up again', () => heard.includes('up true'))
-    assert.equal(heard[0], 'down false true')
+    await forceConnectionLoss(fixture)
+    await waitUntil('the client is up again', () => events.includes('up true'))
+    assert.equal(events[0], 'down false true')
     assert.equal(await client.command(['PING']), 'PONG')
-    stop()
-    const before = heard.length
-    await scene.killConnections()
+    unwatch()
+    const before = events.length
+    await fixture.killConnections()
     await waitUntilResponsive(client)
-    assert.equal(heard.length, before, 'who stopped watching hears nothing')
+    assert.equal(events.length, before, 'a removed listener must not be called')
   },
 
-  'while the connection is down a command rejects at once': async (scene) => {
-    const { client } = scene
+  'rejects a command immediately while disconnected': async (fixture) => {
+    const { client } = fixture
     const rejected = new Promise<unknown>((resolve) => {
       client.watch({ up: () => {}, down: () => resolve(client.command(['SET', 'late', '1'], 'late').catch((error: unknown) => error)) })
     })
-    await forceConnectionLoss(scene)
+    await forceConnectionLoss(fixture)
     const error = await withDeadline('the rejection', rejected)
     assert.ok(error instanceof ClientError && error.code === 'CONNECTION', String(error))
     await waitUntilResponsive(client)
-    assert.equal(await client.command(['GET', 'late'], 'late'), null, 'it must not be carried out later')
+    assert.equal(await client.command(['GET', 'late'], 'late'), null, 'a rejected command must not be executed later')
   },
 }
 
 export const createConnectionCases = (resends: boolean): ClientCases => ({
   ...connectionLossCases,
 
-  [resends ? 'a command whose reply was lost is sent again' : 'a command whose reply was lost rejects']: async (scene) => {
-    const { client } = scene
-    // The server does not answer before the connection ends.
-    const { reply } = await sendBlockingCommand(scene)
-    await scene.killConnections()
+  [resends ? 'resends a command whose reply was lost' : 'rejects a command whose reply was lost']: async (fixture) => {
+    const { client } = fixture
+    // The server does not reply before the connection is killed.
+    const { reply } = await sendBlockingCommand(fixture)
+    await fixture.killConnections()
     if (!resends) await assertClientError(reply, 'CONNECTION')
     await waitUntilResponsive(client, resends)
-    await scene.command('RPUSH', 'list', 'item')
+    await fixture.command('RPUSH', 'list', 'item')
     if (resends) assert.deepEqual(await withDeadline('the reply', reply), ['list', 'item'])
-    else assert.equal(await scene.command('LLEN', 'list'), 1)
+    else assert.equal(await fixture.command('LLEN', 'list'), 1)
   },
 
-  'after close() commands reject, and the owner goes on': async ({ client, ownerPing, countListeners }) => {
-    const heard: string[] = []
-    client.watch({ up: () => heard.push('up'), down: () => heard.push('down') })
+  'rejects commands after close() and leaves the library client open': async ({ client, ownerPing, countListeners }) => {
+    const events: string[] = []
+    client.watch({ up: () => events.push('up'), down: () => events.push('down') })
     await client.close()
     await client.close()
     assert.equal(client.isUp, false)
@@ -72,32 +72,32 @@ export const createConnectionCases = (resends: boolean): ClientCases => ({
     await assertClientError(client.subscribe('channel', noopListener), client.wake === 'none' ? 'CONNECTION' : 'CLOSED')
     if (ownerPing) assert.equal(await ownerPing(), 'PONG')
     if (countListeners) assert.equal(countListeners(), 0)
-    assert.deepEqual(heard, [])
+    assert.deepEqual(events, [])
   },
 
-  'nothing is printed and nothing is left unhandled': async (scene) => {
-    const { client } = scene
-    const noises = await noisesOf(async () => {
+  'prints nothing and causes no unhandled rejections': async (fixture) => {
+    const { client } = fixture
+    const output = await captureOutput(async () => {
       if (client.wake !== 'none') await client.subscribe('channel', noopListener)
       await client.command(['NO-SUCH-COMMAND']).catch(() => {})
       client.keepProcessAlive(true)
-      await scene.killConnections()
+      await fixture.killConnections()
       await waitUntilResponsive(client)
       client.keepProcessAlive(false)
       await client.close()
-      // Late errors would appear now.
+      // Give late errors time to surface.
       await sleep(50)
     })
-    assert.deepEqual(noises, [])
+    assert.deepEqual(output, [])
   },
 })
 
-/** Everything that is printed, and all unhandled rejections, while `work` runs. */
-async function noisesOf(work: () => Promise<void>): Promise<string[]> {
-  const noises: string[] = []
+/** Returns everything written to stdout and stderr, and all unhandled rejections, while `work` runs. */
+async function captureOutput(work: () => Promise<void>): Promise<string[]> {
+  const output: string[] = []
   const writes = [process.stdout.write, process.stderr.write] as const
-  const record = (chunk: unknown): boolean => noises.push(String(chunk)) > 0
-  const onUnhandled = (reason: unknown): void => void noises.push(`unhandled: ${inspect(reason)}`)
+  const record = (chunk: unknown): boolean => output.push(String(chunk)) > 0
+  const onUnhandled = (reason: unknown): void => void output.push(`unhandled: ${inspect(reason)}`)
   process.stdout.write = record
   process.stderr.write = record
   process.on('unhandledRejection', onUnhandled)
@@ -108,5 +108,5 @@ async function noisesOf(work: () => Promise<void>): Promise<string[]> {
     process.stderr.write = writes[1]
     process.off('unhandledRejection', onUnhandled)
   }
-  return noises
+  return output
 }

@@ -1,4 +1,4 @@
-/** Cases: subscriptions and their messages. */
+/** Client adapter conformance cases for Pub/Sub. */
 
 import assert from 'node:assert/strict'
 import type { ChannelListener, RedisClient } from '../../../../store/redis/clients/index.js'
@@ -13,7 +13,7 @@ import {
 } from '../fixture.js'
 
 export const receiverCountCases: ClientCases = {
-  'the number of receivers that a script sees counts the subscriber': async ({ client, channel }) => {
+  'counts the subscriber among the receivers of a PUBLISH from a script': async ({ client, channel }) => {
     await client.subscribe(channel, noopListener)
     const publish = "return redis.call('PUBLISH', ARGV[1], 'x')"
     assert.equal(await client.command(['EVAL', publish, '0', channel], channel), 1)
@@ -23,21 +23,21 @@ export const receiverCountCases: ClientCases = {
 export const pubsubCases: ClientCases = {
   ...receiverCountCases,
 
-  'a subscriber hears what is published, in order, and only on its channel': async (scene) => {
-    const mine = new RecordingListener()
+  'delivers messages in order, and only to the subscribers of their channel': async (fixture) => {
+    const recorder = new RecordingListener()
     const other = new RecordingListener()
-    await scene.client.subscribe(scene.channel, mine)
-    await scene.client.subscribe(`${scene.channel}:other`, other)
-    const texts = ['1', 'ünïcödé 鍵 🔒', '', '3']
-    for (const text of texts) await scene.command('PUBLISH', scene.channel, text)
-    await scene.command('PUBLISH', `${scene.channel}:other`, 'x')
-    await waitUntil('all is heard', () => mine.received.length >= 4 && other.received.length >= 1)
-    assert.deepEqual([mine.received, other.received], [texts, ['x']])
-    assert.deepEqual([mine.restoreCount, other.restoreCount], [0, 0])
+    await fixture.client.subscribe(fixture.channel, recorder)
+    await fixture.client.subscribe(`${fixture.channel}:other`, other)
+    const messages = ['1', 'ünïcödé 鍵 🔒', '', '3']
+    for (const message of messages) await fixture.command('PUBLISH', fixture.channel, message)
+    await fixture.command('PUBLISH', `${fixture.channel}:other`, 'x')
+    await waitUntil('all messages arrive', () => recorder.received.length >= 4 && other.received.length >= 1)
+    assert.deepEqual([recorder.received, other.received], [messages, ['x']])
+    assert.deepEqual([recorder.restoreCount, other.restoreCount], [0, 0])
   },
 
-  'commands and messages do not disturb each other': async (scene) => {
-    const { client, channel } = scene
+  'keeps command replies and messages apart': async (fixture) => {
+    const { client, channel } = fixture
     const recorder = new RecordingListener()
     await client.subscribe(channel, recorder)
     const publish = "redis.call('PUBLISH', ARGV[1], ARGV[2]) return {ARGV[2], 'message', 'channel'}"
@@ -47,98 +47,98 @@ export const pubsubCases: ClientCases = {
       replies,
       numbers.map((number) => [number, 'message', 'channel']),
     )
-    await waitUntil('all is heard', () => recorder.received.length >= numbers.length)
-    if (!scene.preservesOrder) recorder.received.sort((one, other) => Number(one) - Number(other))
+    await waitUntil('all messages arrive', () => recorder.received.length >= numbers.length)
+    if (!fixture.preservesOrder) recorder.received.sort((a, b) => Number(a) - Number(b))
     assert.deepEqual(recorder.received, numbers)
   },
 
-  'two subscribers of one channel are told both, until each ends': async (scene) => {
+  'delivers to two subscribers of one channel until each unsubscribes': async (fixture) => {
     const [first, second] = [new RecordingListener(), new RecordingListener()]
-    const end = await scene.client.subscribe(scene.channel, first)
-    const endSecond = await scene.client.subscribe(scene.channel, second)
-    await scene.command('PUBLISH', scene.channel, '1')
-    await waitUntil('both hear', () => first.received.length === 1 && second.received.length === 1)
-    await end()
-    await scene.command('PUBLISH', scene.channel, '2')
-    await waitUntil('the other hears', () => second.received.length === 2)
-    await endSecond()
-    assert.equal(await scene.command('PUBLISH', scene.channel, '3'), 0)
+    const unsubscribe = await fixture.client.subscribe(fixture.channel, first)
+    const unsubscribeSecond = await fixture.client.subscribe(fixture.channel, second)
+    await fixture.command('PUBLISH', fixture.channel, '1')
+    await waitUntil('both subscribers receive the message', () => first.received.length === 1 && second.received.length === 1)
+    await unsubscribe()
+    await fixture.command('PUBLISH', fixture.channel, '2')
+    await waitUntil('the second subscriber receives the message', () => second.received.length === 2)
+    await unsubscribeSecond()
+    assert.equal(await fixture.command('PUBLISH', fixture.channel, '3'), 0)
     assert.deepEqual([first.received, second.received], [['1'], ['1', '2']])
   },
 
-  'who unsubscribed may subscribe again': async (scene) => {
+  'allows subscribing again after unsubscribing': async (fixture) => {
     const recorder = new RecordingListener()
-    for (const text of ['1', '2']) {
-      const end = await scene.client.subscribe(scene.channel, recorder)
-      await scene.command('PUBLISH', scene.channel, text)
-      await waitUntil('it is heard', () => recorder.received.includes(text))
-      await end()
-      await end()
-      assert.equal(await scene.command('PUBLISH', scene.channel, 'nobody'), 0)
+    for (const message of ['1', '2']) {
+      const unsubscribe = await fixture.client.subscribe(fixture.channel, recorder)
+      await fixture.command('PUBLISH', fixture.channel, message)
+      await waitUntil('the message arrives', () => recorder.received.includes(message))
+      await unsubscribe()
+      await unsubscribe()
+      assert.equal(await fixture.command('PUBLISH', fixture.channel, 'nobody'), 0)
     }
-    assert.deepEqual(scene.getReceived(recorder), ['1', '2'])
-    assert.equal(await scene.client.command(['PING']), 'PONG')
+    assert.deepEqual(fixture.getReceived(recorder), ['1', '2'])
+    assert.equal(await fixture.client.command(['PING']), 'PONG')
   },
 
-  'a subscription is restored after a lost connection, and says so': async (scene) => {
-    const [kept, ended] = [new RecordingListener(), new RecordingListener()]
-    await scene.client.subscribe(scene.channel, kept)
-    const end = await scene.client.subscribe(`${scene.channel}:ended`, ended)
-    await end()
+  'resubscribes after a lost connection and calls restored()': async (fixture) => {
+    const [active, unsubscribed] = [new RecordingListener(), new RecordingListener()]
+    await fixture.client.subscribe(fixture.channel, active)
+    const unsubscribe = await fixture.client.subscribe(`${fixture.channel}:ended`, unsubscribed)
+    await unsubscribe()
     for (const round of [1, 2]) {
-      await scene.killConnections()
-      await waitUntil('it is restored', () => kept.restoreCount >= round)
-      assert.equal(await scene.command('PUBLISH', scene.channel, String(round)), 1)
-      await waitUntil('it is heard', () => kept.received.length >= round)
+      await fixture.killConnections()
+      await waitUntil('restored() is called', () => active.restoreCount >= round)
+      assert.equal(await fixture.command('PUBLISH', fixture.channel, String(round)), 1)
+      await waitUntil('the message arrives', () => active.received.length >= round)
     }
-    assert.deepEqual(scene.getReceived(kept), ['1', '2'])
-    assert.equal(await scene.command('PUBLISH', `${scene.channel}:ended`, 'x'), 0)
-    assert.deepEqual([ended.received, ended.restoreCount], [[], 0])
-    await waitUntilResponsive(scene.client)
+    assert.deepEqual(fixture.getReceived(active), ['1', '2'])
+    assert.equal(await fixture.command('PUBLISH', `${fixture.channel}:ended`, 'x'), 0)
+    assert.deepEqual([unsubscribed.received, unsubscribed.restoreCount], [[], 0])
+    await waitUntilResponsive(fixture.client)
   },
 
-  'close() ends subscriptions and the connections that the port opened': async (scene) => {
-    const count = async (): Promise<number> =>
-      String(await scene.command('CLIENT', 'LIST'))
+  'ends subscriptions and closes its own connections on close()': async (fixture) => {
+    const countConnections = async (): Promise<number> =>
+      String(await fixture.command('CLIENT', 'LIST'))
         .trim()
         .split('\n').length
-    const before = await count()
-    await scene.client.subscribe(scene.channel, noopListener)
-    await scene.client.close()
-    await waitUntil('nobody listens', async () => (await scene.command('PUBLISH', scene.channel, 'x')) === 0)
-    await waitUntil('no connection is left over', async () => (await count()) <= before)
-    if (scene.ownerPing) assert.equal(await scene.ownerPing(), 'PONG')
+    const before = await countConnections()
+    await fixture.client.subscribe(fixture.channel, noopListener)
+    await fixture.client.close()
+    await waitUntil('the channel has no subscribers', async () => (await fixture.command('PUBLISH', fixture.channel, 'x')) === 0)
+    await waitUntil("the adapter's connections are closed", async () => (await countConnections()) <= before)
+    if (fixture.ownerPing) assert.equal(await fixture.ownerPing(), 'PONG')
   },
 }
 
 export const shardedPubsubCases: ClientCases = {
-  'a sharded subscriber hears what a script publishes, and is counted': async ({ client }) => {
-    const [mine, other] = [new RecordingListener(), new RecordingListener()]
-    const end = await sharded(client, '{a}:mine', mine)
-    await sharded(client, '{b}:other', other)
+  'delivers an SPUBLISH from a script to a sharded subscriber, which counts as a receiver': async ({ client }) => {
+    const [recorder, other] = [new RecordingListener(), new RecordingListener()]
+    const unsubscribe = await subscribeSharded(client, '{a}:mine', recorder)
+    await subscribeSharded(client, '{b}:other', other)
     const publish = "return redis.call('SPUBLISH', KEYS[1], ARGV[1])"
-    for (const text of ['1', '2']) assert.equal(await client.command(['EVAL', publish, '1', '{a}:mine', text], '{a}:mine'), 1)
+    for (const message of ['1', '2']) assert.equal(await client.command(['EVAL', publish, '1', '{a}:mine', message], '{a}:mine'), 1)
     assert.equal(await client.command(['EVAL', publish, '1', '{b}:other', '3'], '{b}:other'), 1)
-    await waitUntil('all is heard', () => mine.received.length >= 2 && other.received.length >= 1)
-    assert.deepEqual([mine.received, other.received], [['1', '2'], ['3']])
-    await end()
+    await waitUntil('all messages arrive', () => recorder.received.length >= 2 && other.received.length >= 1)
+    assert.deepEqual([recorder.received, other.received], [['1', '2'], ['3']])
+    await unsubscribe()
     assert.equal(await client.command(['EVAL', publish, '1', '{a}:mine', '4'], '{a}:mine'), 0)
   },
 
-  'a sharded subscription is restored after a lost connection, and says so': async (scene) => {
+  'resubscribes to a sharded channel after a lost connection and calls restored()': async (fixture) => {
     const recorder = new RecordingListener()
-    await sharded(scene.client, '{a}:kept', recorder)
-    await scene.killConnections()
-    await waitUntil('it is restored', () => recorder.restoreCount >= 1)
-    await waitUntilResponsive(scene.client)
-    assert.equal(await scene.client.command(['SPUBLISH', '{a}:kept', 'x'], '{a}:kept'), 1)
-    await waitUntil('it is heard', () => recorder.received.length >= 1)
+    await subscribeSharded(fixture.client, '{a}:kept', recorder)
+    await fixture.killConnections()
+    await waitUntil('restored() is called', () => recorder.restoreCount >= 1)
+    await waitUntilResponsive(fixture.client)
+    assert.equal(await fixture.client.command(['SPUBLISH', '{a}:kept', 'x'], '{a}:kept'), 1)
+    await waitUntil('the message arrives', () => recorder.received.length >= 1)
     assert.deepEqual(recorder.received, ['x'])
   },
 }
 
-function sharded(client: RedisClient, channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
-  assert.ok(client.subscribeSharded, 'it has no subscribeSharded()')
+function subscribeSharded(client: RedisClient, channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
+  assert.ok(client.subscribeSharded, 'the adapter must implement subscribeSharded()')
   return client.subscribeSharded(channel, listener)
 }
 

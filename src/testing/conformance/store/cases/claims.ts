@@ -1,183 +1,179 @@
-/** Which claims can hold a name together, and which conflict. */
+/** Conformance cases for compatibility between claims: which can hold a lock together, and which conflict. */
 
 import assert from 'node:assert/strict'
 import { StoreFailure } from '../../../../memory.js'
 import { countedClaim, READER, type StoreCase, type StoreFixture } from '../fixture.js'
 import { type ClaimOverrides, LONG_LEASE_MS } from '../session.js'
 
-/** Checks whether the second claim is granted while the first is held. */
-async function checkPair(lab: StoreFixture, first: ClaimOverrides, second: ClaimOverrides, fits: boolean): Promise<void> {
-  const holder = await lab.openSession()
-  const other = await lab.openSession(lab.peer)
+/** Asserts whether the second claim is granted while the first holds the lock. */
+async function checkPair(fixture: StoreFixture, first: ClaimOverrides, second: ClaimOverrides, isCompatible: boolean): Promise<void> {
+  const holder = await fixture.openSession()
+  const other = await fixture.openSession(fixture.peer)
   const { id } = await holder.claimGranted('pair', first)
   const attempt = await other.claim('pair', { ...second, queue: false })
-  assert.equal(attempt.reply.status, fits ? 'granted' : 'busy')
+  assert.equal(attempt.reply.status, isCompatible ? 'granted' : 'busy')
   const queued = await other.claim('pair', second)
-  assert.equal(queued.reply.status, fits && second.limit === 0 ? 'granted' : 'waiting')
-  for (const session of [attempt.id, queued.id]) await lab.peer.release('pair', session, { withdraw: true })
-  await lab.store.release('pair', id)
-  await lab.assertFree('pair')
+  assert.equal(queued.reply.status, isCompatible && second.limit === 0 ? 'granted' : 'waiting')
+  for (const claimId of [attempt.id, queued.id]) await fixture.peer.release('pair', claimId, { withdraw: true })
+  await fixture.store.release('pair', id)
+  await fixture.assertFree('pair')
 }
 
 const WRITER: ClaimOverrides = {}
 
 export const claimCases: StoreCase[] = [
   {
-    name: 'a free name is granted at once, with a token and the end of its lease',
-    async run(lab) {
-      const session = await lab.openSession()
-      const beforeMs = lab.now()
+    name: 'grants a free lock immediately, with a fencing token and an expiry time',
+    async run(fixture) {
+      const session = await fixture.openSession()
+      const beforeMs = fixture.now()
       const { id, reply } = await session.claimGranted('free', { ttlMs: 10_000 })
-      assert.ok(Number.isSafeInteger(reply.fencingToken) && reply.fencingToken > 0, `the token ${reply.fencingToken}`)
-      assert.ok(reply.validUntilMs <= lab.now() + 10_000, 'the lease is not longer than was asked for')
-      assert.ok(reply.validUntilMs > beforeMs + 5_000, 'the lease is not much shorter than was asked for')
-      assert.equal((await lab.store.release('free', id)).status, 'released')
-      await lab.assertFree('free')
+      assert.ok(Number.isSafeInteger(reply.fencingToken) && reply.fencingToken > 0, `invalid token ${reply.fencingToken}`)
+      assert.ok(reply.validUntilMs <= fixture.now() + 10_000, 'the lease must not be longer than ttlMs')
+      assert.ok(reply.validUntilMs > beforeMs + 5_000, 'the lease must not be much shorter than ttlMs')
+      assert.equal((await fixture.store.release('free', id)).status, 'released')
+      await fixture.assertFree('free')
     },
   },
   {
-    name: 'a taken name makes a claim wait, and tells when the next lease ends',
-    async run(lab) {
-      const [holder, waiter] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      const sinceMs = lab.now()
+    name: 'queues a claim for a held lock and reports when the next lease expires',
+    async run(fixture) {
+      const [holder, waiter] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const sinceMs = fixture.now()
       const { reply } = await holder.claimGranted('taken', { ttlMs: 20_000 })
       const second = await waiter.claimQueued('taken')
-      assert.ok(Number.isSafeInteger(second.reply.ticket) && second.reply.ticket > 0, `the ticket ${second.reply.ticket}`)
-      assert.ok(second.reply.nextEndMs > lab.now(), 'the lease has not ended yet')
-      // Counted from the requests, so their duration is tolerated.
-      const lateMs = 1_000 + lab.now() - sinceMs
-      assert.ok(second.reply.nextEndMs <= reply.validUntilMs + lateMs, 'nor is its end told much too late')
+      assert.ok(Number.isSafeInteger(second.reply.ticket) && second.reply.ticket > 0, `invalid ticket ${second.reply.ticket}`)
+      assert.ok(second.reply.nextEndMs > fixture.now(), 'nextEndMs must be in the future')
+      // Expiry times are measured from the requests, so tolerate their duration.
+      const toleranceMs = 1_000 + fixture.now() - sinceMs
+      assert.ok(second.reply.nextEndMs <= reply.validUntilMs + toleranceMs, 'nextEndMs must not be long after the lease expires')
       assert.deepEqual(
-        (await lab.getHolders('taken')).map((one) => one.fencingToken),
+        (await fixture.getHolders('taken')).map((record) => record.fencingToken),
         [reply.fencingToken],
       )
       assert.deepEqual(
-        (await lab.getWaiters('taken')).map((one) => one.id),
+        (await fixture.getWaiters('taken')).map((record) => record.id),
         [second.id],
       )
     },
   },
   {
-    name: 'a single attempt at a taken name is busy and leaves nothing behind',
+    name: 'replies busy to a try-acquire of a held lock and leaves no state behind',
     needsLimits: true,
-    async run(lab) {
-      const [holder, other] = [await lab.openSession(), await lab.openSession(lab.peer)]
+    async run(fixture) {
+      const [holder, other] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
       const { id } = await holder.claimGranted('once')
       for (const overrides of [WRITER, READER, countedClaim(2, 5), { priority: 9 }]) {
         const { reply } = await other.claim('once', { ...overrides, queue: false })
         assert.deepEqual(reply, { status: 'busy' })
       }
-      assert.deepEqual(await lab.getWaiters('once'), [])
-      await lab.store.release('once', id)
+      assert.deepEqual(await fixture.getWaiters('once'), [])
+      await fixture.store.release('once', id)
       assert.deepEqual(await other.getNotifiedIds([]), [])
-      await lab.assertFree('once')
+      await fixture.assertFree('once')
     },
   },
   {
-    name: 'a single attempt at a free name is granted',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'grants a try-acquire of a free lock',
+    async run(fixture) {
+      const session = await fixture.openSession()
       await session.claimGranted('once', { queue: false })
-      await lab.assertHeld('once')
+      await fixture.assertHeld('once')
     },
   },
   ...(
     [
-      ['writer', WRITER, 'writer', WRITER, false],
-      ['writer', WRITER, 'reader', READER, false],
-      ['reader', READER, 'writer', WRITER, false],
-      ['reader', READER, 'reader', READER, true],
-      ['permit of a semaphore', countedClaim(1, 2), 'writer', WRITER, false],
-      ['writer', WRITER, 'permit of a semaphore', countedClaim(1, 2), false],
-      ['permit of two', countedClaim(1, 2), 'second permit', countedClaim(1, 2), true],
-      ['permit of one', countedClaim(1, 1), 'second permit', countedClaim(1, 1), false],
-      ['two permits of three', countedClaim(2, 3), 'two more', countedClaim(2, 3), false],
-      ['two permits of four', countedClaim(2, 4), 'two more', countedClaim(2, 4), true],
+      ['a writer', WRITER, 'a writer', WRITER, false],
+      ['a writer', WRITER, 'a reader', READER, false],
+      ['a reader', READER, 'a writer', WRITER, false],
+      ['a reader', READER, 'a reader', READER, true],
+      ['a semaphore permit', countedClaim(1, 2), 'a writer', WRITER, false],
+      ['a writer', WRITER, 'a semaphore permit', countedClaim(1, 2), false],
+      ['1 of 2 permits', countedClaim(1, 2), 'a second permit', countedClaim(1, 2), true],
+      ['1 of 1 permits', countedClaim(1, 1), 'a second permit', countedClaim(1, 1), false],
+      ['2 of 3 permits', countedClaim(2, 3), '2 more permits', countedClaim(2, 3), false],
+      ['2 of 4 permits', countedClaim(2, 4), '2 more permits', countedClaim(2, 4), true],
     ] as const
-  ).map(([firstName, first, secondName, second, fits]) => ({
-    name: `a ${secondName} ${fits ? 'fits beside' : 'does not fit beside'} a ${firstName}`,
+  ).map(([firstName, first, secondName, second, isCompatible]) => ({
+    name: `${isCompatible ? 'grants' : 'does not grant'} ${secondName} after granting ${firstName}`,
     needsLimits: [first, second].some(({ limit = 0 }) => limit > 1),
-    run: (lab: StoreFixture) => checkPair(lab, first, second, fits),
+    run: (fixture: StoreFixture) => checkPair(fixture, first, second, isCompatible),
   })),
   {
-    name: 'a semaphore grants as many permits as there are, and not one more',
+    name: 'grants permits up to the limit of a semaphore and no more',
     needsLimits: true,
-    async run(lab) {
-      const session = await lab.openSession()
-      const taken = [
+    async run(fixture) {
+      const session = await fixture.openSession()
+      const holders = [
         await session.claimGranted('sem', countedClaim(3, 5)),
         await session.claimGranted('sem', countedClaim(1, 5)),
         await session.claimGranted('sem', countedClaim(1, 5)),
       ]
       const { reply } = await session.claim('sem', { ...countedClaim(1, 5), queue: false })
       assert.equal(reply.status, 'busy')
-      await lab.store.release('sem', taken[0]!.id)
+      await fixture.store.release('sem', holders[0]!.id)
       await session.claimGranted('sem', countedClaim(2, 5))
       await session.claimGranted('sem', countedClaim(1, 5))
       assert.equal((await session.claim('sem', { ...countedClaim(1, 5), queue: false })).reply.status, 'busy')
     },
   },
   {
-    name: 'readers are not limited in number',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'does not limit the number of readers',
+    async run(fixture) {
+      const session = await fixture.openSession()
       for (let i = 0; i < 50; i++) await session.claimGranted('readers', READER)
-      assert.equal((await lab.getHolders('readers')).length, 50)
+      assert.equal((await fixture.getHolders('readers')).length, 50)
     },
   },
   {
-    name: 'names have nothing to do with one another',
-    async run(lab) {
-      const session = await lab.openSession()
-      const one = await session.claimGranted('one')
+    name: 'keeps locks with different names independent',
+    async run(fixture) {
+      const session = await fixture.openSession()
+      const first = await session.claimGranted('one')
       await session.claimGranted('other')
-      assert.equal(
-        (await lab.store.release('other', one.id)).status,
-        'absent',
-        'an id holds what it was granted, not what is called otherwise',
-      )
-      await lab.assertHeld('one')
+      assert.equal((await fixture.store.release('other', first.id)).status, 'absent', 'an id must not release a lock with another name')
+      await fixture.assertHeld('one')
     },
   },
   {
-    name: 'a reader conflicts with a limit, is told it and changes nothing',
+    name: 'replies conflict with the limit to a reader of a semaphore and changes nothing',
     needsLimits: true,
-    async run(lab) {
-      const [holder, other] = [await lab.openSession(), await lab.openSession(lab.peer)]
+    async run(fixture) {
+      const [holder, other] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
       const { id } = await holder.claimGranted('limits', countedClaim(2, 3))
       const waiter = await holder.claimQueued('limits', countedClaim(2, 3))
-      const state = async () => {
-        const { held, pending } = await lab.peer.query({ name: 'limits' })
-        return [...held, ...pending].map((one) => [one.id, one.permits, one.limit])
+      const readState = async () => {
+        const { held, pending } = await fixture.peer.query({ name: 'limits' })
+        return [...held, ...pending].map((record) => [record.id, record.permits, record.limit])
       }
-      const before = await state()
+      const before = await readState()
       for (const queue of [true, false]) {
         const { reply } = await other.claim('limits', { ...READER, queue })
         assert.deepEqual(reply, { status: 'conflict', limit: 3 })
       }
-      assert.deepEqual(await state(), before)
-      assert.equal((await lab.store.renew('limits', id, LONG_LEASE_MS)).status, 'held')
-      await lab.store.release('limits', id)
+      assert.deepEqual(await readState(), before)
+      assert.equal((await fixture.store.renew('limits', id, LONG_LEASE_MS)).status, 'held')
+      await fixture.store.release('limits', id)
       await holder.acceptGrant(waiter)
-      await lab.store.release('limits', waiter.id)
-      await lab.assertFree('limits')
+      await fixture.store.release('limits', waiter.id)
+      await fixture.assertFree('limits')
     },
   },
   {
-    name: 'a limit conflicts with readers, who have none',
+    name: 'replies conflict to a semaphore claim while readers hold the lock',
     needsLimits: true,
-    async run(lab) {
-      const session = await lab.openSession()
+    async run(fixture) {
+      const session = await fixture.openSession()
       await session.claimGranted('readers', READER)
       const { reply } = await session.claim('readers', countedClaim(1, 3))
       assert.deepEqual(reply, { status: 'conflict', limit: 0 })
     },
   },
   {
-    name: 'the limit of those who wait counts too',
+    name: 'detects a conflict with the limit of a waiter',
     needsLimits: true,
-    async run(lab) {
-      const session = await lab.openSession()
+    async run(fixture) {
+      const session = await fixture.openSession()
       await session.claimGranted('limits')
       await session.claimQueued('limits', countedClaim(1, 3))
       const { reply } = await session.claim('limits', READER)
@@ -185,60 +181,60 @@ export const claimCases: StoreCase[] = [
     },
   },
   {
-    name: 'an exclusive claim conflicts with no limit',
+    name: 'ignores the limit of an exclusive claim',
     needsLimits: true,
-    async run(lab) {
-      const session = await lab.openSession()
+    async run(fixture) {
+      const session = await fixture.openSession()
       const { id } = await session.claimGranted('limits', countedClaim(1, 3))
       const writer = await session.claimQueued('limits', { limit: 7 })
-      await lab.store.release('limits', id)
+      await fixture.store.release('limits', id)
       await session.acceptGrant(writer)
     },
   },
   {
-    name: 'a limit is forgotten when its name is free: after a release, after a lease, after the last waiter left',
+    name: 'resets the limit after a release, after a lease expires, and after the last waiter cancels',
     needsLimits: true,
-    async run(lab) {
-      const session = await lab.openSession()
+    async run(fixture) {
+      const session = await fixture.openSession()
       const { id } = await session.claimGranted('limits', countedClaim(1, 3))
-      await lab.store.release('limits', id)
+      await fixture.store.release('limits', id)
       const next = await session.claimGranted('limits', { ...countedClaim(1, 4), ttlMs: 60 })
-      await lab.pollUntil('another limit after the lease', async () => {
+      await fixture.pollUntil('the limit to reset after the lease expires', async () => {
         const { reply } = await session.claim('limits', { ...READER, queue: false })
-        return reply.status === 'granted' && lab.store.release('limits', next.id)
+        return reply.status === 'granted' && fixture.store.release('limits', next.id)
       })
-      await lab.store.forceRelease('limits')
+      await fixture.store.forceRelease('limits')
       const writer = await session.claimGranted('limits')
       const waiter = await session.claimQueued('limits', countedClaim(1, 5))
-      await lab.store.release('limits', waiter.id, { withdraw: true })
-      await lab.store.release('limits', writer.id)
+      await fixture.store.release('limits', waiter.id, { withdraw: true })
+      await fixture.store.release('limits', writer.id)
       await session.claimGranted('limits', countedClaim(1, 6))
     },
   },
   {
-    name: 'the limit of those who have left binds nobody, also while exclusive claims hold and wait',
+    name: 'ignores the limit of released and canceled claims while exclusive claims hold and wait',
     needsLimits: true,
-    async run(lab) {
-      const session = await lab.openSession()
+    async run(fixture) {
+      const session = await fixture.openSession()
       const { id } = await session.claimGranted('limits', countedClaim(1, 3))
       const writer = await session.claimQueued('limits')
-      await lab.store.release('limits', id)
+      await fixture.store.release('limits', id)
       await session.acceptGrant(writer)
       const waiter = await session.claimQueued('limits', countedClaim(1, 4))
       await session.claimQueued('limits')
-      await lab.store.release('limits', waiter.id, { withdraw: true })
+      await fixture.store.release('limits', waiter.id, { withdraw: true })
       await session.claimQueued('limits', countedClaim(1, 5))
       const { reply } = await session.claim('limits', READER)
       assert.deepEqual(reply, { status: 'conflict', limit: 5 })
     },
   },
   {
-    name: 'a limit that is named again after a lease has ended binds others again',
+    name: 'enforces a limit that is used again after a lease expired',
     needsLimits: true,
-    async run(lab) {
-      const session = await lab.openSession()
+    async run(fixture) {
+      const session = await fixture.openSession()
       await session.claimGranted('limits', { ...countedClaim(3, 3), ttlMs: 60 })
-      await lab.pollUntil('a permit after the lease', async () => {
+      await fixture.pollUntil('a permit after the lease expires', async () => {
         const { reply } = await session.claim('limits', { ...countedClaim(1, 3), queue: false })
         return reply.status === 'granted'
       })
@@ -247,31 +243,31 @@ export const claimCases: StoreCase[] = [
     },
   },
   {
-    name: 'the limit of a waiter whose session is gone binds nobody when the lease has ended that it waited for',
+    name: 'ignores the limit of a dead waiter once the lease that it waited for has expired',
     needsLimits: true,
-    skip: (harness) => (harness.detectsDeadWaiters ? undefined : 'the store does not learn at once who is gone'),
-    async run(lab) {
-      const [session, gone] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      const ttlMs = lab.scaleLeaseMs(300)
+    skip: (harness) => (harness.detectsDeadWaiters ? undefined : 'the harness does not set detectsDeadWaiters'),
+    async run(fixture) {
+      const [session, dead] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const ttlMs = fixture.scaleLeaseMs(300)
       const { reply } = await session.claimGranted('limits', { ...countedClaim(1, 3), ttlMs })
-      await lab.runBefore(reply.validUntilMs, () => gone.claimQueued('limits', countedClaim(3, 3)))
-      await gone.unsubscribe()
-      // Any request before the end of the lease would make the store look through the queue.
-      await lab.advance(ttlMs + 10)
+      await fixture.runBefore(reply.validUntilMs, () => dead.claimQueued('limits', countedClaim(3, 3)))
+      await dead.unsubscribe()
+      // Send no request before the lease expires: it would make the store scan the queue.
+      await fixture.advance(ttlMs + 10)
       await session.claimGranted('limits', READER)
     },
   },
   {
-    name: 'more replicas than there are confirm nothing: the claim is refused, a renewal too, and what was granted can be given back',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'rejects a claim and a renewal whose minReplicas cannot be met, and releases the unconfirmed grant',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const request = session.createRequest('copied', { minReplicas: 100, ttlMs: 600 })
-      await assert.rejects(lab.store.acquire(request), (error) => error instanceof StoreFailure && error.kind === 'refused')
-      await lab.store.release('copied', request.id, { withdraw: true })
+      await assert.rejects(fixture.store.acquire(request), (error) => error instanceof StoreFailure && error.kind === 'refused')
+      await fixture.store.release('copied', request.id, { withdraw: true })
       const { id } = await session.claimGranted('copied')
-      await assert.rejects(lab.store.renew('copied', id, 600, undefined, 100), StoreFailure)
-      await lab.store.release('copied', id)
-      await lab.assertFree('copied')
+      await assert.rejects(fixture.store.renew('copied', id, 600, undefined, 100), StoreFailure)
+      await fixture.store.release('copied', id)
+      await fixture.assertFree('copied')
     },
   },
 ]

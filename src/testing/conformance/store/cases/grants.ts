@@ -1,211 +1,211 @@
-/** Pushed grants: who gets them, how long they last, and what happens if nobody confirms one. */
+/** Conformance cases for pushed grants (sent to a waiter as a notification): who receives them, how long they last, and how they expire. */
 
 import assert from 'node:assert/strict'
 import { needsPushedGrants, READER, type StoreCase, type StoreFixture } from '../fixture.js'
 import { LONG_LEASE_MS } from '../session.js'
 
-async function ids(lab: StoreFixture, name: string): Promise<string[]> {
-  return (await lab.getHolders(name)).map((one) => one.id)
+async function ids(fixture: StoreFixture, name: string): Promise<string[]> {
+  return (await fixture.getHolders(name)).map((record) => record.id)
 }
 
 export const grantCases: StoreCase[] = [
   {
-    name: 'a release grants to the next and tells it, whoever released and wherever it waits',
-    async run(lab) {
-      const [here, there] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      const first = await here.claimGranted('wake')
-      const second = await there.claimQueued('wake')
-      const third = await here.claimQueued('wake')
-      await lab.store.release('wake', first.id)
-      const { grant, atMs } = await there.waitForGrant(second.id)
+    name: 'grants the lock to the next waiter on release and notifies it, across processes',
+    async run(fixture) {
+      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const first = await local.claimGranted('wake')
+      const second = await remote.claimQueued('wake')
+      const third = await local.claimQueued('wake')
+      await fixture.store.release('wake', first.id)
+      const { grant, atMs } = await remote.waitForGrant(second.id)
       assert.ok(Number.isSafeInteger(grant.fencingToken) && grant.fencingToken > first.reply.fencingToken)
-      assert.ok(grant.validUntilMs > atMs, 'there is time left to confirm it')
-      await lab.runBefore(grant.validUntilMs, async () => assert.deepEqual(await ids(lab, 'wake'), [second.id]))
-      await lab.peer.release('wake', second.id)
-      await here.waitForGrant(third.id)
-      // It may be over by now, and then nobody has looked at the name since.
-      await lab.store.release('wake', third.id)
+      assert.ok(grant.validUntilMs > atMs, 'the grant must leave time to confirm it')
+      await fixture.runBefore(grant.validUntilMs, async () => assert.deepEqual(await ids(fixture, 'wake'), [second.id]))
+      await fixture.peer.release('wake', second.id)
+      await local.waitForGrant(third.id)
+      // The grant may have expired by now, and the store would not notice without another request.
+      await fixture.store.release('wake', third.id)
     },
   },
   {
-    name: 'only whoever was granted is told, and once',
-    async run(lab) {
-      const sessions = [await lab.openSession(), await lab.openSession(lab.peer), await lab.openSession()]
+    name: 'notifies only the granted waiter, and only once',
+    async run(fixture) {
+      const sessions = [await fixture.openSession(), await fixture.openSession(fixture.peer), await fixture.openSession()]
       const first = await sessions[0]!.claimGranted('told')
       const next = await sessions[1]!.claimQueued('told')
       const last = await sessions[2]!.claimQueued('told')
-      await lab.store.release('told', first.id)
+      await fixture.store.release('told', first.id)
       await sessions[1]!.acceptGrant(next)
-      const heard = await Promise.all(sessions.map((session) => session.getNotifiedIds([next, last])))
-      assert.deepEqual(heard, [[], [next.id], []])
+      const notifiedIds = await Promise.all(sessions.map((session) => session.getNotifiedIds([next, last])))
+      assert.deepEqual(notifiedIds, [[], [next.id], []])
     },
   },
   {
-    name: 'a session that listens no more is told nothing',
-    async run(lab) {
-      const [holder, gone] = [await lab.openSession(), await lab.openSession(lab.peer)]
+    name: 'does not notify a session that has unsubscribed',
+    async run(fixture) {
+      const [holder, unsubscribed] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
       const { id } = await holder.claimGranted('gone')
-      await gone.claimQueued('gone')
-      await gone.unsubscribe()
-      await lab.store.release('gone', id)
-      const heard = gone.grants.length
-      // Others have received their messages, so this session would have too.
+      await unsubscribed.claimQueued('gone')
+      await unsubscribed.unsubscribe()
+      await fixture.store.release('gone', id)
+      const grantCount = unsubscribed.grants.length
+      // Once another session has received its notifications, this session would have too.
       await holder.drainNotifications()
-      assert.deepEqual([heard, gone.grants.length], [0, 0])
-      // The grant may still stand, or have ended without being noticed.
-      await lab.store.forceRelease('gone')
+      assert.deepEqual([grantCount, unsubscribed.grants.length], [0, 0])
+      // The grant may still be valid, or may have expired without the store noticing.
+      await fixture.store.forceRelease('gone')
     },
   },
   {
-    name: 'a pushed grant stands for a claim window, which its holder is told truly',
+    name: 'limits a pushed grant to the claim window and reports its expiry accurately',
     skip: needsPushedGrants,
-    async run(lab) {
-      const session = await lab.openSession()
+    async run(fixture) {
+      const session = await fixture.openSession()
       const { id } = await session.claimGranted('window')
       const next = await session.claimQueued('window')
-      await lab.store.release('window', id)
+      await fixture.store.release('window', id)
       const { grant, atMs } = await session.waitForPushedGrant(next.id)
-      assert.ok(grant.validUntilMs <= atMs + lab.store.claimWindowMs, 'no longer than the claim window')
-      // And it ends then, not with the lease that was asked for.
-      await lab.assertHeldUntil('window', grant.validUntilMs, atMs + lab.store.claimWindowMs + 2_000)
-      assert.equal((await lab.store.renew('window', next.id, LONG_LEASE_MS)).status, 'lost')
+      assert.ok(grant.validUntilMs <= atMs + fixture.store.claimWindowMs, 'the grant must not outlast the claim window')
+      // The grant expires with the claim window, not after the requested `ttlMs`.
+      await fixture.assertHeldUntil('window', grant.validUntilMs, atMs + fixture.store.claimWindowMs + 2_000)
+      assert.equal((await fixture.store.renew('window', next.id, LONG_LEASE_MS)).status, 'lost')
     },
   },
   {
-    name: 'a pushed grant that nobody confirms goes on to the next',
+    name: 'passes a pushed grant to the next waiter if it is not confirmed',
     skip: needsPushedGrants,
-    async run(lab) {
-      const session = await lab.openSession()
+    async run(fixture) {
+      const session = await fixture.openSession()
       const { id } = await session.claimGranted('window')
       const silent = await session.claimQueued('window')
       const next = await session.claimQueued('window')
-      await lab.store.release('window', id)
+      await fixture.store.release('window', id)
       await session.waitForPushedGrant(silent.id)
       await session.pollUntilGranted(next)
-      assert.deepEqual(await ids(lab, 'window'), [next.id])
+      assert.deepEqual(await ids(fixture, 'window'), [next.id])
     },
   },
   {
-    name: 'a pushed grant never stands longer than the lease that was asked for',
-    async run(lab) {
-      const session = await lab.openSession()
-      const ttlMs = Math.ceil(lab.store.claimWindowMs / 4)
+    name: 'limits a pushed grant to ttlMs if that is shorter than the claim window',
+    async run(fixture) {
+      const session = await fixture.openSession()
+      const ttlMs = Math.ceil(fixture.store.claimWindowMs / 4)
       const { id } = await session.claimGranted('brief')
       const next = await session.claimQueued('brief', { ttlMs })
-      await lab.store.release('brief', id)
+      await fixture.store.release('brief', id)
       const { grant, atMs } = await session.waitForGrant(next.id)
       assert.ok(grant.validUntilMs <= atMs + ttlMs)
-      for (const { expiresInMs } of await lab.getHolders('brief')) assert.ok(expiresInMs <= ttlMs, `${expiresInMs} ms`)
-      // It may be over by now, and then nobody has looked at the name since.
-      await lab.store.release('brief', next.id)
+      for (const { expiresInMs } of await fixture.getHolders('brief')) assert.ok(expiresInMs <= ttlMs, `${expiresInMs} ms`)
+      // The grant may have expired by now, and the store would not notice without another request.
+      await fixture.store.release('brief', next.id)
     },
   },
   {
-    name: 'a renewal makes a pushed grant a whole lease',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'extends a pushed grant to a full lease on renewal',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const { id } = await session.claimGranted('confirm')
       const next = await session.claimQueued('confirm')
-      await lab.store.release('confirm', id)
+      await fixture.store.release('confirm', id)
       await session.acceptGrant(next)
-      await lab.advance(lab.store.claimWindowMs + 20)
-      await lab.assertHeld('confirm')
-      assert.deepEqual(await ids(lab, 'confirm'), [next.id])
+      await fixture.advance(fixture.store.claimWindowMs + 20)
+      await fixture.assertHeld('confirm')
+      assert.deepEqual(await ids(fixture, 'confirm'), [next.id])
     },
   },
   {
-    name: 'asking again makes a pushed grant a whole lease, with the same token',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'extends a pushed grant to a full lease with the same token when the request is resent',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const { id } = await session.claimGranted('confirm')
       const next = await session.claimQueued('confirm')
-      await lab.store.release('confirm', id)
+      await fixture.store.release('confirm', id)
       const { grant } = await session.waitForGrant(next.id)
-      const reply = await lab.runBefore(grant.validUntilMs, () => session.resend(next))
-      assert.ok(reply.status === 'granted' && reply.fencingToken === grant.fencingToken, 'the same grant')
-      assert.ok(reply.status === 'granted' && reply.validUntilMs > grant.validUntilMs, 'for the whole lease')
-      await lab.advance(lab.store.claimWindowMs + 20)
-      assert.deepEqual(await ids(lab, 'confirm'), [next.id])
+      const reply = await fixture.runBefore(grant.validUntilMs, () => session.resend(next))
+      assert.ok(reply.status === 'granted' && reply.fencingToken === grant.fencingToken, 'the token must not change')
+      assert.ok(reply.status === 'granted' && reply.validUntilMs > grant.validUntilMs, 'the grant must be extended to a full lease')
+      await fixture.advance(fixture.store.claimWindowMs + 20)
+      assert.deepEqual(await ids(fixture, 'confirm'), [next.id])
     },
   },
   {
-    name: 'a waiter whose wake-up never arrived finds its grant by asking again',
-    async run(lab) {
-      const [holder, deaf] = [await lab.openSession(), await lab.openSession(lab.peer)]
+    name: 'returns the grant to a polling waiter whose notification was lost',
+    async run(fixture) {
+      const [holder, unsubscribed] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
       const { id } = await holder.claimGranted('deaf')
-      const waiter = await deaf.claimQueued('deaf')
-      await deaf.unsubscribe()
-      await lab.store.release('deaf', id)
-      await deaf.pollUntilGranted(waiter)
-      assert.deepEqual(await ids(lab, 'deaf'), [waiter.id])
+      const waiter = await unsubscribed.claimQueued('deaf')
+      await unsubscribed.unsubscribe()
+      await fixture.store.release('deaf', id)
+      await unsubscribed.pollUntilGranted(waiter)
+      assert.deepEqual(await ids(fixture, 'deaf'), [waiter.id])
     },
   },
   {
-    name: 'a waiter whose session is gone holds up the others for a while at most',
-    async run(lab) {
-      const [holder, gone] = [await lab.openSession(), await lab.openSession(lab.peer)]
+    name: 'does not let a dead waiter block the queue indefinitely',
+    async run(fixture) {
+      const [holder, dead] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
       const { id } = await holder.claimGranted('gone')
-      await gone.claimQueued('gone')
+      await dead.claimQueued('gone')
       const next = await holder.claimQueued('gone')
-      await gone.unsubscribe()
-      await lab.store.release('gone', id)
+      await dead.unsubscribe()
+      await fixture.store.release('gone', id)
       await holder.pollUntilGranted(next)
-      assert.deepEqual(await ids(lab, 'gone'), [next.id])
+      assert.deepEqual(await ids(fixture, 'gone'), [next.id])
     },
   },
   {
-    name: 'a waiter whose session is gone is passed over at once',
-    skip: (harness) => (harness.detectsDeadWaiters ? undefined : 'the store does not learn at once who is gone'),
-    async run(lab) {
-      const [holder, gone] = [await lab.openSession(), await lab.openSession(lab.peer)]
+    name: 'skips dead waiters immediately',
+    skip: (harness) => (harness.detectsDeadWaiters ? undefined : 'the harness does not set detectsDeadWaiters'),
+    async run(fixture) {
+      const [holder, dead] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
       const { id } = await holder.claimGranted('gone')
-      await gone.claimQueued('gone')
-      await gone.claimQueued('gone', READER)
+      await dead.claimQueued('gone')
+      await dead.claimQueued('gone', READER)
       const next = await holder.claimQueued('gone')
-      await gone.unsubscribe()
-      await lab.runBefore(lab.now() + lab.store.claimWindowMs, async () => {
-        await lab.store.release('gone', id)
-        assert.deepEqual(await ids(lab, 'gone'), [next.id])
+      await dead.unsubscribe()
+      await fixture.runBefore(fixture.now() + fixture.store.claimWindowMs, async () => {
+        await fixture.store.release('gone', id)
+        assert.deepEqual(await ids(fixture, 'gone'), [next.id])
       })
       await holder.acceptGrant(next)
     },
   },
   {
-    name: 'however many waiters are gone, nobody gets in before the one who is there',
-    skip: (harness) => (harness.detectsDeadWaiters ? undefined : 'the store does not learn at once who is gone'),
-    async run(lab) {
-      const [holder, gone, living] = [await lab.openSession(), await lab.openSession(lab.peer), await lab.openSession()]
+    name: 'does not let a new claim overtake a live waiter that is behind many dead waiters',
+    skip: (harness) => (harness.detectsDeadWaiters ? undefined : 'the harness does not set detectsDeadWaiters'),
+    async run(fixture) {
+      const [holder, dead, live] = [await fixture.openSession(), await fixture.openSession(fixture.peer), await fixture.openSession()]
       const { id } = await holder.claimGranted('gone')
-      await Promise.all(Array.from({ length: 1_200 }, () => gone.claimQueued('gone')))
-      const next = await living.claimQueued('gone')
-      await gone.unsubscribe()
-      const endMs = lab.now() + lab.store.claimWindowMs
-      await lab.store.release('gone', id)
-      // The release may take long, so only a failure is checked against the claim window.
-      await lab.assertHeld('gone').catch((error) => lab.runBefore(endMs, () => Promise.reject(error)))
-      await living.acceptGrant(next)
+      await Promise.all(Array.from({ length: 1_200 }, () => dead.claimQueued('gone')))
+      const next = await live.claimQueued('gone')
+      await dead.unsubscribe()
+      const deadlineMs = fixture.now() + fixture.store.claimWindowMs
+      await fixture.store.release('gone', id)
+      // The release may be slow, so only a failure is checked against the claim window.
+      await fixture.assertHeld('gone').catch((error) => fixture.runBefore(deadlineMs, () => Promise.reject(error)))
+      await live.acceptGrant(next)
     },
   },
   {
-    name: 'a waiter that shows no sign of life is dropped, one that asks is not',
+    name: 'drops a waiter that stops polling and keeps one that polls',
     skip: (harness) => {
-      if (harness.detectsProcessExit) return 'the store knows who lives without a sign'
-      return harness.waiterLifeMs === undefined ? 'the harness does not tell waiterLifeMs' : undefined
+      if (harness.detectsProcessExit) return 'the store detects process exit, so waiters need not poll'
+      return harness.waiterLifeMs === undefined ? 'the harness does not set waiterLifeMs' : undefined
     },
-    async run(lab) {
-      const life = lab.harness.waiterLifeMs!
-      const session = await lab.openSession()
+    async run(fixture) {
+      const waiterLifeMs = fixture.harness.waiterLifeMs!
+      const session = await fixture.openSession()
       const { id } = await session.claimGranted('life')
       const silent = await session.claimQueued('life')
-      const living = await session.claimQueued('life')
-      for (let asked = 0; asked < 4; asked++) {
-        await lab.advance(life / 4 + 5)
-        assert.ok((await lab.getWaiters('life')).some((one) => one.id === living.id))
-        assert.equal((await session.resend(living)).status, 'waiting')
+      const live = await session.claimQueued('life')
+      for (let polls = 0; polls < 4; polls++) {
+        await fixture.advance(waiterLifeMs / 4 + 5)
+        assert.ok((await fixture.getWaiters('life')).some((record) => record.id === live.id))
+        assert.equal((await session.resend(live)).status, 'waiting')
       }
-      await lab.store.release('life', id)
-      await session.acceptGrant(living)
-      assert.deepEqual(await session.getNotifiedIds([silent, living]), [living.id])
+      await fixture.store.release('life', id)
+      await session.acceptGrant(live)
+      assert.deepEqual(await session.getNotifiedIds([silent, live]), [live.id])
     },
   },
 ]

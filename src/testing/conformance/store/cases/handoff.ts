@@ -1,6 +1,6 @@
 /**
- * What a process needs to hand a lock off between its own claims: whether others wait, reserved tokens, and a way to tell the store who
- * holds the lock now. A store that can't provide one of these leaves it out of its replies.
+ * Conformance cases for what a process needs to hand a lock off between its own claims: contention hints, reserved fencing tokens, and
+ * updates of the current holder. A store that does not support one of these omits it from its replies.
  */
 
 import assert from 'node:assert/strict'
@@ -8,295 +8,305 @@ import { type Grant, SPARE_TOKENS } from '../../../../memory.js'
 import { countedClaim, READER, type StoreCase, type StoreFixture } from '../fixture.js'
 import { type GrantedReply, LONG_LEASE_MS, type SentClaim, type TestSession } from '../session.js'
 
-/** How many tokens a millisecond brings at least, if the clock is 1 % slow. */
+/** The minimum number of tokens reserved per millisecond: one per microsecond, on a clock that is 1% slow. */
 const TOKENS_PER_MS = 990
 
-/** How far a token must be ahead so that the clock does not reach it during a case. */
-const AHEAD = 60_000_000
+/** A token offset so large that clock-based tokens do not catch up during a case. */
+const TOKEN_OFFSET = 60_000_000
 
 const INFO = ' {"a b": "höst"} 1 2 '
 
-/** Checks that the grant does not say that others wait. */
-function assertAlone({ othersWait }: Grant, what: string): void {
-  assert.notEqual(othersWait, true, what)
+/** Asserts that the grant does not report waiters. `othersWait` may be absent. */
+function assertUncontended({ othersWait }: Grant, situation: string): void {
+  assert.notEqual(othersWait, true, `othersWait must not be true ${situation}`)
 }
 
-/** Checks that the grant does not say that nobody waits. */
-function assertCrowded({ othersWait }: Grant, what: string): void {
-  assert.notEqual(othersWait, false, what)
+/** Asserts that the grant does not report an empty queue. `othersWait` may be absent. */
+function assertContended({ othersWait }: Grant, situation: string): void {
+  assert.notEqual(othersWait, false, `othersWait must not be false ${situation}`)
 }
 
-/** Checks that the next grant, after `leave`, has a larger token than any that the holder could have used. */
-async function assertBeyond(lab: StoreFixture, first: Grant, leave: () => Promise<unknown>, next: () => Promise<Grant>): Promise<void> {
-  const sinceMs = lab.now()
-  await lab.advance(20)
-  const heldMs = lab.now() - sinceMs
-  await leave()
+/** Asserts that the grant after `release` has a larger token than any that the first holder could have used in a handoff. */
+async function assertTokensSkipped(
+  fixture: StoreFixture,
+  first: Grant,
+  release: () => Promise<unknown>,
+  next: () => Promise<Grant>,
+): Promise<void> {
+  const sinceMs = fixture.now()
+  await fixture.advance(20)
+  const heldMs = fixture.now() - sinceMs
+  await release()
   const { fencingToken } = await next()
   if (first.allowsHandoff !== true) return
-  const last = first.fencingToken + (first.spareTokensOnly ? SPARE_TOKENS : Math.floor(heldMs * TOKENS_PER_MS))
-  assert.ok(fencingToken > last, `${fencingToken} after ${heldMs} ms of ${first.fencingToken}`)
+  const lastToken = first.fencingToken + (first.spareTokensOnly ? SPARE_TOKENS : Math.floor(heldMs * TOKENS_PER_MS))
+  assert.ok(fencingToken > lastToken, `token ${fencingToken} is reserved for the holder of ${first.fencingToken} after ${heldMs} ms`)
 }
 
-/** The token of a new grant, which is released at once. */
-async function tokenOfNext(lab: StoreFixture, session: TestSession, name: string): Promise<number> {
+/** Acquires and releases the lock, and returns the token of that grant. */
+async function getNextToken(fixture: StoreFixture, session: TestSession, name: string): Promise<number> {
   const next: SentClaim<GrantedReply> = await session.claimGranted(name)
-  await lab.store.release(name, next.id)
+  await fixture.store.release(name, next.id)
   return next.reply.fencingToken
 }
 
 export const handoffCases: StoreCase[] = [
   {
-    name: 'a waiter is told how many wait, itself included',
-    async run(lab) {
-      const [here, there] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      await here.claimGranted('count')
-      const first = await here.claimQueued('count')
+    name: 'reports the number of waiters, including the claim itself',
+    async run(fixture) {
+      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      await local.claimGranted('count')
+      const first = await local.claimQueued('count')
       if (first.reply.waiters === undefined) return
-      const second = await there.claimQueued('count', { priority: 5 })
-      const third = await here.claimQueued('count', READER)
+      const second = await remote.claimQueued('count', { priority: 5 })
+      const third = await local.claimQueued('count', READER)
       assert.deepEqual([first.reply.waiters, second.reply.waiters, third.reply.waiters], [1, 2, 3])
-      const countAgain = async () => {
-        const reply = await here.resend(first)
+      const pollWaiterCount = async () => {
+        const reply = await local.resend(first)
         return reply.status === 'waiting' && reply.waiters
       }
-      assert.equal(await countAgain(), 3)
-      await lab.store.release('count', second.id, { withdraw: true })
-      assert.equal(await countAgain(), 2, 'one has left')
+      assert.equal(await pollWaiterCount(), 3)
+      await fixture.store.release('count', second.id, { withdraw: true })
+      assert.equal(await pollWaiterCount(), 2, 'a canceled waiter must not be counted')
     },
   },
   {
-    name: 'a grant that is a reply says whether others wait',
-    async run(lab) {
-      const [here, there] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      const holder = await here.claimGranted('others')
-      assertAlone(holder.reply, 'nobody has come yet')
-      assertAlone((await here.resend(holder)) as GrantedReply, 'nor until now')
-      const waiters = [await here.claimQueued('others', { ttlMs: lab.scaleLeaseMs(50) }), await there.claimQueued('others')] as const
-      assertCrowded((await here.resend(holder)) as GrantedReply, 'two wait')
-      await lab.store.release('others', holder.id)
-      const { grant } = await here.waitForGrant(waiters[0].id)
-      const first = await lab.runBefore(grant.validUntilMs, () => here.resend(waiters[0]))
-      assertCrowded(first as GrantedReply, 'one waits')
-      // By asking when the lease has ended.
-      assertAlone(await there.pollUntilGranted(waiters[1]), 'nobody waits')
+    name: 'reports othersWait in a grant reply',
+    async run(fixture) {
+      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const holder = await local.claimGranted('others')
+      assertUncontended(holder.reply, 'for a free lock')
+      assertUncontended((await local.resend(holder)) as GrantedReply, 'on a resend with no waiters')
+      const waiters = [await local.claimQueued('others', { ttlMs: fixture.scaleLeaseMs(50) }), await remote.claimQueued('others')] as const
+      assertContended((await local.resend(holder)) as GrantedReply, 'with two waiters')
+      await fixture.store.release('others', holder.id)
+      const { grant } = await local.waitForGrant(waiters[0].id)
+      const first = await fixture.runBefore(grant.validUntilMs, () => local.resend(waiters[0]))
+      assertContended(first as GrantedReply, 'with one waiter')
+      // The last waiter gets the lock by polling after the short lease expires.
+      assertUncontended(await remote.pollUntilGranted(waiters[1]), 'with no waiters')
     },
   },
   {
-    name: 'a grant that is pushed says whether others wait behind it',
-    async run(lab) {
-      const [here, there] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      const holder = await here.claimGranted('others')
+    name: 'reports othersWait in a pushed grant',
+    async run(fixture) {
+      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const holder = await local.claimGranted('others')
       const waiters = [
-        await there.claimQueued('others'),
-        await here.claimQueued('others', READER),
-        await there.claimQueued('others'),
+        await remote.claimQueued('others'),
+        await local.claimQueued('others', READER),
+        await remote.claimQueued('others'),
       ] as const
-      await lab.store.release('others', holder.id)
-      assertCrowded((await there.waitForGrant(waiters[0].id)).grant, 'two wait')
-      await lab.store.release('others', waiters[0].id)
-      assertCrowded((await here.waitForGrant(waiters[1].id)).grant, 'one waits')
-      await lab.store.release('others', waiters[1].id)
-      assertAlone((await there.waitForGrant(waiters[2].id)).grant, 'nobody waits')
-      assertAlone((await there.resend(waiters[2])) as GrantedReply, 'nor when it asks')
+      await fixture.store.release('others', holder.id)
+      assertContended((await remote.waitForGrant(waiters[0].id)).grant, 'with two waiters')
+      await fixture.store.release('others', waiters[0].id)
+      assertContended((await local.waitForGrant(waiters[1].id)).grant, 'with one waiter')
+      await fixture.store.release('others', waiters[1].id)
+      assertUncontended((await remote.waitForGrant(waiters[2].id)).grant, 'with no waiters')
+      assertUncontended((await remote.resend(waiters[2])) as GrantedReply, 'on a resend with no waiters')
     },
   },
   {
-    name: 'a lone waiter hears when one of another session joins it, once, and not of its own session',
-    async run(lab) {
+    name: 'notifies the only waiter once when another session queues, but not when its own session does',
+    async run(fixture) {
       for (const priority of [0, 5, -5]) {
-        const [here, there] = [await lab.openSession(), await lab.openSession(lab.peer)]
+        const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
         const name = `lone ${priority}`
-        await here.claimGranted(name)
-        const lone = await here.claimQueued(name)
+        await local.claimGranted(name)
+        const lone = await local.claimQueued(name)
         if (lone.reply.waiters === undefined) return
-        const own = await here.claimQueued(name)
-        await here.drainNotifications()
-        assert.deepEqual(here.contendedIds, [], 'it knows of its own')
-        await lab.store.release(name, own.id, { withdraw: true })
-        const other = await there.claimQueued(name, { priority })
-        await lab.waitFor('the news', () => (here.contendedIds.length > 0 ? true : undefined))
-        await there.claimQueued(name)
-        // Requests of claims that already wait cause no message.
-        await there.resend(other)
-        await here.resend(lone)
-        await Promise.all([here.drainNotifications(), there.drainNotifications()])
-        assert.deepEqual([here.contendedIds, there.contendedIds], [[lone.id], []])
+        const own = await local.claimQueued(name)
+        await local.drainNotifications()
+        assert.deepEqual(local.contendedIds, [], 'a claim of the same session must not trigger othersWait()')
+        await fixture.store.release(name, own.id, { withdraw: true })
+        const other = await remote.claimQueued(name, { priority })
+        await fixture.waitFor('the othersWait() notification', () => (local.contendedIds.length > 0 ? true : undefined))
+        await remote.claimQueued(name)
+        // Resending a queued claim must not trigger a notification.
+        await remote.resend(other)
+        await local.resend(lone)
+        await Promise.all([local.drainNotifications(), remote.drainNotifications()])
+        assert.deepEqual([local.contendedIds, remote.contendedIds], [[lone.id], []])
       }
     },
   },
   {
-    name: 'a release that reports a token makes that of the next grant larger',
+    name: 'gives the next grant a larger token than the one passed to release',
     needsLimits: true,
-    async run(lab) {
-      const session = await lab.openSession()
+    async run(fixture) {
+      const session = await fixture.openSession()
       for (const [kind, claim] of Object.entries({ exclusive: {}, counted: countedClaim(2, 3) })) {
         const first = await session.claimGranted(kind, claim)
-        const used = first.reply.fencingToken + AHEAD
-        await lab.store.release(kind, first.id, { fencingToken: used })
+        const firstToken = first.reply.fencingToken + TOKEN_OFFSET
+        await fixture.store.release(kind, first.id, { fencingToken: firstToken })
         const second = await session.claimGranted(kind, claim)
-        assert.ok(second.reply.fencingToken > used, 'the next, at once')
+        assert.ok(second.reply.fencingToken > firstToken, 'an immediate grant must have a larger token')
         const waiter = await session.claimQueued(kind, claim)
-        const usedMore = second.reply.fencingToken + AHEAD
-        await lab.store.release(kind, second.id, { fencingToken: usedMore })
+        const secondToken = second.reply.fencingToken + TOKEN_OFFSET
+        await fixture.store.release(kind, second.id, { fencingToken: secondToken })
         const { grant } = await session.waitForGrant(waiter.id)
-        assert.ok(grant.fencingToken > usedMore, 'the next, that waited')
-        const usedLast = grant.fencingToken + AHEAD
-        const keptUntilMs = lab.now() + 20
-        await lab.runBefore(grant.validUntilMs, () => lab.store.release(kind, waiter.id, { fencingToken: usedLast, keepMs: 20 }))
-        const { reply } = await lab.assertHeldUntil(kind, keptUntilMs)
-        assert.ok(reply.fencingToken > usedLast, 'the next, after a while')
+        assert.ok(grant.fencingToken > secondToken, 'a grant from the queue must have a larger token')
+        const thirdToken = grant.fencingToken + TOKEN_OFFSET
+        const keptUntilMs = fixture.now() + 20
+        await fixture.runBefore(grant.validUntilMs, () => fixture.store.release(kind, waiter.id, { fencingToken: thirdToken, keepMs: 20 }))
+        const { reply } = await fixture.assertHeldUntil(kind, keptUntilMs)
+        assert.ok(reply.fencingToken > thirdToken, 'a grant after keepMs must have a larger token')
       }
     },
   },
   {
-    name: 'a release that reports a smaller token, or of what is not held, changes no token',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'ignores the token passed to release if it is smaller or the id does not hold the lock',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const first = await session.claimGranted('report')
-      await lab.store.release('report', first.id, { fencingToken: 1 })
-      const second = await tokenOfNext(lab, session, 'report')
+      await fixture.store.release('report', first.id, { fencingToken: 1 })
+      const second = await getNextToken(fixture, session, 'report')
       assert.ok(second > first.reply.fencingToken)
-      assert.equal((await lab.store.release('report', first.id, { fencingToken: second + AHEAD })).status, 'absent')
-      assert.equal((await lab.store.release('report', first.id, { fencingToken: second + AHEAD, withdraw: true })).status, 'absent')
-      const third = await tokenOfNext(lab, session, 'report')
-      assert.ok(third > second && third < second + AHEAD)
+      assert.equal((await fixture.store.release('report', first.id, { fencingToken: second + TOKEN_OFFSET })).status, 'absent')
+      assert.equal(
+        (await fixture.store.release('report', first.id, { fencingToken: second + TOKEN_OFFSET, withdraw: true })).status,
+        'absent',
+      )
+      const third = await getNextToken(fixture, session, 'report')
+      assert.ok(third > second && third < second + TOKEN_OFFSET)
     },
   },
   {
-    name: 'a renewal that names the holder shows its token and info, and leaves everything else as it is',
+    name: 'updates only the token and info when a renewal passes a new holder',
     needsLimits: true,
-    async run(lab) {
-      const session = await lab.openSession()
+    async run(fixture) {
+      const session = await fixture.openSession()
       for (const [kind, claim] of Object.entries({ exclusive: {}, counted: countedClaim(2, 5) })) {
         const { id, reply } = await session.claimGranted(kind, { ...claim, info: 'first', ttlMs: 20_000 })
         const other = kind === 'counted' ? await session.claimGranted(kind, { ...countedClaim(1, 5), info: 'other' }) : undefined
-        const shown = async () => {
-          const { ageMs, expiresInMs, ...rest } = (await lab.getHolders(kind)).find((one) => one.id === id)!
+        const readHolder = async () => {
+          const { ageMs, expiresInMs, ...rest } = (await fixture.getHolders(kind)).find((record) => record.id === id)!
           return { rest, ageMs, expiresInMs }
         }
-        const before = await shown()
-        await lab.advance(10)
+        const before = await readHolder()
+        await fixture.advance(10)
         const holder = { fencingToken: reply.fencingToken + 7, info: INFO }
-        assert.equal((await lab.store.renew(kind, id, LONG_LEASE_MS, holder)).status, 'held')
-        const after = await shown()
+        assert.equal((await fixture.store.renew(kind, id, LONG_LEASE_MS, holder)).status, 'held')
+        const after = await readHolder()
         assert.deepEqual(after.rest, { ...before.rest, ...holder })
-        assert.ok(after.ageMs >= before.ageMs + 5 && after.expiresInMs > 20_000, 'it has held since the grant, and the lease is renewed')
-        assert.equal((await lab.store.renew(kind, id, LONG_LEASE_MS)).status, 'held')
-        assert.deepEqual((await shown()).rest, after.rest, 'a renewal that names nobody changes nothing')
-        await lab.assertHeld(kind)
+        assert.ok(after.ageMs >= before.ageMs + 5 && after.expiresInMs > 20_000, 'the renewal must keep ageMs and extend the lease')
+        assert.equal((await fixture.store.renew(kind, id, LONG_LEASE_MS)).status, 'held')
+        assert.deepEqual((await readHolder()).rest, after.rest, 'a renewal without a holder must keep the token and info')
+        await fixture.assertHeld(kind)
         if (other !== undefined) {
           assert.deepEqual(
-            (await lab.getHolders(kind)).filter((one) => one.id === other.id).map(({ info, fencingToken }) => [info, fencingToken]),
+            (await fixture.getHolders(kind))
+              .filter((record) => record.id === other.id)
+              .map(({ info, fencingToken }) => [info, fencingToken]),
             [['other', other.reply.fencingToken]],
           )
           const { reply: third } = await session.claim(kind, { ...countedClaim(3, 5), queue: false })
-          assert.equal(third.status, 'busy', 'two permits of five are left')
-          await lab.store.release(kind, other.id)
+          assert.equal(third.status, 'busy', 'only 2 of 5 permits may be free')
+          await fixture.store.release(kind, other.id)
         }
-        await lab.store.release(kind, id)
-        assert.ok((await tokenOfNext(lab, session, kind)) > holder.fencingToken)
+        await fixture.store.release(kind, id)
+        assert.ok((await getNextToken(fixture, session, kind)) > holder.fencingToken)
       }
     },
   },
   {
-    name: 'a renewal of what is lost shows no holder either',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'ignores the new holder in the renewal of a lost lock',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const { id, reply } = await session.claimGranted('lost')
       const holder = { fencingToken: reply.fencingToken + 7, info: INFO }
-      await lab.store.release('lost', id)
-      assert.equal((await lab.store.renew('lost', id, LONG_LEASE_MS, holder)).status, 'lost')
-      await lab.assertFree('lost')
+      await fixture.store.release('lost', id)
+      assert.equal((await fixture.store.renew('lost', id, LONG_LEASE_MS, holder)).status, 'lost')
+      await fixture.assertFree('lost')
     },
   },
   {
-    name: 'whoever comes after an exclusive holder has a larger token than that could have handed on with, told or not',
-    async run(lab) {
-      const [here, there] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      const free = await here.claimGranted('time')
-      await assertBeyond(
-        lab,
+    name: 'gives the next grant a larger token than an exclusive holder could have used, even if it reported none',
+    async run(fixture) {
+      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const free = await local.claimGranted('time')
+      await assertTokensSkipped(
+        fixture,
         free.reply,
-        () => lab.store.release('time', free.id),
-        async () => (await there.claimGranted('time')).reply,
+        () => fixture.store.release('time', free.id),
+        async () => (await remote.claimGranted('time')).reply,
       )
-      const [held] = await lab.getHolders('time')
-      const waiters = [await here.claimQueued('time'), await there.claimQueued('time')] as const
-      await lab.store.release('time', held!.id)
-      const { grant } = await here.waitForGrant(waiters[0].id)
-      await assertBeyond(
-        lab,
+      const [held] = await fixture.getHolders('time')
+      const waiters = [await local.claimQueued('time'), await remote.claimQueued('time')] as const
+      await fixture.store.release('time', held!.id)
+      const { grant } = await local.waitForGrant(waiters[0].id)
+      await assertTokensSkipped(
+        fixture,
         grant,
-        () => lab.store.release('time', waiters[0].id),
-        async () => (await there.waitForGrant(waiters[1].id)).grant,
+        () => fixture.store.release('time', waiters[0].id),
+        async () => (await remote.waitForGrant(waiters[1].id)).grant,
       )
-      await lab.store.forceRelease('time')
-      const forced = await here.claimGranted('time')
-      await assertBeyond(
-        lab,
+      await fixture.store.forceRelease('time')
+      const forced = await local.claimGranted('time')
+      await assertTokensSkipped(
+        fixture,
         forced.reply,
-        () => lab.store.forceRelease('time'),
-        async () => (await there.claimGranted('time')).reply,
+        () => fixture.store.forceRelease('time'),
+        async () => (await remote.claimGranted('time')).reply,
       )
     },
   },
   {
-    name: 'larger tokens are not the holder’s own where its token is ahead of the time, or whoever comes next goes beyond them all the same',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'disallows handoff or still skips the reserved tokens when the token is ahead of the clock',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const first = await session.claimGranted('ahead')
-      await lab.store.release('ahead', first.id, { fencingToken: first.reply.fencingToken + AHEAD })
+      await fixture.store.release('ahead', first.id, { fencingToken: first.reply.fencingToken + TOKEN_OFFSET })
       const second = await session.claimGranted('ahead')
       const next = async () => (await session.claimGranted('ahead')).reply
-      await assertBeyond(lab, second.reply, () => lab.store.release('ahead', second.id), next)
+      await assertTokensSkipped(fixture, second.reply, () => fixture.store.release('ahead', second.id), next)
     },
   },
   {
-    name: 'behind the token of a counted grant there are fifteen that nobody else gets',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'reserves 15 tokens after each counted grant',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const tokens: number[] = []
-      const note = ({ fencingToken, allowsHandoff: canHandOn }: Grant) => {
-        const last = tokens.at(-1)
-        if (last !== undefined) assert.ok(fencingToken > last, `${fencingToken} after ${last}`)
-        tokens.push(canHandOn === true ? fencingToken + SPARE_TOKENS : fencingToken)
+      const recordGrant = ({ fencingToken, allowsHandoff }: Grant) => {
+        const lastToken = tokens.at(-1)
+        if (lastToken !== undefined) assert.ok(fencingToken > lastToken, `token ${fencingToken} must be larger than ${lastToken}`)
+        tokens.push(allowsHandoff === true ? fencingToken + SPARE_TOKENS : fencingToken)
       }
       const readers = await Promise.all(Array.from({ length: 10 }, () => session.claimGranted('spare', READER)))
-      for (const reader of readers) note(reader.reply)
-      // Also for pushed grants, and for the grant after them.
+      for (const reader of readers) recordGrant(reader.reply)
+      // The same must hold for pushed grants, and for the grant that follows them.
       const writer = await session.claimQueued('spare')
-      const more = [await session.claimQueued('spare', READER), await session.claimQueued('spare', READER)]
-      await Promise.all(readers.map((reader) => lab.store.release('spare', reader.id)))
-      note((await session.waitForGrant(writer.id)).grant)
-      await lab.store.release('spare', writer.id)
-      for (const reader of more) note((await session.waitForGrant(reader.id)).grant)
-      await Promise.all(more.map((reader) => lab.store.release('spare', reader.id)))
-      note((await session.claimGranted('spare')).reply)
+      const laterReaders = [await session.claimQueued('spare', READER), await session.claimQueued('spare', READER)]
+      await Promise.all(readers.map((reader) => fixture.store.release('spare', reader.id)))
+      recordGrant((await session.waitForGrant(writer.id)).grant)
+      await fixture.store.release('spare', writer.id)
+      for (const reader of laterReaders) recordGrant((await session.waitForGrant(reader.id)).grant)
+      await Promise.all(laterReaders.map((reader) => fixture.store.release('spare', reader.id)))
+      recordGrant((await session.claimGranted('spare')).reply)
       assert.equal(tokens.length, 14)
     },
   },
   {
-    name: 'a waiter that asks again is shown as it is then, at the place that it has',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'updates the info of a waiter that resends its request, and keeps its position',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const holder = await session.claimGranted('again')
       const first = await session.claimQueued('again', { info: 'first' })
       const last = await session.claimQueued('again', { info: 'last' })
-      await lab.advance(10)
+      await fixture.advance(10)
       const request = { ...first.request, ticket: first.reply.ticket, info: INFO }
       const { reply } = await session.send(request)
       assert.equal(reply.status, 'waiting')
       assert.deepEqual(
-        (await lab.getWaiters('again')).map(({ id, info, position }) => [id, info, position]),
+        (await fixture.getWaiters('again')).map(({ id, info, position }) => [id, info, position]),
         [
           [first.id, INFO, 1],
           [last.id, 'last', 2],
         ],
       )
-      await lab.store.release('again', holder.id)
+      await fixture.store.release('again', holder.id)
       const { grant } = await session.waitForGrant(first.id)
-      const held = await lab.runBefore(grant.validUntilMs, () => lab.getHolders('again'))
+      const held = await fixture.runBefore(grant.validUntilMs, () => fixture.getHolders('again'))
       assert.deepEqual(
         held.map(({ id, info }) => [id, info]),
         [[first.id, INFO]],

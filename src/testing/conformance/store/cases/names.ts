@@ -1,10 +1,10 @@
-/** Names that a wrong encoding would lose or confuse. Any text of up to 512 bytes is a name. */
+/** Conformance cases for names that a faulty encoding would corrupt or confuse. Any string of up to 512 bytes is a valid lock name. */
 
 import assert from 'node:assert/strict'
 import { READER, type StoreCase } from '../fixture.js'
 import { LONG_LEASE_MS } from '../session.js'
 
-const HOSTILE = [
+const SPECIAL_NAMES = [
   '',
   ' ',
   '  ',
@@ -86,60 +86,60 @@ const HOSTILE = [
 
 export const nameCases: StoreCase[] = [
   {
-    name: 'any text is a name of its own: all are held at the same time, each by its own claim',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'treats every string as a distinct lock name',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const claims = new Map<string, string>()
-      for (const name of HOSTILE) claims.set(name, (await session.claimGranted(name)).id)
-      assert.equal(claims.size, HOSTILE.length)
+      for (const name of SPECIAL_NAMES) claims.set(name, (await session.claimGranted(name)).id)
+      assert.equal(claims.size, SPECIAL_NAMES.length)
       for (const [name, id] of claims) {
         assert.deepEqual(
-          (await lab.getHolders(name)).map((one) => [one.name, one.id]),
+          (await fixture.getHolders(name)).map((record) => [record.name, record.id]),
           [[name, id]],
           JSON.stringify(name),
         )
-        assert.equal((await lab.peer.renew(name, id, LONG_LEASE_MS)).status, 'held')
+        assert.equal((await fixture.peer.renew(name, id, LONG_LEASE_MS)).status, 'held')
         assert.equal((await session.claim(name, { queue: false })).reply.status, 'busy')
       }
-      const { held } = await lab.peer.query({})
-      assert.deepEqual(held.map((one) => one.name).sort(), [...HOSTILE].sort())
-      for (const [name, id] of claims) assert.equal((await lab.store.release(name, id)).status, 'released', JSON.stringify(name))
-      assert.deepEqual(await lab.peer.query({}), { held: [], pending: [] })
+      const { held } = await fixture.peer.query({})
+      assert.deepEqual(held.map((record) => record.name).sort(), [...SPECIAL_NAMES].sort())
+      for (const [name, id] of claims) assert.equal((await fixture.store.release(name, id)).status, 'released', JSON.stringify(name))
+      assert.deepEqual(await fixture.peer.query({}), { held: [], pending: [] })
     },
   },
   {
-    name: 'waiters of any name are queued, told and freed',
-    async run(lab) {
-      const [here, there] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      for (const name of HOSTILE) {
-        const first = await here.claimGranted(name)
-        const next = await there.claimQueued(name)
+    name: 'queues, notifies and releases waiters for any lock name',
+    async run(fixture) {
+      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      for (const name of SPECIAL_NAMES) {
+        const first = await local.claimGranted(name)
+        const next = await remote.claimQueued(name)
         assert.deepEqual(
-          (await lab.getWaiters(name)).map((one) => [one.name, one.id]),
+          (await fixture.getWaiters(name)).map((record) => [record.name, record.id]),
           [[name, next.id]],
         )
-        await lab.store.release(name, first.id)
-        await there.acceptGrant(next)
-        assert.equal(await lab.peer.forceRelease(name), 1)
+        await fixture.store.release(name, first.id)
+        await remote.acceptGrant(next)
+        assert.equal(await fixture.peer.forceRelease(name), 1)
       }
-      assert.deepEqual(await lab.peer.query({}), { held: [], pending: [] })
+      assert.deepEqual(await fixture.peer.query({}), { held: [], pending: [] })
     },
   },
   {
-    name: 'what is written on a claim is kept as it is, empty or hostile',
-    async run(lab) {
-      const session = await lab.openSession()
-      const texts = ['', ' ', '{}', 'a\0b', '\n', '%s %d {0} \\', 'é😀'.repeat(200), JSON.stringify({ label: '__proto__ \0 \n "' })]
+    name: 'stores info unchanged, even if it is empty or contains special characters',
+    async run(fixture) {
+      const session = await fixture.openSession()
+      const infos = ['', ' ', '{}', 'a\0b', '\n', '%s %d {0} \\', 'é😀'.repeat(200), JSON.stringify({ label: '__proto__ \0 \n "' })]
       for (const claim of [{}, READER]) {
-        for (const info of texts) {
+        for (const info of infos) {
           const name = JSON.stringify([claim, info])
           const { id } = await session.claimGranted(name, { ...claim, info })
           await session.claimQueued(name, { info })
           await session.claimQueued(name, { ...claim, info })
-          await lab.store.renew(name, id, 2 * LONG_LEASE_MS)
-          const { held, pending } = await lab.peer.query({ name })
+          await fixture.store.renew(name, id, 2 * LONG_LEASE_MS)
+          const { held, pending } = await fixture.peer.query({ name })
           assert.deepEqual(
-            [...held, ...pending].map((one) => one.info),
+            [...held, ...pending].map((record) => record.info),
             [info, info, info],
           )
         }

@@ -1,4 +1,4 @@
-/** A server whose memory is full. It may refuse new claims, but holders and waiters go on as before. */
+/** Conformance cases for a server that is out of memory. It may reject new claims, but must keep serving existing holders and waiters. */
 
 import assert from 'node:assert/strict'
 import { READER, type StoreCase } from '../fixture.js'
@@ -7,105 +7,107 @@ import { LONG_LEASE_MS } from '../session.js'
 import { ACCEPT_CACHED_RESULT, needsCachedResults, readCachedResult, waitForCachedResult } from './cached-results.js'
 
 type Need = (harness: StoreHarness) => string | undefined
-const needsFullMemory: Need = (harness) => (harness.fillMemory === undefined ? "the harness can not fill the server's memory" : undefined)
-const needsDowngrade: Need = (harness) => (harness.canDowngrade ? undefined : 'the harness does not say that the store has downgrade()')
+const needsFullMemory: Need = (harness) => (harness.fillMemory === undefined ? 'the harness does not implement fillMemory()' : undefined)
+const needsDowngrade: Need = (harness) => (harness.canDowngrade ? undefined : 'the harness does not set canDowngrade')
 
 const cases: (Omit<StoreCase, 'skip'> & { readonly need?: Need })[] = [
   {
-    name: 'a lock is renewed, also by whom it was handed to inside its process',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'renews a lock, including after a local handoff',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const { id, reply } = await session.claimGranted('work')
       const readers = [await session.claimGranted('shared', READER), await session.claimGranted('shared', READER)]
-      const held = await lab.withFullMemory(async () => {
-        const replies = [await lab.store.renew('work', id, LONG_LEASE_MS)]
-        for (const [name, one] of [['work', { id, reply }] as const, ...readers.map((reader) => ['shared', reader] as const)]) {
-          const successor = { fencingToken: one.reply.fencingToken + 1, info: 'successor' }
-          replies.push(await lab.store.renew(name, one.id, LONG_LEASE_MS, successor))
+      const held = await fixture.withFullMemory(async () => {
+        const replies = [await fixture.store.renew('work', id, LONG_LEASE_MS)]
+        for (const [name, claim] of [['work', { id, reply }] as const, ...readers.map((reader) => ['shared', reader] as const)]) {
+          const holderUpdate = { fencingToken: claim.reply.fencingToken + 1, info: 'successor' }
+          replies.push(await fixture.store.renew(name, claim.id, LONG_LEASE_MS, holderUpdate))
         }
         return replies
       })
       assert.deepEqual(new Set(held.map(({ status }) => status)), new Set(['held']))
       assert.deepEqual(
-        (await lab.getHolders('work')).map(({ fencingToken, info }) => [fencingToken, info]),
+        (await fixture.getHolders('work')).map(({ fencingToken, info }) => [fencingToken, info]),
         [[reply.fencingToken + 1, 'successor']],
       )
     },
   },
   {
-    name: 'a lock is released, with the last token that was used, and the next waiter has it',
-    async run(lab) {
-      const [here, there] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      const { id, reply } = await here.claimGranted('work')
-      const next = await there.claimQueued('work')
+    name: 'releases a lock with its last token and grants the next waiter',
+    async run(fixture) {
+      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const { id, reply } = await local.claimGranted('work')
+      const next = await remote.claimQueued('work')
       const fencingToken = reply.fencingToken + 1
-      await lab.withFullMemory(async () => {
-        assert.deepEqual(await lab.store.release('work', id, { fencingToken }), { status: 'released' })
-        assert.ok((await there.acceptGrant(next)).fencingToken > fencingToken)
-        assert.deepEqual(await lab.peer.release('work', next.id, { keepMs: LONG_LEASE_MS }), { status: 'released' })
+      await fixture.withFullMemory(async () => {
+        assert.deepEqual(await fixture.store.release('work', id, { fencingToken }), { status: 'released' })
+        assert.ok((await remote.acceptGrant(next)).fencingToken > fencingToken)
+        assert.deepEqual(await fixture.peer.release('work', next.id, { keepMs: LONG_LEASE_MS }), { status: 'released' })
       })
-      await lab.assertHeld('work')
+      await fixture.assertHeld('work')
     },
   },
   {
-    name: 'whoever waits keeps his place',
-    async run(lab) {
-      const [here, there] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      const { id } = await here.claimGranted('work')
-      const waiters = [await there.claimQueued('work'), await here.claimQueued('work')]
-      await lab.withFullMemory(async () => {
-        assert.equal((await there.resend(waiters[0] as (typeof waiters)[0])).status, 'waiting')
-        assert.equal((await here.resend(waiters[1] as (typeof waiters)[0])).status, 'waiting')
+    name: 'keeps the queue positions of waiters',
+    async run(fixture) {
+      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const { id } = await local.claimGranted('work')
+      const waiters = [await remote.claimQueued('work'), await local.claimQueued('work')]
+      await fixture.withFullMemory(async () => {
+        assert.equal((await remote.resend(waiters[0] as (typeof waiters)[0])).status, 'waiting')
+        assert.equal((await local.resend(waiters[1] as (typeof waiters)[0])).status, 'waiting')
       })
       assert.deepEqual(
-        (await lab.getWaiters('work')).map((one) => one.id),
-        waiters.map((one) => one.id),
+        (await fixture.getWaiters('work')).map((record) => record.id),
+        waiters.map((record) => record.id),
       )
-      await lab.store.release('work', id)
+      await fixture.store.release('work', id)
     },
   },
   {
-    name: 'a claim that was given up is not granted, should its request come later',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'cancels a claim, so that its delayed request is not granted',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const request = session.createRequest('work')
-      await lab.withFullMemory(() => lab.store.release('work', request.id, { withdraw: true }))
+      await fixture.withFullMemory(() => fixture.store.release('work', request.id, { withdraw: true }))
       assert.equal((await session.send(request)).reply.status, 'withdrawn')
     },
   },
   {
-    name: 'an exclusive holder becomes a reader',
+    name: 'downgrades an exclusive holder to a reader',
     need: needsDowngrade,
-    async run(lab) {
-      const [here, there] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      const { id, reply } = await here.claimGranted('work')
-      const reader = await there.claimQueued('work', READER)
-      await lab.withFullMemory(async () => {
-        assert.deepEqual(await lab.store.downgrade?.('work', id, reply.fencingToken + 1), { status: 'held' })
-        await there.acceptGrant(reader)
+    async run(fixture) {
+      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const { id, reply } = await local.claimGranted('work')
+      const reader = await remote.claimQueued('work', READER)
+      await fixture.withFullMemory(async () => {
+        assert.deepEqual(await fixture.store.downgrade?.('work', id, reply.fencingToken + 1), { status: 'held' })
+        await remote.acceptGrant(reader)
       })
-      assert.equal((await lab.getHolders('work')).length, 2)
+      assert.equal((await fixture.getHolders('work')).length, 2)
     },
   },
   {
-    name: 'what came of a section is told, and forgotten',
+    name: 'stores, delivers and forgets a cached result',
     need: needsCachedResults,
-    async run(lab) {
-      const [here, there] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      const { id } = await here.claimGranted('work', ACCEPT_CACHED_RESULT)
-      const waiter = await there.claimQueued('work', ACCEPT_CACHED_RESULT)
-      await lab.withFullMemory(async () => {
-        assert.deepEqual(await lab.store.release('work', id, { outcome: { text: 'done', keepMs: LONG_LEASE_MS } }), { status: 'released' })
-        assert.equal(await waitForCachedResult(lab, there, waiter), 'done')
-        assert.equal(await readCachedResult(there, 'work'), 'done')
-        assert.equal(await lab.store.forget?.('work'), true)
+    async run(fixture) {
+      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const { id } = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
+      const waiter = await remote.claimQueued('work', ACCEPT_CACHED_RESULT)
+      await fixture.withFullMemory(async () => {
+        assert.deepEqual(await fixture.store.release('work', id, { outcome: { text: 'done', keepMs: LONG_LEASE_MS } }), {
+          status: 'released',
+        })
+        assert.equal(await waitForCachedResult(fixture, remote, waiter), 'done')
+        assert.equal(await readCachedResult(remote, 'work'), 'done')
+        assert.equal(await fixture.store.forget?.('work'), true)
       })
-      assert.equal(await readCachedResult(here, 'work'), undefined)
+      assert.equal(await readCachedResult(local, 'work'), undefined)
     },
   },
 ]
 
-export const outOfMemoryCases: StoreCase[] = cases.map(({ need, ...one }) => ({
-  ...one,
+export const outOfMemoryCases: StoreCase[] = cases.map(({ need, ...storeCase }) => ({
+  ...storeCase,
   skip: (harness) => needsFullMemory(harness) ?? need?.(harness),
 }))

@@ -1,129 +1,132 @@
-/** Locks that last as long as the holder's process, in stores that notice when a process ends. Here the end of a session stands for that. */
+/** Conformance cases for stores with `detectsProcessExit`, whose locks last as long as their process. Unsubscribing simulates an exit. */
 
 import assert from 'node:assert/strict'
 import type { StoreCase, StoreFixture } from '../fixture.js'
 import type { StoreHarness } from '../harness.js'
 import { LONG_LEASE_MS, type TestSession } from '../session.js'
 
-function needsDeath(harness: StoreHarness): string | undefined {
-  return harness.detectsProcessExit ? undefined : 'the harness does not say that the store knows when a process has ended'
+function needsExitDetection(harness: StoreHarness): string | undefined {
+  return harness.detectsProcessExit ? undefined : 'the harness does not set detectsProcessExit'
 }
 
-const FOR_LIFE = { keepForMs: Number.POSITIVE_INFINITY }
+const UNTIL_EXIT = { keepForMs: Number.POSITIVE_INFINITY }
 
-/** Claims the name, and resolves when the lease has ended. */
-async function outlive(lab: StoreFixture, session: TestSession, overrides = {}) {
-  const ttlMs = lab.scaleLeaseMs(100)
-  const claimed = await session.claimGranted('ship', { ttlMs, ...overrides })
-  await lab.advance(2 * ttlMs)
-  return claimed
+/** Acquires the lock and waits until its `ttlMs` has elapsed. */
+async function holdPastTtl(fixture: StoreFixture, session: TestSession, overrides = {}) {
+  const ttlMs = fixture.scaleLeaseMs(100)
+  const claim = await session.claimGranted('ship', { ttlMs, ...overrides })
+  await fixture.advance(2 * ttlMs)
+  return claim
 }
 
-async function isFree(lab: StoreFixture): Promise<boolean> {
-  const session = await lab.openSession(lab.peer)
+async function isFree(fixture: StoreFixture): Promise<boolean> {
+  const session = await fixture.openSession(fixture.peer)
   const { id, reply } = await session.claim('ship', { queue: false })
-  await lab.peer.release('ship', id)
+  await fixture.peer.release('ship', id)
   return reply.status === 'granted'
 }
 
 const cases: Omit<StoreCase, 'skip'>[] = [
   {
-    name: 'a lock outlasts its lease while its holder lives, and has no end that could be told',
-    async run(lab) {
-      const { id, reply } = await outlive(lab, await lab.openSession(), FOR_LIFE)
+    name: 'keeps a lock beyond ttlMs while its process runs, and reports no expiry',
+    async run(fixture) {
+      const { id, reply } = await holdPastTtl(fixture, await fixture.openSession(), UNTIL_EXIT)
       assert.equal(reply.validUntilMs, Number.POSITIVE_INFINITY)
-      assert.equal(await isFree(lab), false)
+      assert.equal(await isFree(fixture), false)
       assert.deepEqual(
-        (await lab.getHolders('ship')).map(({ expiresInMs }) => expiresInMs),
+        (await fixture.getHolders('ship')).map(({ expiresInMs }) => expiresInMs),
         [Number.POSITIVE_INFINITY],
       )
-      const renewed = await lab.store.renew('ship', id, LONG_LEASE_MS, undefined, undefined, { session: id.split('.')[0], ...FOR_LIFE })
+      const renewed = await fixture.store.renew('ship', id, LONG_LEASE_MS, undefined, undefined, {
+        session: id.split('.')[0],
+        ...UNTIL_EXIT,
+      })
       assert.deepEqual(renewed, { status: 'held', validUntilMs: Number.POSITIVE_INFINITY })
-      assert.deepEqual(await lab.store.release('ship', id), { status: 'released' })
+      assert.deepEqual(await fixture.store.release('ship', id), { status: 'released' })
     },
   },
   {
-    name: 'so does one that was waited for, once its holder has shown that it lives',
-    async run(lab) {
-      const [here, there] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      const first = await here.claimGranted('ship', FOR_LIFE)
-      const ttlMs = lab.scaleLeaseMs(100)
-      const next = await there.claimQueued('ship', { ttlMs, ...FOR_LIFE })
-      await lab.store.release('ship', first.id)
-      await there.waitForGrant(next.id)
-      assert.equal((await there.resend(next)).status, 'granted')
-      await lab.advance(2 * ttlMs)
-      assert.equal(await isFree(lab), false)
-      assert.deepEqual(await lab.peer.release('ship', next.id), { status: 'released' })
+    name: 'keeps a lock that was granted from the queue beyond ttlMs once the holder confirms it',
+    async run(fixture) {
+      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const first = await local.claimGranted('ship', UNTIL_EXIT)
+      const ttlMs = fixture.scaleLeaseMs(100)
+      const next = await remote.claimQueued('ship', { ttlMs, ...UNTIL_EXIT })
+      await fixture.store.release('ship', first.id)
+      await remote.waitForGrant(next.id)
+      assert.equal((await remote.resend(next)).status, 'granted')
+      await fixture.advance(2 * ttlMs)
+      assert.equal(await isFree(fixture), false)
+      assert.deepEqual(await fixture.peer.release('ship', next.id), { status: 'released' })
     },
   },
   {
-    name: 'a holder that has ended holds nothing, and whoever waits is told',
-    async run(lab) {
-      const [here, there] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      await here.claimGranted('ship', FOR_LIFE)
-      const next = await there.claimQueued('ship')
-      await here.unsubscribe()
-      await there.acceptGrant(next)
+    name: 'releases the lock and notifies the next waiter when the holder exits',
+    async run(fixture) {
+      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      await local.claimGranted('ship', UNTIL_EXIT)
+      const next = await remote.claimQueued('ship')
+      await local.unsubscribe()
+      await remote.acceptGrant(next)
     },
   },
   {
-    name: 'nor is it in the way of somebody who only tries, whatever its lease',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'grants a try-acquire after the holder exits, regardless of its lease',
+    async run(fixture) {
+      const session = await fixture.openSession()
       await session.claimGranted('ship')
       await session.unsubscribe()
-      assert.equal(await isFree(lab), true)
-      assert.deepEqual(await lab.getHolders('ship'), [])
+      assert.equal(await isFree(fixture), true)
+      assert.deepEqual(await fixture.getHolders('ship'), [])
     },
   },
   {
-    name: 'who does not renew has it until its lease ends',
-    async run(lab) {
-      await outlive(lab, await lab.openSession())
-      assert.equal(await isFree(lab), true)
+    name: 'expires a lock without keepForMs after ttlMs',
+    async run(fixture) {
+      await holdPastTtl(fixture, await fixture.openSession())
+      assert.equal(await isFree(fixture), true)
     },
   },
   {
-    name: 'who renews for so long has it for so long',
-    async run(lab) {
-      const keepForMs = lab.scaleLeaseMs(300)
-      const session = await lab.openSession()
-      const { reply } = await session.claimGranted('ship', { ttlMs: lab.scaleLeaseMs(100), keepForMs })
-      await lab.assertHeldUntil('ship', reply.validUntilMs, reply.validUntilMs + 2_000)
-      assert.ok(reply.validUntilMs > lab.now() - 2_000)
+    name: 'expires a lock after a finite keepForMs',
+    async run(fixture) {
+      const keepForMs = fixture.scaleLeaseMs(300)
+      const session = await fixture.openSession()
+      const { reply } = await session.claimGranted('ship', { ttlMs: fixture.scaleLeaseMs(100), keepForMs })
+      await fixture.assertHeldUntil('ship', reply.validUntilMs, reply.validUntilMs + 2_000)
+      assert.ok(reply.validUntilMs > fixture.now() - 2_000)
     },
   },
   {
-    name: 'a lock that was passed on is left to its lease, until somebody takes it over',
-    async run(lab) {
-      const [giver, taker] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      const { id } = await giver.claimGranted('ship', FOR_LIFE)
-      const ttlMs = lab.scaleLeaseMs(400)
-      const passedOn = await lab.store.renew('ship', id, ttlMs, undefined, undefined, { session: undefined })
-      assert.ok(passedOn.status === 'held' && passedOn.validUntilMs <= lab.now() + ttlMs)
-      await lab.runBefore(passedOn.validUntilMs, async () => {
-        await giver.unsubscribe()
-        assert.equal(await isFree(lab), false)
-        const taken = await lab.peer.renew('ship', id, ttlMs, undefined, undefined, { session: taker.name, ...FOR_LIFE })
-        assert.deepEqual(taken, { status: 'held', validUntilMs: Number.POSITIVE_INFINITY })
+    name: 'keeps a detached lock for its lease, and binds it to the process that takes it over',
+    async run(fixture) {
+      const [sender, receiver] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const { id } = await sender.claimGranted('ship', UNTIL_EXIT)
+      const ttlMs = fixture.scaleLeaseMs(400)
+      const detached = await fixture.store.renew('ship', id, ttlMs, undefined, undefined, { session: undefined })
+      assert.ok(detached.status === 'held' && detached.validUntilMs <= fixture.now() + ttlMs)
+      await fixture.runBefore(detached.validUntilMs, async () => {
+        await sender.unsubscribe()
+        assert.equal(await isFree(fixture), false)
+        const attached = await fixture.peer.renew('ship', id, ttlMs, undefined, undefined, { session: receiver.name, ...UNTIL_EXIT })
+        assert.deepEqual(attached, { status: 'held', validUntilMs: Number.POSITIVE_INFINITY })
       })
-      await lab.advance(2 * ttlMs)
-      assert.equal(await isFree(lab), false)
-      await taker.unsubscribe()
-      assert.equal(await isFree(lab), true)
+      await fixture.advance(2 * ttlMs)
+      assert.equal(await isFree(fixture), false)
+      await receiver.unsubscribe()
+      assert.equal(await isFree(fixture), true)
     },
   },
   {
-    name: 'one that nobody takes over ends with its lease',
-    async run(lab) {
-      const session = await lab.openSession()
-      const { id } = await session.claimGranted('ship', FOR_LIFE)
-      const passedOn = await lab.store.renew('ship', id, lab.scaleLeaseMs(100), undefined, undefined, { session: undefined })
-      assert.ok(passedOn.status === 'held')
-      await lab.assertHeldUntil('ship', passedOn.validUntilMs, passedOn.validUntilMs + 2_000)
+    name: 'expires a detached lock that no process takes over',
+    async run(fixture) {
+      const session = await fixture.openSession()
+      const { id } = await session.claimGranted('ship', UNTIL_EXIT)
+      const detached = await fixture.store.renew('ship', id, fixture.scaleLeaseMs(100), undefined, undefined, { session: undefined })
+      assert.ok(detached.status === 'held')
+      await fixture.assertHeldUntil('ship', detached.validUntilMs, detached.validUntilMs + 2_000)
     },
   },
 ]
 
-export const processExitCases: readonly StoreCase[] = cases.map((one) => ({ ...one, skip: needsDeath }))
+export const processExitCases: readonly StoreCase[] = cases.map((storeCase) => ({ ...storeCase, skip: needsExitDetection }))

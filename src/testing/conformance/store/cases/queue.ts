@@ -1,142 +1,145 @@
-/** The order of grants: by priority, then by arrival, without overtaking. */
+/** Conformance cases for the order of grants: by priority, then first in, first out, with no barging. */
 
 import assert from 'node:assert/strict'
 import { countedClaim, READER, type StoreCase, type StoreFixture } from '../fixture.js'
 import type { ClaimOverrides, PushedGrant, SentClaim, TestSession, WaitingReply } from '../session.js'
 
-/** Queues the claims behind a writer, frees them one after another, and checks that this is the order of grants. */
-async function checkOrder(lab: StoreFixture, claims: readonly ClaimOverrides[], order: readonly number[]): Promise<void> {
-  const holder = await lab.openSession()
+/** Queues the claims behind a writer, releases each holder in turn, and asserts that they are granted in `order`. */
+async function checkOrder(fixture: StoreFixture, claims: readonly ClaimOverrides[], order: readonly number[]): Promise<void> {
+  const holder = await fixture.openSession()
   let { id } = await holder.claimGranted('order')
   const waiters: { session: TestSession; claim: SentClaim<WaitingReply> }[] = []
   for (const overrides of claims) {
-    const session = await lab.openSession(waiters.length % 2 === 0 ? lab.store : lab.peer)
+    const session = await fixture.openSession(waiters.length % 2 === 0 ? fixture.store : fixture.peer)
     waiters.push({ session, claim: await session.claimQueued('order', overrides) })
   }
   const expected = order.map((i) => waiters[i]!.claim.id)
   assert.deepEqual(
-    (await lab.getWaiters('order')).map((one) => one.id),
+    (await fixture.getWaiters('order')).map((record) => record.id),
     expected,
   )
   for (const i of order) {
-    await lab.store.release('order', id)
+    await fixture.store.release('order', id)
     const { session, claim } = waiters[i]!
     await session.acceptGrant(claim)
     assert.deepEqual(
-      (await lab.getHolders('order')).map((one) => one.id),
+      (await fixture.getHolders('order')).map((record) => record.id),
       [claim.id],
     )
     id = claim.id
   }
-  await lab.store.release('order', id)
-  await lab.assertFree('order')
+  await fixture.store.release('order', id)
+  await fixture.assertFree('order')
 }
 
 const writers = (...priorities: number[]): ClaimOverrides[] => priorities.map((priority) => ({ priority }))
 
 export const queueCases: StoreCase[] = [
   {
-    name: 'equal claims are granted in the order of their arrival',
-    run: (lab) => checkOrder(lab, writers(0, 0, 0, 0, 0), [0, 1, 2, 3, 4]),
-  },
-  { name: 'a higher priority goes first, equal ones by arrival', run: (lab) => checkOrder(lab, writers(0, 2, -1, 2, 1), [1, 3, 4, 0, 2]) },
-  {
-    name: 'priorities are numbers, not texts',
-    run: (lab) => checkOrder(lab, writers(9, 10, -9, -10, 1_000_000, -1_000_000), [4, 1, 0, 2, 3, 5]),
+    name: 'grants claims of equal priority in arrival order',
+    run: (fixture) => checkOrder(fixture, writers(0, 0, 0, 0, 0), [0, 1, 2, 3, 4]),
   },
   {
-    name: 'a writer that waits stops readers that come later',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'grants higher priorities first, then in arrival order',
+    run: (fixture) => checkOrder(fixture, writers(0, 2, -1, 2, 1), [1, 3, 4, 0, 2]),
+  },
+  {
+    name: 'compares priorities as numbers, not as strings',
+    run: (fixture) => checkOrder(fixture, writers(9, 10, -9, -10, 1_000_000, -1_000_000), [4, 1, 0, 2, 3, 5]),
+  },
+  {
+    name: 'blocks later readers behind a queued writer',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const reader = await session.claimGranted('rw', READER)
       const writer = await session.claimQueued('rw')
       const late = await session.claimQueued('rw', READER)
       assert.equal((await session.claim('rw', { ...READER, queue: false })).reply.status, 'busy')
-      await lab.store.release('rw', reader.id)
+      await fixture.store.release('rw', reader.id)
       await session.acceptGrant(writer)
       assert.deepEqual(await session.getNotifiedIds([writer, late]), [writer.id])
-      await lab.store.release('rw', writer.id)
+      await fixture.store.release('rw', writer.id)
       await session.acceptGrant(late)
     },
   },
   {
-    name: 'a reader that waits stops writers that come later',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'blocks later writers behind a queued reader',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const first = await session.claimGranted('rw')
       const reader = await session.claimQueued('rw', READER)
       const second = await session.claimQueued('rw')
-      await lab.store.release('rw', first.id)
+      await fixture.store.release('rw', first.id)
       await session.acceptGrant(reader)
       assert.deepEqual(await session.getNotifiedIds([reader, second]), [reader.id])
-      await lab.store.release('rw', reader.id)
+      await fixture.store.release('rw', reader.id)
       await session.acceptGrant(second)
     },
   },
   {
-    name: 'a claim that does not fit yet blocks later ones that would',
+    name: 'blocks later claims that would fit behind a queued claim that does not',
     needsLimits: true,
-    async run(lab) {
-      const session = await lab.openSession()
+    async run(fixture) {
+      const session = await fixture.openSession()
       const holder = await session.claimGranted('sem', countedClaim(2, 3))
       const large = await session.claimQueued('sem', countedClaim(2, 3))
       const small = await session.claimQueued('sem', countedClaim(1, 3))
       assert.equal((await session.claim('sem', { ...countedClaim(1, 3), queue: false })).reply.status, 'busy')
       for (const claim of [small, large, small]) assert.equal((await session.resend(claim)).status, 'waiting')
-      await lab.store.release('sem', holder.id)
+      await fixture.store.release('sem', holder.id)
       await session.acceptGrant(large)
       await session.acceptGrant(small)
       assert.deepEqual(await session.getNotifiedIds([large, small]), [large.id, small.id])
     },
   },
   {
-    name: 'those behind a claim that leaves the queue are granted when they fit',
+    name: 'grants the waiters that fit when the waiter ahead of them cancels',
     needsLimits: true,
-    async run(lab) {
-      const [session, other] = [await lab.openSession(), await lab.openSession(lab.peer)]
+    async run(fixture) {
+      const [session, other] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
       await session.claimGranted('sem', countedClaim(2, 3))
       const large = await other.claimQueued('sem', countedClaim(2, 3))
       const small = await session.claimQueued('sem', countedClaim(1, 3))
-      await lab.peer.release('sem', large.id, { withdraw: true })
+      await fixture.peer.release('sem', large.id, { withdraw: true })
       await session.acceptGrant(small)
     },
   },
   {
-    name: 'a higher priority that fits is granted before one that waits',
+    name: 'grants a higher-priority claim that fits ahead of a queued claim',
     needsLimits: true,
-    async run(lab) {
-      const session = await lab.openSession()
+    async run(fixture) {
+      const session = await fixture.openSession()
       await session.claimGranted('sem', countedClaim(2, 4))
       const large = await session.claimQueued('sem', countedClaim(3, 4))
       await session.claimGranted('sem', { ...countedClaim(1, 4), priority: 1 })
       await session.claimGranted('sem', { ...countedClaim(1, 4), priority: 1, queue: false })
       assert.deepEqual(
-        (await lab.getWaiters('sem')).map((one) => one.id),
+        (await fixture.getWaiters('sem')).map((record) => record.id),
         [large.id],
       )
     },
   },
   {
-    name: 'a single attempt with a higher priority that does not fit stands in nobody’s way',
+    name: 'does not let a failed higher-priority try-acquire block the queue',
     needsLimits: true,
-    async run(lab) {
-      const session = await lab.openSession()
+    async run(fixture) {
+      const session = await fixture.openSession()
       const holder = await session.claimGranted('sem', countedClaim(1, 4))
       const large = await session.claimQueued('sem', countedClaim(4, 4))
       const { reply } = await session.claim('sem', { ...countedClaim(4, 4), priority: 1, queue: false })
       assert.equal(reply.status, 'busy')
       assert.deepEqual(
-        (await lab.getWaiters('sem')).map((one) => one.id),
+        (await fixture.getWaiters('sem')).map((record) => record.id),
         [large.id],
       )
-      await lab.store.release('sem', holder.id)
+      await fixture.store.release('sem', holder.id)
       await session.acceptGrant(large)
     },
   },
   {
-    name: 'a release grants to as many as now fit, and to no more',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'grants as many waiters as fit on release and no more',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const writer = await session.claimGranted('rw')
       const readers = [
         await session.claimQueued('rw', READER),
@@ -145,84 +148,84 @@ export const queueCases: StoreCase[] = [
       ]
       const next = await session.claimQueued('rw')
       const last = await session.claimQueued('rw', READER)
-      await lab.store.release('rw', writer.id)
+      await fixture.store.release('rw', writer.id)
       for (const reader of readers) await session.acceptGrant(reader)
       assert.deepEqual(
         await session.getNotifiedIds([...readers, next, last]),
         readers.map((reader) => reader.id),
       )
-      for (const reader of readers) await lab.store.release('rw', reader.id)
+      for (const reader of readers) await fixture.store.release('rw', reader.id)
       await session.acceptGrant(next)
     },
   },
   {
-    name: 'a claim comes after those that waited when a lease ended, even if it asks first',
-    async run(lab) {
-      const [session, other] = [await lab.openSession(), await lab.openSession(lab.peer)]
-      const { reply } = await session.claimGranted('ended', { ttlMs: lab.scaleLeaseMs(100) })
-      const waiter = await lab.runBefore(reply.validUntilMs, () => session.claimQueued('ended'))
+    name: 'grants a waiter before a new claim when a lease expires, even if the new claim is sent first',
+    async run(fixture) {
+      const [session, other] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const { reply } = await session.claimGranted('ended', { ttlMs: fixture.scaleLeaseMs(100) })
+      const waiter = await fixture.runBefore(reply.validUntilMs, () => session.claimQueued('ended'))
       let granted: PushedGrant | undefined
       let failure: unknown
       session.waitForGrant(waiter.id).then(
-        (heard) => {
-          granted = heard
+        (pushed) => {
+          granted = pushed
         },
         (error) => {
           failure = error
         },
       )
-      // Before that, the waiter's grant can't have ended.
-      let endMs = lab.now() + lab.store.claimWindowMs
-      const heard = lab.pollUntil('the grant of the waiter', async () => {
-        const askedMs = lab.now()
-        await lab.runBefore(endMs, async () => {
+      // The waiter's grant cannot expire before this time.
+      let deadlineMs = fixture.now() + fixture.store.claimWindowMs
+      const polling = fixture.pollUntil('the grant of the waiter', async () => {
+        const sentMs = fixture.now()
+        await fixture.runBefore(deadlineMs, async () => {
           const { reply } = await other.claim('ended', { queue: false })
-          assert.equal(reply.status, 'busy', 'the one that waited goes first')
+          assert.equal(reply.status, 'busy', 'a new claim must not overtake the waiter')
         })
-        endMs = askedMs + lab.store.claimWindowMs
+        deadlineMs = sentMs + fixture.store.claimWindowMs
         if (failure !== undefined) throw failure
         return granted
       })
-      assert.equal((await heard).id, waiter.id)
-      // Otherwise its grant may end without being noticed.
-      await lab.store.release('ended', waiter.id)
+      assert.equal((await polling).id, waiter.id)
+      // Otherwise the grant could expire without the store noticing.
+      await fixture.store.release('ended', waiter.id)
     },
   },
   {
-    name: 'a single attempt that comes when a lease has ended, and does not fit, lets those go on who wait',
+    name: 'advances the queue when a failed try-acquire is the first request after a lease expired',
     needsLimits: true,
-    async run(lab) {
-      const session = await lab.openSession()
+    async run(fixture) {
+      const session = await fixture.openSession()
       await session.claimGranted('ended', countedClaim(2, 4))
-      const brief = await session.claimGranted('ended', { ...countedClaim(2, 4), ttlMs: lab.scaleLeaseMs(40) })
-      const waiter = await lab.runBefore(brief.reply.validUntilMs, () => session.claimQueued('ended', countedClaim(2, 4)))
-      await lab.advance(lab.scaleLeaseMs(40) + 100)
+      const short = await session.claimGranted('ended', { ...countedClaim(2, 4), ttlMs: fixture.scaleLeaseMs(40) })
+      const waiter = await fixture.runBefore(short.reply.validUntilMs, () => session.claimQueued('ended', countedClaim(2, 4)))
+      await fixture.advance(fixture.scaleLeaseMs(40) + 100)
       const { reply } = await session.claim('ended', { ...countedClaim(3, 4), priority: 1, queue: false })
       assert.equal(reply.status, 'busy')
       await session.acceptGrant(waiter)
     },
   },
   {
-    name: 'asking at the told end of the next lease moves the queue on',
-    async run(lab) {
-      for (const [first, second] of [
+    name: 'advances the queue when a waiter polls at nextEndMs',
+    async run(fixture) {
+      for (const [firstTtlMs, secondTtlMs] of [
         [200, 100],
         [100, 200],
       ] as const) {
-        const session = await lab.openSession()
-        const name = `ended ${first}`
-        const sinceMs = lab.now()
-        const one = await session.claimGranted(name, { ...READER, ttlMs: lab.scaleLeaseMs(first) })
-        const other = await session.claimGranted(name, { ...READER, ttlMs: lab.scaleLeaseMs(second) })
-        const ends = [one.reply.validUntilMs, other.reply.validUntilMs] as const
-        const waiter = await lab.runBefore(Math.min(...ends), () => session.claimQueued(name))
-        // The duration of the requests is tolerated, and rounding.
-        const lateMs = 5 + lab.now() - sinceMs
-        assert.ok(waiter.reply.nextEndMs <= Math.min(...ends) + lateMs, 'the next is the first that ends')
+        const session = await fixture.openSession()
+        const name = `ended ${firstTtlMs}`
+        const sinceMs = fixture.now()
+        const first = await session.claimGranted(name, { ...READER, ttlMs: fixture.scaleLeaseMs(firstTtlMs) })
+        const second = await session.claimGranted(name, { ...READER, ttlMs: fixture.scaleLeaseMs(secondTtlMs) })
+        const expiries = [first.reply.validUntilMs, second.reply.validUntilMs] as const
+        const waiter = await fixture.runBefore(Math.min(...expiries), () => session.claimQueued(name))
+        // Tolerate rounding and the duration of the requests.
+        const toleranceMs = 5 + fixture.now() - sinceMs
+        assert.ok(waiter.reply.nextEndMs <= Math.min(...expiries) + toleranceMs, 'nextEndMs must be the earliest expiry')
         let reply = await session.resend(waiter)
-        for (let asked = 1; reply.status === 'waiting'; asked++) {
-          assert.ok(asked < 5, 'a reply per lease, and little more')
-          await lab.advance(Math.max(0, reply.nextEndMs - lab.now()))
+        for (let polls = 1; reply.status === 'waiting'; polls++) {
+          assert.ok(polls < 5, 'the waiter must need only about one poll per lease')
+          await fixture.advance(Math.max(0, reply.nextEndMs - fixture.now()))
           reply = await session.resend(waiter)
         }
         assert.equal(reply.status, 'granted')

@@ -1,51 +1,51 @@
-/** Releases: once, twice, by others, with a delay, and of claims that were never answered. */
+/** Conformance cases for `release`: repeated, by a non-holder, delayed with `keepMs`, and canceling a claim with `withdraw`. */
 
 import assert from 'node:assert/strict'
 import { countedClaim, READER, type StoreCase, type StoreFixture } from '../fixture.js'
 import { LONG_LEASE_MS } from '../session.js'
 
-/** Checks that releases with this id change neither holders nor waiters. */
-async function assertPowerless(lab: StoreFixture, name: string, id: string): Promise<void> {
-  const state = async () => {
-    const { held, pending } = await lab.peer.query({ name })
-    return [held.map((one) => [one.id, one.fencingToken]), pending.map((one) => one.id)]
+/** Asserts that releasing this id changes neither the holders nor the waiters. */
+async function assertReleaseIgnored(fixture: StoreFixture, name: string, id: string): Promise<void> {
+  const readState = async () => {
+    const { held, pending } = await fixture.peer.query({ name })
+    return [held.map((record) => [record.id, record.fencingToken]), pending.map((record) => record.id)]
   }
-  const before = await state()
+  const before = await readState()
   for (const options of [undefined, { keepMs: 50 }, {}]) {
-    assert.deepEqual(await lab.store.release(name, id, options), { status: 'absent' })
-    assert.deepEqual(await lab.peer.release(name, id, options), { status: 'absent' })
+    assert.deepEqual(await fixture.store.release(name, id, options), { status: 'absent' })
+    assert.deepEqual(await fixture.peer.release(name, id, options), { status: 'absent' })
   }
-  assert.deepEqual(await state(), before)
+  assert.deepEqual(await readState(), before)
 }
 
 export const releaseCases: StoreCase[] = [
   {
-    name: 'whoever holds nothing releases nothing: a stranger, a waiter, an id that only begins alike',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'ignores a release by an unknown id, by a waiter, or by an id that shares a prefix with the holder',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const holder = await session.claimGranted('wrong')
       const waiter = await session.claimQueued('wrong')
-      for (const id of ['stranger.1', waiter.id, `${holder.id}0`, `${session.name}.0`]) await assertPowerless(lab, 'wrong', id)
-      assert.equal((await lab.store.renew('wrong', holder.id, LONG_LEASE_MS)).status, 'held')
+      for (const id of ['stranger.1', waiter.id, `${holder.id}0`, `${session.name}.0`]) await assertReleaseIgnored(fixture, 'wrong', id)
+      assert.equal((await fixture.store.renew('wrong', holder.id, LONG_LEASE_MS)).status, 'held')
     },
   },
   {
-    name: 'released twice: absent the second time, and no harm to the next holder',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'replies absent to a second release and does not affect the next holder',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const first = await session.claimGranted('twice')
       const next = await session.claimQueued('twice')
-      assert.deepEqual(await lab.store.release('twice', first.id), { status: 'released' })
+      assert.deepEqual(await fixture.store.release('twice', first.id), { status: 'released' })
       await session.acceptGrant(next)
-      await assertPowerless(lab, 'twice', first.id)
-      await lab.assertHeld('twice')
+      await assertReleaseIgnored(fixture, 'twice', first.id)
+      await fixture.assertHeld('twice')
     },
   },
   {
-    name: 'released twice at once: one of them did it',
+    name: 'replies released to exactly one of several concurrent releases',
     needsLimits: true,
-    async run(lab) {
-      const session = await lab.openSession()
+    async run(fixture) {
+      const session = await fixture.openSession()
       const claims = [
         await session.claimGranted('both', countedClaim(1, 3)),
         await session.claimGranted('both', countedClaim(1, 3)),
@@ -53,183 +53,190 @@ export const releaseCases: StoreCase[] = [
       ]
       const first = claims[0]!.id
       const replies = await Promise.all([
-        lab.store.release('both', first),
-        lab.peer.release('both', first),
-        lab.store.release('both', first),
+        fixture.store.release('both', first),
+        fixture.peer.release('both', first),
+        fixture.store.release('both', first),
       ])
       assert.deepEqual(replies.map((reply) => reply.status).sort(), ['absent', 'absent', 'released'])
       await session.claimGranted('both', countedClaim(1, 3))
-      assert.equal((await session.claim('both', { ...countedClaim(1, 3), queue: false })).reply.status, 'busy', 'one permit was freed')
+      assert.equal(
+        (await session.claim('both', { ...countedClaim(1, 3), queue: false })).reply.status,
+        'busy',
+        'only one permit may be freed',
+      )
     },
   },
   {
-    name: 'whoever has released has nothing to renew',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'replies lost to a renewal after the release',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const { id } = await session.claimGranted('done')
-      await lab.store.release('done', id)
-      assert.equal((await lab.store.renew('done', id, LONG_LEASE_MS)).status, 'lost')
-      await lab.assertFree('done')
+      await fixture.store.release('done', id)
+      assert.equal((await fixture.store.renew('done', id, LONG_LEASE_MS)).status, 'lost')
+      await fixture.assertFree('done')
     },
   },
   {
-    name: 'an unused name: nothing to release, nothing to renew, nothing left behind',
-    async run(lab) {
-      assert.deepEqual(await lab.store.release('unused', 'nobody.1'), { status: 'absent' })
-      assert.deepEqual(await lab.store.renew('unused', 'nobody.1', LONG_LEASE_MS), { status: 'lost' })
-      assert.equal(await lab.store.forceRelease('unused'), 0)
-      await lab.assertFree('unused')
+    name: 'creates no state when an unused lock is released or renewed',
+    async run(fixture) {
+      assert.deepEqual(await fixture.store.release('unused', 'nobody.1'), { status: 'absent' })
+      assert.deepEqual(await fixture.store.renew('unused', 'nobody.1', LONG_LEASE_MS), { status: 'lost' })
+      assert.equal(await fixture.store.forceRelease('unused'), 0)
+      await fixture.assertFree('unused')
     },
   },
   {
-    name: 'a kept name stays taken for that long, then lets go by itself',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'keeps the lock held for keepMs and then frees it',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const { id } = await session.claimGranted('kept')
-      const beforeMs = lab.now()
-      assert.deepEqual(await lab.store.release('kept', id, { keepMs: 1_000 }), { status: 'released' })
-      await lab.runBefore(beforeMs + 1_000, () => lab.assertHeld('kept'))
-      await lab.assertHeldUntil('kept', beforeMs + 1_000)
-      assert.ok(lab.now() < beforeMs + 10_000, 'not until the end of the lease')
+      const beforeMs = fixture.now()
+      assert.deepEqual(await fixture.store.release('kept', id, { keepMs: 1_000 }), { status: 'released' })
+      await fixture.runBefore(beforeMs + 1_000, () => fixture.assertHeld('kept'))
+      await fixture.assertHeldUntil('kept', beforeMs + 1_000)
+      assert.ok(fixture.now() < beforeMs + 10_000, 'the lock must not stay held for the rest of the lease')
     },
   },
   {
-    name: 'a kept name is taken for longer than its lease would have lasted, if need be',
-    async run(lab) {
-      const session = await lab.openSession()
-      const { id, reply } = await session.claimGranted('kept', { ttlMs: lab.scaleLeaseMs(60) })
-      const beforeMs = lab.now()
-      const keepMs = lab.scaleLeaseMs(250)
-      await lab.runBefore(reply.validUntilMs, () => lab.store.release('kept', id, { keepMs }))
-      await lab.assertHeldUntil('kept', beforeMs + keepMs)
+    name: 'keeps the lock held for keepMs even if the lease would have expired earlier',
+    async run(fixture) {
+      const session = await fixture.openSession()
+      const { id, reply } = await session.claimGranted('kept', { ttlMs: fixture.scaleLeaseMs(60) })
+      const beforeMs = fixture.now()
+      const keepMs = fixture.scaleLeaseMs(250)
+      await fixture.runBefore(reply.validUntilMs, () => fixture.store.release('kept', id, { keepMs }))
+      await fixture.assertHeldUntil('kept', beforeMs + keepMs)
     },
   },
   {
-    name: 'a name is kept from those who wait as well, and goes to them afterwards',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'grants the lock to a waiter only after keepMs',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const { id } = await session.claimGranted('kept')
       const next = await session.claimQueued('kept')
-      const beforeMs = lab.now()
-      const keptUntilMs = beforeMs + lab.scaleLeaseMs(100)
-      await lab.store.release('kept', id, { keepMs: lab.scaleLeaseMs(100) })
-      const again = await lab.runBefore(keptUntilMs, () => session.resend(next))
-      assert.equal(again.status, 'waiting')
+      const beforeMs = fixture.now()
+      const keptUntilMs = beforeMs + fixture.scaleLeaseMs(100)
+      await fixture.store.release('kept', id, { keepMs: fixture.scaleLeaseMs(100) })
+      const resent = await fixture.runBefore(keptUntilMs, () => session.resend(next))
+      assert.equal(resent.status, 'waiting')
       await session.pollUntilGranted(next)
-      assert.ok(lab.now() >= keptUntilMs, 'not before')
+      assert.ok(fixture.now() >= keptUntilMs, 'the waiter must not be granted before keepMs elapses')
     },
   },
   {
-    name: 'kept permits are those of the one who released, and the others go on',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'applies keepMs only to the released permits',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const long = await session.claimGranted('kept', READER)
       const short = await session.claimGranted('kept', READER)
-      await lab.store.release('kept', short.id, { keepMs: 60 })
-      await lab.pollUntil('the end of the kept one', async () => (await lab.getHolders('kept')).length === 1)
-      assert.equal((await lab.store.renew('kept', long.id, LONG_LEASE_MS)).status, 'held')
-      await lab.assertHeld('kept')
+      await fixture.store.release('kept', short.id, { keepMs: 60 })
+      await fixture.pollUntil('keepMs to elapse', async () => (await fixture.getHolders('kept')).length === 1)
+      assert.equal((await fixture.store.renew('kept', long.id, LONG_LEASE_MS)).status, 'held')
+      await fixture.assertHeld('kept')
     },
   },
   {
-    name: "a kept name is nobody's: it can be neither renewed nor released",
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'does not let the former holder renew or release the lock during keepMs',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const { id } = await session.claimGranted('kept', { ttlMs: 60_000 })
-      const keptUntilMs = lab.now() + 1_000
-      await lab.store.release('kept', id, { keepMs: 1_000 })
-      assert.deepEqual(await lab.store.renew('kept', id, 60_000), { status: 'lost' })
-      assert.deepEqual(await lab.store.release('kept', id), { status: 'absent' })
-      await lab.runBefore(keptUntilMs, () => lab.assertHeld('kept'))
-      await lab.pollUntil('the end of the kept lease', async () => (await lab.getHolders('kept')).length === 0)
-      await lab.assertFree('kept')
+      const keptUntilMs = fixture.now() + 1_000
+      await fixture.store.release('kept', id, { keepMs: 1_000 })
+      assert.deepEqual(await fixture.store.renew('kept', id, 60_000), { status: 'lost' })
+      assert.deepEqual(await fixture.store.release('kept', id), { status: 'absent' })
+      await fixture.runBefore(keptUntilMs, () => fixture.assertHeld('kept'))
+      await fixture.pollUntil('keepMs to elapse', async () => (await fixture.getHolders('kept')).length === 0)
+      await fixture.assertFree('kept')
     },
   },
   {
-    name: 'a waiter that is withdrawn is out of the queue, and is not told later',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'removes a canceled waiter from the queue and does not notify it',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const { id } = await session.claimGranted('abort')
-      const gone = await session.claimQueued('abort')
+      const canceled = await session.claimQueued('abort')
       const next = await session.claimQueued('abort')
-      assert.deepEqual(await lab.store.release('abort', gone.id, { withdraw: true }), { status: 'absent' })
+      assert.deepEqual(await fixture.store.release('abort', canceled.id, { withdraw: true }), { status: 'absent' })
       assert.deepEqual(
-        (await lab.getWaiters('abort')).map((one) => one.id),
+        (await fixture.getWaiters('abort')).map((record) => record.id),
         [next.id],
       )
-      await lab.store.release('abort', id)
+      await fixture.store.release('abort', id)
       await session.acceptGrant(next)
-      assert.deepEqual(await session.getNotifiedIds([gone, next]), [next.id])
-      await lab.store.release('abort', next.id)
-      await lab.assertFree('abort')
+      assert.deepEqual(await session.getNotifiedIds([canceled, next]), [next.id])
+      await fixture.store.release('abort', next.id)
+      await fixture.assertFree('abort')
     },
   },
   {
-    name: 'a waiter that is withdrawn just as it was granted passes the grant on',
-    async run(lab) {
-      const session = await lab.openSession()
-      for (const atOnce of [true, false]) {
+    name: 'passes the grant to the next waiter if a waiter cancels just as it is granted',
+    async run(fixture) {
+      const session = await fixture.openSession()
+      for (const isConcurrent of [true, false]) {
         const { id } = await session.claimGranted('abort')
-        const gone = await session.claimQueued('abort')
+        const canceled = await session.claimQueued('abort')
         const next = await session.claimQueued('abort')
-        const released = lab.store.release('abort', id)
-        if (!atOnce) await released
-        const withdrawn = [lab.store.release('abort', gone.id, { withdraw: true }), lab.store.release('abort', gone.id, { withdraw: true })]
-        await Promise.all([released, ...withdrawn])
+        const released = fixture.store.release('abort', id)
+        if (!isConcurrent) await released
+        const cancellations = [
+          fixture.store.release('abort', canceled.id, { withdraw: true }),
+          fixture.store.release('abort', canceled.id, { withdraw: true }),
+        ]
+        await Promise.all([released, ...cancellations])
         await session.acceptGrant(next)
         assert.deepEqual(
-          (await lab.getHolders('abort')).map((one) => one.id),
+          (await fixture.getHolders('abort')).map((record) => record.id),
           [next.id],
         )
-        await lab.store.release('abort', next.id)
-        await lab.assertFree('abort')
+        await fixture.store.release('abort', next.id)
+        await fixture.assertFree('abort')
       }
     },
   },
   {
-    name: 'a holder that is withdrawn has released',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'releases the lock when a holder is canceled',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const first = await session.claimGranted('abort')
       const next = await session.claimQueued('abort')
-      await lab.store.release('abort', first.id)
+      await fixture.store.release('abort', first.id)
       const { grant } = await session.waitForGrant(next.id)
-      const reply = await lab.runBefore(grant.validUntilMs, () => lab.store.release('abort', next.id, { withdraw: true }))
+      const reply = await fixture.runBefore(grant.validUntilMs, () => fixture.store.release('abort', next.id, { withdraw: true }))
       assert.deepEqual(reply, { status: 'released' })
-      await lab.assertFree('abort')
+      await fixture.assertFree('abort')
     },
   },
   {
-    name: 'a request that comes after its withdrawal is refused, and harms nobody',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'replies withdrawn to a request that arrives after its cancellation, without affecting other claims',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const late = session.createRequest('late')
-      assert.deepEqual(await lab.store.release('late', late.id, { withdraw: true }), { status: 'absent' })
-      assert.deepEqual(await lab.store.release('late', late.id, { withdraw: true }), { status: 'absent' })
-      await lab.assertFree('late')
+      assert.deepEqual(await fixture.store.release('late', late.id, { withdraw: true }), { status: 'absent' })
+      assert.deepEqual(await fixture.store.release('late', late.id, { withdraw: true }), { status: 'absent' })
+      await fixture.assertFree('late')
       assert.deepEqual((await session.send(late)).reply, { status: 'withdrawn' })
       const { id } = await session.claimGranted('late')
       assert.deepEqual((await session.send({ ...late, queue: false })).reply, { status: 'withdrawn' })
       const next = await session.claimQueued('late')
-      await lab.store.release('late', id)
+      await fixture.store.release('late', id)
       await session.acceptGrant(next)
-      await lab.store.release('late', next.id)
+      await fixture.store.release('late', next.id)
       assert.deepEqual((await session.send(late)).reply, { status: 'withdrawn' })
-      assert.equal((await lab.store.renew('late', late.id, LONG_LEASE_MS)).status, 'lost')
-      await lab.assertFree('late')
+      assert.equal((await fixture.store.renew('late', late.id, LONG_LEASE_MS)).status, 'lost')
+      await fixture.assertFree('late')
     },
   },
   {
-    name: 'a request that comes after its withdrawal is refused while the name is taken, too, and after a release by force',
-    async run(lab) {
-      const session = await lab.openSession()
+    name: 'still replies withdrawn while the lock is held and after forceRelease',
+    async run(fixture) {
+      const session = await fixture.openSession()
       const holder = await session.claimGranted('late', { ttlMs: 60 })
       const late = session.createRequest('late')
-      await lab.store.release('late', late.id, { withdraw: true })
+      await fixture.store.release('late', late.id, { withdraw: true })
       assert.deepEqual((await session.send(late)).reply, { status: 'withdrawn' })
-      const next = await lab.assertHeldUntil('late', holder.reply.validUntilMs)
-      assert.equal(await lab.store.forceRelease('late'), 1)
-      assert.equal((await lab.peer.renew('late', next.id, LONG_LEASE_MS)).status, 'lost')
+      const next = await fixture.assertHeldUntil('late', holder.reply.validUntilMs)
+      assert.equal(await fixture.store.forceRelease('late'), 1)
+      assert.equal((await fixture.peer.renew('late', next.id, LONG_LEASE_MS)).status, 'lost')
       assert.deepEqual((await session.send(late)).reply, { status: 'withdrawn' })
     },
   },

@@ -1,12 +1,12 @@
-/** Many claims at once: there are never too many permits in use, none is lost, and every claim gets its turn. */
+/** Conformance cases for heavy contention: the limit is never exceeded, no permit leaks, and no claim starves. */
 
 import assert from 'node:assert/strict'
 import { setImmediate } from '../../../../util/time/native-timers.js'
 import { countedClaim, READER, type StoreCase, type StoreFixture } from '../fixture.js'
 import { type ClaimOverrides, type SentClaim, type TestSession, TooSlowError, type WaitingReply } from '../session.js'
 
-/** Random numbers from 0 to 1 that are the same in each run (mulberry32). */
-function seeded(seed: number): () => number {
+/** Creates a deterministic generator of random numbers in [0, 1) (mulberry32). */
+function createRandom(seed: number): () => number {
   let state = seed
   return () => {
     state = (state + 0x6d2b79f5) | 0
@@ -16,7 +16,7 @@ function seeded(seed: number): () => number {
   }
 }
 
-/** Counts what is in use, and checks it at each grant. */
+/** Tracks the current holders and checks the lock's invariants on every grant. */
 class UsageTracker {
   readers = 0
   writers = 0
@@ -24,17 +24,20 @@ class UsageTracker {
   grants = 0
 
   constructor(
-    private readonly most: number,
+    private readonly maxPermits: number,
     private readonly tokens = new Set<number>(),
   ) {}
 
   recordGrant(claim: ClaimOverrides, token: number): void {
     this.grants += 1
-    assert.ok(!this.tokens.has(token), `the token ${token} was given twice`)
+    assert.ok(!this.tokens.has(token), `token ${token} was issued twice`)
     this.tokens.add(token)
     this.add(claim, 1)
-    assert.ok(this.permits <= this.most, `${this.permits} permits of ${this.most} are in use`)
-    assert.ok(this.writers === 0 || (this.writers === 1 && this.readers === 0), `${this.writers} writers and ${this.readers} others hold`)
+    assert.ok(this.permits <= this.maxPermits, `${this.permits} permits are in use, but the limit is ${this.maxPermits}`)
+    assert.ok(
+      this.writers === 0 || (this.writers === 1 && this.readers === 0),
+      `${this.writers} writers and ${this.readers} readers hold the lock`,
+    )
   }
 
   add(claim: ClaimOverrides, sign: 1 | -1): void {
@@ -47,9 +50,9 @@ class UsageTracker {
   }
 }
 
-/** Claims the lock, holds it for some turns of the event loop, and releases it. */
-async function takeTurn(
-  lab: StoreFixture,
+/** Acquires the lock, holds it for a few event loop ticks, and releases it. */
+async function runCycle(
+  fixture: StoreFixture,
   session: TestSession,
   name: string,
   claim: ClaimOverrides,
@@ -60,7 +63,7 @@ async function takeTurn(
   let token: number
   if (reply.status === 'waiting') {
     if (random() < 0.2) {
-      // Gives up; a grant may be on its way.
+      // Cancel the claim. Its grant may already be in flight.
       await session.store.release(name, id, { withdraw: true })
       return
     }
@@ -68,7 +71,7 @@ async function takeTurn(
       token = (await session.acceptGrant({ request, id, reply } as SentClaim<WaitingReply>)).fencingToken
     } catch (error) {
       if (!(error instanceof TooSlowError)) throw error
-      // Its grant has ended before it could confirm it. Among so many, that is one more way to give up.
+      // The grant expired before it could be confirmed. Under this load, treat that as another cancellation.
       await session.store.release(name, id, { withdraw: true })
       return
     }
@@ -77,54 +80,63 @@ async function takeTurn(
     token = reply.status === 'granted' ? reply.fencingToken : Number.NaN
   }
   usage.recordGrant(claim, token)
-  for (let turn = Math.floor(random() * 4); turn > 0; turn--) await new Promise((resolve) => setImmediate(resolve))
+  for (let ticks = Math.floor(random() * 4); ticks > 0; ticks--) await new Promise((resolve) => setImmediate(resolve))
   usage.add(claim, -1)
-  // Through `lab.store`, whichever store the session uses: a process that knows the id can release it.
-  assert.equal((await lab.store.release(name, id)).status, 'released')
+  // Release through `fixture.store`, whichever store the session uses: any process that knows the id can release the lock.
+  assert.equal((await fixture.store.release(name, id)).status, 'released')
 }
 
-async function runTraffic(lab: StoreFixture, seed: number, most: number, pick: (random: () => number) => ClaimOverrides): Promise<void> {
-  const random = seeded(seed)
-  const usage = new UsageTracker(most)
-  const sessions = await Promise.all(Array.from({ length: 6 }, (_, i) => lab.openSession(i % 2 === 0 ? lab.store : lab.peer)))
-  const turns = sessions.map(async (session) => {
-    for (let i = 0; i < 20; i++) await takeTurn(lab, session, 'busy', pick(random), usage, random)
+async function runTraffic(
+  fixture: StoreFixture,
+  seed: number,
+  maxPermits: number,
+  pickClaim: (random: () => number) => ClaimOverrides,
+): Promise<void> {
+  const random = createRandom(seed)
+  const usage = new UsageTracker(maxPermits)
+  const sessions = await Promise.all(Array.from({ length: 6 }, (_, i) => fixture.openSession(i % 2 === 0 ? fixture.store : fixture.peer)))
+  const workers = sessions.map(async (session) => {
+    for (let i = 0; i < 20; i++) await runCycle(fixture, session, 'busy', pickClaim(random), usage, random)
   })
-  await Promise.all(turns)
-  assert.ok(usage.grants > 60, `${usage.grants} grants`)
-  await lab.assertFree('busy')
+  await Promise.all(workers)
+  assert.ok(usage.grants > 60, `only ${usage.grants} claims were granted`)
+  await fixture.assertFree('busy')
 }
 
 export const stressCases: StoreCase[] = [
   {
-    name: 'no permit leaks: claims of several permits by several ids, again and again, leave everything free',
+    name: 'leaks no permits over many rounds of multi-permit claims',
     needsLimits: true,
-    async run(lab) {
-      const [here, there] = [await lab.openSession(), await lab.openSession(lab.peer)]
+    async run(fixture) {
+      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
       for (let round = 0; round < 20; round++) {
         const permits = 1 + (round % 3)
-        const first = await here.claimGranted('leak', countedClaim(permits, 5))
-        const second = await there.claimGranted('leak', countedClaim(5 - permits, 5))
-        const third = await there.claimQueued('leak', countedClaim(permits, 5))
-        await here.resend(first)
-        await lab.store.release('leak', first.id)
-        await there.acceptGrant(third)
-        await Promise.all([lab.peer.release('leak', second.id), lab.store.release('leak', first.id), lab.peer.release('leak', third.id)])
-        const all = await here.claimGranted('leak', countedClaim(5, 5))
-        await lab.store.release('leak', all.id)
+        const first = await local.claimGranted('leak', countedClaim(permits, 5))
+        const second = await remote.claimGranted('leak', countedClaim(5 - permits, 5))
+        const third = await remote.claimQueued('leak', countedClaim(permits, 5))
+        await local.resend(first)
+        await fixture.store.release('leak', first.id)
+        await remote.acceptGrant(third)
+        await Promise.all([
+          fixture.peer.release('leak', second.id),
+          fixture.store.release('leak', first.id),
+          fixture.peer.release('leak', third.id),
+        ])
+        const all = await local.claimGranted('leak', countedClaim(5, 5))
+        await fixture.store.release('leak', all.id)
       }
-      await lab.assertFree('leak')
+      await fixture.assertFree('leak')
     },
   },
-  { name: 'writers in a crowd hold one at a time', run: (lab) => runTraffic(lab, 1, 0, () => ({})) },
+  { name: 'admits one writer at a time under contention', run: (fixture) => runTraffic(fixture, 1, 0, () => ({})) },
   {
-    name: 'a semaphore in a crowd gives what it has and no more',
+    name: 'never exceeds the limit of a semaphore under contention',
     needsLimits: true,
-    run: (lab) => runTraffic(lab, 2, 4, (random) => countedClaim(1 + Math.floor(random() * 3), 4)),
+    run: (fixture) => runTraffic(fixture, 2, 4, (random) => countedClaim(1 + Math.floor(random() * 3), 4)),
   },
   {
-    name: 'readers and writers in a crowd never meet',
-    run: (lab) =>
-      runTraffic(lab, 3, Number.POSITIVE_INFINITY, (random) => (random() < 0.3 ? {} : { ...READER, priority: random() < 0.1 ? 1 : 0 })),
+    name: 'never admits readers and writers together under contention',
+    run: (fixture) =>
+      runTraffic(fixture, 3, Number.POSITIVE_INFINITY, (random) => (random() < 0.3 ? {} : { ...READER, priority: random() < 0.1 ? 1 : 0 })),
   },
 ]
