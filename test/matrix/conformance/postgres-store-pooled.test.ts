@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, beforeEach } from 'vitest'
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { findPgBouncer, NO_PGBOUNCER, type PgBouncer, startPgBouncer } from '../../support/servers/pgbouncer.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { postgresSuite } from '../../support/servers/postgres-suite.js'
@@ -45,8 +45,10 @@ const pooledCases = postgresSuite(postgres, () => ({ url: url() }), { polls: tru
 testCases(
   'PgBouncer without listenUrl',
   pooledCases.map((testCase) =>
-    NOTIFICATION_CASES.some((name) => testCase.name.startsWith(name))
-      ? { ...testCase, skip: 'PgBouncer does not deliver notifications' }
-      : testCase,
+    NOTIFICATION_CASES.includes(testCase.name) ? { ...testCase, skip: 'PgBouncer does not deliver notifications' } : testCase,
   ),
 )
+
+test('every skipped notification case exists in the suite', () => {
+  expect(pooledCases.map(({ name }) => name)).toEqual(expect.arrayContaining(NOTIFICATION_CASES))
+})
