@@ -16,7 +16,7 @@ export interface ClientHarness {
   make(): Promise<ClientUnderTest>
   /**
    * Sends a command on a separate connection. On Redis Cluster, `FLUSHALL` and `CLIENT` must go to every node, with their lists
-   * concatenated; `PUBLISH` must return the number of receivers on all nodes; other commands go to the node that serves their first argument.
+   * concatenated; `PUBLISH` must return the number of receivers on all nodes; other commands go to the node of their first argument.
    */
   command(...args: string[]): Promise<unknown>
   /**

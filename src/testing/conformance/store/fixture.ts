@@ -56,6 +56,11 @@ export class StoreFixture {
     return session
   }
 
+  /** Opens one session on `store` and one on `peer`. */
+  async openSessionPair(): Promise<[TestSession, TestSession]> {
+    return [await this.openSession(), await this.openSession(this.peer)]
+  }
+
   /** Removes the holders and waiters that the case left behind, and asserts that the store is then empty. */
   async clear(): Promise<void> {
     if (this.closedByCase) return
@@ -163,6 +168,14 @@ export class StoreFixture {
     return (await this.peer.query({ name })).pending
   }
 
+  async getHolderIds(name: string): Promise<string[]> {
+    return (await this.getHolders(name)).map(({ id }) => id)
+  }
+
+  async getWaiterIds(name: string): Promise<string[]> {
+    return (await this.getWaiters(name)).map(({ id }) => id)
+  }
+
   /** Asserts that the lock has no holders or waiters, and that a new claim is granted immediately. */
   async assertFree(name: string): Promise<void> {
     assert.deepEqual(await this.peer.query({ name }), { held: [], pending: [] }, 'the lock must have no holders or waiters')
@@ -171,11 +184,10 @@ export class StoreFixture {
     assert.equal((await this.peer.release(name, id)).status, 'released')
   }
 
-  /** Asserts that the lock is held: a try-acquire (`queue: false`) from another session replies `busy`. */
+  /** Asserts that the lock is held: a try-acquire from another session replies `busy`. */
   async assertHeld(name: string): Promise<void> {
     const other = await this.openSession(this.peer)
-    const { reply } = await other.claim(name, { queue: false })
-    assert.equal(reply.status, 'busy', 'the lock must be held')
+    await other.claimBusy(name, {}, 'the lock must be held')
   }
 
   /**
@@ -230,6 +242,16 @@ export interface StoreCase {
   /** Whether the case uses a semaphore limit above 1. */
   readonly needsLimits?: boolean
   run(fixture: StoreFixture): Promise<void>
+}
+
+/** Returns a skip condition for cases that need an optional member of the harness. */
+export function needs(member: keyof StoreHarness): (harness: StoreHarness) => string | undefined {
+  return (harness) => (harness[member] ? undefined : `the harness does not declare ${member}`)
+}
+
+/** Skips all `cases` unless the harness declares `member`. Their own skip conditions still apply. */
+export function skipUnless(member: keyof StoreHarness, cases: readonly StoreCase[]): StoreCase[] {
+  return cases.map((storeCase) => ({ ...storeCase, skip: (harness) => needs(member)(harness) ?? storeCase.skip?.(harness) }))
 }
 
 /** Skip condition for cases that test the interval between a pushed grant and the waiter's next request. */

@@ -127,6 +127,12 @@ export class TestSession implements SessionListener {
     return { request, id, reply: reply as WaitingReply }
   }
 
+  /** Sends a try-acquire (`queue: false`) and asserts that the reply is `busy`. */
+  async claimBusy(name: string, overrides?: ClaimOverrides, message?: string): Promise<void> {
+    const { reply } = await this.claim(name, { ...overrides, queue: false })
+    assert.equal(reply.status, 'busy', message ?? `the claim on ${JSON.stringify(name)} must be busy, but is ${reply.status}`)
+  }
+
   /** Resends a request with its ticket, as a waiter does. */
   async resend({ request, reply }: SentClaim<ClaimReply>): Promise<ClaimReply> {
     return this.acquire({ ...request, ticket: reply.status === 'waiting' ? reply.ticket : request.ticket })
@@ -242,7 +248,7 @@ export class TestSession implements SessionListener {
     return reply
   }
 
-  /** Whether a grant made since the last request may have expired. Half its duration suffices, because expiry is estimated conservatively. */
+  /** Whether a grant made since the last request may have expired. Half its duration suffices: expiry estimates are conservative. */
   private mayHaveExpired(id: string): boolean {
     const { ttlMs } = this.requests.get(id) as ClaimRequest
     const sinceMs = this.sentAtMs.get(id) as number

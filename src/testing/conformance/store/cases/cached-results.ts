@@ -1,17 +1,12 @@
 /** Conformance cases for the cached results of `once`: a claim with `acceptCachedResult` receives a result instead of the lock. */
 
 import assert from 'node:assert/strict'
-import type { StoreCase, StoreFixture } from '../fixture.js'
-import type { StoreHarness } from '../harness.js'
+import { type StoreFixture, skipUnless } from '../fixture.js'
 import type { SentClaim, TestSession, WaitingReply } from '../session.js'
 
 /** A claim that accepts a cached result, with an `info` in the format that a `Locksmith` sends. */
 export const ACCEPT_CACHED_RESULT = { acceptCachedResult: true, info: '["host",1]' } as const
 const LONG_KEEP_MS = 60_000
-
-export function needsCachedResults(harness: StoreHarness): string | undefined {
-  return harness.cachesResults ? undefined : 'the harness does not set cachesResults'
-}
 
 /** Resends the claim after each notification, as a waiter does, until the reply is a cached result. */
 export async function waitForCachedResult(fixture: StoreFixture, session: TestSession, claim: SentClaim<WaitingReply>): Promise<string> {
@@ -36,11 +31,11 @@ export async function readCachedResult(session: TestSession, name: string): Prom
   return undefined
 }
 
-const cases: Omit<StoreCase, 'skip'>[] = [
+export const cachedResultCases = skipUnless('cachesResults', [
   {
     name: 'delivers the result to all waiters on release and dequeues them',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const { id } = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
       const waiters = [await remote.claimQueued('work', ACCEPT_CACHED_RESULT), await remote.claimQueued('work', ACCEPT_CACHED_RESULT)]
       const own = await local.claimQueued('work', ACCEPT_CACHED_RESULT)
@@ -54,7 +49,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'does not return a result with keepMs 0 to later claims',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const { id } = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
       await fixture.store.release('work', id, { outcome: { text: 'done', keepMs: 0 } })
       assert.equal(await readCachedResult(remote, 'work'), undefined)
@@ -64,18 +59,14 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'returns a result to new claims until keepMs elapses',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const { id } = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
       const keepMs = fixture.scaleLeaseMs(150)
       const beforeMs = fixture.now()
       await fixture.store.release('work', id, { outcome: { text: 'done', keepMs } })
       await fixture.runBefore(beforeMs + keepMs, async () => {
         assert.equal(await readCachedResult(remote, 'work'), 'done')
-        assert.equal(
-          (await local.claim('work', ACCEPT_CACHED_RESULT)).reply.status,
-          'known',
-          'a claim with queue: true must also get the result',
-        )
+        assert.equal((await local.claim('work', ACCEPT_CACHED_RESULT)).reply.status, 'known', 'the claim must not be queued')
       })
       assert.deepEqual(await fixture.peer.query({ name: 'work' }), { held: [], pending: [] })
       await fixture.pollUntil('the result to expire', async () => (await readCachedResult(remote, 'work')) === undefined)
@@ -86,7 +77,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'releases the grant of a waiter that receives the result, and grants the next waiter',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const { id } = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
       const first = await remote.claimQueued('work', ACCEPT_CACHED_RESULT)
       const next = await local.claimQueued('work')
@@ -103,7 +94,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'grants the lock to a waiter that accepts no result, and delivers the result to the waiters behind it',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const { id } = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
       const plain = await local.claimQueued('work')
       const behind = await remote.claimQueued('work', ACCEPT_CACHED_RESULT)
@@ -119,7 +110,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'discards the result of a claim that does not hold the lock',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const outcome = { text: 'late', keepMs: LONG_KEEP_MS }
       const late = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
       const next = await remote.claimQueued('work', ACCEPT_CACHED_RESULT)
@@ -139,7 +130,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'returns the latest result to a waiter that missed its claim window',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const first = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
       const slow = await remote.claimQueued('work', ACCEPT_CACHED_RESULT)
       await fixture.store.release('work', first.id, { outcome: { text: 'first', keepMs: 0 } })
@@ -166,7 +157,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'returns the result immediately even if the release keeps the lock held',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const { id } = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
       await fixture.store.release('work', id, { keepMs: LONG_KEEP_MS, outcome: { text: 'done', keepMs: LONG_KEEP_MS } })
       assert.equal(await readCachedResult(remote, 'work'), 'done')
@@ -176,7 +167,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'replaces an earlier result with the latest one',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       for (const text of ['first', '', 'last']) {
         const { id } = await local.claimGranted('work')
         await fixture.store.release('work', id, { outcome: { text, keepMs: LONG_KEEP_MS } })
@@ -187,7 +178,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'forget removes the result for new claims but not for existing waiters',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       assert.equal(await fixture.store.forget?.('work'), false, 'forget must return false if there is no result')
       const { id } = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
       const waiter = await remote.claimQueued('work', ACCEPT_CACHED_RESULT)
@@ -215,6 +206,4 @@ const cases: Omit<StoreCase, 'skip'>[] = [
       }
     },
   },
-]
-
-export const cachedResultCases: StoreCase[] = cases.map((storeCase) => ({ ...storeCase, skip: needsCachedResults }))
+])

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { StoreFailure } from '../../../../memory.js'
-import { countedClaim, READER, type StoreCase, type StoreFixture } from '../fixture.js'
+import { countedClaim, needs, READER, type StoreCase, type StoreFixture } from '../fixture.js'
 import { type ClaimOverrides, LONG_LEASE_MS } from '../session.js'
 
 /** Asserts whether the second claim is granted while the first holds the lock. */
@@ -38,7 +38,7 @@ export const claimCases: StoreCase[] = [
   {
     name: 'queues a claim for a held lock and reports when the next lease expires',
     async run(fixture) {
-      const [holder, waiter] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [holder, waiter] = await fixture.openSessionPair()
       const sinceMs = fixture.now()
       const { reply } = await holder.claimGranted('taken', { ttlMs: 20_000 })
       const second = await waiter.claimQueued('taken')
@@ -51,17 +51,14 @@ export const claimCases: StoreCase[] = [
         (await fixture.getHolders('taken')).map((record) => record.fencingToken),
         [reply.fencingToken],
       )
-      assert.deepEqual(
-        (await fixture.getWaiters('taken')).map((record) => record.id),
-        [second.id],
-      )
+      assert.deepEqual(await fixture.getWaiterIds('taken'), [second.id])
     },
   },
   {
     name: 'replies busy to a try-acquire of a held lock and leaves no state behind',
     needsLimits: true,
     async run(fixture) {
-      const [holder, other] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [holder, other] = await fixture.openSessionPair()
       const { id } = await holder.claimGranted('once')
       for (const overrides of [WRITER, READER, countedClaim(2, 5), { priority: 9 }]) {
         const { reply } = await other.claim('once', { ...overrides, queue: false })
@@ -109,12 +106,11 @@ export const claimCases: StoreCase[] = [
         await session.claimGranted('sem', countedClaim(1, 5)),
         await session.claimGranted('sem', countedClaim(1, 5)),
       ]
-      const { reply } = await session.claim('sem', { ...countedClaim(1, 5), queue: false })
-      assert.equal(reply.status, 'busy')
+      await session.claimBusy('sem', countedClaim(1, 5))
       await fixture.store.release('sem', holders[0]!.id)
       await session.claimGranted('sem', countedClaim(2, 5))
       await session.claimGranted('sem', countedClaim(1, 5))
-      assert.equal((await session.claim('sem', { ...countedClaim(1, 5), queue: false })).reply.status, 'busy')
+      await session.claimBusy('sem', countedClaim(1, 5))
     },
   },
   {
@@ -139,7 +135,7 @@ export const claimCases: StoreCase[] = [
     name: 'replies conflict with the limit to a reader of a semaphore and changes nothing',
     needsLimits: true,
     async run(fixture) {
-      const [holder, other] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [holder, other] = await fixture.openSessionPair()
       const { id } = await holder.claimGranted('limits', countedClaim(2, 3))
       const waiter = await holder.claimQueued('limits', countedClaim(2, 3))
       const readState = async () => {
@@ -245,9 +241,9 @@ export const claimCases: StoreCase[] = [
   {
     name: 'ignores the limit of a dead waiter once the lease that it waited for has expired',
     needsLimits: true,
-    skip: (harness) => (harness.detectsDeadWaiters ? undefined : 'the harness does not set detectsDeadWaiters'),
+    skip: needs('detectsDeadWaiters'),
     async run(fixture) {
-      const [session, dead] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [session, dead] = await fixture.openSessionPair()
       const ttlMs = fixture.scaleLeaseMs(300)
       const { reply } = await session.claimGranted('limits', { ...countedClaim(1, 3), ttlMs })
       await fixture.runBefore(reply.validUntilMs, () => dead.claimQueued('limits', countedClaim(3, 3)))

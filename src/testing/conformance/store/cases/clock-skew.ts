@@ -1,9 +1,8 @@
 /** Conformance cases for a server whose wall clock is wrong, by hours or by years, and is then corrected. */
 
 import assert from 'node:assert/strict'
-import { assertNotRefused, type StoreCase } from '../fixture.js'
-import type { StoreHarness } from '../harness.js'
-import { ACCEPT_CACHED_RESULT, needsCachedResults, readCachedResult, waitForCachedResult } from './cached-results.js'
+import { assertNotRefused, needs, skipUnless } from '../fixture.js'
+import { ACCEPT_CACHED_RESULT, readCachedResult, waitForCachedResult } from './cached-results.js'
 
 const HOUR_MS = 3_600_000
 const YEAR_MS = 365 * 24 * HOUR_MS
@@ -13,15 +12,11 @@ const YEAR_MS = 365 * 24 * HOUR_MS
  */
 const CLOCK_OFFSETS_MS = [-HOUR_MS, -10 * YEAR_MS, -56 * YEAR_MS, HOUR_MS, 4 * YEAR_MS, 300 * YEAR_MS].flatMap((aheadMs) => [aheadMs, 0])
 
-function needsClock(harness: StoreHarness): string | undefined {
-  return harness.setClock === undefined ? 'the harness does not implement setClock()' : undefined
-}
-
-const lockCases: Omit<StoreCase, 'skip'>[] = [
+export const clockSkewCases = skipUnless('setClock', [
   {
     name: 'grants locks with increasing tokens across clock changes',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       let lastToken = 0
       for (const aheadMs of [0, ...CLOCK_OFFSETS_MS]) {
         await fixture.setClock(aheadMs)
@@ -44,7 +39,7 @@ const lockCases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'expires a lease on time when the clock is set back',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       for (const [beforeMs, afterMs] of [
         [0, -HOUR_MS],
         [24 * HOUR_MS, 0],
@@ -60,13 +55,11 @@ const lockCases: Omit<StoreCase, 'skip'>[] = [
       }
     },
   },
-]
-
-const resultCases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'expires a cached result on time when the clock is set back',
+    skip: needs('cachesResults'),
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       for (const [beforeMs, afterMs] of [
         [0, -HOUR_MS],
         [24 * HOUR_MS, 0],
@@ -81,8 +74,9 @@ const resultCases: Omit<StoreCase, 'skip'>[] = [
   },
   {
     name: 'does not deliver an earlier result to a claim that queues after the clock is set back',
+    skip: needs('cachesResults'),
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const first = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
       const earlyWaiter = await remote.claimQueued('work', ACCEPT_CACHED_RESULT)
       await fixture.store.release('work', first.id, { outcome: { text: 'old', keepMs: 0 } })
@@ -95,12 +89,4 @@ const resultCases: Omit<StoreCase, 'skip'>[] = [
       assert.equal(await waitForCachedResult(fixture, remote, waiter), 'new')
     },
   },
-]
-
-export const clockSkewCases: StoreCase[] = [
-  ...lockCases.map((storeCase) => ({ ...storeCase, skip: needsClock })),
-  ...resultCases.map((storeCase) => ({
-    ...storeCase,
-    skip: (harness: StoreHarness) => needsClock(harness) ?? needsCachedResults(harness),
-  })),
-]
+])

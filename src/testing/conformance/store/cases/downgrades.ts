@@ -2,13 +2,8 @@
 
 import assert from 'node:assert/strict'
 import type { DowngradeReply } from '../../../../memory.js'
-import { countedClaim, READER, type StoreCase, type StoreFixture } from '../fixture.js'
-import type { StoreHarness } from '../harness.js'
+import { countedClaim, READER, type StoreFixture, skipUnless } from '../fixture.js'
 import { LONG_LEASE_MS } from '../session.js'
-
-function needsDowngrade(harness: StoreHarness): string | undefined {
-  return harness.canDowngrade ? undefined : 'the harness does not set canDowngrade'
-}
 
 async function downgrade(fixture: StoreFixture, id: string, fencingToken = 0, store = fixture.store): Promise<DowngradeReply | undefined> {
   return store.downgrade?.('page', id, fencingToken)
@@ -19,11 +14,11 @@ async function getClaimIds(fixture: StoreFixture): Promise<[held: string[], pend
   return [held.map((record) => record.id).sort(), pending.map((record) => record.id)]
 }
 
-const cases: Omit<StoreCase, 'skip'>[] = [
+export const downgradeCases = skipUnless('canDowngrade', [
   {
     name: 'grants queued readers up to the first queued writer',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const writer = await local.claimGranted('page')
       const readers = [await remote.claimQueued('page', READER), await local.claimQueued('page', READER)] as const
       const other = await remote.claimQueued('page')
@@ -42,16 +37,12 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'does not let a writer at the head of the queue acquire the lock during the downgrade',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const writer = await local.claimGranted('page')
       const other = await remote.claimQueued('page')
       assert.deepEqual(await downgrade(fixture, writer.id, writer.reply.fencingToken), { status: 'held' })
       assert.deepEqual(await getClaimIds(fixture), [[writer.id], [other.id]])
-      assert.equal(
-        (await remote.claim('page', { ...READER, queue: false })).reply.status,
-        'busy',
-        'a new reader must not overtake the writer',
-      )
+      await remote.claimBusy('page', READER, 'a new reader must not overtake the writer')
       await fixture.store.release('page', writer.id)
       await remote.acceptGrant(other)
     },
@@ -75,7 +66,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'gives later readers a larger token than the last one that the writer used',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const writer = await local.claimGranted('page')
       const lastToken = writer.reply.fencingToken + 10_000_000
       await downgrade(fixture, writer.id, lastToken)
@@ -133,6 +124,4 @@ const cases: Omit<StoreCase, 'skip'>[] = [
       assert.deepEqual(await downgrade(fixture, writer.id), { status: 'held' }, 'the downgrade must succeed after the waiter cancels')
     },
   },
-]
-
-export const downgradeCases: StoreCase[] = cases.map((storeCase) => ({ ...storeCase, skip: needsDowngrade }))
+])

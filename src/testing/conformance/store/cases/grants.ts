@@ -1,18 +1,14 @@
 /** Conformance cases for pushed grants (sent to a waiter as a notification): who receives them, how long they last, and how they expire. */
 
 import assert from 'node:assert/strict'
-import { needsPushedGrants, READER, type StoreCase, type StoreFixture } from '../fixture.js'
+import { needs, needsPushedGrants, READER, type StoreCase } from '../fixture.js'
 import { LONG_LEASE_MS } from '../session.js'
-
-async function ids(fixture: StoreFixture, name: string): Promise<string[]> {
-  return (await fixture.getHolders(name)).map((record) => record.id)
-}
 
 export const grantCases: StoreCase[] = [
   {
     name: 'grants the lock to the next waiter on release and notifies it, across processes',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const first = await local.claimGranted('wake')
       const second = await remote.claimQueued('wake')
       const third = await local.claimQueued('wake')
@@ -20,7 +16,7 @@ export const grantCases: StoreCase[] = [
       const { grant, atMs } = await remote.waitForGrant(second.id)
       assert.ok(Number.isSafeInteger(grant.fencingToken) && grant.fencingToken > first.reply.fencingToken)
       assert.ok(grant.validUntilMs > atMs, 'the grant must leave time to confirm it')
-      await fixture.runBefore(grant.validUntilMs, async () => assert.deepEqual(await ids(fixture, 'wake'), [second.id]))
+      await fixture.runBefore(grant.validUntilMs, async () => assert.deepEqual(await fixture.getHolderIds('wake'), [second.id]))
       await fixture.peer.release('wake', second.id)
       await local.waitForGrant(third.id)
       // The grant may have expired by now, and the store would not notice without another request.
@@ -43,7 +39,7 @@ export const grantCases: StoreCase[] = [
   {
     name: 'does not notify a session that has unsubscribed',
     async run(fixture) {
-      const [holder, unsubscribed] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [holder, unsubscribed] = await fixture.openSessionPair()
       const { id } = await holder.claimGranted('gone')
       await unsubscribed.claimQueued('gone')
       await unsubscribed.unsubscribe()
@@ -82,7 +78,7 @@ export const grantCases: StoreCase[] = [
       await fixture.store.release('window', id)
       await session.waitForPushedGrant(silent.id)
       await session.pollUntilGranted(next)
-      assert.deepEqual(await ids(fixture, 'window'), [next.id])
+      assert.deepEqual(await fixture.getHolderIds('window'), [next.id])
     },
   },
   {
@@ -110,7 +106,7 @@ export const grantCases: StoreCase[] = [
       await session.acceptGrant(next)
       await fixture.advance(fixture.store.claimWindowMs + 20)
       await fixture.assertHeld('confirm')
-      assert.deepEqual(await ids(fixture, 'confirm'), [next.id])
+      assert.deepEqual(await fixture.getHolderIds('confirm'), [next.id])
     },
   },
   {
@@ -125,39 +121,39 @@ export const grantCases: StoreCase[] = [
       assert.ok(reply.status === 'granted' && reply.fencingToken === grant.fencingToken, 'the token must not change')
       assert.ok(reply.status === 'granted' && reply.validUntilMs > grant.validUntilMs, 'the grant must be extended to a full lease')
       await fixture.advance(fixture.store.claimWindowMs + 20)
-      assert.deepEqual(await ids(fixture, 'confirm'), [next.id])
+      assert.deepEqual(await fixture.getHolderIds('confirm'), [next.id])
     },
   },
   {
     name: 'returns the grant to a polling waiter whose notification was lost',
     async run(fixture) {
-      const [holder, unsubscribed] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [holder, unsubscribed] = await fixture.openSessionPair()
       const { id } = await holder.claimGranted('deaf')
       const waiter = await unsubscribed.claimQueued('deaf')
       await unsubscribed.unsubscribe()
       await fixture.store.release('deaf', id)
       await unsubscribed.pollUntilGranted(waiter)
-      assert.deepEqual(await ids(fixture, 'deaf'), [waiter.id])
+      assert.deepEqual(await fixture.getHolderIds('deaf'), [waiter.id])
     },
   },
   {
     name: 'does not let a dead waiter block the queue indefinitely',
     async run(fixture) {
-      const [holder, dead] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [holder, dead] = await fixture.openSessionPair()
       const { id } = await holder.claimGranted('gone')
       await dead.claimQueued('gone')
       const next = await holder.claimQueued('gone')
       await dead.unsubscribe()
       await fixture.store.release('gone', id)
       await holder.pollUntilGranted(next)
-      assert.deepEqual(await ids(fixture, 'gone'), [next.id])
+      assert.deepEqual(await fixture.getHolderIds('gone'), [next.id])
     },
   },
   {
     name: 'skips dead waiters immediately',
-    skip: (harness) => (harness.detectsDeadWaiters ? undefined : 'the harness does not set detectsDeadWaiters'),
+    skip: needs('detectsDeadWaiters'),
     async run(fixture) {
-      const [holder, dead] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [holder, dead] = await fixture.openSessionPair()
       const { id } = await holder.claimGranted('gone')
       await dead.claimQueued('gone')
       await dead.claimQueued('gone', READER)
@@ -165,14 +161,14 @@ export const grantCases: StoreCase[] = [
       await dead.unsubscribe()
       await fixture.runBefore(fixture.now() + fixture.store.claimWindowMs, async () => {
         await fixture.store.release('gone', id)
-        assert.deepEqual(await ids(fixture, 'gone'), [next.id])
+        assert.deepEqual(await fixture.getHolderIds('gone'), [next.id])
       })
       await holder.acceptGrant(next)
     },
   },
   {
     name: 'does not let a new claim overtake a live waiter that is behind many dead waiters',
-    skip: (harness) => (harness.detectsDeadWaiters ? undefined : 'the harness does not set detectsDeadWaiters'),
+    skip: needs('detectsDeadWaiters'),
     async run(fixture) {
       const [holder, dead, live] = [await fixture.openSession(), await fixture.openSession(fixture.peer), await fixture.openSession()]
       const { id } = await holder.claimGranted('gone')
@@ -190,7 +186,7 @@ export const grantCases: StoreCase[] = [
     name: 'drops a waiter that stops polling and keeps one that polls',
     skip: (harness) => {
       if (harness.detectsProcessExit) return 'the store detects process exit, so waiters need not poll'
-      return harness.waiterLifeMs === undefined ? 'the harness does not set waiterLifeMs' : undefined
+      return harness.waiterLifeMs === undefined ? 'the harness does not declare waiterLifeMs' : undefined
     },
     async run(fixture) {
       const waiterLifeMs = fixture.harness.waiterLifeMs!

@@ -54,7 +54,7 @@ export const handoffCases: StoreCase[] = [
   {
     name: 'reports the number of waiters, including the claim itself',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       await local.claimGranted('count')
       const first = await local.claimQueued('count')
       if (first.reply.waiters === undefined) return
@@ -73,7 +73,7 @@ export const handoffCases: StoreCase[] = [
   {
     name: 'reports othersWait in a grant reply',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const holder = await local.claimGranted('others')
       assertUncontended(holder.reply, 'for a free lock')
       assertUncontended((await local.resend(holder)) as GrantedReply, 'on a resend with no waiters')
@@ -90,7 +90,7 @@ export const handoffCases: StoreCase[] = [
   {
     name: 'reports othersWait in a pushed grant',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const holder = await local.claimGranted('others')
       const waiters = [
         await remote.claimQueued('others'),
@@ -110,7 +110,7 @@ export const handoffCases: StoreCase[] = [
     name: 'notifies the only waiter once when another session queues, but not when its own session does',
     async run(fixture) {
       for (const priority of [0, 5, -5]) {
-        const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+        const [local, remote] = await fixture.openSessionPair()
         const name = `lone ${priority}`
         await local.claimGranted(name)
         const lone = await local.claimQueued(name)
@@ -200,8 +200,7 @@ export const handoffCases: StoreCase[] = [
               .map(({ info, fencingToken }) => [info, fencingToken]),
             [['other', other.reply.fencingToken]],
           )
-          const { reply: third } = await session.claim(kind, { ...countedClaim(3, 5), queue: false })
-          assert.equal(third.status, 'busy', 'only 2 of 5 permits may be free')
+          await session.claimBusy(kind, countedClaim(3, 5), 'only 2 of 5 permits may be free')
           await fixture.store.release(kind, other.id)
         }
         await fixture.store.release(kind, id)
@@ -223,7 +222,7 @@ export const handoffCases: StoreCase[] = [
   {
     name: 'gives the next grant a larger token than an exclusive holder could have used, even if it reported none',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const free = await local.claimGranted('time')
       await assertTokensSkipped(
         fixture,

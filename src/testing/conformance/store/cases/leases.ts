@@ -112,7 +112,7 @@ export const leaseCases: StoreCase[] = [
       await renew(fixture, 'permits', long.id, 2 * LONG_LEASE_MS)
       const third = await fixture.runBefore(reply.validUntilMs, () => session.claimQueued('permits', claim))
       await session.pollUntilGranted(third)
-      assert.equal((await session.claim('permits', { ...claim, permits: 1, queue: false })).reply.status, 'busy')
+      await session.claimBusy('permits', { ...claim, permits: 1 })
       assert.equal((await fixture.store.renew('permits', long.id, LONG_LEASE_MS)).status, 'held')
     },
   },
@@ -127,10 +127,7 @@ export const leaseCases: StoreCase[] = [
       assert.equal((await fixture.store.release('stale', stale.id, { withdraw: true })).status, 'absent')
       assert.equal((await fixture.store.release('stale', stale.id, { keepMs: 1_000 })).status, 'absent')
       await fixture.assertHeld('stale')
-      assert.deepEqual(
-        (await fixture.getHolders('stale')).map((record) => record.id),
-        [next.id],
-      )
+      assert.deepEqual(await fixture.getHolderIds('stale'), [next.id])
       assert.equal((await fixture.peer.renew('stale', next.id, LONG_LEASE_MS)).status, 'held')
     },
   },
@@ -168,10 +165,7 @@ export const leaseCases: StoreCase[] = [
       const { id } = await session.claimGranted('waiter')
       const waiter = await session.claimQueued('waiter')
       assert.equal((await fixture.store.renew('waiter', waiter.id, LONG_LEASE_MS)).status, 'lost')
-      assert.deepEqual(
-        (await fixture.getWaiters('waiter')).map((record) => record.id),
-        [waiter.id],
-      )
+      assert.deepEqual(await fixture.getWaiterIds('waiter'), [waiter.id])
       await fixture.store.release('waiter', id)
       await session.acceptGrant(waiter)
     },

@@ -99,7 +99,7 @@ export const nameCases: StoreCase[] = [
           JSON.stringify(name),
         )
         assert.equal((await fixture.peer.renew(name, id, LONG_LEASE_MS)).status, 'held')
-        assert.equal((await session.claim(name, { queue: false })).reply.status, 'busy')
+        await session.claimBusy(name)
       }
       const { held } = await fixture.peer.query({})
       assert.deepEqual(held.map((record) => record.name).sort(), [...SPECIAL_NAMES].sort())
@@ -110,7 +110,7 @@ export const nameCases: StoreCase[] = [
   {
     name: 'queues, notifies and releases waiters for any lock name',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       for (const name of SPECIAL_NAMES) {
         const first = await local.claimGranted(name)
         const next = await remote.claimQueued(name)

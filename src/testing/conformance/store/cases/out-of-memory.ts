@@ -1,16 +1,11 @@
 /** Conformance cases for a server that is out of memory. It may reject new claims, but must keep serving existing holders and waiters. */
 
 import assert from 'node:assert/strict'
-import { READER, type StoreCase } from '../fixture.js'
-import type { StoreHarness } from '../harness.js'
+import { needs, READER, skipUnless } from '../fixture.js'
 import { LONG_LEASE_MS } from '../session.js'
-import { ACCEPT_CACHED_RESULT, needsCachedResults, readCachedResult, waitForCachedResult } from './cached-results.js'
+import { ACCEPT_CACHED_RESULT, readCachedResult, waitForCachedResult } from './cached-results.js'
 
-type Need = (harness: StoreHarness) => string | undefined
-const needsFullMemory: Need = (harness) => (harness.fillMemory === undefined ? 'the harness does not implement fillMemory()' : undefined)
-const needsDowngrade: Need = (harness) => (harness.canDowngrade ? undefined : 'the harness does not set canDowngrade')
-
-const cases: (Omit<StoreCase, 'skip'> & { readonly need?: Need })[] = [
+export const outOfMemoryCases = skipUnless('fillMemory', [
   {
     name: 'renews a lock, including after a local handoff',
     async run(fixture) {
@@ -35,7 +30,7 @@ const cases: (Omit<StoreCase, 'skip'> & { readonly need?: Need })[] = [
   {
     name: 'releases a lock with its last token and grants the next waiter',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const { id, reply } = await local.claimGranted('work')
       const next = await remote.claimQueued('work')
       const fencingToken = reply.fencingToken + 1
@@ -50,7 +45,7 @@ const cases: (Omit<StoreCase, 'skip'> & { readonly need?: Need })[] = [
   {
     name: 'keeps the queue positions of waiters',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const { id } = await local.claimGranted('work')
       const waiters = [await remote.claimQueued('work'), await local.claimQueued('work')]
       await fixture.withFullMemory(async () => {
@@ -58,7 +53,7 @@ const cases: (Omit<StoreCase, 'skip'> & { readonly need?: Need })[] = [
         assert.equal((await local.resend(waiters[1] as (typeof waiters)[0])).status, 'waiting')
       })
       assert.deepEqual(
-        (await fixture.getWaiters('work')).map((record) => record.id),
+        await fixture.getWaiterIds('work'),
         waiters.map((record) => record.id),
       )
       await fixture.store.release('work', id)
@@ -75,9 +70,9 @@ const cases: (Omit<StoreCase, 'skip'> & { readonly need?: Need })[] = [
   },
   {
     name: 'downgrades an exclusive holder to a reader',
-    need: needsDowngrade,
+    skip: needs('canDowngrade'),
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const { id, reply } = await local.claimGranted('work')
       const reader = await remote.claimQueued('work', READER)
       await fixture.withFullMemory(async () => {
@@ -89,9 +84,9 @@ const cases: (Omit<StoreCase, 'skip'> & { readonly need?: Need })[] = [
   },
   {
     name: 'stores, delivers and forgets a cached result',
-    need: needsCachedResults,
+    skip: needs('cachesResults'),
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const { id } = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
       const waiter = await remote.claimQueued('work', ACCEPT_CACHED_RESULT)
       await fixture.withFullMemory(async () => {
@@ -105,9 +100,4 @@ const cases: (Omit<StoreCase, 'skip'> & { readonly need?: Need })[] = [
       assert.equal(await readCachedResult(local, 'work'), undefined)
     },
   },
-]
-
-export const outOfMemoryCases: StoreCase[] = cases.map(({ need, ...storeCase }) => ({
-  ...storeCase,
-  skip: (harness) => needsFullMemory(harness) ?? need?.(harness),
-}))
+])

@@ -1,13 +1,8 @@
 /** Conformance cases for stores with `detectsProcessExit`, whose locks last as long as their process. Unsubscribing simulates an exit. */
 
 import assert from 'node:assert/strict'
-import type { StoreCase, StoreFixture } from '../fixture.js'
-import type { StoreHarness } from '../harness.js'
+import { type StoreFixture, skipUnless } from '../fixture.js'
 import { LONG_LEASE_MS, type TestSession } from '../session.js'
-
-function needsExitDetection(harness: StoreHarness): string | undefined {
-  return harness.detectsProcessExit ? undefined : 'the harness does not set detectsProcessExit'
-}
 
 const UNTIL_EXIT = { keepForMs: Number.POSITIVE_INFINITY }
 
@@ -26,7 +21,7 @@ async function isFree(fixture: StoreFixture): Promise<boolean> {
   return reply.status === 'granted'
 }
 
-const cases: Omit<StoreCase, 'skip'>[] = [
+export const processExitCases = skipUnless('detectsProcessExit', [
   {
     name: 'keeps a lock beyond ttlMs while its process runs, and reports no expiry',
     async run(fixture) {
@@ -48,7 +43,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'keeps a lock that was granted from the queue beyond ttlMs once the holder confirms it',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const first = await local.claimGranted('ship', UNTIL_EXIT)
       const ttlMs = fixture.scaleLeaseMs(100)
       const next = await remote.claimQueued('ship', { ttlMs, ...UNTIL_EXIT })
@@ -63,7 +58,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'releases the lock and notifies the next waiter when the holder exits',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       await local.claimGranted('ship', UNTIL_EXIT)
       const next = await remote.claimQueued('ship')
       await local.unsubscribe()
@@ -100,7 +95,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'keeps a detached lock for its lease, and binds it to the process that takes it over',
     async run(fixture) {
-      const [sender, receiver] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [sender, receiver] = await fixture.openSessionPair()
       const { id } = await sender.claimGranted('ship', UNTIL_EXIT)
       const ttlMs = fixture.scaleLeaseMs(400)
       const detached = await fixture.store.renew('ship', id, ttlMs, undefined, undefined, { session: undefined })
@@ -127,6 +122,4 @@ const cases: Omit<StoreCase, 'skip'>[] = [
       await fixture.assertHeldUntil('ship', detached.validUntilMs, detached.validUntilMs + 2_000)
     },
   },
-]
-
-export const processExitCases: readonly StoreCase[] = cases.map((storeCase) => ({ ...storeCase, skip: needsExitDetection }))
+])

@@ -1,7 +1,7 @@
 /** Conformance cases for `query`, `forceRelease`, `close` and the properties of a store. */
 
 import assert from 'node:assert/strict'
-import { countedClaim, READER, type StoreCase } from '../fixture.js'
+import { countedClaim, needs, READER, type StoreCase } from '../fixture.js'
 import { LONG_LEASE_MS } from '../session.js'
 
 const INFO = JSON.stringify({ label: 'a b', host: 'höst', pid: 7, metadata: { text: ' "quoted"\n\\ {x} 😀 ', '': '' } })
@@ -100,7 +100,7 @@ export const queryCases: StoreCase[] = [
   {
     name: 'forceRelease removes and notifies all holders, and grants the next waiter',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const holders = [
         await local.claimGranted('force', READER),
         await remote.claimGranted('force', READER),
@@ -121,10 +121,7 @@ export const queryCases: StoreCase[] = [
         assert.equal((await fixture.store.renew('force', id, LONG_LEASE_MS)).status, 'lost')
         assert.equal((await fixture.store.release('force', id)).status, 'absent')
       }
-      assert.deepEqual(
-        (await fixture.getWaiters('force')).map((record) => record.id),
-        [later.id],
-      )
+      assert.deepEqual(await fixture.getWaiterIds('force'), [later.id])
       await fixture.peer.release('force', writer.id)
       await local.acceptGrant(later)
       await fixture.store.release('force', later.id)
@@ -133,10 +130,10 @@ export const queryCases: StoreCase[] = [
   },
   {
     name: 'forceRelease with an id removes only that holder, and grants the next waiter',
-    skip: (harness) => (harness.canReleaseOne ? undefined : 'the harness does not set canReleaseOne'),
+    skip: needs('canReleaseOne'),
     needsLimits: true,
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const stuck = await local.claimGranted('force', { ...countedClaim(2, 5), ttlMs: 2 * LONG_LEASE_MS })
       const healthy = [await remote.claimGranted('force', countedClaim(1, 5)), await local.claimGranted('force', countedClaim(2, 5))]
       const next = await remote.claimQueued('force', countedClaim(2, 5))
@@ -147,7 +144,7 @@ export const queryCases: StoreCase[] = [
       await remote.acceptGrant(next)
       assert.equal((await fixture.store.renew('force', stuck.id, LONG_LEASE_MS)).status, 'lost')
       for (const { id } of healthy) assert.equal((await fixture.store.renew('force', id, LONG_LEASE_MS)).status, 'held')
-      const held = (await fixture.getHolders('force')).map(({ id }) => id)
+      const held = await fixture.getHolderIds('force')
       assert.deepEqual(held.sort(), [...healthy, next].map(({ id }) => id).sort())
       for (const id of held) assert.deepEqual(await fixture.store.release('force', id), { status: 'released' })
       const onlyHolder = await local.claimGranted('force')

@@ -14,18 +14,12 @@ async function checkOrder(fixture: StoreFixture, claims: readonly ClaimOverrides
     waiters.push({ session, claim: await session.claimQueued('order', overrides) })
   }
   const expected = order.map((i) => waiters[i]!.claim.id)
-  assert.deepEqual(
-    (await fixture.getWaiters('order')).map((record) => record.id),
-    expected,
-  )
+  assert.deepEqual(await fixture.getWaiterIds('order'), expected)
   for (const i of order) {
     await fixture.store.release('order', id)
     const { session, claim } = waiters[i]!
     await session.acceptGrant(claim)
-    assert.deepEqual(
-      (await fixture.getHolders('order')).map((record) => record.id),
-      [claim.id],
-    )
+    assert.deepEqual(await fixture.getHolderIds('order'), [claim.id])
     id = claim.id
   }
   await fixture.store.release('order', id)
@@ -54,7 +48,7 @@ export const queueCases: StoreCase[] = [
       const reader = await session.claimGranted('rw', READER)
       const writer = await session.claimQueued('rw')
       const late = await session.claimQueued('rw', READER)
-      assert.equal((await session.claim('rw', { ...READER, queue: false })).reply.status, 'busy')
+      await session.claimBusy('rw', READER)
       await fixture.store.release('rw', reader.id)
       await session.acceptGrant(writer)
       assert.deepEqual(await session.getNotifiedIds([writer, late]), [writer.id])
@@ -84,7 +78,7 @@ export const queueCases: StoreCase[] = [
       const holder = await session.claimGranted('sem', countedClaim(2, 3))
       const large = await session.claimQueued('sem', countedClaim(2, 3))
       const small = await session.claimQueued('sem', countedClaim(1, 3))
-      assert.equal((await session.claim('sem', { ...countedClaim(1, 3), queue: false })).reply.status, 'busy')
+      await session.claimBusy('sem', countedClaim(1, 3))
       for (const claim of [small, large, small]) assert.equal((await session.resend(claim)).status, 'waiting')
       await fixture.store.release('sem', holder.id)
       await session.acceptGrant(large)
@@ -96,7 +90,7 @@ export const queueCases: StoreCase[] = [
     name: 'grants the waiters that fit when the waiter ahead of them cancels',
     needsLimits: true,
     async run(fixture) {
-      const [session, other] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [session, other] = await fixture.openSessionPair()
       await session.claimGranted('sem', countedClaim(2, 3))
       const large = await other.claimQueued('sem', countedClaim(2, 3))
       const small = await session.claimQueued('sem', countedClaim(1, 3))
@@ -113,10 +107,7 @@ export const queueCases: StoreCase[] = [
       const large = await session.claimQueued('sem', countedClaim(3, 4))
       await session.claimGranted('sem', { ...countedClaim(1, 4), priority: 1 })
       await session.claimGranted('sem', { ...countedClaim(1, 4), priority: 1, queue: false })
-      assert.deepEqual(
-        (await fixture.getWaiters('sem')).map((record) => record.id),
-        [large.id],
-      )
+      assert.deepEqual(await fixture.getWaiterIds('sem'), [large.id])
     },
   },
   {
@@ -126,12 +117,8 @@ export const queueCases: StoreCase[] = [
       const session = await fixture.openSession()
       const holder = await session.claimGranted('sem', countedClaim(1, 4))
       const large = await session.claimQueued('sem', countedClaim(4, 4))
-      const { reply } = await session.claim('sem', { ...countedClaim(4, 4), priority: 1, queue: false })
-      assert.equal(reply.status, 'busy')
-      assert.deepEqual(
-        (await fixture.getWaiters('sem')).map((record) => record.id),
-        [large.id],
-      )
+      await session.claimBusy('sem', { ...countedClaim(4, 4), priority: 1 })
+      assert.deepEqual(await fixture.getWaiterIds('sem'), [large.id])
       await fixture.store.release('sem', holder.id)
       await session.acceptGrant(large)
     },
@@ -161,7 +148,7 @@ export const queueCases: StoreCase[] = [
   {
     name: 'grants a waiter before a new claim when a lease expires, even if the new claim is sent first',
     async run(fixture) {
-      const [session, other] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [session, other] = await fixture.openSessionPair()
       const { reply } = await session.claimGranted('ended', { ttlMs: fixture.scaleLeaseMs(100) })
       const waiter = await fixture.runBefore(reply.validUntilMs, () => session.claimQueued('ended'))
       let granted: PushedGrant | undefined
@@ -179,8 +166,7 @@ export const queueCases: StoreCase[] = [
       const polling = fixture.pollUntil('the grant of the waiter', async () => {
         const sentMs = fixture.now()
         await fixture.runBefore(deadlineMs, async () => {
-          const { reply } = await other.claim('ended', { queue: false })
-          assert.equal(reply.status, 'busy', 'a new claim must not overtake the waiter')
+          await other.claimBusy('ended', {}, 'a new claim must not overtake the waiter')
         })
         deadlineMs = sentMs + fixture.store.claimWindowMs
         if (failure !== undefined) throw failure
@@ -200,8 +186,7 @@ export const queueCases: StoreCase[] = [
       const short = await session.claimGranted('ended', { ...countedClaim(2, 4), ttlMs: fixture.scaleLeaseMs(40) })
       const waiter = await fixture.runBefore(short.reply.validUntilMs, () => session.claimQueued('ended', countedClaim(2, 4)))
       await fixture.advance(fixture.scaleLeaseMs(40) + 100)
-      const { reply } = await session.claim('ended', { ...countedClaim(3, 4), priority: 1, queue: false })
-      assert.equal(reply.status, 'busy')
+      await session.claimBusy('ended', { ...countedClaim(3, 4), priority: 1 })
       await session.acceptGrant(waiter)
     },
   },

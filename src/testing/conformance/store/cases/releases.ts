@@ -59,11 +59,7 @@ export const releaseCases: StoreCase[] = [
       ])
       assert.deepEqual(replies.map((reply) => reply.status).sort(), ['absent', 'absent', 'released'])
       await session.claimGranted('both', countedClaim(1, 3))
-      assert.equal(
-        (await session.claim('both', { ...countedClaim(1, 3), queue: false })).reply.status,
-        'busy',
-        'only one permit may be freed',
-      )
+      await session.claimBusy('both', countedClaim(1, 3), 'only one permit may be freed')
     },
   },
   {
@@ -157,10 +153,7 @@ export const releaseCases: StoreCase[] = [
       const canceled = await session.claimQueued('abort')
       const next = await session.claimQueued('abort')
       assert.deepEqual(await fixture.store.release('abort', canceled.id, { withdraw: true }), { status: 'absent' })
-      assert.deepEqual(
-        (await fixture.getWaiters('abort')).map((record) => record.id),
-        [next.id],
-      )
+      assert.deepEqual(await fixture.getWaiterIds('abort'), [next.id])
       await fixture.store.release('abort', id)
       await session.acceptGrant(next)
       assert.deepEqual(await session.getNotifiedIds([canceled, next]), [next.id])
@@ -184,10 +177,7 @@ export const releaseCases: StoreCase[] = [
         ]
         await Promise.all([released, ...cancellations])
         await session.acceptGrant(next)
-        assert.deepEqual(
-          (await fixture.getHolders('abort')).map((record) => record.id),
-          [next.id],
-        )
+        assert.deepEqual(await fixture.getHolderIds('abort'), [next.id])
         await fixture.store.release('abort', next.id)
         await fixture.assertFree('abort')
       }

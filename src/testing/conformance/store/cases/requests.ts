@@ -47,7 +47,7 @@ export const requestCases: StoreCase[] = [
       const first = await session.claimGranted('sem', countedClaim(2, 4))
       for (let i = 0; i < 5; i++) await session.resend(first)
       const second = await session.claimGranted('sem', countedClaim(2, 4))
-      assert.equal((await session.claim('sem', { ...countedClaim(1, 4), queue: false })).reply.status, 'busy')
+      await session.claimBusy('sem', countedClaim(1, 4))
       for (const { id } of [first, second]) await fixture.store.release('sem', id)
       await fixture.assertFree('sem')
     },
@@ -63,10 +63,7 @@ export const requestCases: StoreCase[] = [
         const { reply } = await session.send(request)
         assert.equal(reply.status === 'waiting' && reply.ticket, first.reply.ticket)
       }
-      assert.deepEqual(
-        (await fixture.getWaiters('place')).map((record) => record.id),
-        [first.id, second.id],
-      )
+      assert.deepEqual(await fixture.getWaiterIds('place'), [first.id, second.id])
       await fixture.store.release('place', id)
       await session.acceptGrant(first)
       await fixture.store.release('place', first.id)
@@ -88,10 +85,7 @@ export const requestCases: StoreCase[] = [
       assert.equal(new Set(replies.map((reply) => reply.status === 'granted' && reply.fencingToken)).size, 1)
       const waiting = session.createRequest('twice')
       await Promise.all([fixture.store.acquire(waiting), fixture.store.acquire(waiting)])
-      assert.deepEqual(
-        (await fixture.getWaiters('twice')).map((record) => record.id),
-        [waiting.id],
-      )
+      assert.deepEqual(await fixture.getWaiterIds('twice'), [waiting.id])
       await fixture.store.release('twice', granted.id)
       await session.waitForGrant(waiting.id)
       await fixture.store.release('twice', waiting.id)
@@ -130,10 +124,7 @@ export const requestCases: StoreCase[] = [
       await session.resend(third)
       const requeued = await session.resend(slow)
       assert.equal(requeued.status === 'waiting' && requeued.ticket, slow.reply.ticket)
-      assert.deepEqual(
-        (await fixture.getWaiters('ticket')).map((record) => record.id),
-        [slow.id, third.id],
-      )
+      assert.deepEqual(await fixture.getWaiterIds('ticket'), [slow.id, third.id])
     },
   },
   {

@@ -1,28 +1,19 @@
 /** Conformance cases for claims with `steal`, which take the lock from its holders. */
 
 import assert from 'node:assert/strict'
-import { READER, type StoreCase, type StoreFixture } from '../fixture.js'
-import type { StoreHarness } from '../harness.js'
+import { READER, skipUnless } from '../fixture.js'
 import { LONG_LEASE_MS } from '../session.js'
 
 const STEAL = { steal: true, queue: false } as const
 
-function needsSteal(harness: StoreHarness): string | undefined {
-  return harness.canSteal ? undefined : 'the harness does not set canSteal'
-}
-
-async function ids(fixture: StoreFixture, name: string): Promise<string[]> {
-  return (await fixture.getHolders(name)).map((record) => record.id)
-}
-
-const cases: Omit<StoreCase, 'skip'>[] = [
+export const stealCases = skipUnless('canSteal', [
   {
     name: 'grants the lock exclusively and notifies the previous holders',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const readers = [await local.claimGranted('loot', READER), await local.claimGranted('loot', READER)]
       const stealer = await remote.claimGranted('loot', STEAL)
-      assert.deepEqual(await ids(fixture, 'loot'), [stealer.id])
+      assert.deepEqual(await fixture.getHolderIds('loot'), [stealer.id])
       assert.notEqual(stealer.reply.othersWait, true, 'othersWait must not be true with no waiters')
       for (const { id, reply } of readers) {
         assert.ok(stealer.reply.fencingToken > reply.fencingToken, 'the token must increase')
@@ -32,7 +23,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
       }
       const second = await local.claimGranted('loot', STEAL)
       await fixture.waitFor('the changed() notification for the first steal', () => remote.changedIds.includes(stealer.id) || undefined)
-      assert.deepEqual(await ids(fixture, 'loot'), [second.id])
+      assert.deepEqual(await fixture.getHolderIds('loot'), [second.id])
       await fixture.store.release('loot', second.id)
       await fixture.assertFree('loot')
     },
@@ -40,19 +31,16 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'bypasses waiters of any priority and preserves their order',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       await local.claimGranted('loot')
       const second = await local.claimQueued('loot')
       const first = await local.claimQueued('loot', { priority: 5 })
       const stealer = await remote.claimGranted('loot', STEAL)
       assert.notEqual(stealer.reply.othersWait, false, 'othersWait must not be false with waiters')
-      assert.deepEqual(
-        (await fixture.getWaiters('loot')).map((record) => record.id),
-        [first.id, second.id],
-      )
+      assert.deepEqual(await fixture.getWaiterIds('loot'), [first.id, second.id])
       await fixture.peer.release('loot', stealer.id)
       await local.acceptGrant(first)
-      assert.deepEqual(await ids(fixture, 'loot'), [first.id])
+      assert.deepEqual(await fixture.getHolderIds('loot'), [first.id])
       await fixture.store.release('loot', first.id)
       await local.acceptGrant(second)
       await fixture.store.release('loot', second.id)
@@ -72,7 +60,7 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'returns the existing grant when the request is resent',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       await local.claimGranted('loot')
       const stealer = await remote.claimGranted('loot', STEAL)
       const resent = await remote.resend(stealer)
@@ -84,17 +72,14 @@ const cases: Omit<StoreCase, 'skip'>[] = [
   {
     name: 'steals the lock again when the request is resent after its lease expired',
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       const ttlMs = fixture.scaleLeaseMs(60)
       const stealer = await remote.claimGranted('loot', { ...STEAL, ttlMs })
       const next = await fixture.runBefore(stealer.reply.validUntilMs, () => local.claimQueued('loot'))
       await fixture.advance(ttlMs + 20)
       // The store has not noticed the expiry yet, because there has been no request since.
       const resent = await remote.send({ ...stealer.request, ttlMs: LONG_LEASE_MS })
-      assert.ok(
-        resent.reply.status === 'granted' && resent.reply.fencingToken > stealer.reply.fencingToken,
-        'expected a new grant with a larger token',
-      )
+      assert.ok(resent.reply.status === 'granted' && resent.reply.fencingToken > stealer.reply.fencingToken, 'expected a new grant')
       assert.equal((await local.resend(next)).status, 'waiting')
     },
   },
@@ -109,6 +94,4 @@ const cases: Omit<StoreCase, 'skip'>[] = [
       assert.equal((await fixture.store.renew('loot', id, LONG_LEASE_MS)).status, 'held')
     },
   },
-]
-
-export const stealCases: StoreCase[] = cases.map((storeCase) => ({ ...storeCase, skip: needsSteal }))
+])

@@ -33,11 +33,9 @@ class UsageTracker {
     assert.ok(!this.tokens.has(token), `token ${token} was issued twice`)
     this.tokens.add(token)
     this.add(claim, 1)
-    assert.ok(this.permits <= this.maxPermits, `${this.permits} permits are in use, but the limit is ${this.maxPermits}`)
-    assert.ok(
-      this.writers === 0 || (this.writers === 1 && this.readers === 0),
-      `${this.writers} writers and ${this.readers} readers hold the lock`,
-    )
+    const { readers, writers, permits } = this
+    assert.ok(permits <= this.maxPermits, `${permits} permits are in use, but the limit is ${this.maxPermits}`)
+    assert.ok(writers === 0 || (writers === 1 && readers === 0), `held by ${writers} writers and ${readers} readers`)
   }
 
   add(claim: ClaimOverrides, sign: 1 | -1): void {
@@ -108,7 +106,7 @@ export const stressCases: StoreCase[] = [
     name: 'leaks no permits over many rounds of multi-permit claims',
     needsLimits: true,
     async run(fixture) {
-      const [local, remote] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [local, remote] = await fixture.openSessionPair()
       for (let round = 0; round < 20; round++) {
         const permits = 1 + (round % 3)
         const first = await local.claimGranted('leak', countedClaim(permits, 5))

@@ -7,7 +7,7 @@ export const tokenCases: StoreCase[] = [
   {
     name: 'increases the token with every grant, even in rapid succession',
     async run(fixture) {
-      const [session, other] = [await fixture.openSession(), await fixture.openSession(fixture.peer)]
+      const [session, other] = await fixture.openSessionPair()
       let lastToken = 0
       for (let i = 0; i < 50; i++) {
         const { id, reply } = await (i % 2 === 0 ? session : other).claimGranted('grow')
