@@ -21,10 +21,9 @@ import {
   type StoreSnapshot,
 } from '../store.js'
 import type { NodeCommand, RedisClient } from './clients/client.js'
-import { checkReplicaAck, getReplicaAck, type ReplicaAck } from './pipeline/replica-ack-queue.js'
 import { ScriptPipeline } from './pipeline/script-pipeline.js'
 import { getKeyTypes, Keyspace } from './protocol/keys.js'
-import { addOnceMarker } from './protocol/once-marker.js'
+import * as operations from './protocol/operations.js'
 import * as replies from './protocol/replies.js'
 import { Subscriber } from './pubsub/subscriber.js'
 import { type LockProtocol, scriptFor } from './script.js'
@@ -140,51 +139,34 @@ export class RedisStore implements LockStore {
     return this.claim(request, `3:${fencingToken}`)
   }
 
-  private claim(request: ClaimRequest, queue: string): Promise<ClaimReply> {
-    const { id, permits, limit, ttlMs, priority, ticket } = request
-    const info = request.acceptCachedResult === true ? addOnceMarker(request.info) : request.info
-    const mode = request.mode === 'exclusive' ? 'x' : 'c'
-    const session = getSessionId(id)
+  private claim(request: ClaimRequest, queue: operations.QueueMode): Promise<ClaimReply> {
+    const session = getSessionId(request.id)
     const wake = this.subscriber.getWakeCode(session, request.name)
-    const opcode = request.steal === true ? 'S' : request.acceptCachedResult === true ? 'O' : 'A'
-    const text = `${opcode} ${id} ${mode} ${permits} ${limit} ${ttlMs} ${priority} ${ticket} ${queue} ${wake} ${info}`
-    const replicaAck = getReplicaAck(request.minReplicas, ttlMs)
-    const parse = replicaAck === undefined ? replies.parseClaimReply : createAckedClaimParser(replicaAck)
-    const reply = this.send(request.name, text, parse, replicaAck)
-    if (wake === 'p' && ticket > 0) this.subscriber.requestHeartbeat(session, request.name)
+    const reply = this.send(request.name, operations.encodeClaim(request, queue, wake))
+    if (wake === 'p' && request.ticket > 0) this.subscriber.requestHeartbeat(session, request.name)
     if (wake === 'c' && this.client.isCluster === true) void this.subscriber.subscribeShardedIfWaiting(request, reply)
     return reply
   }
 
   renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate, minReplicas?: number): Promise<RenewReply> {
-    const text = holder === undefined ? `R ${id} ${ttlMs}` : `R ${id} ${ttlMs} ${holder.fencingToken} ${holder.info}`
-    const replicaAck = getReplicaAck(minReplicas, ttlMs)
-    const parse = (rawReply: replies.OperationReply) => {
-      const reply = replies.parseRenewReply(rawReply, ttlMs)
-      if (reply.status === 'held' && replicaAck !== undefined) checkReplicaAck(replicaAck, rawReply.ackedReplicas, 'renewal')
-      return reply
-    }
-    return this.send(name, text, parse, replicaAck)
+    return this.send(name, operations.encodeRenew(id, ttlMs, holder, minReplicas))
   }
 
   release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
-    const fields = `${id} ${options?.keepMs ?? 0} ${options?.withdraw === true ? 1 : 0} ${options?.fencingToken ?? 0}`
-    const result = options?.outcome
-    if (result === undefined) return this.send(name, `L ${fields}`, replies.parseReleaseReply)
-    const text = `D ${result.keepMs} ${fields.length} ${fields}${result.text}`
-    return this.send(name, text, replies.parseReleaseReply).catch((error) => Promise.reject(toPermanentIfOutOfMemory(error)))
+    const reply = this.send(name, operations.encodeRelease(id, options))
+    return options?.outcome === undefined ? reply : reply.catch((error) => Promise.reject(toPermanentIfOutOfMemory(error)))
   }
 
   forceRelease(name: string, id?: string): Promise<number> {
-    return this.send(name, id === undefined ? 'F' : `F ${id}`, replies.parseCountReply)
+    return this.send(name, operations.encodeForceRelease(id))
   }
 
   downgrade(name: string, id: string, fencingToken: number): Promise<DowngradeReply> {
-    return this.send(name, `W ${id} ${fencingToken}`, replies.parseDowngradeReply)
+    return this.send(name, operations.encodeDowngrade(id, fencingToken))
   }
 
   async forget(name: string, text?: string): Promise<boolean> {
-    return (await this.send(name, text === undefined ? 'G' : `G =${text}`, replies.parseCountReply)) === 1
+    return (await this.send(name, operations.encodeForget(text))) === 1
   }
 
   async query(filter: StoreFilter): Promise<StoreSnapshot> {
@@ -192,8 +174,8 @@ export class RedisStore implements LockStore {
     // SCAN may return a key more than once.
     const seen = new Set<string>()
     const visit = async (names: readonly string[]) => {
-      const results = await Promise.all(names.map(async (name) => ({ name, one: await this.inspect(name, filter) })))
-      for (const { name, one: entries } of results) {
+      const results = await Promise.all(names.map(async (name) => ({ name, entries: await this.inspect(name, filter) })))
+      for (const { name, entries } of results) {
         if (entries === replies.EMPTY_SNAPSHOT || seen.has(name)) continue
         seen.add(name)
         for (const holder of entries.held) snapshot.held.push(holder)
@@ -217,9 +199,11 @@ export class RedisStore implements LockStore {
     return this.pipeline.commands.command(args)
   }
 
-  private send<T>(name: string, text: string, parse: (rawReply: replies.OperationReply) => T, replicaAck?: ReplicaAck): Promise<T> {
-    const encoded = this.voter === undefined ? text : `${this.voter.getProposedUs()} ${text}`
-    return this.pipeline.send(this.keys.stateKey(name), encoded, parse, replicaAck)
+  private send<T>(name: string, operation: operations.Operation<T>): Promise<T> {
+    const key = this.keys.stateKey(name)
+    if (this.voter === undefined) return this.pipeline.submit(key, operation)
+    // The quorum handles a node's failures itself, so the pipeline must not resend.
+    return this.pipeline.submit(key, { ...operation, text: `${this.voter.getProposedUs()} ${operation.text}`, retryable: false })
   }
 
   /** Determines which key of a lock has the wrong type, because the WRONGTYPE error does not name the key. */
@@ -235,10 +219,10 @@ export class RedisStore implements LockStore {
 
   private async inspect(name: string, filter: StoreFilter): Promise<StoreSnapshot> {
     try {
-      return await this.send(name, filter.holdersOnly === true ? 'Q h' : 'Q', (rawReply) => replies.parseInspectReply(name, rawReply))
+      return await this.send(name, operations.encodeInspect(name, filter.holdersOnly === true))
     } catch (error) {
       // When listing all locks, skip names whose keys hold foreign data.
-      if (filter.name === undefined && isConflict(error)) return replies.EMPTY_SNAPSHOT
+      if (filter.name === undefined && error instanceof StoreFailure && error.kind === 'conflict') return replies.EMPTY_SNAPSHOT
       throw error
     }
   }
@@ -294,15 +278,6 @@ export class RedisStore implements LockStore {
   }
 }
 
-/** Returns a reply parser for a claim with `minReplicas`. The parser throws a StoreFailure if too few replicas acknowledged the grant. */
-function createAckedClaimParser(replicaAck: ReplicaAck): (rawReply: replies.OperationReply) => ClaimReply {
-  return (rawReply) => {
-    const reply = replies.parseClaimReply(rawReply)
-    if (reply.status === 'granted') checkReplicaAck(replicaAck, rawReply.ackedReplicas, 'grant')
-    return reply
-  }
-}
-
 /**
  * Makes an out-of-memory failure permanent. The caller then releases the lock immediately without caching the result, instead of retrying
  * until the server has memory again.
@@ -310,8 +285,4 @@ function createAckedClaimParser(replicaAck: ReplicaAck): (rawReply: replies.Oper
 function toPermanentIfOutOfMemory(error: StoreFailure): StoreFailure {
   const { replyCode, message } = error
   return replyCode === 'OOM' ? new StoreFailure('refused', message, error, replyCode) : error
-}
-
-function isConflict(error: unknown): error is StoreFailure {
-  return error instanceof StoreFailure && error.kind === 'conflict'
 }

@@ -4,7 +4,7 @@
  */
 
 import type { Clock } from '../../../util/time/clock.js'
-import type { ScriptOperation } from '../protocol/operations.js'
+import type { ScriptOperation } from './script-batch.js'
 
 /** A server needs tens of milliseconds for this many operations. */
 const MAX_IN_FLIGHT = 4_096

@@ -45,7 +45,7 @@ export function checkReplicaAck({ replicas, timeoutMs }: ReplicaAck, ackedReplic
 interface QueuedOperation {
   readonly key: string
   readonly startedAtMs: number
-  readonly replicaAck: ReplicaAck | undefined
+  readonly replicaAck?: ReplicaAck | undefined
 }
 
 /** The limit on a Cluster, where each call is for one lock and locks are spread over several nodes. */

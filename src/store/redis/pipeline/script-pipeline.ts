@@ -11,14 +11,12 @@ import { type Clock, STALL_THRESHOLD_MS, type Timer } from '../../../util/time/c
 import { nextTick } from '../../../util/time/native-timers.js'
 import { withNativeTimers } from '../../../util/time/with-native-timers.js'
 import { closedFailure, StoreFailure } from '../../store.js'
-import type { RedisClient } from '../clients/client.js'
-import { ClientError } from '../clients/client.js'
+import { ClientError, type RedisClient } from '../clients/client.js'
 import { isAuthError, isConnectionError, isNotPrimaryCode } from '../clients/shared/library-errors.js'
-import { buildScriptCommand, groupByKey, isRetryable, type ScriptBatch, type ScriptOperation } from '../protocol/operations.js'
+import type { Operation } from '../protocol/operations.js'
 import {
   fastSplit,
   getReplyFailure,
-  type OperationReply,
   parseBatchReply,
   type RawReply,
   replyToString,
@@ -30,8 +28,8 @@ import type { LuaScript } from '../script.js'
 import { AdaptiveTimeout } from './adaptive-timeout.js'
 import { Backlog } from './backlog.js'
 import { CommandRunner } from './command-runner.js'
-import { flushReleasesOnExit } from './exit-flush.js'
 import { type ReplicaAck, ReplicaAckQueue } from './replica-ack-queue.js'
+import { buildScriptCommand, flushReleasesOnExit, groupByKey, type ScriptBatch, type ScriptOperation, shouldRetry } from './script-batch.js'
 
 /** The maximum number of operations per script call, so that no call blocks the server for long. */
 const DEFAULT_BATCH_LIMIT = 128
@@ -113,19 +111,11 @@ export class ScriptPipeline {
    * Sends an operation in one batch with the others of this tick, and resolves to its parsed reply. Operations that replicas must
    * acknowledge are sent in a separate call, so that they do not delay the others.
    */
-  send<T>(key: string, text: string, parse: (reply: OperationReply) => T, replicaAck?: ReplicaAck): Promise<T> {
+  submit<T>(key: string, { kind, retryable, text, replicaAck, parse }: Operation<T>): Promise<T> {
     if (this.closed) return Promise.reject(closedFailure())
     return new Promise((resolve, reject) => {
       if (!this.isFlushScheduled) this.tickStartMs = this.clock.now()
-      const operation = {
-        key,
-        text,
-        startedAtMs: this.tickStartMs,
-        replicaAck,
-        parse,
-        resolve: resolve as (result: unknown) => void,
-        reject,
-      }
+      const operation: ScriptOperation = { key, kind, retryable, text, replicaAck, parse, startedAtMs: this.tickStartMs, resolve, reject }
       if (this.ackQueue.accepts(operation)) this.ackQueue.add(operation)
       else this.pending.push(operation)
       if (this.isFlushScheduled) return
@@ -135,6 +125,11 @@ export class ScriptPipeline {
       // Flush after the pending microtasks, so that their operations join the batch. This costs no event loop iteration.
       nextTick(this.flush)
     })
+  }
+
+  /** Submits a read-only operation. */
+  send<T>(key: string, text: string, parse: Operation<T>['parse']): Promise<T> {
+    return this.submit(key, { kind: 'inspect', retryable: true, text, parse })
   }
 
   /**
@@ -339,7 +334,7 @@ export class ScriptPipeline {
 
   private failOperations(operations: readonly ScriptOperation[], failure: StoreFailure, mayRetry = false): void {
     for (const operation of operations) {
-      if (mayRetry && isRetryable(operation, this.isCluster)) this.pending.push(Object.assign(operation, { isRepeated: mayRetry }))
+      if (mayRetry && shouldRetry(operation, this.isCluster)) this.pending.push(Object.assign(operation, { isRepeated: true }))
       else operation.reject(failure)
     }
   }

@@ -1,91 +1,81 @@
-/** The operations of the Lua script, and the EVAL or EVALSHA command that runs a batch of them. */
+/** Encodes the operations of the Lua script (`lua/ops/`), and pairs each with the parser of its reply. */
 
-import type { ListNode } from '../../../util/collections/linked-list.js'
-import type { ReplicaAck } from '../pipeline/replica-ack-queue.js'
-import type { LuaScript } from '../script.js'
-import { getKeyTypes, resultKey } from './keys.js'
-import type { OperationReply } from './replies.js'
-import type { ServerQuirks } from './server-quirks.js'
+import type { ClaimReply, ClaimRequest, DowngradeReply, HolderUpdate, ReleaseOptions, ReleaseReply, RenewReply, StoreSnapshot } from '../../store.js'
+import { checkReplicaAck, getReplicaAck, type ReplicaAck } from '../pipeline/replica-ack-queue.js'
+import { addOnceMarker } from './once-marker.js'
+import * as replies from './replies.js'
 
-/** One operation of the script, and the promise that waits for its reply. */
-export interface ScriptOperation {
-  readonly key: string
+const CLAIM_OPCODES = { acquire: 'A', acquireOrResult: 'O', steal: 'S' } as const
+
+export interface Operation<T> {
+  readonly kind: keyof typeof CLAIM_OPCODES | 'renew' | 'release' | 'releaseWithResult' | 'forceRelease' | 'downgrade' | 'forget' | 'inspect' | 'heartbeat'
+  /** Whether it may be resent after a lost connection. A queuing claim polls anyway, and a second release would find nothing. */
+  readonly retryable: boolean
+  /** The script's argument: the opcode and its fields. */
   readonly text: string
-  /** When its timeout starts. */
-  startedAtMs: number
-  /** Undefined if no replica has to acknowledge the operation. */
-  readonly replicaAck: ReplicaAck | undefined
-  /** Whether it was already sent on a connection that was lost, so that the server may receive it twice. */
-  isRepeated?: boolean
-  /** Converts the reply to the result. @throws StoreFailure if the reply is malformed */
-  parse(reply: OperationReply): unknown
-  resolve(result: unknown): void
-  reject(failure: unknown): void
+  /** Set if replicas must acknowledge the operation. */
+  readonly replicaAck?: ReplicaAck | undefined
+  /** Converts the reply to the result. @throws StoreFailure if the reply is malformed, or too few replicas acknowledged the write */
+  parse(reply: replies.OperationReply): T
 }
 
-/** Operations that were sent in one script call. */
-export interface ScriptBatch extends ListNode<ScriptBatch> {
-  readonly operations: readonly ScriptOperation[]
-  readonly sentAtMs: number
-  /** The WAIT that follows the call, if any. */
-  readonly replicaAck: ReplicaAck | undefined
-  readonly connectionId: number
-  /** The server quirks that the call was built for. */
-  readonly quirks: ServerQuirks
+/** `0`: do not queue; `1`: queue; `2:<token>`: yield a grant up to that token, then queue; `3:<token>`: only release such a grant. */
+export type QueueMode = '0' | '1' | `${2 | 3}:${number}`
+
+export function encodeClaim(request: ClaimRequest, queue: QueueMode, wake: string): Operation<ClaimReply> {
+  const { id, permits, limit, ttlMs, priority, ticket } = request
+  const info = request.acceptCachedResult === true ? addOnceMarker(request.info) : request.info
+  const mode = request.mode === 'exclusive' ? 'x' : 'c'
+  const kind = request.steal === true ? 'steal' : request.acceptCachedResult === true ? 'acquireOrResult' : 'acquire'
+  const text = `${CLAIM_OPCODES[kind]} ${id} ${mode} ${permits} ${limit} ${ttlMs} ${priority} ${ticket} ${queue} ${wake} ${info}`
+  const replicaAck = getReplicaAck(request.minReplicas, ttlMs)
+  const parse = replicaAck === undefined ? replies.parseClaimReply : createAckedClaimParser(replicaAck)
+  return { kind, retryable: queue === '0' && kind !== 'steal', text, parse, replicaAck }
 }
 
-/** Operations that are safe to run twice: renew, inspect, downgrade, forget, and claims that do not queue. */
-const REPEATABLE = /^(?:[RQWG]|[AO](?: \S+){7} 0 )/
-
-/**
- * Whether to resend an operation after its connection was lost. Queuing claims are not resent, because they poll anyway, and neither are
- * releases, because the second one would find nothing. An operation is resent once, or on a Cluster until it times out, because the next
- * connection may reach another node.
- */
-export function isRetryable({ text, replicaAck, isRepeated }: ScriptOperation, isCluster: boolean): boolean {
-  return (isRepeated !== true || isCluster) && replicaAck === undefined && REPEATABLE.test(text)
-}
-
-/** Builds the command that runs the script with these operations. */
-export function buildScriptCommand(
-  operations: readonly ScriptOperation[],
-  script: LuaScript,
-  { declareAllKeys, sendFullScript }: ServerQuirks,
-): string[] {
-  const count = operations.length
-  const args = new Array<string>(3 + 2 * count)
-  args[0] = sendFullScript ? 'EVAL' : 'EVALSHA'
-  args[1] = sendFullScript ? script.source : script.sha1
-  args[2] = String(count)
-  for (let i = 0; i < count; i++) {
-    const { key, text } = operations[i] as ScriptOperation
-    args[3 + i] = key
-    args[3 + count + i] = text
+function createAckedClaimParser(replicaAck: ReplicaAck): Operation<ClaimReply>['parse'] {
+  return (rawReply) => {
+    const reply = replies.parseClaimReply(rawReply)
+    if (reply.status === 'granted') checkReplicaAck(replicaAck, rawReply.ackedReplicas, 'grant')
+    return reply
   }
-  if (declareAllKeys) declareKeys(args, operations, script)
-  return args
 }
 
-/** Groups operations by lock, preserving their order. A call to a Cluster must not contain the keys of two locks. */
-export function groupByKey(operations: readonly ScriptOperation[]): Iterable<ScriptOperation[]> {
-  const groups = new Map<string, ScriptOperation[]>()
-  for (const operation of operations) {
-    const group = groups.get(operation.key)
-    if (group === undefined) groups.set(operation.key, [operation])
-    else group.push(operation)
+export function encodeRenew(id: string, ttlMs: number, holder?: HolderUpdate, minReplicas?: number): Operation<RenewReply> {
+  const text = holder === undefined ? `R ${id} ${ttlMs}` : `R ${id} ${ttlMs} ${holder.fencingToken} ${holder.info}`
+  const replicaAck = getReplicaAck(minReplicas, ttlMs)
+  const parse = (rawReply: replies.OperationReply) => {
+    const reply = replies.parseRenewReply(rawReply, ttlMs)
+    if (reply.status === 'held' && replicaAck !== undefined) checkReplicaAck(replicaAck, rawReply.ackedReplicas, 'renewal')
+    return reply
   }
-  return groups.values()
+  return { kind: 'renew', retryable: true, text, parse, replicaAck }
 }
 
-/**
- * Declares the keys that the script derives from the state keys. During a slot migration, a Cluster then rejects a call whose keys are not
- * all on one node, instead of running it on some of them.
- */
-function declareKeys(args: string[], operations: readonly ScriptOperation[], script: LuaScript): void {
-  const stateKeys = new Set(operations.map(({ key }) => key))
-  const derivedKeys = [...stateKeys].flatMap((state) => getKeyTypes(state).slice(1)).map(([key]) => key)
-  for (const { key, text } of operations) if (/^[ODG]/.test(text)) derivedKeys.push(resultKey(key))
-  if (script.voterKey !== undefined) derivedKeys.push(script.voterKey)
-  args[2] = String(operations.length + derivedKeys.length)
-  args.splice(3 + operations.length, 0, ...derivedKeys)
+export function encodeRelease(id: string, options?: ReleaseOptions): Operation<ReleaseReply> {
+  const fields = `${id} ${options?.keepMs ?? 0} ${options?.withdraw === true ? 1 : 0} ${options?.fencingToken ?? 0}`
+  const result = options?.outcome
+  const text = result === undefined ? `L ${fields}` : `D ${result.keepMs} ${fields.length} ${fields}${result.text}`
+  return { kind: result === undefined ? 'release' : 'releaseWithResult', retryable: false, text, parse: replies.parseReleaseReply }
+}
+
+export function encodeForceRelease(id?: string): Operation<number> {
+  return { kind: 'forceRelease', retryable: false, text: id === undefined ? 'F' : `F ${id}`, parse: replies.parseCountReply }
+}
+
+export function encodeDowngrade(id: string, fencingToken: number): Operation<DowngradeReply> {
+  return { kind: 'downgrade', retryable: true, text: `W ${id} ${fencingToken}`, parse: replies.parseDowngradeReply }
+}
+
+export function encodeForget(expected?: string): Operation<number> {
+  return { kind: 'forget', retryable: true, text: expected === undefined ? 'G' : `G =${expected}`, parse: replies.parseCountReply }
+}
+
+export function encodeInspect(name: string, holdersOnly: boolean): Operation<StoreSnapshot> {
+  return { kind: 'inspect', retryable: true, text: holdersOnly ? 'Q h' : 'Q', parse: (reply) => replies.parseInspectReply(name, reply) }
+}
+
+/** The result is false if the user may not publish. */
+export function encodeHeartbeat(channel: string): Operation<boolean> {
+  return { kind: 'heartbeat', retryable: false, text: `H ${channel}`, parse: ({ fields }) => fields[0] !== '0' }
 }

@@ -4,13 +4,13 @@ import { withTimeout } from '../../../util/async/timeout.js'
 import { getSessionId } from '../../../util/claim-id.js'
 import type { Clock, Timer } from '../../../util/time/clock.js'
 import { type ClaimReply, type SessionListener, StoreFailure } from '../../store.js'
-import type { RedisClient } from '../clients/client.js'
-import { ClientError } from '../clients/client.js'
+import { ClientError, type RedisClient } from '../clients/client.js'
 import { isCommandDenied, isConnectionError } from '../clients/shared/library-errors.js'
 import type { ScriptPipeline } from '../pipeline/script-pipeline.js'
 import type { Keyspace } from '../protocol/keys.js'
 import { HEARTBEAT_MESSAGE, type InboxMessage, parseMessage } from '../protocol/messages.js'
-import { isTokenFromServerTime, type OperationReply, SERVER_ROUNDING_MS } from '../protocol/replies.js'
+import { encodeHeartbeat } from '../protocol/operations.js'
+import { isTokenFromServerTime, SERVER_ROUNDING_MS } from '../protocol/replies.js'
 import { ShardedSubscriber } from './sharded-subscriber.js'
 
 /**
@@ -87,11 +87,11 @@ export class Subscriber {
    */
   requestHeartbeat(session: string, name: string): void {
     if (this.client.wantsHeartbeat !== true || this.isPublishDenied) return
-    const parse = ({ fields }: OperationReply): void => {
-      this.isPublishDenied = fields[0] === '0'
-    }
-    // If this fails, the claim fails too and reports the error.
-    this.pipeline.send(this.keys.stateKey(name), `H ${this.keys.inboxChannel(session)}`, parse).catch(() => {})
+    this.pipeline.submit(this.keys.stateKey(name), encodeHeartbeat(this.keys.inboxChannel(session))).then(
+      (canPublish) => (this.isPublishDenied = !canPublish),
+      // The claim fails too, and reports the error.
+      () => {},
+    )
   }
 
   /** On a Cluster: subscribes to the lock's sharded channel if the claim has to wait. */

@@ -6,6 +6,7 @@ import type { OperationReply } from '../../../../../src/store/redis/protocol/rep
 import { FakeClock } from '../../../../../src/testing/fake-clock.js'
 import { FakeClient } from '../../../../support/clients/fake-client.js'
 import { flushPromises } from '../../../../support/store/fake-store.js'
+import { rawOperation } from './script-pipeline-fixture.js'
 
 describe('the WAIT timeout', () => {
   test.each([
@@ -49,7 +50,7 @@ function createFixture(isCluster = false, batchLimit?: number) {
   const send = (key: string, replicas = 0, ttlMs = 30_000) => {
     const state: { reply?: OperationReply; error?: any } = {}
     pipeline
-      .send(key, key, (reply) => reply, getReplicaAck(replicas, ttlMs))
+      .submit(key, { ...rawOperation(key), replicaAck: getReplicaAck(replicas, ttlMs) })
       .then(
         (reply) => Object.assign(state, { reply }),
         (error) => Object.assign(state, { error }),

@@ -1,5 +1,6 @@
 import { expect } from 'vitest'
 import { ScriptPipeline } from '../../../../../src/store/redis/pipeline/script-pipeline.js'
+import type { Operation } from '../../../../../src/store/redis/protocol/operations.js'
 import type { OperationReply } from '../../../../../src/store/redis/protocol/replies.js'
 import { FakeClock } from '../../../../../src/testing/fake-clock.js'
 import { LINGER_MS } from '../../../../../src/util/process/keep-alive.js'
@@ -7,6 +8,11 @@ import { FakeClient } from '../../../../support/clients/fake-client.js'
 import { flushPromises } from '../../../../support/store/fake-store.js'
 
 export const SCRIPT = { source: 'the text', sha1: 'its-sha1' }
+
+/** An operation that resolves to its unparsed reply. As with the real encoders, inspections and renewals are retryable. */
+export function rawOperation(text: string): Operation<OperationReply> {
+  return { kind: text.startsWith('L') ? 'release' : 'inspect', retryable: /^[QR]/.test(text), text, parse: (reply) => reply }
+}
 
 /** A ScriptPipeline on a client whose replies the test controls. */
 export class ScriptPipelineFixture {
@@ -22,7 +28,7 @@ export class ScriptPipelineFixture {
   readonly send = (key = 'k', text = 'Q') => {
     const state: { reply?: OperationReply; error?: any } = {}
     this.pipeline
-      .send(key, text, (reply) => reply)
+      .submit(key, rawOperation(text))
       .then(
         (reply) => Object.assign(state, { reply }),
         (error) => Object.assign(state, { error }),

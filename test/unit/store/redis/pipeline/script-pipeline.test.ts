@@ -4,7 +4,7 @@ import { REQUEST_TIMEOUT_MS } from '../../../../../src/store/redis/pipeline/adap
 import { StoreFailure } from '../../../../../src/store/store.js'
 import { LINGER_MS } from '../../../../../src/util/process/keep-alive.js'
 import { flushPromises } from '../../../../support/store/fake-store.js'
-import { getBatchOperations, SCRIPT, ScriptPipelineFixture } from './script-pipeline-fixture.js'
+import { getBatchOperations, rawOperation, SCRIPT, ScriptPipelineFixture } from './script-pipeline-fixture.js'
 
 let { clock, client, pipeline, send, expectIdle, completeFirstRequest } = new ScriptPipelineFixture()
 beforeEach(() => {
@@ -98,7 +98,7 @@ describe('a large number of operations in one tick', () => {
   test('are acknowledged by replicas one call at a time, each with its own timeout', async () => {
     const replicaAck = { replicas: 1, timeoutMs: 1_000 }
     const results = Array.from({ length: 600 }, (_, i) =>
-      pipeline.send(`k${i}`, 'A', ({ ackedReplicas }) => ackedReplicas, replicaAck),
+      pipeline.submit(`k${i}`, { ...rawOperation('A'), parse: ({ ackedReplicas }) => ackedReplicas, replicaAck }),
     )
     const counts: number[] = []
     for (await flushPromises(); client.pending.length > 0; ) {
@@ -151,7 +151,7 @@ describe('within one batch', () => {
   })
 
   test('an operation whose reply cannot be parsed does not affect the others', async () => {
-    const failing = expect(pipeline.send('a', 'Q', () => JSON.parse('x'))).rejects.toThrow(SyntaxError)
+    const failing = expect(pipeline.submit('a', { ...rawOperation('Q'), parse: () => JSON.parse('x') })).rejects.toThrow(SyntaxError)
     const good = send('b')
     await flushPromises()
     await client.take('EVALSHA').reply('777000\n1\n2')

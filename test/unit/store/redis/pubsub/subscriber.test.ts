@@ -37,7 +37,7 @@ beforeEach(() => {
 /** Simulates a round trip that starts now, takes `roundTripMs` and reports the server time {@link SERVER_MS}. */
 async function syncServerTime(roundTripMs = 0): Promise<number> {
   const sentAtMs = clock.now()
-  void pipeline.send('k', 'Q', () => undefined)
+  void pipeline.submit('k', { kind: 'inspect', retryable: true, text: 'Q', parse: () => undefined })
   await flushPromises()
   await clock.advance(roundTripMs)
   await client.take('EVALSHA').reply(`${SERVER_MS}000\n1`)

@@ -1,0 +1,99 @@
+/** A batch of operations, and the EVAL or EVALSHA command that runs it. */
+
+import type { ListNode } from '../../../util/collections/linked-list.js'
+import type { RedisClient } from '../clients/client.js'
+import { getKeyTypes, resultKey } from '../protocol/keys.js'
+import type { Operation } from '../protocol/operations.js'
+import type { ServerQuirks } from '../protocol/server-quirks.js'
+import type { LuaScript } from '../script.js'
+import type { ReplicaAck } from './replica-ack-queue.js'
+
+/** A submitted operation, and the promise that waits for its reply. */
+export interface ScriptOperation extends Operation<unknown> {
+  readonly key: string
+  /** When its timeout starts. */
+  startedAtMs: number
+  /** Whether it was already sent on a connection that was lost, so that the server may receive it twice. */
+  isRepeated?: boolean
+  resolve(result: unknown): void
+  reject(failure: unknown): void
+}
+
+/** Operations that were sent in one script call. */
+export interface ScriptBatch extends ListNode<ScriptBatch> {
+  readonly operations: readonly ScriptOperation[]
+  readonly sentAtMs: number
+  /** The WAIT that follows the call, if any. */
+  readonly replicaAck: ReplicaAck | undefined
+  readonly connectionId: number
+  /** The server quirks that the call was built for. */
+  readonly quirks: ServerQuirks
+}
+
+/** An operation is resent once after a lost connection, or on a Cluster until it times out: the next connection may reach another node. */
+export function shouldRetry({ retryable, replicaAck, isRepeated }: ScriptOperation, isCluster: boolean): boolean {
+  return retryable && replicaAck === undefined && (isRepeated !== true || isCluster)
+}
+
+/** Builds the command that runs the script with these operations. */
+export function buildScriptCommand(
+  operations: readonly ScriptOperation[],
+  script: LuaScript,
+  { declareAllKeys, sendFullScript }: ServerQuirks,
+): string[] {
+  const count = operations.length
+  const args = new Array<string>(3 + 2 * count)
+  args[0] = sendFullScript ? 'EVAL' : 'EVALSHA'
+  args[1] = sendFullScript ? script.source : script.sha1
+  args[2] = String(count)
+  for (let i = 0; i < count; i++) {
+    const { key, text } = operations[i] as ScriptOperation
+    args[3 + i] = key
+    args[3 + count + i] = text
+  }
+  if (declareAllKeys) declareKeys(args, operations, script)
+  return args
+}
+
+/** Groups operations by lock, preserving their order. A call to a Cluster must not contain the keys of two locks. */
+export function groupByKey(operations: readonly ScriptOperation[]): Iterable<ScriptOperation[]> {
+  const groups = new Map<string, ScriptOperation[]>()
+  for (const operation of operations) {
+    const group = groups.get(operation.key)
+    if (group === undefined) groups.set(operation.key, [operation])
+    else group.push(operation)
+  }
+  return groups.values()
+}
+
+/**
+ * Declares the keys that the script derives from the state keys. During a slot migration, a Cluster then rejects a call whose keys are not
+ * all on one node, instead of running it on some of them.
+ */
+function declareKeys(args: string[], operations: readonly ScriptOperation[], script: LuaScript): void {
+  const stateKeys = new Set(operations.map(({ key }) => key))
+  const derivedKeys = [...stateKeys].flatMap((state) => getKeyTypes(state).slice(1)).map(([key]) => key)
+  for (const { key, kind } of operations) {
+    if (kind === 'acquireOrResult' || kind === 'releaseWithResult' || kind === 'forget') derivedKeys.push(resultKey(key))
+  }
+  if (script.voterKey !== undefined) derivedKeys.push(script.voterKey)
+  args[2] = String(operations.length + derivedKeys.length)
+  args.splice(3 + operations.length, 0, ...derivedKeys)
+}
+
+/** Assumes every server quirk, because the process can no longer react to an error reply. */
+const ALL_QUIRKS = { oneNamePerCall: true, declareAllKeys: true, sendFullScript: true }
+
+/**
+ * At process exit, sends the releases and cancellations among `operations`, even those already sent, so that their locks are free before
+ * the leases expire. Other operations are dropped: a lock granted now would have no holder.
+ */
+export function flushReleasesOnExit(client: RedisClient, script: LuaScript, operations: readonly ScriptOperation[]): void {
+  const releases = operations.filter(({ kind }) => kind === 'release' || kind === 'releaseWithResult')
+  for (const group of groupByKey(releases)) {
+    const args = buildScriptCommand(group, script, ALL_QUIRKS)
+    const key = group[0]?.key
+    if (client.sendOnExit === undefined) client.command(args, key).catch(() => {})
+    else client.sendOnExit(args, key)
+  }
+}
