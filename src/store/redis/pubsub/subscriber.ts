@@ -1,6 +1,7 @@
 /** Subscribes to each session's inbox channel and dispatches its notifications. Correctness never depends on them: they may be lost. */
 
-import { withTimeout } from '../../../util/async/timeout.js'
+import { backoff } from '../../../util/async/backoff.js'
+import { waitAtMost } from '../../../util/async/timeout.js'
 import { getSessionId } from '../../../util/claim-id.js'
 import type { Clock, Timer } from '../../../util/time/clock.js'
 import { type ClaimReply, type SessionListener, StoreFailure } from '../../store.js'
@@ -28,9 +29,8 @@ const CLOCK_DRIFT_TOLERANCE_MS = 50
 
 /** How long a claim waits for the subscription while the command connection works. */
 const SUBSCRIBE_TIMEOUT_MS = 1_000
-/** The delay before a failed subscription is retried. It doubles with each failure. */
-const BASE_RETRY_MS = 1_000
-const MAX_RETRY_MS = 30_000
+/** The delay before a failed subscription is retried. */
+const getRetryDelayMs = backoff({ baseMs: 1_000, maxMs: 30_000 })
 
 interface SessionSubscription {
   readonly listener: SessionListener
@@ -128,28 +128,24 @@ export class Subscriber {
    */
   private async subscribeOrPoll(session: string, entry: SessionSubscription): Promise<void> {
     const subscribing = this.pipeline.commands.run(() => this.subscribe(session, entry), 'SUBSCRIBE')
-    const timeout = { hasExpired: false }
-    const timeoutError = (): Error => {
-      timeout.hasExpired = this.client.isUp
-      return new StoreFailure('unreachable', 'SUBSCRIBE: no answer yet')
-    }
-    try {
-      await withTimeout(SUBSCRIBE_TIMEOUT_MS, this.clock, subscribing, timeoutError).catch((error) =>
-        timeout.hasExpired ? Promise.reject(error) : subscribing,
-      )
-    } catch (error) {
-      if (!this.client.isUp || !(error instanceof StoreFailure) || error.kind !== 'unreachable') throw error
-      if (!timeout.hasExpired) return this.subscribeLater(session, entry, BASE_RETRY_MS)
-      subscribing.then(
+    let isPending = true
+    const settled = subscribing.finally(() => (isPending = false))
+    await waitAtMost(SUBSCRIBE_TIMEOUT_MS, this.clock, settled)
+    if (isPending && this.client.isUp) {
+      return void subscribing.then(
         () => entry.listener.restored(true),
-        () => this.subscribeLater(session, entry, BASE_RETRY_MS),
+        () => this.subscribeLater(session, entry),
       )
     }
+    await subscribing.catch((error) => {
+      if (!this.client.isUp || !(error instanceof StoreFailure) || error.kind !== 'unreachable') throw error
+      this.subscribeLater(session, entry)
+    })
   }
 
-  private subscribeLater(session: string, entry: SessionSubscription, delayMs: number): void {
+  private subscribeLater(session: string, entry: SessionSubscription, attempt = 0): void {
     if (this.sessions.get(session) !== entry || entry.retryTimer !== undefined) return
-    entry.retryTimer = this.clock.after(delayMs, () => {
+    entry.retryTimer = this.clock.after(getRetryDelayMs(attempt), () => {
       entry.retryTimer = undefined
       this.subscribe(session, entry).then(
         // Waiters poll again, which sends their new wake code to the server.
@@ -157,7 +153,7 @@ export class Subscriber {
         (error) => {
           // A complete outage has its own warning.
           if (this.client.isUp) this.warnPolling(error)
-          this.subscribeLater(session, entry, Math.min(2 * delayMs, MAX_RETRY_MS))
+          this.subscribeLater(session, entry, attempt + 1)
         },
       )
     })

@@ -6,6 +6,8 @@
  * queue, which is the same claim everywhere. The request is sent again to nodes that did not reply.
  */
 
+import { backoff } from '../../../util/async/backoff.js'
+import { waitAtMost } from '../../../util/async/timeout.js'
 import { majoritySize } from '../../../util/majority.js'
 import type { Clock, Timer } from '../../../util/time/clock.js'
 import { type ClaimReply, type ClaimRequest, type Grant, SPARE_TOKENS, StoreFailure } from '../../store.js'
@@ -19,8 +21,7 @@ import { VoteTally } from './vote-tally.js'
 const MIN_GRACE_MS = 50
 
 /** How long to keep a minority of grants, because the other grants may be in flight. The delay doubles with each split vote. */
-const BASE_SPLIT_VOTE_DELAY_MS = 20
-const MAX_SPLIT_VOTE_DELAY_MS = 500
+const getSplitVoteDelayMs = backoff({ baseMs: 20, maxMs: 500, jitter: [0.5, 1.5] })
 
 /** An outage is reported if no majority has replied within this time. */
 const OUTAGE_THRESHOLD_MS = 500
@@ -352,8 +353,7 @@ export class QuorumAcquirer {
   }
 
   private scheduleSplitVote(attempt: QuorumAttempt): void {
-    const delayMs = Math.min(MAX_SPLIT_VOTE_DELAY_MS, BASE_SPLIT_VOTE_DELAY_MS * 2 ** attempt.splitVoteCount) * (0.5 + Math.random())
-    attempt.splitVoteTimer ??= this.clock.after(delayMs, () => this.resolveSplitVote(attempt))
+    attempt.splitVoteTimer ??= this.clock.after(getSplitVoteDelayMs(attempt.splitVoteCount), () => this.resolveSplitVote(attempt))
   }
 
   private cancelSplitVoteTimer(attempt: QuorumAttempt): void {
@@ -372,11 +372,7 @@ export class QuorumAcquirer {
       }
     }
     if (cancellations.length === 0) return report()
-    const timer = this.clock.after(CANCEL_WAIT_MS, report)
-    void Promise.all(cancellations).then(() => {
-      timer.cancel()
-      report()
-    })
+    void waitAtMost(CANCEL_WAIT_MS, this.clock, Promise.all(cancellations)).then(report)
   }
 
   /** Ends the current round, if any. */

@@ -3,6 +3,7 @@
  * locksmith is in use, because a former primary may keep replying as if nothing had happened.
  */
 
+import { singleFlight } from '../../../util/async/single-flight.js'
 import type { Clock, Timer } from '../../../util/time/clock.js'
 import type { RedisTarget } from '../options/targets.js'
 
@@ -26,7 +27,7 @@ export class PrimaryMonitor {
   /** The most recently resolved primary. */
   private last: RedisTarget | undefined
   private foundAtMs = 0
-  private pendingLookup: Promise<RedisTarget> | undefined
+  private readonly find = singleFlight(() => this.resolver.findPrimary())
   private busy = false
   private usedAtMs = Number.NEGATIVE_INFINITY
   private timer: Timer | undefined
@@ -87,13 +88,6 @@ export class PrimaryMonitor {
     this.closed = true
     this.timer?.cancel()
     await this.resolver.close()
-  }
-
-  private find(): Promise<RedisTarget> {
-    this.pendingLookup ??= this.resolver.findPrimary().finally(() => {
-      this.pendingLookup = undefined
-    })
-    return this.pendingLookup
   }
 
   private armTimer(): void {
