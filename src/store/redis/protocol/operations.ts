@@ -1,6 +1,15 @@
 /** Encodes the operations of the Lua script (`lua/ops/`), and pairs each with the parser of its reply. */
 
-import type { ClaimReply, ClaimRequest, DowngradeReply, HolderUpdate, ReleaseOptions, ReleaseReply, RenewReply, StoreSnapshot } from '../../store.js'
+import type {
+  ClaimReply,
+  ClaimRequest,
+  DowngradeReply,
+  HolderUpdate,
+  ReleaseOptions,
+  ReleaseReply,
+  RenewReply,
+  StoreSnapshot,
+} from '../../store.js'
 import { checkReplicaAck, getReplicaAck, type ReplicaAck } from '../pipeline/replica-ack-queue.js'
 import { addOnceMarker } from './once-marker.js'
 import * as replies from './replies.js'
@@ -8,7 +17,16 @@ import * as replies from './replies.js'
 const CLAIM_OPCODES = { acquire: 'A', acquireOrResult: 'O', steal: 'S' } as const
 
 export interface Operation<T> {
-  readonly kind: keyof typeof CLAIM_OPCODES | 'renew' | 'release' | 'releaseWithResult' | 'forceRelease' | 'downgrade' | 'forget' | 'inspect' | 'heartbeat'
+  readonly kind:
+    | keyof typeof CLAIM_OPCODES
+    | 'renew'
+    | 'release'
+    | 'releaseWithResult'
+    | 'forceRelease'
+    | 'downgrade'
+    | 'forget'
+    | 'inspect'
+    | 'heartbeat'
   /** Whether it may be resent after a lost connection. A queuing claim polls anyway, and a second release would find nothing. */
   readonly retryable: boolean
   /** The script's argument: the opcode and its fields. */

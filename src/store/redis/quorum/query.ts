@@ -2,13 +2,8 @@
 
 import type { HolderRecord, StoreSnapshot, WaiterRecord } from '../../store.js'
 
-interface NodeSnapshot {
-  readonly held: readonly HolderRecord[]
-  readonly pending: readonly WaiterRecord[]
-}
-
 /** A claim is a holder if a majority lists it as one, and otherwise a waiter if a majority knows it. The longest queue sets the order. */
-export function mergeSnapshots(snapshots: readonly NodeSnapshot[], majority: number): StoreSnapshot {
+export function mergeSnapshots(snapshots: readonly StoreSnapshot[], majority: number): StoreSnapshot {
   const holderRecords = new Map<string, HolderRecord[]>()
   const nodeCounts = new Map<string, number>()
   const waiterRecords = new Map<string, WaiterRecord>()

@@ -22,7 +22,7 @@ import {
   type StoreFilter,
   type StoreSnapshot,
 } from '../../store.js'
-import { type BuiltinRedisClient, createBuiltinClient } from '../clients/builtin/client.js'
+import { createBuiltinClient } from '../clients/builtin/client.js'
 import { ClientError } from '../clients/client.js'
 import { isCommandDenied } from '../clients/shared/library-errors.js'
 import { classifyTopology, findPrimaryIndex, isUnknownTopology, type Topology, type UnknownTopology } from './classify.js'
@@ -250,12 +250,7 @@ export class DiscoveringStore implements LockStore {
 
   private createSeedNodes(): SeedNode[] {
     return this.options.nodes.map(({ options, label }) => {
-      const client: BuiltinRedisClient = createBuiltinClient({
-        options,
-        label,
-        clock: this.clock,
-        onDemoted: () => this.startRediscovery(),
-      })
+      const client = createBuiltinClient({ options, label, clock: this.clock, onDemoted: () => this.startRediscovery() })
       let wasUp = false
       client.watch({
         up: () => {

@@ -7,7 +7,7 @@ import type { NodeRedisOptions } from '../clients/node-redis/transport.js'
 import { toClientError } from '../clients/shared/library-errors.js'
 import { PrimaryMonitor, type PrimaryResolver } from './primary-monitor.js'
 
-export interface FailoverClientOptions {
+interface FailoverClientOptions {
   readonly resolver: PrimaryResolver
   /** The options common to all nodes: the connect timeout and the reconnect delay. */
   readonly options: NodeRedisOptions
@@ -18,12 +18,8 @@ export interface FailoverClientOptions {
   readonly clock: Clock
 }
 
-/** Creates a client that connects on first use. */
-export function createFailoverClient(options: FailoverClientOptions): RedisClient {
-  return new FailoverClient(options)
-}
-
-class FailoverClient implements RedisClient {
+/** Connects on first use. */
+export class FailoverClient implements RedisClient {
   readonly library: string
   readonly wake = 'publish'
   readonly followsPrimary = true
@@ -94,14 +90,10 @@ class FailoverClient implements RedisClient {
 async function assertPrimary(send: NodeCommand, resolver: PrimaryResolver): Promise<void> {
   const info = await send(['INFO', 'replication']).catch((error) => toClientError(error))
   // Without permission for INFO, a replica is detected by the errors of later writes.
-  if (isClientError(info) && info.code === 'REPLY') return
-  if (isClientError(info)) throw info
+  if (info instanceof ClientError && info.code === 'REPLY') return
+  if (info instanceof ClientError) throw info
   const role = /^role:(\w+)/m.exec(String(info))?.[1]
   if (role !== 'slave') return
   resolver.invalidate?.()
   throw new ClientError('CONNECTION', 'it is a replica, and not the primary')
-}
-
-function isClientError(value: unknown): value is ClientError {
-  return value instanceof ClientError
 }

@@ -143,17 +143,13 @@ export class ReplicaPromoter {
 
   /** Promotes a replica if there is still no primary after the election, and the replicas cannot reach the old primary either. */
   private async promote(isElected: () => boolean): Promise<void> {
-    const { nodes, clock } = this.options
     const results = await this.probeAll()
     if (findPrimaryIndex(results) !== -1 || !hasMajority(results)) return
     const candidate = choosePromotionCandidate(results)
     if (candidate === undefined || !isElected()) return
-    const { client, label } = nodes.find((node) => node.label === candidate.label) as ReplicaSetNode
+    const { label } = candidate
     // The candidate may already be a primary without replicas, if another process promoted it and then died.
-    if (getInfo(candidate)?.kind === 'replica') {
-      await withReplyTimeout(STEP_TIMEOUT_MS, clock, client.command(['REPLICAOF', 'NO', 'ONE']))
-      await withReplyTimeout(STEP_TIMEOUT_MS, clock, client.command(['CONFIG', 'REWRITE'])).catch(() => {})
-    }
+    if (getInfo(candidate)?.kind === 'replica') await this.replicaOf(label, 'NO', 'ONE')
     this.options.warn(`the primary was away, and ${label} was made the primary in its place`)
     const others = results.filter((result) => result !== candidate && getInfo(result)?.kind === 'replica')
     await this.replicateFrom(others, label)
@@ -177,16 +173,16 @@ export class ReplicaPromoter {
   }
 
   private async replicateFrom(others: readonly ProbeResult[], primary: string): Promise<void> {
-    const { nodes, clock } = this.options
     const { host = '', port = '' } = parseHostPort(primary) ?? {}
-    await Promise.all(
-      others.map(async ({ label }) => {
-        const { client } = nodes.find((node) => node.label === label) as ReplicaSetNode
-        await withReplyTimeout(STEP_TIMEOUT_MS, clock, client.command(['REPLICAOF', host, String(port)]))
-        // Persist the role across restarts. This fails if the server has no configuration file.
-        await withReplyTimeout(STEP_TIMEOUT_MS, clock, client.command(['CONFIG', 'REWRITE'])).catch(() => {})
-      }),
-    )
+    await Promise.all(others.map(({ label }) => this.replicaOf(label, host, String(port))))
+  }
+
+  private async replicaOf(label: string, ...args: string[]): Promise<void> {
+    const { nodes, clock } = this.options
+    const { client } = nodes.find((node) => node.label === label) as ReplicaSetNode
+    await withReplyTimeout(STEP_TIMEOUT_MS, clock, client.command(['REPLICAOF', ...args]))
+    // Persist the role across restarts. This fails if the server has no configuration file.
+    await withReplyTimeout(STEP_TIMEOUT_MS, clock, client.command(['CONFIG', 'REWRITE'])).catch(() => {})
   }
 }
 

@@ -78,15 +78,12 @@ export class SentinelResolver implements PrimaryResolver {
    */
   private selectReply(replies: readonly SentinelReply[]): SentinelReply {
     const reply = replies.reduce((best, other) => (other.epoch > best.epoch ? other : best))
-    if (this.newest === undefined || reply.epoch >= this.newest.epoch) {
-      this.newest = reply
-      this.behindSinceMs = undefined
-      return reply
+    if (this.newest !== undefined && reply.epoch < this.newest.epoch) {
+      const nowMs = this.clock.now()
+      this.behindSinceMs ??= nowMs
+      const isMajority = replies.length >= majoritySize(this.set.sentinels.length)
+      if (!isMajority || nowMs - this.behindSinceMs < EPOCH_RESET_MS) return this.newest
     }
-    const nowMs = this.clock.now()
-    this.behindSinceMs ??= nowMs
-    const isMajority = replies.length >= majoritySize(this.set.sentinels.length)
-    if (!isMajority || nowMs - this.behindSinceMs < EPOCH_RESET_MS) return this.newest
     this.newest = reply
     this.behindSinceMs = undefined
     return reply

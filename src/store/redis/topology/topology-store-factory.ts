@@ -85,17 +85,11 @@ export class TopologyStoreFactory {
   }
 
   private createFailoverStore(resolver: PrimaryResolver, targets: readonly RedisTarget[]): RedisStore {
-    const { prefix, batchLimit } = this.options
+    const { prefix, batchLimit, promoteAfterMs } = this.options
     const { clock } = this
     const secrets = targets.flatMap(({ options }) => getSecrets(options))
     const { options } = targets.at(-1) as RedisTarget
-    const client = failover().createFailoverClient({
-      resolver,
-      options,
-      secrets,
-      staleAfterMs: this.options.promoteAfterMs,
-      clock,
-    })
+    const client = new (failover().FailoverClient)({ resolver, options, secrets, staleAfterMs: promoteAfterMs, clock })
     return new RedisStore({ client, prefix, batchLimit, clock })
   }
 
@@ -103,12 +97,6 @@ export class TopologyStoreFactory {
     const { promoteAfterMs, prefix } = this.options
     if (promoteAfterMs === undefined) return undefined
     const warn = (message: string) => this.warn('FAILOVER', message)
-    return new (promoter().ReplicaPromoter)({
-      nodes,
-      channel: promoterChannel(prefix),
-      promoteAfterMs,
-      clock: this.clock,
-      warn,
-    })
+    return new (promoter().ReplicaPromoter)({ nodes, channel: promoterChannel(prefix), promoteAfterMs, clock: this.clock, warn })
   }
 }

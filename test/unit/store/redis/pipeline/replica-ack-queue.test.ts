@@ -49,12 +49,10 @@ function createFixture(isCluster = false, batchLimit?: number) {
   const pipeline = new ScriptPipeline(client, clock, { source: 'text', sha1: 'sha' }, batchLimit)
   const send = (key: string, replicas = 0, ttlMs = 30_000) => {
     const state: { reply?: OperationReply; error?: any } = {}
-    pipeline
-      .submit(key, { ...rawOperation(key), replicaAck: getReplicaAck(replicas, ttlMs) })
-      .then(
-        (reply) => Object.assign(state, { reply }),
-        (error) => Object.assign(state, { error }),
-      )
+    pipeline.submit(key, { ...rawOperation(key), replicaAck: getReplicaAck(replicas, ttlMs) }).then(
+      (reply) => Object.assign(state, { reply }),
+      (error) => Object.assign(state, { error }),
+    )
     return state
   }
   /** Takes the next script call, whether EVAL or EVALSHA. */

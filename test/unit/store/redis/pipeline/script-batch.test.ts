@@ -6,7 +6,18 @@ import type { ClaimRequest } from '../../../../../src/store/store.js'
 import { FakeClient } from '../../../../support/clients/fake-client.js'
 
 const SCRIPT = { source: 'the text', sha1: 'its-sha1' }
-const CLAIM: ClaimRequest = { name: 'k', id: 's.1', mode: 'exclusive', permits: 1, limit: 0, ttlMs: 500, priority: 0, ticket: 0, queue: false, info: '' }
+const CLAIM: ClaimRequest = {
+  name: 'k',
+  id: 's.1',
+  mode: 'exclusive',
+  permits: 1,
+  limit: 0,
+  ttlMs: 500,
+  priority: 0,
+  ticket: 0,
+  queue: false,
+  info: '',
+}
 
 const OPERATIONS = Object.entries({
   tryAcquire: operations.encodeClaim(CLAIM, '0', '-'),

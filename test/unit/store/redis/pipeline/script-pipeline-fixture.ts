@@ -27,12 +27,10 @@ export class ScriptPipelineFixture {
   /** Sends an operation and returns an object that receives its reply or error. */
   readonly send = (key = 'k', text = 'Q') => {
     const state: { reply?: OperationReply; error?: any } = {}
-    this.pipeline
-      .submit(key, rawOperation(text))
-      .then(
-        (reply) => Object.assign(state, { reply }),
-        (error) => Object.assign(state, { error }),
-      )
+    this.pipeline.submit(key, rawOperation(text)).then(
+      (reply) => Object.assign(state, { reply }),
+      (error) => Object.assign(state, { error }),
+    )
     return state
   }
 
