@@ -207,15 +207,13 @@ class BuiltinClient implements BuiltinRedisClient {
     const { resolveOptions, validateConnection } = this.config
     if (resolveOptions !== undefined) this.target = await resolveOptions()
     const transport = await this.createTransportTo(this.target, events)
-    return validateConnection === undefined ? transport : withValidation(transport, validateConnection)
+    return validateConnection === undefined ? transport : afterConnect(transport, () => validateConnection((args) => transport.send(args)))
   }
 
   private createTransportTo(target: NodeRedisOptions, events: TransportEvents): BuiltinTransport {
     if (!this.proxyDetector.isSuspected) return new RespTransport(withServerName(target), this.protocol, events)
     const transport = new RespTransport(withServerName({ ...target, name: undefined, disableClientInfo: true }), 2, events)
-    const connect = transport.connect.bind(transport)
-    transport.connect = () => connect().then(() => this.proxyDetector.probe(transport))
-    return transport
+    return afterConnect(transport, () => this.proxyDetector.probe(transport))
   }
 
   /**
@@ -233,10 +231,10 @@ class BuiltinClient implements BuiltinRedisClient {
   }
 }
 
-/** Extends a transport's `connect()` so that it resolves only after the server has been validated. */
-function withValidation(transport: BuiltinTransport, validateConnection: (send: NodeCommand) => Promise<unknown>): BuiltinTransport {
+/** Extends a transport's `connect()` with a final step, which must succeed too. */
+function afterConnect(transport: BuiltinTransport, step: () => Promise<unknown>): BuiltinTransport {
   const connect = transport.connect.bind(transport)
-  transport.connect = () => connect().then(() => validateConnection((args) => transport.send(args)))
+  transport.connect = () => connect().then(step)
   return transport
 }
 

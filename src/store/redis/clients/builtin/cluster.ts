@@ -3,14 +3,15 @@
  * timers keep the process alive, and it sends commands after the store has abandoned them.
  */
 
-import { sleep } from '../../../../util/async/timeout.js'
+import { sleep, withTimeout } from '../../../../util/async/timeout.js'
 import { type Clock, systemClock, type Timer } from '../../../../util/time/clock.js'
 import { type ChannelListener, ClientError, type ConnectionListener, type NodeCommand, type RedisClient } from '../client.js'
 import type { NodeRedisOptions } from '../node-redis/transport.js'
-import { type ClusterMap, getPrimarySenders, sendRouted, slotOf } from '../shared/cluster/cluster-map.js'
-import { getHost, parseClusterSlots, type SlotOwners } from '../shared/cluster/cluster-slots.js'
+import { type ClusterMap, type ClusterNode, getPrimarySenders, sendRouted, slotOf } from '../shared/cluster/cluster-map.js'
+import { getHost, getPort, parseClusterSlots, type SlotOwners } from '../shared/cluster/cluster-slots.js'
 import { ClusterSubscriptions, type SubscriptionNodes } from '../shared/cluster/cluster-subscriptions.js'
-import { BuiltinClusterNode } from './cluster-node.js'
+import { type BuiltinRedisClient, createBuiltinClient } from './client.js'
+import { getDiscoveredSocketOptions } from './tls-names.js'
 
 /** Options of {@link createBuiltinClusterClient}. */
 export interface BuiltinClusterOptions {
@@ -30,6 +31,9 @@ const MIN_REFRESH_INTERVAL_MS = 50
 const INITIAL_CONNECT_TIMEOUT_MS = 3_500
 /** The reload interval while there is no slot map or a primary is unreachable. */
 const RETRY_INTERVAL_MS = 250
+const CONNECT_TIMEOUT_MS = 1_500
+/** The timeout for a node's reply to a slot map query. The next node is queried after that. */
+const REPLY_TIMEOUT_MS = 500
 
 /** Creates a client that connects lazily, on the first call of `connect`, `command` or `subscribe`. */
 export function createBuiltinClusterClient(options: BuiltinClusterOptions): RedisClient {
@@ -259,5 +263,69 @@ class BuiltinClusterClient implements RedisClient, SubscriptionNodes {
       node.close()
     }
     if (changed) this.onNodeUp()
+  }
+}
+
+interface ClusterNodeEvents {
+  up(): void
+  down(error: ClientError): void
+  onChannelMoved(channel: string): void
+}
+
+/** A built-in client for one node, with timeouts for topology discovery. */
+class BuiltinClusterNode implements ClusterNode {
+  readonly client: BuiltinRedisClient
+
+  constructor(
+    readonly address: string,
+    options: NodeRedisOptions,
+    /** The hosts of the configured seed nodes. */
+    seedHosts: readonly string[],
+    private readonly clock: Clock,
+    events: ClusterNodeEvents,
+  ) {
+    const { socket: { path: _, ...socket } = {}, ...rest } = options
+    const host = getHost(address).replace(/^\[(.*)\]$/, '$1')
+    this.client = createBuiltinClient({
+      options: { ...rest, socket: getDiscoveredSocketOptions(host, getPort(address), socket, seedHosts) },
+      label: address,
+      clock,
+      onChannelMoved: (channel) => events.onChannelMoved(channel),
+    })
+    this.client.watch(events)
+  }
+
+  get isUp(): boolean {
+    return this.client.isUp
+  }
+
+  send(args: readonly string[]): Promise<unknown> {
+    return this.client.command(args)
+  }
+
+  /** Waits for the connection and then sends a command, each with a timeout. */
+  async sendWhenUp(args: readonly string[]): Promise<unknown> {
+    await this.whenUp()
+    return this.withNodeTimeout(REPLY_TIMEOUT_MS, this.send(args))
+  }
+
+  /** Resolves when the node is connected. Rejects if the attempt fails or times out. */
+  async whenUp(timeoutMs = CONNECT_TIMEOUT_MS): Promise<void> {
+    if (this.isUp) return
+    let unwatch = (): void => {}
+    const opened = new Promise<void>((resolve, reject) => {
+      unwatch = this.client.watch({ up: resolve, down: reject })
+      this.client.connect()
+    })
+    await this.withNodeTimeout(timeoutMs, opened).finally(unwatch)
+  }
+
+  close(): void {
+    void this.client.close()
+  }
+
+  private withNodeTimeout<T>(timeoutMs: number, request: Promise<T>): Promise<T> {
+    const createError = () => new ClientError('CONNECTION', `${this.address}: no answer within ${timeoutMs} ms`)
+    return withTimeout(timeoutMs, this.clock, request, createError)
   }
 }

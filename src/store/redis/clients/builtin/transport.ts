@@ -4,14 +4,14 @@ import { connect, type Socket, type TcpNetConnectOpts } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 import { nextTick } from '../../../../util/time/native-timers.js'
 import { withNativeTimers } from '../../../../util/time/with-native-timers.js'
+import { LIBRARY } from '../../../../version.js'
 import { ClientError } from '../client.js'
 import { type NodeRedisOptions, TCP_KEEP_ALIVE_OPTIONS } from '../node-redis/transport.js'
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { type Credentials, getProvidedCredentials, type ProvidedCredentials } from './credentials.js'
 import { encodeCommand, RespDecoder } from './resp.js'
 
-/** Shown in a server's list of clients. The version is that of package.json. */
-export const LIBRARY = { name: 'halocksmith', version: '3.0.0' }
+export { LIBRARY }
 
 /** A transport that can still write while the process exits. */
 export type BuiltinTransport = Transport & Required<Pick<Transport, 'writeOnExit'>>

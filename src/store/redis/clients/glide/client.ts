@@ -11,8 +11,15 @@ import { ResponseWatchdog } from '../shared/connection/response-watchdog.js'
 import { ExternalClient } from '../shared/external/external-client.js'
 import { PinnedDatabase } from '../shared/external/pinned-database.js'
 import { isLoginError, toSubscriberLoginError } from '../shared/library-errors.js'
-import { drainRepliesSync } from './exit-flush.js'
-import { BYTES_DECODER, duplicateClient, type GlideClient, type GlideCommandOptions, isResponding, translateGlideError } from './library.js'
+import {
+  BYTES_DECODER,
+  drainRepliesSync,
+  duplicateClient,
+  type GlideClient,
+  type GlideCommandOptions,
+  isResponding,
+  translateGlideError,
+} from './library.js'
 import { type GlideChannelKind, GlideSubscriber } from './subscriber.js'
 
 /** The delay between probes. Each probe also takes up to GLIDE's `requestTimeout`. */

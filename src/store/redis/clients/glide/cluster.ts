@@ -4,7 +4,7 @@
  */
 
 import type { ChannelListener, ClientError, NodeCommand } from '../client.js'
-import { parseClusterSlots } from '../shared/cluster/cluster-slots.js'
+import { getHost, getPort, parseClusterSlots } from '../shared/cluster/cluster-slots.js'
 import { decodeReply, GlideAdapter, type ProbeCommand } from './client.js'
 import { BYTES_DECODER, translateGlideError } from './library.js'
 
@@ -29,8 +29,7 @@ export class GlideClusterAdapter extends GlideAdapter {
     const owners = parseClusterSlots(await this.command(['CLUSTER', 'SLOTS']), this.seedHost)
     const addresses = new Set(owners?.filter((owner) => owner !== undefined))
     return Array.from(addresses, (address) => {
-      const [host, port] = [address.slice(0, address.lastIndexOf(':')), Number(address.slice(address.lastIndexOf(':') + 1))]
-      const options = { decoder: BYTES_DECODER, route: { type: 'routeByAddress', host, port } }
+      const options = { decoder: BYTES_DECODER, route: { type: 'routeByAddress', host: getHost(address), port: getPort(address) } }
       return (args) => this.client.customCommand(args, options).then(decodeReply, (error) => Promise.reject(translateGlideError(error)))
     })
   }

@@ -57,9 +57,8 @@ async function followRedirections(
     if (target?.isUp !== true) throw handleUnavailable(map, target)
     lastNode = target
     try {
-      if (replyCode === 'MOVED') return await target.send(args)
       // Pipelined, so that no other command comes in between. If ASKING fails, the command's own reply shows it.
-      target.send(['ASKING']).catch(() => {})
+      if (replyCode === 'ASK') target.send(['ASKING']).catch(() => {})
       return await target.send(args)
     } catch (nextError) {
       error = toClientError(nextError)

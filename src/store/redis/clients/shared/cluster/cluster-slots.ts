@@ -39,3 +39,7 @@ function isIntegerInRange(value: number, min: number, max: number): boolean {
 export function getHost(address: string): string {
   return address.slice(0, address.lastIndexOf(':'))
 }
+
+export function getPort(address: string): number {
+  return Number(address.slice(address.lastIndexOf(':') + 1))
+}

@@ -3,6 +3,7 @@
  * the process alive while a server is down, some of them resend commands, and each reports its state differently.
  */
 
+import { backoff } from '../../../../../util/async/backoff.js'
 import { runOutsideContext } from '../../../../../util/async/context.js'
 import { createKeepAliveToggle } from '../../../../../util/process/keep-alive.js'
 import type { Clock, Timer } from '../../../../../util/time/clock.js'
@@ -37,8 +38,7 @@ export interface RedisConnectionOptions<T extends Transport> {
   onChannelMoved?(channel: string): void
 }
 
-const FIRST_DELAY_MS = 20
-const LONGEST_DELAY_MS = 1_000
+const getBackoffMs = backoff({ baseMs: 20, maxMs: 1_000, jitter: [0, 1] })
 /** The longer delay after an authentication failure, because the server logs every attempt. */
 const AUTH_RETRY_DELAY_MS = 5_000
 /** A connection that lasted this long is reopened immediately. Shorter ones back off, because the server may keep closing them. */
@@ -49,8 +49,7 @@ const MIN_RECONNECT_INTERVAL_MS = STABLE_MS
 /** Exponential backoff with full jitter, so that clients do not all reconnect at once after a server restart. */
 export function defaultRetryDelayMs(failures: number, error: ClientError): number {
   if (isAuthError(error)) return AUTH_RETRY_DELAY_MS
-  if (failures === 0) return 0
-  return Math.random() * Math.min(LONGEST_DELAY_MS, FIRST_DELAY_MS * 2 ** (failures - 1))
+  return failures === 0 ? 0 : getBackoffMs(failures - 1)
 }
 
 interface ConnectWaiter<T> {

@@ -9,8 +9,9 @@ import { type ClusterMap, type ClusterNode, getPrimarySenders, sendRouted } from
 import { ClusterSubscriptions, type SubscriptionNodes } from '../cluster/cluster-subscriptions.js'
 import { RedisConnection } from '../connection/redis-connection.js'
 import type { Transport, TransportEvents } from '../connection/transport.js'
+import { toClientError } from '../library-errors.js'
 import { ExternalClient } from './external-client.js'
-import { FallbackNode } from './fallback-node.js'
+import { FallbackConnection } from './fallback-connection.js'
 
 const CONNECT_TIMEOUT_MS = 5_000
 /** The minimum interval between liveness checks of the Pub/Sub connections. */
@@ -125,7 +126,7 @@ export abstract class ExternalClusterClient extends ExternalClient implements Su
   }
 
   /** Wraps a library's node so that a fallback connection can replace it. Returns the same wrapper for the same node. */
-  protected getFallbackNode<Node extends object>(node: Node, address: string, adapt: (node: Node) => ClusterNode): FallbackNode {
+  protected getFallbackNode<Node extends object>(node: Node, address: string, adapt: (node: Node) => ClusterNode): ClusterNode {
     const existing = this.fallbackNodes.get(address)
     if (existing?.libraryNode === node) return existing
     existing?.close()
@@ -163,5 +164,53 @@ export abstract class ExternalClusterClient extends ExternalClient implements Su
       createTransport: (events) => this.createTransport(address, events, CONNECT_TIMEOUT_MS),
       onChannelMoved: (channel) => this.sharded.onChannelMoved(channel),
     })
+  }
+}
+
+/** A node that is reached through the external client, or through a fallback connection if that client stops responding. */
+class FallbackNode implements ClusterNode {
+  readonly address: string
+  private readonly fallback: FallbackConnection
+  /** The reject functions of the commands in flight. Most libraries would never settle these commands after a switch. */
+  private readonly inFlight = new Set<(error: Error) => void>()
+
+  constructor(
+    /** The library's object for the node. */
+    readonly libraryNode: object,
+    external: ClusterNode,
+    createConnection: () => RedisConnection<Transport>,
+    /** Called after each switch to another connection. */
+    up: () => void,
+  ) {
+    this.address = external.address
+    const down = (error: Error): void => {
+      for (const reject of this.inFlight) reject(error)
+      this.inFlight.clear()
+    }
+    this.fallback = new FallbackConnection({
+      external,
+      translateError: toClientError,
+      createConnection,
+      listener: { up, down },
+      clock: systemClock,
+    })
+  }
+
+  get isUp(): boolean {
+    return this.fallback.isUp
+  }
+
+  send(args: readonly string[]): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      this.inFlight.add(reject)
+      this.fallback
+        .send(args)
+        .then(resolve, reject)
+        .finally(() => this.inFlight.delete(reject))
+    })
+  }
+
+  close(): void {
+    this.fallback.close()
   }
 }

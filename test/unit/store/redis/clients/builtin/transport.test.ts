@@ -3,8 +3,9 @@ import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { afterEach, describe, expect, test } from 'vitest'
 import packageJson from '../../../../../../package.json' with { type: 'json' }
 import { RespParser } from '../../../../../../scripts/resp.mjs'
-import { LIBRARY, RespTransport } from '../../../../../../src/store/redis/clients/builtin/transport.js'
+import { RespTransport } from '../../../../../../src/store/redis/clients/builtin/transport.js'
 import type { NodeRedisOptions } from '../../../../../../src/store/redis/clients/node-redis/transport.js'
+import { LIBRARY } from '../../../../../../src/version.js'
 import { until } from '../../../../../support/util/until.js'
 
 /** Tests the built-in transport against a mock server with scripted replies. */
