@@ -125,12 +125,13 @@ class BuiltinClient implements BuiltinRedisClient {
     return this.connection.whenOpen()
   }
 
-  refreshTopology(replyCode = 'that it is no primary'): void {
+  refreshTopology(replyCode = 'that it is not the primary'): void {
     this.config.onDemoted?.()
     // The server is only loading its dataset and will serve as the primary again.
     if (replyCode === 'LOADING') return
     this.isDemoted = true
-    for (const connection of [this.connection, this.subscriber]) connection?.scheduleReconnect(`it says ${replyCode}, connecting anew`)
+    const reason = `the server replied ${replyCode}, reconnecting`
+    for (const connection of [this.connection, this.subscriber]) connection?.scheduleReconnect(reason)
   }
 
   checkLiveness(): void {

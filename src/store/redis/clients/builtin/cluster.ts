@@ -325,7 +325,7 @@ class BuiltinClusterNode implements ClusterNode {
   }
 
   private withNodeTimeout<T>(timeoutMs: number, request: Promise<T>): Promise<T> {
-    const createError = () => new ClientError('CONNECTION', `${this.address}: no answer within ${timeoutMs} ms`)
+    const createError = () => new ClientError('CONNECTION', `${this.address}: no response within ${timeoutMs} ms`)
     return withTimeout(timeoutMs, this.clock, request, createError)
   }
 }

@@ -5,31 +5,32 @@
 
 import { ClientError } from '../client.js'
 
-const NO_TLS_ADVICE = 'It may speak no TLS: the address is redis:// then, and not rediss://'
+const NO_TLS_ADVICE = 'If the server does not use TLS, use redis:// instead of rediss://'
+const TLS_ADVICE = 'If the server requires TLS, use rediss:// instead of redis://. Otherwise, check that the address is a Redis server'
 
 /** Patterns of underlying errors, and their most likely cause with and without TLS. The first match is used. */
 const CAUSES: readonly (readonly [text: RegExp, withTls: string, without: string])[] = [
   [
-    /no connection within|not connected yet/,
-    `no answer. ${NO_TLS_ADVICE}`,
-    'no answer. It may be no Redis, or something on the way drops the connection',
+    /connection timed out after|not connected yet/,
+    `no response. ${NO_TLS_ADVICE}`,
+    'no response. Check that the address is a Redis server and that no firewall blocks the connection',
   ],
   [
     /closed unexpectedly|ECONNRESET|EPIPE|wrong version number|packet length/,
-    `it ends the connection at once. ${NO_TLS_ADVICE}`,
-    'it ends the connection at once. It may expect TLS (the address is rediss:// then), or be no Redis',
+    `the server closed the connection immediately. ${NO_TLS_ADVICE}`,
+    `the server closed the connection immediately. ${TLS_ADVICE}`,
   ],
   [
-    /not the protocol of Redis|what nobody asked/,
-    'it does not answer as a Redis does. Another service may listen there',
-    'it does not answer as a Redis does. It may expect TLS (the address is rediss:// then), or be another service',
+    /not valid RESP|sent an unexpected reply/,
+    'the server does not speak the Redis protocol. Check that the address is a Redis server',
+    `the server does not speak the Redis protocol. ${TLS_ADVICE}`,
   ],
 ]
 
 /** Advice to append to errors whose own message is clear enough. */
 const REMEDIES: readonly (readonly [text: RegExp, remedy: string])[] = [
-  [/ECONNREFUSED/, 'No server listens there'],
-  [/self-signed|unable to (?:get|verify)/, 'Give the authority that signed its certificate as redis: { socket: { ca } }'],
+  [/ECONNREFUSED/, 'Check that Redis is running'],
+  [/self-signed|unable to (?:get|verify)/, 'Pass the CA certificate that signed the server certificate as redis: { socket: { ca } }'],
 ]
 
 /** @param error why the last attempt failed, or that no attempt has finished yet */

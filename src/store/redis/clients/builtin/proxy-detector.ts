@@ -43,13 +43,13 @@ export class ProxyDetector {
     await waitForReply(transport, ['GET', 'halocksmith'])
     this.state = 'responded'
     await waitForReply(transport, ['HELLO', '3'])
-    throw new Error('the server has just begun to answer')
+    throw new Error('the server has just started responding')
   }
 
   /** Returns an error if the proxy would close the connection on this command, or undefined if the command can be sent. */
   getUnsupportedCommandError(command: string | undefined): ClientError | undefined {
     if (!this.isDetected || FORWARDED_COMMANDS.has(command ?? '')) return undefined
-    return replyError(`ERR unknown command '${command}' of a proxy that ends the connection at commands like HELLO`)
+    return replyError(`ERR unknown command '${command}': the proxy closes the connection on unsupported commands such as HELLO`)
   }
 }
 

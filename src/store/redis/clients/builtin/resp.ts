@@ -172,5 +172,5 @@ function parseScalar(kind: string, line: string): unknown {
 }
 
 function createProtocolError(): Error {
-  return new Error('what it sends is not the protocol of Redis')
+  return new Error('the server sent data that is not valid RESP')
 }

@@ -103,7 +103,7 @@ export class RespTransport implements BuiltinTransport {
   }
 
   destroy(): void {
-    this.close(new Error('the connection was given up'))
+    this.close(new Error('the connection was aborted'))
   }
 
   /** Sends the credentials and connection settings. All commands except CLIENT SETINFO must succeed. */
@@ -225,7 +225,7 @@ export class RespTransport implements BuiltinTransport {
 
   private dequeue(): PendingRequest {
     const { head } = this
-    if (head === undefined) throw new Error('the server answers what nobody asked')
+    if (head === undefined) throw new Error('the server sent an unexpected reply')
     this.head = head.next
     this.pendingCount -= 1
     if (head.next === undefined) this.tail = undefined

@@ -122,7 +122,7 @@ export class GlideAdapter extends ExternalClient {
   }
 
   protected async subscribeChannel(kind: GlideChannelKind, channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
-    if (this.wake === 'none') throw new ClientError('CONNECTION', 'this GLIDE client can not be made a second time, to hear messages with')
+    if (this.wake === 'none') throw new ClientError('CONNECTION', 'this GLIDE client cannot be duplicated for Pub/Sub')
     if (!this.isUp) throw this.downReason
     // A claim will follow soon and should not have to wait for the detection.
     if (this.isDatabasePinned) this.database.startDetection()
@@ -159,7 +159,7 @@ export class GlideAdapter extends ExternalClient {
     if (!hasResponded || hasRecovered() || this.closed) return candidate.close()
     this.fallback?.close()
     this.fallback = candidate
-    this.markDown(new ClientError('CONNECTION', "nothing comes of the client's own connection any more"))
+    this.markDown(new ClientError('CONNECTION', "the client's connection is no longer usable, switching to a fallback connection"))
     this.markUp()
   }
 
@@ -228,7 +228,7 @@ export class GlideAdapter extends ExternalClient {
 
   protected override get downReason(): ClientError {
     // GLIDE never stops reconnecting, whatever its last error was.
-    return this.hasEnded && !this.closed ? new ClientError('CLOSED', 'the client was closed by its owner') : super.downReason
+    return this.hasEnded && !this.closed ? new ClientError('CLOSED', 'the client was closed by the application') : super.downReason
   }
 
   protected get isOpen(): boolean {
@@ -264,7 +264,7 @@ export class GlideAdapter extends ExternalClient {
 
 /** Creates NOSCRIPT locally, because GLIDE logs every error reply to stdout unless the application disables that. */
 function createNoScriptError(): ClientError {
-  return new ClientError('REPLY', 'NOSCRIPT this script was not sent on this connection yet', 'NOSCRIPT')
+  return new ClientError('REPLY', 'NOSCRIPT the script has not been loaded on this connection yet', 'NOSCRIPT')
 }
 
 /** Converts Buffers to strings, and RESP3 maps to flat arrays. */

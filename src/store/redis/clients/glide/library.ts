@@ -89,7 +89,7 @@ const SERVER_ERROR_PREFIX = /^An error was signalled by the server: - (\w+): /
 export function translateGlideError(error: unknown): ClientError {
   if (error instanceof ClientError) return error
   const { name, message } = error as Error
-  if (name === 'TimeoutError') return new ClientError('CONNECTION', "no answer within the client's requestTimeout")
+  if (name === 'TimeoutError') return new ClientError('CONNECTION', "no response within the client's requestTimeout")
   const match = SERVER_ERROR_PREFIX.exec(message)
   if (match === null) return toClientError(error)
   const [prefix, kind = ''] = match

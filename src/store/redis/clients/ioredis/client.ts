@@ -92,10 +92,10 @@ export class IoredisAdapter extends ExternalServerClient {
 }
 
 export function getIoredisWarnings({ keyPrefix, sentinels, failoverDetector }: IoredisClient['options']): ClientWarning[] {
-  const warnings = keyPrefixWarning('the ioredis client has keyPrefix', keyPrefix)
+  const warnings = keyPrefixWarning('ioredis', 'keyPrefix', keyPrefix)
   if (sentinels && !failoverDetector) {
     const message =
-      'the ioredis client follows sentinels without failoverDetector: true, and goes on writing to a replaced primary for seconds'
+      'After a Sentinel failover, the ioredis client keeps writing to the old primary for seconds. Create it with failoverDetector: true'
     warnings.push({ code: 'FAILOVER_DETECTOR', message })
   }
   return warnings

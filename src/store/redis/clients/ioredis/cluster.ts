@@ -71,7 +71,7 @@ export class IoredisClusterAdapter extends ExternalClusterClient {
 
   protected createTransport(address: string, events: TransportEvents, connectTimeoutMs: number): Transport {
     const client = this.findClient(address)
-    if (client === undefined) throw new ClientError('CONNECTION', `${address} is no longer a node of the Cluster`)
+    if (client === undefined) throw new ClientError('CONNECTION', `${address} is no longer a node of the cluster`)
     return new IoredisTransport(client, events, connectTimeoutMs)
   }
 

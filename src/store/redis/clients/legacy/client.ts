@@ -51,7 +51,7 @@ export class LegacyAdapter extends ExternalServerClient {
     super(client, client.options?.prefix)
     this.wake = client.duplicate ? 'publish' : 'none'
     const { prefix, return_buffers, detect_buffers } = client.options ?? {}
-    this.warnings = keyPrefixWarning('the redis client has prefix', prefix)
+    this.warnings = keyPrefixWarning('redis', 'prefix', prefix)
     this.returnsBuffers = Boolean(return_buffers || detect_buffers)
     this.listen('ready', () => {
       this.isDisconnectReported = false
@@ -68,7 +68,7 @@ export class LegacyAdapter extends ExternalServerClient {
   }
 
   override async subscribe(...args: Parameters<ExternalServerClient['subscribe']>): Promise<() => Promise<void>> {
-    if (this.wake === 'none') throw new ClientError('CONNECTION', 'this client has no second connection to hear messages on')
+    if (this.wake === 'none') throw new ClientError('CONNECTION', 'this client cannot open a second connection for Pub/Sub')
     return super.subscribe(...args)
   }
 

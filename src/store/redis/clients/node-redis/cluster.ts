@@ -91,7 +91,7 @@ export class NodeRedisClusterAdapter extends ExternalClusterClient {
 
   protected async createTransport(address: string, events: TransportEvents, connectTimeoutMs: number): Promise<Transport> {
     const node = this.cluster.nodeByAddress.get(address)
-    if (node === undefined) throw new ClientError('CONNECTION', `${address} is no longer a node of the Cluster`)
+    if (node === undefined) throw new ClientError('CONNECTION', `${address} is no longer a node of the cluster`)
     // Do not wait for the client to connect, which may never happen. A disconnected client can be duplicated too.
     const client = await (node.client ?? this.opener.open(node))
     return new NodeRedisTransport(client.duplicate(createTransportOptions(client.options?.socket, connectTimeoutMs)), events)

@@ -123,7 +123,7 @@ function whenConnected(socket: Socket): Promise<void> {
   return new Promise((resolve, reject) => {
     socket.once('connect', resolve)
     socket.once('error', reject)
-    socket.once('close', () => reject(new Error('the connection was given up')))
+    socket.once('close', () => reject(new Error('the connection was aborted')))
   })
 }
 

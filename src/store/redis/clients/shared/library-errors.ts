@@ -50,7 +50,7 @@ export function isLoginError(error: unknown): error is ClientError {
  * it was created, and its library does not copy them to duplicates. Reported as NOPERM, so that waiting claims fall back to polling.
  */
 export function toSubscriberLoginError({ message }: ClientError): ClientError {
-  const advice = 'A further connection logs in as the client was made: pass the present login to the library as options'
+  const advice = 'The Pub/Sub connection uses the credentials that the client was created with. Pass the current ones in its options'
   return new ClientError('REPLY', `${message} ${advice}`, 'NOPERM')
 }
 

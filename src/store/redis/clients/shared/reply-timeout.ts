@@ -8,6 +8,6 @@ import { ClientError } from '../client.js'
 export function withReplyTimeout<T>(timeoutMs: number, clock: Clock, promise: Promise<T>, onTimeout?: () => void): Promise<T> {
   return withTimeout(timeoutMs, clock, promise, () => {
     onTimeout?.()
-    return new ClientError('CONNECTION', `no answer within ${timeoutMs} ms`)
+    return new ClientError('CONNECTION', `no response within ${timeoutMs} ms`)
   })
 }

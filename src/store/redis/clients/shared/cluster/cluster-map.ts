@@ -87,10 +87,7 @@ function parseRedirection(redirection: string, from: ClusterNode): string | unde
 function handleUnavailable(map: ClusterMap, node: ClusterNode | undefined): ClientError {
   // The slots may have moved to another node.
   void map.refresh()
-  return new ClientError(
-    'CONNECTION',
-    node === undefined ? 'no node of the Cluster is known to have the key' : `${node.address}: not connected`,
-  )
+  return new ClientError('CONNECTION', node === undefined ? 'no known cluster node serves the key' : `${node.address}: not connected`)
 }
 
 /** Returns a function for each primary that sends commands to it. */

@@ -110,7 +110,7 @@ export class ClusterSubscriptions {
     const { channel, listeners } = subscription
     for (let attempt = 1; ; attempt++) {
       const address = this.chooseNode(channel, subscription.address ?? this.lastAddress)
-      if (address === undefined) throw new ClientError('CONNECTION', 'no node of the Cluster is known to have the channel')
+      if (address === undefined) throw new ClientError('CONNECTION', 'no known cluster node serves the channel')
       if (address === subscription.address) return
       subscription.unsubscribe?.().catch(() => {})
       subscription.address = undefined

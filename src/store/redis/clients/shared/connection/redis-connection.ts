@@ -150,7 +150,7 @@ export class RedisConnection<T extends Transport> {
     const connectMs = this.upSinceMs - this.attemptStartMs
     const isFresh = connectMs > SLOW_CONNECT_MS && this.options.clock.now() < this.upSinceMs + connectMs
     if (this.transport !== undefined && !isFresh)
-      this.onLost(new ClientError('CONNECTION', `${this.options.label}: no answer, connecting anew`))
+      this.onLost(new ClientError('CONNECTION', `${this.options.label}: no response, reconnecting`))
   }
 
   /** Whether {@link checkLiveness} would check the connection now. */
@@ -254,7 +254,7 @@ export class RedisConnection<T extends Transport> {
     // The libraries' timeouts cover only opening the socket, not the handshake.
     this.timer = clock.after(connectTimeoutMs, () => {
       transport.destroy()
-      this.onConnectFailed(this.translateError(`no connection within ${connectTimeoutMs} ms`))
+      this.onConnectFailed(this.translateError(`connection timed out after ${connectTimeoutMs} ms`))
     })
     try {
       await transport.connect()

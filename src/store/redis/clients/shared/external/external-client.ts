@@ -11,10 +11,10 @@ import {
 import { toClientError } from '../library-errors.js'
 import { addSharedListener, type EventEmitterLike } from './shared-listeners.js'
 
-/** @param subject the start of the warning, which names the client and its option */
-export function keyPrefixWarning(subject: string, prefix: string | undefined): ClientWarning[] {
+/** Returns a warning if the library's key prefix option, named `option`, is set. */
+export function keyPrefixWarning(library: string, option: string, prefix: string | undefined): ClientWarning[] {
   if (!prefix) return []
-  const message = `${subject} ${JSON.stringify(prefix)}, which changes the names of locks: use our prefix option instead`
+  const message = `The ${library} client has ${option} ${JSON.stringify(prefix)}, which changes lock names. Use halocksmith's prefix option instead`
   return [{ code: 'KEY_PREFIX', message }]
 }
 
@@ -87,8 +87,11 @@ export abstract class ExternalClient implements RedisClient {
     if (this.closed) return new ClientError('CLOSED', 'the client was closed')
     const cause = this.lastLibraryError === undefined ? undefined : toClientError(this.lastLibraryError)
     if (this.hasEnded)
-      return new ClientError('CLOSED', cause ? `the client gave up: ${cause.message}` : 'the client was closed by its owner')
-    const advice = this.isOpen ? '' : ': call its connect(), which this library leaves to its owner'
+      return new ClientError(
+        'CLOSED',
+        cause ? `the client stopped reconnecting: ${cause.message}` : 'the client was closed by the application',
+      )
+    const advice = this.isOpen ? '' : '. This library does not connect automatically: call its connect() method'
     return cause ?? new ClientError('CONNECTION', `the client is not connected${advice}`)
   }
 

@@ -130,7 +130,7 @@ export abstract class ExternalClusterClient extends ExternalClient implements Su
     const existing = this.fallbackNodes.get(address)
     if (existing?.libraryNode === node) return existing
     existing?.close()
-    const createConnection = () => this.createConnection(address, `the connection to ${address} in place of the client's`)
+    const createConnection = () => this.createConnection(address, `fallback connection to ${address}`)
     const fallbackNode = new FallbackNode(node, adapt(node), createConnection, () => this.emitUp())
     this.fallbackNodes.set(address, fallbackNode)
     // A command that is still in flight may get here after `close()`.
@@ -149,7 +149,7 @@ export abstract class ExternalClusterClient extends ExternalClient implements Su
     const existing = this.connections.get(address)
     if (existing !== undefined) return existing
     if (this.closed) throw new ClientError('CLOSED', 'the client was closed')
-    const connection = this.createConnection(address, `the connection for messages to ${address}`)
+    const connection = this.createConnection(address, `Pub/Sub connection to ${address}`)
     // The slots of an unreachable node may have moved to another node.
     connection.watch({ up: () => {}, down: () => void this.refresh().then(() => this.onMapChanged()) })
     this.connections.set(address, connection)

@@ -39,8 +39,7 @@ export abstract class ExternalServerClient extends ExternalClient {
         send: (args) => this.send(args),
       },
       translateError: (error) => this.translateError(error),
-      createConnection: () =>
-        this.createConnection("the connection in place of the client's", (transport) => this.withFallbackSetup(transport)),
+      createConnection: () => this.createConnection('fallback connection', (transport) => this.withFallbackSetup(transport)),
       listener: { up: () => this.emitUp(), down: (error) => this.emitDown(error as ClientError) },
       clock: systemClock,
     })
@@ -99,11 +98,11 @@ export abstract class ExternalServerClient extends ExternalClient {
     this.subscriber?.reconnect()
   }
 
-  refreshTopology(replyCode = 'that it is no primary', _key?: string): void {
+  refreshTopology(replyCode = 'that it is not the primary', _key?: string): void {
     // The server is only loading its dataset and will serve as the primary again.
     if (replyCode === 'LOADING') return
     this.isDemoted = true
-    this.fallback.onDemoted(`the server says ${replyCode}, connecting anew`)
+    this.fallback.onDemoted(`the server replied ${replyCode}, reconnecting`)
   }
 
   /**
@@ -114,7 +113,7 @@ export abstract class ExternalServerClient extends ExternalClient {
     if (!this.isUp) throw this.downReason
     // A claim will follow soon and should not have to wait for the detection.
     if (this.isDatabasePinned) this.database.startDetection()
-    const subscriber = (this.subscriber ??= this.createConnection('the connection for messages'))
+    const subscriber = (this.subscriber ??= this.createConnection('Pub/Sub connection'))
     try {
       const unsubscribe = await subscriber.subscribe(channel, listener)
       this.hasSubscribed = true
@@ -138,7 +137,7 @@ export abstract class ExternalServerClient extends ExternalClient {
   protected onConnected(): void {
     // ioredis emits its event one tick late, when the connection may already be lost again.
     if (!this.isReady) return
-    this.fallback.deactivate(new ClientError('CONNECTION', "the client's own connection is back"))
+    this.fallback.deactivate(new ClientError('CONNECTION', 'the client has reconnected, closing the fallback connection'))
     if (this.isDatabasePinned) this.database.identifyConnection()
     this.emitUp()
   }
@@ -152,7 +151,7 @@ export abstract class ExternalServerClient extends ExternalClient {
 
   protected override emitUp(): void {
     // Reconnect the Pub/Sub connection too, so that messages come from the same server.
-    if (this.isDemoted) this.subscriber?.redirect('the primary is elsewhere')
+    if (this.isDemoted) this.subscriber?.redirect('the primary has changed')
     this.isDemoted = false
     super.emitUp()
   }

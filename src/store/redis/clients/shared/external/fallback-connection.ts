@@ -34,7 +34,7 @@ export class FallbackConnection {
   private readonly watchdog: ResponseWatchdog
 
   constructor(private readonly options: FallbackConnectionOptions) {
-    const reason = "nothing is answered on the client's own connection any more"
+    const reason = "the client's connection stopped responding, switching to a fallback connection"
     this.watchdog = new ResponseWatchdog(options.clock, (hasRecovered) => void this.activate(reason, hasRecovered))
   }
 

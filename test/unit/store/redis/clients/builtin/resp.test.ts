@@ -113,7 +113,7 @@ test('rejects or buffers invalid input, and never emits more replies than input 
     try {
       for (const chunk of pieces) decoder.write(chunk)
     } catch (thrown) {
-      expect(thrown).toEqual(new Error('what it sends is not the protocol of Redis'))
+      expect(thrown).toEqual(new Error('the server sent data that is not valid RESP'))
     }
     expect(replyCount).toBeLessThanOrEqual(Buffer.concat(pieces).length)
   })
@@ -138,11 +138,11 @@ test.each([
   '(1.5\r\n',
   '*1\r\n>1\r\n+a\r\n',
 ])('rejects %j as invalid RESP', (bytes) => {
-  expect(() => decode([bytes])).toThrow('not the protocol of Redis')
+  expect(() => decode([bytes])).toThrow('not valid RESP')
 })
 
 test('rejects an overlong unterminated line', () => {
-  expect(() => decode(new Array(40).fill('+'.repeat(50_000)))).toThrow('not the protocol of Redis')
+  expect(() => decode(new Array(40).fill('+'.repeat(50_000)))).toThrow('not valid RESP')
 })
 
 describe('decodes in linear time', () => {

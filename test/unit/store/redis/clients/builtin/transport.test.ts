@@ -207,7 +207,7 @@ describe('closes the connection and rejects pending and later commands', () => {
   test.each<[string, (peer: MockServer) => void, RegExp]>([
     ['when the server closes it', ({ sockets }) => sockets[0]?.end(), /closed unexpectedly/],
     ['when it is reset', ({ sockets }) => sockets[0]?.resetAndDestroy(), /ECONNRESET/],
-    ['when the server sends data that is not RESP', ({ write }) => write('HTTP/1.1 400 Bad Request\r\n'), /not the protocol of Redis/],
+    ['when the server sends data that is not RESP', ({ write }) => write('HTTP/1.1 400 Bad Request\r\n'), /not valid RESP/],
   ])('%s', async (_, end, reason) => {
     const peer = await open()
     const replies = Promise.allSettled([peer.transport.send(['GET', 's3cret']), peer.transport.subscribe(['c'])])
@@ -226,12 +226,12 @@ describe('closes the connection and rejects pending and later commands', () => {
     const peer = await open()
     peer.write('+OK\r\n')
     await until(() => peer.events.length > 0)
-    expect(peer.events).toEqual(['the server answers what nobody asked'])
+    expect(peer.events).toEqual(['the server sent an unexpected reply'])
   })
 
   test('when invalid data is in the same packet as the last handshake reply', async () => {
     const peer = await listen(([, , attribute]) => (attribute === 'LIB-VER' ? '+OK\r\nwhat?' : '+OK\r\n'))
-    await expect(createTransport(peer.port).transport.connect()).rejects.toThrow('not the protocol of Redis')
+    await expect(createTransport(peer.port).transport.connect()).rejects.toThrow('not valid RESP')
   })
 })
 
@@ -248,7 +248,7 @@ describe('destroy() leaves no open socket', () => {
         if (stage === 'accepted') await until(() => peer.sockets.length === 1)
         if (stage === 'received data') await until(() => (peer.sockets[0]?.bytesRead ?? 0) > 0)
         transport.destroy()
-        expect(await connected).toBe('the connection was given up')
+        expect(await connected).toBe('the connection was aborted')
         await until(() => first?.destroyed, { description: `${stage}: the client socket is closed` })
         await until(() => peer.sockets.every((peerSocket) => peerSocket.destroyed), {
           description: `${stage}: the server socket is closed`,
@@ -256,7 +256,7 @@ describe('destroy() leaves no open socket', () => {
       }
       transport.destroy()
       expect(events).toEqual([])
-      await expect(transport.send(['PING'])).rejects.toThrow('given up')
+      await expect(transport.send(['PING'])).rejects.toThrow('was aborted')
     }
   })
 })

@@ -62,7 +62,7 @@ test('is down while the server does not reply, and sends one probe at a time', a
     take('GET').reject(new TimeoutError('timed out'))
     await expect(reply).rejects.toBeInstanceOf(ClientError)
   }
-  const downEvent = "down: no answer within the client's requestTimeout"
+  const downEvent = "down: no response within the client's requestTimeout"
   for (const downs of [1, 2, 3]) {
     take('PING').reject(new TimeoutError('timed out'))
     await tick()
