@@ -113,7 +113,7 @@ export class SingleHeldLock implements ManagedLock {
   readonly #services: LockServices
   private releasing: Promise<ReleaseOutcome> | undefined
   private isReleasedAfterLoss = false
-  private cachedResult: CachedResult | undefined
+  private resultToShare: CachedResult | undefined
   /** No caller ever received this lock, so `minHoldMs` does not apply. */
   private isUnused = false
   /** The store did not reply to the release, so it is unknown whether the lock was held until then. */
@@ -217,7 +217,7 @@ export class SingleHeldLock implements ManagedLock {
     if (state === 'lost' && !this.#lease.isDetached) return this.releaseLost()
     const isCertain = state === 'held' && this.missedMs === 0
     const { terms, sharedGrant } = this.#lease
-    if (isCertain && this.keepMs === 0 && this.cachedResult === undefined && handOff(terms.name, sharedGrant, nowMs)) {
+    if (isCertain && this.keepMs === 0 && this.resultToShare === undefined && handOff(terms.name, sharedGrant, nowMs)) {
       this.markReleased()
       return Promise.resolve(this.finishRelease(true, 'released'))
     }
@@ -251,7 +251,7 @@ export class SingleHeldLock implements ManagedLock {
 
   /** Releases the lock and shares a result with the other `once` callers, unless the lock was already released or lost. */
   releaseWithResult(result: CachedResult): Promise<ReleaseOutcome> {
-    this.cachedResult = result
+    this.resultToShare = result
     return this.release()
   }
 
@@ -319,7 +319,7 @@ export class SingleHeldLock implements ManagedLock {
     this.markReleased()
     this.#services.pendingReleases.add(this)
     sharedGrant.isFinished = true
-    const options = buildReleaseOptions(keepMs, sharedGrant, this.cachedResult)
+    const options = buildReleaseOptions(keepMs, sharedGrant, this.resultToShare)
     const endMs = lease.isDetached ? Number.POSITIVE_INFINITY : lease.deadlineMs
     const releasing = releaseWithRetry(store, clock, name, id, Math.min(endMs, nowMs + RELEASE_TIMEOUT_MS), options, true)
     this.cancelInDoubtRequest(lease.deadlineMs)
