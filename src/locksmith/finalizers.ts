@@ -1,6 +1,9 @@
-/** Closes locksmiths that were garbage-collected. Their connections would otherwise stay open until the process exits. */
+/** Cleans up after garbage-collected locksmiths and locks, whose connections and leases would otherwise last until the process exits. */
 
+import type { Lease } from '../lease/lease.js'
+import type { LeaseManager } from '../lease/lease-manager.js'
 import { systemClock } from '../util/time/clock.js'
+import { warn } from '../warnings.js'
 
 /** Finalizer state. Must not reference the public locksmith, or that is never collected. */
 export interface FinalizerState {
@@ -22,4 +25,22 @@ function closeWhenIdle(locksmith: FinalizerState): void {
 /** Closes a locksmith once its public `handle` is collected. This matters when a module that creates one is reloaded repeatedly. */
 export function closeWhenCollected(handle: object, locksmith: FinalizerState): void {
   locksmithRegistry.register(handle, locksmith)
+}
+
+let hasWarned = false
+
+const lockRegistry = new FinalizationRegistry<{ lease: Lease; leaseManager: LeaseManager }>(({ lease, leaseManager }) => {
+  if (!leaseManager.isTracking(lease)) return
+  leaseManager.untrack(lease)
+  lease.emit('halocksmith:dropped', {})
+  if (hasWarned || lease.isDetached) return
+  hasWarned = true
+  const message = `the held lock ${JSON.stringify(lease.terms.name)} was dropped without release(); it is not renewed any more and ends with its lease`
+  warn('FORGOTTEN', message, lease.terms.name)
+})
+
+/** Stops renewing a lease once its public `handle` is collected, because it can no longer be released. Warns once per process. */
+export function untrackWhenCollected(handle: object, lease: Lease, leaseManager: LeaseManager): void {
+  // Registration is slow, and most locks are released before their first renewal.
+  lease.deferFinalizer(handle, (target) => lockRegistry.register(target, { lease, leaseManager }))
 }

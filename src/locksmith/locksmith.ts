@@ -9,7 +9,7 @@ import { type LockInfo, toHolderInfo, toWaiterInfo } from '../locks/lock-info.js
 import { createMutex, EXCLUSIVE, type Mutex } from '../locks/mutex.js'
 import { createReadWriteLock, type ReadWriteLock } from '../locks/read-write-lock.js'
 import { createSemaphore, type Semaphore } from '../locks/semaphore.js'
-import type { AcquireOptions } from '../options/acquire.js'
+import type { AcquireOptions, ResolvedAcquireOptions } from '../options/acquire.js'
 import { type LocksmithOptions, type LocksmithSettings, resolveLocksmithOptions } from '../options/locksmith.js'
 import { checkName } from '../options/names.js'
 import type { OnceOptions } from '../options/once.js'
@@ -186,10 +186,13 @@ function setUp(options: LocksmithOptions | undefined): Setup {
   return { ...settings, ...openStore(storeConfig) }
 }
 
-/** For the v2 API: keys may have any length, and `close()` treats every held lock like a running callback. */
-export function createV2Locksmith(options: LocksmithOptions): Locksmith {
+/** Creates a locksmith with internal defaults that no public option can set. */
+export function createLocksmithWithPolicies(
+  options: LocksmithOptions,
+  overrides: Pick<ResolvedAcquireOptions, 'isSection' | 'policies'>,
+): Locksmith {
   const setup = setUp(options)
-  return new StoreLocksmith({ ...setup, defaults: { ...setup.defaults, isSection: true, isV2Api: true } })
+  return new StoreLocksmith({ ...setup, defaults: { ...setup.defaults, ...overrides } })
 }
 
 const FILTER_KEYS = new Set(['name', 'prefix'])

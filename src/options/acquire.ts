@@ -63,8 +63,18 @@ export interface ResolvedAcquireOptions {
   readonly metadata: Readonly<Record<string, string>> | undefined
   /** Internal: a callback runs under the lock, and `close()` waits for it to finish. */
   readonly isSection?: boolean | undefined
-  /** Internal: the claim comes from the v2 API, which checks its own units and allows keys of any length. */
-  readonly isV2Api?: boolean | undefined
+  readonly policies?: ClaimPolicies | undefined
+}
+
+/** Internal deviations from the default behavior, for an API that is built on a locksmith. */
+export interface ClaimPolicies {
+  readonly allowLongNames: boolean
+  /** Do not warn about a lease that looks like seconds instead of milliseconds. */
+  readonly skipUnitWarning: boolean
+  /** Stop renewing a garbage-collected lock even if `isSection` is set. */
+  readonly finalizeSections: boolean
+  /** Do not look up the holders for the timeout error of a single attempt. */
+  readonly skipHolderLookupOnTry: boolean
 }
 
 export const ACQUIRE_DEFAULTS: ResolvedAcquireOptions = Object.freeze({
@@ -92,8 +102,8 @@ function mergeOptions(options: AcquireOptions, base: ResolvedAcquireOptions): Re
   // A semaphore has already removed this option. Anywhere else it would be silently ignored.
   if ('permits' in options) throw new LockOptionError('permits', options.permits, 'is an option of a semaphore only')
   rejectUnknownOptions(options, ACQUIRE_KEYS, 'a lock request')
-  const { isSection, isV2Api: isOfV2 } = base
-  const ttlMs = options.ttlMs === undefined ? base.ttlMs : checkTtlMs(options.ttlMs, 'ttlMs', isOfV2)
+  const { isSection, policies } = base
+  const ttlMs = options.ttlMs === undefined ? base.ttlMs : checkTtlMs(options.ttlMs, 'ttlMs', policies?.skipUnitWarning)
   const resolved: ResolvedAcquireOptions = Object.freeze({
     ttlMs,
     waitMs: options.waitMs === undefined ? base.waitMs : checkWaitMs(options.waitMs),
@@ -106,7 +116,7 @@ function mergeOptions(options: AcquireOptions, base: ResolvedAcquireOptions): Re
     reentrant: options.reentrant === undefined ? base.reentrant : checkBoolean('reentrant', options.reentrant),
     metadata: options.metadata === undefined ? base.metadata : checkMetadata(options.metadata),
     isSection,
-    isV2Api: isOfV2,
+    policies,
   })
   if (resolved.minHoldMs > resolved.maxHoldMs) {
     throw new LockOptionError('minHoldMs', resolved.minHoldMs, `must not be larger than maxHoldMs, which is ${resolved.maxHoldMs}`)
@@ -125,13 +135,13 @@ export function checkPermits(permits: unknown, limit: number): number {
   return checked
 }
 
-export function checkTtlMs(value: unknown, option = 'ttlMs', isOfV2 = false): number {
+export function checkTtlMs(value: unknown, option = 'ttlMs', skipUnitWarning = false): number {
   if (Number.isInteger(value) && (value as number) > 0 && (value as number) < MIN_TTL_MS) {
     const margin = safetyMarginMs(value as number).toFixed(1)
     throw new LockOptionError(option, value, `must be at least ${MIN_TTL_MS} ms: ${margin} ms of it are kept back as safety margin`)
   }
   const ttlMs = checkInteger(option, value, MIN_TTL_MS, MAX_DURATION_MS)
-  if (!isOfV2) warnIfShortLease(option, ttlMs)
+  if (!skipUnitWarning) warnIfShortLease(option, ttlMs)
   return ttlMs
 }
 

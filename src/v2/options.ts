@@ -2,7 +2,7 @@
 
 import { checkInteger, MAX_DURATION_MS } from '../checks.js'
 import { LockOptionError, REDACTED } from '../errors.js'
-import { createV2Locksmith, type Locksmith } from '../locksmith/locksmith.js'
+import { createLocksmithWithPolicies, type Locksmith } from '../locksmith/locksmith.js'
 import { checkTtlMs } from '../options/acquire.js'
 import { warnIfLongLease, warnIfShortWait } from '../options/unit-warning.js'
 import { detectClient } from '../store/factory.js'
@@ -59,6 +59,12 @@ export interface V2Settings {
 /** The minimum polling interval, even if `retryTimeout` is shorter. Applies to `setnx`, which has no queue. */
 const MIN_POLL_MS = 10
 
+/** The v2 API has keys of any length, its own unit check and its own timeout error. `close()` waits for its locks as for callbacks. */
+const V2_DEFAULTS = {
+  isSection: true,
+  policies: { allowLongNames: true, skipUnitWarning: true, finalizeSections: true, skipHolderLookupOnTry: true },
+}
+
 const USE_LOCKSMITH = 'createLocksmith(), which has this option'
 /** Replacements for options of `createLocksmith()`, which the client would otherwise ignore silently. */
 const REPLACEMENTS: Readonly<Record<string, string>> = {
@@ -102,7 +108,7 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
   const connection = redisClient === undefined ? serverOptions : { client: redisClient }
   const polling = protocol === 'setnx' && { pollMs: Math.max(MIN_POLL_MS, retryMs) }
   const storeOptions = { ...connection, ...(prefix !== undefined && { prefix }), protocol, ...polling }
-  const locksmith = createV2Locksmith(store === undefined ? storeOptions : { store })
+  const locksmith = createLocksmithWithPolicies(store === undefined ? storeOptions : { store }, V2_DEFAULTS)
   const usesSetnxProtocol = store === undefined && protocol === 'setnx'
   return { locksmith, ttlMs, waitMs: waitMs > MAX_DURATION_MS ? Number.POSITIVE_INFINITY : waitMs, usesSetnxProtocol }
 }

@@ -6,12 +6,13 @@
 import type { AcquireCoordinator } from '../../acquire/acquire-coordinator.js'
 import type { PendingClaim } from '../../acquire/wait-queue.js'
 import { LockDeadlockError } from '../../errors.js'
-import { appendNestedWait, type LockInfo } from '../../locks/lock-info.js'
+import { appendNestedWait } from '../../locks/lock-info.js'
 import type { StoreFilter, StoreSnapshot } from '../../store/store.js'
 import { toPublicId } from '../../util/claim-id.js'
 import type { Clock } from '../../util/time/clock.js'
 import { wallMs } from '../../util/time/native-timers.js'
 import { getEnclosingLocks } from '../section/lock-context.js'
+import type { HolderLookup } from './holder-lookup.js'
 import { type DeadlockCycle, findDeadlockCycle } from './wait-for-graph.js'
 
 /** Claims queued behind other local claims are checked after this time. */
@@ -46,7 +47,7 @@ export class DeadlockDetector {
     private readonly query: (filter: StoreFilter) => Promise<StoreSnapshot>,
     private readonly clock: Pick<Clock, 'now'>,
     private readonly getCoordinator: () => Pick<AcquireCoordinator, 'sendRequest' | 'rejectClaim'>,
-    private readonly describeProcess: (holder: LockInfo) => string,
+    private readonly holderLookup: Pick<HolderLookup, 'describeProcess'>,
   ) {}
 
   /** Called periodically for a claim that has waited for a while. */
@@ -118,7 +119,7 @@ export class DeadlockDetector {
   }
 
   private describeCycle({ locks }: DeadlockCycle): string {
-    const held = locks.map((holder) => `${JSON.stringify(holder.name)} is held by ${this.describeProcess(holder)}`)
+    const held = locks.map((holder) => `${JSON.stringify(holder.name)} is held by ${this.holderLookup.describeProcess(holder)}`)
     return `${held.join(', which waits: ')}, which waits for this one. Claim them in one call, or everywhere in the same order`
   }
 }

@@ -7,7 +7,6 @@ import { EXCLUSIVE } from '../../locks/mutex.js'
 import { type AcquireOptions, type ResolvedAcquireOptions, resolveAcquireOptions } from '../../options/acquire.js'
 import { checkName } from '../../options/names.js'
 import { addAbortListener, getAbortReason } from '../../util/async/abort.js'
-import { AbortController } from '../../util/time/native-timers.js'
 import type { LockManager } from '../lock-manager.js'
 import { checkCallback, runSection } from '../section/run-section.js'
 
@@ -33,7 +32,7 @@ export async function lead(
       if (rejectsOnClose || !(error instanceof LockClosedError)) throw error
       resolvedOnClose.add(manager)
     })
-    if (lock === undefined || !(await runTerm(manager, lock as SingleHeldLock, options, leader))) return
+    if (lock === undefined || !(await runTerm(manager, lock, options, leader))) return
   }
 }
 
@@ -54,7 +53,7 @@ async function runTerm(
       return lock.release()
     })
   } catch (error) {
-    if (!wasLost && !(isStopError(error, lock.signal) && (await isClosed(manager, lock.name)))) throw error
+    if (!wasLost && !(isStopError(error, lock.signal) && manager.isClosed)) throw error
   } finally {
     removeListener?.()
   }
@@ -67,14 +66,4 @@ function isStopError(error: unknown, { aborted, reason }: AbortSignal): boolean 
   if (!aborted || typeof error !== 'object' || error === null) return false
   // Node.js throws an AbortError with the reason as its cause. Many libraries throw one without a cause.
   return error === reason || (error as Error).cause === reason || (error as Error).name === 'AbortError'
-}
-
-/** Whether the locksmith was closed. Tries a claim with an aborted signal, which sends nothing. */
-async function isClosed(manager: LockManager, name: string): Promise<boolean> {
-  const givenUp = new AbortController()
-  givenUp.abort()
-  const refusal = await manager
-    .acquireWithMode(name, EXCLUSIVE, { ...manager.sectionDefaults, signal: givenUp.signal })
-    .catch((error) => error)
-  return refusal instanceof LockClosedError
 }

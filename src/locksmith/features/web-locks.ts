@@ -11,7 +11,7 @@ import { EXCLUSIVE } from '../../locks/mutex.js'
 import { READER } from '../../locks/read-write-lock.js'
 import { checkName, toStoredName } from '../../options/names.js'
 import { getAbortReason } from '../../util/async/abort.js'
-import { withTimeout } from '../../util/async/timeout.js'
+import { waitAtMost } from '../../util/async/timeout.js'
 import { systemClock } from '../../util/time/clock.js'
 import type { LockManager } from '../lock-manager.js'
 import { runSection } from '../section/run-section.js'
@@ -108,8 +108,7 @@ export function createWebLockManager(
       return (lock === null ? request.callback(null) : runCallback(lock, request)) as never
     },
     query: async () => {
-      if (unacknowledged.size > 0)
-        await withTimeout(ENQUEUE_TIMEOUT_MS, systemClock, Promise.all(unacknowledged), () => new Error('late')).catch(() => undefined)
+      if (unacknowledged.size > 0) await waitAtMost(ENQUEUE_TIMEOUT_MS, systemClock, Promise.all(unacknowledged))
       const { held, pending } = await query()
       return { held: held.map(toWebLockInfo), pending: pending.map(toWebLockInfo) }
     },
@@ -198,7 +197,7 @@ async function acquire(manager: LockManager, request: Request, onWaiting: () => 
   if (isLong) checkName(name, 'name', true)
   const options = { ...manager.sectionDefaults, signal, onWaiting, ...(isLong && { metadata: { name } }) }
   const acquiring = manager.acquireWithMode(stored, steal ? STEAL : LOCK_MODES[mode], options, ifAvailable || steal)
-  const lock = (await (isLong ? acquiring.catch((error) => rethrowWithName(name, error)) : acquiring)) as SingleHeldLock | null
+  const lock = await (isLong ? acquiring.catch((error) => rethrowWithName(name, error)) : acquiring)
   // A custom store may not support `steal`.
   if (lock === null && steal) throw new DOMException("this store can't take a lock from its holder", 'NotSupportedError')
   if (lock === null || !signal?.aborted) return lock

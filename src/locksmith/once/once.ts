@@ -3,10 +3,9 @@
  * lock and publishes the result atomically, so a caller that has lost the lock cannot publish.
  */
 
-import type { CacheHit } from '../../acquire/claim.js'
 import { LockOnceFailedError, LockOptionError, REDACTED } from '../../errors.js'
 import type { SingleHeldLock } from '../../locks/held-lock.js'
-import type { CriticalSection, LockMode, TryResult } from '../../locks/lock-definition.js'
+import type { CriticalSection, TryResult } from '../../locks/lock-definition.js'
 import { EXCLUSIVE } from '../../locks/mutex.js'
 import { checkName } from '../../options/names.js'
 import { type OnceOptions, type ResolvedOnceOptions, resolveOnceOptions } from '../../options/once.js'
@@ -18,20 +17,20 @@ import { decodeResult, encodeError, encodeResult } from './result-codec.js'
 /** The stored encoding of each object result, for `forget(name, seen)`. The caller may have mutated the object since. */
 const encodings = new WeakMap<object, string>()
 
-const ONCE: LockMode = Object.freeze({ ...EXCLUSIVE, acceptCachedResult: true })
+const ONCE = Object.freeze({ ...EXCLUSIVE, acceptCachedResult: true } as const)
 
 export async function once<T>(manager: LockManager, name: string, rawOptions: OnceOptions | undefined, fn: CriticalSection<T>): Promise<T> {
   const options = checkArguments(manager, name, rawOptions, fn)
   const { acquireOptions } = options
   const calledAtMs = manager.clock.now()
-  const result = (await manager.acquireWithMode(name, ONCE, acquireOptions)) as SingleHeldLock | CacheHit
-  if (!('cachedResult' in result)) return run(manager, result, options, calledAtMs, fn)
+  const result = await manager.acquireWithMode(name, ONCE, acquireOptions)
+  if ('fencingToken' in result) return run(manager, result, options, calledAtMs, fn)
   const decoded = decodeResult(result.cachedResult)
   if ('value' in decoded) return rememberEncoding(decoded.value, result.cachedResult) as T
   if ('isTooLong' in decoded) {
     // The result was too large to store: run `fn` here too, and leave the cached result in place.
     const waitMs = Math.max(0, Math.ceil(calledAtMs + acquireOptions.waitMs - manager.clock.now()))
-    const lock = (await manager.acquireWithMode(name, EXCLUSIVE, { ...acquireOptions, waitMs })) as SingleHeldLock
+    const lock = await manager.acquireWithMode(name, EXCLUSIVE, { ...acquireOptions, waitMs })
     return runSection(lock, manager.wrapSection(EXCLUSIVE, acquireOptions, fn), () => lock.release())
   }
   const prefix = `${JSON.stringify(name)} was run by another caller, and`
@@ -48,7 +47,7 @@ export async function tryOnce<T>(
   const options = checkArguments(manager, name, rawOptions, fn)
   const calledAtMs = manager.clock.now()
   const result = await manager.acquireWithMode(name, ONCE, options.acquireOptions, true)
-  if (result === null || 'cachedResult' in result) return { ran: false }
+  if (result === null || !('fencingToken' in result)) return { ran: false }
   return { ran: true, value: await run(manager, result, options, calledAtMs, fn) }
 }
 

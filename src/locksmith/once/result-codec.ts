@@ -4,13 +4,21 @@
  *
  * Trailing whitespace, which b351d6e ignores, encodes the rest: type annotations for the JSON, the complete value (value-codec.ts), or the
  * error's name, code and status. The format cannot change: released versions read an unknown tag as an error, and `forget(name, seen)`
- * compares encoded results across versions.
+ * compares encoded results across versions. The wording of the reasons after `x` is therefore part of the format.
  */
 
+import { deflateSync, inflateSync } from 'node:zlib'
 import { isError } from '../../util/time/native-timers.js'
-import { applyTypeAnnotations, collectTypeAnnotations } from './type-annotations.js'
-import { decodeValue, encodeValue, isResourceObject, NotSerializableError, pickErrorFields, reviveError } from './value-codec.js'
-import { decodeWhitespace, encodeAsWhitespace, INLINE_WHITESPACE, JSON_WHITESPACE } from './whitespace-encoding.js'
+import {
+  applyTypeAnnotations,
+  collectTypeAnnotations,
+  decodeValue,
+  encodeValue,
+  isResourceObject,
+  NotSerializableError,
+  pickErrorFields,
+  reviveError,
+} from './value-codec.js'
 
 /** Larger results are not stored, because handling one blocks the server. */
 const MAX_JSON_BYTES = 1_048_576
@@ -21,6 +29,18 @@ const ONLY_JSON = 'so they get only what JSON.stringify() makes of it'
 const INCOMPLETE = ' '
 /** Matches the stored reason of an oversized result. Released versions write and match the same words. */
 const TOO_LONG = /^it has \d+ bytes/
+
+/** All whitespace characters that JSON allows. Each encodes two bits. */
+const JSON_WHITESPACE = ' \t\n\r'
+/** Whitespace without line breaks, for messages that may be logged. Each character encodes one bit. */
+const INLINE_WHITESPACE = ' \t'
+
+/** Shorter strings are not compressed, so that every machine encodes them identically: deflate output varies with the CPU. */
+const MIN_COMPRESSED_BYTES = 1_024
+/** The first byte of zlib data. Uncompressed input must not start with it. */
+const ZLIB_HEADER = 0x78
+/** Larger than any string that this library encodes. */
+const MAX_INFLATED_BYTES = 64 * 1_048_576
 
 /** The result of a run, as other callers see it. */
 export type DecodedResult =
@@ -132,4 +152,35 @@ function encodeFailure(reason: string): EncodedResult {
 
 function describeOversizedTypes(bytes: number): string {
   return `it has ${bytes} bytes of data that JSON can't represent, and may have ${MAX_WHITESPACE_BYTES}`
+}
+
+/** Encodes data as whitespace, which JSON parsers and human readers skip. `text` must start with a bracket or a brace */
+function encodeAsWhitespace(text: string, alphabet: string): string {
+  const plain = Buffer.from(text)
+  const bytes = plain.length < MIN_COMPRESSED_BYTES ? plain : deflateSync(plain)
+  const bits = Math.log2(alphabet.length)
+  const codes = Array.from({ length: 256 }, (_, byte) => {
+    let code = ''
+    for (let shift = 8 - bits; shift >= 0; shift -= bits) code += alphabet[(byte >> shift) & (alphabet.length - 1)]
+    return code
+  })
+  return Array.from(bytes, (byte) => codes[byte]).join('')
+}
+
+/** Returns undefined if the whitespace encodes nothing. */
+function decodeWhitespace(whitespace: string, alphabet: string): string | undefined {
+  const bits = Math.log2(alphabet.length)
+  const charsPerByte = 8 / bits
+  if (whitespace === '' || whitespace.length % charsPerByte !== 0) return undefined
+  const bytes = Buffer.alloc(whitespace.length / charsPerByte)
+  for (let i = 0; i < whitespace.length; i++) {
+    const byteIndex = Math.floor(i / charsPerByte)
+    bytes[byteIndex] = ((bytes[byteIndex] as number) << bits) | alphabet.indexOf(whitespace[i] as string)
+  }
+  if (bytes[0] !== ZLIB_HEADER) return bytes.toString()
+  try {
+    return inflateSync(bytes, { maxOutputLength: MAX_INFLATED_BYTES }).toString()
+  } catch {
+    return undefined
+  }
 }

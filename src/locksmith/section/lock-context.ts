@@ -1,10 +1,11 @@
 /**
- * Tracks the locks that enclose a claim: those of the critical sections in which the calling code runs. The async context determines this,
- * so sections of concurrent requests do not count. Neither do locks from `acquire()`, which have no section.
+ * Tracks the locks that enclose a claim, for deadlock detection and reentrancy: those of the critical sections in which the calling code
+ * runs. The async context determines this, so sections of concurrent requests do not count. Neither do locks from `acquire()`.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { type HeldLock, SingleHeldLock } from '../../locks/held-lock.js'
+import type { HeldLock } from '../../locks/held-lock.js'
+import type { LockMode } from '../../locks/lock-definition.js'
 import { MultiHeldLock } from '../../locks/multi-held-lock.js'
 import { type AsyncContext, runInContext } from '../../util/async/context.js'
 
@@ -14,38 +15,39 @@ export interface HeldLockRef {
   readonly id: string
 }
 
-interface LockContext {
-  /** Excludes locks shared with an enclosing section, which lists them itself. */
-  readonly locks: readonly SingleHeldLock[]
-  /** Returns a lock's ID in the store, or undefined if the locksmith no longer holds it. */
-  readonly getStoreId: (lock: SingleHeldLock) => string | undefined
+/** One section, linked to the section that encloses it. */
+export interface LockContext {
+  readonly locks: readonly HeldLock[]
+  /** Returns a lock's ID in the store, if the locksmith still holds it. Undefined if deadlock detection is off. */
+  readonly getStoreId: ((lock: HeldLock) => string | undefined) | undefined
+  /** Set if claims of the same `owner` may share the locks. Two locksmiths in one process still exclude each other. */
+  readonly reentrancy: { readonly owner: object; readonly lockMode: LockMode } | undefined
   outer: LockContext | undefined
 }
 
 const storage = new AsyncLocalStorage<LockContext>()
 
-/** Runs a section so that nested claims can see its lock. */
-export function runInLockContext<L extends HeldLock, T>(lock: L, getStoreId: LockContext['getStoreId'], fn: (lock: L) => T): T {
-  const parts = lock instanceof MultiHeldLock ? lock.locks : [lock]
-  return runWithHeldLocks(
-    parts.filter((part) => part instanceof SingleHeldLock),
-    getStoreId,
-    () => fn(lock),
-  )
+/** Runs `work` so that its claims see `locks` as enclosing locks. */
+export function runWithHeldLocks<T>(
+  locks: readonly HeldLock[],
+  getStoreId: LockContext['getStoreId'],
+  work: () => T,
+  reentrancy?: LockContext['reentrancy'],
+): T {
+  return storage.run({ locks, getStoreId, reentrancy, outer: pruneFinished(storage.getStore()) }, work)
 }
 
-/** Runs `work` so that its claims see `locks` as enclosing locks. */
-export function runWithHeldLocks<T>(locks: readonly SingleHeldLock[], getStoreId: LockContext['getStoreId'], work: () => T): T {
-  return storage.run({ locks, getStoreId, outer: pruneFinished(storage.getStore()) }, work)
+export function getLockContext(): LockContext | undefined {
+  return storage.getStore()
 }
 
 /** Returns the enclosing locks, innermost first. @param context a captured context to inspect instead of the current one */
 export function getEnclosingLocks(context?: AsyncContext): HeldLockRef[] {
   const enclosing: HeldLockRef[] = []
-  let section = context === undefined ? storage.getStore() : runInContext(context, () => storage.getStore())
+  let section = context === undefined ? getLockContext() : runInContext(context, getLockContext)
   for (; section !== undefined; section = section.outer) {
     for (const lock of section.locks) {
-      const id = isReleasedOrLost(lock) ? undefined : section.getStoreId(lock)
+      const id = isReleasedOrLost(lock) ? undefined : section.getStoreId?.(lock)
       if (id !== undefined) enclosing.push({ name: lock.name, id })
     }
   }
@@ -60,6 +62,11 @@ function pruneFinished(section: LockContext | undefined): LockContext | undefine
   return first
 }
 
-function isReleasedOrLost({ state }: SingleHeldLock): boolean {
+/** Returns one lock per name. */
+export function getLockParts(lock: HeldLock): readonly HeldLock[] {
+  return lock instanceof MultiHeldLock ? lock.locks : [lock]
+}
+
+export function isReleasedOrLost({ state }: HeldLock): boolean {
   return state === 'released' || state === 'lost'
 }

@@ -3,29 +3,17 @@
  * section's lock, one at a time. The async context determines which section a claim is in.
  */
 
-import { AsyncLocalStorage } from 'node:async_hooks'
-import type { WaitOptions } from '../../acquire/claim.js'
 import { LockLostError, LockOptionError, LockUnavailableError } from '../../errors.js'
 import type { LeaseState } from '../../lease/lease.js'
 import type { HeldLock, ManagedLock, ReleaseOutcome, SingleHeldLock } from '../../locks/held-lock.js'
 import type { LockMode } from '../../locks/lock-definition.js'
-import { acquisitionOrder, MultiHeldLock } from '../../locks/multi-held-lock.js'
 import { EXCLUSIVE } from '../../locks/mutex.js'
 import { getAbortReason } from '../../util/async/abort.js'
 import { nextSequenceNumber } from '../../util/sequence.js'
 import type { Clock, Timer } from '../../util/time/clock.js'
 import { warn } from '../../warnings.js'
+import { getLockContext, getLockParts, isReleasedOrLost, type LockContext, runWithHeldLocks } from './lock-context.js'
 import { type NestedHold, NestedHoldQueue, type NestedHoldRequest } from './nested-holds.js'
-
-/** A running section. */
-interface ReentrantSection {
-  /** The section's lock manager. Two locksmiths in one process still exclude each other. */
-  readonly owner: object
-  /** One lock per name. */
-  readonly parts: readonly Part[]
-  readonly lockMode: LockMode
-  readonly outer: ReentrantSection | undefined
-}
 
 type Part = SingleHeldLock | ReentrantHandle
 
@@ -37,19 +25,12 @@ interface EnclosingLock {
   readonly intermediateHolds: readonly NestedHold[]
 }
 
-/** A reentrant claim, and the means to acquire the names that no enclosing section holds. */
-export interface NestedClaim extends NestedHoldRequest {
-  readonly waitOptions: WaitOptions
-  readonly clock: Clock
-  /** Whether the locksmith is closed. */
-  isClosed(): boolean
-  /** Resolves to null if one of the names is busy. */
-  acquireFromStore(names: readonly string[], waitMs: number): Promise<ManagedLock | null>
-  /** Produces the result or error if sibling claims held the lock for the whole wait. */
-  onBusy(name: string): Promise<never> | null
+interface NestedClaim extends NestedHoldRequest {
+  /** The claim's lock manager. */
+  readonly owner: { readonly clock: Clock; readonly isClosed: boolean }
+  readonly signal: AbortSignal | undefined
 }
 
-const sections = new AsyncLocalStorage<ReentrantSection>()
 /** How many claims currently share each lock. */
 const shareCounts = new WeakMap<SingleHeldLock, number>()
 /** For each lock, the queue of the claims directly inside the section that acquired it. */
@@ -61,11 +42,16 @@ const guardedHoldEndedAt = new WeakMap<SingleHeldLock, number>()
 const SLOW_WAIT_MS = 5_000
 
 /** Runs `work` so that nested claims can share the lock. */
-export async function runReentrantSection<T>(owner: object, lock: HeldLock, lockMode: LockMode, work: () => T | Promise<T>): Promise<T> {
-  const parts = getLockParts(lock)
-  for (const part of parts) if (!(part instanceof ReentrantHandle)) rootQueues.set(part, new NestedHoldQueue(lockMode))
+export async function runReentrantSection<T>(
+  lock: HeldLock,
+  getStoreId: LockContext['getStoreId'],
+  work: () => T | Promise<T>,
+  reentrancy: NonNullable<LockContext['reentrancy']>,
+): Promise<T> {
+  const parts = getLockParts(lock) as readonly Part[]
+  for (const part of parts) if (!(part instanceof ReentrantHandle)) rootQueues.set(part, new NestedHoldQueue(reentrancy.lockMode))
   try {
-    return await sections.run({ owner, parts, lockMode, outer: sections.getStore() }, work)
+    return await runWithHeldLocks(parts, getStoreId, work, reentrancy)
   } finally {
     for (const part of parts) {
       if (part instanceof ReentrantHandle) continue
@@ -76,54 +62,10 @@ export async function runReentrantSection<T>(owner: object, lock: HeldLock, lock
   }
 }
 
-/** Shares the names that an enclosing section holds and acquires the rest from the store. Resolves to null if a name is busy. */
-export async function acquireNested(owner: object, names: readonly string[], claim: NestedClaim): Promise<ManagedLock | null> {
-  const { clock, waitOptions } = claim
-  const deadlineMs = clock.now() + waitOptions.waitMs
-  const remainingMs = () => (waitOptions.waitMs === 0 ? 0 : Math.max(0, Math.ceil(deadlineMs - clock.now())))
-  const shared: ReentrantHandle[] = []
-  const storeNames: string[] = []
-  const rollBack = () => Promise.all(shared.map((part) => part.release()))
-  try {
-    // Shared names come first and in a fixed order, so that a claim waiting for one holds no lock that others wait for.
-    for (const name of acquisitionOrder(names)) {
-      const handle = await share(owner, name, claim, remainingMs())
-      if (handle === null) {
-        await rollBack()
-        return claim.onBusy(name)
-      }
-      if (handle === undefined) storeNames.push(name)
-      else shared.push(handle)
-    }
-    const lock = storeNames.length === 0 ? undefined : await claim.acquireFromStore(storeNames, remainingMs())
-    if (lock === null) await rollBack()
-    if (lock === null || (lock !== undefined && shared.length === 0)) return lock
-    return await joined(shared, lock === undefined ? [] : (getLockParts(lock) as SingleHeldLock[]))
-  } catch (error) {
-    await rollBack()
-    throw error
-  }
-}
-
-async function joined(shared: readonly ReentrantHandle[], claimed: readonly SingleHeldLock[]): Promise<ManagedLock> {
-  const gone = shared.find(({ hold }) => isReleasedOrLost(hold))
-  if (gone !== undefined) {
-    await Promise.allSettled(claimed.map((one) => one.releaseUnused()))
-    const message = `the lock ${JSON.stringify(gone.name)}, which a section around held, ended while the other names were waited for`
-    throw new LockUnavailableError(message, { key: gone.name, cause: gone.signal.reason })
-  }
-  const parts: Part[] = [...shared, ...claimed]
-  if (parts.length === 1) return parts[0] as Part
-  const whole = new MultiHeldLock(parts)
-  // All parts get the highest token, so that later holders of each name get a higher one.
-  const { fencingToken } = whole
-  for (const part of parts) part.raiseToken(fencingToken)
-  return whole
-}
-
 /** Waits until the claim may share the lock. Resolves to undefined if no enclosing section holds the name, and to null on timeout. */
-async function share(owner: object, name: string, claim: NestedClaim, waitMs: number): Promise<ReentrantHandle | undefined | null> {
-  const { lockMode, clock, waitOptions } = claim
+export async function shareEnclosingLock(name: string, claim: NestedClaim, waitMs: number): Promise<ReentrantHandle | undefined | null> {
+  const { owner, lockMode, signal } = claim
+  const { clock } = owner
   const enclosing = findEnclosingLock(owner, name, lockMode)
   if (enclosing === undefined) return undefined
   const { lock, holdQueue, intermediateHolds } = enclosing
@@ -133,8 +75,8 @@ async function share(owner: object, name: string, claim: NestedClaim, waitMs: nu
     warningTimer = clock.after(SLOW_WAIT_MS, () => warnSlowWait(name))
   }
   // During shutdown, only claims that do not have to wait may proceed.
-  const isGone = () => isReleasedOrLost(lock) || (lock.signal.aborted && claim.isClosed())
-  const wait = { waitMs, signal: waitOptions.signal, onWaiting }
+  const isGone = () => isReleasedOrLost(lock) || (lock.signal.aborted && owner.isClosed)
+  const wait = { waitMs, signal, onWaiting }
   const hold = await holdQueue.acquire(claim, wait, clock, lock.signal, isGone).finally(() => warningTimer?.cancel())
   if (hold === null) return null
   // The section no longer holds the lock, so the name is acquired from the store.
@@ -160,8 +102,8 @@ async function share(owner: object, name: string, claim: NestedClaim, waitMs: nu
 /** Waits for the transaction that an earlier hold guarded. Resolves to false if it is still open, and releases `hold` on error. */
 async function waitForCommit(lock: SingleHeldLock, hold: NestedHold, claim: NestedClaim, shouldWait: () => boolean): Promise<boolean> {
   const { name } = lock
-  const { signal } = claim.waitOptions
-  const warningTimer = claim.clock.after(SLOW_WAIT_MS, () => warnSlowWait(name))
+  const { signal, owner } = claim
+  const warningTimer = owner.clock.after(SLOW_WAIT_MS, () => warnSlowWait(name))
   try {
     const hasEnded = await lock.waitUntilUnguarded(() => !signal?.aborted && shouldWait())
     if (signal?.aborted) throw getAbortReason(signal)
@@ -204,28 +146,26 @@ export function assertNotNested(owner: object, name: string): void {
   )
 }
 
-function getLockParts(lock: HeldLock): readonly Part[] {
-  return (lock instanceof MultiHeldLock ? lock.locks : [lock]) as readonly Part[]
-}
-
 /** Finds the lock that a claim can share. @throws LockOptionError if the claim is exclusive and the section holds a shared lock */
 function findEnclosingLock(owner: object, name: string, lockMode: LockMode): EnclosingLock | undefined {
   let innermost: NestedHoldQueue | undefined
   let intermediateHolds: NestedHold[] = []
-  for (let section = sections.getStore(); section !== undefined; section = section.outer) {
-    const part = section.owner === owner ? section.parts.find((candidate) => candidate.name === name) : undefined
+  for (let section = getLockContext(); section !== undefined; section = section.outer) {
+    const { reentrancy } = section
+    if (reentrancy?.owner !== owner) continue
+    const part = section.locks.find((candidate) => candidate.name === name) as Part | undefined
     if (part === undefined) continue
     if (part instanceof ReentrantHandle) {
       // Code that was not awaited may outlive its section. The next enclosing section then applies.
-      if (part.state === 'released') continue
+      if (isReleasedOrLost(part)) continue
       innermost ??= part.nestedHold.children
-      if (section.lockMode.mode !== 'exclusive' && !covers(section.lockMode, lockMode)) intermediateHolds.push(part.nestedHold)
+      if (reentrancy.lockMode.mode !== 'exclusive' && !covers(reentrancy.lockMode, lockMode)) intermediateHolds.push(part.nestedHold)
       continue
     }
     const queue = rootQueues.get(part)
     // A lock that is no longer held is acquired from the store.
     const isHeld = queue !== undefined && !queue.isClosed && !isReleasedOrLost(part)
-    if (isHeld && (part.isExclusive || covers(section.lockMode, lockMode)))
+    if (isHeld && (part.isExclusive || covers(reentrancy.lockMode, lockMode)))
       return { lock: part, holdQueue: innermost ?? queue, intermediateHolds }
     innermost = undefined
     intermediateHolds = []
@@ -235,10 +175,6 @@ function findEnclosingLock(owner: object, name: string, lockMode: LockMode): Enc
     }
   }
   return undefined
-}
-
-function isReleasedOrLost({ state }: SingleHeldLock): boolean {
-  return state === 'released' || state === 'lost'
 }
 
 function covers(held: LockMode, requested: LockMode): boolean {
@@ -315,6 +251,10 @@ class ReentrantHandle implements ManagedLock {
   }
 
   releaseUnlessDetached(): Promise<ReleaseOutcome> {
+    return this.release()
+  }
+
+  releaseUnused(): Promise<ReleaseOutcome> {
     return this.release()
   }
 

@@ -1,0 +1,44 @@
+/** Implements `close()`: rejects pending claims, gives holders time to finish, aborts their signals, and only then releases their locks. */
+
+import type { AcquireCoordinator } from '../acquire/acquire-coordinator.js'
+import { LockClosedError } from '../errors.js'
+import type { Lease } from '../lease/lease.js'
+import { type LockServices, SingleHeldLock } from '../locks/held-lock.js'
+import { waitAtMost } from '../util/async/timeout.js'
+import type { CompactingSet } from '../util/collections/compacting-map.js'
+import type { Subscription } from './subscription.js'
+
+/** How long running callbacks have to finish once their signals have aborted. */
+const GRACE_PERIOD_MS = 2_000
+/** How long to wait for releases, and then for connections. The sum is below 1.6 s, after which process managers send SIGKILL. */
+const RELEASE_TIMEOUT_MS = 1_200
+const DISCONNECT_TIMEOUT_MS = 200
+
+export interface ManagerServices extends LockServices {
+  readonly pendingReleases: CompactingSet<SingleHeldLock>
+}
+
+export async function shutDown(drainMs: number, services: ManagerServices, coordinator: AcquireCoordinator, subscription: Subscription) {
+  const { clock, leaseManager, pendingReleases } = services
+  const isSection = ({ terms }: Lease) => terms.isSection === true
+  const release = (leases: Lease[]) =>
+    Promise.allSettled(leases.map((lease) => new SingleHeldLock(lease, services).releaseUnlessDetached()))
+  // Must come first, or locks would be handed off to claims that are about to be rejected.
+  const claimsCanceled = coordinator.close()
+  if (drainMs > 0) await leaseManager.waitUntilDrained(drainMs, (lease) => !lease.isDetached || isSection(lease))
+  const cause = new LockClosedError('the locksmith was closed')
+  for (const lease of leaseManager.leases) lease.requestStop('its locksmith is being closed', cause)
+  const handlesReleased = release([...leaseManager.leases].filter((lease) => !isSection(lease)))
+  await leaseManager.waitUntilDrained(GRACE_PERIOD_MS, isSection)
+  const sectionsReleased = release([...leaseManager.leases])
+  // Other locks are already being released, by their holders or because they were granted during shutdown.
+  const othersReleased = claimsCanceled.then(() => Promise.allSettled(pendingReleases.values().map((lock) => lock.release())))
+  const allReleased = Promise.all([handlesReleased, sectionsReleased, othersReleased])
+  let previousCount: number
+  do {
+    previousCount = pendingReleases.size
+    await waitAtMost(RELEASE_TIMEOUT_MS, clock, allReleased)
+    // Keep waiting while releases make progress: a very large number of locks takes longer.
+  } while (pendingReleases.size > 0 && pendingReleases.size < previousCount)
+  await waitAtMost(DISCONNECT_TIMEOUT_MS, clock, Promise.all([leaseManager.close(), subscription.close()]))
+}
