@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { LockOptionError, LockUnavailableError } from '../index.js'
+import { createView } from '../store/deprecated-names.js'
 import { ClientError, type RedisClient } from '../store/redis/clients/index.js'
 import { clearTimeout, monotonicMs, setTimeout } from '../util/time/native-timers.js'
 import { withAdapter } from './adapter-cache.js'
@@ -102,7 +103,7 @@ function connected(port: RedisClient): Promise<void> | undefined {
     port.connect()
     isOver = false
   })
-  return within(up, () => port.lastError?.message ?? 'the client is not connected')
+  return within(up, () => createView(port, 'client').lastError?.message ?? 'the client is not connected')
     .catch((error) => {
       throw new LockUnavailableError(`nothing was sent: ${(error as Error).message}`, { cause: error })
     })

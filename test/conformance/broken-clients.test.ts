@@ -19,9 +19,9 @@ function findCase(override: Override, rest: Partial<ClientHarness> = {}) {
     const connected = await library.connect(redis.port)
     const overrides = override(connected.client, connected.createAdapter())
     const client = new Proxy(connected.client, {
-      get(target, name) {
+      get(target, name, receiver) {
         if (name in overrides) return overrides[name as keyof RedisClient]
-        const value = Reflect.get(target, name, target)
+        const value = Reflect.get(target, name, receiver)
         return typeof value === 'function' ? value.bind(target) : value
       },
     })

@@ -4,14 +4,14 @@ import type {
   ClaimReply,
   ClaimRequest,
   DowngradeReply,
-  Life,
+  HolderUpdate,
   LockStore,
+  OwnerBinding,
   ReleaseOptions,
   ReleaseReply,
   RenewReply,
   SessionListener,
   StoreFilter,
-  Successor,
 } from '../../src/memory.js'
 import type { FakeClock } from '../../src/testing/fake-clock.js'
 
@@ -43,7 +43,7 @@ export class DelegatingStore implements LockStore {
   }
 
   get hasResponded(): boolean {
-    return this.inner.hasResponded
+    return this.inner.hasResponded === true
   }
 
   listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
@@ -54,7 +54,7 @@ export class DelegatingStore implements LockStore {
     return this.inner.acquire(request)
   }
 
-  renew(name: string, id: string, ttlMs: number, holder?: Successor, minReplicas?: number, binding?: Life): Promise<RenewReply> {
+  renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate, minReplicas?: number, binding?: OwnerBinding): Promise<RenewReply> {
     return this.inner.renew(name, id, ttlMs, holder, minReplicas, binding)
   }
 

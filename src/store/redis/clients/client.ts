@@ -91,6 +91,22 @@ export interface RedisClient {
   keepProcessAlive(active: boolean): void
   /** Ends all subscriptions, closes only the connections that this adapter opened, and removes all listeners that it added. */
   close(): Promise<void>
+  /** @deprecated Use `isShardingProxy`. */
+  readonly hidesServers?: boolean
+  /** @deprecated Use `followsPrimary`. */
+  readonly follows?: boolean
+  /** @deprecated Use `wantsHeartbeat`. */
+  readonly looksForMessage?: boolean
+  /** @deprecated Use `lastError`. */
+  readonly problem?: ClientError | undefined
+  /** @deprecated Use `exitUsesSubscriber`. */
+  readonly speaksLastBesideMessages?: boolean
+  /** @deprecated Use `refreshTopology`. */
+  lookAgain?(replyCode?: string, key?: string): void
+  /** @deprecated Use `pinDatabase`. */
+  keepDatabase?(script?: string): void
+  /** @deprecated Use `sendOnExit`. */
+  commandLast?(args: readonly string[], key?: string): void
 
   // Connection setup and health
 

@@ -3,6 +3,7 @@
 import { readOption } from '../../../checks.js'
 import { LockOptionError } from '../../../errors.js'
 import { lazy } from '../../../util/lazy.js'
+import { createView, defineDeprecatedNames } from '../../deprecated-names.js'
 import type { RedisClient } from './client.js'
 import type { GlideClient } from './glide/library.js'
 import type { IoredisCluster } from './ioredis/cluster.js'
@@ -42,8 +43,16 @@ export function toRedisClient(client: unknown, option = 'client'): RedisClient {
   return readOption(option, client, () => {
     const detection = detectValue(client)
     if ('reason' in detection) throw new LockOptionError(option, client, detection.reason)
-    return detection.createAdapter(client as never)
+    const adapter = detection.createAdapter(client as never)
+    if (adapter !== client) defineDeprecatedNames(Object.getPrototypeOf(adapter), 'client')
+    return adapter
   })
+}
+
+/** Like {@link toRedisClient}, for use by a store: the application's own adapter may implement members under their deprecated names. */
+export function adaptClient(client: unknown): RedisClient {
+  const adapter = toRedisClient(client)
+  return adapter === client ? createView(adapter, 'client') : adapter
 }
 
 /** Checks whether an object that was passed in place of options is a client. Returns undefined if it is not from a client library. */

@@ -1,5 +1,6 @@
 /** The conformance suite for the `RedisClient` contract in `src/store/redis/clients/client.ts`, which client adapters implement. */
 
+import { createView } from '../../../store/deprecated-names.js'
 import type { RedisClient } from '../../../store/redis/clients/index.js'
 import type { ConformanceCase } from '../case.js'
 import { commandCases, orderCases } from './cases/commands.js'
@@ -85,6 +86,7 @@ async function runCase(harness: ClientHarness, run: ClientCase): Promise<void> {
     await waitUntil('the client is up', () => underTest.client.isUp)
     await run({
       ...underTest,
+      client: createView(underTest.client, 'client'),
       hidesDisconnects: harness.silent ?? false,
       preservesOrder: harness.unordered === undefined,
       channel: `channel${runCount}`,

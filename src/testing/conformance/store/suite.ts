@@ -23,7 +23,7 @@ import { stealCases } from './cases/steals.js'
 import { stressCases } from './cases/stress.js'
 import { tokenCases } from './cases/tokens.js'
 import { type StoreCase, StoreFixture } from './fixture.js'
-import type { StoreHarness } from './harness.js'
+import { adaptHarness, type StoreHarness } from './harness.js'
 import { TooSlowError } from './session.js'
 
 export type { StoreHarness, StoreUnderTest } from './harness.js'
@@ -67,6 +67,7 @@ const GROUPS = {
  * for (const { name, skip, run } of cases) test(name, { skip }, run) // node:test
  */
 export function storeConformance(harness: StoreHarness): ConformanceCase[] {
+  harness = adaptHarness(harness)
   return Object.entries(GROUPS).flatMap(([group, cases]) =>
     cases.map((storeCase) => ({
       name: `${group}: ${storeCase.name}`,
