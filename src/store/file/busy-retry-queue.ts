@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import { sleep } from '../../util/async/timeout.js'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { hrtimeClock } from '../../util/time/clock.js'
-import { StoreFailure } from '../store.js'
+import type { StoreFailure } from '../store.js'
+import { createDirectoryFailure } from './directory.js'
 import { BUSY } from './lock-database.js'
 
 /** The timeout of a queued transaction. Transactions take tens of microseconds, so by then the lock's owner has stalled inside one. */
@@ -74,12 +75,9 @@ export class BusyRetryQueue {
 /** Names the process that is stalled inside a write transaction and therefore blocks all others. */
 function createBlockedError(dir: string): StoreFailure {
   const pid = ['locks.db-shm', 'locks.db'].map((file) => findWriterPid(join(dir, file))).find((writerPid) => writerPid !== undefined)
-  const who = pid === undefined ? 'another process' : `process ${pid}`
-  const how = pid === undefined ? '' : ` (kill -CONT ${pid})`
-  return new StoreFailure(
-    'unreachable',
-    `locks in ${dir}: ${who} is in the middle of a change, and nobody else can make one. If it was stopped, let it go on${how}, or end it`,
-  )
+  const writer = pid === undefined ? 'another process' : `process ${pid}`
+  const remedy = `If it is stopped, resume it${pid === undefined ? '' : ` (kill -CONT ${pid})`} or terminate it`
+  return createDirectoryFailure('unreachable', dir, `${writer} is stalled in a write transaction and blocks all other writers. ${remedy}`)
 }
 
 /** Returns the pid of the process that holds a write lock on a file. Only Linux lists file locks. */

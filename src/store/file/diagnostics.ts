@@ -32,7 +32,7 @@ export function readDatabaseInfo(dir: string): SqliteDatabaseInfo {
   try {
     const read = (sql: string): unknown => Object.values(db.prepare(sql).get() as object)[0]
     return {
-      sqlite: `${read('SELECT sqlite_version()')} of ${getSqliteDriver().name}`,
+      sqlite: `${read('SELECT sqlite_version()')} (${getSqliteDriver().name})`,
       format: Number(read('PRAGMA user_version')),
       usesWal: read('PRAGMA journal_mode') === 'wal',
     }

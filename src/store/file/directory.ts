@@ -2,7 +2,7 @@
 
 import { accessSync, chmodSync, chownSync, constants, existsSync, mkdirSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { StoreFailure } from '../store.js'
+import { StoreFailure, type StoreFailureKind } from '../store.js'
 
 /** Network file systems, by `statfs` type. SQLite's locks are unreliable there, and remote processes cannot be checked for liveness. */
 const NETWORK_FS_TYPES = new Map([
@@ -22,16 +22,24 @@ const HOST_MOUNT_FS_TYPES = new Set([0x65735546, 0x01021997, 0x786f4256, 0xbacba
 export type DirectoryKind = 'local' | 'shared'
 
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
-  [/EROFS/, 'it can only be read. Choose another folder'],
-  [/EACCES|EPERM|readonly|unable to open/i, 'this user may not write there. Choose another folder, or have its owner grant that'],
-  [/ENOTDIR|EEXIST/, 'a part of the path is a file. Locks need a folder of their own'],
-  [/ENOENT/, 'it is not there and can’t be made: a part of the path leads nowhere'],
-  [/ENOSPC|EDQUOT|full/i, 'the disk is full. What is held stays held'],
+  [/EROFS/, 'the file system is read-only. Use another directory'],
+  [
+    /EACCES|EPERM|readonly|unable to open/i,
+    'this user has no write permission. Use another directory, or have its owner grant write access',
+  ],
+  [/ENOTDIR|EEXIST/, 'a component of the path is a file. Use a dedicated directory for locks'],
+  [/ENOENT/, 'the directory does not exist and cannot be created. Check the path for broken symbolic links'],
+  [/ENOSPC|EDQUOT|full/i, 'the disk is full. Held locks are not released. Free some disk space'],
   [
     /not a database|malformed/i,
-    'locks.db in it is damaged, or of another program. Stop all that lock there, delete it, and start them again',
+    'locks.db is corrupt or not a SQLite database. Stop all processes that use it, delete it, and restart them',
   ],
 ]
+
+/** Creates a StoreFailure whose message names the lock directory. */
+export function createDirectoryFailure(kind: StoreFailureKind, dir: string, message: string, cause?: unknown): StoreFailure {
+  return new StoreFailure(kind, `SQLite store at ${dir}: ${message}`, cause)
+}
 
 /** Converts a system or SQLite error to a StoreFailure whose message says how to fix it. */
 export function translateFileError(dir: string, error: unknown): StoreFailure {
@@ -41,7 +49,7 @@ export function translateFileError(dir: string, error: unknown): StoreFailure {
   const remedy = REMEDIES.find(([cause]) => cause.test(message))?.[1]
   const isTransient = /ENOSPC|EDQUOT|full/i.test(message)
   const text = remedy === undefined ? message : `${remedy} (${message})`
-  return new StoreFailure(isTransient ? 'unreachable' : 'refused', `locks in ${dir}: ${text}`, error)
+  return createDirectoryFailure(isTransient ? 'unreachable' : 'refused', dir, text, error)
 }
 
 /** Returns the system's reason why the directory is not writable, which SQLite does not report. */
@@ -57,14 +65,12 @@ function getWriteAccessError(dir: string): string | undefined {
 /** Creates the directory if it is missing. @throws StoreFailure the path is a file, or is on a network file system */
 export function prepareDirectory(dir: string): DirectoryKind {
   const wasCreated = createDirectory(dir)
-  if (!statSync(dir).isDirectory()) throw new StoreFailure('refused', `locks in ${dir}: it is a file. Locks need a folder of their own`)
+  if (!statSync(dir).isDirectory()) throw createDirectoryFailure('refused', dir, 'the path is a file. Use a dedicated directory for locks')
   const { type } = statfsSync(dir)
-  const remote = dir.startsWith('\\\\') ? 'a network path' : NETWORK_FS_TYPES.get(type)
+  const remote = dir.startsWith('\\\\') ? 'UNC path' : NETWORK_FS_TYPES.get(type)
   if (remote !== undefined) {
-    throw new StoreFailure(
-      'refused',
-      `locks in ${dir}: it is on another machine, by ${remote}, and processes here can’t exclude others there. Use a local folder, or a server`,
-    )
+    const reason = `the directory is on a network file system (${remote}), where locks cannot exclude processes on other machines`
+    throw createDirectoryFailure('refused', dir, `${reason}. Use a local directory, PostgreSQL or Redis`)
   }
   // The directory is often inside a project, and must stay out of version control.
   if (wasCreated) writeFileSync(join(dir, '.gitignore'), '*\n')

@@ -185,7 +185,7 @@ export class FileBackend implements DocumentBackend {
   private open(): OpenDirectory {
     if (this.opened !== undefined) {
       this.closeDirectory(this.opened)
-      this.pendingLoss = new StoreFailure('unreachable', `the folder ${this.dir} was deleted, emptied or replaced`)
+      this.pendingLoss = new StoreFailure('unreachable', `the lock directory ${this.dir} was deleted, emptied or replaced`)
     }
     const database = LockDatabase.open(this.dir, this.prepare(this.dir))
     const peers = new PeerMonitor(
@@ -248,7 +248,10 @@ export class FileBackend implements DocumentBackend {
     for (const session of this.listeners.keys()) {
       if (getProcess(sql, session) === peers.id) continue
       sql.insertSession.run(session, peers.id)
-      this.pendingLoss = new StoreFailure('unreachable', `another process took this one for dead, and what it held in ${this.dir} for free`)
+      this.pendingLoss = new StoreFailure(
+        'unreachable',
+        `another process assumed this one had exited, and released its locks in ${this.dir}`,
+      )
     }
   }
 
@@ -345,7 +348,8 @@ export class FileBackend implements DocumentBackend {
 
   private onListenError(error: Error): void {
     this.canNotify = false
-    const message = `this process can't be woken when a lock in ${this.dir} is free, and asks for it every 200 ms: ${error.message}`
+    const effect = 'Waiting lock requests poll every 200 ms instead. Check that this process can create sockets in that directory'
+    const message = `Failed to listen for lock notifications in ${this.dir}: ${error.message}. ${effect}`
     for (const listener of this.listeners.values()) listener.onWarning('NO_WAKE_UP', message)
   }
 

@@ -7,9 +7,8 @@ import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { hrtimeMs, wallMs } from '../../util/time/native-timers.js'
 import { MARKER_SEARCH_LENGTH } from '../documents/backend.js'
-import { StoreFailure } from '../store.js'
 import { readBootIdentity } from './boot-identity.js'
-import { copyDirectoryPermissions, type DirectoryKind } from './directory.js'
+import { copyDirectoryPermissions, createDirectoryFailure, type DirectoryKind } from './directory.js'
 import type { MachineRow } from './legacy-compat.js'
 import { LivenessFiles } from './liveness-files.js'
 import { SharedClock, type SharedClockContext } from './shared-clock.js'
@@ -175,11 +174,11 @@ function checkFormat(db: SqliteDatabase, dir: string): boolean {
   const { application, format, tables } = db.prepare(FORMAT_QUERY).get() as { application: number; format: number; tables: number }
   if (application === 0 && format === 0 && tables === 0) return true
   if (application !== APPLICATION_ID) {
-    throw new StoreFailure('refused', `locks in ${dir}: locks.db there is of another program. Locks need a folder of their own`)
+    throw createDirectoryFailure('refused', dir, 'locks.db belongs to another application. Use a dedicated directory for locks')
   }
   if (format !== FORMAT) {
-    const remedy = 'Update halocksmith here, or choose another folder'
-    throw new StoreFailure('refused', `locks in ${dir} are of format ${format}, and this version knows ${FORMAT}. ${remedy}`)
+    const remedy = 'Update halocksmith, or use another directory'
+    throw createDirectoryFailure('refused', dir, `locks.db has format ${format}, but this version supports format ${FORMAT}. ${remedy}`)
   }
   return false
 }
@@ -189,8 +188,8 @@ function rejectOtherSystem(db: SqliteDatabase, dir: string, { boot, isAnyAlive }
   const last = db.prepare('SELECT * FROM machine').get() as MachineRow | undefined
   // A visible file lock proves that the last user is on this system, whatever boot id it saw.
   if (last === undefined || last.boot === boot.id || last.reserved_ms <= wallMs() || isAnyAlive()) return
-  const why = 'another system locks there, such as the host of this container, and the two can’t exclude each other'
-  throw new StoreFailure('unreachable', `locks in ${dir}: ${why}. Use a folder that is only on one of them, such as a volume`)
+  const reason = "the directory is in use by another operating system, such as this container's host, whose locks are not visible here"
+  throw createDirectoryFailure('unreachable', dir, `${reason}. Use a directory that only one of them can access, such as a volume`)
 }
 
 function getFileId(path: string): string {

@@ -67,8 +67,8 @@ function loadInstalledDriver(): SqliteDriver {
   if (prebuilt.loaded !== undefined) return { name: PREBUILT_SQLITE, SqliteDatabase: prebuilt.loaded.DatabaseSync }
   const better = optionalRequire<DatabaseClass>(BETTER_SQLITE)
   if (better.loaded !== undefined) return { name: BETTER_SQLITE, SqliteDatabase: better.loaded }
-  const remedy = `Run "npm install ${PREBUILT_SQLITE}@1", or use Node.js 22.13 or later. A bundle also needs the package installed where it runs`
+  const remedy = `Run "npm install ${PREBUILT_SQLITE}@1", or use Node.js 22.13 or later. A bundle needs the package installed where it runs`
   // If a package is installed and failed to load, its error is the useful cause.
   const cause = (prebuilt.error as { code?: string }).code === 'MODULE_NOT_FOUND' ? better.error : prebuilt.error
-  throw new StoreFailure('refused', `the SQLite store needs a driver, and Node.js ${process.versions.node} has none. ${remedy}`, cause)
+  throw new StoreFailure('refused', `no SQLite driver found: Node.js ${process.versions.node} lacks node:sqlite. ${remedy}`, cause)
 }

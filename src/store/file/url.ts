@@ -21,19 +21,17 @@ export function parseFileUrl(url: unknown): string | undefined {
   // Strip quotes left over from an .env file.
   const text = value.trim().replace(/^(['"])(.*)\1$/, '$2')
   const [, rest] = /^file:(.*)$/is.exec(text) ?? []
-  if (/^(\.{1,2}|~)[/\\]/.test(text)) throw new LockOptionError('url', value, `must begin with file: if it names a folder, as file:${text}`)
+  if (/^(\.{1,2}|~)[/\\]/.test(text))
+    throw new LockOptionError('url', value, `must start with file: to name a directory, as in file:${text}`)
   if (rest === undefined) return undefined
   const [, host, absolute] = /^\/\/([^/]*)(.*)$/s.exec(rest) ?? []
   if (host !== undefined && host !== '' && host !== 'localhost') {
-    throw new LockOptionError(
-      'url',
-      value,
-      `names the machine ${host}: for a folder here, write file:${host}${absolute}, or file:///… from the root`,
-    )
+    const remedy = `Write file:${host}${absolute} for a relative path, or file:///… for an absolute path`
+    throw new LockOptionError('url', value, `must name a local directory, but has the host ${host}. ${remedy}`)
   }
   const path = absolute === undefined ? rest : decodePath(absolute)
   if (path === '' || path.includes('\0'))
-    throw new LockOptionError('url', value, 'must name a folder, such as file:locks or file:/var/lock/app')
+    throw new LockOptionError('url', value, 'must name a directory, such as file:locks or file:/var/lock/app')
   return resolve(path.replace(/^~(?=$|[/\\])/, () => join(homedir())))
 }
 

@@ -49,8 +49,9 @@ export function createDriverForClient(client: unknown): PostgresDriver | undefin
 }
 
 const MISSING_PG = {
-  url: 'locks in PostgreSQL need the package pg: npm install pg. A bundle does not include it: there, pass a pg Pool or a postgres.js client as client instead of url',
-  listenUrl: 'postgres.listenUrl needs the package pg: npm install pg. A bundle does not include it: there, pass a pg Pool as client',
+  url: 'the PostgreSQL store requires the "pg" package. Run "npm install pg". Bundles do not include it: in a bundle, pass a pg Pool or a postgres.js instance as client instead of url',
+  listenUrl:
+    'postgres.listenUrl requires the "pg" package. Run "npm install pg". Bundles do not include it: in a bundle, pass a pg Pool as client',
 }
 
 /**
@@ -79,7 +80,7 @@ function isPgPool(client: unknown): client is PgPool {
 function createPgDriver(getPool: () => PgPool): PostgresDriver {
   const driver = {
     // Known once `pg` has resolved it from the options, the URL and the environment.
-    address: 'its server',
+    address: 'the configured address',
     connect: async (events: DriverConnectionEvents) => {
       const client = createPgClient(getPool(), driver.address)
       if (client.host !== undefined) driver.address = `${isIPv6(client.host) ? `[${client.host}]` : client.host}:${client.port}`

@@ -133,11 +133,8 @@ export async function prepareTable(connection: DriverConnection, table: LockTabl
 function checkFormat(comment: string, { qualifiedName }: LockTable): void {
   const format = Number(/format (\d+)/.exec(comment)?.[1] ?? TABLE_FORMAT)
   if (format === TABLE_FORMAT) return
-  const remedy = 'Update halocksmith here, or choose another table'
-  throw new StoreFailure(
-    'refused',
-    `the table ${qualifiedName} has locks of format ${format}, and this version knows ${TABLE_FORMAT}. ${remedy}`,
-  )
+  const reason = `table ${qualifiedName} has format ${format}, but this version supports format ${TABLE_FORMAT}`
+  throw new StoreFailure('refused', `${reason}. Update halocksmith, or set postgres.table to another table`)
 }
 
 function buildListSql(table: string, condition: string): string {

@@ -14,7 +14,7 @@ const SELF_TEST_TIMEOUT_MS = 100
 const SELF_TEST_ROUND_TRIPS = 3
 const reconnectDelayMs = backoff({ baseMs: 50, maxMs: 1_000, jitter: [0.75, 1.25] })
 const NO_NOTIFICATIONS_WARNING =
-  'waiters are not woken and ask every 200 ms: messages of PostgreSQL do not arrive, as through a pooler. Give an address that leads to the server itself as postgres: { listenUrl: … }'
+  'PostgreSQL notifications are not delivered, probably because of a connection pooler. Waiting lock requests poll every 200 ms instead. Set postgres.listenUrl to a direct connection URL'
 
 export class NotificationListener {
   /** The connection that receives notifications. It is the main connection if that goes directly to the server and not to a pooler. */

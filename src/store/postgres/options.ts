@@ -60,9 +60,9 @@ export function resolvePostgresOptions(
 
 function checkTable(table: unknown): string {
   const isName = typeof table === 'string' && /^[^.\0]+(\.[^.\0]+)?$/.test(table)
-  if (!isName) throw new LockOptionError('postgres.table', table, 'must be the name of a table, or schema.table')
+  if (!isName) throw new LockOptionError('postgres.table', table, 'must be the name of a table, optionally with its schema (schema.table)')
   if (table.split('.').some((part) => Buffer.byteLength(part) > MAX_IDENTIFIER_BYTES)) {
-    throw new LockOptionError('postgres.table', table, `must have at most ${MAX_IDENTIFIER_BYTES} bytes`)
+    throw new LockOptionError('postgres.table', table, `must have at most ${MAX_IDENTIFIER_BYTES} bytes per identifier`)
   }
   return table
 }

@@ -115,7 +115,7 @@ export class PostgresBackend implements DocumentBackend {
   get lastError(): StoreFailure | undefined {
     const { unresponsiveMs } = this.connection
     if (unresponsiveMs < UNRESPONSIVE_MS) return this.failure
-    return this.translateError(new Error(`no answer for ${(unresponsiveMs / 1_000).toFixed(1)} s`))
+    return this.translateError(new Error(`no response for ${(unresponsiveMs / 1_000).toFixed(1)} s`))
   }
 
   get canNotify(): boolean {
@@ -202,7 +202,7 @@ export class PostgresBackend implements DocumentBackend {
     let remaining = entries
     try {
       for (let round = 0; remaining.length > 0; round++) {
-        if (round === MAX_ATTEMPTS) throw new StoreFailure('unreachable', `PostgreSQL: others were faster ${MAX_ATTEMPTS} times`)
+        if (round === MAX_ATTEMPTS) throw new StoreFailure('unreachable', `PostgreSQL: ${MAX_ATTEMPTS} conflicting updates in a row`)
         if (round > 2) await sleep(systemClock, Math.random() * 2 * round)
         remaining = await this.attempt(remaining)
       }

@@ -120,5 +120,5 @@ export class ReconnectingConnection {
 }
 
 function withReplyTimeout<T>(limitMs: number, promise: Promise<T>): Promise<T> {
-  return withTimeout(limitMs, systemClock, promise, () => new Error(`no answer for ${limitMs / 1_000} s`))
+  return withTimeout(limitMs, systemClock, promise, () => new Error(`no response for ${limitMs / 1_000} s`))
 }

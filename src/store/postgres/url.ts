@@ -15,15 +15,15 @@ export function isPostgresUrl(url: unknown): boolean {
  */
 export function normalizePostgresUrl(option: string, value: unknown): string {
   const text = (isUrl(value) ? value.href : `${value}`).trim().replace(/^(['"])(.*)\1$/, '$2')
-  if (!isPostgresUrl(text)) throw new LockOptionError(option, REDACTED, 'must begin with postgres://')
+  if (!isPostgresUrl(text)) throw new LockOptionError(option, REDACTED, 'must start with postgres://')
   const [start, end] = findPassword(option, text) ?? [0, 0]
   const url = text.slice(0, start) + encodePassword(text.slice(start, end)) + text.slice(end)
-  if (!driverAccepts(url)) throw new LockOptionError(option, REDACTED, 'must be like postgres://user:password@host:5432/database')
+  if (!driverAccepts(url)) throw new LockOptionError(option, REDACTED, 'must have the form postgres://user:password@host:5432/database')
   return url
 }
 
 const AMBIGUOUS =
-  'is not a valid URL, and it is not clear which @ ends the password. Check the host and port, percent-encode the password with encodeURIComponent(), and write an @ in a parameter as %40'
+  'is not a valid URL, and the @ that ends the password is ambiguous. Check the host and port, percent-encode the password with encodeURIComponent(), and write any @ in a query parameter as %40'
 
 /** `pg` accepts what the URL standard does, and also spaces and an empty host after the user: `postgres://user@/db?host=/socket`. */
 function driverAccepts(text: string): boolean {
