@@ -3,6 +3,7 @@
 import type { Locksmith } from '../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../options/locksmith.js'
 import { type OptionSpec, type OptionSpecs, type ParsedArgs, STORE_OPTIONS } from './args/options.js'
+import { findClosestMatch, UsageError } from './args/usage.js'
 import type { CliResult } from './output/cli-result.js'
 
 export interface CommandSpec {
@@ -51,12 +52,8 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
       ...LEASE_OPTIONS,
     },
     load: async () => {
-      const [{ parseRunArgs }, { runCommand }, { withVerboseOutput }] = await Promise.all([
-        import('./args/run-args.js'),
-        import('./commands/run.js'),
-        import('./output/verbose.js'),
-      ])
-      return { validate: parseRunArgs, execute: withVerboseOutput(runCommand) }
+      const [{ parseRunArgs }, { runCommand }] = await Promise.all([import('./args/run-args.js'), import('./commands/run.js')])
+      return { validate: parseRunArgs, execute: runCommand }
     },
   },
   hold: {
@@ -152,6 +149,14 @@ Object.defineProperty(COMMANDS, '__names', {
     },
   } satisfies CommandSpec,
 })
+
+/** @throws UsageError if the subcommand is unknown */
+export function getCommand(name: string): CommandSpec {
+  if (Object.hasOwn(COMMANDS, name)) return COMMANDS[name] as CommandSpec
+  const suggestion = findClosestMatch(name, Object.keys(COMMANDS))
+  const hint = suggestion === undefined ? 'halocksmith --help lists them' : `did you mean ${suggestion}?`
+  throw new UsageError(`there is no command ${name}: ${hint}`)
+}
 
 export const getCommandOptions = (command: string): OptionSpecs => ({ ...COMMANDS[command]?.options, ...STORE_OPTIONS })
 

@@ -5,10 +5,9 @@ import { join } from 'node:path'
 import { createLocksmith } from '../locksmith/locksmith.js'
 import { parseCommandLine } from './args/options.js'
 import { getStoreOptions, hideArguments } from './args/store-options.js'
-import { findClosestMatch, UsageError } from './args/usage.js'
-import { COMMANDS, getCommandOptions } from './commands.js'
-import type { CliResult } from './output/cli-result.js'
-import { EXIT } from './output/exit-codes.js'
+import { UsageError } from './args/usage.js'
+import { getCommand, getCommandOptions } from './commands.js'
+import { type CliResult, EXIT } from './output/cli-result.js'
 import { isTerminal, print, printMessage } from './output/terminal.js'
 import { muteWarning, printWarnings } from './output/warnings.js'
 import { exitWithSignal, getShutdownSignal, installShutdownHandlers } from './signals/shutdown.js'
@@ -19,13 +18,7 @@ async function main(args: readonly string[]): Promise<CliResult> {
   if (['help', '--help', '-h'].includes(name)) return { code: EXIT.success, output: (await import('./output/help.js')).formatHelp(rest[0]) }
   if (['--version', '-v', 'version'].includes(name)) return { code: EXIT.success, output: readVersion() }
   if (name === 'completion') return { code: EXIT.success, output: (await import('./output/help.js')).getCompletionOutput(rest[0]) }
-  const command = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined
-  if (command === undefined) {
-    const suggestion = findClosestMatch(name, Object.keys(COMMANDS))
-    throw new UsageError(
-      `there is no command ${name}: ${suggestion === undefined ? 'halocksmith --help lists them' : `did you mean ${suggestion}?`}`,
-    )
-  }
+  const command = getCommand(name)
   const separatorIndex = rest.indexOf('--')
   if ((separatorIndex === -1 ? rest : rest.slice(0, separatorIndex)).some((arg) => arg === '--help' || arg === '-h')) {
     return { code: EXIT.success, output: (await import('./output/help.js')).formatHelp(name) }

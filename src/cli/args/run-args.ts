@@ -1,7 +1,7 @@
 /** Parses and validates the arguments of `halocksmith run` and `halocksmith hold`. */
 
 import { quoteLockName, quoteShellWord } from '../completion/shell-words.js'
-import { EXIT } from '../output/exit-codes.js'
+import { EXIT } from '../output/cli-result.js'
 import { parseDuration } from './duration.js'
 import type { ParsedArgs } from './options.js'
 import { requireNonEmptyName, UsageError } from './usage.js'

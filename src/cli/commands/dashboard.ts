@@ -8,8 +8,7 @@ import { hostname } from 'node:os'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import type { ParsedArgs } from '../args/options.js'
 import { UsageError } from '../args/usage.js'
-import type { CliResult } from '../output/cli-result.js'
-import { EXIT } from '../output/exit-codes.js'
+import { type CliResult, EXIT } from '../output/cli-result.js'
 
 const DEFAULT_PORT = 7420
 /** The access token comes from the environment, because other users can read arguments. */

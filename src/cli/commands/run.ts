@@ -17,10 +17,9 @@ import {
   transferLock,
 } from '../lock/lock-transfer.js'
 import { CommandLeaseRenewer, computeLeaseTerms, type LeaseTerms } from '../lock/renewal.js'
-import { createBusyResult, reportWaiting } from '../output/busy-messages.js'
-import { type CliResult, createSignalResult } from '../output/cli-result.js'
-import { EXIT } from '../output/exit-codes.js'
+import { type CliResult, createSignalResult, EXIT } from '../output/cli-result.js'
 import { printMessage } from '../output/terminal.js'
+import { createBusyResult, printGrants, reportWaiting } from '../output/wait-messages.js'
 import { muteWarning } from '../output/warnings.js'
 import { ChildCommand } from '../process/child-command.js'
 import { prestartCommandThread } from '../process/spawn.js'
@@ -40,19 +39,16 @@ export async function runCommand(locksmith: Locksmith, parsed: ParsedArgs, optio
   const lease = computeLeaseTerms(ttlMs, graceMs)
   prestartCommandThread()
   const unsubscribe = onLockEvent('halocksmith:waiting', () => void reportWaiting(locksmith, args.name))
+  const stopPrintingGrants = parsed.values.verbose ? printGrants() : undefined
   try {
     const acquireOptions = { ttlMs: lease.leaseMs, ...(waitMs !== undefined && { waitMs }) }
-    return await runInMode(locksmith, {
-      ...args,
-      lease,
-      acquireOptions,
-      fileStore: getFileStoreContext(options, locksmith),
-    })
+    return await runInMode(locksmith, { ...args, lease, acquireOptions, fileStore: getFileStoreContext(options, locksmith) })
   } catch (error) {
     if ((error as { code?: string }).code === 'LOCK_TIMEOUT') return createBusyResult(args, error as LockTimeoutError)
     throw error
   } finally {
     unsubscribe()
+    stopPrintingGrants?.()
   }
 }
 

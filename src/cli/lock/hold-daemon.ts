@@ -9,10 +9,9 @@ import { createLocksmith, type Locksmith } from '../../locksmith/locksmith.js'
 import { AbortController, setTimeout } from '../../util/time/native-timers.js'
 import type { HoldArgs } from '../args/run-args.js'
 import type { HoldReply, HoldRequest } from '../commands/hold.js'
-import { createBusyResult, reportWaiting } from '../output/busy-messages.js'
-import { EXIT } from '../output/exit-codes.js'
+import { EXIT } from '../output/cli-result.js'
 import { isTerminal, printMessage } from '../output/terminal.js'
-import { printGrants } from '../output/verbose.js'
+import { createBusyResult, printGrants, reportWaiting } from '../output/wait-messages.js'
 import { muteWarning, printWarnings } from '../output/warnings.js'
 import { CallingProcess } from '../process/calling-process.js'
 import { Watchdog } from '../process/watchdog.js'
@@ -103,11 +102,7 @@ async function superviseScript(lock: HeldLock, renewer: CommandLeaseRenewer, wat
     if (isFailing) lossReason ??= `the lock ${JSON.stringify(lock.name)} can't be renewed, and would be lost soon`
   })
   while (lossReason === undefined && script.isRunning) await waitForNextPoll()
-  for (
-    let { foregroundChildren: orphans } = script;
-    lossReason === undefined && orphans.length > 0;
-    { foregroundChildren: orphans } = script
-  ) {
+  for (let orphans = script.foregroundChildren; lossReason === undefined && orphans.length > 0; orphans = script.foregroundChildren) {
     watchdog.watch(...orphans)
     await waitForNextPoll()
   }

@@ -11,7 +11,7 @@ import type { HeldLock } from '../../locks/held-lock.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { parseFileUrl } from '../../store/file/url.js'
-import { createKeepAliveToggle } from '../../util/process/keep-alive.js'
+import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { monotonicMs, setTimeout } from '../../util/time/native-timers.js'
 import { printMessage } from '../output/terminal.js'
 
@@ -43,11 +43,9 @@ export function getFileStoreContext({ url, prefix }: LocksmithOptions, locksmith
 }
 
 /** Detaches the lock from this process, and waits until the store has recorded that. Resolves to undefined if the lock is lost first. */
-export async function transferLock(lock: HeldLock, { options, locksmith }: FileStoreContext): Promise<TransferredLock | undefined> {
+export function transferLock(lock: HeldLock, { options, locksmith }: FileStoreContext): Promise<TransferredLock | undefined> {
   const deadlineMs = monotonicMs() + TRANSFER_TIMEOUT_MS
-  const setKeepAlive = createKeepAliveToggle()
-  setKeepAlive(true)
-  try {
+  return withProcessAlive(async () => {
     while (lock.remainingMs > 0) {
       // Serialize on every iteration: a renewal that was in flight may have bound the lock to this process again.
       const transferred = { options, lock: lock.serialize() }
@@ -56,9 +54,7 @@ export async function transferLock(lock: HeldLock, { options, locksmith }: FileS
       await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
     }
     return undefined
-  } finally {
-    setKeepAlive(false)
-  }
+  })
 }
 
 async function isBoundToProcess({ name, fencingToken }: HeldLock, locksmith: Locksmith): Promise<boolean> {

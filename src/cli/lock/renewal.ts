@@ -11,7 +11,7 @@ import { MAX_DURATION_MS } from '../../checks.js'
 import type { HeldLock } from '../../locks/held-lock.js'
 import { ACQUIRE_DEFAULTS, checkTtlMs } from '../../options/acquire.js'
 import { withTimeout } from '../../util/async/timeout.js'
-import { createKeepAliveToggle } from '../../util/process/keep-alive.js'
+import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { type Clock, systemClock } from '../../util/time/clock.js'
 import { renewalDueMs, retryDelayMs } from '../../util/time/lease-timing.js'
 
@@ -55,17 +55,13 @@ export class CommandLeaseRenewer {
    * Waits until the lease is long enough to start the command: a lock that was granted after a wait may have a short initial lease.
    * Resolves to false if the lock is lost first.
    */
-  async waitUntilReady(): Promise<boolean> {
-    const setKeepAlive = createKeepAliveToggle()
-    setKeepAlive(true)
-    try {
+  waitUntilReady(): Promise<boolean> {
+    return withProcessAlive(async () => {
       while (this.remainingRunMs <= 0 && !this.isLost) {
         if (!(await this.renew(this.lock.remainingMs))) await this.sleep(retryDelayMs(this.lock.remainingMs))
       }
-    } finally {
-      setKeepAlive(false)
-    }
-    return !this.isLost
+      return !this.isLost
+    })
   }
 
   /** Renews until `stop()` is called or the lock is lost. Resolves to true if renewals fail for so long that the command must be killed. */
@@ -97,8 +93,8 @@ export class CommandLeaseRenewer {
 
   /** Attempts one renewal. Resolves to false if it fails or times out. */
   private async renew(timeoutMs: number): Promise<boolean> {
-    const late = () => new Error('late')
-    const renewed = withTimeout(Math.max(timeoutMs, MIN_RENEWAL_TIMEOUT_MS), this.clock, this.lock.extend(this.terms.leaseMs), late)
+    const onTimeout = () => new Error('timed out')
+    const renewed = withTimeout(Math.max(timeoutMs, MIN_RENEWAL_TIMEOUT_MS), this.clock, this.lock.extend(this.terms.leaseMs), onTimeout)
     return renewed.then(
       () => true,
       () => false,

@@ -1,8 +1,7 @@
 /** Generates the `--help` output from the command table. */
 
 import { type OptionSpecs, STORE_OPTIONS } from '../args/options.js'
-import { findClosestMatch, UsageError } from '../args/usage.js'
-import { COMMANDS } from '../commands.js'
+import { COMMANDS, getCommand } from '../commands.js'
 import { COMPLETION_COMMAND, getCompletionScript } from '../completion/scripts.js'
 
 const EXAMPLES = `  halocksmith run backup -- ./backup.sh                    # one at a time
@@ -33,13 +32,8 @@ const COMPLETION_SETUP = `  eval "$(halocksmith completion bash)"               
   halocksmith completion fish | source                     # in config.fish`
 
 function formatCommandHelp(command: string): string {
-  const spec = Object.hasOwn(COMMANDS, command) ? COMMANDS[command] : undefined
-  if (spec !== undefined)
-    return `Usage: halocksmith ${spec.usage}\n${toSentence(spec.help)}\n\n${formatOptions(spec.options)}${formatStoreOptions()}`
-  const suggestion = findClosestMatch(command, Object.keys(COMMANDS))
-  throw new UsageError(
-    `there is no command ${command}: ${suggestion === undefined ? 'halocksmith --help lists them' : `did you mean ${suggestion}?`}`,
-  )
+  const { usage, help, options } = getCommand(command)
+  return `Usage: halocksmith ${usage}\n${toSentence(help)}\n\n${formatOptions(options)}${formatStoreOptions()}`
 }
 
 const toSentence = (text: string): string => `${text[0]?.toUpperCase()}${text.slice(1)}.`

@@ -1,9 +1,8 @@
 /** Tracks the script for which `halocksmith hold` holds a lock: whether it is running, and which children outlive it. */
 
-import { spawnSync } from 'node:child_process'
-import { readFileSync, readlinkSync } from 'node:fs'
+import { readlinkSync } from 'node:fs'
 import { UsageError } from '../args/usage.js'
-import { ignoresSignal, isAlive, readProcStat, SPAWN_SYNC_TIMEOUT_MS } from './proc.js'
+import { getCommandLine, getStartTime, ignoresSignal, isAlive, readProcFile } from './proc.js'
 
 const DEV_NULL = '/dev/null'
 const REMEDY = 'say which process is to have the lock: halocksmith hold --pid $$'
@@ -60,27 +59,10 @@ export class CallingProcess {
   }
 }
 
-const getStartTime = (pid: number): string | undefined => readProcStat(pid)[19]
-
 function getStdinPath(pid: number): string {
   try {
     return readlinkSync(`/proc/${pid}/fd/0`)
   } catch {
     return DEV_NULL
   }
-}
-
-function readProcFile(pid: number, file: string): string {
-  try {
-    return readFileSync(`/proc/${pid}/${file}`, 'utf8')
-  } catch {
-    return ''
-  }
-}
-
-function getCommandLine(pid: number): string {
-  const line = readProcFile(pid, 'cmdline').replace(/\0+$/, '').replaceAll('\0', ' ')
-  return (
-    line || (spawnSync('ps', ['-o', 'args=', '-p', String(pid)], { encoding: 'utf8', timeout: SPAWN_SYNC_TIMEOUT_MS }).stdout ?? '').trim()
-  )
 }

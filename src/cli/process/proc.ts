@@ -11,9 +11,9 @@ const EXIT_STATUS_INDEX = 49
 export const SPAWN_SYNC_TIMEOUT_MS = 1_000
 
 /** Returns an empty string if the process has exited or belongs to another user, or if there is no `/proc`. */
-function readProcFile(pid: number | 'self', file: string): string {
+export function readProcFile(pid: number | 'self', file: string, encoding: BufferEncoding = 'latin1'): string {
   try {
-    return readFileSync(`/proc/${pid}/${file}`, 'latin1')
+    return readFileSync(`/proc/${pid}/${file}`, encoding)
   } catch {
     return ''
   }
@@ -21,6 +21,15 @@ function readProcFile(pid: number | 'self', file: string): string {
 
 /** Returns the fields of `/proc/PID/stat` after the name, which may contain any character: state, ppid, pgrp, session and so on. */
 export const readProcStat = (pid: number | 'self'): readonly string[] => (readProcFile(pid, 'stat').split(') ').pop() ?? '').split(' ')
+
+/** Returns the start time of a process, in clock ticks since boot. */
+export const getStartTime = (pid: number): string | undefined => readProcStat(pid)[19]
+
+export const getCommandLine = (pid: number): string =>
+  readProcFile(pid, 'cmdline', 'utf8').replace(/\0+$/, '').replaceAll('\0', ' ') || readPsField(pid, 'args')
+
+const readPsField = (pid: number, field: string): string =>
+  (spawnSync('ps', ['-o', `${field}=`, '-p', String(pid)], { encoding: 'utf8', timeout: SPAWN_SYNC_TIMEOUT_MS }).stdout ?? '').trim()
 
 /** Whether a process is running. Zombies count as exited. */
 export function isAlive(pid: number): boolean {
@@ -50,18 +59,15 @@ export function getExitSignalNumber(pid: number): number | undefined {
   return Number(stat[EXIT_STATUS_INDEX] ?? 0) & 0x7f
 }
 
-export const ignoresSignal = (pid: number, signal: NodeJS.Signals): boolean => isInSignalMask('SigIgn', pid, signal)
-
 /** Returns the process group id, or undefined if the process has exited. */
 export function getProcessGroup(pid: number): number | undefined {
   const [, , group] = readProcStat(pid)
   if (group !== undefined || process.platform === 'linux') return group === undefined ? undefined : Number(group)
-  const { stdout } = spawnSync('ps', ['-o', 'pgid=', '-p', String(pid)], { encoding: 'utf8', timeout: SPAWN_SYNC_TIMEOUT_MS })
-  return Number.parseInt(stdout, 10) || undefined
+  return Number.parseInt(readPsField(pid, 'pgid'), 10) || undefined
 }
 
-function isInSignalMask(field: string, pid: number, signal: NodeJS.Signals): boolean {
-  const mask = new RegExp(`^${field}:\\s*([\\da-f]+)`, 'm').exec(readProcFile(pid, 'status'))?.[1] ?? '0'
+export function ignoresSignal(pid: number, signal: NodeJS.Signals): boolean {
+  const mask = /^SigIgn:\s*([\da-f]+)/m.exec(readProcFile(pid, 'status'))?.[1] ?? '0'
   return ((BigInt(`0x${mask}`) >> BigInt(constants.signals[signal] - 1)) & 1n) === 1n
 }
 

@@ -5,7 +5,7 @@
 
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
 import type { Socket } from 'node:net'
-import { withTimeout } from '../../util/async/timeout.js'
+import { waitAtMost } from '../../util/async/timeout.js'
 import { systemClock } from '../../util/time/clock.js'
 import { crossThreadMs } from '../../util/time/native-timers.js'
 import { isTerminal } from '../output/terminal.js'
@@ -80,7 +80,7 @@ export class SignalLog {
     if (this.child !== undefined) {
       const echoed = new Promise<void>((resolve) => this.echoWaiters.push(resolve))
       this.child.stdin?.write('\n')
-      await withTimeout(ECHO_TIMEOUT_MS, systemClock, echoed, () => new Error('no answer')).catch(() => undefined)
+      await waitAtMost(ECHO_TIMEOUT_MS, systemClock, echoed)
     }
     return this.entries.filter((entry) => entry.signal === signal && entry.atMs >= sinceMs).map(({ atMs }) => atMs)
   }

@@ -5,10 +5,10 @@ import { type LocksmithOptions, resolveLocksmithOptions } from '../../../options
 import type { StoreConfig } from '../../../store/factory.js'
 import type { RedisSettings } from '../../../store/redis/options/redis-options.js'
 import type { LockStore } from '../../../store/store.js'
+import { withProcessAlive } from '../../../util/process/keep-alive.js'
 import type { ParsedArgs } from '../../args/options.js'
 import { UsageError } from '../../args/usage.js'
-import type { CliResult } from '../../output/cli-result.js'
-import { EXIT } from '../../output/exit-codes.js'
+import { type CliResult, EXIT } from '../../output/cli-result.js'
 import { createStyler, escapeMultiline, type TextStyle, toSafeJson } from '../../output/table.js'
 import { getTerminalInfo } from '../../output/terminal.js'
 import { checkFileStore } from './file-store.js'
@@ -43,7 +43,8 @@ export async function doctorCommand(locksmith: Locksmith, { values }: ParsedArgs
 
 function checkStore(storeConfig: Exclude<StoreConfig, LockStore>, locksmith: Locksmith, options: LocksmithOptions): Promise<Finding[]> {
   if ('dir' in storeConfig) return checkFileStore(locksmith, storeConfig.dir, options)
-  return 'table' in storeConfig ? checkPostgres(locksmith, storeConfig, options) : checkRedis(locksmith, storeConfig)
+  if ('table' in storeConfig) return withProcessAlive(() => checkPostgres(locksmith, storeConfig, options))
+  return checkRedis(locksmith, storeConfig)
 }
 
 async function checkRedis(locksmith: Locksmith, settings: RedisSettings): Promise<Finding[]> {

@@ -8,7 +8,7 @@ import type { Locksmith } from '../../../locksmith/locksmith.js'
 import { uptimeMs } from '../../../util/time/native-timers.js'
 import { formatDuration } from '../../args/duration.js'
 import { quoteLockName } from '../../completion/shell-words.js'
-import { isAlive, readProcStat } from '../../process/proc.js'
+import { getStartTime, isAlive } from '../../process/proc.js'
 import { type Finding, note, problem, unchecked, warning } from './finding.js'
 import type { DiscoveredServer } from './redis-discovery.js'
 
@@ -18,9 +18,7 @@ const TTL_MS = 10_000
 const SCAN_ROUNDS = 100
 const SCAN_KEYS = 1_000
 const V2_RISK = 'Its processes and those of later versions do not exclude each other.'
-/** The index of the start time in the result of {@link readProcStat}. */
-const START_TIME_INDEX = 19
-/** The unit of that start time. */
+/** The clock tick of Linux, which is the unit of {@link getStartTime}. */
 const TICK_MS = 10
 /** Both times are imprecise, so a process that started up to this long after the acquisition may still be the holder. */
 const START_TOLERANCE_MS = 2_000
@@ -87,7 +85,7 @@ function isAbandoned({ host, pid, heldMs = 0 }: LockInfo): boolean {
 /** Returns the age of a process, -Infinity if it has exited, or undefined if it is running and its age is unknown. */
 function getProcessAgeMs(pid: number): number | undefined {
   if (!isAlive(pid)) return Number.NEGATIVE_INFINITY
-  const startTicks = readProcStat(pid)[START_TIME_INDEX]
+  const startTicks = getStartTime(pid)
   return startTicks === undefined ? undefined : uptimeMs() - Number(startTicks) * TICK_MS
 }
 

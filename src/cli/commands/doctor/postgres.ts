@@ -5,7 +5,6 @@ import type { LocksmithOptions } from '../../../options/locksmith.js'
 import type { DriverConnection, PostgresRow } from '../../../store/postgres/driver-connection.js'
 import { getColumn } from '../../../store/postgres/lock-table.js'
 import type { PostgresSettings } from '../../../store/postgres/postgres-backend.js'
-import { createKeepAliveToggle } from '../../../util/process/keep-alive.js'
 import { wallMs } from '../../../util/time/native-timers.js'
 import { type Finding, note, problem, unchecked, warning } from './finding.js'
 import { measureLatency } from './latency.js'
@@ -34,8 +33,6 @@ const PRIVILEGES_SQL = `SELECT coalesce(string_agg(one, ', '), '') AS missing, q
 
 export async function checkPostgres(locksmith: Locksmith, config: PostgresSettings, options: LocksmithOptions): Promise<Finding[]> {
   const connections: DriverConnection[] = []
-  const setKeepAlive = createKeepAliveToggle()
-  setKeepAlive(true)
   try {
     const first = await tryConnect(config, connections)
     // Without a connection the acquire fails too, and its finding has the reason.
@@ -69,7 +66,6 @@ export async function checkPostgres(locksmith: Locksmith, config: PostgresSettin
     return [...serverFindings, ...acquireFindings, ...latencies, ...(await checkAbandonedLocks(locksmith))]
   } finally {
     for (const connection of connections) connection.close()
-    setKeepAlive(false)
   }
 }
 

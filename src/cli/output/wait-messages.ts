@@ -1,6 +1,7 @@
-/** Messages of `run` and `hold` about a lock that another process holds. */
+/** Messages of `run` and `hold` about waiting for a lock. */
 
 import { hostname } from 'node:os'
+import { onLockEvent } from '../../events.js'
 import type { LockInfo } from '../../locks/lock-info.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import { formatDuration, formatPastTime } from '../args/duration.js'
@@ -34,6 +35,13 @@ export async function reportWaiting(locksmith: Locksmith, name: string): Promise
       `waiting for ${JSON.stringify(name)}, which is held by the command that has called this one: if that waits too, it is for ever`,
     )
   else if (isTerminal(2)) printMessage(`waiting for ${JSON.stringify(name)}, which ${describeHolders(held)}`)
+}
+
+/** Implements `--verbose` like flock(1): prints the wait time of each acquisition. Returns a function that unsubscribes. */
+export function printGrants(): () => void {
+  return onLockEvent('halocksmith:granted', ({ name, waitedMs }) =>
+    printMessage(`the lock ${JSON.stringify(name)} was granted after ${formatDuration(waitedMs)}`),
+  )
 }
 
 /** Describes the oldest holder, with the time of its acquisition for searching logs. */
