@@ -20,35 +20,35 @@ export interface CommandHandler {
   execute(locksmith: Locksmith, parsed: ParsedArgs, options: LocksmithOptions): Promise<CliResult>
 }
 
-const JSON_OUTPUT: OptionSpec = { type: 'boolean', help: 'print JSON, for programs' }
+const JSON_OUTPUT: OptionSpec = { type: 'boolean', help: 'print JSON' }
 
 /** Options for acquiring a lock. The aliases are those of flock(1). */
 const ACQUIRE_OPTIONS: OptionSpecs = {
-  wait: { type: 'string', aliases: ['w', 'timeout'], valueName: 'TIME', help: 'wait at most so long (default: no limit)' },
-  'no-wait': { type: 'boolean', aliases: ['n', 'nb', 'nonblock'], help: 'do not wait' },
-  'conflict-exit-code': { type: 'string', aliases: ['E'], valueName: 'N', help: 'the exit code if the lock is busy (default 1)' },
-  shared: { type: 'boolean', aliases: ['s'], help: 'share the lock with all who say --shared' },
+  wait: { type: 'string', aliases: ['w', 'timeout'], valueName: 'TIME', help: 'maximum time to wait (default: no limit)' },
+  'no-wait': { type: 'boolean', aliases: ['n', 'nb', 'nonblock'], help: 'fail immediately if the lock is busy' },
+  'conflict-exit-code': { type: 'string', aliases: ['E'], valueName: 'N', help: 'exit code if the lock is busy (default: 1)' },
+  shared: { type: 'boolean', aliases: ['s'], help: 'acquire a shared (read) lock' },
   // A no-op, accepted for compatibility with flock(1): locks are exclusive by default.
   exclusive: { type: 'boolean', aliases: ['x', 'e'] },
-  slots: { type: 'string', valueName: 'N', help: 'let N hold it at a time, if all say so' },
+  slots: { type: 'string', valueName: 'N', help: 'allow up to N concurrent holders (semaphore)' },
   verbose: { type: 'boolean' },
 }
 const LEASE_OPTIONS: OptionSpecs = {
-  ttl: { type: 'string', valueName: 'TIME', help: 'go on so long without a renewal (default 30s)' },
-  grace: { type: 'string', valueName: 'TIME', help: 'time to end before a loss (default 10s)' },
+  ttl: { type: 'string', valueName: 'TIME', help: 'time to keep running without renewal (default: 30s)' },
+  grace: { type: 'string', valueName: 'TIME', help: 'time between SIGTERM and SIGKILL (default: 10s)' },
 }
 
 export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
   run: {
     usage: 'run [options] NAME -- COMMAND …',
-    help: 'run a command under a lock',
+    help: 'run a command while holding a lock',
     options: {
       ...ACQUIRE_OPTIONS,
-      command: { type: 'string', aliases: ['c'], valueName: 'TEXT', help: 'let a shell run this, in place of -- COMMAND …' },
-      once: { type: 'boolean', help: 'skip it if it runs elsewhere, or did in --keep' },
-      every: { type: 'string', valueName: 'TIME', help: 'run it once in so long, on one machine that can' },
-      keep: { type: 'string', valueName: 'TIME', help: 'with --once: count a success so long' },
-      lead: { type: 'boolean', help: 'after a loss, wait for the lock and start again' },
+      command: { type: 'string', aliases: ['c'], valueName: 'STRING', help: 'run STRING in a shell instead of COMMAND' },
+      once: { type: 'boolean', help: 'skip the command if it is already running' },
+      every: { type: 'string', valueName: 'TIME', help: 'run at most once per interval across all hosts' },
+      keep: { type: 'string', valueName: 'TIME', help: 'with --once, also skip for TIME after a success' },
+      lead: { type: 'boolean', help: 'if the lock is lost, reacquire it and restart' },
       ...LEASE_OPTIONS,
     },
     load: async () => {
@@ -58,10 +58,10 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
   },
   hold: {
     usage: 'hold [options] NAME',
-    help: 'lock until the script that calls it ends',
+    help: 'hold a lock until the calling script exits',
     options: {
       ...ACQUIRE_OPTIONS,
-      pid: { type: 'string', valueName: 'N', help: 'until this process ends' },
+      pid: { type: 'string', valueName: 'N', help: 'hold the lock until process N exits' },
       ...LEASE_OPTIONS,
     },
     load: async () => {
@@ -71,7 +71,7 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
   },
   ls: {
     usage: 'ls [PREFIX]',
-    help: 'list locks, their holders and waiters',
+    help: 'list locks with their holders and waiters',
     options: { json: JSON_OUTPUT },
     load: async () => {
       const { validatePrefixArg, listCommand } = await import('./commands/list.js')
@@ -89,7 +89,7 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
   },
   top: {
     usage: 'top [PREFIX]',
-    help: 'the same as ls, live, most waiters first',
+    help: 'show a live view of locks, most waiters first',
     options: {},
     load: async () => {
       const [{ validatePrefixArg }, { topCommand }] = await Promise.all([import('./commands/list.js'), import('./commands/top.js')])
@@ -98,12 +98,12 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
   },
   dashboard: {
     usage: 'dashboard',
-    help: 'serve a live page of holders and waiters',
+    help: 'serve the web dashboard',
     options: {
-      port: { type: 'string', valueName: 'N', help: 'its port (default 7420; 0: any that is free)' },
-      host: { type: 'string', valueName: 'ADDRESS', help: 'listen there; others need a token' },
-      'allow-host': { type: 'string', valueName: 'A,B,…', help: 'more names by which browsers reach it' },
-      'allow-release': { type: 'boolean', help: 'let the page release locks by force' },
+      port: { type: 'string', valueName: 'N', help: 'port to listen on (default: 7420; 0 picks a free one)' },
+      host: { type: 'string', valueName: 'ADDRESS', help: 'address to bind; needs a token unless it is loopback' },
+      'allow-host': { type: 'string', valueName: 'A,B,…', help: 'additional host names to accept in requests' },
+      'allow-release': { type: 'boolean', help: 'allow force-releasing locks from the dashboard' },
     },
     load: async () => {
       const { validateDashboardArgs, dashboardCommand } = await import('./commands/dashboard.js')
@@ -112,10 +112,10 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
   },
   release: {
     usage: 'release NAME',
-    help: 'take a lock from its holders, after asking',
+    help: 'force-release a lock, after confirmation',
     options: {
-      holder: { type: 'string', valueName: 'WHO', help: 'from one alone: its token, process id or label' },
-      yes: { type: 'boolean', help: 'do not ask' },
+      holder: { type: 'string', valueName: 'ID', help: 'release only this holder: fencing token, PID or label' },
+      yes: { type: 'boolean', help: 'do not prompt for confirmation' },
     },
     load: async () => {
       const { validateReleaseArgs, releaseCommand } = await import('./commands/release.js')
@@ -124,7 +124,7 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
   },
   doctor: {
     usage: 'doctor',
-    help: 'look for what is wrong where the locks are',
+    help: 'check store connectivity and configuration',
     options: { json: JSON_OUTPUT },
     load: async () => {
       const { validateDoctorArgs, doctorCommand } = await import('./commands/doctor/doctor.js')
@@ -137,7 +137,7 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
 Object.defineProperty(COMMANDS, '__names', {
   value: {
     usage: '__names SHELL',
-    help: 'print names that fit what is being typed',
+    help: 'print lock names for shell completion',
     options: {},
     load: async () => {
       const { completeNames } = await import('./completion/complete-names.js')
@@ -154,8 +154,8 @@ Object.defineProperty(COMMANDS, '__names', {
 export function getCommand(name: string): CommandSpec {
   if (Object.hasOwn(COMMANDS, name)) return COMMANDS[name] as CommandSpec
   const suggestion = findClosestMatch(name, Object.keys(COMMANDS))
-  const hint = suggestion === undefined ? 'halocksmith --help lists them' : `did you mean ${suggestion}?`
-  throw new UsageError(`there is no command ${name}: ${hint}`)
+  const hint = suggestion === undefined ? 'Run halocksmith --help for a list of commands' : `Did you mean ${suggestion}?`
+  throw new UsageError(`unknown command ${name}. ${hint}`)
 }
 
 export const getCommandOptions = (command: string): OptionSpecs => ({ ...COMMANDS[command]?.options, ...STORE_OPTIONS })

@@ -14,7 +14,7 @@ import { exitWithSignal, getShutdownSignal, installShutdownHandlers } from './si
 
 async function main(args: readonly string[]): Promise<CliResult> {
   const [name, ...rest] = args
-  if (name === undefined) return { code: EXIT.usage, message: 'there is no command; halocksmith --help lists them' }
+  if (name === undefined) return { code: EXIT.usage, message: 'missing command. Run halocksmith --help for a list of commands' }
   if (['help', '--help', '-h'].includes(name)) return { code: EXIT.success, output: (await import('./output/help.js')).formatHelp(rest[0]) }
   if (['--version', '-v', 'version'].includes(name)) return { code: EXIT.success, output: readVersion() }
   if (name === 'completion') return { code: EXIT.success, output: (await import('./output/help.js')).getCompletionOutput(rest[0]) }
@@ -75,7 +75,7 @@ function finish({ code, signal, output, message }: CliResult): void {
     if (output !== undefined) print(output)
   } catch (error) {
     process.exitCode = EXIT.ioError
-    printMessage(`the output can't be written: ${(error as Error).message}`)
+    printMessage(`failed to write to stdout: ${(error as Error).message}`)
   }
   // Cron mails all output of a job, so success messages are printed only to a terminal.
   if (message !== undefined && (code !== EXIT.success || isTerminal(2))) printMessage(message)

@@ -10,9 +10,9 @@ const PATTERN = /^(?:(N)|(?:(N)d)? *(?:(N)h)? *(?:(N)m)? *(?:(N)s)? *(?:(N)ms)?)
 
 /** Returns milliseconds. A number without a unit means seconds. */
 export function parseDuration(option: string, text: string): number {
-  const createError = (reason: string) => new UsageError(`--${option} ${reason}, and not ${JSON.stringify(text)}`)
+  const createError = (reason: string) => new UsageError(`--${option} ${reason}. Received ${JSON.stringify(text)}`)
   const match = new RegExp(PATTERN, 'i').exec(text.trim())
-  if (match === null || match[0] === '') throw createError('must be a time such as 90, 90s, 5m or 1h30m')
+  if (match === null || match[0] === '') throw createError('must be a duration such as 90, 90s, 5m or 1h30m')
   const [, seconds, ...parts] = match
   if (seconds !== undefined) return checkRange(Number(seconds) * 1_000, createError)
   return checkRange(
@@ -22,7 +22,7 @@ export function parseDuration(option: string, text: string): number {
 }
 
 function checkRange(ms: number, createError: (reason: string) => Error): number {
-  if (ms > MAX_DURATION_MS) throw createError('must be at most a year (365d)')
+  if (ms > MAX_DURATION_MS) throw createError('must be at most one year (365d)')
   return Math.round(ms)
 }
 

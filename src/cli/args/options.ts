@@ -16,12 +16,12 @@ export type OptionSpecs = Readonly<Record<string, OptionSpec>>
 
 /** Options that select the store. Every subcommand accepts them. */
 export const STORE_OPTIONS: OptionSpecs = {
-  url: { type: 'string', valueName: 'URL', help: 'file:FOLDER, postgres://…, redis://…; -: from input' },
-  nodes: { type: 'string', valueName: 'A,B,…', help: 'servers: replicas, sentinels, a Cluster, or a quorum' },
-  sentinels: { type: 'string', valueName: 'A,B,…', help: 'sentinels that know the primary' },
-  'sentinel-name': { type: 'string', valueName: 'NAME', help: 'what they call it' },
-  prefix: { type: 'string', valueName: 'TEXT', help: 'sets locks apart (default __halocksmith:)' },
-  table: { type: 'string', valueName: 'NAME', help: 'the table in PostgreSQL (default halocksmith)' },
+  url: { type: 'string', valueName: 'URL', help: 'file:DIR, postgres://… or redis://…; - reads stdin' },
+  nodes: { type: 'string', valueName: 'A,B,…', help: 'Redis nodes: replicas, Sentinels, Cluster or quorum' },
+  sentinels: { type: 'string', valueName: 'A,B,…', help: 'Redis Sentinel addresses' },
+  'sentinel-name': { type: 'string', valueName: 'NAME', help: 'name of the primary that the Sentinels monitor' },
+  prefix: { type: 'string', valueName: 'STRING', help: 'namespace for lock names (default: __halocksmith:)' },
+  table: { type: 'string', valueName: 'NAME', help: 'PostgreSQL table (default: halocksmith)' },
 }
 
 export interface ParsedArgs {
@@ -55,8 +55,8 @@ export function parseCommandLine(args: readonly string[], specs: OptionSpecs): P
     if (name === undefined) throw createUnknownOptionError(token.rawName, specs)
     const { type, valueName } = specs[name] as OptionSpec
     const isMissing = !token.value || (!token.inlineValue && token.value.startsWith('--'))
-    if (type === 'string' && isMissing) throw new UsageError(`${token.rawName} needs a value: ${valueName}`)
-    if (type === 'boolean' && token.value !== undefined) throw new UsageError(`${token.rawName} takes no value`)
+    if (type === 'string' && isMissing) throw new UsageError(`${token.rawName} requires a value: ${valueName}`)
+    if (type === 'boolean' && token.value !== undefined) throw new UsageError(`${token.rawName} does not take a value`)
     values[name] = token.value ?? true
   }
   return { values, positionals, rest: separatorIndex === -1 ? undefined : args.slice(separatorIndex + 1) }
@@ -64,5 +64,5 @@ export function parseCommandLine(args: readonly string[], specs: OptionSpecs): P
 
 function createUnknownOptionError(name: string, specs: OptionSpecs): UsageError {
   const suggestion = findClosestMatch(name.replace(/^-+/, ''), Object.keys(specs))
-  return new UsageError(`there is no option ${name}${suggestion === undefined ? '' : `: did you mean --${suggestion}?`}`)
+  return new UsageError(`unknown option ${name}${suggestion === undefined ? '' : `. Did you mean --${suggestion}?`}`)
 }

@@ -43,7 +43,7 @@ export function parseRunArgs(parsed: ParsedArgs): RunArgs {
   const mode = parseMode(values, MODES)
   if (values.keep !== undefined && !values.once) throw new UsageError('--keep has no effect without --once')
   const everyMs = parseDurationOption(values, 'every')
-  if (everyMs === 0) throw new UsageError('--every must be longer than 0s')
+  if (everyMs === 0) throw new UsageError('--every must be greater than 0s')
   return {
     ...parseLockArgs(name, values),
     command,
@@ -56,14 +56,14 @@ export function parseRunArgs(parsed: ParsedArgs): RunArgs {
 export function parseHoldArgs({ values, positionals }: ParsedArgs): HoldArgs {
   const [name, ...extra] = positionals
   if (name === undefined || extra.length > 0)
-    throw new UsageError('hold needs one name, and no command: halocksmith hold NAME || exit. With a command, it is halocksmith run')
+    throw new UsageError('hold requires exactly one lock name: halocksmith hold NAME || exit. To run a command, use halocksmith run')
   return { ...parseLockArgs(name, values), mode: parseMode(values, HOLD_MODES), pid: parseIntegerOption(values, 'pid', 1, MAX_INT32) }
 }
 
 function parseNameAndCommand({ values, positionals, rest }: ParsedArgs): { name: string; command: readonly string[] } {
   if (typeof values.command === 'string') {
     const [name, ...extra] = [...positionals, ...(rest ?? [])]
-    if (extra.length > 0) throw new UsageError('choose one of --command and a command behind --')
+    if (extra.length > 0) throw new UsageError('--command and a command after -- cannot be used together')
     return { name: requireName(name), command: [process.env.SHELL || '/bin/sh', '-c', values.command] }
   }
   // A name that starts with a dash also goes after `--`: `run -- -name -- COMMAND`.
@@ -72,14 +72,14 @@ function parseNameAndCommand({ values, positionals, rest }: ParsedArgs): { name:
   const [name, ...extra] = positionals
   if (rest === undefined || extra.length > 0) {
     const command = [...extra, ...(rest ?? [])].map(quoteShellWord).join(' ') || 'COMMAND'
-    throw new UsageError(`write -- before the command: halocksmith run ${quoteLockName(requireName(name))} -- ${command}`)
+    throw new UsageError(`missing -- before the command. Use: halocksmith run ${quoteLockName(requireName(name))} -- ${command}`)
   }
-  if (rest.length === 0 || rest[0] === '') throw new UsageError('there is no command behind --')
+  if (rest.length === 0 || rest[0] === '') throw new UsageError('missing command after --')
   return { name: requireName(name), command: rest }
 }
 
 function requireName(name: string | undefined): string {
-  if (name === undefined) throw new UsageError('run needs the name of a lock: halocksmith run NAME -- COMMAND')
+  if (name === undefined) throw new UsageError('run requires a lock name: halocksmith run NAME -- COMMAND')
   return name
 }
 
@@ -88,12 +88,12 @@ function parseMode<M extends (typeof MODES)[number]>(values: ParsedArgs['values'
   // `--exclusive` conflicts only with these two options: all other modes are exclusive.
   const hasConflict = values.exclusive && (values.slots ?? values.shared) !== undefined
   const names = hasConflict ? [...chosen, 'exclusive'] : chosen
-  if (names.length > 1) throw new UsageError(`choose one of ${names.map((name) => `--${name}`).join(' and ')}`)
+  if (names.length > 1) throw new UsageError(`${names.map((name) => `--${name}`).join(' and ')} cannot be used together`)
   return chosen[0] ?? 'exclusive'
 }
 
 function parseLockArgs(name: string, values: ParsedArgs['values']): LockArgs {
-  if (values.wait !== undefined && values['no-wait']) throw new UsageError('choose one of --wait and --no-wait')
+  if (values.wait !== undefined && values['no-wait']) throw new UsageError('--wait and --no-wait cannot be used together')
   return {
     name: requireNonEmptyName(name),
     slots: parseIntegerOption(values, 'slots', 1, MAX_INT32) ?? 1,
@@ -114,5 +114,5 @@ function parseIntegerOption(values: ParsedArgs['values'], option: string, min: n
   const text = values[option]
   if (typeof text !== 'string') return undefined
   if (/^\d+$/.test(text) && Number(text) >= min && Number(text) <= max) return Number(text)
-  throw new UsageError(`--${option} must be a whole number from ${min} to ${max}, and not ${JSON.stringify(text)}`)
+  throw new UsageError(`--${option} must be an integer from ${min} to ${max}. Received ${JSON.stringify(text)}`)
 }

@@ -37,7 +37,7 @@ function readOptions({ values }: ParsedArgs): LocksmithOptions {
   const { url, nodes, sentinels, prefix, table } = values as Record<string, string | undefined>
   const sentinelName = values['sentinel-name'] as string | undefined
   const selectors = Object.entries({ url, nodes, sentinels }).filter(([, value]) => value !== undefined)
-  if (selectors.length > 1) throw new UsageError(`choose one of ${selectors.map(([name]) => `--${name}`).join(' and ')}`)
+  if (selectors.length > 1) throw new UsageError(`${selectors.map(([name]) => `--${name}`).join(' and ')} cannot be used together`)
   const shared = {
     ...(prefix !== undefined && { prefix }),
     ...(sentinelName !== undefined && { sentinelName }),
@@ -53,7 +53,8 @@ function readOptions({ values }: ParsedArgs): LocksmithOptions {
     return { ...shared, sentinels: parseServerList('sentinels', sentinels), ...(credentialsUrl && { redis: { url: credentialsUrl } }) }
   }
   const storeUrl = url === '-' ? readStdinLine() : (url ?? envUrl)
-  if (table !== undefined && !isPostgresUrl(storeUrl ?? '')) throw new UsageError('--table is for locks in PostgreSQL: --url postgres://…')
+  if (table !== undefined && !isPostgresUrl(storeUrl ?? ''))
+    throw new UsageError('--table applies only to PostgreSQL. Pass --url postgres://…')
   return { ...shared, ...(storeUrl !== undefined && { url: storeUrl }) }
 }
 
@@ -63,9 +64,10 @@ const isPostgresUrl = (url: string): boolean => /^postgres(ql)?:/i.test(url)
 function parseServerList(option: string, text: string): string[] {
   const list = text.split(',').map((entry) => entry.trim())
   const fileUrl = list.find(isFileUrl)
-  if (fileUrl !== undefined) throw new UsageError(`--${option} takes servers, and ${fileUrl} is a folder: write --url ${fileUrl}`)
+  if (fileUrl !== undefined)
+    throw new UsageError(`--${option} expects Redis servers, but ${fileUrl} is a SQLite directory. Use --url ${fileUrl}`)
   // The message leaves out the address, which may have a password.
-  if (list.some(isPostgresUrl)) throw new UsageError(`--${option} takes servers of Redis: write --url for PostgreSQL`)
+  if (list.some(isPostgresUrl)) throw new UsageError(`--${option} expects Redis servers. Use --url for PostgreSQL`)
   return list
 }
 
@@ -74,7 +76,7 @@ function readStdinLine(): string {
   const bytes: number[] = []
   for (let byte = readByte(); byte !== undefined && byte !== NEWLINE && bytes.length < MAX_LINE_BYTES; byte = readByte()) bytes.push(byte)
   const line = Buffer.from(bytes).toString().trim()
-  if (line === '') throw new UsageError('--url - reads the address from the first line of the input, and that is empty')
+  if (line === '') throw new UsageError('--url - expects a URL on the first line of stdin, but the line is empty')
   return line
 }
 

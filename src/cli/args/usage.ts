@@ -5,13 +5,13 @@ export class UsageError extends Error {}
 
 /** Returns the only positional argument. @throws UsageError unless there is exactly one, and it is not empty */
 export function requireSingleName(command: string, [name, ...extra]: readonly string[]): string {
-  if (name === undefined || extra.length > 0) throw new UsageError(`${command} needs one name: halocksmith ${command} NAME`)
+  if (name === undefined || extra.length > 0) throw new UsageError(`${command} requires exactly one lock name: halocksmith ${command} NAME`)
   return requireNonEmptyName(name)
 }
 
 /** Rejects an empty name, usually from an unset variable: all scripts with that mistake would share one lock. */
 export function requireNonEmptyName(name: string): string {
-  if (name === '') throw new UsageError('the name is empty: perhaps a variable is not set')
+  if (name === '') throw new UsageError('the name is empty. Check for an unset shell variable')
   return name
 }
 

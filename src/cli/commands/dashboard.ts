@@ -17,7 +17,7 @@ const LOOPBACK = /^(localhost|127(\.\d+){3}|::1)$/
 
 /** Returns the port. @throws UsageError */
 export function validateDashboardArgs({ values, positionals }: ParsedArgs): number {
-  if (positionals.length > 0) throw new UsageError('dashboard takes no name: its page has a search')
+  if (positionals.length > 0) throw new UsageError('dashboard does not take a lock name. Use the search box in the dashboard')
   return parsePort(values.port as string | undefined)
 }
 
@@ -53,7 +53,7 @@ function withFlagNames<T>(create: () => T): T {
 
 function parsePort(text = String(DEFAULT_PORT)): number {
   if (/^\d{1,5}$/.test(text) && Number(text) <= 65_535) return Number(text)
-  throw new UsageError(`--port must be a number from 0 to 65535, and not ${JSON.stringify(text)}`)
+  throw new UsageError(`--port must be an integer from 0 to 65535. Received ${JSON.stringify(text)}`)
 }
 
 const parseHostList = (list = ''): string[] =>

@@ -34,7 +34,7 @@ export async function holdCommand(_: Locksmith, parsed: ParsedArgs, options: Loc
   const lease = computeLeaseTerms(args.ttlMs, args.graceMs)
   const pid = args.pid ?? getCallerPid(process.argv.slice(2))
   validateHolderPid(pid)
-  if (!sendSignal(pid, 0)) printMessage(`process ${pid} belongs to another user, and can't be ended: it would go on if the lock were lost`)
+  if (!sendSignal(pid, 0)) printMessage(`process ${pid} belongs to another user and cannot be terminated if the lock is lost`)
   // Detached, so that signals for the script's process group do not reach it. It does not inherit stdin or stdout, so that it keeps no
   // pipe of the script open.
   const daemon = spawn(process.execPath, [join(__dirname, '../cli/lock/hold-daemon.js'), args.name], {
@@ -43,7 +43,7 @@ export async function holdCommand(_: Locksmith, parsed: ParsedArgs, options: Loc
   })
   const replied = new Promise<HoldReply>((resolve, reject) => {
     daemon.once('error', reject)
-    daemon.once('exit', () => reject(new Error('the process that was to keep the lock has ended')))
+    daemon.once('exit', () => reject(new Error('the background process that holds the lock exited unexpectedly')))
     daemon.once('message', (message) => resolve(message as HoldReply))
   })
   const request: HoldRequest = { args, lease, pid, options, isVerbose: parsed.values.verbose === true }

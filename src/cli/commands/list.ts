@@ -30,7 +30,7 @@ export function groupByName({ held, pending }: { held: LockInfo[]; pending: Lock
 }
 
 export function validatePrefixArg({ positionals }: ParsedArgs): void {
-  if (positionals.length > 1) throw new UsageError('this takes one beginning of names at most; quote one that has spaces')
+  if (positionals.length > 1) throw new UsageError('expected at most one name prefix. Quote a prefix that contains spaces')
 }
 
 export const validateNameArg = ({ positionals }: ParsedArgs): string => requireSingleName('show', positionals)
@@ -51,11 +51,11 @@ export function formatLockTable(groups: readonly LockGroup[], stream: TerminalIn
     const [first] = held
     const others = held.length > 1 ? ` and ${held.length - 1} more` : ''
     const waiting = String(countWaitingClaims(pending))
-    if (first === undefined) return [escapeControls(name), 'nobody', '', '', waiting]
+    if (first === undefined) return [escapeControls(name), 'none', '', '', waiting]
     const { heldMs = 0 } = first
     return [escapeControls(name), formatOwner(first) + others, formatDuration(heldMs), formatLease(first), waiting, formatPastTime(heldMs)]
   })
-  const [header = '', ...lines] = formatTable([['NAME', 'HELD BY', 'FOR', 'LEASE', 'WAITING', 'SINCE'], ...rows], stream.columns)
+  const [header = '', ...lines] = formatTable([['NAME', 'HOLDER', 'AGE', 'LEASE', 'WAITERS', 'SINCE'], ...rows], stream.columns)
   return [createStyler(stream)('bold', header), ...lines]
 }
 
@@ -67,16 +67,14 @@ export async function showCommand(locksmith: Locksmith, { values, positionals }:
   return {
     code: EXIT.success,
     output:
-      group === undefined
-        ? `nobody holds ${escapeControls(name)}, and nobody waits`
-        : formatLockDetails(group, getTerminalInfo()).join('\n'),
+      group === undefined ? `${escapeControls(name)} has no holders or waiters` : formatLockDetails(group, getTerminalInfo()).join('\n'),
   }
 }
 
 export function formatLockDetails({ name, held, pending }: LockGroup, stream: TerminalInfo): string[] {
   const style = createStyler(stream)
   const rows = [...held, ...pending].map((info) => [
-    info.position === undefined ? 'holds' : `waits ${info.position}${info.claims === undefined ? '' : ` (${info.claims} claims)`}`,
+    info.position === undefined ? 'holds' : `waits ${info.position}${info.claims === undefined ? '' : ` (${info.claims} requests)`}`,
     formatOwner(info),
     formatDuration(info.heldMs ?? info.waitingMs ?? 0),
     info.position === undefined ? formatLease(info) : '',
@@ -86,7 +84,7 @@ export function formatLockDetails({ name, held, pending }: LockGroup, stream: Te
     formatMetadata(info),
   ])
   const [header = '', ...lines] = formatTable(
-    [['', 'WHO', 'FOR', 'LEASE', 'PERMITS', 'TOKEN', 'SINCE', 'METADATA'], ...rows],
+    [['STATE', 'PROCESS', 'AGE', 'LEASE', 'PERMITS', 'TOKEN', 'SINCE', 'METADATA'], ...rows],
     stream.columns,
   )
   return [style('bold', escapeControls(name)), style('dim', header), ...lines]
@@ -94,7 +92,7 @@ export function formatLockDetails({ name, held, pending }: LockGroup, stream: Te
 
 /** With SQLite, a lock that is bound to its process has no expiry. */
 const formatLease = ({ expiresInMs = 0 }: LockInfo): string =>
-  expiresInMs === Number.POSITIVE_INFINITY ? 'while it lives' : formatDuration(expiresInMs)
+  expiresInMs === Number.POSITIVE_INFINITY ? 'until exit' : formatDuration(expiresInMs)
 
 export function formatOwner({ label, host, pid }: LockInfo): string {
   const processId = host === undefined ? 'unknown' : `${host}:${pid ?? '?'}`

@@ -13,7 +13,7 @@ import { formatLockDetails, formatOwner, groupByName, type LockGroup } from './l
 export function validateReleaseArgs({ values, positionals }: ParsedArgs): void {
   requireSingleName('release', positionals)
   if (typeof values.holder === 'string') requireNonEmptyName(values.holder)
-  if (!values.yes && !isTerminal(0)) throw new UsageError('release asks before it does it, and there is nobody to ask: add --yes')
+  if (!values.yes && !isTerminal(0)) throw new UsageError('cannot prompt for confirmation: stdin is not a terminal. Pass --yes')
 }
 
 export async function releaseCommand(locksmith: Locksmith, { values, positionals }: ParsedArgs): Promise<CliResult> {
@@ -24,7 +24,7 @@ export async function releaseCommand(locksmith: Locksmith, { values, positionals
     return group
   }
   for (let snapshot = await query(); ; ) {
-    if (snapshot.held.length === 0) return { code: EXIT.success, output: `nobody holds ${escapeControls(name)}` }
+    if (snapshot.held.length === 0) return { code: EXIT.success, output: `${escapeControls(name)} is not held` }
     const selected =
       selector === undefined ? snapshot : { ...snapshot, held: snapshot.held.filter((holder) => getSelectors(holder).includes(selector)) }
     const { held } = selected
@@ -41,7 +41,7 @@ export async function releaseCommand(locksmith: Locksmith, { values, positionals
     const count = await locksmith.forceRelease(name, selector === undefined ? undefined : held[0])
     return {
       code: EXIT.success,
-      output: `released ${escapeControls(name)}: ${count === 1 ? 'its holder was' : `${count} holders were`} told`,
+      output: `released ${escapeControls(name)}: notified ${count} ${count === 1 ? 'holder' : 'holders'}`,
     }
   }
 }
@@ -55,8 +55,8 @@ function getSelectors(holder: LockInfo): string[] {
 }
 
 function formatSelectorError(name: string, selector: string, held: readonly LockInfo[]): string {
-  const count = held.length === 0 ? 'no holder is' : `${held.length} holders are`
-  return `nothing was released: ${count} ${escapeControls(selector)}. Name one by its token, which halocksmith show ${escapeControls(name)} lists`
+  const count = held.length === 0 ? 'no holder matches' : `${held.length} holders match`
+  return `nothing was released: ${count} "${escapeControls(selector)}". Pass a fencing token from halocksmith show ${escapeControls(name)}`
 }
 
 /** Prompts for confirmation. Ctrl-C, Ctrl-D and any answer other than yes decline. */
@@ -66,8 +66,8 @@ function confirmRelease(group: LockGroup): Promise<boolean> {
   const { length } = group.held
   const question =
     length === 1
-      ? 'Release it? Its holder is told, and may still be writing.'
-      : `Release it from all ${length} holders? They are told, and may still be writing. For one of them, add --holder TOKEN.`
+      ? 'Force-release this lock? The holder is notified, but may still be writing.'
+      : `Force-release all ${length} holders? They are notified, but may still be writing. To release only one, pass --holder TOKEN.`
   const prompt = createInterface({ input, output })
   return new Promise((resolve) => {
     prompt.once('close', () => resolve(false))

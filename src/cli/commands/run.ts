@@ -85,7 +85,7 @@ async function runOnce(locksmith: Locksmith, context: RunContext): Promise<CliRe
   const callback = async (lock: HeldLock) => {
     ownResult = await runWithLock(lock, context)
     // Throwing reports the failure to the waiters, one of which then runs the command.
-    if (ownResult.code !== EXIT.success) throw new Error(`the command ended with code ${ownResult.code}`)
+    if (ownResult.code !== EXIT.success) throw new Error(`the command exited with code ${ownResult.code}`)
   }
   // The loop terminates, because each failure elsewhere removes one contender.
   for (;;) {
@@ -101,10 +101,10 @@ async function runOnce(locksmith: Locksmith, context: RunContext): Promise<CliRe
       if ((error as { code?: string }).code !== 'LOCK_ONCE_FAILED') throw error
     }
   }
-  const now = waitMs > 0 ? 'another process has run it' : 'another process runs it now'
+  const reason = waitMs > 0 ? 'another process has run it' : 'another process is running it'
   const cachedMs = everyMs ?? keepMs
-  const before = cachedMs > 0 ? `, or has done so in the last ${formatDuration(cachedMs)}` : ''
-  return ownResult ?? { code: EXIT.success, message: `skipped ${JSON.stringify(name)}: ${now}${before}` }
+  const recently = cachedMs > 0 ? `, or it succeeded within the last ${formatDuration(cachedMs)}` : ''
+  return ownResult ?? { code: EXIT.success, message: `skipped ${JSON.stringify(name)}: ${reason}${recently}` }
 }
 
 async function runAsLeader(locksmith: Locksmith, context: RunContext): Promise<CliResult> {
@@ -148,7 +148,7 @@ async function runWithLock(lock: HeldLock, { name, command, graceMs, lease, file
   const stop = (reason: string) => {
     if (stopped !== undefined) return
     muteWarning('LOCK_LOST')
-    printMessage(`ending the command: ${reason}`)
+    printMessage(`terminating the command: ${reason}`)
     stopped = child.stop()
   }
   const onLoss = () => stop(getLossReason())
@@ -156,7 +156,7 @@ async function runWithLock(lock: HeldLock, { name, command, graceMs, lease, file
   lock.signal.addEventListener('abort', onLoss, { once: true })
   void renewer
     .renewUntilStopped()
-    .then((isFailing) => isFailing && stop(`the lock ${JSON.stringify(name)} can't be renewed, and would be lost soon`))
+    .then((isFailing) => isFailing && stop(`lock ${JSON.stringify(name)} could not be renewed and is about to expire`))
   const exit = await child.exited
   renewer.stop()
   removeSuspendHandler?.()
@@ -173,8 +173,8 @@ async function runWithLock(lock: HeldLock, { name, command, graceMs, lease, file
 function createStuckReporter(isHeld: () => boolean): (reason: string) => void {
   const reported = new Set<string>()
   return (reason) => {
-    const consequence = isHeld() ? 'the lock is kept until it has ended' : 'it runs on, and others may enter beside it'
-    if (!reported.has(consequence)) printMessage(`${reason}: ${consequence}`)
+    const consequence = isHeld() ? 'Holding the lock until it exits' : 'It is still running, and another process may acquire the lock'
+    if (!reported.has(consequence)) printMessage(`${reason}. ${consequence}`)
     reported.add(consequence)
   }
 }

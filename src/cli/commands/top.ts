@@ -94,7 +94,7 @@ class TopScreen {
       this.errorMessage = ''
     } catch (error) {
       // The last successful result stays on the screen.
-      this.errorMessage = `not up to date: ${(error as Error).message}`
+      this.errorMessage = `refresh failed: ${(error as Error).message}`
     }
   }
 
@@ -167,12 +167,12 @@ class TopScreen {
     const { groups } = this
     const held = groups.reduce((sum, group) => sum + group.held.length, 0)
     const waiting = groups.reduce((sum, group) => sum + countWaitingClaims(group.pending), 0)
-    const filterNote = this.search === '' ? '' : `, found by ${JSON.stringify(this.search)}`
-    const title = `halocksmith  ${groups.length} names, ${held} held, ${waiting} waiting${filterNote}`
+    const filterNote = this.search === '' ? '' : `, matching ${JSON.stringify(this.search)}`
+    const title = `halocksmith  ${groups.length} ${groups.length === 1 ? 'lock' : 'locks'}, ${held} held, ${waiting} waiting${filterNote}`
     const footer = this.isTyping
       ? truncate(`/${this.search}_`, width)
       : this.errorMessage === ''
-        ? style('dim', truncate(this.detailsName === undefined ? '↑↓ choose  ⏎ look  / search  q quit' : 'esc back  q quit', width))
+        ? style('dim', truncate(this.detailsName === undefined ? '↑↓ select  ⏎ details  / search  q quit' : 'esc back  q quit', width))
         : style('red', truncate(escapeControls(this.errorMessage), width))
     const body = this.renderBody(width, height - 3)
     const blank = Array<string>(Math.max(0, height - 3 - body.length)).fill('')
@@ -186,11 +186,11 @@ class TopScreen {
     if (this.detailsName !== undefined) {
       const group = this.allGroups.find(({ name }) => name === this.detailsName)
       return (
-        group === undefined ? [`nobody holds ${escapeControls(this.detailsName)}, and nobody waits`] : formatLockDetails(group, size)
+        group === undefined ? [`${escapeControls(this.detailsName)} has no holders or waiters`] : formatLockDetails(group, size)
       ).slice(0, maxRows)
     }
     const { groups } = this
-    if (groups.length === 0) return [this.search === '' ? 'no locks' : 'nothing is found']
+    if (groups.length === 0) return [this.search === '' ? 'no locks' : 'no matching locks']
     const selectedIndex = this.getSelectedIndex()
     // Scroll to keep the selected row visible.
     const firstIndex = Math.max(0, selectedIndex - maxRows + 2)

@@ -4,7 +4,7 @@ import { UsageError } from '../args/usage.js'
 import { COMMANDS, getCommandOptions } from '../commands.js'
 
 /** This subcommand is not in `COMMANDS`, because it needs no store. */
-export const COMPLETION_COMMAND = { usage: 'completion bash|zsh|fish', help: 'print completions for a shell' }
+export const COMPLETION_COMMAND = { usage: 'completion bash|zsh|fish', help: 'print a shell completion script' }
 
 const SHELLS = ['bash', 'zsh', 'fish'] as const
 const getCommandNames = (): string[] => [...Object.keys(COMMANDS), 'completion', 'help']
@@ -25,7 +25,7 @@ export function getCompletionScript(shell: string | undefined): string {
       return createFishScript()
     default:
       throw new UsageError(
-        `completion needs a shell: halocksmith ${COMPLETION_COMMAND.usage.replaceAll('|', ', ').replace(', fish', ' or fish')}`,
+        `completion requires a supported shell: halocksmith ${COMPLETION_COMMAND.usage.replaceAll('|', ', ').replace(', fish', ' or fish')}`,
       )
   }
 }

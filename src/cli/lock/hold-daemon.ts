@@ -99,7 +99,7 @@ async function superviseScript(lock: HeldLock, renewer: CommandLeaseRenewer, wat
     lossReason ??= (lock.signal.reason as Error).message
   })
   void renewer.renewUntilStopped().then((isFailing) => {
-    if (isFailing) lossReason ??= `the lock ${JSON.stringify(lock.name)} can't be renewed, and would be lost soon`
+    if (isFailing) lossReason ??= `lock ${JSON.stringify(lock.name)} could not be renewed and is about to expire`
   })
   while (lossReason === undefined && script.isRunning) await waitForNextPoll()
   for (let orphans = script.foregroundChildren; lossReason === undefined && orphans.length > 0; orphans = script.foregroundChildren) {
@@ -109,7 +109,7 @@ async function superviseScript(lock: HeldLock, renewer: CommandLeaseRenewer, wat
   if (lossReason === undefined) return watchdog.dismiss()
   muteWarning('LOCK_LOST')
   redirectStderr(`/proc/${script.pid}/fd/2`)
-  printMessage(`ending the script: ${lossReason}`)
+  printMessage(`terminating the script: ${lossReason}`)
   redirectStderr('/dev/null')
   await watchdog.stop()
 }

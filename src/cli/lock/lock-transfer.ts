@@ -50,7 +50,7 @@ export function transferLock(lock: HeldLock, { options, locksmith }: FileStoreCo
       // Serialize on every iteration: a renewal that was in flight may have bound the lock to this process again.
       const transferred = { options, lock: lock.serialize() }
       if (!(await isBoundToProcess(lock, locksmith))) return transferred
-      if (monotonicMs() > deadlineMs) throw new Error(`the lock ${JSON.stringify(lock.name)} could not be given a lease`)
+      if (monotonicMs() > deadlineMs) throw new Error(`timed out setting a lease on lock ${JSON.stringify(lock.name)}`)
       await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
     }
     return undefined

@@ -5,8 +5,8 @@ import { COMMANDS, getCommand } from '../commands.js'
 import { COMPLETION_COMMAND, getCompletionScript } from '../completion/scripts.js'
 
 const EXAMPLES = `  halocksmith run backup -- ./backup.sh                    # one at a time
-  halocksmith run --every 24h report -- ./report.sh        # once every night
-  halocksmith ls                                           # who holds what`
+  halocksmith run --every 24h report -- ./report.sh        # once per day
+  halocksmith ls                                           # list holders`
 
 /** @throws UsageError if the command is unknown */
 export function formatHelp(command?: string): string {
@@ -17,10 +17,10 @@ export function formatHelp(command?: string): string {
   const commands = [...Object.values(COMMANDS), COMPLETION_COMMAND].map(({ usage, help }) => `  ${usage.padEnd(32)} ${help}`)
   return `${EXAMPLES}
 
-Commands (halocksmith COMMAND --help has the options of each):
+Commands (run halocksmith COMMAND --help for options):
 ${commands.join('\n')}
 
-${formatStoreOptions()}Without these it is HALOCKSMITH_URL, REDIS_URL or localhost:6379.`
+${formatStoreOptions()}The default store is $HALOCKSMITH_URL, then $REDIS_URL, then localhost:6379.`
 }
 
 /** @throws UsageError if the shell is not supported */
@@ -37,7 +37,7 @@ function formatCommandHelp(command: string): string {
 }
 
 const toSentence = (text: string): string => `${text[0]?.toUpperCase()}${text.slice(1)}.`
-const formatStoreOptions = (): string => `Where the locks are:\n${formatOptions(STORE_OPTIONS).trimEnd()}\n`
+const formatStoreOptions = (): string => `Store options:\n${formatOptions(STORE_OPTIONS).trimEnd()}\n`
 
 function formatOptions(specs: OptionSpecs): string {
   const listed = Object.entries(specs).filter(([, { help }]) => help !== undefined)

@@ -18,7 +18,7 @@ export function createBusyResult(
   const lock = `the lock ${JSON.stringify(name)}`
   if (waitMs !== 0 && holders.length === 0) return { code: conflictExitCode, message }
   const summary = waitMs === 0 ? `${lock} is busy` : `${lock} was busy for ${waitMs} ms`
-  return { code: conflictExitCode, message: holders.length === 0 ? summary : `${summary}: ${describeHolders(holders, 'it')}` }
+  return { code: conflictExitCode, message: holders.length === 0 ? summary : `${summary}: ${describeHolders(holders)}` }
 }
 
 /**
@@ -32,22 +32,22 @@ export async function reportWaiting(locksmith: Locksmith, name: string): Promise
   const isHeldByParent = held.some(({ fencingToken }) => String(fencingToken) === process.env.HALOCKSMITH_TOKEN)
   if (isHeldByParent)
     printMessage(
-      `waiting for ${JSON.stringify(name)}, which is held by the command that has called this one: if that waits too, it is for ever`,
+      `waiting for ${JSON.stringify(name)}, which is held by a parent command. This is a deadlock if the parent waits for this command`,
     )
-  else if (isTerminal(2)) printMessage(`waiting for ${JSON.stringify(name)}, which ${describeHolders(held)}`)
+  else if (isTerminal(2)) printMessage(`waiting for ${JSON.stringify(name)}: ${describeHolders(held)}`)
 }
 
 /** Implements `--verbose` like flock(1): prints the wait time of each acquisition. Returns a function that unsubscribes. */
 export function printGrants(): () => void {
   return onLockEvent('halocksmith:granted', ({ name, waitedMs }) =>
-    printMessage(`the lock ${JSON.stringify(name)} was granted after ${formatDuration(waitedMs)}`),
+    printMessage(`acquired lock ${JSON.stringify(name)} after ${formatDuration(waitedMs)}`),
   )
 }
 
 /** Describes the oldest holder, with the time of its acquisition for searching logs. */
-function describeHolders(holders: readonly LockInfo[], what?: string): string {
+function describeHolders(holders: readonly LockInfo[]): string {
   const [oldest, ...others] = [...holders].sort((a, b) => (b.heldMs ?? 0) - (a.heldMs ?? 0)) as [LockInfo, ...LockInfo[]]
   const { heldMs = 0 } = oldest
-  const more = others.length === 0 ? '' : `, and ${others.length} more after that`
-  return `${formatOwner(oldest)} has held ${what === undefined ? '' : `${what} `}for ${formatDuration(heldMs)}, since ${formatPastTime(heldMs)}${more}`
+  const count = others.length === 0 ? '' : ` (oldest of ${holders.length} holders)`
+  return `${formatOwner(oldest)} has held it for ${formatDuration(heldMs)}, since ${formatPastTime(heldMs)}${count}`
 }

@@ -5,7 +5,7 @@ import { UsageError } from '../args/usage.js'
 import { getCommandLine, getStartTime, ignoresSignal, isAlive, readProcFile } from './proc.js'
 
 const DEV_NULL = '/dev/null'
-const REMEDY = 'say which process is to have the lock: halocksmith hold --pid $$'
+const REMEDY = 'Specify the process that owns the lock: halocksmith hold --pid $$'
 
 /**
  * Returns the id of the parent process.
@@ -16,15 +16,16 @@ export function getCallerPid(args: readonly string[]): number {
   const pid = process.ppid
   const caller = getCommandLine(pid)
   // Wrappers such as npx, sudo and timeout exit as soon as this process does.
-  if (caller.endsWith(` ${args.join(' ')}`)) throw new UsageError(`${caller.split(' ')[0]} has called it, and ends with it: ${REMEDY}`)
+  if (caller.endsWith(` ${args.join(' ')}`))
+    throw new UsageError(`hold was started by ${caller.split(' ')[0]}, which exits as soon as hold does. ${REMEDY}`)
   return pid
 }
 
 /** @throws UsageError if the process does not exist, or could not be killed on lock loss */
 export function validateHolderPid(pid: number): void {
   if (pid === 1)
-    throw new UsageError('process 1 can not be ended if the lock is lost: start the container with --init, or use halocksmith run')
-  if (!isAlive(pid)) throw new UsageError(`--pid ${pid}: there is no such process`)
+    throw new UsageError('process 1 cannot be terminated if the lock is lost. Start the container with --init, or use halocksmith run')
+  if (!isAlive(pid)) throw new UsageError(`--pid ${pid}: no such process`)
 }
 
 export class CallingProcess {

@@ -118,7 +118,7 @@ export class ChildCommand {
 
   private onSignalDenied(pid: number): void {
     this.belongsToOtherUser ||= pid === this.pid
-    this.onStuck(`process ${pid} belongs to another user, and can't be sent signals`)
+    this.onStuck(`process ${pid} belongs to another user and cannot be signaled`)
   }
 
   private async waitForOrphans(exit: CommandExit): Promise<CommandExit> {
@@ -139,9 +139,9 @@ export class ChildCommand {
 }
 
 function toSpawnFailure({ code, errno = 0, message }: NodeJS.ErrnoException): { code: number; failure: string } {
-  if (code === 'ENOENT') return { code: EXIT.notFound, failure: 'there is no such command' }
-  if (code === 'EACCES') return { code: EXIT.notExecutable, failure: 'it may not be executed' }
-  return { code: EXIT.notExecutable, failure: `it can't be started: ${getSystemErrorMap().get(errno)?.[1] ?? message}` }
+  if (code === 'ENOENT') return { code: EXIT.notFound, failure: 'command not found' }
+  if (code === 'EACCES') return { code: EXIT.notExecutable, failure: 'permission denied' }
+  return { code: EXIT.notExecutable, failure: `cannot execute: ${getSystemErrorMap().get(errno)?.[1] ?? message}` }
 }
 
 function toCommandExit({ code, signal, signalNumber }: Exclude<ExitReport, { failure: unknown }>): CommandExit {

@@ -38,7 +38,7 @@ export class OrphanWaiter {
     for (; this.pids.length > 0; this.scan(signal, unsignaled)) {
       this.onScan(this.pids)
       for (let pid = this.pids.find(isAlive); pid !== undefined; pid = this.pids.find(isAlive)) {
-        if (monotonicMs() > reportAtMs) this.onStuck(`${signal} has ended the command, but not process ${pid}, which it had started`)
+        if (monotonicMs() > reportAtMs) this.onStuck(`${signal} terminated the command, but not its descendant process ${pid}`)
         await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
       }
     }

@@ -20,7 +20,7 @@ import { checkRedisClock, checkRedisSettings } from './redis-settings.js'
 
 /** The most severe finding determines the exit code. */
 const EXIT_CODES = { note: EXIT.success, warning: 1, problem: 2 } as const
-const ACL_REMEDY = 'If a right is missing, grant it: docs/redis.md has the list.'
+const ACL_REMEDY = 'If a permission is missing, grant the ACL rules listed in docs/redis.md.'
 const INDENT = ' '.repeat(9)
 const LABELS: Record<Finding['level'], [string, TextStyle]> = {
   note: ['ok', 'green'],
@@ -30,7 +30,7 @@ const LABELS: Record<Finding['level'], [string, TextStyle]> = {
 const UNCHECKED_LABEL: [string, TextStyle] = ['skipped', 'dim']
 
 export function validateDoctorArgs({ positionals }: ParsedArgs): void {
-  if (positionals.length > 0) throw new UsageError('doctor takes options only: say where the locks are with --url')
+  if (positionals.length > 0) throw new UsageError('doctor does not take arguments. Select the store with --url')
 }
 
 export async function doctorCommand(locksmith: Locksmith, { values }: ParsedArgs, options: LocksmithOptions): Promise<CliResult> {
@@ -56,7 +56,7 @@ async function checkRedis(locksmith: Locksmith, settings: RedisSettings): Promis
       ...(await checkV2Keys(server, settings.prefix)),
     ])
     findings.push(...(await Promise.all(checks)).flat())
-    if (canLock) findings.push(...(await checkAcquire(locksmith, ACL_REMEDY)), ...(await checkAbandonedLocks(locksmith)))
+    if (canLock) findings.push(...(await checkAcquire(locksmith, ACL_REMEDY, 'docs/redis.md')), ...(await checkAbandonedLocks(locksmith)))
     return findings
   } finally {
     await Promise.all(servers.map(({ client }) => client.close()))

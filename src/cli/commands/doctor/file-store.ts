@@ -14,16 +14,16 @@ const MEGABYTE = 1_000_000
 const MIN_FREE_BYTES = 20 * MEGABYTE
 const NO_PROCESSES: ProcessCounts = { alive: 0, killed: 0 }
 const SLOW_WAKEUP = warning(
-  'whoever waits is not woken',
-  'Whoever waits asks once a second, and enters so much later.',
-  'Sockets may not work in this folder, as in some that are shared with a container. Choose one that is not.',
+  'waiters are not notified of a release',
+  'Waiters poll once per second, so they acquire a lock up to a second late.',
+  'Use a directory that supports Unix domain sockets. Some directories that are shared with a container do not.',
 )
 
 export async function checkFileStore(locksmith: Locksmith, dir: string, options: LocksmithOptions): Promise<Finding[]> {
   const existed = isDirectory(dir)
   // Count before acquiring a lock, which deletes the liveness files of killed processes.
   const processes = existed ? tryCountProcesses(dir) : NO_PROCESSES
-  const acquireFindings = await checkAcquire(locksmith, 'The message says what to do.')
+  const acquireFindings = await checkAcquire(locksmith, 'Fix the error above, then run doctor again.', 'docs/sqlite.md')
   // If the directory still does not exist, the acquire failed, and its finding has the reason.
   if (!isDirectory(dir)) return acquireFindings
   const dirFindings = [describeLocation(dir, existed), describePermissions(dir), checkDiskSpace(dir)]
@@ -57,25 +57,31 @@ function isDirectory(path: string): boolean {
 
 function describeLocation(dir: string, existed: boolean): Finding {
   const realPath = realpathSync(dir)
-  const target = realPath === dir ? '' : `, which leads to ${realPath}`
-  return note(`locks are in the folder ${dir}${target}${existed ? '' : '. It was missing, and has been made'}`)
+  const target = realPath === dir ? '' : `, which resolves to ${realPath}`
+  return note(`the lock directory is ${dir}${target}${existed ? '' : '. It did not exist and was created'}`)
 }
 
 function describePermissions(dir: string): Finding {
   const { uid, mode } = statSync(dir)
   const ownUid = process.getuid?.()
   // Windows uses ACLs, which Node.js does not expose.
-  if (ownUid === undefined) return note('its rights are those of Windows')
-  return note(`it belongs to ${uid === ownUid ? 'this user' : `user ${uid}`}, and its rights are ${(mode & 0o7777).toString(8)}`)
+  if (ownUid === undefined) return note('directory permissions are managed by Windows ACLs')
+  return note(
+    `the directory is owned by ${uid === ownUid ? 'the current user' : `user ${uid}`} and has mode ${(mode & 0o7777).toString(8)}`,
+  )
 }
 
 function checkDiskSpace(dir: string): Finding {
   const { bavail, bsize } = statfsSync(dir)
   const freeBytes = bavail * bsize
   const type = getFileSystemType(realpathSync(dir))
-  const summary = `${type === undefined ? 'its disk' : `its file system is ${type}, and`} has ${formatBytes(freeBytes)} free`
+  const summary = `the file system${type === undefined ? '' : ` (${type})`} has ${formatBytes(freeBytes)} free`
   if (freeBytes >= MIN_FREE_BYTES) return note(summary)
-  return warning(summary, 'On a full disk nobody gets a lock. What is held stays held.', 'Make room there, or choose another folder.')
+  return warning(
+    summary,
+    'If the disk fills up, no lock can be acquired. Held locks remain held.',
+    'Free up disk space, or use another directory.',
+  )
 }
 
 /** Returns the file system type, such as `ext4`, or undefined if it is unknown, as on systems other than Linux. */
@@ -104,21 +110,21 @@ function getFileSystemType(path: string): string | undefined {
 
 function describeProcesses(processes: ProcessCounts | undefined): Finding[] {
   if (processes === undefined)
-    return [unchecked('who uses it', 'Others may lock there who are not meant to.', 'Let this user read the folder.')]
+    return [unchecked('which processes use the directory', 'Unintended processes may be using it.', 'Grant this user read access to it.')]
   const { alive, killed } = processes
-  const usage = note(alive === 0 ? 'nobody else uses it now' : `${alive} ${alive === 1 ? 'other uses' : 'others use'} it now`)
+  const usage = note(`${alive || 'no'} other ${alive > 1 ? 'processes are' : 'process is'} using the directory`)
   if (killed === 0) return [usage]
   return [
     usage,
-    note(killed === 1 ? '1 process was killed: what it held is free' : `${killed} processes were killed: what they held is free`),
+    note(killed === 1 ? '1 process was killed, and its locks are free' : `${killed} processes were killed, and their locks are free`),
   ]
 }
 
 function describeDatabase({ sqlite, format, usesWal }: SqliteDatabaseInfo): Finding[] {
-  const version = note(`SQLite ${sqlite} keeps the locks, in format ${format}`)
+  const version = note(`the store is SQLite ${sqlite}, database format ${format}`)
   return usesWal
     ? [version]
-    : [version, note('the folder is shared with another system, such as the host of this container: locks take longer')]
+    : [version, note('the directory is shared with another system, such as the container host, which makes locking slower')]
 }
 
 function formatBytes(bytes: number): string {

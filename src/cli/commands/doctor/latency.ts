@@ -10,7 +10,7 @@ import { createTestLockName } from './locks.js'
 /** Without notifications, a waiter polls at most once per second. A much faster handoff shows that it was notified. */
 const MAX_WAKEUP_MS = 500
 const WAIT_MS = 10_000
-const MEASUREMENTS = ['how long a lock takes', 'how soon a waiter is woken']
+const MEASUREMENTS = ['lock latency', 'handoff latency']
 
 /**
  * Measures an uncontended acquire and release, and the handoff to a waiter. Returns one finding for each.
@@ -25,7 +25,7 @@ export async function measureLatency(locksmith: Locksmith, options: LocksmithOpt
   try {
     const startMs = monotonicMs()
     await locksmith.using(name, { waitMs: WAIT_MS }, () => undefined)
-    findings.push(note(`a lock takes ${formatMs(monotonicMs() - startMs)}`))
+    findings.push(note(`acquiring and releasing a lock takes ${formatMs(monotonicMs() - startMs)}`))
     const lock = await locksmith.acquire(name, { waitMs: WAIT_MS })
     const queued = new Promise<void>((resolve) => {
       unsubscribe = onLockEvent('halocksmith:waiting', (claim) => claim.name === name && resolve())
@@ -36,16 +36,12 @@ export async function measureLatency(locksmith: Locksmith, options: LocksmithOpt
     await lock.release()
     await (await next).release()
     const handoffMs = monotonicMs() - releasedMs
-    if (handoffMs < MAX_WAKEUP_MS) return [...findings, note(`whoever waits is woken within ${formatMs(handoffMs)}`)]
+    if (handoffMs < MAX_WAKEUP_MS) return [...findings, note(`handing off a lock to a waiter takes ${formatMs(handoffMs)}`)]
     return [...findings, slowWakeup]
   } catch (error) {
     // An earlier acquire succeeded. The measurement needs more resources, such as connections for a second locksmith.
     const skipped = MEASUREMENTS.slice(findings.length).map((measurement) =>
-      unchecked(
-        `${measurement}: ${(error as Error).message}`,
-        'Locks may be slow.',
-        'Run doctor again when the cause in the message is gone.',
-      ),
+      unchecked(`${measurement}: ${(error as Error).message}`, 'Locks may be slow.', 'Fix the error above, then run doctor again.'),
     )
     return [...findings, ...skipped]
   } finally {

@@ -17,7 +17,7 @@ const TTL_MS = 10_000
 /** Bounds the scan for halocksmith 2 locks, because the database may contain very many other keys. */
 const SCAN_ROUNDS = 100
 const SCAN_KEYS = 1_000
-const V2_RISK = 'Its processes and those of later versions do not exclude each other.'
+const V2_RISK = 'Processes that use halocksmith 2 and processes that use later versions do not exclude each other.'
 /** The clock tick of Linux, which is the unit of {@link getStartTime}. */
 const TICK_MS = 10
 /** Both times are imprecise, so a process that started up to this long after the acquisition may still be the holder. */
@@ -32,18 +32,17 @@ export const createTestLockName = (): string => `doctor:${randomBytes(8).toStrin
  * @param remedy the fix to suggest if the acquire fails
  * @param page the documentation page to suggest for warnings
  */
-export async function checkAcquire(locksmith: Locksmith, remedy: string, page = 'docs/redis.md'): Promise<Finding[]> {
+export async function checkAcquire(locksmith: Locksmith, remedy: string, page: string): Promise<Finding[]> {
   const findings: Finding[] = []
   const unsubscribe = onLockEvent('halocksmith:warning', ({ code, message }) => {
     // `redis-settings.ts` reports the eviction policy, and an unreachable store makes the acquire fail.
-    if (code !== 'EVICTION' && code !== 'UNREACHABLE')
-      findings.push(warning(message, 'Locks work, but not as well as they could.', `See ${page}.`))
+    if (code !== 'EVICTION' && code !== 'UNREACHABLE') findings.push(warning(message, 'Locking works, but is degraded.', `See ${page}.`))
   })
   try {
     await locksmith.using(createTestLockName(), { waitMs: WAIT_MS, ttlMs: TTL_MS }, () => undefined)
-    findings.push(note('a lock was taken and released'))
+    findings.push(note('acquired and released a test lock'))
   } catch (error) {
-    findings.push(problem(`no lock could be taken: ${(error as Error).message}`, 'Whoever asks for one waits, or fails.', remedy))
+    findings.push(problem(`failed to acquire a test lock: ${(error as Error).message}`, 'Lock requests will block or fail.', remedy))
   } finally {
     unsubscribe()
   }
@@ -57,8 +56,8 @@ export async function checkAbandonedLocks(locksmith: Locksmith): Promise<Finding
     return [
       unchecked(
         `which locks are held: ${snapshot}`,
-        'One of a process that has gone would keep others waiting.',
-        'The message says what is missing.',
+        'A lock held by a process that has exited would block waiters.',
+        'Fix the error above, then run doctor again.',
       ),
     ]
   return (
@@ -67,9 +66,9 @@ export async function checkAbandonedLocks(locksmith: Locksmith): Promise<Finding
       .filter((holder) => holder.expiresInMs !== Number.POSITIVE_INFINITY && isAbandoned(holder))
       .map(({ name, pid, expiresInMs = 0 }) =>
         warning(
-          `the lock ${JSON.stringify(name)} is held by process ${pid}, which has gone`,
-          `Others wait for it for another ${formatDuration(expiresInMs)}.`,
-          `It ends by itself, unless it is renewed: then its process is in a container. To free it now: halocksmith release ${quoteLockName(name)}`,
+          `lock ${JSON.stringify(name)} is held by process ${pid}, which has exited`,
+          `Waiters are blocked for another ${formatDuration(expiresInMs)}.`,
+          `The lock will expire. If it is renewed instead, its holder is running in a container. To release it now: halocksmith release ${quoteLockName(name)}`,
         ),
       )
   )
@@ -101,21 +100,21 @@ export async function checkV2Keys({ client, label, info }: DiscoveredServer, pre
       .catch(() => undefined)
     if (!Array.isArray(reply) || !Array.isArray(reply[1]))
       return [
-        unchecked(`whether ${label} has locks of halocksmith 2`, V2_RISK, 'If there were processes of that version, grant the user +scan.'),
+        unchecked(`whether ${label} has halocksmith 2 locks`, V2_RISK, 'If halocksmith 2 was used with this server, grant the user +scan.'),
       ]
     keys.push(...reply[1].map(String))
     cursor = String(reply[0])
     if (cursor === '0') break
   }
   if (keys.length === 0) {
-    const summary = `${SCAN_ROUNDS * SCAN_KEYS} keys of ${label} were searched for locks of halocksmith 2, and it has more`
+    const summary = `found no halocksmith 2 locks in the first ${SCAN_ROUNDS * SCAN_KEYS} keys of ${label}; the rest were not scanned`
     return cursor === '0' ? [] : [note(summary)]
   }
   return [
     warning(
-      `${label} has ${keys.length} locks of halocksmith 2: ${keys.slice(0, 3).join(', ')}${keys.length > 3 ? ', …' : ''}`,
+      `${label} has ${keys.length} lock keys from halocksmith 2: ${keys.slice(0, 3).join(', ')}${keys.length > 3 ? ', …' : ''}`,
       V2_RISK,
-      "While they run, use protocol: 'setnx'. When none runs any more, delete these keys.",
+      "Use protocol: 'setnx' while halocksmith 2 processes are running. Delete these keys once they have all stopped.",
     ),
   ]
 }

@@ -11,14 +11,13 @@ import { measureLatency } from './latency.js'
 import { checkAbandonedLocks, checkAcquire } from './locks.js'
 import { checkClockSkew } from './redis-settings.js'
 
-const REMEDY = 'The message says what to do.'
-const ACQUIRE_REMEDY =
-  'The message says what to do. If there is no answer, look whether the replicas that the server waits for are connected.'
+const REMEDY = 'Fix the error above, then run doctor again.'
+const ACQUIRE_REMEDY = `${REMEDY} If the server does not respond, check that its synchronous replicas are connected.`
 const PAGE = 'docs/postgres.md'
 const SLOW_WAKEUP = warning(
-  'whoever waits is not woken at once',
-  'Whoever waits enters later.',
-  'Look at the load of the server and of this machine.',
+  'waiters are not notified promptly of a release',
+  'Waiters acquire locks late.',
+  'Check the load on the server and on this host.',
 )
 /** A pooler assigns whichever server connection is free, so two client connections may get different ones at first. */
 const POOLER_PROBES = 5
@@ -40,20 +39,17 @@ export async function checkPostgres(locksmith: Locksmith, config: PostgresSettin
     const [settings] = await first.query(SETTINGS_SQL, '')
     const { qualifiedName: table } = config.table
     const version = note(
-      `PostgreSQL ${getColumn(settings, 'version')} keeps the locks, in the table ${table} of the database ${getColumn(settings, 'database')}`,
+      `the store is PostgreSQL ${getColumn(settings, 'version')}, table ${table} in database ${getColumn(settings, 'database')}`,
     )
     if (getColumn(settings, 'replica') === 'true') {
-      return [
-        version,
-        problem('this server is a replica, which can only be read', 'No lock can be had here.', 'Give the address of the primary.'),
-      ]
+      return [version, problem('the server is a read-only replica', 'No lock can be acquired.', 'Connect to the primary instead.')]
     }
     const serverFindings = [
       version,
       ...checkReplication(settings, await first.query(REPLICAS_SQL, '').catch(() => [])),
-      ...(await checkClock(first).catch(reportSkipped('the server’s clock', 'Leases follow that clock.'))),
+      ...(await checkClock(first).catch(reportSkipped("the server's clock", 'Leases expire according to that clock.'))),
       ...(await checkPooler(first, await tryConnect(config, connections)).catch(
-        reportSkipped('for a pooler', 'A pooler may drop notifications.'),
+        reportSkipped('for a connection pooler', 'A pooler may drop notifications.'),
       )),
       ...(await checkPrivileges(first, table)),
     ]
@@ -90,12 +86,12 @@ function checkReplication(settings: PostgresRow | undefined, [countRow]: readonl
   const replicas = getColumn(countRow, 'replicas')
   // `synchronous_commit` does not matter: lock statements override its weaker values.
   const isSynchronous = standbys !== ''
-  const risk = 'After a failover the latest locks may be gone, and others enter while their holders go on.'
+  const risk = 'A failover can lose recent locks, and other processes can then acquire them while their holders are still running.'
   if (countRow === undefined) {
-    const remedy = 'Have an administrator run: GRANT SELECT ON pg_stat_replication, pg_replication_slots TO the role'
+    const remedy = 'Have an administrator run: GRANT SELECT ON pg_stat_replication, pg_replication_slots TO <role>'
     return [
       unchecked(
-        `whether it has replicas${isSynchronous ? `, and whether those are connected that it waits for: ${standbys}` : ''}`,
+        `whether the server has replicas${isSynchronous ? `, or whether its synchronous replicas are connected: ${standbys}` : ''}`,
         risk,
         remedy,
       ),
@@ -103,12 +99,12 @@ function checkReplication(settings: PostgresRow | undefined, [countRow]: readonl
   }
   if (replicas === '0' && !isSynchronous) return []
   if (replicas === '0') {
-    const remedy = 'Start them, or take them out of synchronous_standby_names.'
-    return [problem(`it waits for replicas, and none is connected: ${standbys}`, 'Each lock waits for them, and fails.', remedy)]
+    const remedy = 'Start the replicas, or remove them from synchronous_standby_names.'
+    return [problem(`no synchronous replica is connected: ${standbys}`, 'Every lock request will block and then fail.', remedy)]
   }
-  if (isSynchronous) return [note(`it has replicas, and waits for those in synchronous_standby_names: ${standbys}`)]
-  const remedy = 'Set synchronous_standby_names, or protect your data with fencing.'
-  return [warning('it has replicas, and does not wait for them', risk, remedy)]
+  if (isSynchronous) return [note(`replication is synchronous, with synchronous_standby_names: ${standbys}`)]
+  const remedy = 'Set synchronous_standby_names, or protect your data with fencing tokens.'
+  return [warning('replication is asynchronous', risk, remedy)]
 }
 
 async function checkClock(connection: DriverConnection): Promise<Finding[]> {
@@ -121,14 +117,14 @@ async function checkClock(connection: DriverConnection): Promise<Finding[]> {
 async function checkPooler(first: DriverConnection, second: DriverConnection | undefined): Promise<Finding[]> {
   for (let i = 0; i < POOLER_PROBES && second !== undefined; i++) {
     if ((await getBackendPid(first)) !== (await getBackendPid(second))) continue
-    return [note('a pooler stands in between, and shares connections between transactions')]
+    return [note('connected through a pooler in transaction mode')]
   }
   if (second !== undefined) return []
   return [
     unchecked(
-      'whether a pooler stands in between: there was no second connection',
-      'Locks need two.',
-      'Look at max_connections, and at the limit of the role.',
+      'for a connection pooler: failed to open a second connection',
+      'Locking requires two connections.',
+      'Check max_connections and the connection limit of the role.',
     ),
   ]
 }
@@ -141,13 +137,12 @@ async function getBackendPid(connection: DriverConnection): Promise<string> {
 /** Reports nothing if the table does not exist yet: the test acquire then creates it, or reports why it cannot. */
 async function checkPrivileges(connection: DriverConnection, table: string): Promise<Finding[]> {
   const result = await connection.query(PRIVILEGES_SQL, table).catch(({ message }: Error) => message)
-  if (typeof result === 'string')
-    return [unchecked(`the rights on the table: ${result}`, 'Locks may fail.', 'The message says what is missing.')]
+  if (typeof result === 'string') return [unchecked(`privileges on the lock table: ${result}`, 'Lock requests may fail.', REMEDY)]
   const [row] = result
   const [missing, role] = ['missing', 'role'].map((column) => getColumn(row, column))
   if (missing === '') return []
-  const summary = `this role lacks rights on the table: ${missing}`
-  const remedy = `Have its owner run: GRANT ${missing} ON ${table} TO ${role}`
-  if (missing === 'DELETE') return [warning(summary, 'Names that nobody uses any more stay in the table.', remedy)]
-  return [problem(summary, 'No lock can be had.', remedy)]
+  const summary = `the role lacks privileges on the lock table: ${missing}`
+  const remedy = `Have the table owner run: GRANT ${missing} ON ${table} TO ${role}`
+  if (missing === 'DELETE') return [warning(summary, 'Rows of unused lock names are never deleted.', remedy)]
+  return [problem(summary, 'No lock can be acquired.', remedy)]
 }

@@ -27,11 +27,11 @@ export interface ServerDiscovery {
 
 const PROBE_TIMEOUT_MS = 5_000
 const TOPOLOGY_NAMES: Record<Topology['kind'], string> = {
-  single: 'one server',
-  quorum: 'independent servers, of which a majority decides',
-  replicas: 'a primary and its replicas',
-  sentinels: 'sentinels',
-  cluster: 'a Cluster',
+  single: 'single server',
+  quorum: 'quorum of independent servers',
+  replicas: 'primary with replicas',
+  sentinels: 'Redis Sentinel',
+  cluster: 'Redis Cluster',
 }
 
 export async function discoverServers({ servers, sentinelName }: RedisSettings): Promise<ServerDiscovery> {
@@ -51,17 +51,17 @@ export async function discoverServers({ servers, sentinelName }: RedisSettings):
     const isInfoDenied = failures.length > 0 && failures.every(({ reply }) => isCommandDenied(reply as ClientError))
     const finding = isInfoDenied
       ? createInfoDeniedFinding(topology.reason)
-      : problem(
-          `no locks can be had here: ${topology.reason}`,
-          'Whoever asks for one waits, or fails.',
-          'Look at address, password and network.',
-        )
+      : problem(`cannot use Redis: ${topology.reason}`, 'Lock requests will block or fail.', 'Check the URL, the password and the network.')
     return { servers: [], findings: [finding], canLock: isInfoDenied }
   }
   const findings = [
     note(`${TOPOLOGY_NAMES[topology.kind]}: ${seeds.map(({ label }) => label).join(', ')}`),
     ...failures.map((result) =>
-      warning(`no answer from ${formatProbeResult(result)}`, 'When more are gone there are no locks.', 'Start it, or look at the network.'),
+      warning(
+        `no response from ${formatProbeResult(result)}`,
+        'Locking stops if more servers fail.',
+        'Start the server, or check the network.',
+      ),
     ),
   ]
   const responding = seeds.filter((_, i) => !failures.includes(results[i] as (typeof results)[number]))
@@ -89,7 +89,7 @@ export async function discoverServers({ servers, sentinelName }: RedisSettings):
     await closeAll(responding)
     return {
       servers: [],
-      findings: [...findings, problem((error as Error).message, 'There are no locks.', 'Look at the servers.')],
+      findings: [...findings, problem((error as Error).message, 'No lock can be acquired.', 'Check the Redis servers.')],
       canLock: false,
     }
   }
@@ -98,7 +98,7 @@ export async function discoverServers({ servers, sentinelName }: RedisSettings):
 
 /** Returns the finding for a server that denies `INFO`. */
 export function createInfoDeniedFinding(reason: string): Finding {
-  return unchecked(`the server's settings: ${reason}`, 'It may evict locks, or forget them in a restart.', 'Grant the user +info.')
+  return unchecked(`the server's settings: ${reason}`, 'The server may evict locks, or lose them on restart.', 'Grant the user +info.')
 }
 
 function connect({ options, label }: RedisTarget): SeedNode {

@@ -9,16 +9,16 @@ import { createInfoDeniedFinding, type DiscoveredServer } from './redis-discover
 const MAX_CLOCK_SKEW_MS = 1_000
 const MAX_REPLICA_LAG_BYTES = 1_000_000
 const MIN_REDIS_VERSION = 6
-const CLOCK_SKEW_RISK = 'Locks do not depend on it, but if clocks differ, times in logs and cron jobs do not match.'
+const CLOCK_SKEW_RISK = 'Clock skew does not affect locking, but log timestamps and cron schedules will not match.'
 
 export async function checkRedisSettings({ client, label, info }: DiscoveredServer): Promise<Finding[]> {
   if (typeof info !== 'string') {
     if (isCommandDenied(info)) return [createInfoDeniedFinding(`${label}: ${info.message}`)]
     return [
       warning(
-        `no answer from ${label}: ${info.message}`,
-        'It may be missing when it is needed.',
-        'Start it, or look at the network and its rights.',
+        `no response from ${label}: ${info.message}`,
+        'The server may be unavailable when it is needed.',
+        'Start the server, or check the network and its ACL rules.',
       ),
     ]
   }
@@ -38,20 +38,24 @@ function checkVersion(label: string, field: InfoReader): Finding[] {
   const valkey = field('valkey_version')
   const redis = field('redis_version')
   if (valkey === '' && redis === '')
-    return [unchecked(`the version of ${label}`, 'It may lack what locks need.', 'Use Redis 6 or later, or Valkey.')]
+    return [unchecked(`the version of ${label}`, 'The server may lack required commands.', 'Use Redis 6 or later, or Valkey.')]
   const version = note(`${label} is ${valkey === '' ? `Redis ${redis}` : `Valkey ${valkey}`}`)
   if (valkey !== '' || Number.parseInt(redis, 10) >= MIN_REDIS_VERSION) return [version]
   return [
     version,
-    problem(`${label} is older than Redis ${MIN_REDIS_VERSION}`, 'It lacks what locks need.', 'Update it to Redis 6 or later, or Valkey.'),
+    problem(
+      `${label} is older than Redis ${MIN_REDIS_VERSION}`,
+      'The server lacks required commands.',
+      'Upgrade to Redis 6 or later, or Valkey.',
+    ),
   ]
 }
 
 function checkEviction(label: string, field: InfoReader): Finding[] {
   const policy = field('maxmemory_policy')
   if (policy === 'noeviction' || field('maxmemory') === '0') return []
-  const risk = 'When memory is short it may throw locks away, and others enter.'
-  if (policy === '') return [unchecked(`maxmemory-policy of ${label}`, risk, 'Look whether it is noeviction.')]
+  const risk = 'When memory is low, the server may evict held locks, and other processes can then acquire them.'
+  if (policy === '') return [unchecked(`maxmemory-policy of ${label}`, risk, 'Check that it is set to noeviction.')]
   return [warning(`${label} has maxmemory-policy ${policy}`, risk, 'Set maxmemory-policy noeviction.')]
 }
 
@@ -60,25 +64,25 @@ function checkPersistence(label: string, field: InfoReader, fsyncReply: unknown)
   const [fsyncPolicy] = /\b(?:always|everysec|no)\b/.exec(JSON.stringify(fsyncReply) ?? '') ?? []
   const isAofEnabled = field('aof_enabled') !== '0'
   if (field('role') === 'slave' || (isAofEnabled && fsyncPolicy === 'always')) return []
-  const risk = 'After a restart it has forgotten the latest locks, and others may enter while their holders go on.'
+  const risk = 'A restart can lose recent locks, and other processes can then acquire them while their holders are still running.'
   const remedy = 'Set appendonly yes and appendfsync always, or protect your data with fencing tokens.'
   if (isAofEnabled && fsyncPolicy === undefined)
-    return [unchecked(`whether ${label} writes each change to disk`, risk, `${remedy} To let doctor look, grant the user +config|get.`)]
-  return [warning(`${label} does not write each change to disk`, risk, remedy)]
+    return [unchecked(`whether ${label} syncs every write to disk`, risk, `${remedy} To enable this check, grant the user +config|get.`)]
+  return [warning(`${label} does not sync every write to disk`, risk, remedy)]
 }
 
 function checkReplication(label: string, field: InfoReader, info: string): Finding[] {
   const findings: Finding[] = []
   if (field('role') === 'slave' && field('master_link_status') !== 'up') {
-    const remedy = 'Look at the network between them, and at masterauth.'
-    findings.push(problem(`${label} does not reach its primary`, 'It knows none of the latest locks.', remedy))
+    const remedy = 'Check the network between the two servers, and the masterauth setting.'
+    findings.push(problem(`${label} cannot reach its primary`, 'The replica is missing recent locks.', remedy))
   }
   for (const [, host = '', port = '', offset] of info.matchAll(/^slave\d+:ip=([^,]*),port=(\d+),.*?offset=(\d+)/gm)) {
     const lagBytes = Number(field('master_repl_offset')) - Number(offset)
     if (lagBytes <= MAX_REPLICA_LAG_BYTES) continue
-    const remedy = 'Use minReplicas, or find out what slows it down.'
+    const remedy = 'Use minReplicas, or investigate the replication lag.'
     findings.push(
-      warning(`the replica ${host}:${port} is ${lagBytes} bytes behind ${label}`, 'After a failover the latest locks are gone.', remedy),
+      warning(`the replica ${host}:${port} is ${lagBytes} bytes behind ${label}`, 'A failover would lose recent locks.', remedy),
     )
   }
   return findings
@@ -96,6 +100,6 @@ export function checkClockSkew(label: string, serverMs: number, beforeMs: number
   // The server read its clock at some point between `beforeMs` and now.
   const skewMs = serverMs > wallMs() ? serverMs - wallMs() : Math.min(0, serverMs - beforeMs)
   if (Math.abs(skewMs) < MAX_CLOCK_SKEW_MS) return []
-  const summary = `the clock of ${label} is ${formatDuration(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} this machine's`
-  return [warning(summary, CLOCK_SKEW_RISK, 'Let both follow a time server.')]
+  const summary = `the clock of ${label} is ${formatDuration(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} the local clock`
+  return [warning(summary, CLOCK_SKEW_RISK, 'Synchronize both clocks with NTP.')]
 }

@@ -42,15 +42,15 @@ const problem = (what: RegExp) => ({
 test('reports no problems for a healthy server', async () => {
   const { code, out } = await call('doctor')
   expect(out).toMatch(
-    /^ok {7}one server: 127\.0\.0\.1:\d+\nok {7}127\.0\.0\.1:\d+ is (Redis|Valkey) \d.*\nok {7}a lock was taken and released\n$/,
+    /^ok {7}single server: 127\.0\.0\.1:\d+\nok {7}127\.0\.0\.1:\d+ is (Redis|Valkey) \d.*\nok {7}acquired and released a test lock\n$/,
   )
   expect(code).toBe(0)
   await redis.expectOnlyTokens()
 })
 
 test('reports an unreachable server and a wrong password', async () => {
-  expect(await doctor('redis://127.0.0.1:1')).toEqual(problem(/no locks can be had here: .*ECONNREFUSED/))
-  expect(await doctor(redis.url.replace('//', '//nobody:wrong@'))).toEqual(problem(/no locks can be had here: .*(AUTH|PASS)/))
+  expect(await doctor('redis://127.0.0.1:1')).toEqual(problem(/cannot use Redis: .*ECONNREFUSED/))
+  expect(await doctor(redis.url.replace('//', '//nobody:wrong@'))).toEqual(problem(/cannot use Redis: .*(AUTH|PASS)/))
 })
 
 test('warns about eviction and persistence settings that can lose locks', async () => {
@@ -63,7 +63,7 @@ test('warns about eviction and persistence settings that can lose locks', async 
   ] as const) {
     await redis.command('CONFIG', 'SET', 'maxmemory', '0', name, unsafe)
     onTestFinished(async () => void (await redis.command('CONFIG', 'SET', name, safe)))
-    expect(await doctor()).toEqual(warning(/does not write each change to disk/))
+    expect(await doctor()).toEqual(warning(/does not sync every write to disk/))
     await redis.command('CONFIG', 'SET', name, safe)
   }
 })
@@ -71,7 +71,7 @@ test('warns about eviction and persistence settings that can lose locks', async 
 test('warns about clock skew', async () => {
   const skewedTime = ['EVAL', "return {tostring(redis.call('TIME')[1] - 3600), '0'}", '0']
   const port = await startRewritingProxy(redis, (args) => (args[0] === 'TIME' ? skewedTime : args))
-  expect(await doctor(`redis://127.0.0.1:${port}`)).toEqual(warning(/the clock of .* is 1h (\d+s )?behind this machine's/))
+  expect(await doctor(`redis://127.0.0.1:${port}`)).toEqual(warning(/the clock of .* is 1h (\d+s )?behind the local clock/))
 })
 
 describe('missing permissions', () => {
@@ -83,8 +83,8 @@ describe('missing permissions', () => {
   })
 
   test.each([
-    ['config', /^could not check whether .* writes each change to disk/],
-    ['scan', /^could not check (whether .* has locks of halocksmith 2|which locks are held)/],
+    ['config', /^could not check whether .* syncs every write to disk/],
+    ['scan', /^could not check (whether .* has halocksmith 2 locks|which locks are held)/],
     ['info', /^could not check the server's settings/],
   ])('a check that needs %s is reported as skipped, with exit code 0', async (command, what) => {
     await redis.command('ACL', 'SETUSER', 'half', 'reset', 'on', '>secret', ...ACL_RULES, '+config|get', `-${command}`)
@@ -101,7 +101,7 @@ describe('missing permissions', () => {
     expect(others.length).toBeLessThan(ACL_RULES.length)
     expect(COMMAND_PERMISSIONS).toContain('+evalsha')
     await redis.command('ACL', 'SETUSER', 'idle', 'on', '>secret', ...others, '+config|get')
-    expect(await doctor(url('idle'))).toEqual(problem(/no lock could be taken: .*(NOPERM|permission)/))
+    expect(await doctor(url('idle'))).toEqual(problem(/failed to acquire a test lock: .*(NOPERM|permission)/))
   })
 })
 
@@ -120,7 +120,7 @@ test('warns about halocksmith 2 keys, but not about keys of this version', async
   await call('run', 'x', '--', 'true')
   expect(await doctor()).toEqual({ code: 0, findings: [] })
   for (const name of ['a', 'b', 'c', 'd']) await redis.command('SET', `__halocksmith:${name}`, '1700000000000', 'PX', '60000')
-  expect(await doctor()).toEqual(warning(/has 4 locks of halocksmith 2: .*, …/))
+  expect(await doctor()).toEqual(warning(/has 4 lock keys from halocksmith 2: .*, …/))
 })
 
 describe('locks held by a dead process', () => {
@@ -130,7 +130,7 @@ describe('locks held by a dead process', () => {
     expect(await doctor()).toEqual({ code: 0, findings: [] })
     running.child.kill('SIGKILL')
     await running.exited
-    expect(await doctor()).toEqual(warning(new RegExp(`the lock "x" is held by process ${running.pid}, which has gone`)))
+    expect(await doctor()).toEqual(warning(new RegExp(`lock "x" is held by process ${running.pid}, which has exited`)))
   })
 
   test('are reported when another process has reused the pid', async () => {
@@ -142,6 +142,6 @@ describe('locks held by a dead process', () => {
     const state: string[] = await redis.command('HGETALL', '__halocksmith:{x}')
     const index = state.findIndex((text) => text.includes(`["${hostname()}",${running.pid}]`))
     await redis.command('HSET', '__halocksmith:{x}', state[index - 1]!, state[index]!.replace(`${running.pid}]`, `${pidReuser.pid}]`))
-    expect(await doctor()).toEqual(warning(new RegExp(`held by process ${pidReuser.pid}, which has gone`)))
+    expect(await doctor()).toEqual(warning(new RegExp(`held by process ${pidReuser.pid}, which has exited`)))
   })
 })

@@ -56,7 +56,7 @@ describe('run', () => {
     // No renewal is due during the test.
     const running = start(['run', '--ttl', '1h', ...HOLD])
     await running.waitForOutput(/ready/)
-    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: its holder was told\n' })
+    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: notified 1 holder\n' })
     expect((await settles(running.exited)).code).toBe(75)
   })
 })
@@ -69,8 +69,8 @@ describe('the store URL', () => {
   })
 
   test.each([
-    ['--nodes', 'file:a,file:b', '--nodes takes servers, and file:a is a folder: write --url file:a'],
-    ['--sentinels', 'file:a', '--sentinels takes servers, and file:a is a folder: write --url file:a'],
+    ['--nodes', 'file:a,file:b', '--nodes expects Redis servers, but file:a is a SQLite directory. Use --url file:a'],
+    ['--sentinels', 'file:a', '--sentinels expects Redis servers, but file:a is a SQLite directory. Use --url file:a'],
     ['--sentinel-name', 'main', '--sentinel-name has no effect on locks in a file'],
   ])('rejects %s %s', async (option, value, message) => {
     expect(await call('ls', option, value)).toMatchObject({ code: 64, err: expect.stringContaining(message) })
@@ -83,7 +83,7 @@ describe('a lock that is bound to its process', () => {
   })
 
   test('is marked as such by ls, show and top, and has no expiry in JSON', async () => {
-    for (const args of [['ls'], ['show', 'invoice:42'], ['top']]) expect((await call(...args)).out).toContain('while it lives')
+    for (const args of [['ls'], ['show', 'invoice:42'], ['top']]) expect((await call(...args)).out).toContain('until exit')
     const { held } = JSON.parse((await call('ls', '--json')).out)
     expect(held).toEqual([expect.objectContaining({ name: 'invoice:42', pid: process.pid })])
     expect(held[0]).not.toHaveProperty('expiresInMs')
@@ -105,20 +105,20 @@ describe('doctor', () => {
   }
 
   test('reports details about the directory', async () => {
-    expect((await doctor()).findings[0]).toBe(`note: locks are in the folder ${dir}. It was missing, and has been made`)
+    expect((await doctor()).findings[0]).toBe(`note: the lock directory is ${dir}. It did not exist and was created`)
     const link = join(dir, '../link')
     symlinkSync(dir, link)
     await makeLocksmith().acquire('x')
     const { code, findings } = await doctor('--url', `file:${link}`)
     expect(findings).toEqual([
-      `note: locks are in the folder ${link}, which leads to ${realpathSync(dir)}`,
-      expect.stringMatching(/^note: it belongs to this user, and its rights are 7\d\d$/),
-      expect.stringMatching(/^note: its .* has \d+ [GM]B free$/),
-      expect.stringMatching(/^note: SQLite 3\S* of (node:sqlite|@photostructure\/sqlite) keeps the locks, in format \d+$/),
-      'note: 1 other uses it now',
-      'note: a lock was taken and released',
-      expect.stringMatching(/^note: a lock takes [\d.]+ ms$/),
-      expect.stringMatching(/^note: whoever waits is woken within [\d.]+ ms$/),
+      `note: the lock directory is ${link}, which resolves to ${realpathSync(dir)}`,
+      expect.stringMatching(/^note: the directory is owned by the current user and has mode 7\d\d$/),
+      expect.stringMatching(/^note: the file system.* has \d+ [GM]B free$/),
+      expect.stringMatching(/^note: the store is SQLite 3\S* of (node:sqlite|@photostructure\/sqlite), database format \d+$/),
+      'note: 1 other process is using the directory',
+      'note: acquired and released a test lock',
+      expect.stringMatching(/^note: acquiring and releasing a lock takes [\d.]+ ms$/),
+      expect.stringMatching(/^note: handing off a lock to a waiter takes [\d.]+ ms$/),
     ])
     expect(code).toBe(0)
   })
@@ -132,15 +132,15 @@ describe('doctor', () => {
     await new Promise((resolve) => holder.stdout.once('data', resolve))
     holder.kill('SIGKILL')
     await new Promise((resolve) => holder.once('exit', resolve))
-    const processNotes = (await doctor()).findings.filter((finding) => /\buses? it now|\bkilled\b/.test(finding))
-    expect(processNotes).toEqual(['note: nobody else uses it now', 'note: 1 process was killed: what it held is free'])
+    const processNotes = (await doctor()).findings.filter((finding) => /\busing the directory|\bkilled\b/.test(finding))
+    expect(processNotes).toEqual(['note: no other process is using the directory', 'note: 1 process was killed, and its locks are free'])
   })
 
   test('reports a path with a file as one of its components', async () => {
     const { code, findings } = await doctor('--url', `file:${process.execPath}/locks`)
     expect({ code, findings }).toEqual({
       code: 2,
-      findings: [expect.stringMatching(/^problem: no lock could be taken: .*a part of the path is a file/)],
+      findings: [expect.stringMatching(/^problem: failed to acquire a test lock: .*a part of the path is a file/)],
     })
   })
 })

@@ -22,14 +22,16 @@ test('lists holders, waiters and durations', async () => {
   const { out } = await call('ls')
   const lines = out.split('\n')
   expect(lines).toHaveLength(4)
-  expect(lines[0]).toMatch(/^NAME +HELD BY +FOR +LEASE +WAITING +SINCE$/)
+  expect(lines[0]).toMatch(/^NAME +HOLDER +AGE +LEASE +WAITERS +SINCE$/)
   expect(lines[1]).toMatch(/^orders:1 +worker 7 \(\S+:\d+\) +\d+m?s +\d+s +1 +\d\d:\d\d:\d\d$/)
   expect(lines[2]).toMatch(/^orders:2 +\S+:\d+ +\d+m?s +\d+s +0 +\d\d:\d\d:\d\d$/)
   expect((await call('ls', 'orders:2')).out.split('\n')).toHaveLength(3)
   expect(await call('ls', 'nothing')).toEqual({ code: 0, signal: null, out: 'no locks\n', err: '' })
 
   const showOutput = (await call('show', 'orders:1')).out
-  expect(showOutput).toMatch(/^orders:1\n +WHO.*\nholds +worker 7 .*exclusive +\d{16} +\d\d:\d\d:\d\d +job=import\nwaits 1 +\S+:\d+ .*\n$/)
+  expect(showOutput).toMatch(
+    /^orders:1\nSTATE +PROCESS.*\nholds +worker 7 .*exclusive +\d{16} +\d\d:\d\d:\d\d +job=import\nwaits 1 +\S+:\d+ .*\n$/,
+  )
   const { held: holders, pending } = JSON.parse((await call('show', '--json', 'orders:1')).out)
   expect(holders).toMatchObject([{ name: 'orders:1', label: 'worker 7', metadata: { job: 'import' } }])
   expect(pending).toMatchObject([{ name: 'orders:1', position: 1 }])
@@ -64,12 +66,12 @@ test('exits cleanly when the reader closes the pipe early', async () => {
 
 describe('release', () => {
   test('succeeds for a lock that is not held', async () => {
-    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'nobody holds x\n' })
+    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'x is not held\n' })
   })
 
   test('notifies the holder', async () => {
     const lock = await makeLocksmith().acquire('x')
-    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: its holder was told\n' })
+    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: notified 1 holder\n' })
     await expect.poll(() => lock.signal.aborted).toBe(true)
   })
 
@@ -78,11 +80,11 @@ describe('release', () => {
     const locks = await Promise.all(workers.map((worker) => worker.semaphore('x', 3).acquire()))
     const states = () => locks.map(({ signal }) => signal.aborted)
     const releaseHolder = (holder: string | number) => call('release', '--yes', '--holder', String(holder), 'x')
-    const ambiguous = /^halocksmith: nothing was released: 2 holders are second\. Name one by its token, which halocksmith show x lists\n$/
+    const ambiguous = /^halocksmith: nothing was released: 2 holders match "second"\. Pass a fencing token from halocksmith show x\n$/
     expect(await releaseHolder('second')).toMatchObject({ code: 1, err: expect.stringMatching(ambiguous) })
-    expect(await releaseHolder('third')).toMatchObject({ code: 1, err: expect.stringMatching(/no holder is third/) })
+    expect(await releaseHolder('third')).toMatchObject({ code: 1, err: expect.stringMatching(/no holder matches "third"/) })
     expect(states()).toEqual([false, false, false])
-    expect(await releaseHolder('first')).toMatchObject({ code: 0, out: 'released x: its holder was told\n' })
+    expect(await releaseHolder('first')).toMatchObject({ code: 0, out: 'released x: notified 1 holder\n' })
     await expect.poll(states).toEqual([true, false, false])
     expect(await releaseHolder(locks[2]!.fencingToken)).toMatchObject({ code: 0 })
     await expect.poll(states).toEqual([true, false, true])

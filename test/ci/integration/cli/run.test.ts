@@ -46,15 +46,15 @@ describe('the command', () => {
   test('causes exit code 127 if it is missing, and 126 if it is not executable', async () => {
     expect(await call('run', 'x', '--', './nothing')).toMatchObject({
       code: 127,
-      err: 'halocksmith: ./nothing: there is no such command\n',
+      err: 'halocksmith: ./nothing: command not found\n',
     })
     expect(await call('run', 'x', '--', '/etc/passwd')).toMatchObject({
       code: 126,
-      err: 'halocksmith: /etc/passwd: it may not be executed\n',
+      err: 'halocksmith: /etc/passwd: permission denied\n',
     })
     expect(await call('run', 'x', '--', '/etc/passwd/x')).toMatchObject({
       code: 126,
-      err: "halocksmith: /etc/passwd/x: it can't be started: not a directory\n",
+      err: 'halocksmith: /etc/passwd/x: cannot execute: not a directory\n',
     })
   })
 })
@@ -82,7 +82,7 @@ describe('a busy lock', () => {
     const firstPid = JSON.parse((await call('ls', '--json')).out).held[0].pid
     await start(['run', '--slots', '2', 'x', '--', ...HOLD]).waitForOutput(/ready/)
     const { err } = await call('run', '--slots', '2', '--no-wait', 'x', '--', 'true')
-    expect(err).toMatch(new RegExp(`^halocksmith: the lock "x" is busy: \\S+:${firstPid} has held it for .*, and 1 more after that\n$`))
+    expect(err).toMatch(new RegExp(`^halocksmith: the lock "x" is busy: \\S+:${firstPid} has held it for .* \\(oldest of 2 holders\\)\n$`))
   })
 
   test('is waited for', async () => {
@@ -96,7 +96,7 @@ describe('a busy lock', () => {
 
 test('warns when a nested run waits for the lock that its parent holds', async () => {
   const nested = start(['run', 'x', '--', process.execPath, CLI_MAIN, 'run', 'x', '--', 'true'])
-  await nested.waitForOutput(/waiting for "x", which is held by the command that has called this one/)
+  await nested.waitForOutput(/waiting for "x", which is held by a parent command/)
 })
 
 test('--slots limits the number of concurrent holders', async () => {
@@ -162,9 +162,9 @@ describe('--every', () => {
 
 describe('a usage error exits with 64 before contacting the server', () => {
   test.each([
-    [['run'], 'run needs the name of a lock'],
-    [['run', '--wait', 'soon', 'x', '--', 'true'], '--wait must be a time such as 90, 90s, 5m or 1h30m, and not "soon"'],
-    [['rnu', 'x'], 'there is no command rnu: did you mean run?'],
+    [['run'], 'run requires a lock name'],
+    [['run', '--wait', 'soon', 'x', '--', 'true'], '--wait must be a duration such as 90, 90s, 5m or 1h30m. Received "soon"'],
+    [['rnu', 'x'], 'unknown command rnu. Did you mean run?'],
   ])('%j', async (args, message) => {
     // Nothing listens on this port.
     const { code, err, out } = await start(args, { env: { HALOCKSMITH_URL: 'redis://127.0.0.1:1' } }).exited

@@ -161,9 +161,7 @@ describe('a child process orphaned when a signal kills the script', () => {
     const running = start(['run', 'x', '--', ...script, program()])
     await running.waitForOutput(/ready/)
     running.child.kill('SIGTERM')
-    await running.waitForOutput(
-      /SIGTERM has ended the command, but not process \d+, which it had started: the lock is kept until it has ended/,
-    )
+    await running.waitForOutput(/SIGTERM terminated the command, but not its descendant process \d+\. Holding the lock until it exits/)
     running.child.kill('SIGHUP')
     expect(await running.exited).toMatchObject({ signal: 'SIGTERM', out: 'ready\ncaught\n' })
   })
@@ -187,12 +185,12 @@ describe('losing the lock', () => {
   test('terminates the command and all its descendants', async () => {
     const running = start(['run', 'x', '--', 'sh', '-c', FORKS])
     const pids = await readPids(running)
-    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: its holder was told\n' })
+    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: notified 1 holder\n' })
     const { code, out, err } = await running.exited
     // No process is left when the CLI exits.
     expect(pids.map(processState)).toEqual(['gone', 'gone'])
     expect({ code, out }).toEqual({ code: 75, out: expect.not.stringContaining('after') })
-    expect(err).toBe('halocksmith: ending the command: the lock "x" was lost: the server no longer has it\n')
+    expect(err).toBe('halocksmith: terminating the command: the lock "x" was lost: the server no longer has it\n')
   })
 
   test('kills processes that ignore SIGTERM after the grace period', async () => {

@@ -89,7 +89,7 @@ describe.each(Object.keys(SHELLS) as Shell[])('%s', (shell) => {
       screen.type('clear', 'Enter')
       await screen.shows(/^[^\n]+$/)
       screen.type(`halocksmith show ${typed}`, 'Tab', 'Enter')
-      expect(await screen.shows(/ WHO |nobody/)).toContain(`\n${escapeControls(name)}\n`)
+      expect(await screen.shows(/ PROCESS |has no holders/)).toContain(`\n${escapeControls(name)}\n`)
     }
   })
 

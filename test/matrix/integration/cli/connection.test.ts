@@ -26,7 +26,7 @@ describe('the URL', () => {
     expect(await running.exited).toMatchObject({ code: 0, out: 'of the command\n' })
     expect(await start(['ls', '--url', '-'], { input: '' }).exited).toMatchObject({
       code: 64,
-      err: expect.stringContaining('that is empty'),
+      err: expect.stringContaining('the line is empty'),
     })
   })
 

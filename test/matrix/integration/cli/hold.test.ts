@@ -54,7 +54,7 @@ describe('the process that owns the lock', () => {
     const { out, err } = await shell(`timeout 60 "${process.execPath}" "${CLI_MAIN}" hold x || echo "code $?"`).exited
     expect({ out, err }).toEqual({
       out: 'code 64\n',
-      err: expect.stringMatching(/timeout has called it, and ends with it: .* --pid \$\$\n$/),
+      err: expect.stringMatching(/hold was started by timeout, which exits as soon as hold does\. .* --pid \$\$\n$/),
     })
   })
 

@@ -45,7 +45,7 @@ describe('run', () => {
     const second = start(['run', 'x', '--', 'sh', '-c', 'exit 7'])
     await expect.poll(async () => JSON.parse((await call('show', '--json', 'x')).out).pending, { timeout: 20_000 }).toHaveLength(1)
     for (const command of ['ls', 'top']) expect((await call(command)).out).toMatch(new RegExp(`^x +\\S+:${first.pid} .* 1 +[\\d:]+$`, 'm'))
-    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: its holder was told\n' })
+    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: notified 1 holder\n' })
     expect((await first.exited).code).toBe(75)
     expect(await second.exited).toMatchObject({ code: 7, err: '' })
     expect((await call('ls')).out).toBe('no locks\n')
@@ -83,8 +83,8 @@ test('dashboard shows the locks', async () => {
 })
 
 test.each([
-  [['--nodes', 'postgres://app:p@ss/word@127.0.0.1/x'], '--nodes takes servers of Redis: write --url for PostgreSQL'],
-  [['--table', 'a', '--url', 'redis://127.0.0.1:1'], '--table is for locks in PostgreSQL'],
+  [['--nodes', 'postgres://app:p@ss/word@127.0.0.1/x'], '--nodes expects Redis servers. Use --url for PostgreSQL'],
+  [['--table', 'a', '--url', 'redis://127.0.0.1:1'], '--table applies only to PostgreSQL'],
   [['--table', 'a.b.c'], '--table must be the name of a table'],
 ])('rejects %j', async (options, message) => {
   expect(await call('ls', ...options)).toMatchObject({ code: 64, err: expect.stringContaining(message) })
@@ -97,14 +97,12 @@ describe('doctor', () => {
     const findings: { level: string; what: string }[] = JSON.parse(out)
     return { code, findings: findings.map(({ level, what }) => `${level}: ${what}`) }
   }
-  const SERVER_NOTE = expect.stringMatching(
-    /^note: PostgreSQL \d.* keeps the locks, in the table "public"."halocksmith" of the database postgres$/,
-  )
+  const SERVER_NOTE = expect.stringMatching(/^note: the store is PostgreSQL \d.*, table "public"."halocksmith" in database postgres$/)
   const LATENCY_NOTES = [
-    expect.stringMatching(/^note: a lock takes [\d.]+ ms$/),
-    expect.stringMatching(/^note: whoever waits is woken within [\d.]+ ms$/),
+    expect.stringMatching(/^note: acquiring and releasing a lock takes [\d.]+ ms$/),
+    expect.stringMatching(/^note: handing off a lock to a waiter takes [\d.]+ ms$/),
   ]
-  const SUCCESS_NOTES = ['note: a lock was taken and released', ...LATENCY_NOTES]
+  const SUCCESS_NOTES = ['note: acquired and released a test lock', ...LATENCY_NOTES]
 
   /** Shadows a server function or view for the role of these tests. */
   const createFake = (definition: string) =>
@@ -119,7 +117,7 @@ describe('doctor', () => {
     await postgres.run('GRANT SELECT ON fake.pg_stat_replication TO app')
     expect(await doctor()).toEqual({
       code: 1,
-      findings: [SERVER_NOTE, 'warning: it has replicas, and does not wait for them', ...SUCCESS_NOTES],
+      findings: [SERVER_NOTE, 'warning: replication is asynchronous', ...SUCCESS_NOTES],
     })
   })
 
@@ -128,20 +126,20 @@ describe('doctor', () => {
     async (synchronousCommit) => {
       const names = `CASE $1 WHEN 'synchronous_standby_names' THEN 'second' WHEN 'synchronous_commit' THEN '${synchronousCommit}' ELSE pg_catalog.current_setting($1) END`
       await createFake(`FUNCTION fake.current_setting(text) RETURNS text RETURN ${names}`)
-      expect(await doctor()).toEqual({ code: 2, findings: [SERVER_NOTE, 'problem: it waits for replicas, and none is connected: second'] })
+      expect(await doctor()).toEqual({ code: 2, findings: [SERVER_NOTE, 'problem: no synchronous replica is connected: second'] })
     },
   )
 
   test('reports a server that is a replica', async () => {
     await createFake('FUNCTION fake.pg_is_in_recovery() RETURNS boolean RETURN true')
-    expect(await doctor()).toEqual({ code: 2, findings: [SERVER_NOTE, 'problem: this server is a replica, which can only be read'] })
+    expect(await doctor()).toEqual({ code: 2, findings: [SERVER_NOTE, 'problem: the server is a read-only replica'] })
   })
 
   test('notes a transaction pooler', async () => {
     await createFake('FUNCTION fake.pg_backend_pid() RETURNS integer RETURN 1')
     expect(await doctor()).toEqual({
       code: 0,
-      findings: [SERVER_NOTE, 'note: a pooler stands in between, and shares connections between transactions', ...SUCCESS_NOTES],
+      findings: [SERVER_NOTE, 'note: connected through a pooler in transaction mode', ...SUCCESS_NOTES],
     })
   })
 
@@ -152,7 +150,7 @@ describe('doctor', () => {
       code: 1,
       findings: [
         SERVER_NOTE,
-        expect.stringMatching(/^warning: the clock of the server is 1h \d+m( \d+s)? behind this machine's$/),
+        expect.stringMatching(/^warning: the clock of the server is 1h \d+m( \d+s)? behind the local clock$/),
         ...SUCCESS_NOTES,
       ],
     })
@@ -163,10 +161,13 @@ describe('doctor', () => {
     await postgres.run('ALTER TABLE halocksmith OWNER TO postgres', 'GRANT SELECT, INSERT, UPDATE ON halocksmith TO app')
     expect(await doctor()).toEqual({
       code: 1,
-      findings: [SERVER_NOTE, 'warning: this role lacks rights on the table: DELETE', ...SUCCESS_NOTES],
+      findings: [SERVER_NOTE, 'warning: the role lacks privileges on the lock table: DELETE', ...SUCCESS_NOTES],
     })
     await postgres.run('REVOKE INSERT ON halocksmith FROM app')
-    expect(await doctor()).toEqual({ code: 2, findings: [SERVER_NOTE, 'problem: this role lacks rights on the table: INSERT, DELETE'] })
+    expect(await doctor()).toEqual({
+      code: 2,
+      findings: [SERVER_NOTE, 'problem: the role lacks privileges on the lock table: INSERT, DELETE'],
+    })
   })
 
   test('notes a connection limit that is too low for the measurements', async () => {
@@ -174,24 +175,27 @@ describe('doctor', () => {
     onTestFinished(async () => void (await postgres.run('ALTER ROLE app CONNECTION LIMIT -1')))
     expect(await doctor()).toEqual({
       code: 0,
-      findings: expect.arrayContaining([expect.stringMatching(/^note: could not check how soon/)]),
+      findings: expect.arrayContaining([expect.stringMatching(/^note: could not check handoff latency/)]),
     })
   })
 
   test('notes a check that the role has no permission for', async () => {
     await createFake('VIEW fake.pg_stat_replication AS SELECT 1 AS pid')
-    expect(await doctor()).toEqual({ code: 0, findings: [SERVER_NOTE, 'note: could not check whether it has replicas', ...SUCCESS_NOTES] })
+    expect(await doctor()).toEqual({
+      code: 0,
+      findings: [SERVER_NOTE, 'note: could not check whether the server has replicas', ...SUCCESS_NOTES],
+    })
   })
 
   test('reports a wrong password and an unreachable server', async () => {
     const wrongPasswordUrl = (port: number) => `postgres://app:other${PASSWORD}@127.0.0.1:${port}/postgres`
     expect(await doctor('--url', wrongPasswordUrl(postgres.port))).toEqual({
       code: 2,
-      findings: [expect.stringMatching(/^problem: no lock could be taken: .*password/)],
+      findings: [expect.stringMatching(/^problem: failed to acquire a test lock: .*password/)],
     })
     expect(await doctor('--url', wrongPasswordUrl(1))).toEqual({
       code: 2,
-      findings: [expect.stringMatching(/^problem: no lock could be taken: .*ECONNREFUSED/)],
+      findings: [expect.stringMatching(/^problem: failed to acquire a test lock: .*ECONNREFUSED/)],
     })
   })
 })

@@ -55,7 +55,7 @@ describe('run', () => {
       description: 'the second invocation is waiting',
       timeoutMs: 10_000,
     })
-    await other.shows(/^halocksmith: waiting for "x", which \S+:\d+ has held for \d/m)
+    await other.shows(/^halocksmith: waiting for "x": \S+:\d+ has held it for \d/m)
     for (const tab of [other, screen]) {
       tab.type('C-c')
       await tab.shows(/\^C\n/)
@@ -84,7 +84,7 @@ describe('run', () => {
     await screen.shows(/Stopped/)
     await until(async () => (await call('run', '--no-wait', 'x', '--', 'true')).code === 0, { timeoutMs: 20_000 })
     screen.type('fg; echo "code $?"', 'Enter')
-    expect(await screen.shows(/^code 75/m)).toMatch(/^halocksmith: ending the command: the lock "x" was lost/m)
+    expect(await screen.shows(/^code 75/m)).toMatch(/^halocksmith: terminating the command: the lock "x" was lost/m)
   })
 
   test('the command runs in the terminal’s foreground', async () => {
@@ -129,11 +129,11 @@ describe('top', () => {
     await hold('alpha', 'beta')
     const screen = openTerminal()
     screen.type('halocksmith top; echo "code $?"', 'Enter')
-    await screen.shows(/2 names, 2 held, 0 waiting\n\nNAME.*\nalpha.*\nbeta/)
+    await screen.shows(/2 locks, 2 held, 0 waiting\n\nNAME.*\nalpha.*\nbeta/)
     start(['run', 'beta', '--', 'true'])
-    await screen.shows(/2 names, 2 held, 1 waiting\n\nNAME.*\nbeta.*\nalpha/)
+    await screen.shows(/2 locks, 2 held, 1 waiting\n\nNAME.*\nbeta.*\nalpha/)
     screen.type('Down', 'Enter')
-    await screen.shows(/^alpha\n.*WHO.*\nholds/m)
+    await screen.shows(/^alpha\n.*PROCESS.*\nholds/m)
     screen.type('Escape')
     await screen.shows(/NAME/)
     screen.type('q')
@@ -148,7 +148,7 @@ describe('top', () => {
     await hold(...names)
     const screen = openTerminal(columns, rows)
     screen.type('halocksmith top', 'Enter')
-    const text = await screen.shows(/10 na/)
+    const text = await screen.shows(/10 lo/)
     expect(text.split('\n').length).toBeLessThanOrEqual(rows)
     screen.type(...names.map(() => 'Down'))
     await screen.shows(/^名/m)
@@ -169,22 +169,22 @@ describe('top', () => {
       ['Home', 'Quick/1'],
     ] as const) {
       screen.type(key, 'Enter')
-      await screen.shows(new RegExp(`^${selected}\\n.*WHO`, 'm'))
+      await screen.shows(new RegExp(`^${selected}\\n.*PROCESS`, 'm'))
       screen.type('Escape')
       await screen.shows(/NAME/)
     }
     screen.type('/', 'quick/')
-    await screen.shows(/1 names, 1 held[\s\S]*^Quick\/1 [^\n]*\n\n[\s\S]*^\/quick\/_$/m)
+    await screen.shows(/1 lock, 1 held[\s\S]*^Quick\/1 [^\n]*\n\n[\s\S]*^\/quick\/_$/m)
     screen.type('BSpace', 'x')
-    await screen.shows(/nothing is found/)
+    await screen.shows(/no matching locks/)
     screen.type('Escape')
-    await screen.shows(/31 names/)
+    await screen.shows(/31 locks/)
     screen.type('/', 'JOB 2', 'Enter')
-    await screen.shows(/10 names, 10 held, 0 waiting, found by "JOB 2"/)
+    await screen.shows(/10 locks, 10 held, 0 waiting, matching "JOB 2"/)
     screen.type('Escape')
-    await screen.shows(/31 names/)
+    await screen.shows(/31 locks/)
     screen.type('/', hostname().slice(0, 5).toUpperCase())
-    await screen.shows(/31 names.*found/)
+    await screen.shows(/31 locks.*matching/)
     screen.type('Enter', 'q')
     await screen.shows(/^code 0/m)
   })
@@ -196,7 +196,7 @@ describe('top', () => {
     await screen.shows(/alpha/)
     await redis.server.pause()
     try {
-      expect(await screen.shows(/not up to date/)).toContain('alpha')
+      expect(await screen.shows(/refresh failed/)).toContain('alpha')
       screen.type('q')
       await screen.shows(/^code 0/m)
     } finally {

@@ -6,20 +6,20 @@ const { start, call } = useCli({ url: 'redis://127.0.0.1:1' })
 
 describe('a usage error exits with 64 before connecting to a server', () => {
   test.each([
-    [['run', '', '--', 'true'], 'the name is empty: perhaps a variable is not set'],
-    [['run', 'x'], 'write -- before the command: halocksmith run x -- COMMAND'],
-    [['run', 'x', 'ls', '-l'], 'write -- before the command: halocksmith run x -- ls -l'],
-    [['run', 'x', '--'], 'there is no command behind --'],
-    [['run', '--no-wiat', 'x', '--', 'true'], 'there is no option --no-wiat: did you mean --no-wait?'],
-    [['run', '--wait', '1', '--no-wait', 'x', '--', 'true'], 'choose one of --wait and --no-wait'],
-    [['run', '--slots', '0', 'x', '--', 'true'], '--slots must be a whole number from 1'],
-    [['run', '--lead', '--once', 'x', '--', 'true'], 'choose one of --once and --lead'],
+    [['run', '', '--', 'true'], 'the name is empty. Check for an unset shell variable'],
+    [['run', 'x'], 'missing -- before the command. Use: halocksmith run x -- COMMAND'],
+    [['run', 'x', 'ls', '-l'], 'missing -- before the command. Use: halocksmith run x -- ls -l'],
+    [['run', 'x', '--'], 'missing command after --'],
+    [['run', '--no-wiat', 'x', '--', 'true'], 'unknown option --no-wiat. Did you mean --no-wait?'],
+    [['run', '--wait', '1', '--no-wait', 'x', '--', 'true'], '--wait and --no-wait cannot be used together'],
+    [['run', '--slots', '0', 'x', '--', 'true'], '--slots must be an integer from 1'],
+    [['run', '--lead', '--once', 'x', '--', 'true'], '--once and --lead cannot be used together'],
     [['run', '--keep', '1h', 'x', '--', 'true'], '--keep has no effect without --once'],
     [['run', '--ttl', '1ms', 'x', '--', 'true'], '--ttl must be at least 20 ms'],
-    [[], 'there is no command; halocksmith --help lists them'],
-    [['ls', 'a', 'b'], 'this takes one beginning of names'],
-    [['show'], 'show needs one name'],
-    [['release', 'x'], 'add --yes'],
+    [[], 'missing command. Run halocksmith --help for a list of commands'],
+    [['ls', 'a', 'b'], 'expected at most one name prefix'],
+    [['show'], 'show requires exactly one lock name'],
+    [['release', 'x'], 'Pass --yes'],
     [['completion', 'ksh'], 'halocksmith completion bash, zsh or fish'],
   ])('%j', async (args, message) => {
     const { code, err, out } = await call(...args)

@@ -19,11 +19,11 @@ test.each([
 })
 
 test.each(['', ' ', 'soon', '5x', '-5', '5m!', 'm', '1e3', '5 minutes', '1m1m', '30m1h'])('rejects %j', (text) => {
-  expect(() => parseDuration('wait', text)).toThrow(/^--wait must be a time such as 90, 90s, 5m or 1h30m, and not /)
+  expect(() => parseDuration('wait', text)).toThrow(/^--wait must be a duration such as 90, 90s, 5m or 1h30m\. Received /)
 })
 
 test('rejects durations longer than a year', () => {
-  expect(() => parseDuration('keep', '366d')).toThrow('at most a year')
+  expect(() => parseDuration('keep', '366d')).toThrow('at most one year')
 })
 
 test.each([

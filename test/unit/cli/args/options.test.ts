@@ -35,15 +35,15 @@ describe('option parsing', () => {
   })
 
   test.each([
-    [['--wiat', '5'], 'there is no option --wiat: did you mean --wait?'],
-    [['-q'], 'there is no option -q'],
-    [['--w', '5'], 'there is no option --w'],
-    [['-w'], '-w needs a value: TIME'],
-    [['--constructor'], 'there is no option --constructor'],
-    [['--wait'], '--wait needs a value: TIME'],
-    [['--wait='], '--wait needs a value: TIME'],
-    [['--wait', '--once'], '--wait needs a value: TIME'],
-    [['--once=yes'], '--once takes no value'],
+    [['--wiat', '5'], 'unknown option --wiat. Did you mean --wait?'],
+    [['-q'], 'unknown option -q'],
+    [['--w', '5'], 'unknown option --w'],
+    [['-w'], '-w requires a value: TIME'],
+    [['--constructor'], 'unknown option --constructor'],
+    [['--wait'], '--wait requires a value: TIME'],
+    [['--wait='], '--wait requires a value: TIME'],
+    [['--wait', '--once'], '--wait requires a value: TIME'],
+    [['--once=yes'], '--once does not take a value'],
   ])('rejects %j', (args, message) => {
     expect(() => parseCommandLine(args, specs)).toThrow(new RegExp(`^${message.replace('?', '\\?')}$`))
   })
@@ -66,7 +66,7 @@ test.each([undefined, 'completion', ...Object.keys(COMMANDS)])('the help for %s 
 })
 
 test.each(['nosuch', 'constructor', '__proto__'])('throws when help is requested for the unknown command %s', (command) => {
-  expect(() => formatHelp(command)).toThrow(`there is no command ${command}`)
+  expect(() => formatHelp(command)).toThrow(`unknown command ${command}`)
 })
 
 test('the help begins with three examples', () => {

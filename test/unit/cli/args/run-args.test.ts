@@ -25,11 +25,11 @@ describe('the arguments of run', () => {
   test.each([
     [['x', 'grep', '-n', "it's", 'a b'], "halocksmith run x -- grep -n 'it'\\''s' 'a b'"],
     [['-w5', 'a $(b)', 'ls'], "halocksmith run 'a $(b)' -- ls"],
-    [['x', '-c', 'a', '--', 'b'], 'choose one of --command and a command behind --'],
-    [['x', '-s', '-x', '--', 'b'], 'choose one of --shared and --exclusive'],
-    [['x', '-x', '--slots=2', '--', 'b'], 'choose one of --slots and --exclusive'],
-    [['-c', 'a'], 'run needs the name of a lock'],
-    [['--', 'a'], 'run needs the name of a lock'],
+    [['x', '-c', 'a', '--', 'b'], '--command and a command after -- cannot be used together'],
+    [['x', '-s', '-x', '--', 'b'], '--shared and --exclusive cannot be used together'],
+    [['x', '-x', '--slots=2', '--', 'b'], '--slots and --exclusive cannot be used together'],
+    [['-c', 'a'], 'run requires a lock name'],
+    [['--', 'a'], 'run requires a lock name'],
   ])('are rejected: %j', (args, message) => {
     expect(() => parseRun(...args)).toThrow(message)
   })
