@@ -18,8 +18,8 @@ async function startBackgroundClaims(...lines) {
   const terminal = openTerminal()
   for (const line of lines) terminal.type(`${line} &`, 'Enter')
   claimCount += lines.length
-  terminal.type(`until [ "$(halocksmith ls --json | grep -c clientId)" = ${claimCount} ]; do sleep 0.1; done; echo there are all`, 'Enter')
-  await terminal.shows(/^there are all/m)
+  terminal.type(`until [ "$(halocksmith ls --json | grep -c clientId)" = ${claimCount} ]; do sleep 0.1; done; echo all listed`, 'Enter')
+  await terminal.shows(/^all listed/m)
 }
 
 /** Records each transcript, keyed by its first command. @type {Record<string, () => Promise<string>>} */
