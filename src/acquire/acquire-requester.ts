@@ -152,7 +152,7 @@ export class AcquireRequester {
     const nowMs = this.clock.now()
     if (deadlineMs(grant.validUntilMs, claim.ttlMs) <= nowMs + missedMs(this.clock, grant.validUntilMs - claim.ttlMs)) {
       // The grant is too old to use. Resending the request renews it, or puts the claim back into the queue.
-      const failure = new StoreFailure('unreachable', `the grant took longer to arrive than its lease of ${claim.ttlMs} ms lasts`)
+      const failure = new StoreFailure('unreachable', `the grant arrived too late for its lease of ${claim.ttlMs} ms. Increase ttlMs`)
       if (pushed) this.resend(slot)
       else this.onFailure(slot, failure)
       return

@@ -64,11 +64,11 @@ export class OutageReporter {
 
   private report(queues: readonly WaitQueue[]): void {
     const [{ name, lastError }] = queues as [WaitQueue]
-    const cause = (this.store.lastError ?? lastError)?.message ?? 'no answer'
+    const cause = (this.store.lastError ?? lastError)?.message ?? 'no response'
     if (this.reportedCauses.has(cause) || this.reportedCauses.size >= MAX_CAUSES) return
     this.reportedCauses.add(cause)
     const otherCount = queues.reduce((count, { waiters }) => count + waiters.size, -1)
-    const more = otherCount > 0 ? `, and ${otherCount} more` : ''
-    warn('UNREACHABLE', `the server can't be reached: ${cause}. Waiting for it: the lock ${JSON.stringify(name)}${more}`, name)
+    const more = otherCount > 0 ? ` and ${otherCount} more` : ''
+    warn('UNREACHABLE', `The store is unreachable: ${cause}. Still waiting: a request for lock ${JSON.stringify(name)}${more}`, name)
   }
 }

@@ -25,7 +25,7 @@ export interface RenewalWorkerData {
 
 const { source, session, port, startedAt, startedAtMs, version } = workerData as RenewalWorkerData
 // A worker script from an earlier build may have been left next to a bundle.
-if (version !== LIBRARY.version) throw new Error(`its program is of version ${LIBRARY.version}, and not of ${version}: bundle it again`)
+if (version !== LIBRARY.version) throw new Error(`its script has version ${LIBRARY.version} instead of ${version}. Rebuild the bundle`)
 const { store } = openStore('servers' in source ? source : resolveStoreOptions(source))
 
 /** How far the worker's clock is behind the main thread's. The offset is constant, even if the machine is suspended. */

@@ -120,7 +120,7 @@ export class LeaseManager {
     const drained = new Promise<void>((resolve) => {
       this.onUntrack = () => isDrained() && resolve()
     })
-    await withTimeout(timeoutMs, this.clock, drained, () => new Error('late')).catch(() => undefined)
+    await withTimeout(timeoutMs, this.clock, drained, () => new Error('timed out')).catch(() => undefined)
     this.onUntrack = () => {}
   }
 
@@ -188,7 +188,7 @@ export class LeaseManager {
   /** The store no longer has the lock. The loss also applies to the current holder, which after a handoff is another lease with this id. */
   handleLost(lease: Lease): void {
     for (const affected of new Set([lease, this.byId.get(lease.id) ?? lease])) {
-      affected.markLost('the server no longer has it')
+      affected.markLost('the store no longer has it')
       this.untrack(affected)
     }
     const { sharedGrant, terms } = lease

@@ -256,8 +256,8 @@ export class Lease implements HeapEntry {
   requestStop(reason: string, cause: unknown): void {
     if (!this.isActive) return
     const { name } = this.terms
-    const status = this.isDetached ? 'was passed on, and is not watched here any more' : 'is about to be released'
-    this.stopReason = new LockLostError(`the lock ${JSON.stringify(name)} ${status}: ${reason}`, { key: name, cause })
+    const status = this.isDetached ? 'was transferred by serialize() and is no longer monitored here' : 'is about to be released'
+    this.stopReason = new LockLostError(`Lock ${JSON.stringify(name)} ${status}: ${reason}`, { key: name, cause })
     runInContext(this.context, () => this.controller?.abort(this.stopReason))
   }
 
@@ -281,10 +281,10 @@ export class Lease implements HeapEntry {
   private checkDeadline(nowMs = this.clock.now()): void {
     this.renewalSupport?.applyWorkerReports?.()
     if (!this.mayHaveExpiredAt(nowMs)) return
-    if (nowMs < this.deadlineMs) return this.setUnknown(new Error('this machine may have been paused: its wall clock went on'))
-    if (this.isDetached) return this.setLost('it was passed on by serialize(), and only who restored it can know whether it is still held')
-    const cause = this.currentState === 'unknown' ? ', and no renewal got through' : this.explainMissedRenewal(nowMs)
-    this.setLost(`its lease of ${this.terms.ttlMs} ms has ended${cause}`)
+    if (nowMs < this.deadlineMs) return this.setUnknown(new Error('The machine may have been suspended: the wall clock jumped ahead'))
+    if (this.isDetached) return this.setLost('it was transferred by serialize(). Use the lock that restore() returned')
+    const cause = this.currentState === 'unknown' ? ' because no renewal succeeded' : this.explainMissedRenewal(nowMs)
+    this.setLost(`its lease of ${this.terms.ttlMs} ms expired${cause}`)
   }
 
   private explainMissedRenewal(nowMs: number): string {
@@ -299,7 +299,7 @@ export class Lease implements HeapEntry {
   private setLost(reason: string, cause?: unknown): void {
     this.currentState = 'lost'
     const { name } = this.terms
-    this.loss = new LockLostError(`the lock ${JSON.stringify(name)} was lost: ${reason}`, { key: name, cause })
+    this.loss = new LockLostError(`Lock ${JSON.stringify(name)} was lost: ${reason}`, { key: name, cause })
     runInContext(this.context, () => this.controller?.abort(this.loss))
     // A transferred lock belongs to another process, which reports any loss itself. Usually it has been released by now.
     if (this.isDetached) this.emit('halocksmith:dropped', {})

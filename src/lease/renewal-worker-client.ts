@@ -127,7 +127,7 @@ export class RenewalWorkerClient {
     }
     const worker = new Worker(findWorkerScript(), { workerData, transferList: [port2], name: WORKER_NAME, ...getNodeOptions() })
     worker.unref()
-    let reason = 'it ended'
+    let reason = 'it exited unexpectedly'
     worker.on('error', (error) => {
       reason = error.message
     })
@@ -150,7 +150,7 @@ export class RenewalWorkerClient {
     this.isDisabled = true
     if (hasWarned) return
     hasWarned = true
-    warn('NO_THREAD', `renewInThread has no effect, and a blocked event loop can lose locks: the thread can't run: ${reason}`)
+    warn('NO_THREAD', `renewInThread has no effect, so a blocked event loop can lose locks. The worker thread failed: ${reason}`)
   }
 
   private stopIfIdle(): void {
@@ -201,9 +201,7 @@ function findWorkerScript(): string {
     const file = ['js', 'cjs', 'mjs'].map((extension) => join(dir, `${WORKER_NAME}.${extension}`)).find(existsSync)
     if (dir !== '' && file !== undefined) return file
   }
-  throw new Error(
-    `its program is not in the bundle. Bundle halocksmith/dist/lease/${WORKER_NAME}.js too, as ${WORKER_NAME}.js beside your program`,
-  )
+  throw new Error(`its script is missing. Bundle halocksmith/dist/lease/${WORKER_NAME}.js as ${WORKER_NAME}.js next to your application`)
 }
 
 /** Returns the worker script's directory in the package that `mainScript` would load, or '' if there is none or its version differs. */

@@ -23,6 +23,6 @@ export function describeStall({ dueMs, grantedAtMs, ttlMs, stallHint }: ExpiredL
   // The event loop was not blocked when the lock was granted.
   const stalledMs = nowMs - Math.max(lastTick.atMs, Math.min(grantedAtMs, dueMs))
   const seconds = `${(stalledMs / 1_000).toFixed(1)} s`
-  if (lastTick.computedMs < stalledMs * MIN_CPU_SHARE) return ` while this process stood still for ${seconds}`
+  if (lastTick.computedMs < stalledMs * MIN_CPU_SHARE) return ` while the process was paused for ${seconds}`
   return ` while the event loop was blocked for ${seconds}${stallHint}`
 }

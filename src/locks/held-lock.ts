@@ -165,7 +165,7 @@ export class SingleHeldLock implements ManagedLock {
       else this.#services.leaseManager.confirm(this.#lease, reply.validUntilMs, leaseMs)
     } catch (error) {
       this.assertNotLost()
-      throw new LockUnavailableError(`the lock ${JSON.stringify(name)} could not be extended: ${describeError(error)}`, {
+      throw new LockUnavailableError(`Failed to extend lock ${JSON.stringify(name)}: ${describeError(error)}`, {
         key: name,
         cause: error,
       })
@@ -179,14 +179,10 @@ export class SingleHeldLock implements ManagedLock {
     const { name } = terms
     if (sharedGrant.request.mode === 'counted') {
       if (sharedGrant.request.limit === 0) return
-      throw new LockOptionError(
-        'downgrade',
-        sharedGrant.request.limit,
-        'is for the writer of a read-write lock, and this is a semaphore with a limit',
-      )
+      throw new LockOptionError('downgrade', sharedGrant.request.limit, 'requires a write lock, not a semaphore with a limit')
     }
     const { store, clock } = this.#services
-    if (store.downgrade === undefined) throw new LockOptionError('store', REDACTED, 'must have downgrade(): without it, a writer stays one')
+    if (store.downgrade === undefined) throw new LockOptionError('store', REDACTED, 'must implement downgrade() to downgrade a write lock')
     try {
       if (store.guardRow !== undefined) await waitForWriterCommit(store.guardRow(name), clock)
       const reply = await store.downgrade(name, this.#lease.id, sharedGrant.lastToken)
@@ -197,7 +193,7 @@ export class SingleHeldLock implements ManagedLock {
       if (isLockError(error)) throw error
       this.assertNotLost()
       if (error instanceof OptionFailure) throw new LockOptionError(error.option, error.value, error.reason)
-      throw new LockUnavailableError(`the lock ${JSON.stringify(name)} could not be downgraded: ${describeError(error)}`, {
+      throw new LockUnavailableError(`Failed to downgrade lock ${JSON.stringify(name)}: ${describeError(error)}`, {
         key: name,
         cause: error,
       })
@@ -338,7 +334,7 @@ export class SingleHeldLock implements ManagedLock {
         // The lock's key contains other data, so the lock no longer exists.
         if (error instanceof StoreFailure && error.kind === 'conflict') return this.finishRelease(false, 'absent')
         lease.emit('halocksmith:dropped', {})
-        const message = `the lock ${JSON.stringify(name)} could not be released, it ends with its lease: ${describeError(error)}`
+        const message = `Failed to release lock ${JSON.stringify(name)}: ${describeError(error)}. The lock will expire with its lease`
         throw new LockUnavailableError(message, { key: name, cause: error })
       },
     )
@@ -364,7 +360,7 @@ export class SingleHeldLock implements ManagedLock {
     lease.emit('halocksmith:released', { released })
     if (released) return { released }
     this.isReleaseUnconfirmed = status === 'unanswered'
-    lease.markLostOnRelease(status === 'absent' ? 'the server no longer had it at its release' : 'the server did not answer at its release')
+    lease.markLostOnRelease(status === 'absent' ? 'the store no longer had it at release' : 'the store did not respond to the release')
     return { released, reason: 'lost' }
   }
 
@@ -409,12 +405,13 @@ function buildReleaseOptions(keepMs: number, sharedGrant: SharedGrant, outcome?:
 
 function createNotHeldError(name: string, state: LeaseState): LockLostError {
   const status =
-    state === 'released' ? 'was released' : 'may have been lost while this machine was paused, and the server has not answered yet'
-  return new LockLostError(`the lock ${JSON.stringify(name)} ${status}`, { key: name })
+    state === 'released' ? 'was released' : 'may have expired while the machine was suspended. The store has not confirmed it yet'
+  return new LockLostError(`Lock ${JSON.stringify(name)} ${status}`, { key: name })
 }
 
 function createDowngradeConflictError(name: string, limit: number): LockConflictError {
-  return new LockConflictError(`others use the name ${JSON.stringify(name)} with the limit ${limit}: it can't have readers`, { key: name })
+  const message = `Failed to downgrade lock ${JSON.stringify(name)}: it is in use as a semaphore with the limit ${limit}`
+  return new LockConflictError(message, { key: name })
 }
 
 function describeError(error: unknown): string {

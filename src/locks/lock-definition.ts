@@ -82,7 +82,7 @@ export function parseSectionArgs<Options, T>(
   second: CriticalSection<T> | undefined,
 ): [Options | undefined, CriticalSection<T>] {
   if (typeof first !== 'function') return [first, second as CriticalSection<T>]
-  if (second !== undefined) throw new LockOptionError('options', second, 'must stand before the function: (…, options, fn)')
+  if (second !== undefined) throw new LockOptionError('options', second, 'must come before the callback: (…, options, fn)')
   return [undefined, first as CriticalSection<T>]
 }
 

@@ -39,19 +39,20 @@ export function mergeSerializedLocks(serializedLocks: readonly string[]): string
 export function parseSerializedLocks(serialized: unknown): SerializedLock[] {
   // The string gives full control of the lock, so errors must not include it.
   const createError = (reason: string) => new LockOptionError('serialized', typeof serialized === 'string' ? REDACTED : serialized, reason)
-  if (typeof serialized !== 'string') throw createError('must be the text that serialize() returned')
+  if (typeof serialized !== 'string') throw createError('must be a string returned by serialize()')
   let parsed: { version?: unknown; locks?: unknown }
   try {
     parsed = JSON.parse(serialized) ?? {}
   } catch {
-    throw createError('must be the text that serialize() returned: it is not JSON')
+    throw createError('must be a string returned by serialize(), but is not valid JSON')
   }
-  if (parsed.version !== VERSION) throw createError(`must be of version ${VERSION}`)
-  if (!Array.isArray(parsed.locks) || parsed.locks.length === 0) throw createError('must hold at least one lock')
+  if (parsed.version !== VERSION) throw createError(`must have format version ${VERSION}`)
+  if (!Array.isArray(parsed.locks) || parsed.locks.length === 0) throw createError('must contain at least one lock')
   return parsed.locks.map((lock: Record<string, unknown>) => {
     const { name, id, ttlMs, autoExtend, fencingToken, minReplicas, maxHoldMs, minHoldMs } = lock ?? {}
-    if (typeof id !== 'string' || !/^[\w-]{22}\.[0-9a-z]{1,16}$/.test(id)) throw createError('must have the id of each lock')
-    if (typeof autoExtend !== 'boolean' || !Number.isSafeInteger(fencingToken)) throw createError('must be complete')
+    if (typeof id !== 'string' || !/^[\w-]{22}\.[0-9a-z]{1,16}$/.test(id)) throw createError('must contain a valid id for each lock')
+    if (typeof autoExtend !== 'boolean' || !Number.isSafeInteger(fencingToken))
+      throw createError('must contain autoExtend and fencingToken for each lock')
     return {
       name: checkName(name),
       id,

@@ -39,14 +39,8 @@ export interface GuardTarget extends GuardRow {
 export function prepareGuardTarget({ sharedGrant, terms }: Lease, store: LockStore): GuardTarget | undefined {
   const { mode, limit } = sharedGrant.request
   if (mode === 'counted' && limit > 1) {
-    throw new LockOptionError(
-      'lock',
-      limit,
-      "can't guard a transaction if it is a semaphore with a limit above 1: several hold it at once",
-      {
-        key: terms.name,
-      },
-    )
+    const reason = 'cannot guard a transaction: a semaphore with a limit above 1 has several concurrent holders'
+    throw new LockOptionError('lock', limit, reason, { key: terms.name })
   }
   const row = store.guardRow?.(terms.name)
   if (row === undefined) return undefined
@@ -79,5 +73,5 @@ export async function waitUntilUnguarded(row: LockableRow | undefined, clock: Cl
 export async function waitForWriterCommit(row: LockableRow, clock: Clock): Promise<void> {
   const untilMs = clock.now() + DOWNGRADE_WAIT_MS
   if (await waitUntilUnguarded(row, clock, () => clock.now() < untilMs)) return
-  throw new StoreFailure('refused', 'a transaction that called guard() is still open. Commit it before you call downgrade()')
+  throw new StoreFailure('refused', 'a transaction that called guard() is still open. Commit it before calling downgrade()')
 }

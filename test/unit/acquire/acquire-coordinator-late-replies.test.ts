@@ -56,7 +56,7 @@ describe('a stale grant', () => {
   test('is released, and fails a try-acquire with LOCK_UNAVAILABLE', async () => {
     const entry = startClaim({}, { waitMs: 0 })
     await store.take('acquire').reply(grantedReply(validFor(20)))
-    expect(entry.value).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('longer to arrive') })
+    expect(entry.value).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('arrived too late') })
     expect(store.pending).toEqual(['release'])
   })
 })

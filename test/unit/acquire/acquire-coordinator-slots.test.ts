@@ -250,7 +250,7 @@ describe('when waitMs elapses', () => {
   test('a local-only claim rejects with LOCK_UNAVAILABLE if the store has not replied yet', async () => {
     const entries = [startClaim(), startClaim({}, { waitMs: 150 })]
     await clock.advance(150)
-    expect(entries[1]?.value).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('no answer') })
+    expect(entries[1]?.value).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('no response') })
   })
 
   test('the first claim passes its slot, including the last reply, to the next waiter', async () => {

@@ -192,7 +192,9 @@ describe('a claim', () => {
     const entry = acquire(FOREVER, { mode: 'counted', limit: 3 })
     await store.take('acquire').reply({ status: 'conflict', limit: 0 })
     expect(entry.value).toMatchObject({ code: 'LOCK_CONFLICT', key: 'a' })
-    expect(entry.value.message).toBe('the name "a" is in use without a limit (by readers); it was asked for with the limit 3')
+    expect(entry.value.message).toBe(
+      'Failed to acquire lock "a": it is in use as a read lock, but was requested with the limit 3. Use a different lock name',
+    )
     expectEmpty()
   })
 
@@ -218,7 +220,7 @@ describe('a try-acquire', () => {
     const entry = acquire(NO_WAIT)
     await store.take('acquire').fail(unreachableFailure())
     expect(entry.value).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'a', cause: { kind: 'unreachable' } })
-    expect(entry.value.message).toBe('the lock "a" could not be asked for: no connection')
+    expect(entry.value.message).toBe('Failed to acquire lock "a": no connection')
     // The first cancellation may find a grant. Only one that finds nothing leaves the tombstone that blocks a late request.
     for (let i = 0; i < 2; i++) {
       const release = store.take('release')
@@ -302,7 +304,7 @@ describe('the waitMs timeout', () => {
     await clock.advance(249)
     expect(entry.outcome).toBe('undecided')
     await clock.advance(1)
-    expect(entry.value).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('no answer') })
+    expect(entry.value).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('no response') })
     const second = acquire({ waitMs: 50 })
     await clock.advance(50)
     expect(second.value).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
@@ -371,7 +373,7 @@ describe('a failed request', () => {
   test('rejects the claim if the store reports the request as canceled', async () => {
     const entry = acquire(FOREVER)
     await store.take('acquire').reply({ status: 'withdrawn' })
-    expect(entry.value).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('withdrawn') })
+    expect(entry.value).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('canceled') })
     expectEmpty()
   })
 })

@@ -31,11 +31,11 @@ test('marks a possibly expired lock unknown until the store replies', async () =
   const unknown = await collectEvents('halocksmith:unknown', async () => {
     expect(lock).toMatchObject({ state: 'unknown', remainingMs: 0 })
     expect(() => lock.assertHeld()).toThrow(
-      expect.objectContaining({ code: 'LOCK_LOST', message: expect.stringContaining('may have been lost') }),
+      expect.objectContaining({ code: 'LOCK_LOST', message: expect.stringContaining('may have expired') }),
     )
     expect(() => lock.serialize()).toThrow()
   })
-  expect(unknown).toMatchObject([{ name: 'a', error: { message: expect.stringContaining('may have been paused') } }])
+  expect(unknown).toMatchObject([{ name: 'a', error: { message: expect.stringContaining('may have been suspended') } }])
   await clock.detectGap()
   const renewal = fixture.store.take('renew')
   expect(renewal.args[2]).toBe(TTL_MS)

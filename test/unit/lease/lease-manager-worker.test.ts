@@ -57,7 +57,7 @@ test('marks a lease lost before its deadline if the worker found the lock gone',
   const lease = addLease()
   reports.push({ id: 's.1' })
   expect(lease.signal.aborted).toBe(true)
-  expect(lease.lossError?.message).toContain('the server no longer has it')
+  expect(lease.lossError?.message).toContain('the store no longer has it')
 })
 
 test('marks a lease unknown if the worker failed to renew it, and lost at its deadline', () => {
@@ -65,7 +65,7 @@ test('marks a lease unknown if the worker failed to renew it, and lost at its de
   reports.push({ id: 's.1', problem: 'connection refused' })
   expect(lease.state).toBe('unknown')
   block(TTL_MS)
-  expect(lease.lossError?.message).toContain('and no renewal got through')
+  expect(lease.lossError?.message).toContain('because no renewal succeeded')
 })
 
 test('does not extend a lease with autoExtend: false', () => {

@@ -209,7 +209,7 @@ describe('the reply to a renewal', () => {
     await clock.advance(FIRST_RENEWAL_MS)
     await store.take('renew').reply({ status: 'lost' })
     expect(signal.aborted).toBe(true)
-    expect(signal.reason.message).toContain('the server no longer has it')
+    expect(signal.reason.message).toContain('the store no longer has it')
     expect(manager.has(lease.id)).toBe(false)
     await expectNoTimer(clock)
   })

@@ -106,7 +106,7 @@ describe('the unknown state', () => {
     expect(lease.signal.aborted).toBe(false)
     await clock.advance(TTL_MS)
     expect(lease.state).toBe('lost')
-    expect(lease.lossError?.message).toContain('no renewal got through')
+    expect(lease.lossError?.message).toContain('no renewal succeeded')
   })
 
   test('is skipped after the deadline: the lease is lost', () => {
@@ -121,10 +121,10 @@ describe('losing a lease', () => {
   test('aborts the signal with a LockLostError that names the lock and the reason', () => {
     const lease = createLease()
     const { signal } = lease
-    lease.markLost('the server no longer has it', new Error('the cause'))
+    lease.markLost('the store no longer has it', new Error('the cause'))
     expect(signal.aborted).toBe(true)
     expect(signal.reason).toBeInstanceOf(LockLostError)
-    expect(signal.reason).toMatchObject({ code: 'LOCK_LOST', key: 'a', message: 'the lock "a" was lost: the server no longer has it' })
+    expect(signal.reason).toMatchObject({ code: 'LOCK_LOST', key: 'a', message: 'Lock "a" was lost: the store no longer has it' })
     expect(signal.reason.cause).toMatchObject({ message: 'the cause' })
   })
 
@@ -152,7 +152,7 @@ describe('losing a lease', () => {
     lease.markReleased()
     lease.markLost('gone')
     expect(lease.state).toBe('released')
-    lease.markLostOnRelease('the server no longer had it')
+    lease.markLostOnRelease('the store no longer had it')
     expect(lease.state).toBe('lost')
     expect(lease.signal.aborted).toBe(true)
   })

@@ -24,7 +24,7 @@ test('reports how long the event loop was blocked, and the remedy', () => {
 })
 
 test('reports a stopped process if little CPU time was used', () => {
-  expect(diagnose({ atMs: 10_000, computedMs: 300 }, 70_300)).toBe(' while this process stood still for 60.0 s')
+  expect(diagnose({ atMs: 10_000, computedMs: 300 }, 70_300)).toBe(' while the process was paused for 60.0 s')
 })
 
 test('reports nothing if the lease expired on time or no tick was recorded', () => {

@@ -88,7 +88,7 @@ describe('release()', () => {
     const releasing = lock.release()
     await store.take('release').fail(new StoreFailure('conflict', 'a list that is not ours'))
     await expect(releasing).resolves.toEqual({ released: false, reason: 'lost' })
-    expect(lock.signal.reason.message).toContain('the server no longer had it')
+    expect(lock.signal.reason.message).toContain('the store no longer had it')
     expect(lock.isReleaseUnconfirmed).toBe(false)
   })
 
@@ -135,7 +135,7 @@ describe('release()', () => {
     // Covers the delay after the last attempt that starts before the timeout.
     await clock.advance(1_251)
     expect(settled).toHaveBeenCalledWith({ released: false, reason: 'lost' })
-    expect(signal.reason.message).toContain('did not answer at its release')
+    expect(signal.reason.message).toContain('did not respond to the release')
     const callsSoFar = attempts.mock.calls.length
     await clock.advance(TTL_MS)
     expect(attempts.mock.calls.length).toBeGreaterThan(callsSoFar + 10)
@@ -148,7 +148,7 @@ describe('release()', () => {
     const rejected = expect(releasing).rejects.toMatchObject({
       code: 'LOCK_UNAVAILABLE',
       key: 'a',
-      message: 'the lock "a" could not be released, it ends with its lease: NOPERM no rights',
+      message: 'Failed to release lock "a": NOPERM no rights. The lock will expire with its lease',
       cause: { kind: 'refused' },
     })
     const dropped = await collectEvents('halocksmith:dropped', async () => {
@@ -299,7 +299,7 @@ describe('extend()', () => {
     const lock = hold()
     const extending = expect(lock.extend()).rejects.toMatchObject({
       code: 'LOCK_UNAVAILABLE',
-      message: 'the lock "a" could not be extended: no connection',
+      message: 'Failed to extend lock "a": no connection',
     })
     await store.take('renew').fail(unreachableFailure())
     await extending
@@ -333,7 +333,7 @@ describe('assertHeld()', () => {
     const lock = hold()
     void lock.release()
     expect(() => lock.assertHeld()).toThrow(LockLostError)
-    expect(() => lock.assertHeld()).toThrow('the lock "a" was released')
+    expect(() => lock.assertHeld()).toThrow('Lock "a" was released')
     expect(() => lock.serialize()).toThrow(LockLostError)
     expect(lock.remainingMs).toBe(0)
   })
@@ -341,7 +341,7 @@ describe('assertHeld()', () => {
   test('throws the reason after a loss, as does serialize()', () => {
     const lock = hold()
     lease.markLost('force-released')
-    expect(() => lock.assertHeld()).toThrow('the lock "a" was lost: force-released')
+    expect(() => lock.assertHeld()).toThrow('Lock "a" was lost: force-released')
     expect(() => lock.serialize()).toThrow(lease.lossError)
     expect(lock.remainingMs).toBe(0)
   })
@@ -349,7 +349,7 @@ describe('assertHeld()', () => {
   test('detects expiry from the clock, without a timer', () => {
     const lock = hold()
     vi.spyOn(clock, 'now').mockReturnValue(clock.now() + TTL_MS)
-    expect(() => lock.assertHeld()).toThrow('its lease of 30000 ms has ended')
+    expect(() => lock.assertHeld()).toThrow('its lease of 30000 ms expired')
     expect(lock.state).toBe('lost')
   })
 

@@ -52,36 +52,36 @@ test('preserves the order of multiple locks', () => {
 
 describe('rejects input that serialize() did not produce', () => {
   test.each([
-    [undefined, 'must be the text'],
-    [5, 'must be the text'],
-    [{}, 'must be the text'],
-    ['', 'it is not JSON'],
-    ['x', 'it is not JSON'],
-    ['null', 'must be of version 1'],
-    ['5', 'must be of version 1'],
-    ['[]', 'must be of version 1'],
-    ['{}', 'must be of version 1'],
-    ['{"version":2,"locks":[]}', 'must be of version 1'],
+    [undefined, 'must be a string'],
+    [5, 'must be a string'],
+    [{}, 'must be a string'],
+    ['', 'is not valid JSON'],
+    ['x', 'is not valid JSON'],
+    ['null', 'must have format version 1'],
+    ['5', 'must have format version 1'],
+    ['[]', 'must have format version 1'],
+    ['{}', 'must have format version 1'],
+    ['{"version":2,"locks":[]}', 'must have format version 1'],
     ['{"version":1}', 'at least one lock'],
     ['{"version":1,"locks":[]}', 'at least one lock'],
     ['{"version":1,"locks":{"length":1}}', 'at least one lock'],
-    ['{"version":1,"locks":[null]}', 'the id of each lock'],
-    ['{"version":1,"locks":[5]}', 'the id of each lock'],
-    [serializeWith({ id: undefined }), 'the id of each lock'],
-    [serializeWith({ id: 5 }), 'the id of each lock'],
-    [serializeWith({ id: `${ID} x` }), 'the id of each lock'],
-    [serializeWith({ id: 'short.1' }), 'the id of each lock'],
-    [serializeWith({ id: ID.replace('.', '') }), 'the id of each lock'],
-    [serializeWith({ autoExtend: 1 }), 'must be complete'],
-    [serializeWith({ fencingToken: 'x' }), 'must be complete'],
-    [serializeWith({ fencingToken: 1.5 }), 'must be complete'],
-    [serializeWith({ fencingToken: 2 ** 53 }), 'must be complete'],
+    ['{"version":1,"locks":[null]}', 'a valid id for each lock'],
+    ['{"version":1,"locks":[5]}', 'a valid id for each lock'],
+    [serializeWith({ id: undefined }), 'a valid id for each lock'],
+    [serializeWith({ id: 5 }), 'a valid id for each lock'],
+    [serializeWith({ id: `${ID} x` }), 'a valid id for each lock'],
+    [serializeWith({ id: 'short.1' }), 'a valid id for each lock'],
+    [serializeWith({ id: ID.replace('.', '') }), 'a valid id for each lock'],
+    [serializeWith({ autoExtend: 1 }), 'must contain autoExtend and fencingToken'],
+    [serializeWith({ fencingToken: 'x' }), 'must contain autoExtend and fencingToken'],
+    [serializeWith({ fencingToken: 1.5 }), 'must contain autoExtend and fencingToken'],
+    [serializeWith({ fencingToken: 2 ** 53 }), 'must contain autoExtend and fencingToken'],
   ])('%j', (text, reason) => {
     const error = getParseError(text)
     expect(error.option).toBe('serialized')
     expect(error.message).toContain(reason)
     // A string is redacted because it could be used to take over a lock. Other values are shown.
-    expect(error.message.includes('not shown')).toBe(typeof text === 'string')
+    expect(error.message.includes('[redacted]')).toBe(typeof text === 'string')
   })
 
   test.each([
