@@ -42,7 +42,7 @@ export async function acquireAll(names: readonly string[], waitMs: number, clock
     }
     const lost = parts.find(isReleasedOrLost)
     if (lost === undefined) return combineLocks(parts)
-    const message = `the lease of ${JSON.stringify(lost.name)} ended while the other names were waited for`
+    const message = `Failed to acquire lock ${JSON.stringify(names.join(', '))}: ${JSON.stringify(lost.name)} was lost while waiting for the other names`
     throw new LockUnavailableError(message, { key: lost.name, cause: lost.signal.reason })
   } catch (error) {
     await rollBack()

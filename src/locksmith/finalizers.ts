@@ -35,7 +35,7 @@ const lockRegistry = new FinalizationRegistry<{ lease: Lease; leaseManager: Leas
   lease.emit('halocksmith:dropped', {})
   if (hasWarned || lease.isDetached) return
   hasWarned = true
-  const message = `the held lock ${JSON.stringify(lease.terms.name)} was dropped without release(); it is not renewed any more and ends with its lease`
+  const message = `Lock ${JSON.stringify(lease.terms.name)} was garbage-collected without release(). It is no longer renewed and will expire. Keep a reference until you release it`
   warn('FORGOTTEN', message, lease.terms.name)
 })
 

@@ -51,7 +51,7 @@ type ClaimOptions = ResolvedAcquireOptions & WaitOptions
 type BusyHandler = (name: string, options: ResolvedAcquireOptions, key?: string, reason?: string) => null | Promise<never>
 
 const returnNull = () => null
-const SIBLING_REASON = ': a call beside this one has its turn, inside the section that holds the lock'
+const SIBLING_REASON = ': a concurrent reentrant call inside the same callback is using it'
 
 /** How leases are renewed while the event loop is blocked. */
 interface RenewalWorkerOptions {
@@ -166,7 +166,7 @@ export class LockManager implements ClaimRunner {
   async restore(serialized: string): Promise<HeldLock> {
     const { store, clock, session, defaultInfo: info, subscription } = this
     const grants = await restoreGrants(serialized, { store, clock, session, info, subscription, isClosed: () => this.isClosed })
-    if (this.isClosed) throw new LockClosedError('the locksmith was closed')
+    if (this.isClosed) throw new LockClosedError('Failed to restore the lock: the locksmith was closed')
     return combineLocks(grants.map(([terms, grant]) => this.createLock(terms, grant, grant.firstToken, grant.receivedAtMs)))
   }
 
@@ -317,7 +317,7 @@ export class LockManager implements ClaimRunner {
     if (!this.isClosed) return lock
     // The lock was granted while the locksmith was being closed.
     return lock.releaseUnused().then(() => {
-      throw new LockClosedError(`the locksmith was closed; ${JSON.stringify(name)} was not acquired`, { key: name })
+      throw new LockClosedError(`Failed to acquire lock ${JSON.stringify(name)}: the locksmith was closed`, { key: name })
     })
   }
 
@@ -339,7 +339,7 @@ export class LockManager implements ClaimRunner {
   }
 
   private readonly throwTimeout: BusyHandler = async (name, { waitMs, policies }, key = name, reason) => {
-    if (policies?.skipHolderLookupOnTry && waitMs === 0) throw new LockTimeoutError(`the lock ${JSON.stringify(key)} was busy`, { key })
+    if (policies?.skipHolderLookupOnTry && waitMs === 0) throw new LockTimeoutError(`Lock ${JSON.stringify(key)} is busy`, { key })
     throw await this.holderLookup.createTimeoutError(name, waitMs, key, reason)
   }
 }

@@ -174,7 +174,7 @@ export interface Locksmith extends AsyncDisposable {
 export function createLocksmith(options?: LocksmithOptions, second?: unknown): Locksmith {
   // Only objects are rejected, because `clients.map(createLocksmith)` passes an index.
   if (typeof second === 'object' && second !== null) {
-    throw new LockOptionError('options', second, 'must be one object, with the client in it: createLocksmith({ client, prefix, … })')
+    throw new LockOptionError('options', second, 'must be a single object that includes the client: createLocksmith({ client, prefix, … })')
   }
   return new StoreLocksmith(setUp(options))
 }
@@ -218,9 +218,9 @@ function checkFilter(filter: QueryFilter): { name?: string; prefix?: string } {
 function getHolderToken(name: string, holder: LockInfo): number {
   checkObject('holder', holder)
   if (holder.name !== name)
-    throw new LockOptionError('holder.name', holder.name, `must be the name that is released, ${JSON.stringify(name)}`)
+    throw new LockOptionError('holder.name', holder.name, `must match the name of the lock to release, ${JSON.stringify(name)}`)
   if (typeof holder.fencingToken === 'number') return holder.fencingToken
-  throw new LockOptionError('holder', holder, 'must be one of those that query() lists as held, with its fencingToken')
+  throw new LockOptionError('holder', holder, 'must be an entry of `held` from query(), including its fencingToken')
 }
 
 async function closeAll(manager: LockManager, { ownsStore, store }: Setup, drainMs?: number): Promise<void> {
@@ -309,7 +309,7 @@ class StoreLocksmith implements Locksmith {
     if (store.forget === undefined) return false
     if (seen === undefined) return this.callStore(async () => store.forget?.(name) ?? false, name)
     if (!supportsConditionalForget(store))
-      throw new LockOptionError('seen', REDACTED, 'needs a store whose forget() takes the text of an outcome, too')
+      throw new LockOptionError('seen', REDACTED, 'requires a store whose forget() accepts the expected result')
     const { getEncodedResult } = await import('./once/once.js')
     return this.callStore(async () => store.forget?.(name, getEncodedResult(seen)) ?? false, name)
   }
@@ -343,7 +343,7 @@ class StoreLocksmith implements Locksmith {
     if (holder === undefined) return this.callStore(() => store.forceRelease(name), name)
     const fencingToken = readOption('holder', holder, () => getHolderToken(name, holder))
     if (!supportsReleaseByHolder(store))
-      throw new LockOptionError('holder', REDACTED, 'needs a store whose forceRelease() takes the id of a holder, too')
+      throw new LockOptionError('holder', REDACTED, 'requires a store whose forceRelease() accepts a holder ID')
     const { held } = await this.callStore(() => this.#manager.query({ name, holdersOnly: true }), name)
     const record = held.find((candidate) => candidate.fencingToken === fencingToken)
     return record === undefined ? 0 : this.callStore(() => store.forceRelease(name, record.id), name)
@@ -365,14 +365,14 @@ class StoreLocksmith implements Locksmith {
 
   /** Sends a request to the store and converts its failures to lock errors. */
   private async callStore<T>(request: () => Promise<T>, key?: string): Promise<T> {
-    if (this.closing !== undefined) throw new LockClosedError('the locksmith was closed', { key })
+    if (this.closing !== undefined) throw new LockClosedError('The locksmith was closed. Create a new one', { key })
     try {
       return await request()
     } catch (error) {
       const message = isError(error) ? error.message : String(error)
       if (error instanceof OptionFailure) throw new LockOptionError(error.option, error.value, error.reason)
       if (error instanceof StoreFailure && error.kind === 'conflict') throw new LockConflictError(message, { key, cause: error })
-      throw new LockUnavailableError(`the server did not answer: ${message}`, { key, cause: error })
+      throw new LockUnavailableError(`The request to the store failed: ${message}`, { key, cause: error })
     }
   }
 }

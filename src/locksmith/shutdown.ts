@@ -26,8 +26,8 @@ export async function shutDown(drainMs: number, services: ManagerServices, coord
   // Must come first, or locks would be handed off to claims that are about to be rejected.
   const claimsCanceled = coordinator.close()
   if (drainMs > 0) await leaseManager.waitUntilDrained(drainMs, (lease) => !lease.isDetached || isSection(lease))
-  const cause = new LockClosedError('the locksmith was closed')
-  for (const lease of leaseManager.leases) lease.requestStop('its locksmith is being closed', cause)
+  const cause = new LockClosedError('The locksmith was closed')
+  for (const lease of leaseManager.leases) lease.requestStop('its locksmith is closing', cause)
   const handlesReleased = release([...leaseManager.leases].filter((lease) => !isSection(lease)))
   await leaseManager.waitUntilDrained(GRACE_PERIOD_MS, isSection)
   const sectionsReleased = release([...leaseManager.leases])

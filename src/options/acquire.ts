@@ -100,7 +100,7 @@ export function resolveAcquireOptions(options: AcquireOptions | undefined, base:
 function mergeOptions(options: AcquireOptions, base: ResolvedAcquireOptions): ResolvedAcquireOptions {
   checkObject('options', options)
   // A semaphore has already removed this option. Anywhere else it would be silently ignored.
-  if ('permits' in options) throw new LockOptionError('permits', options.permits, 'is an option of a semaphore only')
+  if ('permits' in options) throw new LockOptionError('permits', options.permits, 'applies only to semaphores')
   rejectUnknownOptions(options, ACQUIRE_KEYS, 'a lock request')
   const { isSection, policies } = base
   const ttlMs = options.ttlMs === undefined ? base.ttlMs : checkTtlMs(options.ttlMs, 'ttlMs', policies?.skipUnitWarning)
@@ -119,7 +119,7 @@ function mergeOptions(options: AcquireOptions, base: ResolvedAcquireOptions): Re
     policies,
   })
   if (resolved.minHoldMs > resolved.maxHoldMs) {
-    throw new LockOptionError('minHoldMs', resolved.minHoldMs, `must not be larger than maxHoldMs, which is ${resolved.maxHoldMs}`)
+    throw new LockOptionError('minHoldMs', resolved.minHoldMs, `must not exceed maxHoldMs (${resolved.maxHoldMs})`)
   }
   return resolved
 }
@@ -130,15 +130,14 @@ export function checkLimit(limit: unknown): number {
 
 export function checkPermits(permits: unknown, limit: number): number {
   const checked = checkInteger('permits', permits, 1, MAX_PERMITS)
-  if (checked > limit)
-    throw new LockOptionError('permits', permits, `must not be larger than the limit of the semaphore, which is ${limit}`)
+  if (checked > limit) throw new LockOptionError('permits', permits, `must not exceed the semaphore's limit (${limit})`)
   return checked
 }
 
 export function checkTtlMs(value: unknown, option = 'ttlMs', skipUnitWarning = false): number {
   if (Number.isInteger(value) && (value as number) > 0 && (value as number) < MIN_TTL_MS) {
     const margin = safetyMarginMs(value as number).toFixed(1)
-    throw new LockOptionError(option, value, `must be at least ${MIN_TTL_MS} ms: ${margin} ms of it are kept back as safety margin`)
+    throw new LockOptionError(option, value, `must be at least ${MIN_TTL_MS} ms, because ${margin} ms are reserved as a safety margin`)
   }
   const ttlMs = checkInteger(option, value, MIN_TTL_MS, MAX_DURATION_MS)
   if (!skipUnitWarning) warnIfShortLease(option, ttlMs)
@@ -181,7 +180,7 @@ function checkMetadata(value: unknown): Readonly<Record<string, string>> {
   )
   const bytes = Buffer.byteLength(JSON.stringify(copy))
   if (bytes > MAX_METADATA_BYTES) {
-    throw new LockOptionError('metadata', value, `must have at most ${MAX_METADATA_BYTES} bytes as JSON, this has ${bytes}`)
+    throw new LockOptionError('metadata', value, `must be at most ${MAX_METADATA_BYTES} bytes as JSON, but is ${bytes}`)
   }
   return Object.freeze(copy)
 }

@@ -90,12 +90,12 @@ export function resolveLocksmithOptions(options: LocksmithOptions = {}): Locksmi
 
 /** Returns the options with a misplaced client or store moved to the correct option. */
 function normalize(options: LocksmithOptions): LocksmithOptions {
-  if (typeof options === 'string') throw new LockOptionError('options', REDACTED, 'must be an object: for an address, write { url: … }')
+  if (typeof options === 'string') throw new LockOptionError('options', REDACTED, 'must be an object. For a URL, use { url: … }')
   if (typeof options === 'number')
-    throw new LockOptionError('options', options, `must be an object: for a port, write { nodes: [${options}] }`)
-  if (typeof options === 'function') throw new LockOptionError('options', options, 'must be an object: for a client, write { client: … }')
+    throw new LockOptionError('options', options, `must be an object. For a port, use { nodes: [${options}] }`)
+  if (typeof options === 'function') throw new LockOptionError('options', options, 'must be an object. For a client, use { client: … }')
   if (Array.isArray(options)) {
-    throw new LockOptionError('options', options, 'must be an object: for a client, write { client: … }, and for addresses { nodes: […] }')
+    throw new LockOptionError('options', options, 'must be an object. Use { client: … } or { nodes: […] }')
   }
   checkObject('options', options)
   return relocateMisplacedOptions(toOptionsObject(options, NAMES, detectClient), NAMES, detectClient)
@@ -142,6 +142,6 @@ function warnIfUrlVariableUnused(options: LocksmithOptions): void {
   const variable = URL_VARIABLES.find((name) => process.env[name])
   if (variable === undefined || DEFAULT_URL.test(process.env[variable] as string)) return
   hasWarned = true
-  const hint = `To use it, write createLocksmith({ url: process.env.${variable} }); if not, url: 'localhost:6379'`
-  warn('NO_EFFECT', `${variable} is set, but no address was given: locks are kept on 127.0.0.1:6379. ${hint}`)
+  const hint = `Pass url: process.env.${variable} to use it, or url: 'localhost:6379' to silence this warning`
+  warn('NO_EFFECT', `${variable} is set, but createLocksmith() received no url and uses Redis on 127.0.0.1:6379. ${hint}`)
 }

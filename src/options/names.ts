@@ -11,7 +11,7 @@ export function checkName(name: unknown, option = 'name', allowLong = false): st
   if (typeof name !== 'string') throw new LockOptionError(option, name, 'must be a string')
   if (isLongName(name) && !allowLong) {
     const bytes = Buffer.byteLength(name)
-    throw new LockOptionError(option, name, `must have at most ${MAX_NAME_BYTES} bytes in UTF-8, this one has ${bytes}`)
+    throw new LockOptionError(option, name, `must be at most ${MAX_NAME_BYTES} bytes in UTF-8, but is ${bytes}`)
   }
   checkWellFormed(option, name)
   return name
@@ -37,7 +37,7 @@ export function toStoredName(name: string): string {
 export function checkNames(names: unknown, allowLong = false): string[] {
   return readOption('names', names, () => {
     if (!Array.isArray(names)) return [checkName(names, 'name', allowLong)]
-    if (names.length === 0) throw new LockOptionError('names', names, 'must name at least one lock')
+    if (names.length === 0) throw new LockOptionError('names', names, 'must contain at least one name')
     // `map` would skip holes in the array.
     return Array.from(names, (name) => checkName(name, 'name', allowLong))
   })

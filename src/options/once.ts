@@ -37,7 +37,7 @@ export function resolveOnceOptions(options: OnceOptions | undefined, base: Resol
     const fixedKeepMs = checkInteger('keepMs', keepMs === undefined ? 0 : keepMs, 0, MAX_DURATION_MS)
     if (everyMs === undefined) return { getKeepMs: () => fixedKeepMs, acquireOptions }
     if (keepMs !== undefined)
-      throw new LockOptionError('keepMs', keepMs, 'must not be given together with everyMs, which says how long a result counts')
+      throw new LockOptionError('keepMs', keepMs, 'cannot be combined with everyMs, which also sets how long the result is cached')
     const minIntervalMs = checkInteger('everyMs', everyMs, 1, MAX_DURATION_MS) * (1 - EARLY_START_TOLERANCE)
     return { getKeepMs: (elapsedMs: number) => Math.max(0, Math.ceil(minIntervalMs - elapsedMs)), acquireOptions }
   })

@@ -16,7 +16,7 @@ export interface RenewalWorkerSettings {
   readonly storeConfig: WorkerStoreConfig | undefined
 }
 
-const STALL_HINT = '; the option renewInThread: true keeps locks meanwhile'
+const STALL_HINT = '. Set renewInThread: true to keep locks while the event loop is blocked'
 /** Function-valued options that the worker can do without. */
 const DISPENSABLE_OPTIONS = ['reconnectStrategy', 'onread']
 /** Deeper than any real options. The limit guards against circular references. */
@@ -29,7 +29,7 @@ export function resolveRenewInThread(enabled: unknown, options: StoreOptions, co
   }
   const externalOption = (['client', 'store'] as const).find((option) => options[option] !== undefined)
   if (enabled && externalOption !== undefined) {
-    const reason = `can't be given together with ${externalOption}: the thread makes a connection of its own, and needs url, nodes or sentinels`
+    const reason = `cannot be combined with ${externalOption}: the worker thread opens its own connection and needs url, nodes or sentinels`
     throw new LockOptionError('renewInThread', enabled, reason)
   }
   // A SQLite lock lasts as long as its process, even if the event loop is blocked.
@@ -71,7 +71,7 @@ function pickCloneable(options: object, onUncloneable: (name: string) => void = 
 }
 
 function throwUncloneable(name: string): never {
-  const reason = `can't be given together with ${name}: functions and objects with methods can't be sent to a thread`
+  const reason = `cannot be combined with ${name}: functions and class instances cannot be passed to a worker thread`
   throw new LockOptionError('renewInThread', true, reason)
 }
 

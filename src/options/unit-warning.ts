@@ -7,13 +7,13 @@ let hasWarned = false
 function warnOnce(option: string, value: number, meaning: string, fix: string): void {
   if (hasWarned) return
   hasWarned = true
-  warn('UNIT', `${option}: ${value} is ${meaning}; if ${value} ${fix}`)
+  warn('UNIT', `Option ${option}: ${value} means ${meaning}. If you meant ${value} ${fix}`)
 }
 
 /** Any brief pause outlasts a lease below 100 ms. 120 is halocksmith 2's default in seconds; other values from 100 up are common in tests. */
 export function warnIfShortLease(option: string, ttlMs: number): void {
   if (ttlMs < 100 || ttlMs === 120) {
-    warnOnce(option, ttlMs, `a lease of ${ttlMs} milliseconds`, `seconds are meant, write ${option}: ${ttlMs * 1000}`)
+    warnOnce(option, ttlMs, `a lease of ${ttlMs} milliseconds`, `seconds, use ${option}: ${ttlMs * 1000}`)
   }
 }
 
@@ -23,7 +23,7 @@ export function warnIfShortLease(option: string, ttlMs: number): void {
  */
 export function warnIfShortWait(option: string, waitMs: number): void {
   if (waitMs > 0 && waitMs <= 10) {
-    warnOnce(option, waitMs, `a wait of ${waitMs} milliseconds`, `seconds are meant, write ${option}: ${waitMs * 1000}`)
+    warnOnce(option, waitMs, `a wait of ${waitMs} milliseconds`, `seconds, use ${option}: ${waitMs * 1000}`)
   }
 }
 
@@ -32,6 +32,6 @@ export function warnIfLongLease(option: string, seconds: number): void {
   const unitSeconds = seconds > 86_400 ? 86_400 : 3_600
   if (seconds >= 5_000 && seconds % 1_000 === 0 && seconds % unitSeconds !== 0) {
     const hours = (seconds / 3_600).toFixed(1)
-    warnOnce(option, seconds, `a lease of ${hours} hours`, `milliseconds are meant, write ${option}: ${seconds / 1_000}`)
+    warnOnce(option, seconds, `a lease of ${hours} hours`, `milliseconds, use ${option}: ${seconds / 1_000}`)
   }
 }

@@ -72,7 +72,7 @@ const REPLACEMENTS: Readonly<Record<string, string>> = {
   ttlMs: 'timeout, in seconds',
   waitMs: 'retries and retryTimeout: the wait is retries × retryTimeout milliseconds',
   pollMs: 'retryTimeout',
-  redis: 'its members beside the other options, and a client as redisClient',
+  redis: 'its properties as top-level options, or redisClient for a client',
   ...Object.fromEntries(['minReplicas', 'handOverLimit', 'handOverMs', 'batchLimit'].map((name) => [name, USE_LOCKSMITH])),
   ...Object.fromEntries(['autoExtend', 'maxHoldMs', 'minHoldMs', 'priority', 'signal', 'metadata'].map((name) => [name, USE_LOCKSMITH])),
 }
@@ -91,7 +91,7 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
   const normalized = normalize(input)
   for (const [option, replacement] of Object.entries(REPLACEMENTS)) {
     if (normalized[option] !== undefined)
-      throw new LockOptionError(option, REDACTED, `is not an option of halocksmith(): write ${replacement}`)
+      throw new LockOptionError(option, REDACTED, `is not an option of halocksmith(). Use ${replacement}`)
   }
   const options: HalocksmithOptions = relocateMisplacedOptions(normalized, NAMES, detectClient)
   const { timeout = 120, retries = 100, retryTimeout = 1000, redisClient, ...rest } = options
@@ -115,7 +115,7 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
 
 /** Validates a lease duration in seconds and returns it in milliseconds. */
 function toTtlMs(timeout: unknown): number {
-  if (typeof timeout !== 'number' || !(timeout > 0)) throw new LockOptionError('timeout', timeout, 'must be a number of seconds above 0')
+  if (typeof timeout !== 'number' || !(timeout > 0)) throw new LockOptionError('timeout', timeout, 'must be a positive number of seconds')
   const ttlMs = checkTtlMs(Math.round(timeout * 1000), 'timeout × 1000', true)
   warnIfLongLease('timeout', timeout)
   return ttlMs

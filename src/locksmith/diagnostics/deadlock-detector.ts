@@ -114,12 +114,13 @@ export class DeadlockDetector {
   }
 
   private createError(name: string, cycle: DeadlockCycle): LockDeadlockError {
-    const message = `the lock ${JSON.stringify(name)} can't be had: ${this.describeCycle(cycle)}`
+    const message = `Failed to acquire lock ${JSON.stringify(name)}: ${this.describeCycle(cycle)}`
     return new LockDeadlockError(message, { key: name, cycle: cycle.locks })
   }
 
   private describeCycle({ locks }: DeadlockCycle): string {
+    const cycle = [...locks, ...locks.slice(0, 1)].map(({ name }) => JSON.stringify(name)).join(' -> ')
     const held = locks.map((holder) => `${JSON.stringify(holder.name)} is held by ${this.holderLookup.describeProcess(holder)}`)
-    return `${held.join(', which waits: ')}, which waits for this one. Claim them in one call, or everywhere in the same order`
+    return `deadlock detected (${cycle}), where ${held.join(' and ')}. Acquire these locks in one call, or always in the same order`
   }
 }

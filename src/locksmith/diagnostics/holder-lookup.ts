@@ -33,12 +33,10 @@ export class HolderLookup {
     const enclosingIds = new Set(getEnclosingLocks().map(({ id }) => id))
     const held = await this.getHolders(name)
     const description = this.describeHolders(held)
-    const hint = held.some(({ id }) => enclosingIds.has(id)) ? `. ${SELF_DEADLOCK_HINT}` : ''
-    const suffix = reason ?? (description === undefined ? '' : `: ${JSON.stringify(name)} is held by ${description}${hint}`)
-    return new LockTimeoutError(`the lock ${JSON.stringify(key)} was busy for ${waitMs} ms${suffix}`, {
-      key,
-      holders: held.map(toHolderInfo),
-    })
+    const hint = held.some(({ id }) => enclosingIds.has(id)) ? SELF_DEADLOCK_HINT : 'Retry later or increase waitMs'
+    const suffix = reason ?? `: ${JSON.stringify(name)} ${description === undefined ? 'was busy' : `is held by ${description}`}. ${hint}`
+    const message = `Failed to acquire lock ${JSON.stringify(key)} within ${waitMs} ms${suffix}`
+    return new LockTimeoutError(message, { key, holders: held.map(toHolderInfo) })
   }
 
   /** Resolves to an empty array if the store does not respond in time. */
@@ -71,21 +69,21 @@ export class HolderLookup {
   /** Describes the process that made a claim, including its label. */
   describeProcess({ label, host = 'an unknown host', pid }: LockInfo): string {
     const process =
-      host === this.identity.host && pid === this.identity.pid ? 'this very process' : `process ${pid ?? 'unknown'} on ${quote(host)}`
-    return `${label === undefined ? '' : `${quote(label)}, `}${process}`
+      host === this.identity.host && pid === this.identity.pid ? 'this process' : `process ${pid ?? 'unknown'} on ${quote(host)}`
+    return label === undefined ? process : `${quote(label)} (${process})`
   }
 
   private describeHolder(holder: LockInfo, withExpiry: boolean): string {
     const { heldMs = 0, expiresInMs = 0 } = holder
     const expiry =
       expiresInMs === Number.POSITIVE_INFINITY
-        ? 'until it releases it or ends'
-        : `its lease ends in ${formatSeconds(expiresInMs)} unless renewed`
-    return `${this.describeProcess(holder)}, for ${formatSeconds(heldMs)}${withExpiry ? ` (${expiry})` : ''}`
+        ? 'until it releases the lock or exits'
+        : `lease expires in ${formatSeconds(expiresInMs)} unless renewed`
+    return `${this.describeProcess(holder)} for ${formatSeconds(heldMs)}${withExpiry ? ` (${expiry})` : ''}`
   }
 }
 
-export const SELF_DEADLOCK_HINT = 'A claim made inside the section that holds the same lock waits for itself'
+export const SELF_DEADLOCK_HINT = 'A request inside the callback that holds the same lock waits for itself: set reentrant: true on both'
 
 function formatSeconds(ms: number): string {
   return ms < 10_000 ? `${(ms / 1_000).toFixed(1)} s` : `${Math.round(ms / 1_000)} s`

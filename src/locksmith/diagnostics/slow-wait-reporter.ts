@@ -58,8 +58,8 @@ export class SlowWaitReporter {
       this.hasReportedSelfDeadlock = false
       return
     }
-    const waited = `which has waited for it for ${this.getWaitedSeconds(pending)} s`
-    warn('NESTED', `the lock ${JSON.stringify(name)} is held by this very process, ${waited}. ${SELF_DEADLOCK_HINT}`, name)
+    const waited = `Still waiting for lock ${JSON.stringify(name)} after ${this.getWaitedSeconds(pending)} s`
+    warn('NESTED', `${waited}. It is held by this process. ${SELF_DEADLOCK_HINT}`, name)
   }
 
   private async reportHolders(pending: PendingClaim): Promise<void> {
@@ -70,7 +70,7 @@ export class SlowWaitReporter {
     if (pending.settled) return void this.reportedNames.delete(name)
     // The store did not respond, or the lock was just released. The next call tries again.
     if (description === undefined) return void this.reportedNames.delete(name)
-    const waited = `a claim has waited for the lock ${JSON.stringify(name)} for ${this.getWaitedSeconds(pending)} s`
+    const waited = `Still waiting for lock ${JSON.stringify(name)} after ${this.getWaitedSeconds(pending)} s`
     warn('WAITING', `${waited}. It is held by ${description}${hint}`, name)
   }
 
@@ -87,7 +87,7 @@ export class SlowWaitReporter {
       const { pending } = await this.query({ name: heldName })
       if (!pending.some(({ id }) => holders.has(getSessionId(id)))) continue
       const both = `${JSON.stringify(name)} and ${JSON.stringify(heldName)}`
-      return `. It waits for ${JSON.stringify(heldName)} itself, which is held here. If one is claimed while the other is held, claim ${both} in one call`
+      return `. Possible deadlock: the holder is waiting for ${JSON.stringify(heldName)}, which this process holds. Acquire ${both} in one call`
     }
     return ''
   }

@@ -43,7 +43,7 @@ async function runTerm(
   { signal }: ResolvedAcquireOptions,
   leader: CriticalSection<void>,
 ): Promise<boolean> {
-  const stop = () => lock.requestStop('the signal that was given to lead() has aborted', getAbortReason(signal as AbortSignal))
+  const stop = () => lock.requestStop('the signal passed to lead() was aborted', getAbortReason(signal as AbortSignal))
   const removeListener = signal === undefined ? undefined : addAbortListener(signal, stop)
   if (signal?.aborted) stop()
   let wasLost = false

@@ -137,19 +137,21 @@ function trackRequest(unacknowledged: Set<Promise<void>>): () => void {
 /** Converts the arguments in the order and manner that Web IDL specifies. @throws TypeError if one is invalid */
 function readRequest(args: readonly unknown[]): Request {
   if (args.length < 2) {
-    throw new TypeError(`request needs a name and a callback, and got ${args.length} argument${args.length === 1 ? '' : 's'}`)
+    throw new TypeError(
+      `locks.request() requires a name and a callback, but received ${args.length} argument${args.length === 1 ? '' : 's'}`,
+    )
   }
   // String() would accept symbols.
   const name = `${args[0]}`
   const options = readOptions(args.length === 2 ? undefined : args[1])
   const callback = args.length === 2 ? args[1] : args[2]
-  if (typeof callback !== 'function') throw new TypeError('the callback of a lock request must be a function')
+  if (typeof callback !== 'function') throw new TypeError('The callback of a lock request must be a function')
   return { name, ...options, callback: callback as WebLockCallback<unknown> }
 }
 
 function readOptions(value: unknown): Omit<Request, 'name' | 'callback'> {
   if (value !== undefined && value !== null && typeof value !== 'object' && typeof value !== 'function') {
-    throw new TypeError('the options of a lock request must be an object')
+    throw new TypeError('The options of a lock request must be an object')
   }
   const options = (value ?? {}) as WebLockOptions
   return {
@@ -164,7 +166,7 @@ function readMode(value: unknown): WebLockMode {
   if (value === undefined) return 'exclusive'
   const mode = `${value}`
   if (mode !== 'exclusive' && mode !== 'shared') {
-    throw new TypeError(`${JSON.stringify(mode)} is not a mode of a lock: it is "exclusive" or "shared"`)
+    throw new TypeError(`Invalid lock mode ${JSON.stringify(mode)}. Use "exclusive" or "shared"`)
   }
   return mode
 }
@@ -174,16 +176,16 @@ function readSignal(value: unknown): AbortSignal | undefined {
   const signal = value as AbortSignal | null
   // No instanceof check, because test environments have their own AbortSignal class.
   const isSignal = typeof signal === 'object' && typeof signal?.addEventListener === 'function' && typeof signal.aborted === 'boolean'
-  if (!isSignal) throw new TypeError('the signal of a lock request must be an AbortSignal')
+  if (!isSignal) throw new TypeError('The signal of a lock request must be an AbortSignal')
   return signal
 }
 
 function validateRequest({ name, mode, ifAvailable, steal, signal }: Request): void {
   const reason =
-    (name.startsWith('-') && "names that begin with '-' are reserved") ||
-    (steal && ifAvailable && "'steal' and 'ifAvailable' can't be used together") ||
-    (steal && mode !== 'exclusive' && "'steal' is for the mode 'exclusive' only") ||
-    (signal !== undefined && (steal || ifAvailable) && "'signal' can't be used with 'steal' or 'ifAvailable'")
+    (name.startsWith('-') && "Lock names that start with '-' are reserved") ||
+    (steal && ifAvailable && "The 'steal' and 'ifAvailable' options cannot be combined") ||
+    (steal && mode !== 'exclusive' && "The 'steal' option requires the mode 'exclusive'") ||
+    (signal !== undefined && (steal || ifAvailable) && "The 'signal' option cannot be combined with 'steal' or 'ifAvailable'")
   if (reason) throw new DOMException(reason, 'NotSupportedError')
   if (signal?.aborted) throw getAbortReason(signal)
 }
@@ -199,7 +201,7 @@ async function acquire(manager: LockManager, request: Request, onWaiting: () => 
   const acquiring = manager.acquireWithMode(stored, steal ? STEAL : LOCK_MODES[mode], options, ifAvailable || steal)
   const lock = await (isLong ? acquiring.catch((error) => rethrowWithName(name, error)) : acquiring)
   // A custom store may not support `steal`.
-  if (lock === null && steal) throw new DOMException("this store can't take a lock from its holder", 'NotSupportedError')
+  if (lock === null && steal) throw new DOMException("This store does not support the 'steal' option", 'NotSupportedError')
   if (lock === null || !signal?.aborted) return lock
   // The signal aborted after the grant, but before the callback could run.
   lock.releaseUnused().catch(() => undefined)
@@ -236,7 +238,7 @@ function runCallback(lock: SingleHeldLock, { name, mode, callback }: Request): P
 }
 
 function createLostError({ name, signal }: SingleHeldLock): DOMException {
-  const error = new DOMException(`the lock ${JSON.stringify(name)} was stolen or lost`, 'AbortError')
+  const error = new DOMException(`Lock ${JSON.stringify(name)} was stolen or lost`, 'AbortError')
   Object.defineProperty(error, 'cause', { value: signal.reason, configurable: true, writable: true })
   return error
 }

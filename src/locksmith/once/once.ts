@@ -33,9 +33,9 @@ export async function once<T>(manager: LockManager, name: string, rawOptions: On
     const lock = await manager.acquireWithMode(name, EXCLUSIVE, { ...acquireOptions, waitMs })
     return runSection(lock, manager.wrapSection(EXCLUSIVE, acquireOptions, fn), () => lock.release())
   }
-  const prefix = `${JSON.stringify(name)} was run by another caller, and`
-  if ('reason' in decoded) throw new LockOnceFailedError(`${prefix} its result can't be sent: ${decoded.reason}`, { key: name })
-  throw new LockOnceFailedError(`${prefix} failed: ${decoded.error.message}`, { key: name, cause: decoded.error })
+  const prefix = `Another caller ran once(${JSON.stringify(name)})`
+  if ('reason' in decoded) throw new LockOnceFailedError(`${prefix}, but its result is not serializable: ${decoded.reason}`, { key: name })
+  throw new LockOnceFailedError(`${prefix}, and its callback failed: ${decoded.error.message}`, { key: name, cause: decoded.error })
 }
 
 export async function tryOnce<T>(
@@ -54,7 +54,7 @@ export async function tryOnce<T>(
 function checkArguments(manager: LockManager, name: string, options: OnceOptions | undefined, fn: unknown): ResolvedOnceOptions {
   checkName(name)
   checkCallback(fn)
-  if (!manager.cachesResults) throw new LockOptionError('store', REDACTED, 'must have forget(): without it, it knows no results of `once`')
+  if (!manager.cachesResults) throw new LockOptionError('store', REDACTED, 'must implement forget() to cache the results of once()')
   return resolveOnceOptions(options, manager.sectionDefaults)
 }
 
@@ -88,7 +88,11 @@ function encodeCompletion(name: string, completion: SectionCompletion): string {
   if ('error' in completion) return encodeError(completion.error)
   const { encoded, incompleteReason } = encodeResult(completion.value)
   if (incompleteReason !== undefined) {
-    warn('ONCE_RESULT', `the result of once(${JSON.stringify(name)}) can't be sent to others who asked for it: ${incompleteReason}`, name)
+    warn(
+      'ONCE_RESULT',
+      `The result of once(${JSON.stringify(name)}) cannot be shared with other callers: ${incompleteReason}. Return small, plain data`,
+      name,
+    )
   }
   rememberEncoding(completion.value, encoded)
   return encoded

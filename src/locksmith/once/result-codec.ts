@@ -24,7 +24,7 @@ import {
 const MAX_JSON_BYTES = 1_048_576
 /** The limit of the whitespace. It fits the type information of any JSON within {@link MAX_JSON_BYTES}, at four characters per byte. */
 const MAX_WHITESPACE_BYTES = 8 * MAX_JSON_BYTES
-const ONLY_JSON = 'so they get only what JSON.stringify() makes of it'
+const ONLY_JSON = 'so they receive only its JSON form'
 /** Follows the JSON if the type information was too large to store. */
 const INCOMPLETE = ' '
 /** Matches the stored reason of an oversized result. Released versions write and match the same words. */

@@ -57,7 +57,7 @@ export async function runReentrantSection<T>(
       if (part instanceof ReentrantHandle) continue
       rootQueues.get(part)?.close()
       // Nested calls that were not awaited are still running, but the lock is about to be released: abort their signal.
-      if ((shareCounts.get(part) ?? 0) > 0) part.requestStop('the section that held it has ended', undefined)
+      if ((shareCounts.get(part) ?? 0) > 0) part.requestStop('the callback that held it has finished', undefined)
     }
   }
 }
@@ -93,7 +93,7 @@ export async function shareEnclosingLock(name: string, claim: NestedClaim, waitM
     throw new LockOptionError(
       'reentrant',
       true,
-      `can't have more of ${JSON.stringify(name)} than its section, which shares it with others beside it`,
+      `cannot upgrade lock ${JSON.stringify(name)} while the enclosing callback shares it with concurrent calls`,
     )
   }
   return new ReentrantHandle(lock, hold)
@@ -111,7 +111,7 @@ async function waitForCommit(lock: SingleHeldLock, hold: NestedHold, claim: Nest
   } catch (error) {
     hold.release()
     if (signal?.aborted) throw getAbortReason(signal)
-    const message = `could not check whether a transaction guards the lock ${JSON.stringify(name)}: ${(error as Error).message}`
+    const message = `Failed to check whether a transaction guards lock ${JSON.stringify(name)}: ${(error as Error).message}`
     throw new LockUnavailableError(message, { key: name, cause: error })
   } finally {
     warningTimer.cancel()
@@ -131,9 +131,8 @@ let hasWarned = false
 function warnSlowWait(name: string): void {
   if (hasWarned) return
   hasWarned = true
-  const reason =
-    'a call beside it, inside the section that holds the lock, has its turn. If one of them awaits the other, they wait for ever'
-  warn('NESTED', `a claim on ${JSON.stringify(name)} has waited for ${SLOW_WAIT_MS / 1_000} s: ${reason}`, name)
+  const reason = 'a concurrent reentrant call inside the same callback is using it. If one awaits the other, they deadlock'
+  warn('NESTED', `Still waiting for lock ${JSON.stringify(name)} after ${SLOW_WAIT_MS / 1_000} s: ${reason}`, name)
 }
 
 /** For `once()` and `lead()`, which cannot share a lock. @throws LockOptionError if an enclosing section holds the name */
@@ -142,7 +141,7 @@ export function assertNotNested(owner: object, name: string): void {
   throw new LockOptionError(
     'reentrant',
     true,
-    `can't make \`once\` or \`lead\` share ${JSON.stringify(name)}, which a section around it holds`,
+    `does not let once() or lead() share lock ${JSON.stringify(name)} with an enclosing callback. Use another name`,
   )
 }
 
@@ -170,8 +169,8 @@ function findEnclosingLock(owner: object, name: string, lockMode: LockMode): Enc
     innermost = undefined
     intermediateHolds = []
     if (isHeld && lockMode.mode === 'exclusive') {
-      const held = `the lock ${JSON.stringify(name)} is shared with others here`
-      throw new LockOptionError('reentrant', true, `can't make it exclusive: ${held}, and would wait for itself`)
+      const reason = `cannot upgrade the shared lock ${JSON.stringify(name)} to exclusive: the request would wait for itself`
+      throw new LockOptionError('reentrant', true, reason)
     }
   }
   return undefined
@@ -215,7 +214,7 @@ class ReentrantHandle implements ManagedLock {
   }
 
   assertHeld(): void {
-    if (this.isReleased) throw new LockLostError(`the lock ${JSON.stringify(this.name)} was released`, { key: this.name })
+    if (this.isReleased) throw new LockLostError(`Lock ${JSON.stringify(this.name)} was released`, { key: this.name })
     this.hold.assertHeld()
   }
 
@@ -225,7 +224,7 @@ class ReentrantHandle implements ManagedLock {
   }
 
   async downgrade(): Promise<void> {
-    throw new LockOptionError('reentrant', true, 'shares a hold that is not its own: downgrade the lock of the outermost section')
+    throw new LockOptionError('reentrant', true, 'does not allow downgrading a nested lock. Downgrade the lock of the outermost callback')
   }
 
   /** Ends this hold. The lock itself is released when the enclosing section finishes. */

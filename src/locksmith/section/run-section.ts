@@ -44,11 +44,11 @@ async function getReleaseError(
     const result = await release
     // A section that released the lock itself has already seen the result.
     if (result.released || result.reason === 'already released') return undefined
-    const message = `the lock ${JSON.stringify(lock.name)} had been lost when it was released`
+    const message = `Lock ${JSON.stringify(lock.name)} was lost before it was released`
     return new LockLostError(message, { key: lock.name, cause: lock.signal.reason })
   } catch (error) {
     if (error instanceof LockUnavailableError) return error
-    return new LockUnavailableError(`the lock ${JSON.stringify(lock.name)} could not be released`, { key: lock.name, cause: error })
+    return new LockUnavailableError(`Failed to release lock ${JSON.stringify(lock.name)}`, { key: lock.name, cause: error })
   }
 }
 

@@ -66,7 +66,7 @@ describe('a claim', () => {
     await expect(claims.acquire(['a'], EXCLUSIVE, { waitMs: 0 })).rejects.toMatchObject({
       code: 'LOCK_TIMEOUT',
       key: 'a',
-      message: 'the lock "a" was busy for 0 ms',
+      message: 'Failed to acquire lock "a" within 0 ms: "a" was busy. Retry later or increase waitMs',
     })
     await expect(claims.acquire(['a'], EXCLUSIVE, { waitMs: 5_000 }, true)).resolves.toBeNull()
   })
@@ -165,7 +165,7 @@ describe('using()', () => {
     store.autoReply('release', () => ({ status: 'absent' }))
     await expect(claims.run(['a'], EXCLUSIVE, undefined, () => 5)).resolves.toEqual({ ran: true, value: 5 })
     unsubscribe('halocksmith:warning', listener)
-    expect(warnings).toEqual([{ name: 'a', code: 'LOCK_LOST', message: 'the lock "a" had been lost when it was released' }])
+    expect(warnings).toEqual([{ name: 'a', code: 'LOCK_LOST', message: 'Lock "a" was lost before it was released' }])
   })
 })
 

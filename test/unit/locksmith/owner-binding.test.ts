@@ -20,7 +20,7 @@ test('the slow-wait warning says that the lock lasts until its holder releases i
     await held.release()
     await (await claim).release()
   })
-  expect(messages).toMatchObject([{ code: 'WAITING', message: expect.stringMatching(/ \(until it releases it or ends\)$/) }])
+  expect(messages).toMatchObject([{ code: 'WAITING', message: expect.stringMatching(/ \(until it releases the lock or exits\)$/) }])
 })
 
 test('a serialized lock has a lease until it is restored, and is then bound to the restoring process', async () => {

@@ -51,7 +51,7 @@ describe('numeric acquire options', () => {
   test('reports the minimum and the safety margin if ttlMs is too short', () => {
     const { message } = expectOptionError(() => resolve({ ttlMs: 19 }))
     expect(message).toContain('at least 20 ms')
-    expect(message).toContain('10.2 ms of it are kept back as safety margin')
+    expect(message).toContain('10.2 ms are reserved as a safety margin')
     expect(message).toContain('got 19')
   })
 
@@ -74,14 +74,14 @@ describe('numeric acquire options', () => {
 
   test('rejects minHoldMs greater than maxHoldMs and reports both', () => {
     const { message } = expectOptionError(() => resolve({ minHoldMs: 501, maxHoldMs: 500 }))
-    expect(message).toContain('minHoldMs must not be larger than maxHoldMs, which is 500')
+    expect(message).toContain('minHoldMs must not exceed maxHoldMs (500)')
     expect(message).toContain('got 501')
     expect(resolve({ minHoldMs: 500, maxHoldMs: 500 })).toMatchObject({ minHoldMs: 500 })
   })
 
   test('also checks minHoldMs against a default maxHoldMs', () => {
     const base = resolve({ maxHoldMs: 500 })
-    expect(() => resolveAcquireOptions({ minHoldMs: 501 }, base)).toThrow('maxHoldMs, which is 500')
+    expect(() => resolveAcquireOptions({ minHoldMs: 501 }, base)).toThrow('maxHoldMs (500)')
   })
 })
 
@@ -122,7 +122,7 @@ describe('other acquire options', () => {
     const empty = Buffer.byteLength(JSON.stringify({ a: '' }))
     expect(resolve({ metadata: { a: 'x'.repeat(4_096 - empty) } }).metadata?.a).toHaveLength(4_096 - empty)
     expect(expectOptionError(() => resolve({ metadata: { a: 'x'.repeat(4_097 - empty) } })).message).toContain(
-      'at most 4096 bytes as JSON, this has 4097',
+      'at most 4096 bytes as JSON, but is 4097',
     )
     expect(expectOptionError(() => resolve({ metadata: { a: '\u{1F512}'.repeat(1_030) } })).message).toContain('at most 4096 bytes')
   })
@@ -209,7 +209,7 @@ describe('semaphore options', () => {
   test('rejects permits greater than the limit and reports both', () => {
     expect(checkPermits(5, 5)).toBe(5)
     const { message } = expectOptionError(() => checkPermits(6, 5))
-    expect(message).toContain('the limit of the semaphore, which is 5')
+    expect(message).toContain("the semaphore's limit (5)")
     expect(message).toContain('got 6')
   })
 })

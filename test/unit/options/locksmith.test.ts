@@ -133,7 +133,7 @@ describe('locksmith options', () => {
   })
 
   test.each(['redis://x', 'file:locks'])('are rejected with a hint to use url if they are the connection string %s', (address) => {
-    expect(expectOptionError(() => setUp(address as never)).message).toContain('for an address, write { url: … }')
+    expect(expectOptionError(() => setUp(address as never)).message).toContain('For a URL, use { url: … }')
   })
 
   test('may be frozen and reused', () => {

@@ -19,7 +19,7 @@ describe('lock names', () => {
 
   test.each([['x'.repeat(513)], ['ä'.repeat(257)], ['\u{1F512}'.repeat(129)]])('rejects a name longer than 512 bytes: %s', (name) => {
     const { message } = expectOptionError(() => checkName(name))
-    expect(message).toContain(`at most 512 bytes in UTF-8, this one has ${Buffer.byteLength(name)}`)
+    expect(message).toContain(`at most 512 bytes in UTF-8, but is ${Buffer.byteLength(name)}`)
     expect(message.length).toBeLessThan(250)
   })
 
@@ -30,7 +30,7 @@ describe('lock names', () => {
   test('accepts one name or a non-empty array of names', () => {
     expect(checkNames('a')).toEqual(['a'])
     expect(checkNames(['b', 'a'])).toEqual(['b', 'a'])
-    expect(expectOptionError(() => checkNames([])).message).toContain('must name at least one lock')
+    expect(expectOptionError(() => checkNames([])).message).toContain('must contain at least one name')
     expect(expectOptionError(() => checkNames(['a', 1])).option).toBe('name')
     expect(expectOptionError(() => checkNames({ 0: 'a' })).option).toBe('name')
     // A sparse array: `map` skips holes.

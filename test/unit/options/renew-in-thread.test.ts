@@ -37,11 +37,11 @@ test('is suggested only where it would help', () => {
 })
 
 test.each([
-  [{ store: new FakeStore() }, "can't be given together with store"],
-  [{ client: { customCommand() {} } }, "can't be given together with client"],
-  [{ redis: { credentialsProvider: { type: 'async-credentials-provider' } } }, "can't be given together with credentialsProvider"],
-  [{ redis: { tls: { checkServerIdentity: () => undefined } } }, "can't be given together with checkServerIdentity"],
-  [{ redis: { tls: { secureContext: createServer() } } }, "can't be given together with secureContext"],
+  [{ store: new FakeStore() }, 'cannot be combined with store'],
+  [{ client: { customCommand() {} } }, 'cannot be combined with client'],
+  [{ redis: { credentialsProvider: { type: 'async-credentials-provider' } } }, 'cannot be combined with credentialsProvider'],
+  [{ redis: { tls: { checkServerIdentity: () => undefined } } }, 'cannot be combined with checkServerIdentity'],
+  [{ redis: { tls: { secureContext: createServer() } } }, 'cannot be combined with secureContext'],
 ])('rejects options that cannot be sent to the worker, with the reason: %#', (options, reason) => {
   const error = expectOptionError(() => resolveLocksmithOptions({ ...(options as LocksmithOptions), renewInThread: true }))
   expect(error.option).toBe('renewInThread')

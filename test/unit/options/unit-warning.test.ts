@@ -27,16 +27,16 @@ async function collectWarnings(options: object): Promise<string[]> {
 
 describe('warns about a probable unit mistake', () => {
   test.each([
-    [{ ttlMs: 30 }, 'ttlMs: 30 is a lease of 30 milliseconds; if 30 seconds are meant, write ttlMs: 30000'],
+    [{ ttlMs: 30 }, 'ttlMs: 30 means a lease of 30 milliseconds. If you meant 30 seconds, use ttlMs: 30000'],
     [{ ttlMs: 60 }, '60 milliseconds'],
     [{ ttlMs: 120 }, '120 milliseconds'],
-    [{ waitMs: 5 }, 'waitMs: 5 is a wait of 5 milliseconds; if 5 seconds are meant, write waitMs: 5000'],
+    [{ waitMs: 5 }, 'waitMs: 5 means a wait of 5 milliseconds. If you meant 5 seconds, use waitMs: 5000'],
     [{ ttlMs: 30, waitMs: 10 }, 'ttlMs: 30'],
-    [{ timeout: 30_000 }, 'timeout: 30000 is a lease of 8.3 hours; if 30000 milliseconds are meant, write timeout: 30'],
+    [{ timeout: 30_000 }, 'timeout: 30000 means a lease of 8.3 hours. If you meant 30000 milliseconds, use timeout: 30'],
     [{ timeout: 5_000 }, '1.4 hours'],
     [{ timeout: '60000' }, '16.7 hours'],
     [{ timeout: 3_600_000 }, '1000.0 hours'],
-    [{ retryTimeout: 1 }, 'retryTimeout: 1 is a wait of 1 milliseconds'],
+    [{ retryTimeout: 1 }, 'retryTimeout: 1 means a wait of 1 milliseconds'],
   ])('%j', async (options, message) => {
     expect(await collectWarnings(options)).toEqual([expect.stringContaining(message)])
   })

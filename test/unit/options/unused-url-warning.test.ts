@@ -25,8 +25,10 @@ test.each<[string, Record<string, string>, LocksmithOptions | undefined]>([
   ['HALOCKSMITH_URL', { HALOCKSMITH_URL: 'file:locks', REDIS_URL: 'cache' }, {}],
 ])('warns if %s is set but the options have no URL: %j', async (variable, env, options) => {
   const warnings = await collectWarnings(env, options)
-  expect(warnings).toEqual([expect.stringContaining(`${variable} is set, but no address was given: locks are kept on 127.0.0.1:6379`)])
-  expect(warnings[0]).toContain(`createLocksmith({ url: process.env.${variable} })`)
+  expect(warnings).toEqual([
+    expect.stringContaining(`${variable} is set, but createLocksmith() received no url and uses Redis on 127.0.0.1:6379`),
+  ])
+  expect(warnings[0]).toContain(`Pass url: process.env.${variable} to use it`)
   expect(warnings[0]).not.toContain('secret')
 })
 

@@ -95,15 +95,15 @@ test('creates no client if an external client is given', () => {
 
 describe('createLocksmith() options', () => {
   test.each([
-    [{ client: new FakeClient() }, 'client', 'write redisClient'],
-    [{ ttlMs: 5_000 }, 'ttlMs', 'write timeout, in seconds'],
-    [{ waitMs: 0 }, 'waitMs', 'write retries and retryTimeout'],
-    [{ pollMs: 50 }, 'pollMs', 'write retryTimeout'],
-    [{ redis: { password: 'secret' } }, 'redis', 'its members beside the other options'],
+    [{ client: new FakeClient() }, 'client', 'Use redisClient'],
+    [{ ttlMs: 5_000 }, 'ttlMs', 'Use timeout, in seconds'],
+    [{ waitMs: 0 }, 'waitMs', 'Use retries and retryTimeout'],
+    [{ pollMs: 50 }, 'pollMs', 'Use retryTimeout'],
+    [{ redis: { password: 'secret' } }, 'redis', 'its properties as top-level options'],
     [{ minReplicas: 1 }, 'minReplicas', 'createLocksmith()'],
     [{ autoExtend: true }, 'autoExtend', 'createLocksmith()'],
   ])('are rejected with the v2 equivalent as a hint: %o', (options, option, hint) => {
-    expect(() => createLockFunction(options)).toThrow(`${option} is not an option of halocksmith(): `)
+    expect(() => createLockFunction(options)).toThrow(`${option} is not an option of halocksmith(). Use `)
     expect(() => createLockFunction(options)).toThrow(hint)
     expect(createLockFunction({ [option]: undefined })).toBeTypeOf('function')
   })

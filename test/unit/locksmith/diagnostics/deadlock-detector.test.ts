@@ -48,7 +48,9 @@ describe('a deadlock cycle is broken by rejecting one claim', () => {
     const outer = key === 'a' ? 'b' : 'a'
     expect([code, cycle.map(({ name }: { name: string }) => name)]).toEqual(['LOCK_DEADLOCK', [key, outer]])
     expect(circle).toBe(cycle)
-    expect(message).toMatch(`the lock "${key}" can't be had: "${key}" is held by this very process, which waits: "${outer}" is held by`)
+    expect(message).toMatch(
+      `Failed to acquire lock "${key}": deadlock detected ("${key}" -> "${outer}" -> "${key}"), where "${key}" is held by this process and "${outer}" is held by`,
+    )
   })
 
   test('within one locksmith', async () => {
@@ -157,7 +159,7 @@ test('claims with waitMs time out normally and report the cycle', async () => {
   const { error, atMs } = (await first) as { error: any; atMs: number }
   expect(error).toMatchObject({ code: 'LOCK_TIMEOUT', key: 'b', holders: [{ name: 'b' }] })
   expect(error.message).toMatch(
-    /^the lock "b" was busy for 8000 ms: "b" is held by .*, which waits: "a" is held by .*, which waits for this one/,
+    /^Failed to acquire lock "b" within 8000 ms: deadlock detected \("b" -> "a" -> "b"\), where "b" is held by .* and "a" is held by /,
   )
   expect(atMs).toBeGreaterThanOrEqual(8_100)
   expect(await second).toBe('b, a')

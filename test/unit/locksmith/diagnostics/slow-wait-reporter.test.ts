@@ -53,10 +53,10 @@ test('warns once about a nested claim that waits for the lock of its enclosing s
     const nested = locksmith.using('a', () => getRejection(locksmith.acquire('a', { waitMs: 20_000 })))
     await clock.advance(20_000)
     expect((await nested).message).toMatch(
-      /^the lock "a" was busy for 20000 ms: "a" is held by this very process, for 20 s\. A claim made inside/,
+      /^Failed to acquire lock "a" within 20000 ms: "a" is held by this process for 20 s\. A request inside/,
     )
   })
-  expect(messages).toMatchObject([{ name: 'a', code: 'NESTED', message: expect.stringContaining('is held by this very process') }])
+  expect(messages).toMatchObject([{ name: 'a', code: 'NESTED', message: expect.stringContaining('is held by this process') }])
 })
 
 describe('a claim without a timeout', () => {
@@ -72,7 +72,7 @@ describe('a claim without a timeout', () => {
     })
     expect(messages).toMatchObject([{ name: 'a', code: 'WAITING' }])
     expect(messages[0]?.message).toMatch(
-      /^a claim has waited for the lock "a" for \d s\. It is held by "web", this very process, for \d\.\d s \(its lease ends in \d\d s unless renewed\)$/,
+      /^Still waiting for lock "a" after \d s\. It is held by "web" \(this process\) for \d\.\d s \(lease expires in \d\d s unless renewed\)$/,
     )
   })
 
@@ -85,9 +85,9 @@ describe('a claim without a timeout', () => {
       await Promise.all([a.release(), b.release()])
       await Promise.all(claims)
     })
-    expect(messages.map(({ message }) => message.replace(/.*\. It waits/, 'It waits')).sort()).toEqual([
-      'It waits for "a" itself, which is held here. If one is claimed while the other is held, claim "b" and "a" in one call',
-      'It waits for "b" itself, which is held here. If one is claimed while the other is held, claim "a" and "b" in one call',
+    expect(messages.map(({ message }) => message.replace(/.*\. Possible deadlock: /, '')).sort()).toEqual([
+      'the holder is waiting for "a", which this process holds. Acquire "b" and "a" in one call',
+      'the holder is waiting for "b", which this process holds. Acquire "a" and "b" in one call',
     ])
   })
 
@@ -126,7 +126,7 @@ test('does not warn about nesting for a claim outside the section that holds the
     await clock.advance(0)
     const second = getRejection(locksmith.using('a', { waitMs: 30_000 }, () => {}))
     await clock.advance(30_000)
-    expect((await second).message).toMatch(/is held by this very process, for 30 s$/)
+    expect((await second).message).toMatch(/is held by this process for 30 s\. Retry later or increase waitMs$/)
     finish()
     await first
   })
