@@ -168,9 +168,8 @@ class NodeClientOpener {
   open(node: LibraryNode): Promise<NodeRedisClient> {
     const existing = this.inFlight.get(node)
     if (existing !== undefined) return existing
-    const opening = withReplyTimeout(NODE_CONNECT_TIMEOUT_MS, systemClock, Promise.resolve(this.cluster.nodeClient(node))).finally(() =>
-      this.inFlight.delete(node),
-    )
+    const client = Promise.resolve(this.cluster.nodeClient(node))
+    const opening = withReplyTimeout(NODE_CONNECT_TIMEOUT_MS, systemClock, client).finally(() => this.inFlight.delete(node))
     this.inFlight.set(node, opening)
     return opening
   }

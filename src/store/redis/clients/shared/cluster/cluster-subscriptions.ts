@@ -24,9 +24,9 @@ interface ChannelSubscription {
   readonly channel: string
   readonly listeners: Set<ChannelListener>
   /** The address of the node that has the subscription, if any. */
-  address: string | undefined
-  unsubscribe: (() => Promise<void>) | undefined
-  subscribing: Promise<void> | undefined
+  address?: string
+  unsubscribe?: () => Promise<void>
+  subscribing?: Promise<void>
 }
 
 export class ClusterSubscriptions {
@@ -44,13 +44,7 @@ export class ClusterSubscriptions {
 
   async subscribe(channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
     if (this.closed) throw new ClientError('CLOSED', 'the client was closed')
-    const subscription = this.subscriptions.get(channel) ?? {
-      channel,
-      listeners: new Set(),
-      address: undefined,
-      unsubscribe: undefined,
-      subscribing: undefined,
-    }
+    const subscription = this.subscriptions.get(channel) ?? { channel, listeners: new Set() }
     this.subscriptions.set(channel, subscription)
     subscription.listeners.add(listener)
     try {

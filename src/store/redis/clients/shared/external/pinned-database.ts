@@ -213,11 +213,8 @@ async function findConnection(id: string, send: NodeCommand): Promise<Connection
   const [clientId = ''] = id.split(' ')
   // The ID filter requires Redis 6.2.
   const list = await send(['CLIENT', 'LIST', 'ID', clientId]).catch(() => send(['CLIENT', 'LIST']))
-  return parseConnectionInfo(
-    String(list)
-      .split('\n')
-      .find((line) => line.startsWith(`id=${id} `)),
-  )
+  const lines = String(list).split('\n')
+  return parseConnectionInfo(lines.find((line) => line.startsWith(`id=${id} `)))
 }
 
 function parseConnectionInfo(line: unknown): ConnectionInfo | undefined {
