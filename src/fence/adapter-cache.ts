@@ -1,7 +1,7 @@
 /**
- * Uses a caller's client through an adapter. Adapters listen to events of the client and have to be closed, but a fence is never closed. So
- * an adapter exists only while calls are under way, and for the rest of that turn of the event loop, so that a series of writes can share
- * it.
+ * Reference-counted adapters for the Redis clients that are passed to `fence()`. An adapter adds listeners to its client and must be closed,
+ * but a `Fence` has no `close()`. An adapter therefore lives only while calls are in flight, and for the rest of that event loop tick, so
+ * that consecutive writes share it.
  */
 
 import { type RedisClient, toRedisClient } from '../store/redis/clients/index.js'
@@ -12,39 +12,36 @@ interface CachedAdapter {
   refCount: number
 }
 
-const loans = new WeakMap<object, CachedAdapter>()
+const adapters = new WeakMap<object, CachedAdapter>()
 
-/** @throws LockOptionError it is no client of a supported library */
+/** @throws {LockOptionError} if `client` is not a client of a supported library */
 export function checkClient(client: unknown): asserts client is object {
-  giveBack(client as object, take(client as object))
+  release(client as object, retain(client as object))
 }
 
-/** Calls `use` with the adapter for a client, and returns its result. */
-export async function withAdapter<T>(client: object, use: (port: RedisClient) => Promise<T>): Promise<T> {
-  const loan = take(client)
+/** Calls `use` with the adapter for `client`, which stays open until the returned promise settles. */
+export async function withAdapter<T>(client: object, use: (adapter: RedisClient) => Promise<T>): Promise<T> {
+  const entry = retain(client)
   try {
-    return await use(loan.adapter)
+    return await use(entry.adapter)
   } finally {
-    giveBack(client, loan)
+    release(client, entry)
   }
 }
 
-function take(client: object): CachedAdapter {
-  const loan = loans.get(client) ?? { adapter: toRedisClient(client), refCount: 0 }
-  loans.set(client, loan)
-  loan.refCount += 1
-  return loan
+function retain(client: object): CachedAdapter {
+  const entry = adapters.get(client) ?? { adapter: toRedisClient(client), refCount: 0 }
+  adapters.set(client, entry)
+  entry.refCount += 1
+  return entry
 }
 
-/**
- * Closes the adapter, which removes its listeners, when nobody uses it any more. The caller may have passed an adapter as the client; that
- * stays open.
- */
-function giveBack(client: object, loan: CachedAdapter): void {
-  loan.refCount -= 1
+/** Drops a reference, and closes the adapter once it is unused. If the application passed an adapter as the client, it stays open. */
+function release(client: object, entry: CachedAdapter): void {
+  entry.refCount -= 1
   setImmediate(() => {
-    if (loan.refCount > 0 || loans.get(client) !== loan) return
-    loans.delete(client)
-    if (loan.adapter !== client) loan.adapter.close().catch(() => {})
+    if (entry.refCount > 0 || adapters.get(client) !== entry) return
+    adapters.delete(client)
+    if (entry.adapter !== client) entry.adapter.close().catch(() => {})
   })
 }

@@ -1,6 +1,6 @@
 /**
- * `halocksmith/fence`: refuses late writes of a holder that has lost its lock, even if it was paused and has not noticed. In Redis, writes
- * carry the lock's fencing token. In PostgreSQL, the transaction checks who has the lock.
+ * `halocksmith/fence`: rejects writes from a holder that has lost its lock, even if it was paused and has not noticed. `fence()` checks the
+ * fencing token of writes to Redis. `guard()` checks the lock inside a PostgreSQL transaction.
  */
 
 export type { FencedReply } from './apply.js'

@@ -1,63 +1,62 @@
 /**
- * Names of fences. The fence of a key is in a key of its own, whose name begins with the first. On a Cluster, both must be in the same
- * slot, whatever the name is:
+ * Derives the fence key, which stores the largest token that has been used on a data key. It starts with the data key, and on Redis Cluster
+ * it must be in the same hash slot:
  *
- * ```text {shop}:stock   {shop}:stock:halocksmith-fence            both are in the slot of the hash tag stock
- * stock:halocksmith-fence:PQVWPR            the letters bring it into the slot of `stock`
- * ```
+ *     {shop}:stock   {shop}:stock:halocksmith-fence   the hash tag determines the slot of both
+ *     stock          stock:halocksmith-fence:QVQVUW   the suffix moves the fence key into the slot of `stock`
  *
- * A tag `{stock}` would be simpler, but fails if the name, or the client's key prefix, has a brace in it.
+ * Using `{stock}` as a hash tag would be simpler, but fails if the key or the client's key prefix contains a brace.
  */
 
 import { slotOf } from '../store/redis/clients/index.js'
 
-const MARK = ':halocksmith-fence'
-const SLOTS = 16_384
-/** Six letters with 3 bits each make 2^18 combinations, so that there is one for each slot. */
-const LETTERS = 6
-const BITS_EACH = 3
+const MARKER = ':halocksmith-fence'
+const SLOT_COUNT = 16_384
+/** Six letters of 3 bits each give 2^18 suffixes, enough to reach every slot. */
+const SUFFIX_LENGTH = 6
+const BITS_PER_LETTER = 3
 const FIRST_LETTER = 'P'.charCodeAt(0)
 
-/** @param key with the client's key prefix, as on the server */
+/** @param key the data key as the server sees it, including the client's key prefix */
 export function getFenceKey(key: string): string {
-  if (hasTag(key)) return key + MARK
-  const plain = `${key}${MARK}:${lettersOf(0)}`
-  return plain.slice(0, -LETTERS) + lettersOf(move(slotOf(plain) ^ slotOf(key)))
+  if (hasHashTag(key)) return key + MARKER
+  const unadjusted = `${key}${MARKER}:${encodeSuffix(0)}`
+  return unadjusted.slice(0, -SUFFIX_LENGTH) + encodeSuffix(findSuffix(slotOf(unadjusted) ^ slotOf(key)))
 }
 
-/** Whether the key has a hash tag: text between the first opening brace and the next closing one, which alone decides the slot. */
-function hasTag(key: string): boolean {
+/** Whether the key has a hash tag: a non-empty substring between the first `{` and the next `}`, which alone determines the slot. */
+function hasHashTag(key: string): boolean {
   const open = key.indexOf('{')
   return open !== -1 && key.indexOf('}', open) > open + 1
 }
 
-/** Writes a number in letters, with 3 bits in each. */
-function lettersOf(number: number, first = FIRST_LETTER): string {
-  const digits = Array.from({ length: LETTERS }, (_, i) => (number >> (i * BITS_EACH)) & 7)
-  return String.fromCharCode(...digits.map((digit) => first + digit))
+/** Encodes a number as letters of 3 bits each. */
+function encodeSuffix(number: number, firstCharCode = FIRST_LETTER): string {
+  const digits = Array.from({ length: SUFFIX_LENGTH }, (_, i) => (number >> (i * BITS_PER_LETTER)) & 7)
+  return String.fromCharCode(...digits.map((digit) => firstCharCode + digit))
 }
 
-let moves: Uint32Array | undefined
+let suffixTable: Uint32Array | undefined
 
 /**
- * The number whose letters change the slot of a name by `change` (XOR). Slots are CRCs, which are linear: changing certain bits at the end
- * of a name changes its slot in the same way, whatever the name is, and the changes of several bits add up by XOR.
+ * Returns the number whose suffix changes the slot of a key by `delta` (XOR). A slot is a CRC, which is linear: flipping given bits at the
+ * end of a key changes the slot in the same way for every key, and the effects of several bits combine by XOR.
  */
-function move(change: number): number {
-  moves ??= findMoves()
-  return moves[change] as number
+function findSuffix(delta: number): number {
+  suffixTable ??= buildSuffixTable()
+  return suffixTable[delta] as number
 }
 
-function findMoves(): Uint32Array {
-  const found = new Uint32Array(SLOTS)
-  const changes = new Uint16Array(1 << (LETTERS * BITS_EACH))
-  for (let number = 1; number < changes.length; number++) {
+function buildSuffixTable(): Uint32Array {
+  const table = new Uint32Array(SLOT_COUNT)
+  const deltas = new Uint16Array(1 << (SUFFIX_LENGTH * BITS_PER_LETTER))
+  for (let number = 1; number < deltas.length; number++) {
     const rest = number & (number - 1)
     const bit = number ^ rest
-    const change = rest === 0 ? slotOf(lettersOf(bit, 0)) : (changes[rest] as number) ^ (changes[bit] as number)
-    changes[number] = change
-    found[change] = number
+    const delta = rest === 0 ? slotOf(encodeSuffix(bit, 0)) : (deltas[rest] as number) ^ (deltas[bit] as number)
+    deltas[number] = delta
+    table[delta] = number
   }
-  found[0] = 0
-  return found
+  table[0] = 0
+  return table
 }

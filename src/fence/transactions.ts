@@ -1,119 +1,119 @@
-/** Recognizes transactions of the libraries for PostgreSQL, and runs statements in them. No library is loaded for that. */
+/** Lets `guard()` run statements in a transaction of any supported PostgreSQL library. Libraries are detected by shape and never loaded. */
 
 import { readOption } from '../checks.js'
 import { LockOptionError } from '../index.js'
 
-/** A statement, split where its values belong: there is one text more than there are values. */
+/** A statement that is split at its parameters, so there is one more fragment than there are values. */
 export interface SqlStatement {
   readonly fragments: readonly string[]
   readonly values: readonly string[]
 }
 
-/** A row by column. */
+/** A result row, keyed by column name. */
 export type SqlRow = Readonly<Record<string, unknown>>
 
-/** The caller's object. */
-type Given = Readonly<Record<string, unknown>>
-type Run = (text: string, values: readonly string[]) => unknown
+/** The object that the application passed as the transaction. */
+type Candidate = Readonly<Record<string, unknown>>
+type QueryMethod = (text: string, values: readonly string[]) => unknown
 
 interface LibraryAdapter {
-  /** Whether the object is of this library, even if it is no transaction. */
-  matches(given: Given): boolean
-  /** Whether it is a transaction. If not, each statement may use another connection. */
-  isTransaction(given: Given): boolean
-  /** What to pass instead, for the message. */
+  /** Whether the object belongs to this library, even if it is not a transaction. */
+  matches(tx: Candidate): boolean
+  /** Whether the object is a transaction. Otherwise each statement may use a different connection. */
+  isTransaction(tx: Candidate): boolean
+  /** Describes the correct argument, for the error message. */
   readonly expectedArgument: string
-  run(given: Given, statement: SqlStatement): unknown
+  run(tx: Candidate, statement: SqlStatement): unknown
 }
 
-const isMethod = (given: Given, name: string): boolean => typeof given[name] === 'function'
+const hasMethod = (tx: Candidate, name: string): boolean => typeof tx[name] === 'function'
 
-/** The statement with `$1` for the first value, and so on. */
-function numbered({ fragments: texts }: SqlStatement): string {
-  return texts.reduce((before, text, i) => `${before}$${i}${text}`)
+/** Returns the SQL text with the placeholders `$1`, `$2`, … */
+function toSqlText({ fragments }: SqlStatement): string {
+  return fragments.reduce((before, text, i) => `${before}$${i}${text}`)
 }
 
-/** Calls a method that takes a text and its values. */
-function call(given: Given, name: string, statement: SqlStatement): unknown {
-  return (given as Record<string, Run>)[name]?.(numbered(statement), [...statement.values])
+/** Calls a method with the signature `(text, values)`. */
+function callQueryMethod(tx: Candidate, name: string, statement: SqlStatement): unknown {
+  return (tx as Record<string, QueryMethod>)[name]?.(toSqlText(statement), [...statement.values])
 }
 
-/** In the order in which they are tried. The last one accepts every object with a method `query`. */
+/** In detection order: Prisma, TypeORM, Drizzle, Knex, postgres.js, and last `pg`, which matches any object with a `query` method. */
 const LIBRARIES: readonly LibraryAdapter[] = [
   {
     expectedArgument: 'the client that `prisma.$transaction(async (tx) => …)` passes',
-    matches: (given) => isMethod(given, '$queryRawUnsafe'),
-    isTransaction: (given) => !isMethod(given, '$connect'),
-    run: (given, statement) =>
-      (given as { $queryRawUnsafe(text: string, ...values: string[]): unknown }).$queryRawUnsafe(numbered(statement), ...statement.values),
+    matches: (tx) => hasMethod(tx, '$queryRawUnsafe'),
+    isTransaction: (tx) => !hasMethod(tx, '$connect'),
+    run: (tx, statement) =>
+      (tx as { $queryRawUnsafe(text: string, ...values: string[]): unknown }).$queryRawUnsafe(toSqlText(statement), ...statement.values),
   },
   {
     expectedArgument: 'the manager that `dataSource.transaction` passes, or a QueryRunner after `startTransaction()`',
-    matches: (given) => 'isTransactionActive' in given || isMethod(given, 'getRepository'),
-    isTransaction: (given) => ((given.queryRunner ?? given) as Given).isTransactionActive === true,
-    run: (given, statement) => call(given, 'query', statement),
+    matches: (tx) => 'isTransactionActive' in tx || hasMethod(tx, 'getRepository'),
+    isTransaction: (tx) => ((tx.queryRunner ?? tx) as Candidate).isTransactionActive === true,
+    run: (tx, statement) => callQueryMethod(tx, 'query', statement),
   },
   {
     expectedArgument: 'the `tx` that `db.transaction` passes',
-    matches: (given) => isMethod(given, 'execute') && 'dialect' in given,
-    isTransaction: (given) => isMethod(given, 'rollback'),
-    // Drizzle accepts any object with getSQL() and toQuery(), like those that its `sql` makes, so that we need not load it.
-    run: (given, statement) => {
-      const query = { toQuery: () => ({ sql: numbered(statement), params: [...statement.values] }) }
-      return (given as { execute(query: object): unknown }).execute({ getSQL: () => query })
+    matches: (tx) => hasMethod(tx, 'execute') && 'dialect' in tx,
+    isTransaction: (tx) => hasMethod(tx, 'rollback'),
+    // Drizzle accepts any object with `getSQL()` and `toQuery()`, like the result of its `sql` tag, so it need not be loaded.
+    run: (tx, statement) => {
+      const query = { toQuery: () => ({ sql: toSqlText(statement), params: [...statement.values] }) }
+      return (tx as { execute(query: object): unknown }).execute({ getSQL: () => query })
     },
   },
   {
     expectedArgument: 'the `trx` that `knex.transaction` passes',
-    matches: (given) => isMethod(given, 'raw'),
-    isTransaction: (given) => given.isTransaction === true,
-    run: (given, { fragments: texts, values }) => {
-      const text = texts.map((one) => one.replaceAll('?', '\\?')).join('?')
-      return (given as { raw: Run }).raw(text, values)
+    matches: (tx) => hasMethod(tx, 'raw'),
+    isTransaction: (tx) => tx.isTransaction === true,
+    run: (tx, { fragments, values }) => {
+      const text = fragments.map((fragment) => fragment.replaceAll('?', '\\?')).join('?')
+      return (tx as { raw: QueryMethod }).raw(text, values)
     },
   },
   {
     expectedArgument: 'the `sql` that `sql.begin` passes',
-    matches: (given) => isMethod(given, 'unsafe'),
-    isTransaction: (given) => !isMethod(given, 'end'),
-    run: (given, statement) => call(given, 'unsafe', statement),
+    matches: (tx) => hasMethod(tx, 'unsafe'),
+    isTransaction: (tx) => !hasMethod(tx, 'end'),
+    run: (tx, statement) => callQueryMethod(tx, 'unsafe', statement),
   },
   {
     expectedArgument: 'the client that ran BEGIN',
-    matches: (given) => isMethod(given, 'query'),
-    isTransaction: (given) => !('totalCount' in given),
-    run: (given, statement) => call(given, 'query', statement),
+    matches: (tx) => hasMethod(tx, 'query'),
+    isTransaction: (tx) => !('totalCount' in tx),
+    run: (tx, statement) => callQueryMethod(tx, 'query', statement),
   },
 ]
 
-/** A transaction of any library. */
+/** A library-independent view of a transaction. */
 export interface TransactionAdapter {
   /** Rejects with the library's own error. */
   run(statement: SqlStatement): Promise<readonly SqlRow[]>
-  /** The error for an object that turns out to be no transaction. */
+  /** Creates the error for an object that turns out not to be in a transaction. */
   createNotInTransactionError(): LockOptionError
 }
 
-/** @throws LockOptionError it is no transaction, or of no known library */
+/** @throws {LockOptionError} if `value` is not a transaction of a supported library */
 export function toTransactionAdapter(value: unknown): TransactionAdapter {
   return readOption('transaction', value, () => {
     const isObject = (typeof value === 'object' && value !== null) || typeof value === 'function'
-    const library = isObject ? LIBRARIES.find(({ matches: has }) => has(value as Given)) : undefined
+    const library = isObject ? LIBRARIES.find(({ matches }) => matches(value as Candidate)) : undefined
     if (library === undefined)
       throw new LockOptionError('transaction', value, 'must be a transaction of pg, postgres.js, Prisma, Drizzle, Knex or TypeORM')
-    const refusal = () =>
+    const createNotInTransactionError = () =>
       new LockOptionError(
         'transaction',
         value,
         `must be a transaction that is under way, and this is none: pass ${library.expectedArgument}`,
       )
-    if (!library.isTransaction(value as Given)) throw refusal()
-    return { run: async (statement) => rowsOf(await library.run(value as Given, statement)), createNotInTransactionError: refusal }
+    if (!library.isTransaction(value as Candidate)) throw createNotInTransactionError()
+    return { run: async (statement) => getRows(await library.run(value as Candidate, statement)), createNotInTransactionError }
   })
 }
 
-/** Some libraries return the rows, others an object with `rows`. */
-function rowsOf(result: unknown): readonly SqlRow[] {
+/** Some libraries return an array of rows, others an object with `rows`. */
+function getRows(result: unknown): readonly SqlRow[] {
   const rows = Array.isArray(result) ? result : (result as { rows?: unknown } | undefined)?.rows
   if (!Array.isArray(rows)) throw new TypeError('the transaction did not return the rows of the statement')
   return rows
