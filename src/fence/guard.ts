@@ -2,8 +2,7 @@
 
 import { type HeldLock, LockLostError, LockOptionError } from '../index.js'
 import type { GuardRow } from '../store/index.js'
-import { isConcurrentUpdateError } from './serialization-failure.js'
-import { type SqlStatement, toTransactionAdapter } from './transactions.js'
+import { isConcurrentUpdateError, type SqlStatement, toTransactionAdapter } from './transactions.js'
 
 /** The method that returns the {@link GuardedName} of a held lock. A registered symbol, so that all installed copies share it. */
 const GUARDED = Symbol.for('halocksmith.guarded')

@@ -1,4 +1,4 @@
-/** Lets `guard()` run statements in a transaction of any supported PostgreSQL library. Libraries are detected by shape and never loaded. */
+/** Adapts the transactions and errors of the supported PostgreSQL libraries for `guard()`. Libraries are detected by shape, not loaded. */
 
 import { readOption } from '../checks.js'
 import { LockOptionError } from '../index.js'
@@ -117,4 +117,28 @@ function getRows(result: unknown): readonly SqlRow[] {
   const rows = Array.isArray(result) ? result : (result as { rows?: unknown } | undefined)?.rows
   if (!Array.isArray(rows)) throw new TypeError('the transaction did not return the rows of the statement')
   return rows
+}
+
+/** The SQLSTATE for locking a row that was updated after the transaction began, at REPEATABLE READ and SERIALIZABLE. */
+const SERIALIZATION_FAILURE = '40001'
+
+/** The properties under which TypeORM, Drizzle and Prisma nest the server's error, sometimes several levels deep. */
+const NESTED_ERROR_KEYS = ['driverError', 'cause', 'meta', 'driverAdapterError'] as const
+
+/**
+ * SERIALIZABLE raises the same SQLSTATE for read/write dependencies between transactions. These are unrelated to the lock, and the
+ * transaction can be retried. The error's detail is never localized; Prisma exposes only the message.
+ */
+const DEPENDENCY_CONFLICT = /^Reason code: |read\/write dependencies/
+
+/** No library nests errors deeper. The limit is needed because an error may be its own cause. */
+const MAX_ERROR_DEPTH = 5
+
+/** Whether the statement failed to lock a row because it was updated after the transaction began. */
+export function isConcurrentUpdateError(error: unknown, depth = 0): boolean {
+  if (typeof error !== 'object' || error === null || depth > MAX_ERROR_DEPTH) return false
+  const { code, originalCode, detail, message, originalMessage } = error as Record<string, unknown>
+  if (code === SERIALIZATION_FAILURE || originalCode === SERIALIZATION_FAILURE)
+    return ![detail, message, originalMessage].some((text) => DEPENDENCY_CONFLICT.test(String(text)))
+  return NESTED_ERROR_KEYS.some((key) => isConcurrentUpdateError((error as Record<string, unknown>)[key], depth + 1))
 }
