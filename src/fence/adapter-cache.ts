@@ -1,5 +1,5 @@
 /**
- * Reference-counted adapters for the Redis clients that are passed to `fence()`. An adapter adds listeners to its client and must be closed,
+ * Reference-counted adapters for the Redis clients passed to `fence()`. An adapter adds listeners to its client and must be closed,
  * but a `Fence` has no `close()`. An adapter therefore lives only while calls are in flight, and for the rest of that event loop tick, so
  * that consecutive writes share it.
  */

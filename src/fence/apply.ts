@@ -92,7 +92,7 @@ function waitForConnection(adapter: RedisClient): Promise<void> | undefined {
   if (adapter.isUp) return undefined
   let unwatch: (() => void) | undefined
   const up = new Promise<void>((resolve, reject) => {
-    // A synchronous error means that the application has not opened the client or has closed it. A later one may be just one failed attempt.
+    // A synchronous error means that the application has not opened the client or has closed it. A later one may be a failed attempt.
     let isSynchronous = true
     unwatch = adapter.watch({
       up: resolve,

@@ -5,7 +5,7 @@ const PROLOGUE = 'local run = function(KEYS, ARGV, ...) '
 
 /**
  * - KEYS: the data keys, then their fence keys in the same order. ARGV: the token, then the arguments of the wrapped script.
- * - Returns `{ 0 }` if any fence is larger than the token, otherwise `{ 1, reply }`. An error reply of the wrapped script is passed through.
+ * - Returns `{ 0 }` if any fence is larger than the token, otherwise `{ 1, reply }`. Error replies of the wrapped script pass through.
  *
  * The fences are raised before the wrapped script runs, because its writes persist even if it fails. A fence key expires a week after its
  * data key, or after a year if the data key has no TTL, because a client that is unaware of the fence may delete the data key.
