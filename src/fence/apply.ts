@@ -41,7 +41,7 @@ export function applyFenced(client: object, { script, keys, args, token, allowsO
     const reply = await retryOnTryAgain(() =>
       evalScript(adapter, wrapWithFence(script, allowsOom), [String(scriptKeys.length), ...scriptKeys, String(token), ...args], firstKey),
     )
-    if (!Array.isArray(reply)) throw new TypeError('the client did not return the reply of the script')
+    if (!Array.isArray(reply)) throw new TypeError('The Redis client did not return the raw array reply of the fenced script')
     return Number(reply[0]) === 1 ? { applied: true, reply: reply[1] ?? null } : { applied: false }
   })
 }
@@ -79,7 +79,7 @@ async function evalScript(adapter: RedisClient, source: string, args: readonly s
 /** Probes once per client whether script keys get the prefix. Libraries differ, and some even differ between ways to send one command. */
 async function addsPrefix(client: object, adapter: RedisClient, key: string): Promise<boolean> {
   // U+FFFD replaces bytes that are not valid UTF-8.
-  if (adapter.keyPrefix?.includes('\uFFFD')) throw new LockOptionError('client', client, 'has a key prefix that is not text')
+  if (adapter.keyPrefix?.includes('\uFFFD')) throw new LockOptionError('client', client, 'must have a key prefix that is valid UTF-8')
   const cached = addsPrefixCache.get(client)
   if (cached !== undefined) return cached
   const isPrefixAdded = (await sendCommand(adapter, ['EVAL', 'return KEYS[1]', '1', key], key)) !== key
@@ -105,16 +105,18 @@ function waitForConnection(adapter: RedisClient): Promise<void> | undefined {
   })
   return withTimeout(up, () => createView(adapter, 'client').lastError?.message ?? 'the client is not connected')
     .catch((error) => {
-      throw new LockUnavailableError(`nothing was sent: ${(error as Error).message}`, { cause: error })
+      const message = `Failed to send the fenced write: ${(error as Error).message}. Nothing was written. Check the Redis connection`
+      throw new LockUnavailableError(message, { cause: error })
     })
     .finally(unwatch)
 }
 
 /** Sends a command with a timeout. Error replies are rethrown unchanged. */
 function sendCommand(adapter: RedisClient, args: readonly string[], key: string): Promise<unknown> {
-  return withTimeout(adapter.command(args, key), () => `no answer within ${TIMEOUT_MS} ms`).catch((error) => {
+  return withTimeout(adapter.command(args, key), () => `no reply within ${TIMEOUT_MS} ms`).catch((error) => {
     if ((error as ClientError).code === 'REPLY') throw error
-    throw new LockUnavailableError(`there is no answer, and the write may have been made: ${(error as Error).message}`, { cause: error })
+    const message = `Failed to confirm the fenced write: ${(error as Error).message}. It may have been applied. Check the Redis connection`
+    throw new LockUnavailableError(message, { cause: error })
   })
 }
 

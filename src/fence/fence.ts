@@ -39,8 +39,7 @@ const SET = "return redis.call('SET', KEYS[1], ARGV[1])"
 const HSET = "return redis.call('HSET', KEYS[1], ARGV[1], ARGV[2])"
 const DEL = "return redis.call('DEL', KEYS[1])"
 
-const NO_WRITES_REASON =
-  'has the flag no-writes, with which the server refuses all writes, also that of the fence, which keeps earlier holders out: leave the flag out'
+const NO_WRITES_REASON = 'must not declare the no-writes flag, because the fence has to write its token. Remove the flag'
 
 /**
  * Creates a {@link Fence}, which writes to Redis with the fencing token of a lock. It does not check whether the lock is still held: a late
@@ -68,7 +67,7 @@ export function fence(lock: HeldLock | number, client: unknown): Fence {
     del: (key) => write(DEL, { key }, true),
     eval: async (script, keys, args) => {
       const call = { script: checkString('script', script), keys: checkStrings('keys', keys), args: checkStrings('args', args), token }
-      if (call.keys.length === 0) throw new LockOptionError('keys', keys, 'must name at least one key: the fence stands beside it')
+      if (call.keys.length === 0) throw new LockOptionError('keys', keys, 'must contain at least one key to fence')
       if (hasNoWritesFlag(call.script)) throw new LockOptionError('script', script, NO_WRITES_REASON)
       return applyFenced(client, call)
     },
@@ -82,12 +81,12 @@ function getToken(lock: HeldLock | number): number {
 }
 
 function checkString(option: string, value: unknown): string {
-  if (typeof value !== 'string') throw new LockOptionError(option, value, 'must be a text')
+  if (typeof value !== 'string') throw new LockOptionError(option, value, 'must be a string')
   checkWellFormed(option, value)
   return value
 }
 
 function checkStrings(option: string, values: unknown): string[] {
-  if (!Array.isArray(values)) throw new LockOptionError(option, values, 'must be an array of texts')
+  if (!Array.isArray(values)) throw new LockOptionError(option, values, 'must be an array of strings')
   return Array.from(values, (value, i) => checkString(`${option}[${i}]`, value))
 }

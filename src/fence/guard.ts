@@ -80,8 +80,8 @@ function disableHandoff(lock: GuardableLock): void {
 }
 
 const WRONG_STORE_REASON =
-  'must be kept in the PostgreSQL that the transaction writes to: createLocksmith({ url: "postgres://…" }). For data in Redis take fence(), ' +
-  'and elsewhere compare lock.fencingToken: see docs/fence.md'
+  'must be stored in the PostgreSQL database that the transaction writes to: use createLocksmith({ url: "postgres://…" }). ' +
+  'For data in Redis, use fence(). For other databases, compare lock.fencingToken. See docs/fencing.md'
 
 /** The column with the transaction ID as a string. It is null until the transaction has written something. */
 const XID = 'xid'
@@ -104,6 +104,6 @@ function createGuardStatement(names: readonly GuardedName[]): SqlStatement {
 }
 
 function createLostError({ name }: HeldLock, cause?: unknown): LockLostError {
-  const reason = 'somebody else was granted it, or the transaction began before this holder was granted it, and must begin afterwards'
-  return new LockLostError(`the lock ${JSON.stringify(name)} does not cover this transaction: ${reason}`, { key: name, cause })
+  const reason = 'another holder acquired it, or the transaction began before the lock was acquired. Roll back and acquire the lock first'
+  return new LockLostError(`Lock ${JSON.stringify(name)} does not cover this transaction: ${reason}`, { key: name, cause })
 }

@@ -41,20 +41,20 @@ function callQueryMethod(tx: Candidate, name: string, statement: SqlStatement): 
 /** In detection order: Prisma, TypeORM, Drizzle, Knex, postgres.js, and last `pg`, which matches any object with a `query` method. */
 const LIBRARIES: readonly LibraryAdapter[] = [
   {
-    expectedArgument: 'the client that `prisma.$transaction(async (tx) => …)` passes',
+    expectedArgument: 'the `tx` argument of the `prisma.$transaction()` callback',
     matches: (tx) => hasMethod(tx, '$queryRawUnsafe'),
     isTransaction: (tx) => !hasMethod(tx, '$connect'),
     run: (tx, statement) =>
       (tx as { $queryRawUnsafe(text: string, ...values: string[]): unknown }).$queryRawUnsafe(toSqlText(statement), ...statement.values),
   },
   {
-    expectedArgument: 'the manager that `dataSource.transaction` passes, or a QueryRunner after `startTransaction()`',
+    expectedArgument: 'the `manager` argument of the `dataSource.transaction()` callback, or a QueryRunner after `startTransaction()`',
     matches: (tx) => 'isTransactionActive' in tx || hasMethod(tx, 'getRepository'),
     isTransaction: (tx) => ((tx.queryRunner ?? tx) as Candidate).isTransactionActive === true,
     run: (tx, statement) => callQueryMethod(tx, 'query', statement),
   },
   {
-    expectedArgument: 'the `tx` that `db.transaction` passes',
+    expectedArgument: 'the `tx` argument of the `db.transaction()` callback',
     matches: (tx) => hasMethod(tx, 'execute') && 'dialect' in tx,
     isTransaction: (tx) => hasMethod(tx, 'rollback'),
     // Drizzle accepts any object with `getSQL()` and `toQuery()`, like the result of its `sql` tag, so it need not be loaded.
@@ -64,7 +64,7 @@ const LIBRARIES: readonly LibraryAdapter[] = [
     },
   },
   {
-    expectedArgument: 'the `trx` that `knex.transaction` passes',
+    expectedArgument: 'the `trx` argument of the `knex.transaction()` callback',
     matches: (tx) => hasMethod(tx, 'raw'),
     isTransaction: (tx) => tx.isTransaction === true,
     run: (tx, { fragments, values }) => {
@@ -73,7 +73,7 @@ const LIBRARIES: readonly LibraryAdapter[] = [
     },
   },
   {
-    expectedArgument: 'the `sql` that `sql.begin` passes',
+    expectedArgument: 'the `sql` argument of the `sql.begin()` callback',
     matches: (tx) => hasMethod(tx, 'unsafe'),
     isTransaction: (tx) => !hasMethod(tx, 'end'),
     run: (tx, statement) => callQueryMethod(tx, 'unsafe', statement),
@@ -102,11 +102,7 @@ export function toTransactionAdapter(value: unknown): TransactionAdapter {
     if (library === undefined)
       throw new LockOptionError('transaction', value, 'must be a transaction of pg, postgres.js, Prisma, Drizzle, Knex or TypeORM')
     const createNotInTransactionError = () =>
-      new LockOptionError(
-        'transaction',
-        value,
-        `must be a transaction that is under way, and this is none: pass ${library.expectedArgument}`,
-      )
+      new LockOptionError('transaction', value, `must be an open transaction. Pass ${library.expectedArgument}`)
     if (!library.isTransaction(value as Candidate)) throw createNotInTransactionError()
     return { run: async (statement) => getRows(await library.run(value as Candidate, statement)), createNotInTransactionError }
   })
@@ -115,7 +111,7 @@ export function toTransactionAdapter(value: unknown): TransactionAdapter {
 /** Some libraries return an array of rows, others an object with `rows`. */
 function getRows(result: unknown): readonly SqlRow[] {
   const rows = Array.isArray(result) ? result : (result as { rows?: unknown } | undefined)?.rows
-  if (!Array.isArray(rows)) throw new TypeError('the transaction did not return the rows of the statement')
+  if (!Array.isArray(rows)) throw new TypeError('The transaction did not return the result rows that guard() needs')
   return rows
 }
 

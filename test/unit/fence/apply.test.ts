@@ -42,7 +42,7 @@ test('does not retry a write that may have been applied', async () => {
   await client.take('EVALSHA').fail(new ClientError('CONNECTION', 'the socket was closed'))
   expect(await written).toMatchObject({
     code: 'LOCK_UNAVAILABLE',
-    message: expect.stringContaining('may have been made: the socket was closed'),
+    message: expect.stringContaining('the socket was closed. It may have been applied'),
   })
   expect(client.pending).toEqual([])
 })
@@ -73,7 +73,7 @@ describe('the 10-second timeout', () => {
   test('reports that the write may have been applied if there is no reply', async () => {
     expect(await settleAtTimeout(fenced.set('a', 'b'))).toMatchObject({
       code: 'LOCK_UNAVAILABLE',
-      message: 'there is no answer, and the write may have been made: no answer within 10000 ms',
+      message: 'Failed to confirm the fenced write: no reply within 10000 ms. It may have been applied. Check the Redis connection',
     })
   })
 
@@ -81,7 +81,7 @@ describe('the 10-second timeout', () => {
     client.isUp = false
     expect(await settleAtTimeout(fenced.set('a', 'b'))).toMatchObject({
       code: 'LOCK_UNAVAILABLE',
-      message: expect.stringMatching(/^nothing was sent: /),
+      message: expect.stringMatching(/^Failed to send the fenced write: .*Nothing was written/),
     })
     expect([client.connectCount, client.watchers.size]).toEqual([1, 0])
     client.isUp = true

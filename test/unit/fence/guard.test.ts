@@ -95,7 +95,7 @@ describe('rejects without sending a statement', () => {
 
   test('a lock from another kind of store', async () => {
     const memoryLocksmith = createLocksmith({ store: new MemoryStore() })
-    const expected = { code: 'LOCK_OPTION', option: 'lock', message: expect.stringContaining('docs/fence.md') }
+    const expected = { code: 'LOCK_OPTION', option: 'lock', message: expect.stringContaining('docs/fencing.md') }
     await expectRejected(await memoryLocksmith.acquire('a'), expected)
     await expectRejected(await memoryLocksmith.acquire(['b', 'c']), expected)
     await memoryLocksmith.close()
