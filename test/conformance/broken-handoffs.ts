@@ -168,10 +168,11 @@ class TokensAreConsecutive extends DelegatingStore {
   }
 }
 
+/** Sets both the current and the deprecated field, because either one can turn handoff off. */
 class AlwaysAllowsHandoff extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await super.acquire(request)
-    return reply.status === 'granted' ? { ...reply, allowsHandoff: true } : reply
+    return reply.status === 'granted' ? { ...reply, allowsHandoff: true, canHandOn: true } : reply
   }
 }
 
