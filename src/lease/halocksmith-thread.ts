@@ -6,9 +6,9 @@
 import { type MessagePort, workerData } from 'node:worker_threads'
 import type { WorkerStoreConfig } from '../options/renew-in-thread.js'
 import { openStore, resolveStoreOptions } from '../store/factory.js'
-import { LIBRARY } from '../store/redis/clients/builtin/transport.js'
 import { systemClock } from '../util/time/clock.js'
 import { elapsedSinceMs, type Timestamp } from '../util/time/native-timers.js'
+import { LIBRARY } from '../version.js'
 import { type RenewalReport, RenewalWorker, type TrackedLease } from './renewal-worker.js'
 
 export interface RenewalWorkerData {

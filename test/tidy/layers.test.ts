@@ -36,7 +36,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['warnings.ts'],
   ['events.ts'],
   ['errors.ts'],
-  ['util/'],
+  ['util/', 'version.ts'],
 ]
 
 /** The outer ring: integrations that use only the public API, like any application. */

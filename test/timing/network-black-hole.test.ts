@@ -61,7 +61,7 @@ test.concurrent('honors a short waitMs even if the server has never responded', 
   for (const waitMs of [50, 200]) {
     const startMs = performance.now()
     const error = await expectSettledWithin(waitMs + 1_000, expectRejection(locksmith.acquire(fixture.name, { waitMs })))
-    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('no answer') })
+    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('no response') })
     expect(performance.now() - startMs).toBeGreaterThan(waitMs - 1)
   }
 })

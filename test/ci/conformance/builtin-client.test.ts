@@ -207,7 +207,7 @@ test('times out after connectTimeout when the server accepts but never replies',
   const startMs = performance.now()
   await expect(client.subscribe('c', createListener())).rejects.toMatchObject({
     code: 'CONNECTION',
-    message: `127.0.0.1:${server.port}: no connection within 100 ms`,
+    message: `127.0.0.1:${server.port}: connection timed out after 100 ms`,
   })
   // The default is 5 s.
   expect(performance.now() - startMs).toBeLessThan(4_000)
@@ -226,7 +226,7 @@ test('reconnect() drops an unresponsive connection', async () => {
   client.reconnect()
   expect(await inFlight).toMatchObject({ code: 'CONNECTION' })
   expect(client.isUp).toBe(false)
-  expect(events.downs[0]?.message).toContain('no answer')
+  expect(events.downs[0]?.message).toContain('no response')
   server.resume()
   await waitUntilUp(client)
   await until(() => listener.received.includes('restored'))

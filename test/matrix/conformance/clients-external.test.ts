@@ -93,7 +93,7 @@ test.each(['redis-4', 'redis-5', 'redis-6'])('%s reports CLOSED after its owner 
     client.watch({ up: () => {}, down: (error) => downErrors.push(error as ClientError) })
     await raw[method]()
     await until(() => downErrors.length > 0)
-    expect(downErrors.at(-1)).toMatchObject({ code: 'CLOSED', message: 'the client was closed by its owner' })
+    expect(downErrors.at(-1)).toMatchObject({ code: 'CLOSED', message: 'the client was closed by the application' })
     expect(client.isUp).toBe(false)
     await expect(client.command(['PING'])).rejects.toMatchObject({ code: 'CLOSED' })
   }
@@ -108,7 +108,7 @@ test.each(['ioredis-5', 'ioredis-6', 'iovalkey'])('%s reports CLOSED after its o
     client.watch({ up: () => {}, down: (error) => downErrors.push(error as ClientError) })
     await raw[method]()
     await until(() => downErrors.some((error) => error.code === 'CLOSED'))
-    await expect(client.command(['PING'])).rejects.toMatchObject({ code: 'CLOSED', message: 'the client was closed by its owner' })
+    await expect(client.command(['PING'])).rejects.toMatchObject({ code: 'CLOSED', message: 'the client was closed by the application' })
   }
 })
 
@@ -238,7 +238,7 @@ test('a subscriber connection times out when the server does not respond', async
     connections.map(({ client }) => client.subscribe('d', createRecorder()).catch((error: ClientError) => error)),
   )
   for (const error of errors) {
-    expect(error).toMatchObject({ code: 'CONNECTION', message: expect.stringContaining('no connection within 5000 ms') })
+    expect(error).toMatchObject({ code: 'CONNECTION', message: expect.stringContaining('connection timed out after 5000 ms') })
   }
   server.resume()
   await until(async () => {

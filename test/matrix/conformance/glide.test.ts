@@ -127,7 +127,7 @@ describe('without connection events', () => {
     const blocked = client.command(['BLPOP', 'list', '0'])
     blocked.catch(() => {})
     raw.close()
-    await expect(blocked).rejects.toMatchObject({ code: 'CLOSED', message: 'the client was closed by its owner' })
+    await expect(blocked).rejects.toMatchObject({ code: 'CLOSED', message: 'the client was closed by the application' })
     expect(received).toEqual(['down CLOSED'])
     expect(client.isUp).toBe(false)
     client.connect()

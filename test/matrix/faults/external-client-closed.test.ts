@@ -26,7 +26,7 @@ const CLOSE_METHODS: Record<ExternalVia, Record<string, (client: RawClient) => u
 }
 const CASES = EXTERNAL_VIAS.flatMap((via) => Object.keys(CLOSE_METHODS[via]).map((method) => ({ via, method })))
 
-const CLOSED = /closed|gave up/
+const CLOSED = /closed|stopped reconnecting/
 
 for (const { via, method } of CASES) {
   const closeClient = (client: RawClient) => CLOSE_METHODS[via][method]?.(client)

@@ -94,7 +94,9 @@ describe('rejects a client combined with other servers, and suggests the fix', (
 
   test('names the property of a wrapper object that holds the client', () => {
     const provider = { provide: 'REDIS', useValue: createNodeRedis('redis-6') }
-    expect(expectOptionError(() => toRedisClient(provider)).message).toContain('is no client, but has one: pass its member useValue')
+    expect(expectOptionError(() => toRedisClient(provider)).message).toContain(
+      'is not a client, but contains one: pass its property useValue',
+    )
   })
 })
 

@@ -11,8 +11,6 @@ import type { Transport, TransportEvents } from '../shared/connection/transport.
 import { type Credentials, getProvidedCredentials, type ProvidedCredentials } from './credentials.js'
 import { encodeCommand, RespDecoder } from './resp.js'
 
-export { LIBRARY }
-
 /** A transport that can still write while the process exits. */
 export type BuiltinTransport = Transport & Required<Pick<Transport, 'writeOnExit'>>
 

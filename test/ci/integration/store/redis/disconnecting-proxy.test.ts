@@ -27,7 +27,7 @@ test('locks work behind the proxy, with one name per script call and polling wai
     await (await next).release()
   })
   expect(warnings.map(({ code }) => code)).toEqual(['NO_CHANNEL_RIGHT', 'NO_CHANNEL_RIGHT'])
-  expect(warnings[0]?.message).toContain("unknown command 'SUBSCRIBE' of a proxy that ends the connection")
+  expect(warnings[0]?.message).toContain("unknown command 'SUBSCRIBE': the proxy closes the connection")
   // The proxy may shard names over several servers, and it routes a call by its first key.
   expect(new Set(keyCounts)).toEqual(new Set([1]))
   expect((await getRejection(a.query())).message).toContain("unknown command 'SCAN'")

@@ -118,7 +118,7 @@ describe('reports a failed TLS connection with the reason from Node.js', () => {
       /altnames|does not match/,
     ],
     'no client certificate': [{ nodes: [strictPort], redis: { socket: { tls: true, ca } } }, /./],
-    'plaintext on a TLS port': [{ nodes: [port], redis: { password: PASSWORD } }, /may expect TLS/],
+    'plaintext on a TLS port': [{ nodes: [port], redis: { password: PASSWORD } }, /If the server requires TLS/],
   }
 
   test.each(Object.entries(CASES))('%s', async (_, [options, reason]) => {
@@ -133,7 +133,7 @@ describe('reports a failed TLS connection with the reason from Node.js', () => {
   test('TLS on a plaintext port times out', async () => {
     const socket = { tls: true, ca, connectTimeout: 300 }
     const error = await getRejection(open({ nodes: [redis.port], redis: { socket, password: PASSWORD } }).acquire('a', { waitMs: 200 }))
-    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('may speak no TLS') })
+    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('If the server does not use TLS') })
   })
 })
 

@@ -102,7 +102,7 @@ describe('a client that authenticated after it was created', () => {
     await lock.release()
     await (await waiting).release()
     // redis 3 authenticates duplicates with the most recent credentials.
-    const expected = library === 'redis 3' ? [] : [expect.stringMatching(/^NO_CHANNEL_RIGHT: .*pass the present login/)]
+    const expected = library === 'redis 3' ? [] : [expect.stringMatching(/^NO_CHANNEL_RIGHT: .*Pass the current ones in its options/)]
     expect(warnings.events).toEqual(expected)
     expect(warnings.events.join()).not.toContain(PASSWORD)
   })
