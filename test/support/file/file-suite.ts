@@ -41,7 +41,7 @@ export function fileSuite(kind: DirectoryKind) {
     })
   // Skipping 1,200 dead waiters can take longer than the short claim window.
   const longWindowCases = suiteWith({ ...TEST_TIMINGS, claimWindowMs: 60_000 }).filter(({ name }) =>
-    name.includes('however many waiters are gone'),
+    name.includes('behind many dead waiters'),
   )
   return suiteWith(TEST_TIMINGS)
     .map((testCase) => longWindowCases.find(({ name }) => name === testCase.name) ?? testCase)

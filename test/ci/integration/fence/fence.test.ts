@@ -321,16 +321,16 @@ describe('rejects invalid arguments before sending anything', () => {
       /^lock\.fencingToken must be a whole number from 1 .*; got undefined/,
     ],
     ['no client', () => fence(1, undefined), /^client must be a client of redis/],
-    ['a key that is not a string', () => fence(1, client).set(1 as never, ''), /^key must be a text; got 1/],
+    ['a key that is not a string', () => fence(1, client).set(1 as never, ''), /^key must be a string; got 1/],
     ['a lone surrogate', () => fence(1, client).set(loneSurrogate, ''), /^key must be well-formed/],
-    ['a value that is not a string', () => fence(1, client).hSet('a', 'b', 5 as never), /^value must be a text; got 5/],
-    ['a field that is not a string', () => fence(1, client).hSet('a', null as never, ''), /^field must be a text; got null/],
-    ['a script without keys', () => fence(1, client).eval('return 1', [], []), /^keys must name at least one key.*; got an array of 0/],
-    ['keys that are not an array', () => fence(1, client).eval('return 1', 'a' as never, []), /^keys must be an array of texts; got "a"/],
+    ['a value that is not a string', () => fence(1, client).hSet('a', 'b', 5 as never), /^value must be a string; got 5/],
+    ['a field that is not a string', () => fence(1, client).hSet('a', null as never, ''), /^field must be a string; got null/],
+    ['a script without keys', () => fence(1, client).eval('return 1', [], []), /^keys must contain at least one key.*; got an array of 0/],
+    ['keys that are not an array', () => fence(1, client).eval('return 1', 'a' as never, []), /^keys must be an array of strings; got "a"/],
     [
       'an argument that is not a string',
       () => fence(1, client).eval('return 1', ['a'], ['', 7] as never),
-      /^args\[1\] must be a text; got 7/,
+      /^args\[1\] must be a string; got 7/,
     ],
   ])('%s', async (_, call, message) => {
     const { calls } = await redis.countCommands(async () => {
@@ -349,7 +349,7 @@ describe('without a connection', () => {
       .set('a', '1')
       .catch((reason) => reason)
     expect(error).toBeInstanceOf(LockUnavailableError)
-    expect(error.message).toMatch(/^nothing was sent: /)
+    expect(error.message).toMatch(/^Failed to send the fenced write: .*Nothing was written/)
   })
 
   test('waits for the client to reconnect', async () => {

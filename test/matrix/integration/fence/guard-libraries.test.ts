@@ -75,7 +75,7 @@ describe.each([...Object.entries(LIBRARIES), ['Prisma', openPrisma, installPrism
         await grant(lock, 1)
         await guard(lock, transaction)
       })
-      await expect(written).rejects.toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('must begin afterwards') })
+      await expect(written).rejects.toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('acquire the lock first') })
       expect(await readAmount()).toBe(0)
     })
 
