@@ -200,7 +200,7 @@ describe('while contention is unknown', () => {
 
   test('keeps counting from the contention that was reported earlier', () => {
     const sharedGrant = createGrant({ othersWait: false })
-    for (let i = 1; i <= 16; i++) sharedGrant.handOff(START_MS + i, 0, i % 2 === 0 ? START_MS : undefined, HANDOFF_LIMITS, WINDOW_MS)
+    for (let i = 1; i <= 16; i++) sharedGrant.handOff(START_MS + i, 0, i % 2 === 0 ? START_MS : 'unknown', HANDOFF_LIMITS, WINDOW_MS)
     expect(sharedGrant.handOff(START_MS + 17, 0, 'unknown', HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
   })
 })
