@@ -26,7 +26,7 @@ const CHUNKS = {
   file: ['store/file/open'],
   cli: ['cli/program'],
   'cli-list': ['cli/commands/list'],
-  'cli-run': ['cli/args/run-args', 'cli/commands/run', 'cli/output/verbose'],
+  'cli-run': ['cli/args/run-args', 'cli/commands/run'],
 }
 
 /**

@@ -36,5 +36,5 @@ test.each([
   const cli = (...args: string[]) =>
     runWithEnv(env, inject('app'), inject('runtimes')[runtime], ...flags, 'node_modules/halocksmith/dist/cli/main.js', ...args)
   expect(await cli('run', 'x', '--', 'echo', 'two words')).toBe('two words\n')
-  expect(await cli('ls')).not.toContain('HELD BY')
+  expect(await cli('ls')).not.toContain('HOLDER')
 })

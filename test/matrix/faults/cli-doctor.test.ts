@@ -23,22 +23,22 @@ async function doctor(...args: string[]): Promise<{ code: number | null; finding
 }
 
 const containsLine = (text: string | RegExp) => expect.arrayContaining([expect.stringMatching(text)])
-const LOCKED = 'note: a lock was taken and released'
+const LOCKED = 'note: acquired and released a test lock'
 
 test('independent servers: locks with a majority, and reports an unreachable server', async ({ skip }) => {
   const { servers, nodes } = await startQuorumServers(3, skip)
   const list = nodes.join(',')
   expect((await doctor('--nodes', list)).findings).toEqual(
-    expect.arrayContaining([`note: independent servers, of which a majority decides: ${nodes.join(', ')}`, LOCKED]),
+    expect.arrayContaining([`note: quorum of independent servers: ${nodes.join(', ')}`, LOCKED]),
   )
   await servers[0]!.kill()
   const { code, findings } = await doctor('--nodes', list)
-  expect({ code, findings }).toEqual({ code: 1, findings: containsLine(`warning: no answer from .*${servers[0]!.port}`) })
+  expect({ code, findings }).toEqual({ code: 1, findings: containsLine(`warning: no response from .*${servers[0]!.port}`) })
   expect(findings).toContain(LOCKED)
   await servers[1]!.kill()
   expect(await doctor('--nodes', list)).toEqual({
     code: 2,
-    findings: [expect.stringMatching(/^problem: no locks can be had here: 2 of 3 nodes must answer/)],
+    findings: [expect.stringMatching(/^problem: cannot use Redis: 2 of 3 nodes must answer/)],
   })
 })
 
@@ -50,10 +50,10 @@ describe('a primary and its replicas', () => {
     const primary = await set.primary()
     const nodes = set.addresses
     expect((await doctor('--nodes', nodes.join())).findings).toEqual(
-      expect.arrayContaining([`note: a primary and its replicas: ${nodes.join(', ')}`, LOCKED]),
+      expect.arrayContaining([`note: primary with replicas: ${nodes.join(', ')}`, LOCKED]),
     )
     const { findings } = await doctor('--sentinels', set.sentinelAddresses.join())
-    expect(findings).toEqual(containsLine(/^note: sentinels: /))
+    expect(findings).toEqual(containsLine(/^note: Redis Sentinel: /))
     expect(findings).toEqual(containsLine(`^note: the primary \\S+ is 127.0.0.1:${primary.port}`))
     expect(findings).toContain(LOCKED)
   })
@@ -87,7 +87,7 @@ describe('a primary without sentinels', () => {
     const { code, findings } = await doctor('--nodes', nodes.join())
     expect({ code, findings }).toEqual({
       code: 2,
-      findings: containsLine(`problem: 127.0.0.1:${disconnected!.port} does not reach its primary`),
+      findings: containsLine(`problem: 127.0.0.1:${disconnected!.port} cannot reach its primary`),
     })
   })
 })
@@ -101,7 +101,7 @@ describe('a Cluster', () => {
     const areReplicasKnown = async () => (await node!.command('CLUSTER', 'SLOTS')).every((range: unknown[]) => range.length === 4)
     await until(areReplicasKnown, { description: 'the replicas are known', timeoutMs: 20_000 })
     const { findings } = await doctor('--url', `redis://127.0.0.1:${node!.port}`)
-    expect(findings).toEqual(expect.arrayContaining([`note: a Cluster: 127.0.0.1:${node!.port}`, LOCKED]))
+    expect(findings).toEqual(expect.arrayContaining([`note: Redis Cluster: 127.0.0.1:${node!.port}`, LOCKED]))
     expect(findings.filter((line) => / is (Redis|Valkey) \d/.test(line))).toHaveLength(cluster.servers.nodes.length)
   })
 })

@@ -41,7 +41,7 @@ async function readPid(running: CliProcess): Promise<number> {
   commandPids.add(pid)
   return pid
 }
-const CANNOT_SIGNAL = /process \d+ belongs to another user, and can't be sent signals: the lock is kept until it has ended/g
+const CANNOT_SIGNAL = /process \d+ belongs to another user and cannot be signaled\. Holding the lock until it exits/g
 
 test.each(['SIGTERM', 'SIGINT'] as const)(
   'after %s, holds the lock until the command has exited and prints the reason once',
@@ -85,7 +85,9 @@ describe('when the lock is lost', () => {
     const running = shell(`${RUN} --grace 0 x -- ${AS_OTHER} ${work()}`)
     const pid = await readPid(running)
     await call('release', '--yes', 'x')
-    await running.waitForOutput(/belongs to another user, and can't be sent signals: it runs on, and others may enter beside it/)
+    await running.waitForOutput(
+      /belongs to another user and cannot be signaled\. It is still running, and another process may acquire the lock/,
+    )
     // The SIGKILL that follows has no effect either.
     await new Promise((resolve) => setTimeout(resolve, 1_000))
     expect({ code: running.child.exitCode, state: processState(pid) }).toEqual({ code: null, state: 'running' })
@@ -97,7 +99,7 @@ describe('when the lock is lost', () => {
     const running = shell(`${RUN} --lead --grace 0 x -- ${AS_OTHER} ${work()}`)
     const pid = await readPid(running)
     await call('release', '--yes', 'x')
-    await running.waitForOutput(/others may enter/)
+    await running.waitForOutput(/another process may acquire/)
     expect(await isBusy()).toBe(false)
     writeFileSync(stopFile, '')
     await until(() => running.out.match(/works/g)?.length === 2, { description: 'the command has restarted', timeoutMs: 20_000 })
@@ -111,7 +113,7 @@ test('hold warns that it cannot kill another user’s script, and holds the lock
   const pid = await readPid(script)
   const { code, err } = await shell(`${WITHOUT_KILL} hold x --pid ${pid}`).exited
   expect(code).toBe(0)
-  expect(err).toContain(`process ${pid} belongs to another user, and can't be ended`)
+  expect(err).toContain(`process ${pid} belongs to another user and cannot be terminated`)
   expect(await isBusy()).toBe(true)
   writeFileSync(stopFile, '')
   await until(async () => !(await isBusy()), { description: 'the lock is released' })

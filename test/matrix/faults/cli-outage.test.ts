@@ -39,7 +39,7 @@ describe('during a network partition, the command exits before the next one star
     expect(code).toBe(0)
     await first.waitForOutput(/\d{16}/)
     expect(lastLine(first.out)).toBeLessThan(lastLine(out))
-    expect(first.err).toContain(`ending the command: the lock "x" can't be renewed`)
+    expect(first.err).toContain(`terminating the command: lock "x" could not be renewed`)
     // With --lead, the invocation keeps waiting for the server in order to lead again.
     if (mode[0] !== '--lead') expect(await first.exited).toMatchObject({ code: 75 })
   })
@@ -74,7 +74,7 @@ test('a leader whose command was terminated in time leads again when the server 
   await leader.waitForOutput(/leads/)
   proxy.refuse()
   proxy.resetConnections()
-  await leader.waitForOutput(/ending the command/)
+  await leader.waitForOutput(/terminating the command/)
   await proxy.clearFaults()
   await until(() => leader.out.match(/leads/g)?.length === 2, { description: 'the leader leads again', timeoutMs: 90_000 })
 })
