@@ -1,4 +1,4 @@
-/** Chooses the store that a locksmith's options mean. Each kind of server has a folder beside this file, which checks its own options. */
+/** Selects and opens the store that a locksmith's options specify. Each store validates its own options, in its own subdirectory. */
 
 import { checkObject } from '../checks.js'
 import { LockOptionError } from '../errors.js'
@@ -26,82 +26,82 @@ const postgresOptions = lazy((): typeof import('./postgres/options.js') => requi
 const redisClients = lazy((): typeof import('./redis/clients/detect.js') => require('./redis/clients/detect.js'))
 const redis = lazy((): typeof import('./redis/open.js') => require('./redis/open.js'))
 
-/** Options that say where locks are kept. */
+/** Options that select and configure the store. */
 export interface StoreOptions extends RedisOptions {
-  /** How locks are kept in PostgreSQL. Only with a `url` or `client` for PostgreSQL. */
+  /** Options for the PostgreSQL store. Requires a PostgreSQL `url` or `client`. */
   postgres?: PostgresOptions | undefined
-  /** A store that you have made, such as a MemoryStore. The locksmith never closes it. Default: one for `url`, `client`, `nodes` or `sentinels`. */
+  /** A store instance, such as a `MemoryStore`. The locksmith never closes it. By default, the other options select the store. */
   store?: LockStore | undefined
 }
 
 export const STORE_OPTIONS = [...REDIS_OPTIONS, 'postgres', 'store'] as const
-/** At most one of these is given. */
+/** Mutually exclusive options that select the store. */
 const SOURCES = ['url', 'nodes', 'sentinels', 'client', 'store'] as const
-const ON_A_STORE = 'has no effect on a store that was made already'
+const NO_EFFECT_REASON = 'has no effect on a store that was made already'
 
 interface FileSettings {
   readonly dir: string
   readonly prefix: string
 }
 
-/** The settings of a store to be made, or a store that the caller has made. */
+/** The settings of a store to open, or a store instance from the application. */
 export type StoreConfig = LockStore | FileSettings | PostgresSettings | RedisSettings
 
 export interface OpenedStore {
   readonly store: LockStore
-  /** Whether the store was made here, so that the locksmith has to close it. */
+  /** Whether the store was opened here, in which case the locksmith must close it. */
   readonly ownsStore: boolean
 }
 
-/** Recognizes clients of all libraries, to find those that were passed in the wrong place. */
+/** Detects clients of all supported libraries, in order to find those that were passed as the wrong option. */
 export const detectClient: ClientDetector = (value) => {
   if (postgresOptions().isPostgresClient(value)) return 'client'
   return typeof value === 'function' ? undefined : redisClients().recognizeClient(value)
 }
 
-/** @throws LockOptionError an option is wrong, or can't be combined with another */
+/** @throws {LockOptionError} if an option is invalid or conflicts with another */
 export function resolveStoreOptions(options: StoreOptions): StoreConfig {
-  const given = SOURCES.filter((source) => options[source] !== undefined)
-  if (given.length > 1) throw new LockOptionError(given[1] as string, 'both', `can't be given together with ${given[0]}: choose one`)
+  const sources = SOURCES.filter((source) => options[source] !== undefined)
+  if (sources.length > 1) throw new LockOptionError(sources[1] as string, 'both', `can't be given together with ${sources[0]}: choose one`)
   const unset = (['client', 'store'] as const).find((option) => option in options && options[option] === undefined)
-  if (given.length === 0 && options.redis === undefined && unset !== undefined) {
+  if (sources.length === 0 && options.redis === undefined && unset !== undefined) {
     warn('NO_EFFECT', `${unset} is undefined: locks are kept on 127.0.0.1:6379. If that is meant, leave the option out`)
   }
   if (options.store !== undefined) return checkStore(options.store, options)
   if (isPostgresUrl(options.url) || (options.client !== undefined && postgresOptions().isPostgresClient(options.client))) {
-    return postgresOptions().resolvePostgresOptions(options, options.postgres, prefixOf(options, 'PostgreSQL'))
+    return postgresOptions().resolvePostgresOptions(options, options.postgres, resolvePrefix(options, 'PostgreSQL'))
   }
   if (options.postgres !== undefined)
     throw new LockOptionError('postgres', options.postgres, 'needs a url that begins with postgres://, or a client')
-  const folder = parseFileUrl(options.url)
-  return folder === undefined ? resolveRedisOptions(options, detectClient) : { dir: folder, prefix: prefixOf(options, 'a file') }
+  const dir = parseFileUrl(options.url)
+  return dir === undefined ? resolveRedisOptions(options, detectClient) : { dir, prefix: resolvePrefix(options, 'a file') }
 }
 
-export function openStore(place: StoreConfig): OpenedStore {
-  if ('acquire' in place) return { store: adaptStore(place), ownsStore: false }
-  if ('dir' in place) return { store: file().openFileStore(place.dir, place.prefix), ownsStore: true }
-  return { store: 'table' in place ? postgres().openPostgresStore(place) : redis().openRedisStore(place), ownsStore: true }
+export function openStore(config: StoreConfig): OpenedStore {
+  if ('acquire' in config) return { store: adaptStore(config), ownsStore: false }
+  if ('dir' in config) return { store: file().openFileStore(config.dir, config.prefix), ownsStore: true }
+  return { store: 'table' in config ? postgres().openPostgresStore(config) : redis().openRedisStore(config), ownsStore: true }
 }
 
-/** The prefix of names in a store that is not Redis. @throws LockOptionError an option that only Redis has was given */
-function prefixOf(options: StoreOptions, where: string): string {
+/** Returns the name prefix for a store other than Redis. @throws {LockOptionError} if a Redis-only option is set */
+function resolvePrefix(options: StoreOptions, storeName: string): string {
   for (const option of REDIS_OPTIONS) {
     if (option === 'url' || option === 'client' || option === 'prefix' || options[option] === undefined) continue
-    throw new LockOptionError(option, options[option], `has no effect on locks in ${where}`)
+    throw new LockOptionError(option, options[option], `has no effect on locks in ${storeName}`)
   }
   return checkPrefix(options.prefix ?? DEFAULT_PREFIX)
 }
 
-/** Checks a store that the caller has made. @throws LockOptionError it is none, or an option was given that would have no effect on it */
+/** Validates the `store` option. @throws {LockOptionError} if it is not a store, or an option is set that cannot affect it */
 function checkStore(store: LockStore, options: StoreOptions): LockStore {
   for (const option of ['protocol', 'pollMs', 'batchLimit', 'prefix', 'redis'] as const) {
-    if (options[option] !== undefined) throw new LockOptionError(option, options[option], ON_A_STORE)
+    if (options[option] !== undefined) throw new LockOptionError(option, options[option], NO_EFFECT_REASON)
   }
   checkObject('store', store)
   const missing = findMissingStoreMethod(store)
   if (missing !== undefined) throw new LockOptionError('store', store, `must be a LockStore: it has no ${missing}()`)
-  // Only a warning, because released versions accepted these.
+  // Only a warning, because released versions accepted these options.
   const ignored = (['sentinelName', 'failover', 'failoverAfterMs'] as const).filter((option) => options[option] !== undefined)
-  if (ignored.length > 0) warn('NO_EFFECT', `${ignored.join(', ')}: ${ON_A_STORE}`)
+  if (ignored.length > 0) warn('NO_EFFECT', `${ignored.join(', ')}: ${NO_EFFECT_REASON}`)
   return store
 }

@@ -1,4 +1,4 @@
-/** `halocksmith/store`: the interface that a store of your own implements. The conformance suite in `halocksmith/testing` checks it. */
+/** `halocksmith/store`: the interface for custom stores. `storeConformance()` in `halocksmith/testing` checks an implementation. */
 
 export type { Clock, Timer } from '../util/time/clock.js'
 export type { Life, SectionOutcome, StoreOverview, Successor } from './deprecated-names.js'

@@ -1,4 +1,4 @@
-/** Releases a claim over a network that may lose requests and replies. */
+/** Releases a claim, with retries in case the network loses requests or replies. */
 
 import { sleep } from '../util/async/timeout.js'
 import { createKeepAliveToggle } from '../util/process/keep-alive.js'
@@ -9,16 +9,16 @@ import { type LockStore, type ReleaseOptions, type ReleaseReply, StoreFailure } 
 
 export interface ReleaseRetryResult {
   readonly status: 'released' | 'absent' | 'unanswered'
-  /** An attempt without a reply came first. It may have released the lock, and `absent` then means success. */
+  /** An earlier attempt got no reply. It may have released the lock, in which case `absent` means success. */
   readonly isInDoubt: boolean
 }
 
 /**
- * Asks the store to release the claim until it answers. Releasing twice does no harm.
+ * Retries the release until the store replies. This is safe because releases are idempotent.
  *
- * @param untilMs when to give up, because the lease has ended by itself
- * @param isAwaited the process stays alive until it is done
- * @throws StoreFailure the server refuses, and would do so again
+ * @param untilMs when to stop retrying, because the lease has expired by then
+ * @param isAwaited whether to keep the process alive during retries
+ * @throws {StoreFailure} if the store fails permanently
  */
 export function releaseWithRetry(
   store: Pick<LockStore, 'release'>,
@@ -29,18 +29,18 @@ export function releaseWithRetry(
   options?: ReleaseOptions,
   isAwaited = false,
 ): Promise<ReleaseRetryResult> {
-  // The first attempt nearly always succeeds, so it costs one promise only.
-  return store.release(name, id, options).then(certain, (error) => {
-    const outcome = releaseAgain(() => store.release(name, id, options), clock, untilMs, error).catch((failure) => {
+  // The first attempt nearly always succeeds, so that path allocates only one promise.
+  return store.release(name, id, options).then(toConfirmedResult, (error) => {
+    const retries = retryRelease(() => store.release(name, id, options), clock, untilMs, error).catch((failure) => {
       if (options?.outcome === undefined) throw failure
-      return letGoAlone(store, name, id, options, failure)
+      return releaseWithoutResult(store, name, id, options, failure)
     })
-    return isAwaited ? keepingAlive(outcome) : outcome
+    return isAwaited ? withProcessAlive(retries) : retries
   })
 }
 
-/** Releases the lock without the outcome, which may be what the server refused: it can be too long, or its key in use by another program. */
-async function letGoAlone(
+/** Retries without the cached result, which may have caused the failure: it can be too large, or another application may use its key. */
+async function releaseWithoutResult(
   store: Pick<LockStore, 'release'>,
   name: string,
   id: string,
@@ -56,29 +56,29 @@ async function letGoAlone(
   return { status, isInDoubt: true }
 }
 
-/** Keeps the process alive until the promise settles: the program awaits it, and has more to do then. */
-async function keepingAlive<T>(outcome: Promise<T>): Promise<T> {
-  const stay = createKeepAliveToggle()
-  stay(true)
-  return outcome.finally(() => stay(false))
+/** Keeps the process alive until the promise settles, because the application awaits it and then continues. */
+async function withProcessAlive<T>(retries: Promise<T>): Promise<T> {
+  const setKeepAlive = createKeepAliveToggle()
+  setKeepAlive(true)
+  return retries.finally(() => setKeepAlive(false))
 }
 
-function certain({ status }: ReleaseReply): ReleaseRetryResult {
+function toConfirmedResult({ status }: ReleaseReply): ReleaseRetryResult {
   return { status, isInDoubt: false }
 }
 
-async function releaseAgain(
+async function retryRelease(
   release: () => Promise<ReleaseReply>,
   clock: Clock,
   untilMs: number,
-  first: unknown,
+  firstError: unknown,
 ): Promise<ReleaseRetryResult> {
-  let failure = first
+  let failure = firstError
   for (;;) {
     if (!(failure instanceof StoreFailure) || failure.kind !== 'unreachable') throw failure
-    const restMs = untilMs - clock.now()
-    // The last attempt may have taken all the time that was left.
-    if (restMs > 0) await sleep(clock, retryDelayMs(restMs))
+    const remainingMs = untilMs - clock.now()
+    // The last attempt may have used up the remaining time.
+    if (remainingMs > 0) await sleep(clock, retryDelayMs(remainingMs))
     if (clock.now() >= untilMs) return { status: 'unanswered', isInDoubt: true }
     try {
       const { status } = await release()

@@ -1,94 +1,97 @@
 /**
- * The interface of all stores. Each kind has a folder beside this file; the published conformance suite (`halocksmith/testing`) tests what is
- * said here.
+ * The interface that every store implements. The built-in stores are in the subdirectories, and the conformance suite in
+ * `halocksmith/testing` checks the contract described here.
  *
- * All times are milliseconds of a monotonic clock of this process ({@link LockStore.clock}), never a server's time. A lease counts from *before*
- * the request for it was sent, so `validUntilMs` is never later than its true end.
+ * All times are milliseconds on a monotonic clock of this process ({@link LockStore.clock}), never server times. A lease is counted from
+ * *before* its request was sent, so `validUntilMs` is never later than the actual expiry.
  */
 
 import type { Clock } from '../util/time/clock.js'
 
-/** What a claim asks for. It may be sent again: the same `id` gets its own grant or place again, never a second one. */
+/** A lock request. It is idempotent: resending an `id` returns its existing grant or queue position, and never creates a second one. */
 export interface ClaimRequest {
-  /** The lock's name. */
+  /** The name of the lock. */
   readonly name: string
-  /** `<session>.<number>`, without spaces. The session is the one that {@link LockStore.listen} was called with. */
+  /** The request id: `<session>.<number>`, without spaces. The session is the one passed to {@link LockStore.listen}. */
   readonly id: string
-  /** `exclusive`: nobody else may hold the name. `counted`: `permits` of `limit`. */
+  /** `exclusive` excludes all other holders. `counted` requests `permits` out of `limit`. */
   readonly mode: 'exclusive' | 'counted'
-  /** Permits wanted; 1 when exclusive. */
+  /** The number of permits requested. 1 for an exclusive request. */
   readonly permits: number
-  /** How many permits may be in use with this claim, whatever limits others named. 0: any number (readers). Ignored when exclusive. */
+  /** The maximum permits in use once this request is granted, regardless of others' limits. 0: no limit (readers). Ignored if exclusive. */
   readonly limit: number
-  /** How long the lease is to last, in ms. */
+  /** The lease duration in milliseconds. */
   readonly ttlMs: number
-  /** Higher goes first; equal ones go in the order of their arrival. */
+  /** Higher priorities are granted first. Equal priorities are granted in order of arrival. */
   readonly priority: number
-  /** The ticket in the last reply to this id: it keeps the claim's place even if the server has lost the queue. 0 the first time. */
+  /** The ticket from the last reply for this id, or 0 at first. It restores the queue position even if the store has lost the queue. */
   readonly ticket: number
-  /** Whether to wait in the queue. False: one attempt, which leaves nothing behind. */
+  /** Whether to wait in the queue. If false, the request is a single attempt that leaves no state behind. */
   readonly queue: boolean
-  /** A text about the claimant for `query`, which the store keeps as it is. May be empty. */
+  /** An opaque, possibly empty string that describes the requester. `query()` returns it unchanged. */
   readonly info: string
   /**
-   * On how many replicas a grant must be before the store answers. With fewer it rejects with `refused`, and the caller releases the claim.
-   * A store without replicas rejects with {@link OptionFailure}. Absent or 0: replicas are not asked.
+   * How many replicas must acknowledge a grant before the store replies. With fewer, the store rejects with `refused` and the caller releases
+   * the request. A store without replicas rejects with {@link OptionFailure}. Absent or 0: do not wait for replicas.
    */
   readonly minReplicas?: number | undefined
   /**
-   * For how many ms the holder would go on renewing the lock; Infinity: as long as its process lives. A store that notices when a process ends
-   * ({@link LockStore.detectsProcessExit}) keeps the lock for that time without renewals. Absent: only for `ttlMs`.
+   * How many milliseconds the holder would keep renewing the lock, or Infinity for the lifetime of its process. A store with
+   * {@link LockStore.detectsProcessExit} keeps the lock that long without renewals. Absent: only for `ttlMs`.
    */
   readonly keepForMs?: number | undefined
   /**
-   * Reply with the outcome of an earlier holder, if there is one ({@link ReleaseOptions.outcome}), instead of granting the lock. Only for exclusive
-   * claims, and only if the store has {@link LockStore.forget}. Absent: false.
+   * Whether to reply with the cached result of an earlier holder ({@link ReleaseOptions.outcome}), if there is one, instead of granting the
+   * lock. Only for exclusive requests, and only if the store has {@link LockStore.forget}.
+   * @default false
    */
   readonly acceptCachedResult?: boolean | undefined
   /** @deprecated Use `acceptCachedResult`. */
   readonly orOutcome?: boolean | undefined
   /**
-   * Take the name from its holders, who hear `changed`, and grant it to this claim before all waiters. Only for exclusive claims that do not queue.
-   * A store that can't do it rejects with {@link OptionFailure}. Absent: false.
+   * Whether to take the lock from its holders, which receive `changed`, and grant it ahead of all waiters. Only for exclusive requests that
+   * do not queue. A store that does not support this rejects with {@link OptionFailure}.
+   * @default false
    */
   readonly steal?: boolean | undefined
 }
 
-/** The permits that a claim got. */
+/** A granted lock request. */
 export interface Grant {
-  /** Larger than at every earlier grant of the same name. */
+  /** The fencing token. It is greater than that of every earlier grant of the same lock. */
   readonly fencingToken: number
-  /** The lease lasts at least until then. */
+  /** The lease is valid at least until this time. */
   readonly validUntilMs: number
-  /** A hint whether others wait for the name. Undefined: not known. */
+  /** A hint whether other requests are waiting for the lock. Undefined if unknown. */
   readonly othersWait?: boolean | undefined
   /**
-   * Whether this process may hand the lock off to its own claims without asking the store. Their tokens are larger ones that nobody else gets:
-   * {@link SPARE_TOKENS} with a counted grant; with an exclusive one, one for each microsecond since the grant, by a clock that may be 1 % fast.
-   * The release tells the store the last token in use, so that the next grant gets a larger one. Absent: false.
+   * Whether this process may hand the lock off to its own waiters without a request to the store. Those waiters get greater, reserved tokens:
+   * {@link SPARE_TOKENS} for a counted grant, and for an exclusive grant one per microsecond since the grant, on a clock that may run 1% fast.
+   * The release reports the last token used, so that the next grant gets a greater one.
+   * @default false
    */
   readonly allowsHandoff?: boolean | undefined
   /** @deprecated Use `allowsHandoff`. */
   readonly canHandOn?: boolean | undefined
-  /** An exclusive grant, too, has only {@link SPARE_TOKENS}: several servers have no common clock to count by. Absent: false. */
+  /** If true, an exclusive grant also reserves only {@link SPARE_TOKENS} tokens, because independent servers have no common clock. */
   readonly spareTokensOnly?: boolean | undefined
 }
 
-/** How many tokens after that of a counted grant are reserved for its process. */
+/** The number of fencing tokens after that of a counted grant that are reserved for the holder's process. */
 export const SPARE_TOKENS = 15
 
-/** The reply to a claim. */
+/** The reply to a lock request. */
 export type ClaimReply = ClaimDecision & {
-  /** An earlier request of this claim was not answered, and may still reach the server. Absent: false. */
+  /** True if an earlier attempt of this request got no reply and may still reach the store. */
   readonly isRepeated?: boolean | undefined
 }
 
-/** What the store decided about a claim. */
+/** The store's decision on a lock request. */
 export type ClaimDecision =
   | ({ readonly status: 'granted' } & Grant)
   /**
-   * It is in the queue. `nextEndMs`: when the first lease of the present holders ends; ask again then. `waiters`: how many are in the
-   * queue, with this one. `newTicket`: the ticket that a new claim would get now. Undefined: not known.
+   * The request is queued. `nextEndMs` is when the first lease of the current holders expires: poll again then. `waiters` is the length of
+   * the queue, including this request. `newTicket` is the ticket that a new request would get now. Both are undefined if unknown.
    */
   | {
       readonly status: 'waiting'
@@ -96,160 +99,160 @@ export type ClaimDecision =
       readonly nextEndMs: number
       readonly waiters?: number | undefined
       readonly newTicket?: number | undefined
-      /** How many times the usual interval may pass until the claim asks again, because others are ahead of it. Absent: 1. */
+      /** A factor for the poll interval of a request that has others ahead of it. Absent: 1. */
       readonly pollMultiplier?: number | undefined
       /** @deprecated Use `pollMultiplier`. */
       readonly patience?: number | undefined
     }
-  /** There are too few permits, and `queue` was false. */
+  /** Not enough permits are free, and `queue` was false. */
   | { readonly status: 'busy' }
   /**
-   * The name is in use with `limit`, which the claim's own can't be combined with: one of them is 0. A store may refuse any other limit so.
-   * Nothing was changed.
+   * The lock is in use with `limit`, which is incompatible with the request's limit because exactly one of them is 0. A store may also
+   * reject any other differing limit this way. Nothing was changed.
    */
   | { readonly status: 'conflict'; readonly limit: number }
-  /** The id was withdrawn, and will never be granted. */
+  /** The id was canceled ({@link ReleaseOptions.withdraw}) and will never be granted. */
   | { readonly status: 'withdrawn' }
-  /** For a claim with `orOutcome`: the outcome of an earlier holder. The id neither holds nor waits. */
+  /** The cached result of an earlier holder, for a request with `acceptCachedResult`. The id neither holds the lock nor waits. */
   | { readonly status: 'known'; readonly outcome: string }
 
-/** The reply to a renewal, which never creates a lost lock again. */
+/** The reply to a renewal. A renewal never recreates a lost lock. */
 export type RenewReply =
-  /** `tokenRefused`: the successor's token was not stored, because somebody else may have it too. */
+  /** `tokenRefused` means that the token of the {@link HolderUpdate} was not stored, because another holder may have the same token. */
   { readonly status: 'held'; readonly validUntilMs: number; readonly tokenRefused?: boolean } | { readonly status: 'lost' }
 
-/** The reply to a downgrade. `conflict`: others wait for permits of `limit`. Nothing was changed. */
+/** The reply to a downgrade. `conflict` means that other requests wait for permits of a semaphore with `limit`, and nothing was changed. */
 export type DowngradeReply = { readonly status: 'held' | 'lost' } | { readonly status: 'conflict'; readonly limit: number }
 
-/** The reply to a release. `absent`: the id held nothing. */
+/** The reply to a release. `absent` means that the id did not hold the lock. */
 export type ReleaseReply = { readonly status: 'released' | 'absent' }
 
-/** What a release does besides. */
+/** Options for {@link LockStore.release}. */
 export interface ReleaseOptions {
-  /** Keep the name taken for this many ms from now, though the id no longer holds it. Default 0: free it at once. */
+  /** Keeps the lock unavailable for this many milliseconds from now, although the id no longer holds it. Absent or 0: free it at once. */
   readonly keepMs?: number
   /**
-   * Also take the id out of the queue, and refuse its request if it arrives later: for a claim that was given up before its reply came. Use the store
-   * through which the claim was made. On several servers another store would go on asking for it.
+   * Also removes the id from the queue, and rejects its request if that arrives later. This cancels a request that was abandoned before its
+   * reply. Call the store instance that sent the request: with several servers, that instance would otherwise keep resending it.
    */
   readonly withdraw?: boolean
-  /** The last token in use, if the lock was handed off inside the process: see {@link Grant.allowsHandoff}. */
+  /** The last fencing token used, if the lock was handed off within the process. See {@link Grant.allowsHandoff}. */
   readonly fencingToken?: number
-  /** If the id still holds the lock: the reply to claims with `orOutcome`, in place of the lock. */
+  /** A result to cache for requests with `acceptCachedResult`. Ignored unless the id still holds the lock. */
   readonly outcome?: CachedResult | undefined
 }
 
-/** What a holder's function returned or threw, for claims that wanted to run the same. */
+/** The result or error of a `once()` callback, cached for other requests for the same lock. */
 export interface CachedResult {
-  /** Any text. */
+  /** The serialized result. It is opaque to the store. */
   readonly text: string
-  /** For how many ms from now new claims get it. 0: only those that already wait. */
+  /** For how many milliseconds from now new requests receive the result. With 0, only requests that are already waiting receive it. */
   readonly keepMs: number
 }
 
-/** The present holder, if the lock was handed off inside the process to which it was granted. */
+/** The current holder of a lock that was handed off within the process that it was granted to. */
 export interface HolderUpdate {
-  /** The holder's own token. */
+  /** The fencing token of the current holder. */
   readonly fencingToken: number
-  /** As in {@link ClaimRequest.info}. */
+  /** Describes the current holder. See {@link ClaimRequest.info}. */
   readonly info: string
 }
 
-/** With which process a lock ends, in a store that notices when a process ends. */
+/** Binds a lock to a session: a store with {@link LockStore.detectsProcessExit} releases the lock when that session's process exits. */
 export interface OwnerBinding {
-  /** The session that holds it. Undefined: it was passed on, and its lease decides until somebody takes it over. */
+  /** The owning session. Undefined for a lock that is being transferred: only its lease applies until another session takes it over. */
   readonly session: string | undefined
-  /** As in {@link ClaimRequest.keepForMs}. */
+  /** How long to keep the lock without renewals. See {@link ClaimRequest.keepForMs}. */
   readonly keepForMs?: number | undefined
 }
 
-/** What a store tells a session without being asked. */
+/** Receives the notifications that a store pushes to a session. */
 export interface SessionListener {
-  /** A waiting claim was granted. Its lease is only a claim window until it is renewed. */
+  /** A waiting request was granted. Until the first renewal, its lease lasts only for {@link LockStore.claimWindowMs}. */
   granted(id: string, grant: Grant): void
-  /** Ask again for this claim: its lock may have been taken by force, or its grant arrived too late to be used. */
+  /** The state of this request must be checked: its lock may have been force-released, or its grant arrived too late to be used. */
   changed(id: string): void
-  /** The claim, which was alone in the queue, is not any more: another session waits too. Only a hint. */
+  /** A hint that this request is no longer alone in the queue: another session is waiting too. */
   othersWait(id: string): void
   /**
-   * The server is back, or messages may have been missed: ask again for every claim, and renew every uncertain lock.
+   * The store is reachable again, or notifications may have been missed. The session resends its requests and renews its uncertain locks.
    *
-   * @param isFirst messages are heard only now, although `listen` has resolved before. So look at every lock, which may have been taken away
+   * @param isFirst notifications start only now, although `listen()` resolved earlier. So every held lock must be checked: it may be lost
    */
   restored(isFirst?: boolean): void
-  /** The server can't be reached. `elsewhere`: another server may answer in its place, and not know what this one granted. */
+  /** The store is unreachable. If `elsewhere` is true, another server may take over without knowing the grants of this one. */
   disconnected(error: Error, elsewhere?: boolean): void
-  /** Something that an operator should know. `code` is stable; each is reported once for each store. */
+  /** A warning for the operator. `code` is stable, and each code is reported once per store. */
   warning(code: string, message: string): void
 }
 
-/** A claim in a {@link StoreSnapshot}. */
+/** A lock request in a {@link StoreSnapshot}. */
 export interface ClaimRecord {
-  /** The lock's name. */
+  /** The name of the lock. */
   readonly name: string
-  /** The claim's id, as in {@link ClaimRequest.id}. */
+  /** The request id. See {@link ClaimRequest.id}. */
   readonly id: string
-  /** As in {@link ClaimRequest.mode}. */
+  /** The lock mode. See {@link ClaimRequest.mode}. */
   readonly mode: 'exclusive' | 'counted'
-  /** How many permits it holds or waits for. */
+  /** The number of permits that the request holds or waits for. */
   readonly permits: number
-  /** As in {@link ClaimRequest.limit}. If holders named different limits, it may be that of another holder. */
+  /** The permit limit ({@link ClaimRequest.limit}). If the holders use different limits, it may be that of another holder. */
   readonly limit: number
-  /** As in {@link ClaimRequest.info}. */
+  /** Describes the requester. See {@link ClaimRequest.info}. */
   readonly info: string
-  /** For how long it has held or waited, by the server's clock. */
+  /** For how many milliseconds the request has held the lock or waited, on the store's clock. */
   readonly ageMs: number
 }
 
-/** A claim that holds permits. */
+/** A lock request that holds permits. */
 export interface HolderRecord extends ClaimRecord {
-  /** Its fencing token. */
+  /** The holder's fencing token. */
   readonly fencingToken: number
-  /** How long its lease will still last. */
+  /** The remaining lease time in milliseconds. */
   readonly expiresInMs: number
 }
 
-/** A claim that waits in the queue. */
+/** A lock request that waits in the queue. */
 export interface WaiterRecord extends ClaimRecord {
-  /** Higher goes first. */
+  /** Higher priorities are granted first. */
   readonly priority: number
-  /** 1 is next. */
+  /** The position in the queue. The next waiter has position 1. */
   readonly position: number
 }
 
-/** Which names a query is about. Default: all. */
+/** Selects the locks that {@link LockStore.query} returns. An empty filter selects all locks. */
 export interface StoreFilter {
-  /** Only this name. */
+  /** Selects only the lock with this name. */
   readonly name?: string
-  /** Only names that begin with this text. */
+  /** Selects only locks whose names start with this string. */
   readonly prefix?: string
-  /** Waiters are not needed; a store may still return them. */
+  /** If true, the caller does not need waiters. A store may still return them. */
   readonly holdersOnly?: boolean
 }
 
-/** All holders and waiters. */
+/** The holders and waiters of the locks selected by a query. */
 export interface StoreSnapshot {
   /** The holders. */
   held: HolderRecord[]
-  /** The waiters, in the order of the queue. */
+  /** The waiters, in queue order. */
   pending: WaiterRecord[]
 }
 
-/** The row of a table that is written only when a name changes hands. Its `part` is 1, and `number` is the token of the first holder since. */
+/** Identifies a table row that is written only when a lock changes hands. Its `part` is 1, and `number` is the first new holder's token. */
 export interface GuardRow {
-  /** The table with its schema, quoted for SQL. */
+  /** The schema-qualified table name, quoted for SQL. */
   readonly table: string
-  /** The value in the table's column `name`. */
+  /** The value of the row's `name` column. */
   readonly key: string
 }
 
-/** A store. Its methods settle within a limited time, whatever the network does, and reject only with a {@link StoreFailure}. */
+/** Stores locks. Every method settles in bounded time, even if the network fails, and rejects only with a {@link StoreFailure}. */
 export interface LockStore {
-  /** The clock of all its times, which locksmiths on this store use too. Absent: `performance.now()`. */
+  /** The clock for all times in this interface. Locksmiths on this store use it too. Absent: `performance.now()`. */
   readonly clock?: Clock | undefined
-  /** How many ms a waiter that was granted the lock has to renew it. A waiter asks at least twice in that time. */
+  /** How many milliseconds a waiter has to renew a lock that was pushed to it. A waiter polls at least twice in that time. */
   readonly claimWindowMs: number
-  /** After how many ms a waiter should ask again although it has heard nothing. */
+  /** The interval in milliseconds at which a waiter polls if it receives no notification. */
   readonly checkEveryMs: number
   /** Whether the store has ever responded to a request. Every store must have this property, or the deprecated `hasAnswered`. */
   readonly hasResponded?: boolean | undefined
@@ -257,116 +260,110 @@ export interface LockStore {
   /** @deprecated Use `hasResponded`. */
   readonly hasAnswered?: any
   // biome-ignore-end lint/suspicious/noExplicitAny: see above
-  /** Why it can't be reached now, for messages. Undefined: it can, or that is not known. */
+  /** Why the store is currently unreachable, for error messages. Undefined if it is reachable or the cause is unknown. */
   readonly lastError?: StoreFailure | undefined
   /** @deprecated Use `lastError`. */
   readonly problem?: StoreFailure | undefined
   /**
-   * Whether the store notices when a process ends, and then frees what that held and waited for. It gets {@link ClaimRequest.keepForMs},
-   * and `renew` a {@link OwnerBinding}. Absent: false.
+   * Whether the store detects that a process has exited, and then releases its locks and removes its waiters. Such a store receives
+   * {@link ClaimRequest.keepForMs}, and an {@link OwnerBinding} in `renew()`. Absent: false.
    */
   readonly detectsProcessExit?: boolean | undefined
   /** @deprecated Use `detectsProcessExit`. */
   readonly knowsDeath?: boolean | undefined
-  /**
-   * The row that says who holds the name, for a store in a database. While a transaction has locked it, nobody else is granted the name.
-   * Absent: there is none.
-   */
+  /** In a database store, returns the row that records the holder. While a transaction locks that row, no other request is granted. */
   readonly guardRow?: ((name: string) => GuardRow) | undefined
   /**
-   * Whether claims without a place in the queue may be made before {@link listen} has resolved, so that a free lock need not wait for a
+   * Whether requests that do not queue may be sent before {@link listen} has resolved, so that acquiring a free lock does not wait for the
    * subscription. Absent: false.
    */
   readonly canAcquireBeforeSubscribe?: boolean | undefined
   /** @deprecated Use `canAcquireBeforeSubscribe`. */
   readonly listensLater?: boolean | undefined
-  /**
-   * Loads code that is needed to connect; never rejects. The time of a wait counts from the end of loading. Undefined: there is nothing to
-   * load, or no longer.
-   */
+  /** Loads the code needed to connect, and never rejects. Wait timeouts start afterwards. Returns undefined if nothing is left to load. */
   load?(): Promise<void> | undefined
   /**
-   * Begins to deliver messages to a session. Resolves when they arrive, or when it is known that the server can't send any, so that waiters
-   * have to ask regularly. The function that it resolves to ends it.
+   * Subscribes a session to its notifications. Resolves to an unsubscribe function once notifications are being delivered, or once it is
+   * known that the store cannot send any, in which case waiters poll.
    */
   listen(session: string, listener: SessionListener): Promise<() => Promise<void>>
-  /** Grants a claim, puts it into the queue, or says why neither. The request may be repeated: see {@link ClaimRequest}. */
+  /** Grants or queues a lock request, or replies why it did neither. The call is idempotent: see {@link ClaimRequest}. */
   acquire(request: ClaimRequest): Promise<ClaimReply>
   /**
-   * Makes the lease last at least until `ttlMs` from now.
+   * Extends a lease to at least `ttlMs` from now.
    *
-   * @param holder whom `query` shows from now on
-   * @param minReplicas as in {@link ClaimRequest}; with fewer the store rejects with `unreachable`, because asking again may help
-   * @param life only for a store with {@link detectsProcessExit}
+   * @param holder the holder that `query()` returns from now on
+   * @param minReplicas see {@link ClaimRequest.minReplicas}. With fewer, the store rejects with `unreachable`, because a retry may succeed
+   * @param binding passed only to a store with {@link detectsProcessExit}
    */
-  renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate, minReplicas?: number, life?: OwnerBinding): Promise<RenewReply>
-  /** Frees the permits and grants them to the next waiters. The call may be repeated. */
+  renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate, minReplicas?: number, binding?: OwnerBinding): Promise<RenewReply>
+  /** Releases the permits of a request and grants them to the next waiters. The call is idempotent. */
   release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply>
-  /** Who holds and who waits now. */
+  /** Returns the current holders and waiters. */
   query(filter: StoreFilter): Promise<StoreSnapshot>
   /**
-   * Takes the name from its holders, who hear `changed`. Resolves to how many there were.
+   * Takes a lock from its holders, which receive `changed`. Resolves to the number of holders removed.
    *
-   * @param id take it from this holder alone. Never passed to a store whose method has one parameter: see {@link supportsReleaseByHolder}
+   * @param id removes only this holder. Never passed to a method that declares only one parameter
    */
   forceRelease(name: string, id?: string): Promise<number>
   /**
-   * Makes an exclusive holder a reader. The name is never free in between, and waiting readers can enter. The call may be repeated. If the
-   * store can't do it, it lacks this method or rejects with {@link OptionFailure}.
+   * Atomically converts an exclusive holder into a reader, and grants the lock to waiting readers. The call is idempotent. A store that does
+   * not support downgrades omits this method or rejects with {@link OptionFailure}.
    *
-   * @param fencingToken the last token in use under the grant
+   * @param fencingToken the last token used under the grant
    */
   downgrade?(name: string, id: string, fencingToken: number): Promise<DowngradeReply>
   /**
-   * Forgets the outcome of a name for new claims; those that already wait still get it. Resolves to whether there was one. A store with this method
-   * supports outcomes. If it can't with these servers, it rejects claims with `orOutcome` with {@link OptionFailure}.
+   * Invalidates the cached result of a lock for new requests; current waiters still receive it. Resolves to whether there was one. A store with
+   * this method supports cached results. If its servers do not, it rejects requests with `acceptCachedResult` with {@link OptionFailure}.
    *
-   * @param text forget it only if it has this text. Never passed to a store whose method has one parameter: see {@link supportsConditionalForget}
+   * @param text invalidates the result only if it equals this string. Never passed to a method that declares only one parameter
    */
   forget?(name: string, text?: string): Promise<boolean>
-  /** Closes the connections that the store has opened itself. Every other method rejects from then on. */
+  /** Closes the connections that the store opened. All other methods reject afterwards. */
   close(): Promise<void>
 }
 
-/** Whether `forceRelease` has a second parameter. Without one, it would take the name from all holders. */
+/** Whether `forceRelease` declares its second parameter. Without it, the method would remove all holders. */
 export function supportsReleaseByHolder({ forceRelease }: LockStore): boolean {
   return forceRelease.length >= 2
 }
 
-/** Whether `forget` has a second parameter. Without one, it would forget any outcome. */
+/** Whether `forget` declares its second parameter. Without it, the method would invalidate any cached result. */
 export function supportsConditionalForget({ forget }: LockStore): boolean {
   return forget !== undefined && forget.length >= 2
 }
 
 /**
- * Why a store failed.
+ * The category of a {@link StoreFailure}.
  *
- * - `unreachable`: there was no answer, or the next one may be different, so that asking again may help. The request may have been carried out.
- * - `refused`: the server will go on refusing, for instance because of rights, a password, its memory or a closed client.
- * - `conflict`: the key of the lock has data of another program.
+ * - `unreachable`: there was no reply, or the error is transient, so a retry may succeed. The request may have been executed.
+ * - `refused`: the error is permanent, such as missing permissions, a wrong password, a server that is out of memory, or a closed client.
+ * - `conflict`: the key of the lock contains data of another application.
  */
 export type StoreFailureKind = 'unreachable' | 'refused' | 'conflict'
 
-/** The error of a store. `kind` says whether asking again may help. */
+/** The error that store methods reject with. `kind` tells whether a retry may succeed. */
 export class StoreFailure extends Error {
   override readonly name = 'StoreFailure'
   constructor(
     readonly kind: StoreFailureKind,
     message: string,
     cause?: unknown,
-    /** The server's error code: the first word of Redis' reply, or PostgreSQL's SQLSTATE. Empty: there was none. */
+    /** The server's error code: the first word of a Redis error reply, or a PostgreSQL SQLSTATE. Empty if there is none. */
     readonly replyCode = '',
   ) {
     super(message, { cause })
   }
 }
 
-/** The error of a closed store. */
+/** Creates the error for an operation on a closed store. */
 export function closedFailure(): StoreFailure {
   return new StoreFailure('refused', 'the store was closed')
 }
 
-/** An option asks for something that these servers can't do. The caller of `acquire` gets a `LockOptionError`. */
+/** The store does not support the value of an option. The caller of `acquire()` receives a `LockOptionError`. */
 export class OptionFailure extends StoreFailure {
   constructor(
     readonly option: string,

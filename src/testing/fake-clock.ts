@@ -1,4 +1,4 @@
-/** A clock that stands still until a test moves it. */
+/** A manually advanced clock for tests. */
 
 import type { Clock, Timer } from '../memory.js'
 import { setImmediate } from '../util/time/native-timers.js'
@@ -8,16 +8,23 @@ interface FakeTimer extends Timer {
   fire(): void
 }
 
-/** A {@link Clock} that a test moves by {@link FakeClock.advance}. Timers fire only there, in the order of their time. */
+/**
+ * A {@link Clock} for tests. Time passes and timers fire only during {@link FakeClock.advance}.
+ *
+ * @example
+ * const clock = new FakeClock()
+ * const locksmith = createLocksmith({ store: new TestStore({ clock }) })
+ * await clock.advance(30_000)
+ */
 export class FakeClock implements Clock {
   private readonly timers = new Set<FakeTimer>()
 
   constructor(
-    /** The first time, in ms. Default 1,000,000, because with 0 a missing start value would not be noticed. */
+    /** The initial time in milliseconds. The default is 1,000,000, because 0 would hide an uninitialized timestamp. */
     private nowMs = 1_000_000,
   ) {}
 
-  /** How many timers are set. 0 means that nothing is waiting any more. */
+  /** The number of pending timers. */
   get pending(): number {
     return this.timers.size
   }
@@ -33,13 +40,13 @@ export class FakeClock implements Clock {
   }
 
   /**
-   * Moves the clock. Each timer that comes due fires at its own time. Promises that depend on it settle before the next timer fires, so
-   * timers that they set can fire too.
+   * Advances the clock by `ms` milliseconds. Timers fire in order, each at its due time. Promises settle after each timer, so timers that
+   * they set can fire in the same call.
    */
   async advance(ms: number): Promise<void> {
     const untilMs = this.nowMs + ms
     await flushMicrotasks()
-    for (let next = this.nextDue(untilMs); next; next = this.nextDue(untilMs)) {
+    for (let next = this.findNextDue(untilMs); next; next = this.findNextDue(untilMs)) {
       this.timers.delete(next)
       this.nowMs = Math.max(this.nowMs, next.dueMs)
       next.fire()
@@ -49,8 +56,8 @@ export class FakeClock implements Clock {
     await flushMicrotasks()
   }
 
-  /** The next timer; if several are due at the same time, the one that was set first. */
-  private nextDue(untilMs: number): FakeTimer | undefined {
+  /** Returns the earliest timer due by `untilMs`. Of timers with the same due time, the one set first wins. */
+  private findNextDue(untilMs: number): FakeTimer | undefined {
     let next: FakeTimer | undefined
     for (const timer of this.timers) {
       if (timer.dueMs <= untilMs && (!next || timer.dueMs < next.dueMs)) next = timer
@@ -59,7 +66,7 @@ export class FakeClock implements Clock {
   }
 }
 
-/** Resolves after all pending microtasks, and those that they cause. */
+/** Resolves after all pending microtasks, including those that they queue. */
 export function flushMicrotasks(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }

@@ -1,6 +1,6 @@
 /**
- * `halocksmith/testing`: a store that loses locks and connections when a test says so, and a clock that a test moves. For authors of stores
- * and client adapters it has conformance tests.
+ * `halocksmith/testing`: a store with fault injection and a fake clock, for testing applications, and conformance suites for custom stores
+ * and client adapters.
  */
 
 export type { ConformanceCase } from './conformance/case.js'

@@ -1,4 +1,4 @@
-/** Locks in memory that fail like those on a server, when a test says so. */
+/** An in-memory store with fault injection. */
 
 import {
   type ClaimReply,
@@ -17,30 +17,30 @@ import {
 import { clearTimeout, setTimeout } from '../util/time/native-timers.js'
 import { flushMicrotasks } from './fake-clock.js'
 
-/** How long a release is tried, as on a server. */
-const RELEASE_PATIENCE_MS = 5_000
-/** How long a release waits, in real time, if the store's clock stands still. */
-const STANDSTILL_MS = 1_000
+/** How long a release is retried, as with a real store. */
+const RELEASE_TIMEOUT_MS = 5_000
+/** How long a release waits, in real time, if the store's clock does not advance. */
+const STOPPED_CLOCK_TIMEOUT_MS = 1_000
 
 /**
- * A {@link MemoryStore} that loses locks and connections when a test says so. The program under test gets the same errors, events and
- * states as with a server.
+ * A {@link MemoryStore} that simulates lost locks and outages. The code under test gets the same errors, events and lock states as with a
+ * real store. It takes the options of `MemoryStore`. Each locksmith on the store acts like a separate process.
  *
- * ```js const store = new TestStore({ clock: new FakeClock() }) // the options are those of MemoryStore; without a clock, time is real
- * const locksmith = createLocksmith({ store }) // or halocksmith({ store }), for the callbacks of halocksmith 2 const another =
- * createLocksmith({ store }) // acts like another process
- * ```
+ * @example
+ * const store = new TestStore()
+ * const lock = await createLocksmith({ store }).acquire('job') // or halocksmith({ store }) for the v2 API
+ * await store.loseLock('job') // aborts lock.signal
  */
 export class TestStore extends MemoryStore {
   private readonly sessions = new Set<SessionListener>()
-  private readonly releasing = new Set<() => void>()
-  private connected = true
+  private readonly pendingReleases = new Set<() => void>()
+  private isConnected = true
 
   /**
-   * Takes a lock from its holders, as if the server had lost its data or somebody had called `forceRelease`. The next waiter gets it.
-   * Resolves when the holders' signals have fired. If the store is disconnected, that happens after `reconnect()`.
+   * Takes a lock from its holders and grants it to the next waiter, as after data loss or `forceRelease()`. Resolves once the holders'
+   * signals have aborted. If the store is disconnected, they abort only after `reconnect()`.
    *
-   * @throws Error nobody holds the lock
+   * @throws {Error} if the lock is not held
    */
   async loseLock(name: string): Promise<void> {
     if ((await super.forceRelease(name)) === 0) {
@@ -51,35 +51,30 @@ export class TestStore extends MemoryStore {
     await flushMicrotasks()
   }
 
-  /**
-   * Makes the store unreachable, as if the server were down: claims wait or fail, and held locks can't be renewed, so that their leases
-   * end. May be called again.
-   */
+  /** Simulates an outage: lock requests wait or fail, and held locks cannot be renewed, so their leases expire. Idempotent. */
   async disconnect(): Promise<void> {
-    if (!this.connected) return
-    this.connected = false
-    for (const session of this.sessions) session.disconnected(unreachable())
+    if (!this.isConnected) return
+    this.isConnected = false
+    for (const session of this.sessions) session.disconnected(disconnectedFailure())
     await flushMicrotasks()
   }
 
-  /**
-   * Makes the store reachable again, with all its data. Resolves when holders and waiters have asked it again. May be called again.
-   */
+  /** Ends the outage, with all data intact. Resolves once holders and waiters have resent their requests. Idempotent. */
   async reconnect(): Promise<void> {
-    if (this.connected) return
-    this.connected = true
-    // Releases go first, so that claims which ask again find these locks free.
-    for (const release of [...this.releasing]) release()
+    if (this.isConnected) return
+    this.isConnected = true
+    // Run pending releases first, so that resent requests find those locks free.
+    for (const release of [...this.pendingReleases]) release()
     for (const session of this.sessions) session.restored()
     await flushMicrotasks()
   }
 
   override async listen(name: string, session: SessionListener): Promise<() => Promise<void>> {
-    // Works while disconnected too, to hear of the reconnection. Messages sent meanwhile are lost.
-    const leave = await super.listen(name, {
-      granted: (id, grant) => this.connected && session.granted(id, grant),
-      changed: (id) => this.connected && session.changed(id),
-      othersWait: (id) => this.connected && session.othersWait(id),
+    // Subscribing works during an outage, so that the session learns of the reconnection. Notifications in between are lost.
+    const unsubscribe = await super.listen(name, {
+      granted: (id, grant) => this.isConnected && session.granted(id, grant),
+      changed: (id) => this.isConnected && session.changed(id),
+      othersWait: (id) => this.isConnected && session.othersWait(id),
       restored: () => session.restored(),
       disconnected: (error, elsewhere) => session.disconnected(error, elsewhere),
       warning: (code, message) => session.warning(code, message),
@@ -87,7 +82,7 @@ export class TestStore extends MemoryStore {
     this.sessions.add(session)
     return async () => {
       this.sessions.delete(session)
-      await leave()
+      await unsubscribe()
     }
   }
 
@@ -102,7 +97,7 @@ export class TestStore extends MemoryStore {
   }
 
   override async release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
-    return this.connected ? super.release(name, id, options) : this.releaseLater(name, id, options)
+    return this.isConnected ? super.release(name, id, options) : this.releaseOnReconnect(name, id, options)
   }
 
   override async query(filter: StoreFilter): ReturnType<MemoryStore['query']> {
@@ -126,54 +121,53 @@ export class TestStore extends MemoryStore {
   }
 
   /**
-   * A release without a connection. A server's would fail and be repeated after a pause, which never ends if the clock stands still. So
-   * this one waits for the reconnection, and fails when the last repetition would: at the end of the lease, or after {@link
-   * RELEASE_PATIENCE_MS}.
+   * Handles a release during an outage. With a real store it would fail and be retried after a delay, which never elapses on a stopped
+   * clock. So it waits for the reconnection, and fails when the last retry would: at lease expiry or after {@link RELEASE_TIMEOUT_MS}.
    */
-  private async releaseLater(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
+  private async releaseOnReconnect(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const { held } = await super.query({ name })
     const lease = held.find((holder) => holder.id === id)
     return new Promise((resolve, reject) => {
-      const end = (settle: () => void): void => {
-        this.releasing.delete(release)
+      const finish = (settle: () => void): void => {
+        this.pendingReleases.delete(release)
         for (const timer of timers) timer.cancel()
         settle()
       }
-      const release = () => end(() => resolve(super.release(name, id, options)))
-      const timers = [whenStill(this.clock, () => end(() => reject(standstill())))]
+      const release = () => finish(() => resolve(super.release(name, id, options)))
+      const timers = [onClockStopped(this.clock, () => finish(() => reject(stoppedClockFailure())))]
       if (lease !== undefined) {
-        // The holder keeps a safety margin of 1 %.
-        const restMs = Math.min(RELEASE_PATIENCE_MS, lease.expiresInMs * 0.99)
-        timers.push(this.clock.after(restMs, () => end(() => reject(unreachable()))))
+        // The holder applies a safety margin of 1%.
+        const timeoutMs = Math.min(RELEASE_TIMEOUT_MS, lease.expiresInMs * 0.99)
+        timers.push(this.clock.after(timeoutMs, () => finish(() => reject(disconnectedFailure()))))
       }
-      // The store may have been reconnected since.
-      if (this.connected) release()
-      else this.releasing.add(release)
+      // The store may have reconnected during the query.
+      if (this.isConnected) release()
+      else this.pendingReleases.add(release)
     })
   }
 
   private assertConnected(): void {
-    if (!this.connected) throw unreachable()
+    if (!this.isConnected) throw disconnectedFailure()
   }
 }
 
-function unreachable(): StoreFailure {
+function disconnectedFailure(): StoreFailure {
   return new StoreFailure('unreachable', 'the test disconnected the store')
 }
 
-function standstill(): StoreFailure {
+function stoppedClockFailure(): StoreFailure {
   return new StoreFailure('refused', 'the test disconnected the store, and its clock stands still')
 }
 
-/** Calls `act` when the clock has not moved for {@link STANDSTILL_MS}. */
-function whenStill(clock: Clock, act: () => void): Timer {
-  let sinceMs = clock.now()
-  const look = () => {
-    if (clock.now() === sinceMs) return act()
-    sinceMs = clock.now()
-    timer = lookLater()
+/** Calls `callback` once the clock has not advanced for {@link STOPPED_CLOCK_TIMEOUT_MS}. */
+function onClockStopped(clock: Clock, callback: () => void): Timer {
+  let lastMs = clock.now()
+  const check = () => {
+    if (clock.now() === lastMs) return callback()
+    lastMs = clock.now()
+    timer = scheduleCheck()
   }
-  const lookLater = () => setTimeout(look, STANDSTILL_MS).unref()
-  let timer = lookLater()
+  const scheduleCheck = () => setTimeout(check, STOPPED_CLOCK_TIMEOUT_MS).unref()
+  let timer = scheduleCheck()
   return { cancel: () => clearTimeout(timer) }
 }

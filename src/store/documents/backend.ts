@@ -1,89 +1,89 @@
-/** What a {@link DocumentStore} keeps its texts in. An engine knows names, texts and sessions, but nothing of locks. */
+/** The storage interface of `DocumentStore`, implemented for SQLite and PostgreSQL. A backend handles documents and sessions, not locks. */
 
 import type { LockStore, StoreFailure, StoreFilter } from '../store.js'
 
 export interface SessionMessage {
-  /** The session that it is for. */
+  /** The recipient. */
   readonly session: string
   readonly payload: string
 }
 
-/** What a step makes of a text. */
+/** The output of an update function. */
 export interface DocumentUpdate<Result> {
   readonly result: Result
-  /** The new text; null: delete it; undefined: leave it as it is. */
+  /** The new document. Null deletes the document, and undefined leaves it unchanged. */
   readonly document?: string | null | undefined
-  /** When the text may be deleted, because everything in it has expired. Infinity: never. */
+  /** When the document may be deleted because all of its entries have expired. Infinity means never. */
   readonly expiresAtMs: number
-  /** The change must be written before this time, or not at all: it counted on a lease that ends then. */
+  /** The update must be written before this time or not at all, because it depends on a lease that expires then. */
   readonly writeDeadlineMs: number
-  /** The first token of the new holders, if the name has changed hands. Undefined: an earlier holder still has it, or nobody does. */
+  /** The first token of the new holders if the lock has changed hands. Undefined if a previous holder remains or the lock is free. */
   readonly newToken: number | undefined
-  /** To be sent once the change is written. */
+  /** Sent after the update has been written. */
   readonly messages: readonly SessionMessage[]
 }
 
-/** What a step gets to see. */
+/** The input of an update function: the stored document and the backend's time. */
 export interface DocumentSnapshot {
   readonly document: string | undefined
-  /** Milliseconds since 1970 by the engine's clock, which all processes share. */
+  /** Milliseconds since the epoch on the backend's clock, which all processes share. */
   readonly nowMs: number
-  /** A time that new fencing tokens must exceed, because {@link nowMs} may be behind the tokens of deleted texts. Absent: 0. */
+  /** A lower bound for new fencing tokens, because {@link nowMs} may be behind the tokens of deleted documents. Absent: 0. */
   readonly minTokenMs?: number
   isListening(session: string): boolean
-  /** A transaction relies on the present holder, so that nobody else may be granted the name. Absent: false. */
+  /** A transaction depends on the current holder, so the lock must not be granted to another claim. */
   readonly isGuarded?: boolean
 }
 
-/** Texts of several names, all read at one moment. */
+/** The documents of several locks, all read at the same time. */
 export interface DocumentPage extends Omit<DocumentSnapshot, 'document'> {
   readonly entries: readonly { readonly name: string; readonly document: string }[]
-  /** Pass this as `from` to get the next ones. Undefined: there are none. */
+  /** The cursor for the next page. Undefined on the last page. */
   readonly nextCursor?: string | undefined
 }
 
-/** The mark that `list` looks for is within so many characters from the beginning of a text. */
+/** `list` searches for the marker in this many characters at the start of a document. */
 export const MARKER_SEARCH_LENGTH = 40
 
 export interface BackendListener {
-  onMessage(text: string): void
-  /** The engine can be reached again. Texts may have been lost, and messages missed. */
+  onMessage(payload: string): void
+  /** The backend is reachable again. Documents may have been lost, and messages missed. */
   onRestored(): void
   onDisconnected(error: Error): void
   onWarning(code: string, message: string): void
 }
 
 export interface DocumentBackend {
-  /** Whether it notices when a process ends. */
+  /** Whether the backend detects that a session's process has exited. */
   readonly detectsProcessExit: boolean
-  /** Whether its time never goes back, even if a clock is set. */
+  /** Whether the backend's time never decreases, even if the system clock is set back. */
   readonly hasMonotonicClock: boolean
-  /** Whether messages arrive. If not, waiters ask often. */
+  /** Whether messages are delivered. If not, waiters poll frequently. */
   readonly canNotify: boolean
-  /** Why nothing can be changed at the moment. Undefined: it can, or nothing is known. */
+  /** Why updates currently fail. Undefined if they succeed or the cause is unknown. */
   readonly lastError: StoreFailure | undefined
   /**
-   * Changes the text of a name by `step`, atomically. If another process was faster, `step` is called again with the new text.
+   * Updates the document of a lock atomically. If another process writes first, `apply` is called again with the new document.
    *
-   * @param firstLine `step` needs only the first line of the text. It may get that alone, and the rest stays as it is
+   * @param firstLineOnly `apply` needs only the first line of the document. It may receive only that line, and the rest is preserved
    */
-  update<Result>(name: string, step: (present: DocumentSnapshot) => DocumentUpdate<Result>, firstLine?: boolean): Promise<Result>
+  update<Result>(name: string, apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>, firstLineOnly?: boolean): Promise<Result>
   /**
-   * Finds the texts that have `mark` in their first {@link MARKER_SEARCH_LENGTH} characters, or a second line; it may return others too. It returns some
-   * at a time, so that nobody is held up for long.
+   * Lists the documents that have a second line, or `marker` in their first {@link MARKER_SEARCH_LENGTH} characters, and possibly others.
+   * Results are paginated so that a large listing does not block other work.
    *
-   * @param from the `next` of the call before
+   * @param cursor the `nextCursor` of the previous page
    */
-  list(filter: StoreFilter, mark: string, from?: string): Promise<DocumentPage>
-  /** Delivers messages for the session, and shows other processes that it listens. The function that it resolves to ends both. */
+  list(filter: StoreFilter, marker: string, cursor?: string): Promise<DocumentPage>
+  /** Delivers the session's messages and registers it as listening for other processes. Resolves to a function that undoes both. */
   listen(session: string, listener: BackendListener): Promise<() => Promise<void>>
-  /** Converts a time of the engine to one of this process's clock: the same moment, or a little earlier. */
+  /** Converts a backend time to this process's clock. The result may be slightly early, but never late. */
   toLocalTime(timeMs: number): number
-  /** How far {@link DocumentSnapshot.nowMs} may be behind the true time, at most. */
+  /** The maximum lag of {@link DocumentSnapshot.nowMs} behind the actual time. */
   readonly maxClockLagMs: number
-  /** From now on, notice when the process of one of these sessions ends, and call {@link SessionExitHandler}. */
+  /** Starts monitoring the processes of these sessions. An exit is reported to the {@link SessionExitHandler}. */
   watchSessions(sessions: readonly string[]): void
-  /** Looks now whether the process of one of these sessions has ended. */
+  /** Checks immediately whether the process of any of these sessions has exited. */
   checkForExits(sessions: readonly string[]): Promise<boolean>
   /** See {@link LockStore.guardRow}. */
   readonly guardRow?: LockStore['guardRow']
@@ -91,8 +91,8 @@ export interface DocumentBackend {
 }
 
 /**
- * Called when the processes of these sessions have ended.
+ * Called when the processes of these sessions have exited.
  *
- * @param isFirst no other process seems to have noticed yet, so that this one frees their locks
+ * @param isFirst no other process appears to have detected the exit, so this process releases their locks
  */
 export type SessionExitHandler = (sessions: readonly string[], isFirst: boolean) => Promise<void>

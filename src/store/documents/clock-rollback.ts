@@ -1,24 +1,28 @@
-/** If the clock of the server is set back, leases and waits still last as long as they were meant to. */
+/** Preserves the duration of leases and waits when the backend's clock is set back. */
 
 import { NEVER_MS } from '../rules/expiry.js'
 import type { HolderEntry, LockState, Tombstone, WaiterEntry } from '../rules/lock-state.js'
 
-/** Processes estimate the server's time, and differ by less than this. */
-const TOLERANCE_MS = 1_000
+/** Each process estimates the backend's time. The estimates differ by less than this. */
+const ROLLBACK_TOLERANCE_MS = 1_000
 
-/** Moves all times in a state back by as much as the clock was set back since it was written. */
+/** If the clock was set back since the state was written, shifts all of its times by the same amount, so that leases do not get longer. */
 export function adjustForClockRollback(state: LockState, writtenMs: number, nowMs: number): void {
-  const backMs = writtenMs - nowMs
-  if (backMs < TOLERANCE_MS) return
-  const earlier = (atMs: number) => (atMs < NEVER_MS ? atMs - backMs : atMs)
+  const rollbackMs = writtenMs - nowMs
+  if (rollbackMs < ROLLBACK_TOLERANCE_MS) return
+  const shift = (atMs: number) => (atMs < NEVER_MS ? atMs - rollbackMs : atMs)
   state.holders = state.holders.map(
-    (one): HolderEntry => ({ ...one, sinceMs: earlier(one.sinceMs), expiresAtMs: earlier(one.expiresAtMs) }),
+    (entry): HolderEntry => ({ ...entry, sinceMs: shift(entry.sinceMs), expiresAtMs: shift(entry.expiresAtMs) }),
   )
-  state.queue = state.queue.map((one): WaiterEntry => ({ ...one, sinceMs: earlier(one.sinceMs), lastSeenMs: earlier(one.lastSeenMs) }))
-  state.tombstones = state.tombstones.map((one): Tombstone => ({ ...one, expiresAtMs: earlier(one.expiresAtMs) }))
-  state.lastHeldMs = earlier(state.lastHeldMs)
-  const { cachedResult: outcome } = state
-  if (outcome !== undefined) {
-    state.cachedResult = { ...outcome, freshUntilMs: earlier(outcome.freshUntilMs), retainUntilMs: earlier(outcome.retainUntilMs) }
+  state.queue = state.queue.map((entry): WaiterEntry => ({ ...entry, sinceMs: shift(entry.sinceMs), lastSeenMs: shift(entry.lastSeenMs) }))
+  state.tombstones = state.tombstones.map((entry): Tombstone => ({ ...entry, expiresAtMs: shift(entry.expiresAtMs) }))
+  state.lastHeldMs = shift(state.lastHeldMs)
+  const { cachedResult } = state
+  if (cachedResult !== undefined) {
+    state.cachedResult = {
+      ...cachedResult,
+      freshUntilMs: shift(cachedResult.freshUntilMs),
+      retainUntilMs: shift(cachedResult.retainUntilMs),
+    }
   }
 }

@@ -1,6 +1,6 @@
 /**
- * A store on any engine that keeps a text for each name and changes it atomically. It reads the state of a name, applies `../rules/`, and
- * writes it back.
+ * The store for SQLite and PostgreSQL, or any backend that updates one string per lock atomically. Each operation decodes the state of a
+ * lock, applies the state machine in `../rules/`, and writes the state back.
  */
 
 import { forEachYielding, TickBudget, yieldToEventLoop } from '../../util/async/yielding.js'
@@ -31,87 +31,87 @@ import type { DocumentBackend, DocumentPage, DocumentSnapshot, DocumentUpdate, S
 import { decodeNotification, encodeNotification, type SessionNotification } from './notification-codec.js'
 import { decodeState, encodeState, HELD_MARKER } from './state-codec.js'
 
-/** See `MemoryStoreOptions`, which has the same times. */
+/** See `MemoryStoreOptions`, which has the same members. */
 export interface DocumentStoreTimings {
   readonly claimWindowMs: number
   readonly checkEveryMs: number
   readonly waiterLifeMs: number
 }
 
-/** How often waiters ask if no messages arrive. */
-const UNWOKEN_MS = 200
+/** The poll interval if the backend cannot deliver notifications. */
+const FALLBACK_POLL_MS = 200
 /** See {@link RulesContext.maxPollMultiplier}. */
-const MOST_PATIENCE = 60
-const NOBODY: ReadonlySet<string> = new Set()
+const MAX_POLL_MULTIPLIER = 60
+const NO_SESSIONS: ReadonlySet<string> = new Set()
 
-/** A step of the rules on the state of a name. */
-type Operation<Result> = (rules: LockStateMachine, nowMs: number, state: LockState) => Result
+/** An operation on the state of one lock. */
+type Operation<Result> = (lock: LockStateMachine, nowMs: number, state: LockState) => Result
 
 export class DocumentStore implements LockStore {
   readonly claimWindowMs: number
   readonly detectsProcessExit: boolean
   readonly guardRow: LockStore['guardRow']
   hasResponded = false
-  private readonly engine: DocumentBackend
+  private readonly backend: DocumentBackend
   private readonly listeners = new Map<string, SessionListener>()
-  private readonly turn = new TickBudget()
-  /** The waiting claims of this process, each with the sessions that may hold its lock. They are woken here when one of those ends. */
-  private readonly behind = new Map<string, readonly string[]>()
-  private closed = false
+  private readonly tickBudget = new TickBudget()
+  /** Maps each local waiter's id to the sessions that may hold its lock. The waiter is woken locally when one of them exits. */
+  private readonly blockingSessions = new Map<string, readonly string[]>()
+  private isClosed = false
 
   constructor(
-    open: (ended: SessionExitHandler) => DocumentBackend,
+    openBackend: (onExit: SessionExitHandler) => DocumentBackend,
     readonly clock: Clock,
-    private readonly times: DocumentStoreTimings,
+    private readonly timings: DocumentStoreTimings,
   ) {
-    this.engine = open((sessions, isFirst) => this.ended(sessions, isFirst))
-    this.detectsProcessExit = this.engine.detectsProcessExit
-    this.guardRow = this.engine.guardRow
-    this.claimWindowMs = times.claimWindowMs
+    this.backend = openBackend((sessions, isFirst) => this.onSessionsExited(sessions, isFirst))
+    this.detectsProcessExit = this.backend.detectsProcessExit
+    this.guardRow = this.backend.guardRow
+    this.claimWindowMs = timings.claimWindowMs
   }
 
   get checkEveryMs(): number {
-    return this.engine.canNotify ? this.times.checkEveryMs : Math.min(UNWOKEN_MS, this.times.checkEveryMs)
+    return this.backend.canNotify ? this.timings.checkEveryMs : Math.min(FALLBACK_POLL_MS, this.timings.checkEveryMs)
   }
 
   get lastError(): StoreFailure | undefined {
-    return this.engine.lastError
+    return this.backend.lastError
   }
 
   async listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     this.assertOpen()
     this.listeners.set(session, listener)
-    const end = await this.engine.listen(session, {
-      onMessage: (text) => this.heard(decodeNotification(text), listener),
+    const unsubscribe = await this.backend.listen(session, {
+      onMessage: (payload) => this.onNotification(decodeNotification(payload), listener),
       onRestored: () => listener.restored(),
       onDisconnected: (error) => listener.disconnected(error, true),
       onWarning: (code, message) => listener.warning(code, message),
     })
     return async () => {
       if (this.listeners.get(session) === listener) this.listeners.delete(session)
-      await end()
+      await unsubscribe()
     }
   }
 
   async acquire(request: ClaimRequest): Promise<ClaimReply> {
-    refuseReplicas(request.minReplicas)
+    rejectMinReplicas(request.minReplicas)
     const { name, id } = request
     let holders: readonly string[] = []
-    const acquire: Operation<ClaimReply> = (rules, nowMs, state) => {
-      const reply = rules.acquire(request, nowMs)
-      holders = sessionsOf(state)
+    const acquire: Operation<ClaimReply> = (lock, nowMs, state) => {
+      const reply = lock.acquire(request, nowMs)
+      holders = getHolderSessions(state)
       return reply
     }
-    let reply = await this.change(name, acquire)
-    // A claim that does not wait can't be told later that a holder is dead, so look now. Each round removes a holder; the bound is only for safety.
-    for (let rounds = 0; isNo(reply) && rounds < 10 && (await this.engine.checkForExits(holders)); rounds += 1) {
-      reply = await this.change(name, acquire)
+    let reply = await this.update(name, acquire)
+    // A claim that does not queue cannot be notified of a dead holder, so check now. Each round removes a holder; the bound is a safeguard.
+    for (let rounds = 0; isDenied(reply) && rounds < 10 && (await this.backend.checkForExits(holders)); rounds += 1) {
+      reply = await this.update(name, acquire)
     }
-    if (reply.status === 'waiting') this.wait(id, holders)
-    else this.behind.delete(id)
-    const turnOver = this.turn.yieldIfExhausted()
-    if (turnOver !== undefined) await turnOver
-    return this.toMoments(reply)
+    if (reply.status === 'waiting') this.watchHolders(id, holders)
+    else this.blockingSessions.delete(id)
+    const yielding = this.tickBudget.yieldIfExhausted()
+    if (yielding !== undefined) await yielding
+    return this.toLocalTimes(reply)
   }
 
   async renew(
@@ -120,209 +120,217 @@ export class DocumentStore implements LockStore {
     ttlMs: number,
     holder?: HolderUpdate,
     minReplicas?: number,
-    life?: OwnerBinding,
+    binding?: OwnerBinding,
   ): Promise<RenewReply> {
-    refuseReplicas(minReplicas)
-    return this.toMoments(await this.change(name, (rules, nowMs) => rules.renew(id, ttlMs, nowMs, holder, life), true))
+    rejectMinReplicas(minReplicas)
+    return this.toLocalTimes(await this.update(name, (lock, nowMs) => lock.renew(id, ttlMs, nowMs, holder, binding), true))
   }
 
   release(name: string, id: string, options: ReleaseOptions = {}): Promise<ReleaseReply> {
-    this.behind.delete(id)
+    this.blockingSessions.delete(id)
     const { keepMs = 0 } = options
-    // The engine's time may be behind. The name is rather kept too long than too short.
-    const kept = keepMs > 0 ? { ...options, keepMs: keepMs + this.engine.maxClockLagMs } : options
-    return this.change(name, (rules, nowMs) => rules.release(id, kept, nowMs))
+    // The backend's time may lag. Retaining the lock too long is safer than too briefly.
+    const adjusted = keepMs > 0 ? { ...options, keepMs: keepMs + this.backend.maxClockLagMs } : options
+    return this.update(name, (lock, nowMs) => lock.release(id, adjusted, nowMs))
   }
 
   forceRelease(name: string, id?: string): Promise<number> {
-    return this.change(name, (rules, nowMs) => rules.forceRelease(nowMs, id))
+    return this.update(name, (lock, nowMs) => lock.forceRelease(nowMs, id))
   }
 
   downgrade(name: string, id: string, fencingToken: number): Promise<DowngradeReply> {
-    return this.change(name, (rules, nowMs) => rules.downgrade(id, fencingToken, nowMs))
+    return this.update(name, (lock, nowMs) => lock.downgrade(id, fencingToken, nowMs))
   }
 
   forget(name: string, text?: string): Promise<boolean> {
-    return this.change(name, (rules, nowMs) => rules.forget(nowMs, text))
+    return this.update(name, (lock, nowMs) => lock.forget(nowMs, text))
   }
 
   async query(filter: StoreFilter): Promise<StoreSnapshot> {
-    if (this.detectsProcessExit) await this.buryDead(filter)
-    const found: StoreSnapshot = { held: [], pending: [] }
-    const around = this.around([])
-    await this.eachText(filter, ({ name, document: text }, { nowMs }) => {
-      const { held, pending } = new LockStateMachine(name, decodeState(text, nowMs), around).inspect(nowMs)
-      for (const holder of held) found.held.push(holder)
-      for (const waiter of pending) found.pending.push(waiter)
+    if (this.detectsProcessExit) await this.reapExitedHolders(filter)
+    const snapshot: StoreSnapshot = { held: [], pending: [] }
+    const context = this.createContext([])
+    await this.forEachDocument(filter, ({ name, document }, { nowMs }) => {
+      const { held, pending } = new LockStateMachine(name, decodeState(document, nowMs), context).inspect(nowMs)
+      for (const holder of held) snapshot.held.push(holder)
+      for (const waiter of pending) snapshot.pending.push(waiter)
     })
-    return found
+    return snapshot
   }
 
   async close(): Promise<void> {
-    this.closed = true
-    this.behind.clear()
-    await this.engine.close()
+    this.isClosed = true
+    this.blockingSessions.clear()
+    await this.backend.close()
   }
 
-  /** Frees what these sessions held, because their processes have ended, and wakes the claims here that waited for them. */
-  private async ended(sessions: readonly string[], isFirst: boolean): Promise<void> {
-    const gone = new Set(sessions)
+  /** Releases the locks of sessions whose processes have exited, and wakes the local claims that waited for them. */
+  private async onSessionsExited(sessions: readonly string[], isFirst: boolean): Promise<void> {
+    const exited = new Set(sessions)
     if (isFirst) {
       const names: string[] = []
-      await this.eachText({}, ({ name, document: text }) => void (sessions.some((session) => text.includes(session)) && names.push(name)))
-      await forEachYielding(names, (name) => this.change(name, (rules, nowMs) => rules.reapSessions(gone, nowMs)))
+      await this.forEachDocument(
+        {},
+        ({ name, document }) => void (sessions.some((session) => document.includes(session)) && names.push(name)),
+      )
+      await forEachYielding(names, (name) => this.update(name, (lock, nowMs) => lock.reapSessions(exited, nowMs)))
     }
-    for (const [id, holders] of [...this.behind]) {
-      if (holders.some((session) => gone.has(session))) this.listeners.get(getSessionId(id))?.changed(id)
+    for (const [id, holders] of [...this.blockingSessions]) {
+      if (holders.some((session) => exited.has(session))) this.listeners.get(getSessionId(id))?.changed(id)
     }
   }
 
-  /** Frees the locks of ended processes, so that a query does not show them. */
-  private async buryDead(filter: StoreFilter): Promise<void> {
+  /** Releases the locks of exited processes, so that a query does not return them. */
+  private async reapExitedHolders(filter: StoreFilter): Promise<void> {
     const holders: { name: string; sessions: readonly string[] }[] = []
-    const all = new Set<string>()
+    const allSessions = new Set<string>()
     let isListening: DocumentPage['isListening'] = () => true
-    await this.eachText(filter, ({ name, document: text }, listed) => {
-      // Only the first line: waiters are in the second.
-      const sessions = sessionsOf(decodeState(text.split('\n', 1)[0], listed.nowMs))
+    await this.forEachDocument(filter, ({ name, document }, page) => {
+      // Decode only the first line, because the second contains the waiters.
+      const sessions = getHolderSessions(decodeState(document.split('\n', 1)[0], page.nowMs))
       holders.push({ name, sessions })
-      for (const session of sessions) all.add(session)
-      isListening = listed.isListening
+      for (const session of sessions) allSessions.add(session)
+      isListening = page.isListening
     })
-    await this.engine.checkForExits([...all])
-    const left = holders.filter(({ sessions }) => !sessions.every(isListening))
-    await forEachYielding(left, ({ name }) => this.change(name, () => undefined))
+    await this.backend.checkForExits([...allSessions])
+    const orphaned = holders.filter(({ sessions }) => !sessions.every(isListening))
+    await forEachYielding(orphaned, ({ name }) => this.update(name, () => undefined))
   }
 
-  /** Goes through the texts of all names that are held or waited for, with pauses for other work of this process. */
-  private async eachText(filter: StoreFilter, work: (one: DocumentPage['entries'][number], listed: DocumentPage) => void): Promise<void> {
-    let from: string | undefined
+  /** Visits the documents of all locks that have holders or waiters, yielding to the event loop in between. */
+  private async forEachDocument(
+    filter: StoreFilter,
+    visit: (entry: DocumentPage['entries'][number], page: DocumentPage) => void,
+  ): Promise<void> {
+    let cursor: string | undefined
     do {
       this.assertOpen()
-      const listed = await this.engine.list(filter, HELD_MARKER, from)
+      const page = await this.backend.list(filter, HELD_MARKER, cursor)
       this.hasResponded = true
-      await forEachYielding(listed.entries, (one) => work(one, listed))
-      from = listed.nextCursor
-      if (from !== undefined) await yieldToEventLoop()
-    } while (from !== undefined)
+      await forEachYielding(page.entries, (entry) => visit(entry, page))
+      cursor = page.nextCursor
+      if (cursor !== undefined) await yieldToEventLoop()
+    } while (cursor !== undefined)
   }
 
   /** @param holdersOnly the operation neither reads nor changes the queue */
-  private async change<Result>(name: string, operate: Operation<Result>, holdersOnly = false): Promise<Result> {
+  private async update<Result>(name: string, operate: Operation<Result>, holdersOnly = false): Promise<Result> {
     this.assertOpen()
-    const result = await this.engine.update(name, (present) => this.step(name, present, operate), holdersOnly)
+    const result = await this.backend.update(name, (snapshot) => this.applyOperation(name, snapshot, operate), holdersOnly)
     this.hasResponded = true
     return result
   }
 
-  private step<Result>(name: string, present: DocumentSnapshot, operate: Operation<Result>): DocumentUpdate<Result> {
-    const { document: text, nowMs, minTokenMs = 0, isListening, isGuarded } = present
+  private applyOperation<Result>(name: string, snapshot: DocumentSnapshot, operate: Operation<Result>): DocumentUpdate<Result> {
+    const { document, nowMs, minTokenMs = 0, isListening, isGuarded } = snapshot
     const messages: SessionMessage[] = []
-    const state = decodeState(text, nowMs)
+    const state = decodeState(document, nowMs)
     if (minTokenMs > nowMs) state.lastToken = Math.max(state.lastToken, toTokenTimeUs(minTokenMs))
-    const before = sessionsOf(state)
-    const [formerNext] = state.queue
-    const former = state.holders.map(({ claim, expiresAtMs: endsMs }) => ({ id: claim.id, endsMs }))
-    const rules = new LockStateMachine(name, state, this.around(messages, isListening, isGuarded))
-    const gone = before.filter((session) => !isListening(session))
-    if (gone.length > 0) rules.reapSessions(new Set(gone), nowMs)
-    const result = operate(rules, nowMs, state)
-    const holders = sessionsOf(state)
+    const previousSessions = getHolderSessions(state)
+    const [previousNext] = state.queue
+    const previousHolders = state.holders.map(({ claim, expiresAtMs }) => ({ id: claim.id, endsMs: expiresAtMs }))
+    const lock = new LockStateMachine(name, state, this.createContext(messages, isListening, isGuarded))
+    const exited = previousSessions.filter((session) => !isListening(session))
+    if (exited.length > 0) lock.reapSessions(new Set(exited), nowMs)
+    const result = operate(lock, nowMs, state)
+    const holders = getHolderSessions(state)
     const [next] = state.queue
-    const hasMovedUp = formerNext !== undefined && next !== formerNext
-    if (next !== undefined && holders.length > 0 && (hasMovedUp || holders.join() !== before.join())) {
-      messages.push(messageTo({ type: 'holders', id: next.claim.id, sessions: holders }))
+    const hasMovedUp = previousNext !== undefined && next !== previousNext
+    if (next !== undefined && holders.length > 0 && (hasMovedUp || holders.join() !== previousSessions.join())) {
+      messages.push(toMessage({ type: 'holders', id: next.claim.id, sessions: holders }))
     }
-    if (isGuarded && state.queue.length > 0) this.clock.after(GUARD_POLL_MS, () => this.moveOn(name))
-    // Tokens are made from the time in microseconds. Where that never goes back, the last token need not be kept once the time has passed
-    // it; 2 µs are for rounding.
-    const endsMs = Math.max(rules.getStateExpiryMs(nowMs), (state.lastToken + 2) / 1_000)
-    const after = this.engine.hasMonotonicClock && endsMs <= nowMs ? null : encodeState(state, nowMs, text)
-    const rightUntilMs = Math.min(...former.filter(({ endsMs }) => endsMs > nowMs).map(({ endsMs }) => endsMs))
-    const isInNewHands = !state.holders.some(({ claim }) => former.some(({ id }) => id === claim.id))
-    const newToken = isInNewHands ? state.holders[0]?.fencingToken : undefined
-    return {
-      result,
-      messages,
-      expiresAtMs: endsMs,
-      writeDeadlineMs: rightUntilMs,
-      newToken,
-      document: after === (text ?? null) ? undefined : after,
-    }
+    if (isGuarded && state.queue.length > 0) this.clock.after(GUARD_POLL_MS, () => this.advanceQueue(name))
+    // Tokens are derived from the time in microseconds. With a monotonic clock, the last token is not needed once the time has passed it.
+    // The extra 2 µs allow for rounding.
+    const expiresAtMs = Math.max(lock.getStateExpiryMs(nowMs), (state.lastToken + 2) / 1_000)
+    const encoded = this.backend.hasMonotonicClock && expiresAtMs <= nowMs ? null : encodeState(state, nowMs, document)
+    const writeDeadlineMs = Math.min(
+      ...previousHolders.filter(({ endsMs: expiresAtMs }) => expiresAtMs > nowMs).map(({ endsMs: expiresAtMs }) => expiresAtMs),
+    )
+    const hasChangedHands = !state.holders.some(({ claim }) => previousHolders.some(({ id }) => id === claim.id))
+    const newToken = hasChangedHands ? state.holders[0]?.fencingToken : undefined
+    return { result, messages, expiresAtMs, writeDeadlineMs, newToken, document: encoded === (document ?? null) ? undefined : encoded }
   }
 
-  /** Lets the queue move on, which a transaction that guarded the name had stopped. */
-  private moveOn(name: string): void {
-    if (!this.closed) this.change(name, (rules, nowMs) => rules.reapSessions(NOBODY, nowMs)).catch(() => undefined)
+  /** Advances a queue that a transaction blocked by guarding the lock. */
+  private advanceQueue(name: string): void {
+    if (!this.isClosed) this.update(name, (lock, nowMs) => lock.reapSessions(NO_SESSIONS, nowMs)).catch(() => undefined)
   }
 
-  private around(messages: SessionMessage[], isListening: DocumentSnapshot['isListening'] = () => true, isGuarded = false): RulesContext {
+  private createContext(
+    messages: SessionMessage[],
+    isListening: DocumentSnapshot['isListening'] = () => true,
+    isGuarded = false,
+  ): RulesContext {
     return {
       isGuarded,
-      maxPollMultiplier: this.mostPatience,
-      claimWindowMs: this.times.claimWindowMs,
-      waiterTtlMs: this.times.waiterLifeMs,
+      maxPollMultiplier: this.maxPollMultiplier,
+      claimWindowMs: this.timings.claimWindowMs,
+      waiterTtlMs: this.timings.waiterLifeMs,
       toEpochUs: toTokenTimeUs,
       getSession: getSessionId,
       isListening: (id) => isListening(getSessionId(id)),
       detectsExit: (session) => this.detectsProcessExit && isListening(session),
-      notifyGranted: (id, grant) => void messages.push(messageTo({ type: 'granted', id, grant })),
-      notifyChanged: (id) => void messages.push(messageTo({ type: 'changed', id })),
-      notifyOthersWait: (id) => void messages.push(messageTo({ type: 'others wait', id })),
+      notifyGranted: (id, grant) => void messages.push(toMessage({ type: 'granted', id, grant })),
+      notifyChanged: (id) => void messages.push(toMessage({ type: 'changed', id })),
+      notifyOthersWait: (id) => void messages.push(toMessage({ type: 'others wait', id })),
     }
   }
 
   /**
-   * Without messages every waiter has to ask often. Where the end of a process is not seen, a waiter asks three times within
-   * `waiterLifeMs`, or it would count as dead.
+   * Without notifications, every waiter must poll frequently. Without exit detection, a waiter polls three times per `waiterLifeMs` so
+   * that it is not considered dead.
    */
-  private get mostPatience(): number {
-    if (!this.engine.canNotify) return 1
-    return this.detectsProcessExit ? MOST_PATIENCE : Math.max(1, Math.floor(this.times.waiterLifeMs / this.times.checkEveryMs / 3))
+  private get maxPollMultiplier(): number {
+    if (!this.backend.canNotify) return 1
+    return this.detectsProcessExit
+      ? MAX_POLL_MULTIPLIER
+      : Math.max(1, Math.floor(this.timings.waiterLifeMs / this.timings.checkEveryMs / 3))
   }
 
-  private heard(news: SessionNotification | undefined, listener: SessionListener): void {
-    if (news === undefined) return
-    if (news.type === 'granted') listener.granted(news.id, this.toMoments(news.grant))
-    else if (news.type === 'changed') listener.changed(news.id)
-    else if (news.type === 'others wait') listener.othersWait(news.id)
-    else if (news.type === 'holders' && this.behind.has(news.id)) this.wait(news.id, news.sessions, this.behind.get(news.id))
+  private onNotification(notification: SessionNotification | undefined, listener: SessionListener): void {
+    if (notification === undefined) return
+    if (notification.type === 'granted') listener.granted(notification.id, this.toLocalTimes(notification.grant))
+    else if (notification.type === 'changed') listener.changed(notification.id)
+    else if (notification.type === 'others wait') listener.othersWait(notification.id)
+    else if (notification.type === 'holders' && this.blockingSessions.has(notification.id))
+      this.watchHolders(notification.id, notification.sessions, this.blockingSessions.get(notification.id))
   }
 
-  /** @param known holders that were heard of before. They stay until the next reply, because messages of two processes may overtake each other */
-  private wait(id: string, holders: readonly string[], known: readonly string[] = []): void {
+  /** @param previous holders from earlier messages. They are kept until the next reply, because messages of two processes may be reordered */
+  private watchHolders(id: string, holders: readonly string[], previous: readonly string[] = []): void {
     if (!this.detectsProcessExit) return
-    this.behind.set(id, [...known.filter((session) => !holders.includes(session)), ...holders])
-    this.engine.watchSessions(holders)
+    this.blockingSessions.set(id, [...previous.filter((session) => !holders.includes(session)), ...holders])
+    this.backend.watchSessions(holders)
   }
 
-  /** Converts times of the engine to those of this process's clock, as callers expect them. */
-  private toMoments<Reply extends object>(reply: Reply): Reply {
-    const moments = { ...reply } as { validUntilMs?: number; nextEndMs?: number }
-    if (moments.validUntilMs !== undefined) moments.validUntilMs = this.engine.toLocalTime(moments.validUntilMs)
-    if (moments.nextEndMs !== undefined) moments.nextEndMs = this.engine.toLocalTime(moments.nextEndMs)
-    return moments as Reply
+  /** Converts the backend times in a reply to this process's clock. */
+  private toLocalTimes<Reply extends object>(reply: Reply): Reply {
+    const converted = { ...reply } as { validUntilMs?: number; nextEndMs?: number }
+    if (converted.validUntilMs !== undefined) converted.validUntilMs = this.backend.toLocalTime(converted.validUntilMs)
+    if (converted.nextEndMs !== undefined) converted.nextEndMs = this.backend.toLocalTime(converted.nextEndMs)
+    return converted as Reply
   }
 
   private assertOpen(): void {
-    if (this.closed) throw closedFailure()
+    if (this.isClosed) throw closedFailure()
   }
 }
 
-function messageTo(news: SessionNotification): SessionMessage {
-  return { session: getSessionId(news.id), payload: encodeNotification(news) }
+function toMessage(notification: SessionNotification): SessionMessage {
+  return { session: getSessionId(notification.id), payload: encodeNotification(notification) }
 }
 
-/** The sessions with whose processes the present grants end. */
-function sessionsOf({ holders }: LockState): string[] {
+/** Returns the sessions that the current grants are bound to. */
+function getHolderSessions({ holders }: LockState): string[] {
   return holders.flatMap(({ session }) => session ?? [])
 }
 
-/** Whether the claim was refused because of others, and does not wait. */
-function isNo({ status }: ClaimReply): boolean {
+/** Whether the claim was denied because of other claims, and was not queued. */
+function isDenied({ status }: ClaimReply): boolean {
   return status === 'busy' || status === 'conflict'
 }
 
-function refuseReplicas(minReplicas = 0): void {
+function rejectMinReplicas(minReplicas = 0): void {
   if (minReplicas > 0) throw new OptionFailure('minReplicas', minReplicas, 'must be 0: this store has no replicas')
 }

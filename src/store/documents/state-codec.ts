@@ -1,6 +1,6 @@
 /**
- * The state of a name as a text. It is short, because every change reads and writes it: lists of values without names, with the defaults at
- * the end left out. Waiters are in a second line, which an engine may store apart, because a renewal does not need it.
+ * Serializes the state of a lock. Every update reads and writes it, so the format is compact: positional arrays, without trailing defaults.
+ * Waiters are on a second line, which a backend may store separately, because renewals do not need it.
  */
 
 import { getSessionId } from '../../util/claim-id.js'
@@ -15,12 +15,12 @@ import {
 import { adjustForClockRollback } from './clock-rollback.js'
 
 type Value = string | number
-/** id, info, ttlMs, keepForMs, priority, permits (0: exclusive), limit, orOutcome */
+/** id, info, ttlMs, keepForMs, priority, permits (0: exclusive), limit, acceptCachedResult */
 type ClaimFields = [id: string, info: string, ttlMs: number, ...Value[]]
 
 /** The first line. Its field names, and those of {@link StoredResult}, must not change: other versions read them. */
 interface StoredState {
-  /** fencingToken, sinceMs, endsMs, isKept, session (1: that of its id, 0: none), and the claim */
+  /** fencingToken, sinceMs, expiresAtMs, isRetained, session (1: the session of its id, 0: none), and the claim fields */
   readonly held?: readonly Value[][]
   readonly withdrawn?: readonly [id: string, untilMs: number][]
   readonly outcome?: StoredResult
@@ -34,54 +34,46 @@ interface StoredResult {
   readonly keptUntilMs: number
 }
 
-/** Is in a text only if somebody holds the name, and then near the beginning. Users' texts can't contain it, because JSON escapes their quotes. */
+/** Occurs near the start of a document if the lock is held, and nowhere else: JSON escapes the quotes in user-supplied strings. */
 export const HELD_MARKER = '{"held"'
 
 /**
- * Makes a text of a state. It begins with the time at which it was written.
+ * Serializes a state, prefixed with the time of the write.
  *
- * @param former the text from which the state was read. It is returned if nothing has changed
+ * @param previous the document that the state was decoded from. It is returned if the state has not changed
  */
-export function encodeState(state: LockState, nowMs: number, former?: string): string {
-  const text = write(state)
-  return former !== undefined && former.slice(former.indexOf(' ') + 1) === text ? former : `${nowMs} ${text}`
+export function encodeState(state: LockState, nowMs: number, previous?: string): string {
+  const body = encodeBody(state)
+  return previous !== undefined && previous.slice(previous.indexOf(' ') + 1) === body ? previous : `${nowMs} ${body}`
 }
 
-function write({
-  holders,
-  queue,
-  tombstones: withdrawn,
-  cachedResult: outcome,
-  lastToken,
-  lastTicket,
-  lastHeldMs: usedMs,
-}: LockState): string {
+function encodeBody({ holders, queue, tombstones, cachedResult, lastToken, lastTicket, lastHeldMs }: LockState): string {
   const stored: StoredState = {
-    ...(holders.length > 0 && { held: holders.map(writeHolder) }),
-    ...(withdrawn.length > 0 && { withdrawn: withdrawn.map(({ id, expiresAtMs: untilMs }) => [id, untilMs]) }),
-    ...(outcome !== undefined && { outcome: toStoredResult(outcome) }),
-    last: [lastToken, lastTicket, usedMs],
+    ...(holders.length > 0 && { held: holders.map(encodeHolder) }),
+    ...(tombstones.length > 0 && { withdrawn: tombstones.map(({ id, expiresAtMs }) => [id, expiresAtMs]) }),
+    ...(cachedResult !== undefined && { outcome: toStoredResult(cachedResult) }),
+    last: [lastToken, lastTicket, lastHeldMs],
   }
   const line = JSON.stringify(stored)
-  return queue.length > 0 ? `${line}\n${JSON.stringify(queue.map(writeWaiter))}` : line
+  return queue.length > 0 ? `${line}\n${JSON.stringify(queue.map(encodeWaiter))}` : line
 }
 
-export function decodeState(text: string | undefined, nowMs: number): LockState {
-  if (text === undefined) return createLockState()
-  const written = text.indexOf(' ')
-  const [line, queue = '[]'] = text.slice(written + 1).split('\n') as [string, string?]
+export function decodeState(document: string | undefined, nowMs: number): LockState {
+  if (document === undefined) return createLockState()
+  const timeLength = document.indexOf(' ')
+  const [line, queue = '[]'] = document.slice(timeLength + 1).split('\n') as [string, string?]
   const { held = [], withdrawn = [], outcome, last } = JSON.parse(line) as StoredState
-  const [lastToken, lastTicket, usedMs] = last
+  const [lastToken, lastTicket, lastHeldMs] = last
   const state: LockState = {
-    holders: held.map(readHolder),
-    queue: (JSON.parse(queue) as Value[][]).map(readWaiter),
-    tombstones: withdrawn.map(([id, untilMs]) => ({ id, expiresAtMs: untilMs })),
+    holders: held.map(decodeHolder),
+    queue: (JSON.parse(queue) as Value[][]).map(decodeWaiter),
+    tombstones: withdrawn.map(([id, expiresAtMs]) => ({ id, expiresAtMs })),
     ...(outcome !== undefined && { cachedResult: fromStoredResult(outcome) }),
     lastToken,
     lastTicket,
-    lastHeldMs: usedMs,
+    lastHeldMs,
   }
-  adjustForClockRollback(state, Number(text.slice(0, written)), nowMs)
+  adjustForClockRollback(state, Number(document.slice(0, timeLength)), nowMs)
   return state
 }
 
@@ -93,56 +85,55 @@ function fromStoredResult(stored: StoredResult): CachedResultEntry {
   return { text: stored.text, maxTicket: stored.ticket, freshUntilMs: stored.untilMs, retainUntilMs: stored.keptUntilMs }
 }
 
-function writeHolder({ claim, fencingToken, sinceMs, expiresAtMs: endsMs, isRetained: isKept, session }: HolderEntry): Value[] {
-  const life = session === undefined ? 0 : session === getSessionId(claim.id) ? 1 : session
-  return [fencingToken, sinceMs, endsMs, isKept ? 1 : 0, life, ...writeClaim(claim)]
+function encodeHolder({ claim, fencingToken, sinceMs, expiresAtMs, isRetained, session }: HolderEntry): Value[] {
+  const owner = session === undefined ? 0 : session === getSessionId(claim.id) ? 1 : session
+  return [fencingToken, sinceMs, expiresAtMs, isRetained ? 1 : 0, owner, ...encodeClaim(claim)]
 }
 
-function readHolder([fencingToken, sinceMs, endsMs, isKept, life, ...fields]: Value[]): HolderEntry {
-  const claim = readClaim(fields as ClaimFields)
-  const session = life === 1 ? getSessionId(claim.id) : life === 0 ? undefined : (life as string)
+function decodeHolder([fencingToken, sinceMs, expiresAtMs, isRetained, owner, ...fields]: Value[]): HolderEntry {
+  const claim = decodeClaim(fields as ClaimFields)
+  const session = owner === 1 ? getSessionId(claim.id) : owner === 0 ? undefined : (owner as string)
   return {
     claim,
     fencingToken: fencingToken as number,
     sinceMs: sinceMs as number,
-    expiresAtMs: endsMs as number,
+    expiresAtMs: expiresAtMs as number,
     session,
-    ...(isKept === 1 && { isRetained: true }),
+    ...(isRetained === 1 && { isRetained: true }),
   }
 }
 
-/** ticket, sinceMs, seenMs (0: `isSeen`), and the claim */
-function writeWaiter({ claim, ticket, sinceMs, lastSeenMs: seenMs, isMonitored: isSeen }: WaiterEntry): Value[] {
-  return [ticket, sinceMs, isSeen ? 0 : seenMs, ...writeClaim(claim)]
+/** ticket, sinceMs, lastSeenMs (0: `isMonitored`), and the claim fields */
+function encodeWaiter({ claim, ticket, sinceMs, lastSeenMs, isMonitored }: WaiterEntry): Value[] {
+  return [ticket, sinceMs, isMonitored ? 0 : lastSeenMs, ...encodeClaim(claim)]
 }
 
-function readWaiter([ticket, sinceMs, seenMs, ...fields]: Value[]): WaiterEntry {
+function decodeWaiter([ticket, sinceMs, lastSeenMs, ...fields]: Value[]): WaiterEntry {
   return {
-    claim: readClaim(fields as ClaimFields),
+    claim: decodeClaim(fields as ClaimFields),
     ticket: ticket as number,
     sinceMs: sinceMs as number,
-    lastSeenMs: (seenMs || sinceMs) as number,
-    ...(seenMs === 0 && { isMonitored: true }),
+    lastSeenMs: (lastSeenMs || sinceMs) as number,
+    ...(lastSeenMs === 0 && { isMonitored: true }),
   }
 }
 
-function writeClaim({
-  id,
-  info,
-  ttlMs,
-  keepForMs = 0,
-  priority,
-  mode,
-  permits,
-  limit,
-  acceptCachedResult: orOutcome,
-}: ClaimParams): Value[] {
-  const fields = [id, info, ttlMs, keepForMs, priority, mode === 'exclusive' ? 0 : permits, limit, orOutcome ? 1 : 0]
+function encodeClaim({ id, info, ttlMs, keepForMs = 0, priority, mode, permits, limit, acceptCachedResult }: ClaimParams): Value[] {
+  const fields = [id, info, ttlMs, keepForMs, priority, mode === 'exclusive' ? 0 : permits, limit, acceptCachedResult ? 1 : 0]
   while (fields.at(-1) === 0) fields.pop()
   return fields
 }
 
-function readClaim([id, info, ttlMs, keepForMs = 0, priority = 0, permits = 0, limit = 0, orOutcome = 0]: ClaimFields): ClaimParams {
+function decodeClaim([
+  id,
+  info,
+  ttlMs,
+  keepForMs = 0,
+  priority = 0,
+  permits = 0,
+  limit = 0,
+  acceptCachedResult = 0,
+]: ClaimFields): ClaimParams {
   return {
     id,
     mode: permits === 0 ? 'exclusive' : 'counted',
@@ -151,7 +142,7 @@ function readClaim([id, info, ttlMs, keepForMs = 0, priority = 0, permits = 0, l
     ttlMs,
     priority: priority as number,
     info,
-    ...(orOutcome === 1 && { acceptCachedResult: true }),
+    ...(acceptCachedResult === 1 && { acceptCachedResult: true }),
     ...(keepForMs !== 0 && { keepForMs: keepForMs as number }),
   }
 }

@@ -1,4 +1,4 @@
-/** Locks in the memory of one process. The rules are in `../rules/`; this file adds the clock, the map of names and the listeners. */
+/** The in-process store. It adds a clock, a map of locks and session listeners to the state machine in `../rules/`. */
 
 import { checkInteger, checkObject, MAX_DURATION_MS, readOption, rejectUnknownOptions } from '../../checks.js'
 import { LockOptionError } from '../../errors.js'
@@ -29,30 +29,39 @@ import {
 } from '../store.js'
 import { toTokenTimeUs } from '../token-time.js'
 
-/** Options of a {@link MemoryStore}. Times are in ms. */
+/** Options for a {@link MemoryStore}. */
 export interface MemoryStoreOptions {
-  /** Default: the clock of the process. Tests pass one that they move by hand; locksmiths on the store use it too. */
+  /** The clock of the store and of the locksmiths that use it. Tests can pass a `FakeClock`. By default, real time is used. */
   clock?: Clock
   /**
-   * How long a waiter that was granted the lock has to confirm it. Default 5,000. Choose more than twice `checkEveryMs`, or a waiter whose
-   * wake-up was lost loses its turn.
+   * How many milliseconds a waiter has to confirm a lock that was granted to it. Use more than twice `checkEveryMs`, or a waiter that
+   * misses its notification loses its turn.
+   * @default 5000
    */
   claimWindowMs?: number
-  /** How often a waiter asks again although nothing happened. Default 2,000. */
+  /**
+   * The interval in milliseconds at which a waiter polls if it receives no notification.
+   * @default 2000
+   */
   checkEveryMs?: number
-  /** A waiter that has not asked for this long is dropped. Default 10,000. */
+  /**
+   * A waiter that has not polled for this many milliseconds is removed from the queue.
+   * @default 10000
+   */
   waiterLifeMs?: number
 }
 
 const OPTIONS: ReadonlySet<string> = new Set(['clock', 'claimWindowMs', 'checkEveryMs', 'waiterLifeMs'])
 
-/** How often unused names are dropped. There is no timer: the first operation after this time does it. */
-const FORGET_EVERY_MS = 60_000
+/** How often unused locks are evicted. There is no timer: the first operation after the interval does the eviction. */
+const EVICTION_INTERVAL_MS = 60_000
 
 /**
- * Locks in the memory of this process. Locksmiths exclude each other only if they use the same store. Nothing survives the process.
+ * Stores locks in the memory of the current process. Locksmiths exclude each other only if they share the instance. Nothing is persisted.
  *
- * @throws LockOptionError an option is unknown, `clock` is no clock, or a time is no whole number of milliseconds from 1 to a year
+ * @example
+ * const locksmith = createLocksmith({ store: new MemoryStore() })
+ * @throws {LockOptionError} if an option is unknown, `clock` is not a `Clock`, or a duration is not an integer between 1 ms and one year
  */
 export class MemoryStore implements LockStore {
   readonly clock: Clock
@@ -61,143 +70,143 @@ export class MemoryStore implements LockStore {
   readonly hasResponded = true
   /** @deprecated Use `hasResponded`. */
   declare readonly hasAnswered: true
-  private readonly surroundings: RulesContext
-  private readonly names = new Map<string, LockStateMachine>()
+  private readonly context: RulesContext
+  private readonly locks = new Map<string, LockStateMachine>()
   private readonly listeners = new Map<string, SessionListener>()
-  private readonly turn = new TickBudget()
-  private forgetAtMs: number
-  private closed = false
+  private readonly tickBudget = new TickBudget()
+  private nextEvictionMs: number
+  private isClosed = false
 
-  constructor(given: MemoryStoreOptions = {}) {
-    const options = readOption('options', given, () => checkOptions(given))
+  constructor(rawOptions: MemoryStoreOptions = {}) {
+    const options = readOption('options', rawOptions, () => checkOptions(rawOptions))
     this.clock = options.clock ?? memoryClock
-    this.claimWindowMs = milliseconds('claimWindowMs', options.claimWindowMs, 5_000)
-    this.checkEveryMs = milliseconds('checkEveryMs', options.checkEveryMs, 2_000)
-    const waiterLifeMs = milliseconds('waiterLifeMs', options.waiterLifeMs, 10_000)
+    this.claimWindowMs = resolveDuration('claimWindowMs', options.claimWindowMs, 5_000)
+    this.checkEveryMs = resolveDuration('checkEveryMs', options.checkEveryMs, 2_000)
+    const waiterLifeMs = resolveDuration('waiterLifeMs', options.waiterLifeMs, 10_000)
     const startMs = this.clock.now()
-    // Tokens begin at the date, so that they go on growing after a restart. Setting the date later has no effect.
+    // Tokens start at the wall-clock time, so that they keep increasing after a restart. Later clock changes have no effect.
     const startUs = toTokenTimeUs(wallMs())
-    this.forgetAtMs = startMs + FORGET_EVERY_MS
-    this.surroundings = {
+    this.nextEvictionMs = startMs + EVICTION_INTERVAL_MS
+    this.context = {
       claimWindowMs: this.claimWindowMs,
       waiterTtlMs: waiterLifeMs,
       toEpochUs: (nowMs) => startUs + Math.floor((nowMs - startMs) * 1_000),
       getSession: getSessionId,
       isListening: (id) => this.listeners.has(getSessionId(id)),
-      notifyGranted: (id, grant) => this.tell(id, (listener) => listener.granted(id, addDeprecatedReplyFields(grant))),
-      notifyChanged: (id) => this.tell(id, (listener) => listener.changed(id)),
-      notifyOthersWait: (id) => this.tell(id, (listener) => listener.othersWait(id)),
+      notifyGranted: (id, grant) => this.notify(id, (listener) => listener.granted(id, addDeprecatedReplyFields(grant))),
+      notifyChanged: (id) => this.notify(id, (listener) => listener.changed(id)),
+      notifyOthersWait: (id) => this.notify(id, (listener) => listener.othersWait(id)),
     }
     if (new.target === MemoryStore) builtinStores.add(this)
   }
 
-  /** How many names are in memory: those held, waited for, or used in the last hour. */
+  /** The number of locks in memory: those that are held, are waited for, or were used in the last hour. */
   get size(): number {
-    return this.names.size
+    return this.locks.size
   }
 
   async listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     this.assertOpen()
     this.listeners.set(session, listener)
     return async () => {
-      // Another listener may have taken the session's place since.
+      // Another listener may have replaced this one.
       if (this.listeners.get(session) === listener) this.listeners.delete(session)
     }
   }
 
   async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const nowMs = this.begin()
-    refuseReplicas(request.minReplicas)
-    let state = this.names.get(request.name)
-    if (!state) {
-      state = new LockStateMachine(request.name, createLockState(), this.surroundings)
-      this.names.set(request.name, state)
+    rejectMinReplicas(request.minReplicas)
+    let lock = this.locks.get(request.name)
+    if (!lock) {
+      lock = new LockStateMachine(request.name, createLockState(), this.context)
+      this.locks.set(request.name, lock)
     }
-    const reply = addDeprecatedReplyFields(state.acquire(normalizeRequest(request), nowMs))
-    const turnOver = this.turn.yieldIfExhausted()
-    if (turnOver !== undefined) await turnOver
+    const reply = addDeprecatedReplyFields(lock.acquire(normalizeRequest(request), nowMs))
+    const yielding = this.tickBudget.yieldIfExhausted()
+    if (yielding !== undefined) await yielding
     return reply
   }
 
   async renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate, minReplicas?: number): Promise<RenewReply> {
     const nowMs = this.begin()
-    refuseReplicas(minReplicas)
-    return this.names.get(name)?.renew(id, ttlMs, nowMs, holder) ?? { status: 'lost' }
+    rejectMinReplicas(minReplicas)
+    return this.locks.get(name)?.renew(id, ttlMs, nowMs, holder) ?? { status: 'lost' }
   }
 
   async release(name: string, id: string, options: ReleaseOptions = {}): Promise<ReleaseReply> {
     const nowMs = this.begin()
-    let state = this.names.get(name)
-    if (!state && options.withdraw) {
-      state = new LockStateMachine(name, createLockState(), this.surroundings)
-      this.names.set(name, state)
+    let lock = this.locks.get(name)
+    if (!lock && options.withdraw) {
+      lock = new LockStateMachine(name, createLockState(), this.context)
+      this.locks.set(name, lock)
     }
-    return state?.release(id, options, nowMs) ?? { status: 'absent' }
+    return lock?.release(id, options, nowMs) ?? { status: 'absent' }
   }
 
   async forceRelease(name: string, id?: string): Promise<number> {
     const nowMs = this.begin()
-    return this.names.get(name)?.forceRelease(nowMs, id) ?? 0
+    return this.locks.get(name)?.forceRelease(nowMs, id) ?? 0
   }
 
   async downgrade(name: string, id: string, fencingToken: number): Promise<DowngradeReply> {
     const nowMs = this.begin()
-    return this.names.get(name)?.downgrade(id, fencingToken, nowMs) ?? { status: 'lost' }
+    return this.locks.get(name)?.downgrade(id, fencingToken, nowMs) ?? { status: 'lost' }
   }
 
   async forget(name: string, text?: string): Promise<boolean> {
     const nowMs = this.begin()
-    return this.names.get(name)?.forget(nowMs, text) ?? false
+    return this.locks.get(name)?.forget(nowMs, text) ?? false
   }
 
   async query(filter: StoreFilter): Promise<StoreSnapshot> {
     const nowMs = this.begin()
     const held: HolderRecord[] = []
     const pending: WaiterRecord[] = []
-    for (const name of filter.name === undefined ? this.names.keys() : [filter.name]) {
+    for (const name of filter.name === undefined ? this.locks.keys() : [filter.name]) {
       if (filter.name === undefined && !name.startsWith(filter.prefix ?? '')) continue
-      const found = this.names.get(name)?.inspect(nowMs)
-      if (found === undefined) continue
-      for (const one of found.held) held.push(one)
-      for (const one of found.pending) pending.push(one)
+      const snapshot = this.locks.get(name)?.inspect(nowMs)
+      if (snapshot === undefined) continue
+      for (const record of snapshot.held) held.push(record)
+      for (const record of snapshot.pending) pending.push(record)
     }
     return { held, pending }
   }
 
   async close(): Promise<void> {
-    this.closed = true
-    this.names.clear()
+    this.isClosed = true
+    this.locks.clear()
     this.listeners.clear()
   }
 
-  /** Begins an operation; returns its time. */
+  /** Starts an operation and returns the current time. */
   private begin(): number {
     this.assertOpen()
     const nowMs = this.clock.now()
-    if (nowMs >= this.forgetAtMs) {
-      this.forgetAtMs = nowMs + FORGET_EVERY_MS
-      for (const [name, state] of this.names) if (state.isEvictable(nowMs)) this.names.delete(name)
+    if (nowMs >= this.nextEvictionMs) {
+      this.nextEvictionMs = nowMs + EVICTION_INTERVAL_MS
+      for (const [name, lock] of this.locks) if (lock.isEvictable(nowMs)) this.locks.delete(name)
     }
     return nowMs
   }
 
   private assertOpen(): void {
-    if (this.closed) throw closedFailure()
+    if (this.isClosed) throw closedFailure()
   }
 
-  /** As over a network, the message arrives after the operation that caused it, and is lost if nobody listens by then. */
-  private tell(id: string, message: (listener: SessionListener) => void): void {
-    // Not by queueMicrotask: Jest's fake timers stop it, and waiters would never be woken.
+  /** As over a network, a notification arrives after the operation that caused it, and is lost if the session has unsubscribed by then. */
+  private notify(id: string, deliver: (listener: SessionListener) => void): void {
+    // Jest's fake timers intercept queueMicrotask(), so with that function waiters would never be woken.
     void Promise.resolve().then(() => {
       const listener = this.listeners.get(getSessionId(id))
-      if (listener) message(listener)
+      if (listener) deliver(listener)
     })
   }
 }
 
 defineDeprecatedNames(MemoryStore.prototype, 'store')
 
-function refuseReplicas(minReplicas = 0): void {
+function rejectMinReplicas(minReplicas = 0): void {
   if (minReplicas > 0) throw new OptionFailure('minReplicas', minReplicas, 'must be 0: locks in the memory of a process have no replicas')
 }
 
@@ -215,6 +224,6 @@ function isClock(value: Partial<Clock> | null): boolean {
   return typeof value?.now === 'function' && typeof value.after === 'function'
 }
 
-function milliseconds(option: string, value: number | undefined, orElse: number): number {
-  return value === undefined ? orElse : checkInteger(option, value, 1, MAX_DURATION_MS)
+function resolveDuration(option: string, value: number | undefined, defaultMs: number): number {
+  return value === undefined ? defaultMs : checkInteger(option, value, 1, MAX_DURATION_MS)
 }

@@ -1,13 +1,9 @@
-/** When a grant ends by itself: with its lease or, where the store sees processes end, as late as `keepForMs` allows. */
+/** Lease expiry. A grant expires after `ttlMs` or, if the store detects process exits, as late as `keepForMs` allows. */
 
-/** Stands for "never" in a stored state, because JSON has no Infinity. */
+/** Represents "never" in a stored state, because JSON has no Infinity. */
 export const NEVER_MS = 2 ** 52
 
-/**
- * How long a grant lasts without a renewal.
- *
- * @param session the grant ends with the process of this session; undefined: the lease alone decides
- */
+/** Returns how long a grant lasts without a renewal. `session` is the session that the grant is bound to, if any. */
 export function getLeaseDurationMs(
   { ttlMs, keepForMs = 0 }: { ttlMs: number; keepForMs?: number | undefined },
   session: string | undefined,
@@ -15,13 +11,13 @@ export function getLeaseDurationMs(
   return session === undefined ? ttlMs : Math.max(ttlMs, Math.min(keepForMs, NEVER_MS))
 }
 
-/** Makes a lease last until `untilMs`, never shorter than before. Returns when it ends; Infinity is never. */
-export function extendLease(holder: { expiresAtMs: number }, untilMs: number): number {
-  holder.expiresAtMs = Math.max(holder.expiresAtMs, untilMs)
+/** Extends a lease to `expiresAtMs`, but never shortens it. Returns the expiry for the reply. */
+export function extendLease(holder: { expiresAtMs: number }, expiresAtMs: number): number {
+  holder.expiresAtMs = Math.max(holder.expiresAtMs, expiresAtMs)
   return toReplyExpiryMs(holder.expiresAtMs)
 }
 
-/** The end of a lease as replies give it: Infinity in place of {@link NEVER_MS}. */
-export function toReplyExpiryMs(endsMs: number): number {
-  return endsMs < NEVER_MS ? endsMs : Number.POSITIVE_INFINITY
+/** Converts a stored expiry for use in a reply: {@link NEVER_MS} becomes Infinity. */
+export function toReplyExpiryMs(expiresAtMs: number): number {
+  return expiresAtMs < NEVER_MS ? expiresAtMs : Number.POSITIVE_INFINITY
 }

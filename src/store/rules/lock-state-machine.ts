@@ -1,14 +1,14 @@
 /**
- * All rules of a lock. Read this to learn what a lock server does; the Lua scripts do the same in Redis.
+ * The lock semantics of the memory, SQLite and PostgreSQL stores. The Lua scripts implement the same rules in Redis.
  *
- * Every claim asks for permits. A *holder* has them until its lease ends; a *waiter* stands in one queue, ordered by priority, then by ticket.
- * There are no timers: each operation gets the current time, drops what has expired ({@link LockStateMachine.settle}), does its work, and grants the
- * name to the next waiters ({@link LockStateMachine.pump}).
+ * Every claim requests permits. A *holder* has them until its lease expires. *Waiters* are in one queue, ordered by priority and then by
+ * ticket. There are no timers: each operation receives the current time, removes expired entries ({@link LockStateMachine.expire}), does its
+ * work, and grants the lock to the next waiters ({@link LockStateMachine.grantWaiters}).
  *
- * Claims may name different limits, as they do while a new limit is deployed. A claim is granted when its permits and those of all holders are
- * within its own limit. So the permits in use never exceed the largest limit.
+ * Claims may use different limits, for example while a new limit is being deployed. A claim is granted when its permits plus those of all
+ * holders are within its own limit, so the permits in use never exceed the largest limit.
  *
- * The state of a name is plain data (`name-state.ts`), which the operations change. A store keeps it in any way it likes.
+ * The operations mutate plain data (`lock-state.ts`), which the store persists in its own way.
  */
 
 import {
@@ -30,307 +30,317 @@ import { extendLease, getLeaseDurationMs, NEVER_MS, toReplyExpiryMs } from './ex
 import { type ClaimParams, type HolderEntry, type LockState, toClaimParams, type WaiterEntry } from './lock-state.js'
 import type { RulesContext } from './rules-context.js'
 
-/** How long the last token is kept after the last use of a name, so that the next one is larger. */
-const KEEP_TOKEN_MS = 3_600_000
+/** How long the last token is retained after a lock's last use, so that the next token is greater. */
+const TOKEN_RETENTION_MS = 3_600_000
 
-/** How long an id stays refused that was withdrawn before its request arrived. */
-const KEEP_WITHDRAWN_MS = 30_000
+/** How long an id is rejected if it was canceled before its request arrived. */
+const TOMBSTONE_TTL_MS = 30_000
 
-/** While a transaction guards the name, waiters look again after this time: a commit rarely takes longer. */
+/** The poll interval while a transaction guards the lock. A commit rarely takes longer. */
 export const GUARD_POLL_MS = 20
 
 export class LockStateMachine {
   constructor(
     private readonly name: string,
     private readonly state: LockState,
-    private readonly around: RulesContext,
+    private readonly context: RulesContext,
   ) {}
 
   acquire(request: ClaimRequest, nowMs: number): ClaimReply {
     const { id } = request
-    this.showLife(request, nowMs)
+    this.refreshWaiter(request, nowMs)
     this.expire(nowMs)
-    const outcome = request.acceptCachedResult === true ? this.outcomeFor(request, nowMs) : undefined
-    if (outcome !== undefined) return { status: 'known', outcome }
-    if (this.state.tombstones.some((one) => one.id === id)) return { status: 'withdrawn' }
-    const held = this.holderOf(id)
-    // The same request again: its reply or its wake-up was lost.
-    if (held) {
+    const cachedResult = request.acceptCachedResult === true ? this.consumeCachedResult(request, nowMs) : undefined
+    if (cachedResult !== undefined) return { status: 'known', outcome: cachedResult }
+    if (this.state.tombstones.some((tombstone) => tombstone.id === id)) return { status: 'withdrawn' }
+    const holder = this.findHolder(id)
+    // A repeated request: its reply or its grant notification was lost.
+    if (holder) {
       const { ttlMs, keepForMs } = request
       return {
         status: 'granted',
-        ...this.grantOf(held, nowMs),
-        validUntilMs: extendLease(held, nowMs + getLeaseDurationMs({ ttlMs, keepForMs }, held.session)),
+        ...this.toGrant(holder, nowMs),
+        validUntilMs: extendLease(holder, nowMs + getLeaseDurationMs({ ttlMs, keepForMs }, holder.session)),
       }
     }
     const claim = toClaimParams(request)
-    if (request.steal === true && this.around.isGuarded)
+    if (request.steal === true && this.context.isGuarded)
       throw new StoreFailure('unreachable', 'a transaction that relies on the lock is being committed')
     if (request.steal === true) return { status: 'granted', ...this.steal(claim, nowMs) }
-    // The other limit may be that of a waiter that is gone: a lease that has just ended lets the queue move on.
-    if (this.conflictWith(claim) !== undefined) this.grantWaiters(nowMs)
-    const limit = this.conflictWith(claim)
+    // The conflicting limit may belong to a dead waiter, which is dropped when the queue advances after an expired lease.
+    if (this.findConflictingLimit(claim) !== undefined) this.grantWaiters(nowMs)
+    const limit = this.findConflictingLimit(claim)
     if (limit !== undefined) return { status: 'conflict', limit }
 
-    // Even a free name is granted by way of the queue: a waiter with a higher priority or an older ticket goes first.
+    // Even a free lock is granted through the queue, because a waiter with a higher priority or an older ticket goes first.
     const { ticket } = this.enqueue(claim, request.ticket, nowMs)
     const grant = this.grantWaiters(nowMs, id)
     if (grant) return { status: 'granted', ...grant }
     if (request.queue) {
       const { queue } = this.state
-      const newTicket = this.around.toEpochUs(nowMs)
-      // Waiters far behind ask less often: each request has to read the whole queue, and a message tells them when it is their turn.
-      const patience = Math.min(queue.findIndex((waiter) => waiter.claim.id === id) + 1, this.around.maxPollMultiplier ?? 1)
-      return { status: 'waiting', ticket, nextEndMs: this.nextEndMs(nowMs), waiters: queue.length, newTicket, pollMultiplier: patience }
+      const newTicket = this.context.toEpochUs(nowMs)
+      // Waiters far back poll less often: each request reads the whole queue, and they are notified when they are granted.
+      const pollMultiplier = Math.min(queue.findIndex((waiter) => waiter.claim.id === id) + 1, this.context.maxPollMultiplier ?? 1)
+      return { status: 'waiting', ticket, nextEndMs: this.nextEndMs(nowMs), waiters: queue.length, newTicket, pollMultiplier }
     }
-    this.leaveQueue(id)
-    // While this single attempt stood in the queue, it may have blocked those behind it.
+    this.dequeue(id)
+    // While this single attempt was in the queue, it may have blocked the waiters behind it.
     this.grantWaiters(nowMs)
     return { status: 'busy' }
   }
 
-  renew(id: string, ttlMs: number, nowMs: number, successor?: HolderUpdate, life?: OwnerBinding): RenewReply {
+  renew(id: string, ttlMs: number, nowMs: number, update?: HolderUpdate, binding?: OwnerBinding): RenewReply {
     this.expire(nowMs)
-    const held = this.holderOf(id)
-    if (!held) return { status: 'lost' }
-    if (successor) {
-      held.fencingToken = successor.fencingToken
-      held.claim = { ...held.claim, info: successor.info }
-      this.noteToken(successor.fencingToken)
+    const holder = this.findHolder(id)
+    if (!holder) return { status: 'lost' }
+    if (update) {
+      holder.fencingToken = update.fencingToken
+      holder.claim = { ...holder.claim, info: update.info }
+      this.recordToken(update.fencingToken)
     }
-    if (life !== undefined) this.depend(held, life, nowMs + ttlMs)
+    if (binding !== undefined) this.rebind(holder, binding, nowMs + ttlMs)
     return {
       status: 'held',
-      validUntilMs: extendLease(held, nowMs + getLeaseDurationMs({ ttlMs, keepForMs: held.claim.keepForMs }, held.session)),
+      validUntilMs: extendLease(holder, nowMs + getLeaseDurationMs({ ttlMs, keepForMs: holder.claim.keepForMs }, holder.session)),
     }
   }
 
-  /** From now on the grant ends with the process of another session or, without one that the store can see, with its lease. */
-  private depend(held: HolderEntry, { session, keepForMs }: OwnerBinding, leaseEndsMs: number): void {
-    const seen = session !== undefined && this.around.detectsExit?.(session) ? session : undefined
-    const keptMs = seen === undefined || keepForMs === undefined ? undefined : Math.min(keepForMs, NEVER_MS)
-    if (keptMs === undefined && held.claim.keepForMs !== undefined) held.expiresAtMs = leaseEndsMs
-    held.session = seen
-    held.claim = { ...held.claim, keepForMs: keptMs }
+  /** Binds the grant to another session. Without a session whose exit the store detects, only the lease applies from now on. */
+  private rebind(holder: HolderEntry, { session, keepForMs }: OwnerBinding, leaseExpiresAtMs: number): void {
+    const monitoredSession = session !== undefined && this.context.detectsExit?.(session) ? session : undefined
+    const boundedKeepForMs = monitoredSession === undefined || keepForMs === undefined ? undefined : Math.min(keepForMs, NEVER_MS)
+    if (boundedKeepForMs === undefined && holder.claim.keepForMs !== undefined) holder.expiresAtMs = leaseExpiresAtMs
+    holder.session = monitoredSession
+    holder.claim = { ...holder.claim, keepForMs: boundedKeepForMs }
   }
 
-  /** Removes the holders and waiters of sessions whose processes have ended. A name that is kept taken (`keepMs`) stays so. */
+  /** Removes the holders and waiters of sessions whose processes have exited. Entries retained by `keepMs` stay. */
   reapSessions(sessions: ReadonlySet<string>, nowMs: number): void {
     const { state } = this
-    const victims = state.holders.filter(
-      ({ session, isRetained: isKept }) => session !== undefined && sessions.has(session) && isKept !== true,
+    const orphaned = state.holders.filter(
+      ({ session, isRetained }) => session !== undefined && sessions.has(session) && isRetained !== true,
     )
-    for (const victim of victims) this.letGo(victim, nowMs)
-    state.queue = state.queue.filter(({ claim }) => !sessions.has(this.around.getSession(claim.id)))
+    for (const holder of orphaned) this.removeHolder(holder, nowMs)
+    state.queue = state.queue.filter(({ claim }) => !sessions.has(this.context.getSession(claim.id)))
     this.expire(nowMs)
     this.grantWaiters(nowMs)
   }
 
   downgrade(id: string, fencingToken: number, nowMs: number): DowngradeReply {
     this.expire(nowMs)
-    const held = this.holderOf(id)
-    if (!held) return { status: 'lost' }
-    const { claim } = held
+    const holder = this.findHolder(id)
+    if (!holder) return { status: 'lost' }
+    const { claim } = holder
     if (claim.mode === 'counted') return { status: 'held' }
     const reader = { ...claim, mode: 'counted', permits: 1, limit: 0 } as const
-    const limit = this.conflictWith(reader)
+    const limit = this.findConflictingLimit(reader)
     if (limit !== undefined) return { status: 'conflict', limit }
-    this.noteToken(fencingToken)
-    held.fencingToken = Math.max(held.fencingToken, fencingToken)
-    held.claim = reader
+    this.recordToken(fencingToken)
+    holder.fencingToken = Math.max(holder.fencingToken, fencingToken)
+    holder.claim = reader
     this.grantWaiters(nowMs)
     return { status: 'held' }
   }
 
   release(id: string, { keepMs = 0, withdraw = false, fencingToken = 0, outcome }: ReleaseOptions, nowMs: number): ReleaseReply {
     this.expire(nowMs)
-    const held = this.holderOf(id)
-    if (held && outcome !== undefined) this.tellOutcome(outcome, nowMs)
-    if (held) this.noteToken(fencingToken)
-    if (held && keepMs > 0) {
-      held.isRetained = true
-      held.expiresAtMs = nowMs + keepMs
+    const holder = this.findHolder(id)
+    if (holder && outcome !== undefined) this.cacheResult(outcome, nowMs)
+    if (holder) this.recordToken(fencingToken)
+    if (holder && keepMs > 0) {
+      holder.isRetained = true
+      holder.expiresAtMs = nowMs + keepMs
       return { status: 'released' }
     }
-    if (held) this.letGo(held, nowMs)
-    else if (withdraw && !this.leaveQueue(id)) this.withdraw(id, nowMs)
+    if (holder) this.removeHolder(holder, nowMs)
+    else if (withdraw && !this.dequeue(id)) this.addTombstone(id, nowMs)
     this.grantWaiters(nowMs)
-    return { status: held ? 'released' : 'absent' }
+    return { status: holder ? 'released' : 'absent' }
   }
 
   /**
-   * Forgets the outcome for new claims; those that already wait still get it. Returns whether there was one.
+   * Invalidates the cached result for new claims; current waiters still receive it. Returns whether there was one.
    *
-   * @param text forget it only if it has this text
+   * @param text invalidates the result only if it equals this string
    */
   forget(nowMs: number, text?: string): boolean {
-    const { cachedResult: outcome } = this.state
-    if (text !== undefined && outcome?.text !== text) return false
-    const wasKept = outcome !== undefined && nowMs < outcome.freshUntilMs
-    if (outcome !== undefined) {
-      outcome.freshUntilMs = nowMs
-      outcome.retainUntilMs = Math.min(outcome.retainUntilMs, nowMs + this.around.waiterTtlMs)
+    const { cachedResult } = this.state
+    if (text !== undefined && cachedResult?.text !== text) return false
+    const wasFresh = cachedResult !== undefined && nowMs < cachedResult.freshUntilMs
+    if (cachedResult !== undefined) {
+      cachedResult.freshUntilMs = nowMs
+      cachedResult.retainUntilMs = Math.min(cachedResult.retainUntilMs, nowMs + this.context.waiterTtlMs)
     }
-    return wasKept
+    return wasFresh
   }
 
-  /** Returns from how many holders the name was taken. @param id take it from this holder alone; undefined: from all */
+  /** Removes the holder `id`, or all holders, and returns how many were removed. */
   forceRelease(nowMs: number, id?: string): number {
     this.expire(nowMs)
-    const victims = this.takeAway(nowMs, id)
+    const count = this.revoke(nowMs, id)
     this.grantWaiters(nowMs)
-    return victims
+    return count
   }
 
-  private takeAway(nowMs: number, id?: string): number {
-    const victims = this.state.holders.filter(({ claim }) => id === undefined || claim.id === id)
-    for (const victim of victims) {
-      this.letGo(victim, nowMs)
-      this.around.notifyChanged(victim.claim.id)
+  private revoke(nowMs: number, id?: string): number {
+    const revoked = this.state.holders.filter(({ claim }) => id === undefined || claim.id === id)
+    for (const holder of revoked) {
+      this.removeHolder(holder, nowMs)
+      this.context.notifyChanged(holder.claim.id)
     }
-    return victims.length
+    return revoked.length
   }
 
   private steal(claim: ClaimParams, nowMs: number): Grant {
-    this.takeAway(nowMs)
-    return this.grant(claim, getLeaseDurationMs(claim, this.lifeOf(claim)), nowMs)
+    this.revoke(nowMs)
+    return this.grant(claim, getLeaseDurationMs(claim, this.getMonitoredSession(claim)), nowMs)
   }
 
   inspect(nowMs: number): StoreSnapshot {
     this.expire(nowMs)
     const held = this.state.holders.map((holder) => ({
-      ...this.record(holder, nowMs),
+      ...this.toRecord(holder, nowMs),
       fencingToken: holder.fencingToken,
       expiresInMs: toReplyExpiryMs(holder.expiresAtMs) - nowMs,
     }))
     const pending = this.state.queue.map((waiter, i) => ({
-      ...this.record(waiter, nowMs),
+      ...this.toRecord(waiter, nowMs),
       priority: waiter.claim.priority,
       position: i + 1,
     }))
     return { held, pending }
   }
 
-  /** Whether the state can be dropped: nothing is left in it but a token that is older than {@link KEEP_TOKEN_MS}. */
+  /** Whether the state can be deleted: it contains nothing but a token older than {@link TOKEN_RETENTION_MS}. */
   isEvictable(nowMs: number): boolean {
-    return this.getStateExpiryMs(nowMs) <= nowMs && nowMs - this.state.lastHeldMs >= KEEP_TOKEN_MS
+    return this.getStateExpiryMs(nowMs) <= nowMs && nowMs - this.state.lastHeldMs >= TOKEN_RETENTION_MS
   }
 
-  /** When everything in the state but the last token will have expired, if no request comes. Infinity: something stays until its process ends. */
+  /** Returns when everything but the last token expires if no request arrives, or Infinity if an entry lasts until its process exits. */
   getStateExpiryMs(nowMs: number): number {
     this.expire(nowMs)
-    const { holders, queue, tombstones: withdrawn, cachedResult: outcome } = this.state
-    let lastMs = outcome?.retainUntilMs ?? 0
-    for (const { expiresAtMs: endsMs } of holders) lastMs = Math.max(lastMs, toReplyExpiryMs(endsMs))
-    for (const { isMonitored: isSeen, lastSeenMs: seenMs } of queue)
-      lastMs = Math.max(lastMs, isSeen ? Number.POSITIVE_INFINITY : seenMs + this.around.waiterTtlMs)
-    for (const { expiresAtMs: untilMs } of withdrawn) lastMs = Math.max(lastMs, untilMs)
-    return lastMs
+    const { holders, queue, tombstones, cachedResult } = this.state
+    let latestMs = cachedResult?.retainUntilMs ?? 0
+    for (const { expiresAtMs } of holders) latestMs = Math.max(latestMs, toReplyExpiryMs(expiresAtMs))
+    for (const { isMonitored, lastSeenMs } of queue)
+      latestMs = Math.max(latestMs, isMonitored ? Number.POSITIVE_INFINITY : lastSeenMs + this.context.waiterTtlMs)
+    for (const { expiresAtMs } of tombstones) latestMs = Math.max(latestMs, expiresAtMs)
+    return latestMs
   }
 
-  /** Drops what has expired: leases, waiters without a sign of life, withdrawals and the outcome. */
+  /** Removes expired leases, tombstones and cached results, and waiters that have stopped polling. */
   private expire(nowMs: number): void {
     const { state } = this
-    const ended = state.holders.filter(({ expiresAtMs: endsMs }) => endsMs <= nowMs)
-    if (ended.length > 0) {
-      state.holders = state.holders.filter(({ expiresAtMs: endsMs }) => endsMs > nowMs)
-      for (const { expiresAtMs: endsMs } of ended) state.lastHeldMs = Math.max(state.lastHeldMs, endsMs)
+    const expired = state.holders.filter(({ expiresAtMs }) => expiresAtMs <= nowMs)
+    if (expired.length > 0) {
+      state.holders = state.holders.filter(({ expiresAtMs }) => expiresAtMs > nowMs)
+      for (const { expiresAtMs } of expired) state.lastHeldMs = Math.max(state.lastHeldMs, expiresAtMs)
     }
-    if (state.tombstones.length > 0) state.tombstones = state.tombstones.filter(({ expiresAtMs: untilMs }) => untilMs > nowMs)
+    if (state.tombstones.length > 0) state.tombstones = state.tombstones.filter(({ expiresAtMs }) => expiresAtMs > nowMs)
     if (state.cachedResult !== undefined && nowMs >= state.cachedResult.retainUntilMs) state.cachedResult = undefined
     state.queue = state.queue.filter(
-      ({ isMonitored: isSeen, lastSeenMs: seenMs }) => isSeen === true || nowMs - seenMs <= this.around.waiterTtlMs,
+      ({ isMonitored, lastSeenMs }) => isMonitored === true || nowMs - lastSeenMs <= this.context.waiterTtlMs,
     )
   }
 
   /**
-   * Grants the name to the head of the queue as long as there are permits for it. Nobody overtakes a head that has to wait.
+   * Grants the lock to the head of the queue while permits are available. A head that has to wait is never overtaken.
    *
-   * @param asking the claim whose request this is: its grant is returned instead of sent
+   * @param requesterId the claim that sent the current request. Its grant is returned instead of pushed
    */
-  private grantWaiters(nowMs: number, asking?: string): Grant | undefined {
+  private grantWaiters(nowMs: number, requesterId?: string): Grant | undefined {
     const { queue } = this.state
-    let own: Grant | undefined
-    if (this.around.isGuarded) return undefined
+    let requesterGrant: Grant | undefined
+    if (this.context.isGuarded) return undefined
     for (let head = queue[0]; head && this.fits(head.claim); head = queue[0]) {
       queue.shift()
       const { id, ttlMs } = head.claim
-      if (id === asking) {
-        own = this.grant(head.claim, getLeaseDurationMs(head.claim, this.lifeOf(head.claim)), nowMs)
-      } else if (this.around.isListening(id)) {
-        // Its process may be dead. Then the short claim window is lost and not a whole lease.
-        const grant = this.grant(head.claim, Math.min(this.around.claimWindowMs, ttlMs), nowMs)
-        this.around.notifyGranted(id, grant)
+      if (id === requesterId) {
+        requesterGrant = this.grant(head.claim, getLeaseDurationMs(head.claim, this.getMonitoredSession(head.claim)), nowMs)
+      } else if (this.context.isListening(id)) {
+        // The waiter's process may be dead. In that case only the short claim window is wasted, not a whole lease.
+        const grant = this.grant(head.claim, Math.min(this.context.claimWindowMs, ttlMs), nowMs)
+        this.context.notifyGranted(id, grant)
       }
-      // A waiter that no longer listens is skipped. If it asks again, its ticket gives it its old place.
+      // An unsubscribed waiter is skipped. If it polls again, its ticket restores its position.
     }
-    return own
+    return requesterGrant
   }
 
-  /** Keeps the outcome for claims that come within `keepMs`, and at least until every waiter has asked once more. */
-  private tellOutcome({ text, keepMs }: CachedResult, nowMs: number): void {
+  /** Caches the result for claims that arrive within `keepMs`, and at least until every waiter has polled once more. */
+  private cacheResult({ text, keepMs }: CachedResult, nowMs: number): void {
     const { state } = this
-    const keptUntilMs = nowMs + Math.max(keepMs, this.around.waiterTtlMs)
-    state.cachedResult = { text, maxTicket: state.lastTicket, freshUntilMs: nowMs + keepMs, retainUntilMs: keptUntilMs }
-    for (const { claim } of state.queue) if (claim.acceptCachedResult === true) this.around.notifyChanged(claim.id)
+    const retainUntilMs = nowMs + Math.max(keepMs, this.context.waiterTtlMs)
+    state.cachedResult = { text, maxTicket: state.lastTicket, freshUntilMs: nowMs + keepMs, retainUntilMs }
+    for (const { claim } of state.queue) if (claim.acceptCachedResult === true) this.context.notifyChanged(claim.id)
   }
 
-  /** The outcome that the claim gets in place of the lock, if there is one. The claim then leaves the queue and gives back any grant. */
-  private outcomeFor({ id, ticket }: ClaimRequest, nowMs: number): string | undefined {
-    const { cachedResult: outcome } = this.state
-    const place = this.waiterOf(id)?.ticket ?? ticket
-    if (outcome === undefined || !((place > 0 && place <= outcome.maxTicket) || nowMs < outcome.freshUntilMs)) return undefined
-    this.leaveQueue(id)
-    const held = this.holderOf(id)
-    if (held) this.letGo(held, nowMs)
+  /** Returns the cached result that the claim receives instead of the lock, if any. The claim is then dequeued and its grant released. */
+  private consumeCachedResult({ id, ticket }: ClaimRequest, nowMs: number): string | undefined {
+    const { cachedResult } = this.state
+    const effectiveTicket = this.findWaiter(id)?.ticket ?? ticket
+    if (
+      cachedResult === undefined ||
+      !((effectiveTicket > 0 && effectiveTicket <= cachedResult.maxTicket) || nowMs < cachedResult.freshUntilMs)
+    )
+      return undefined
+    this.dequeue(id)
+    const holder = this.findHolder(id)
+    if (holder) this.removeHolder(holder, nowMs)
     this.grantWaiters(nowMs)
-    return outcome.text
+    return cachedResult.text
   }
 
   private grant(claim: ClaimParams, leaseMs: number, nowMs: number): Grant {
-    const fencingToken = Math.max(this.state.lastToken + 1, this.around.toEpochUs(nowMs))
-    const holder: HolderEntry = { claim, fencingToken, sinceMs: nowMs, expiresAtMs: nowMs + leaseMs, session: this.lifeOf(claim) }
-    this.noteToken(claim.mode === 'counted' ? fencingToken + SPARE_TOKENS : fencingToken)
+    const fencingToken = Math.max(this.state.lastToken + 1, this.context.toEpochUs(nowMs))
+    const holder: HolderEntry = {
+      claim,
+      fencingToken,
+      sinceMs: nowMs,
+      expiresAtMs: nowMs + leaseMs,
+      session: this.getMonitoredSession(claim),
+    }
+    this.recordToken(claim.mode === 'counted' ? fencingToken + SPARE_TOKENS : fencingToken)
     this.state.holders.push(holder)
-    return this.grantOf(holder, nowMs)
+    return this.toGrant(holder, nowMs)
   }
 
-  /** The claim's session, if the store sees when its process ends: a grant ends with it. Undefined: the lease alone decides. */
-  private lifeOf({ id }: ClaimParams): string | undefined {
-    const session = this.around.getSession(id)
-    return this.around.detectsExit?.(session) ? session : undefined
+  /** Returns the claim's session if the store detects its exit, which releases the grant. Otherwise only the lease applies. */
+  private getMonitoredSession({ id }: ClaimParams): string | undefined {
+    const session = this.context.getSession(id)
+    return this.context.detectsExit?.(session) ? session : undefined
   }
 
-  private grantOf({ fencingToken, expiresAtMs: endsMs }: HolderEntry, nowMs: number): Grant {
-    // Spare tokens are counted by the clock. After several grants in one microsecond the tokens are ahead of it, and there are none.
-    const canHandOn = fencingToken <= this.around.toEpochUs(nowMs)
-    return { fencingToken, validUntilMs: toReplyExpiryMs(endsMs), othersWait: this.state.queue.length > 0, allowsHandoff: canHandOn }
+  private toGrant({ fencingToken, expiresAtMs }: HolderEntry, nowMs: number): Grant {
+    // Reserved tokens are counted by the clock. After several grants in one microsecond the tokens are ahead of it, so none are reserved.
+    const allowsHandoff = fencingToken <= this.context.toEpochUs(nowMs)
+    return { fencingToken, validUntilMs: toReplyExpiryMs(expiresAtMs), othersWait: this.state.queue.length > 0, allowsHandoff }
   }
 
-  private noteToken(fencingToken: number): void {
+  private recordToken(fencingToken: number): void {
     this.state.lastToken = Math.max(this.state.lastToken, fencingToken)
   }
 
-  private letGo(holder: HolderEntry, atMs: number): void {
+  private removeHolder(holder: HolderEntry, atMs: number): void {
     const { state } = this
-    state.holders = state.holders.filter((one) => one !== holder)
+    state.holders = state.holders.filter((entry) => entry !== holder)
     state.lastHeldMs = Math.max(state.lastHeldMs, atMs)
   }
 
-  private withdraw(id: string, nowMs: number): void {
-    const { tombstones: withdrawn } = this.state
-    const untilMs = nowMs + KEEP_WITHDRAWN_MS
-    const known = withdrawn.find((one) => one.id === id)
-    if (known) known.expiresAtMs = untilMs
-    else withdrawn.push({ id, expiresAtMs: untilMs })
+  private addTombstone(id: string, nowMs: number): void {
+    const { tombstones } = this.state
+    const expiresAtMs = nowMs + TOMBSTONE_TTL_MS
+    const existing = tombstones.find((tombstone) => tombstone.id === id)
+    if (existing) existing.expiresAtMs = expiresAtMs
+    else tombstones.push({ id, expiresAtMs })
   }
 
-  /** The grant that the id may renew or release. */
-  private holderOf(id: string): HolderEntry | undefined {
-    return this.state.holders.find(({ claim, isRetained: isKept }) => claim.id === id && isKept !== true)
+  /** Returns the entry that the id may renew or release. */
+  private findHolder(id: string): HolderEntry | undefined {
+    return this.state.holders.find(({ claim, isRetained }) => claim.id === id && isRetained !== true)
   }
 
-  private waiterOf(id: string): WaiterEntry | undefined {
+  private findWaiter(id: string): WaiterEntry | undefined {
     return this.state.queue.find(({ claim }) => claim.id === id)
   }
 
@@ -343,8 +353,8 @@ export class LockStateMachine {
     return used === 0 || claim.limit === 0 || used + claim.permits <= claim.limit
   }
 
-  /** The limit of the others, if it conflicts with the claim's: a name has either readers (no limit) or a semaphore (a limit). */
-  private conflictWith({ mode, limit }: ClaimParams): number | undefined {
+  /** Returns the limit in use if it conflicts with the claim's: a lock has either readers (no limit) or semaphore permits (a limit). */
+  private findConflictingLimit({ mode, limit }: ClaimParams): number | undefined {
     if (mode !== 'counted') return undefined
     const isCounted = ({ claim }: { claim: ClaimParams }) => claim.mode === 'counted'
     const other = (this.state.holders.find(isCounted) ?? this.state.queue.find(isCounted))?.claim
@@ -353,52 +363,52 @@ export class LockStateMachine {
 
   private nextEndMs(nowMs: number): number {
     const { holders } = this.state
-    if (this.around.isGuarded) return nowMs + GUARD_POLL_MS
-    if (holders.length === 0) return nowMs + this.around.claimWindowMs
-    return toReplyExpiryMs(Math.min(...holders.map(({ expiresAtMs: endsMs }) => endsMs)))
+    if (this.context.isGuarded) return nowMs + GUARD_POLL_MS
+    if (holders.length === 0) return nowMs + this.context.claimWindowMs
+    return toReplyExpiryMs(Math.min(...holders.map(({ expiresAtMs }) => expiresAtMs)))
   }
 
-  /** A waiter that asks again is alive. Its new request replaces the old one, but it keeps its place and priority. */
-  private showLife(request: ClaimRequest, nowMs: number): void {
-    const waiter = this.waiterOf(request.id)
+  /** Records that a waiter is alive. Its new request replaces the old one, but it keeps its position and priority. */
+  private refreshWaiter(request: ClaimRequest, nowMs: number): void {
+    const waiter = this.findWaiter(request.id)
     if (!waiter) return
-    // Where no sign of life is needed, an unchanged state need not be written.
+    // A monitored waiter needs no timestamp, so the state stays unchanged and need not be written.
     if (waiter.isMonitored !== true) waiter.lastSeenMs = nowMs
     waiter.claim = { ...toClaimParams(request), priority: waiter.claim.priority }
   }
 
-  /** @param known the ticket that an earlier reply gave the claim, or 0 */
-  private enqueue(claim: ClaimParams, known: number, nowMs: number): WaiterEntry {
-    const present = this.waiterOf(claim.id)
-    if (present) return present
+  /** @param previousTicket the ticket from an earlier reply to the claim, or 0 */
+  private enqueue(claim: ClaimParams, previousTicket: number, nowMs: number): WaiterEntry {
+    const existing = this.findWaiter(claim.id)
+    if (existing) return existing
     const { state } = this
-    // The earlier ticket restores the claim's place if the store has lost it, or skipped the claim.
-    const ticket = known > 0 ? known : Math.max(state.lastTicket + 1, this.around.toEpochUs(nowMs))
+    // The previous ticket restores the claim's position if the store has lost or skipped the claim.
+    const ticket = previousTicket > 0 ? previousTicket : Math.max(state.lastTicket + 1, this.context.toEpochUs(nowMs))
     state.lastTicket = Math.max(state.lastTicket, ticket)
     const waiter: WaiterEntry = {
       claim,
       ticket,
       sinceMs: nowMs,
       lastSeenMs: nowMs,
-      ...(this.lifeOf(claim) !== undefined && { isMonitored: true }),
+      ...(this.getMonitoredSession(claim) !== undefined && { isMonitored: true }),
     }
-    const [alone, second] = state.queue
-    const place = state.queue.findIndex((other) => goesBefore(waiter, other))
-    state.queue.splice(place === -1 ? state.queue.length : place, 0, waiter)
-    if (alone && !second && this.around.getSession(alone.claim.id) !== this.around.getSession(claim.id)) {
-      this.around.notifyOthersWait(alone.claim.id)
+    const [first, second] = state.queue
+    const index = state.queue.findIndex((other) => goesBefore(waiter, other))
+    state.queue.splice(index === -1 ? state.queue.length : index, 0, waiter)
+    if (first && !second && this.context.getSession(first.claim.id) !== this.context.getSession(claim.id)) {
+      this.context.notifyOthersWait(first.claim.id)
     }
     return waiter
   }
 
-  private leaveQueue(id: string): boolean {
-    const place = this.state.queue.findIndex((waiter) => waiter.claim.id === id)
-    if (place === -1) return false
-    this.state.queue.splice(place, 1)
+  private dequeue(id: string): boolean {
+    const index = this.state.queue.findIndex((waiter) => waiter.claim.id === id)
+    if (index === -1) return false
+    this.state.queue.splice(index, 1)
     return true
   }
 
-  private record({ claim, sinceMs }: HolderEntry | WaiterEntry, nowMs: number) {
+  private toRecord({ claim, sinceMs }: HolderEntry | WaiterEntry, nowMs: number) {
     const { id, mode, permits, info } = claim
     return { name: this.name, id, mode, permits, limit: mode === 'exclusive' ? 1 : claim.limit, info, ageMs: nowMs - sinceMs }
   }

@@ -1,26 +1,26 @@
 /**
- * The state of one name as plain data, so that it can be stored as JSON. Times are milliseconds of the store's clock. New members must be optional,
- * because states written by an older version lack them.
+ * The state of one lock, as plain data that a store can serialize. Times are milliseconds on the store's clock. New members must be
+ * optional, because states written by older versions lack them.
  */
 
 import type { ClaimRequest } from '../store.js'
 import { NEVER_MS } from './expiry.js'
 
 export interface LockState {
-  /** In the order of their grants. */
+  /** In grant order. */
   holders: HolderEntry[]
-  /** The next one first. */
+  /** The next waiter is first. */
   queue: WaiterEntry[]
-  /** Ids whose requests are refused if they still arrive. */
+  /** Canceled ids, whose requests are rejected if they still arrive. */
   tombstones: Tombstone[]
   cachedResult?: CachedResultEntry | undefined
   lastToken: number
   lastTicket: number
-  /** When it was last held. */
+  /** When the lock was last held. */
   lastHeldMs: number
 }
 
-/** What has to be remembered of a claim's request. */
+/** The fields of a request that are stored with its holder or waiter. */
 export type ClaimParams = Pick<
   ClaimRequest,
   'id' | 'mode' | 'permits' | 'limit' | 'ttlMs' | 'priority' | 'info' | 'acceptCachedResult' | 'keepForMs'
@@ -31,9 +31,9 @@ export interface HolderEntry {
   fencingToken: number
   readonly sinceMs: number
   expiresAtMs: number
-  /** The grant ends with the process of this session. Absent: its lease alone decides. */
+  /** The grant is released when this session's process exits. Absent: only the lease applies. */
   session?: string | undefined
-  /** It was released with `keepMs`: the name stays taken until `endsMs`, and nobody can renew or release it. */
+  /** Released with `keepMs`: the entry blocks the lock until `expiresAtMs`, and cannot be renewed or released. */
   isRetained?: boolean
 }
 
@@ -41,9 +41,9 @@ export interface WaiterEntry {
   claim: ClaimParams
   readonly ticket: number
   readonly sinceMs: number
-  /** When it last showed that it is alive. */
+  /** When the waiter last polled, which shows that it is alive. */
   lastSeenMs: number
-  /** It need not show that it is alive: the store sees when its process ends. */
+  /** The store detects the exit of the waiter's process, so the waiter does not expire if it stops polling. */
   isMonitored?: boolean
 }
 
@@ -52,18 +52,18 @@ export interface Tombstone {
   expiresAtMs: number
 }
 
-/** What a function in `once` returned or threw, as text. */
+/** The serialized result or error of a `once` callback. */
 export interface CachedResultEntry {
   readonly text: string
-  /** Claims with a ticket up to this one waited at that time, and get the outcome whenever they ask. */
+  /** Claims with tickets up to this one were waiting when the result was cached, and receive it whenever they poll. */
   readonly maxTicket: number
-  /** Other claims get it until then. */
+  /** Other claims receive the result until this time. */
   freshUntilMs: number
-  /** When it is dropped. */
+  /** When the result is deleted. */
   retainUntilMs: number
 }
 
-/** A name that nobody has used. */
+/** Creates the state of an unused lock. */
 export function createLockState(): LockState {
   return { holders: [], queue: [], tombstones: [], lastToken: 0, lastTicket: 0, lastHeldMs: 0 }
 }
@@ -76,7 +76,7 @@ export function toClaimParams({
   ttlMs,
   priority,
   info,
-  acceptCachedResult: orOutcome,
+  acceptCachedResult,
   keepForMs,
 }: ClaimRequest): ClaimParams {
   return {
@@ -87,7 +87,7 @@ export function toClaimParams({
     ttlMs,
     priority,
     info,
-    ...(orOutcome === true && { acceptCachedResult: orOutcome }),
+    ...(acceptCachedResult === true && { acceptCachedResult }),
     ...(keepForMs !== undefined && { keepForMs: Math.min(keepForMs, NEVER_MS) }),
   }
 }

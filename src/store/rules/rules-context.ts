@@ -1,23 +1,23 @@
 import type { Grant } from '../store.js'
 
-/** What the rules need from the store that uses them. Times are milliseconds of the store's clock. */
+/** The services that a store provides to the state machine. Times are milliseconds on the store's clock. */
 export interface RulesContext {
   readonly claimWindowMs: number
   readonly waiterTtlMs: number
-  /** A time as whole microseconds since 1970: fencing tokens and tickets are made from it. */
+  /** Converts a time to integer microseconds since the epoch, from which fencing tokens and tickets are derived. */
   toEpochUs(nowMs: number): number
   isListening(id: string): boolean
-  /** Sends word to the id's session that its waiter was granted. Like the next two, it arrives after the operation. */
+  /** Notifies the claim's session of its grant. All notifications are delivered after the current operation. */
   notifyGranted(id: string, grant: Grant): void
-  /** Sends word that the claim should ask for its state again. */
+  /** Notifies the claim's session that it should check the claim's state. */
   notifyChanged(id: string): void
-  /** Sends word that the waiter is no longer alone in the queue. */
+  /** Notifies the waiter's session that the waiter is no longer alone in the queue. */
   notifyOthersWait(id: string): void
   getSession(id: string): string
-  /** How many times the usual interval a waiter far behind may let pass between its requests, at most. Absent: 1. */
+  /** The maximum factor for the poll interval of a waiter far back in the queue. Absent: 1. */
   readonly maxPollMultiplier?: number
-  /** A transaction relies on the present holder, so that nobody else may be granted the name. Absent: false. */
+  /** A transaction depends on the current holder, so the lock must not be granted to another claim. */
   readonly isGuarded?: boolean
-  /** Whether the store will notice when the process of this session ends. Absent: never, and leases alone decide. */
+  /** Whether the store will detect the exit of this session's process. Absent: it never does, and only leases apply. */
   detectsExit?(session: string): boolean
 }

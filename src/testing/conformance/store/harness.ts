@@ -1,63 +1,63 @@
-/** What the author of a store passes to the suite. */
+/** The interface between the store conformance suite and the store under test. */
 
 import type { LockStore } from '../../../memory.js'
 import { adaptStore, createView } from '../../../store/deprecated-names.js'
 
-/** A store whose names nobody else uses. */
+/** An opened store for one test case. No other code may use its locks. */
 export interface StoreUnderTest {
-  /** The store itself. */
+  /** The store under test. */
   readonly store: LockStore
-  /** A second store for the same locks, as in another process. Default: the same store. */
+  /** A second store instance for the same locks, as in another process. Defaults to `store`. */
   readonly peer?: LockStore
-  /** Moves the store's clock, and resolves when everything that this causes has happened. Default: real time passes. */
+  /** Advances the store's clock, and resolves once all effects have occurred. Without this method, the suite waits in real time. */
   advance?(ms: number): Promise<void>
   /**
-   * Closes everything. The stores may be closed already. There are no holders and waiters left, so you can check here that the store has
-   * deleted its data.
+   * Closes the stores, which may already be closed, and all other resources. No holders or waiters remain at this point, so this method can
+   * assert that the store has deleted its data.
    */
   close(): Promise<void>
 }
 
 /**
- * How the suite opens a store, and what the store can do. Cases about anything that is left out here are skipped. To save time, use a claim
- * window of some hundred milliseconds and a `waiterLifeMs` of 1,000 to 2,000.
+ * Opens the store under test and declares its capabilities. Cases for undeclared capabilities are skipped. For a fast run, configure the
+ * store with a `claimWindowMs` of a few hundred and a `waiterLifeMs` of 1,000 to 2,000.
  */
 export interface StoreHarness {
-  /** Opens a store without any locks. Called for every case. */
+  /** Opens an empty store. Called for every case. */
   open(): Promise<StoreUnderTest>
-  /** After how many ms the store drops a waiter that does not ask. */
+  /** After how many milliseconds the store removes a waiter that does not poll. */
   readonly waiterLifeMs?: number
-  /** Whether the store notices at once when a waiter's session no longer listens, and skips it. */
+  /** Whether the store immediately detects that a waiter's session has unsubscribed, and skips that waiter. */
   readonly detectsDeadWaiters?: boolean
   /** @deprecated Use `detectsDeadWaiters`. */
   readonly seesWhoIsGone?: boolean
-  /** Why the store refuses semaphores with more than one permit. Default: it does not. */
+  /** If the store rejects semaphores with more than one permit, the reason. The semaphore cases are then skipped. */
   readonly refusesLimits?: string
-  /** Whether a pushed grant may be missing or unusable, so that waiters have to ask every `checkEveryMs`, as they do in a locksmith. */
+  /** Whether a pushed grant may be missing or unusable, so that waiters must poll every `checkEveryMs`, as a locksmith does. */
   readonly polls?: boolean
   /** @deprecated Use `polls`. */
   readonly asksRegularly?: boolean
-  /** Whether the store only tells a waiter to ask, instead of sending the grant, as on a Cluster. */
+  /** Whether the store only notifies a waiter to poll instead of pushing the grant, as on Redis Cluster. */
   readonly hintsOnly?: boolean
-  /** Whether the store has `forget`, and gives outcomes to claims with `orOutcome`. */
+  /** Whether the store has `forget()` and returns cached results to requests with `acceptCachedResult`. */
   readonly cachesResults?: boolean
   /** @deprecated Use `cachesResults`. */
   readonly knowsOutcomes?: boolean
   /** Whether the store supports `steal`. */
   readonly canSteal?: boolean
-  /** Whether `forceRelease` takes the id of a holder. */
+  /** Whether `forceRelease()` accepts the id of a holder. */
   readonly canReleaseOne?: boolean
   /** Whether the store supports `downgrade`. */
   readonly canDowngrade?: boolean
-  /** Whether claims on one semaphore may name different limits, as while a new limit is deployed. If not, the store may reply `conflict`. */
+  /** Whether requests for one semaphore may use different limits, as during a deployment. If not, the store may reply `conflict`. */
   readonly canChangeLimit?: boolean
-  /** Whether the store has `knowsDeath`. */
+  /** Whether the store sets `detectsProcessExit`. */
   readonly detectsProcessExit?: boolean
   /** @deprecated Use `detectsProcessExit`. */
   readonly knowsDeath?: boolean
-  /** Sets the date of the store's server `aheadMs` ahead of the right one. 0 corrects it. */
+  /** Sets the server's wall clock `aheadMs` milliseconds ahead of the actual time. 0 resets it. */
   setClock?(aheadMs: number): Promise<void>
-  /** Makes the server refuse everything that needs more memory, until the function that it resolves to is called. */
+  /** Simulates a server that is out of memory and rejects writes that need more. Resolves to a function that ends the condition. */
   fillMemory?(): Promise<() => Promise<void>>
 }
 
