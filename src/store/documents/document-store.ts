@@ -7,8 +7,7 @@ import { forEachYielding, TickBudget, yieldToEventLoop } from '../../util/async/
 import { getSessionId } from '../../util/claim-id.js'
 import type { Clock } from '../../util/time/clock.js'
 import type { LockState } from '../rules/lock-state.js'
-import { GUARD_POLL_MS, LockStateMachine } from '../rules/lock-state-machine.js'
-import type { RulesContext } from '../rules/rules-context.js'
+import { GUARD_POLL_MS, LockStateMachine, type RulesContext } from '../rules/lock-state-machine.js'
 import {
   type ClaimReply,
   type ClaimRequest,
@@ -228,7 +227,7 @@ export class DocumentStore implements LockStore {
     if (minTokenMs > nowMs) state.lastToken = Math.max(state.lastToken, toTokenTimeUs(minTokenMs))
     const previousSessions = getHolderSessions(state)
     const [previousNext] = state.queue
-    const previousHolders = state.holders.map(({ claim, expiresAtMs }) => ({ id: claim.id, endsMs: expiresAtMs }))
+    const previousHolders = state.holders.map(({ claim, expiresAtMs }) => ({ id: claim.id, expiresAtMs }))
     const lock = new LockStateMachine(name, state, this.createContext(messages, isListening, isGuarded))
     const exited = previousSessions.filter((session) => !isListening(session))
     if (exited.length > 0) lock.reapSessions(new Set(exited), nowMs)
@@ -244,9 +243,7 @@ export class DocumentStore implements LockStore {
     // The extra 2 µs allow for rounding.
     const expiresAtMs = Math.max(lock.getStateExpiryMs(nowMs), (state.lastToken + 2) / 1_000)
     const encoded = this.backend.hasMonotonicClock && expiresAtMs <= nowMs ? null : encodeState(state, nowMs, document)
-    const writeDeadlineMs = Math.min(
-      ...previousHolders.filter(({ endsMs: expiresAtMs }) => expiresAtMs > nowMs).map(({ endsMs: expiresAtMs }) => expiresAtMs),
-    )
+    const writeDeadlineMs = Math.min(...previousHolders.map((holder) => holder.expiresAtMs).filter((timeMs) => timeMs > nowMs))
     const hasChangedHands = !state.holders.some(({ claim }) => previousHolders.some(({ id }) => id === claim.id))
     const newToken = hasChangedHands ? state.holders[0]?.fencingToken : undefined
     return { result, messages, expiresAtMs, writeDeadlineMs, newToken, document: encoded === (document ?? null) ? undefined : encoded }

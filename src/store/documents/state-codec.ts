@@ -10,9 +10,13 @@ import {
   createLockState,
   type HolderEntry,
   type LockState,
+  NEVER_MS,
+  type Tombstone,
   type WaiterEntry,
 } from '../rules/lock-state.js'
-import { adjustForClockRollback } from './clock-rollback.js'
+
+/** Each process estimates the backend's time. The estimates differ by less than this. */
+const ROLLBACK_TOLERANCE_MS = 1_000
 
 type Value = string | number
 /** id, info, ttlMs, keepForMs, priority, permits (0: exclusive), limit, acceptCachedResult */
@@ -75,6 +79,27 @@ export function decodeState(document: string | undefined, nowMs: number): LockSt
   }
   adjustForClockRollback(state, Number(document.slice(0, timeLength)), nowMs)
   return state
+}
+
+/** If the clock was set back since the state was written, shifts all of its times by the same amount, so that leases do not get longer. */
+function adjustForClockRollback(state: LockState, writtenMs: number, nowMs: number): void {
+  const rollbackMs = writtenMs - nowMs
+  if (rollbackMs < ROLLBACK_TOLERANCE_MS) return
+  const shift = (atMs: number) => (atMs < NEVER_MS ? atMs - rollbackMs : atMs)
+  state.holders = state.holders.map(
+    (entry): HolderEntry => ({ ...entry, sinceMs: shift(entry.sinceMs), expiresAtMs: shift(entry.expiresAtMs) }),
+  )
+  state.queue = state.queue.map((entry): WaiterEntry => ({ ...entry, sinceMs: shift(entry.sinceMs), lastSeenMs: shift(entry.lastSeenMs) }))
+  state.tombstones = state.tombstones.map((entry): Tombstone => ({ ...entry, expiresAtMs: shift(entry.expiresAtMs) }))
+  state.lastHeldMs = shift(state.lastHeldMs)
+  const { cachedResult } = state
+  if (cachedResult !== undefined) {
+    state.cachedResult = {
+      ...cachedResult,
+      freshUntilMs: shift(cachedResult.freshUntilMs),
+      retainUntilMs: shift(cachedResult.retainUntilMs),
+    }
+  }
 }
 
 function toStoredResult(result: CachedResultEntry): StoredResult {

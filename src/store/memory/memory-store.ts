@@ -8,8 +8,7 @@ import { type Clock, memoryClock } from '../../util/time/clock.js'
 import { wallMs } from '../../util/time/native-timers.js'
 import { addDeprecatedReplyFields, builtinStores, defineDeprecatedNames, normalizeRequest } from '../deprecated-names.js'
 import { createLockState } from '../rules/lock-state.js'
-import { LockStateMachine } from '../rules/lock-state-machine.js'
-import type { RulesContext } from '../rules/rules-context.js'
+import { LockStateMachine, type RulesContext } from '../rules/lock-state-machine.js'
 import {
   type ClaimReply,
   type ClaimRequest,

@@ -26,9 +26,7 @@ import {
   StoreFailure,
   type StoreSnapshot,
 } from '../store.js'
-import { extendLease, getLeaseDurationMs, NEVER_MS, toReplyExpiryMs } from './expiry.js'
-import { type ClaimParams, type HolderEntry, type LockState, toClaimParams, type WaiterEntry } from './lock-state.js'
-import type { RulesContext } from './rules-context.js'
+import { type ClaimParams, type HolderEntry, type LockState, NEVER_MS, toClaimParams, type WaiterEntry } from './lock-state.js'
 
 /** How long the last token is retained after a lock's last use, so that the next token is greater. */
 const TOKEN_RETENTION_MS = 3_600_000
@@ -38,6 +36,28 @@ const TOMBSTONE_TTL_MS = 30_000
 
 /** The poll interval while a transaction guards the lock. A commit rarely takes longer. */
 export const GUARD_POLL_MS = 20
+
+/** The services that a store provides to the state machine. Times are milliseconds on the store's clock. */
+export interface RulesContext {
+  readonly claimWindowMs: number
+  readonly waiterTtlMs: number
+  /** Converts a time to integer microseconds since the epoch, from which fencing tokens and tickets are derived. */
+  toEpochUs(nowMs: number): number
+  isListening(id: string): boolean
+  /** Notifies the claim's session of its grant. All notifications are delivered after the current operation. */
+  notifyGranted(id: string, grant: Grant): void
+  /** Notifies the claim's session that it should check the claim's state. */
+  notifyChanged(id: string): void
+  /** Notifies the waiter's session that the waiter is no longer alone in the queue. */
+  notifyOthersWait(id: string): void
+  getSession(id: string): string
+  /** The maximum factor for the poll interval of a waiter far back in the queue. Absent: 1. */
+  readonly maxPollMultiplier?: number
+  /** A transaction depends on the current holder, so the lock must not be granted to another claim. */
+  readonly isGuarded?: boolean
+  /** Whether the store will detect the exit of this session's process. Absent: it never does, and only leases apply. */
+  detectsExit?(session: string): boolean
+}
 
 export class LockStateMachine {
   constructor(
@@ -279,11 +299,9 @@ export class LockStateMachine {
   private consumeCachedResult({ id, ticket }: ClaimRequest, nowMs: number): string | undefined {
     const { cachedResult } = this.state
     const effectiveTicket = this.findWaiter(id)?.ticket ?? ticket
-    if (
-      cachedResult === undefined ||
-      !((effectiveTicket > 0 && effectiveTicket <= cachedResult.maxTicket) || nowMs < cachedResult.freshUntilMs)
-    )
-      return undefined
+    if (cachedResult === undefined) return undefined
+    const wasWaiting = effectiveTicket > 0 && effectiveTicket <= cachedResult.maxTicket
+    if (!wasWaiting && nowMs >= cachedResult.freshUntilMs) return undefined
     this.dequeue(id)
     const holder = this.findHolder(id)
     if (holder) this.removeHolder(holder, nowMs)
@@ -417,4 +435,20 @@ export class LockStateMachine {
 function goesBefore(a: WaiterEntry, b: WaiterEntry): boolean {
   if (a.claim.priority !== b.claim.priority) return a.claim.priority > b.claim.priority
   return a.ticket < b.ticket
+}
+
+/** Returns how long a grant lasts without a renewal: `ttlMs` or, if it is bound to a session, as long as `keepForMs` allows. */
+function getLeaseDurationMs({ ttlMs, keepForMs = 0 }: Pick<ClaimParams, 'ttlMs' | 'keepForMs'>, session: string | undefined): number {
+  return session === undefined ? ttlMs : Math.max(ttlMs, Math.min(keepForMs, NEVER_MS))
+}
+
+/** Extends a lease to `expiresAtMs`, but never shortens it. Returns the expiry for the reply. */
+function extendLease(holder: HolderEntry, expiresAtMs: number): number {
+  holder.expiresAtMs = Math.max(holder.expiresAtMs, expiresAtMs)
+  return toReplyExpiryMs(holder.expiresAtMs)
+}
+
+/** Converts a stored expiry for use in a reply: {@link NEVER_MS} becomes Infinity. */
+function toReplyExpiryMs(expiresAtMs: number): number {
+  return expiresAtMs < NEVER_MS ? expiresAtMs : Number.POSITIVE_INFINITY
 }

@@ -4,7 +4,9 @@
  */
 
 import type { ClaimRequest } from '../store.js'
-import { NEVER_MS } from './expiry.js'
+
+/** Represents "never" in a stored state, because JSON has no Infinity. */
+export const NEVER_MS = 2 ** 52
 
 export interface LockState {
   /** In grant order. */

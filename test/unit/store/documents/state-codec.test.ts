@@ -2,8 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { decodeState, encodeState } from '../../../../src/store/documents/state-codec.js'
 import { createLockState, type LockState } from '../../../../src/store/rules/lock-state.js'
-import { LockStateMachine } from '../../../../src/store/rules/lock-state-machine.js'
-import type { RulesContext } from '../../../../src/store/rules/rules-context.js'
+import { LockStateMachine, type RulesContext } from '../../../../src/store/rules/lock-state-machine.js'
 import type { ClaimRequest } from '../../../../src/store/store.js'
 
 /** Lock state is plain data: a JSON round trip between any two operations does not change behavior. */
