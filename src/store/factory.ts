@@ -37,7 +37,6 @@ export interface StoreOptions extends RedisOptions {
 export const STORE_OPTIONS = [...REDIS_OPTIONS, 'postgres', 'store'] as const
 /** Mutually exclusive options that select the store. */
 const SOURCES = ['url', 'nodes', 'sentinels', 'client', 'store'] as const
-const NO_EFFECT_REASON = 'has no effect on a store that was made already'
 
 interface FileSettings {
   readonly dir: string
@@ -62,19 +61,20 @@ export const detectClient: ClientDetector = (value) => {
 /** @throws {LockOptionError} if an option is invalid or conflicts with another */
 export function resolveStoreOptions(options: StoreOptions): StoreConfig {
   const sources = SOURCES.filter((source) => options[source] !== undefined)
-  if (sources.length > 1) throw new LockOptionError(sources[1] as string, 'both', `can't be given together with ${sources[0]}: choose one`)
+  if (sources.length > 1)
+    throw new LockOptionError(sources[1] as string, 'both', `cannot be combined with ${sources[0]}: use only one of them`)
   const unset = (['client', 'store'] as const).find((option) => option in options && options[option] === undefined)
   if (sources.length === 0 && options.redis === undefined && unset !== undefined) {
-    warn('NO_EFFECT', `${unset} is undefined: locks are kept on 127.0.0.1:6379. If that is meant, leave the option out`)
+    warn('NO_EFFECT', `The ${unset} option is undefined, so Redis on 127.0.0.1:6379 is used. If that is intended, omit the option`)
   }
   if (options.store !== undefined) return checkStore(options.store, options)
   if (isPostgresUrl(options.url) || (options.client !== undefined && postgresOptions().isPostgresClient(options.client))) {
     return postgresOptions().resolvePostgresOptions(options, options.postgres, resolvePrefix(options, 'PostgreSQL'))
   }
   if (options.postgres !== undefined)
-    throw new LockOptionError('postgres', options.postgres, 'needs a url that begins with postgres://, or a client')
+    throw new LockOptionError('postgres', options.postgres, 'requires a postgres:// url or a PostgreSQL client')
   const dir = parseFileUrl(options.url)
-  return dir === undefined ? resolveRedisOptions(options, detectClient) : { dir, prefix: resolvePrefix(options, 'a file') }
+  return dir === undefined ? resolveRedisOptions(options, detectClient) : { dir, prefix: resolvePrefix(options, 'SQLite') }
 }
 
 export function openStore(config: StoreConfig): OpenedStore {
@@ -87,7 +87,7 @@ export function openStore(config: StoreConfig): OpenedStore {
 function resolvePrefix(options: StoreOptions, storeName: string): string {
   for (const option of REDIS_OPTIONS) {
     if (option === 'url' || option === 'client' || option === 'prefix' || options[option] === undefined) continue
-    throw new LockOptionError(option, options[option], `has no effect on locks in ${storeName}`)
+    throw new LockOptionError(option, options[option], `applies only to Redis, not to the ${storeName} store`)
   }
   return checkPrefix(options.prefix ?? DEFAULT_PREFIX)
 }
@@ -95,13 +95,14 @@ function resolvePrefix(options: StoreOptions, storeName: string): string {
 /** Validates the `store` option. @throws {LockOptionError} if it is not a store, or an option is set that cannot affect it */
 function checkStore(store: LockStore, options: StoreOptions): LockStore {
   for (const option of ['protocol', 'pollMs', 'batchLimit', 'prefix', 'redis'] as const) {
-    if (options[option] !== undefined) throw new LockOptionError(option, options[option], NO_EFFECT_REASON)
+    if (options[option] !== undefined)
+      throw new LockOptionError(option, options[option], 'cannot be combined with store, which is already configured')
   }
   checkObject('store', store)
   const missing = findMissingStoreMethod(store)
-  if (missing !== undefined) throw new LockOptionError('store', store, `must be a LockStore: it has no ${missing}()`)
+  if (missing !== undefined) throw new LockOptionError('store', store, `must be a LockStore: it has no ${missing}() method`)
   // Only a warning, because released versions accepted these options.
   const ignored = (['sentinelName', 'failover', 'failoverAfterMs'] as const).filter((option) => options[option] !== undefined)
-  if (ignored.length > 0) warn('NO_EFFECT', `${ignored.join(', ')}: ${NO_EFFECT_REASON}`)
+  if (ignored.length > 0) warn('NO_EFFECT', `These options have no effect with the store option: ${ignored.join(', ')}. Remove them`)
   return store
 }

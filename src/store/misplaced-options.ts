@@ -28,7 +28,7 @@ const CONNECTION_OPTIONS = [
 const SERVER_OPTIONS = ['url', 'host', 'path', 'socket', 'nodes', 'sentinels', 'redisClient', 'store']
 const STORE_METHODS = ['listen', 'acquire', 'renew', 'release', 'query', 'forceRelease']
 
-const FACTORY_FUNCTION = { reason: 'is a function or a class: pass the client that it makes' }
+const FACTORY_FUNCTION = { reason: 'is a function or a class: pass the client that it creates' }
 
 /** Converts the options argument to an options object. A client or a store that was passed instead becomes the corresponding option. */
 export function toOptionsObject(value: object, names: OptionNames, detectClient: ClientDetector): Options {
@@ -61,12 +61,12 @@ export function relocateMisplacedOptions(options: Options, names: OptionNames, d
     const correctOption = getOptionName(kind, names)
     if (correctOption === option) continue
     if (isList && value.length > 1) {
-      throw new LockOptionError(option, value, `must have addresses only, and has a ${kind}: one alone is the option ${correctOption}`)
+      throw new LockOptionError(option, value, `must contain only addresses, but contains a ${kind}: pass a single one as ${correctOption}`)
     }
-    if (!isSelector) throw new LockOptionError(option, value, `is a ${kind}: write ${correctOption}`)
+    if (!isSelector) throw new LockOptionError(option, value, `is a ${kind}: use the ${correctOption} option`)
     const conflicting = [...selectors, 'sentinels'].find((name) => name !== option && options[name] !== undefined)
     if (conflicting !== undefined) {
-      throw new LockOptionError(option, value, `is a ${kind}, and can't be given together with ${conflicting}: choose one`)
+      throw new LockOptionError(option, value, `is a ${kind} and cannot be combined with ${conflicting}: use only one of them`)
     }
     return { ...copyInheritedOptions(options, names.known), [option]: undefined, [correctOption]: isList ? value[0] : value }
   }
@@ -83,7 +83,7 @@ export function checkConnectionOptions(redis: object, isServerNamed: boolean, de
   for (const [name, value] of Object.entries(options)) {
     const kind = classify(value, detectClient)
     if (kind === undefined) continue
-    const reason = typeof kind === 'string' ? `is a ${kind}: write ${kind}, which is an option beside redis` : kind.reason
+    const reason = typeof kind === 'string' ? `is a ${kind}: use the top-level ${kind} option` : kind.reason
     throw new LockOptionError(`redis.${name}`, value, reason)
   }
   return isServerNamed ? options : copyInheritedOptions(options)
@@ -116,10 +116,10 @@ function classify(value: unknown, detectClient: ClientDetector): 'store' | Retur
 
 /** @throws {LockOptionError} if the value is a URL, or a class instance without any known option, such as a client of an unknown library */
 function checkInstance(option: string, value: object, known: Iterable<string>): Options {
-  if (isUrl(value)) throw new LockOptionError(option, REDACTED, 'must be an object: an address is the option url')
+  if (isUrl(value)) throw new LockOptionError(option, REDACTED, 'must be an object. For a URL, use the url option')
   if (hasMethods(Object.getPrototypeOf(value)) && ![...known].some((name) => name in value)) {
-    const hint = option === 'redis' ? '' : ': how to connect is the option redis, and a client that was made the option client'
-    throw new LockOptionError(option, value, `must be an object with options, and this has none that is known${hint}`)
+    const hint = option === 'redis' ? '' : '. Pass connection options as redis, or a client instance as client'
+    throw new LockOptionError(option, value, `must be an options object, but has no known option${hint}`)
   }
   return value as Options
 }

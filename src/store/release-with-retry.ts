@@ -50,7 +50,7 @@ async function releaseWithoutResult(
   const { status } = await store.release(name, id, { ...options, outcome: undefined }).catch(() => Promise.reject(failure))
   warn(
     'ONCE_RESULT',
-    `the server does not keep the result of once(${JSON.stringify(name)}), and others run it again: ${failure.message}`,
+    `Failed to cache the result of once(${JSON.stringify(name)}), so other callers will run the callback again: ${failure.message}`,
     name,
   )
   return { status, isInDoubt: true }

@@ -46,7 +46,7 @@ export class TestStore extends MemoryStore {
     if ((await super.forceRelease(name)) === 0) {
       const { held } = await super.query({})
       const names = held.map((holder) => JSON.stringify(holder.name)).join(', ')
-      throw new Error(`nobody holds the lock ${JSON.stringify(name)}; held are: ${names || 'none'}`)
+      throw new Error(`Lock ${JSON.stringify(name)} is not held. Held locks: ${names || 'none'}`)
     }
     await flushMicrotasks()
   }
@@ -156,7 +156,10 @@ function disconnectedFailure(): StoreFailure {
 }
 
 function stoppedClockFailure(): StoreFailure {
-  return new StoreFailure('refused', 'the test disconnected the store, and its clock stands still')
+  return new StoreFailure(
+    'refused',
+    'the test disconnected the store, and its clock is not advancing. Call reconnect() or advance the clock',
+  )
 }
 
 /** Calls `callback` once the clock has not advanced for {@link STOPPED_CLOCK_TIMEOUT_MS}. */

@@ -329,5 +329,5 @@ function isDenied({ status }: ClaimReply): boolean {
 }
 
 function rejectMinReplicas(minReplicas = 0): void {
-  if (minReplicas > 0) throw new OptionFailure('minReplicas', minReplicas, 'must be 0: this store has no replicas')
+  if (minReplicas > 0) throw new OptionFailure('minReplicas', minReplicas, 'must be 0: the SQLite and PostgreSQL stores do not support it')
 }

@@ -206,7 +206,7 @@ export class MemoryStore implements LockStore {
 defineDeprecatedNames(MemoryStore.prototype, 'store')
 
 function rejectMinReplicas(minReplicas = 0): void {
-  if (minReplicas > 0) throw new OptionFailure('minReplicas', minReplicas, 'must be 0: locks in the memory of a process have no replicas')
+  if (minReplicas > 0) throw new OptionFailure('minReplicas', minReplicas, 'must be 0: MemoryStore has no replicas')
 }
 
 function checkOptions(options: MemoryStoreOptions): MemoryStoreOptions {
@@ -214,7 +214,7 @@ function checkOptions(options: MemoryStoreOptions): MemoryStoreOptions {
   rejectUnknownOptions(options, OPTIONS, 'MemoryStore')
   const { clock } = options
   if (clock !== undefined && !isClock(clock)) {
-    throw new LockOptionError('clock', clock, 'must be a Clock: it needs now() and after()')
+    throw new LockOptionError('clock', clock, 'must be a Clock with now() and after() methods')
   }
   return { ...options }
 }

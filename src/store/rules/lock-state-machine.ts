@@ -85,7 +85,7 @@ export class LockStateMachine {
     }
     const claim = toClaimParams(request)
     if (request.steal === true && this.context.isGuarded)
-      throw new StoreFailure('unreachable', 'a transaction that relies on the lock is being committed')
+      throw new StoreFailure('unreachable', 'a transaction that is guarded by the lock is being committed')
     if (request.steal === true) return { status: 'granted', ...this.steal(claim, nowMs) }
     // The conflicting limit may belong to a dead waiter, which is dropped when the queue advances after an expired lease.
     if (this.findConflictingLimit(claim) !== undefined) this.grantWaiters(nowMs)

@@ -68,18 +68,18 @@ describe('accepts a store in any position', () => {
 
 describe('rejects a client combined with other servers, and suggests the fix', () => {
   test.each<[string, (client: unknown) => object, RegExp]>([
-    ['nodes', (client) => ({ nodes: [client, 'host:6379'] }), /addresses only, and has a client: one alone is the option client/],
-    ['nodes', (client) => ({ nodes: [client, client, client] }), /addresses only, and has a client/],
-    ['sentinels', (client) => ({ sentinels: [client] }), /is a client: write client/],
-    ['redis', (client) => ({ redis: client, url: 'host:1' }), /is a client, and can't be given together with url/],
-    ['redis', (client) => ({ redis: client, sentinels: ['host:1'] }), /together with sentinels/],
-    ['redis', (client) => ({ redis: client, client }), /together with client/],
-    ['store', (client) => ({ store: client, nodes: ['host:1'] }), /together with nodes/],
-    ['connection', (client) => ({ connection: client }), /is a client: write client/],
-    ['redisClient', (client) => ({ redisClient: client }), /is a client: write client/],
-    ['redis.client', (client) => ({ redis: { client } }), /is a client: write client, which is an option beside redis/],
-    ['redis.useValue', (client) => ({ redis: { provide: 'REDIS', useValue: client } }), /is a client: write client/],
-    ['useValue', (client) => ({ provide: 'REDIS', useValue: client }), /is a client: write client/],
+    ['nodes', (client) => ({ nodes: [client, 'host:6379'] }), /only addresses, but contains a client: pass a single one as client/],
+    ['nodes', (client) => ({ nodes: [client, client, client] }), /only addresses, but contains a client/],
+    ['sentinels', (client) => ({ sentinels: [client] }), /is a client: use the client option/],
+    ['redis', (client) => ({ redis: client, url: 'host:1' }), /is a client and cannot be combined with url/],
+    ['redis', (client) => ({ redis: client, sentinels: ['host:1'] }), /combined with sentinels/],
+    ['redis', (client) => ({ redis: client, client }), /combined with client/],
+    ['store', (client) => ({ store: client, nodes: ['host:1'] }), /combined with nodes/],
+    ['connection', (client) => ({ connection: client }), /is a client: use the client option/],
+    ['redisClient', (client) => ({ redisClient: client }), /is a client: use the client option/],
+    ['redis.client', (client) => ({ redis: { client } }), /is a client: use the top-level client option/],
+    ['redis.useValue', (client) => ({ redis: { provide: 'REDIS', useValue: client } }), /is a client: use the top-level client option/],
+    ['useValue', (client) => ({ provide: 'REDIS', useValue: client }), /is a client: use the client option/],
     ['client', (client) => ({ client: [client, client] }), /is an array: pass one client, or the addresses of several servers as nodes/],
   ])('%s: %s', (option, toOptions, expected) => {
     for (const client of [createNodeRedis('redis-6'), createIoredis('ioredis-6')]) {
@@ -128,9 +128,9 @@ describe('names the correct option for a misplaced address without revealing the
   test.each<[unknown, string]>([
     [address, 'write { url: … }'],
     ['not-an-address-secret', 'write { url: … }'],
-    [new URL(address), 'an address is the option url'],
+    [new URL(address), 'For a URL, use the url option'],
     [{ redis: address }, 'an address is the option url'],
-    [{ redis: new URL(address) }, 'an address is the option url'],
+    [{ redis: new URL(address) }, 'For a URL, use the url option'],
     [{ client: address }, 'an address is the option url'],
     [{ client: new URL(address) }, 'an address is the option url'],
     [[address], '{ nodes: […] }'],
@@ -193,7 +193,7 @@ test.each(['client', 'store'])('warns when an undefined %s falls back to the def
   try {
     expect(resolveServers({ [option]: undefined })).toEqual(['127.0.0.1:6379'])
     expect(emitWarning.mock.calls).toEqual([
-      [expect.stringContaining(`${option} is undefined: `), { code: 'HALOCKSMITH_NO_EFFECT', type: 'HalocksmithWarning' }],
+      [expect.stringContaining(`The ${option} option is undefined, `), { code: 'HALOCKSMITH_NO_EFFECT', type: 'HalocksmithWarning' }],
     ])
     for (const options of [{}, undefined, { url: undefined }, { [option]: undefined, url: 'host:1' }]) resolve(options)
     expect(emitWarning).toHaveBeenCalledTimes(1)
@@ -233,8 +233,8 @@ describe('the v2 API', () => {
   test.each<[string, (client: object) => unknown, string]>([
     ['redis', (client) => ({ redis: client }), 'redisClient'],
     ['client', (client) => ({ client }), 'write redisClient'],
-    ['ioredis', (client) => ({ ioredis: client }), 'write redisClient'],
-    ['nodes', (client) => [client, 'host:1'], 'one alone is the option redisClient'],
+    ['ioredis', (client) => ({ ioredis: client }), 'use the redisClient option'],
+    ['nodes', (client) => [client, 'host:1'], 'pass a single one as redisClient'],
   ])('rejects a client passed as %s', (option, toOptions, expected) => {
     const error = expectOptionError(() => resolveLocksmith(toOptions(createNodeRedis('redis-6'))))
     expect([error.option, error.message]).toEqual([option, expect.stringContaining(expected)])

@@ -62,7 +62,10 @@ describe('when the server rejects the cached result', () => {
     await retry.reply({ status })
     // The script may have released the lock before it failed.
     await expect(releasing).resolves.toEqual({ status, isInDoubt: true })
-    expect(await warned).toMatchObject({ code: 'HALOCKSMITH_ONCE_RESULT', message: expect.stringContaining('others run it again') })
+    expect(await warned).toMatchObject({
+      code: 'HALOCKSMITH_ONCE_RESULT',
+      message: expect.stringContaining('other callers will run the callback again'),
+    })
   })
 
   test('rejects with the original error if the release also fails without the result', async () => {

@@ -52,9 +52,9 @@ describe('loseLock()', () => {
 
   test('rejects if the lock is not held', async () => {
     const { store, locksmith } = createFixture()
-    await expect(store.loseLock('a')).rejects.toThrow('nobody holds the lock "a"; held are: none')
+    await expect(store.loseLock('a')).rejects.toThrow('Lock "a" is not held. Held locks: none')
     const lock = await locksmith.acquire('b')
-    await expect(store.loseLock('a')).rejects.toThrow('nobody holds the lock "a"; held are: "b"')
+    await expect(store.loseLock('a')).rejects.toThrow('Lock "a" is not held. Held locks: "b"')
     expect(lock.state).toBe('held')
   })
 
@@ -204,7 +204,7 @@ describe('close() after an outage, without advancing the clock', () => {
     await store.disconnect()
     expect(await getRejection(c.release())).toMatchObject({
       ...CODE.unavailable,
-      message: expect.stringContaining('its clock stands still'),
+      message: expect.stringContaining('its clock is not advancing'),
     })
   })
 })
