@@ -38,7 +38,7 @@ test('rejects a second system that uses the directory at the same time, and give
   const reserveForOtherSystem = (untilMs: number) =>
     execFileSync(process.execPath, ['-e', CHANGE_BOOT, join(dir, 'locks.db'), `${untilMs}`])
   reserveForOtherSystem(Date.now() + 60_000)
-  await expect(acquire()).rejects.toThrow(`locks in ${dir}: another system locks there`)
+  await expect(acquire()).rejects.toThrow(`SQLite store at ${dir}: the directory is in use by another operating system`)
   reserveForOtherSystem(Date.now() - 1)
   expect(await acquire()).toMatchObject({ status: 'granted' })
 })

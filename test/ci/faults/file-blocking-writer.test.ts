@@ -63,7 +63,7 @@ test.each([
 ] as const)('reports the cause and the fix when the call times out: %s', async (_, call) => {
   const error = await settles(getRejection(call()))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-  for (const pattern of [dir, /in the middle/, /let it go on/]) expect(error.message).toMatch(pattern)
+  for (const pattern of [dir, /stalled in a write transaction/, /resume it/]) expect(error.message).toMatch(pattern)
 })
 
 test('keeps a held lock during the transaction, and releases it afterward', async () => {

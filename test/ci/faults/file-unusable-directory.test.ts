@@ -37,7 +37,7 @@ describe('rejects', () => {
   test.each(['', '/locks'])('a path that is a file or passes through a file (%j)', async (suffix) => {
     const file = join(createTempDir(), 'file')
     writeFileSync(file, 'mine')
-    await expectUnavailable(() => createLocksmith(file + suffix).acquire('k'), file, /is a file/, /folder of their own/)
+    await expectUnavailable(() => createLocksmith(file + suffix).acquire('k'), file, /is a file/, /dedicated directory/)
     expect(readFileSync(file, 'utf8')).toBe('mine')
   })
 
@@ -46,7 +46,7 @@ describe('rejects', () => {
     const file = join(dir, 'locks.db')
     writeFileSync(file, 'not a database, and long enough to seem to be one. '.repeat(100))
     const locksmith = createLocksmith(dir)
-    await expectUnavailable(() => locksmith.acquire('k'), dir, /locks\.db/, /damaged/, /delete it/)
+    await expectUnavailable(() => locksmith.acquire('k'), dir, /locks\.db/, /corrupt/, /delete it/)
     rmSync(file)
     await locksmith.acquire('k')
   })
@@ -65,7 +65,7 @@ describe('rejects', () => {
       `CREATE TABLE ${table} (first, last)`,
       `INSERT INTO ${table} VALUES ('Ada', 'Lovelace')`,
     )
-    await expectUnavailable(() => createLocksmith(dir).acquire('k'), dir, /another program/)
+    await expectUnavailable(() => createLocksmith(dir).acquire('k'), dir, /another application/)
     expect(await database.read('SELECT name FROM sqlite_master')).toEqual([{ name: table }])
     expect(await database.read('PRAGMA user_version')).toEqual([{ user_version: 0 }])
     expect(await database.read('PRAGMA journal_mode')).toEqual([{ journal_mode: 'delete' }])
@@ -86,14 +86,14 @@ describe('as another user', () => {
     const locksmith = createLocksmith(dir)
     if (state === 'in use') await locksmith.acquire('k')
     const other = await spawnAsNobody(dir)
-    await expectUnavailable(() => other.acquire({ name: 'k' }), dir, /may not write/, /[Cc]hoose another folder|owner/)
+    await expectUnavailable(() => other.acquire({ name: 'k' }), dir, /no write permission/, /Use another directory|owner/)
   })
 
   test('rejects a directory that cannot be created in its parent', async () => {
     const parent = createTempDir()
     chmodSync(parent, 0o755)
     const other = await spawnAsNobody(join(parent, 'locks'))
-    await expectUnavailable(() => other.acquire({ name: 'k' }), join(parent, 'locks'), /may not write/)
+    await expectUnavailable(() => other.acquire({ name: 'k' }), join(parent, 'locks'), /no write permission/)
   })
 
   test('shares a world-writable directory, with mutual exclusion and notifications', async () => {
@@ -143,7 +143,7 @@ describe('on a separate file system', () => {
       await before.process.kill()
     }
     execFileSync('mount', ['-o', 'remount,ro', disk])
-    await expectUnavailable(() => createLocksmith(dir).acquire('k'), dir, /can only be read/, /another folder/)
+    await expectUnavailable(() => createLocksmith(dir).acquire('k'), dir, /is read-only/, /another directory/)
   })
 
   test('reports a disk that is full from the start, and acquires the lock once space is available', async ({ skip }) => {

@@ -40,7 +40,7 @@ describe('a user', () => {
     const database = await postgres.createDatabase()
     const app = await database.createUser()
     const locksmith = createLocksmith({ url: database.url(app) })
-    await expectPermanentError(() => locksmith.acquire('k'), /CREATE TABLE/, /halocksmith/, /GRANT|rights|may not/)
+    await expectPermanentError(() => locksmith.acquire('k'), /CREATE TABLE/, /halocksmith/, /GRANT|privileges/)
     expect(await listTables(database)).toEqual([])
     // No restart is needed once the table exists.
     await createLocksmith({ url: database.url() }).using('k', () => {})

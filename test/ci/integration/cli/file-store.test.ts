@@ -114,7 +114,7 @@ describe('doctor', () => {
       `note: the lock directory is ${link}, which resolves to ${realpathSync(dir)}`,
       expect.stringMatching(/^note: the directory is owned by the current user and has mode 7\d\d$/),
       expect.stringMatching(/^note: the file system.* has \d+ [GM]B free$/),
-      expect.stringMatching(/^note: the store is SQLite 3\S* of (node:sqlite|@photostructure\/sqlite), database format \d+$/),
+      expect.stringMatching(/^note: the store is SQLite 3\S* \((node:sqlite|@photostructure\/sqlite)\), database format \d+$/),
       'note: 1 other process is using the directory',
       'note: acquired and released a test lock',
       expect.stringMatching(/^note: acquiring and releasing a lock takes [\d.]+ ms$/),
@@ -140,7 +140,7 @@ describe('doctor', () => {
     const { code, findings } = await doctor('--url', `file:${process.execPath}/locks`)
     expect({ code, findings }).toEqual({
       code: 2,
-      findings: [expect.stringMatching(/^problem: failed to acquire a test lock: .*a part of the path is a file/)],
+      findings: [expect.stringMatching(/^problem: failed to acquire a test lock: .*a component of the path is a file/)],
     })
   })
 })

@@ -12,7 +12,7 @@ import { getRejection } from '../../../support/locksmiths.js'
 /** Where the SQLite store cannot work, the error states the reason and an alternative. */
 
 const makeLocksmith = useFileLocksmiths()
-const DIST = fileURLToPath(new URL('../../../dist', import.meta.url))
+const DIST = fileURLToPath(new URL('../../../../dist', import.meta.url))
 
 test.each([
   ['NFS', 0x6969],
@@ -29,7 +29,8 @@ test.each([
   const dir = createTempDir()
   const error = await getRejection(makeLocksmith(dir).acquire('k'))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-  for (const word of [dir, 'another machine', fileSystem, 'Use a local folder, or a server']) expect(error.message).toContain(word)
+  for (const word of [dir, 'network file system', fileSystem, 'Use a local directory, PostgreSQL or Redis'])
+    expect(error.message).toContain(word)
   expect(fs.readdirSync(dir)).toEqual([])
 })
 
@@ -39,5 +40,5 @@ test('rejects if neither node:sqlite nor a SQLite package is available', async (
   cpSync(DIST, join(dir, 'dist'), { recursive: true })
   const program = `require('./dist/main.cjs').createLocksmith({ url: 'file:locks' }).acquire('k').catch(({ code, message }) => console.log(code, message))`
   const { stdout } = await promisify(execFile)(process.execPath, ['-e', program], { cwd: dir })
-  expect(stdout).toMatch(/^LOCK_UNAVAILABLE .*Node\.js \S+ has none\. Run "npm install @photostructure\/sqlite@1"/)
+  expect(stdout).toMatch(/^LOCK_UNAVAILABLE .*Node\.js \S+ lacks node:sqlite\. Run "npm install @photostructure\/sqlite@1"/)
 })

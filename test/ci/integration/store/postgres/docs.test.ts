@@ -26,9 +26,9 @@ async function lock(options?: PostgresOptions): Promise<string> {
 }
 
 test('works with a table created by another role once the privileges are granted', async () => {
-  await expect(lock()).rejects.toThrow(/this role lacks rights/)
+  await expect(lock()).rejects.toThrow(/the role lacks the required privileges/)
   await postgres.run(createTable as string)
-  await expect(lock()).rejects.toThrow(/this role lacks rights/)
+  await expect(lock()).rejects.toThrow(/the role lacks the required privileges/)
   await postgres.run(grant as string)
   expect(await lock()).toBe('held')
   expect(await lock({ create: false })).toBe('held')
