@@ -28,7 +28,7 @@ test('is unaffected when another process backs up the directory', async () => {
   const workers = await spawnLockWorkers(dir, 3)
   await spawnWorker(READER_SCRIPT, { folder: dir }).next('reads')
   // Every hold is brief, so a timeout means that a release was lost.
-  const job = { names: ['a'], maxDurationMs: 4_000, witnessFile: historyFile, options: { ...LONG_LEASE, waitMs: HANG_MS } }
+  const job = { names: ['a'], forMs: 4_000, witnessFile: historyFile, options: { ...LONG_LEASE, waitMs: HANG_MS } }
   expectNoFailures(await startCycles(workers, () => job))
   expect(checkIntervals(readHoldRecords(historyFile), 1)).toMatchObject({ maxPermitsInUse: 1, violations: [] })
 })

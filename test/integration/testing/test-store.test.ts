@@ -16,13 +16,13 @@ const createRedisLocksmith = useLocksmiths(redis)
 interface Fixture {
   readonly locksmith: Locksmith
   lose(name: string, lock: HeldLock): Promise<unknown>
-  markDown(lock: HeldLock): Promise<unknown>
+  disconnect(lock: HeldLock): Promise<unknown>
 }
 
 const CHANNELS = ['waiting', 'granted', 'released', 'unknown', 'held', 'lost', 'warning'].map((event) => `halocksmith:${event}`)
 
 /** Runs the scenario and returns everything that an application could observe, except ids, tokens and times. */
-async function runScenario({ locksmith, lose, markDown: goDown }: Fixture): Promise<unknown[]> {
+async function runScenario({ locksmith, lose, disconnect }: Fixture): Promise<unknown[]> {
   const observations: unknown[] = []
   const listener = (message: any, channel: string | symbol) => void observations.push([channel, message.name, message.error?.code])
   for (const channel of CHANNELS) subscribe(channel, listener)
@@ -35,7 +35,7 @@ async function runScenario({ locksmith, lose, markDown: goDown }: Fixture): Prom
 
     const disconnected = await locksmith.acquire('cut', { ttlMs: LEASE_MS })
     disconnected.signal.addEventListener('abort', () => record(disconnected))
-    await goDown(disconnected)
+    await disconnect(disconnected)
     record(disconnected)
     observations.push(
       await getRejection(locksmith.tryAcquire('other')).then(({ name, code, key }) => ({ name, code, key })),
@@ -53,7 +53,7 @@ test('a TestStore with injected failures behaves like a failing server', async (
   const simulated = await runScenario({
     locksmith: createLocksmith({ store }),
     lose: (name) => store.loseLock(name),
-    markDown: () => store.disconnect().then(() => clock.advance(LEASE_MS)),
+    disconnect: () => store.disconnect().then(() => clock.advance(LEASE_MS)),
   })
 
   const operator = createRedisLocksmith()
@@ -61,7 +61,7 @@ test('a TestStore with injected failures behaves like a failing server', async (
   const real = await runScenario({
     locksmith: createRedisLocksmith(),
     lose: (name, lock) => operator.forceRelease(name).then(() => waitForLoss(lock)),
-    async markDown(lock) {
+    async disconnect(lock) {
       await redis.server.kill()
       await skipAhead(RENEWAL_DUE_MS)
       await until(() => lock.state === 'unknown', { description: 'a renewal has failed' })

@@ -59,7 +59,7 @@ export class Contenders {
 
   private constructor(private readonly workers: readonly LockWorker[]) {
     onTestFinished(() => this.#tail.close())
-    const job = { names: ['k'], maxDurationMs: 600_000, workMs: 4, witnessFile: this.#historyFile }
+    const job = { names: ['k'], forMs: 600_000, workMs: 4, witnessFile: this.#historyFile }
     this.#cycles = startCycles(workers, () => job)
   }
 

@@ -82,8 +82,8 @@ export class ProxyConnection {
   }
 
   setShaping(toServerMs: number, toClientMs: number, bytesPerSecond: number): void {
-    Object.assign(this.#toServer, { getRetryDelayMs: toServerMs, bytesPerSecond })
-    Object.assign(this.#toClient, { getRetryDelayMs: toClientMs, bytesPerSecond })
+    Object.assign(this.#toServer, { delayMs: toServerMs, bytesPerSecond })
+    Object.assign(this.#toClient, { delayMs: toClientMs, bytesPerSecond })
   }
 
   /** Resets both sides of the connection. Data in flight is lost. */

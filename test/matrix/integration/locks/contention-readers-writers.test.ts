@@ -34,7 +34,7 @@ const entriesBetween = (history: readonly HoldRecord[], from: number, to: number
 /** Starts processes that read or write continuously. `stop` resolves to the recorded history. */
 async function startStream(recipe: typeof reader | typeof writer, workers: readonly LockWorker[]) {
   const witnessFile = createTempFile('witness')
-  const job = { names: ['n'], recipe, claims: CLAIMS, maxDurationMs: 60_000, workMs: 2, witnessFile }
+  const job = { names: ['n'], recipe, claims: CLAIMS, forMs: 60_000, workMs: 2, witnessFile }
   const reports = startCycles(workers, () => job)
   const count = () => readHoldRecords(witnessFile).length
   await until(() => count() > 0, { description: 'the stream has started' })
