@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { ACQUIRE_DEFAULTS } from '../../../src/options/acquire.js'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../../../src/options/locksmith.js'
 import { openStore } from '../../../src/store/factory.js'
+import { MemoryStore } from '../../../src/store/memory/memory-store.js'
 import { DiscoveringStore } from '../../../src/store/redis/topology/discovering-store.js'
 import { expectOptionError } from '../../support/option-error.js'
 import { FakeStore } from '../../support/store/fake-store.js'
@@ -16,9 +17,11 @@ describe('locksmith options', () => {
   const store = new FakeStore()
 
   test('have the documented defaults', () => {
-    const setup = setUp({ store })
+    // A built-in store, because a custom one is wrapped in an adapter.
+    const memoryStore = new MemoryStore()
+    const setup = setUp({ store: memoryStore })
     expect(setup).toEqual({
-      store,
+      store: memoryStore,
       ownsStore: false,
       defaults: ACQUIRE_DEFAULTS,
       label: undefined,
