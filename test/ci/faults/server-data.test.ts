@@ -28,7 +28,7 @@ for (const [label, deleteData] of Object.entries(DELETIONS)) {
     await deleteData(fixture)
     await fixture.events.waitFor('lost')
     expect(signal.reason).toMatchObject({ code: 'LOCK_LOST', key: fixture.name })
-    expect(signal.reason.message).toContain('the server no longer has it')
+    expect(signal.reason.message).toContain('the store no longer has it')
     expect(await expectRejection(lock.extend())).toBe(signal.reason)
     expect(await lock.release()).toEqual({ released: false, reason: 'lost' })
     expect(await fixture.redis.keys()).toEqual([])

@@ -50,7 +50,7 @@ test.concurrent.for(CLIENT_KINDS)(
     const { signal } = lock
     await RESTART_WITH_DATA_LOSS.inject(fixture)
     await fixture.events.waitFor('lost')
-    expect(signal.reason.message).toContain('the server no longer has it')
+    expect(signal.reason.message).toContain('the store no longer has it')
     expect(signal.reason).toMatchObject({ code: 'LOCK_LOST', key: fixture.name })
     expect(await fixture.redis.keys()).toEqual([])
     expect(await expectRejection(lock.extend())).toBe(signal.reason)

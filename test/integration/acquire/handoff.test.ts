@@ -214,7 +214,7 @@ describe('a lock that was handed off', () => {
     await skipAhead(RENEWAL_DUE_MS)
     await waitForAbort(second)
     expect(second.state).toBe('lost')
-    expect(second.signal.reason.message).toContain('the server no longer has it')
+    expect(second.signal.reason.message).toContain('the store no longer has it')
   })
 
   test('shows its current holder in query(): immediately in this process, and in others after a renewal', async () => {

@@ -201,5 +201,5 @@ test('detects at the next renewal that a flush removed the lock', async () => {
   await redis.flush()
   await skipAhead(RENEWAL_DUE_MS)
   await aborted
-  expect(lock.signal.reason.message).toContain('the server no longer has it')
+  expect(lock.signal.reason.message).toContain('the store no longer has it')
 })

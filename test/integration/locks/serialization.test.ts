@@ -110,8 +110,8 @@ describe('after serialize()', () => {
           expect(await getServerExpiry()).toBe(expiry)
         }
         await aborted
-        expect(lock.signal.reason).toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('passed on by serialize()') })
-        expect(() => lock.assertHeld()).toThrow('passed on by serialize()')
+        expect(lock.signal.reason).toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('transferred by serialize()') })
+        expect(() => lock.assertHeld()).toThrow('transferred by serialize()')
       })
       expect(lost).toEqual([])
     })

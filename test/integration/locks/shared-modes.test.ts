@@ -99,7 +99,9 @@ describe('a semaphore', () => {
     const { read } = b.readWriteLock('s')
     const error = await getRejection(read.acquire())
     expect(error).toMatchObject({ code: 'LOCK_CONFLICT', key: 's' })
-    expect(error.message).toBe('the name "s" is in use with the limit 3; it was asked for without a limit (as a reader)')
+    expect(error.message).toBe(
+      'Failed to acquire lock "s": it is in use with the limit 3, but was requested as a read lock. Use a different lock name',
+    )
     expect(await getRejection(read.tryAcquire())).toMatchObject({ code: 'LOCK_CONFLICT' })
     held.assertHeld()
     await held.release()
@@ -193,7 +195,7 @@ describe('a read-write lock', () => {
     const locksmith = makeLocksmith()
     const reader = await locksmith.readWriteLock('rw').read.acquire()
     expect((await getRejection(locksmith.semaphore('rw', 2).acquire())).message).toBe(
-      'the name "rw" is in use without a limit (by readers); it was asked for with the limit 2',
+      'Failed to acquire lock "rw": it is in use as a read lock, but was requested with the limit 2. Use a different lock name',
     )
     reader.assertHeld()
   })

@@ -88,7 +88,7 @@ describe('using', () => {
   test('rejects options after the callback instead of ignoring them', async () => {
     const locksmith = makeLocksmith()
     const callWithOptionsLast = (using: (...args: any[]) => Promise<unknown>) => getRejection(using(() => 'ran', { waitMs: 5 }))
-    const expectedError = { code: 'LOCK_OPTION', option: 'options', message: expect.stringContaining('must stand before the function') }
+    const expectedError = { code: 'LOCK_OPTION', option: 'options', message: expect.stringContaining('must come before the callback') }
     expect(await callWithOptionsLast((...args) => locksmith.using(NAME, ...(args as [any, any])))).toMatchObject(expectedError)
     expect(await callWithOptionsLast(locksmith.mutex(NAME).using as any)).toMatchObject(expectedError)
   })

@@ -72,5 +72,5 @@ test('a TestStore with injected failures behaves like a failing server', async (
   await redis.server.start()
 
   expect(simulated).toEqual(real)
-  expect(simulated).toContainEqual(['taken', 'lost', 'LOCK_LOST', 'the lock "taken" was lost: the server no longer has it'])
+  expect(simulated).toContainEqual(['taken', 'lost', 'LOCK_LOST', 'Lock "taken" was lost: the store no longer has it'])
 })

@@ -100,7 +100,7 @@ test('the error of a stopped process names the stall and suggests no option', as
   await observer.waitUntilFree('idle')
   stopped.process.resume()
   const { message } = (await stopped.waitForLoss('idle')).error
-  expect(message).toMatch(/its lease of 2000 ms has ended while this process stood still for \d\.\d s$/)
+  expect(message).toMatch(/its lease of 2000 ms expired while the process was paused for \d\.\d s$/)
 })
 
 test('a lock that is force-released meanwhile is lost as soon as the event loop resumes', async () => {
@@ -136,7 +136,7 @@ test('loses the lock when its lease expires while the server is down', async () 
   const busy = await spawn({ url: redis.url })
   const { unblocked } = await acquireAndBlock(busy, 'gone', 7_000)
   await redis.server.kill()
-  const error = { message: expect.stringContaining('has ended, and no renewal got through') }
+  const error = { message: expect.stringContaining('expired because no renewal succeeded') }
   expect(await unblocked).toMatchObject({ state: 'lost', aborted: true, error })
   await redis.server.start()
 })

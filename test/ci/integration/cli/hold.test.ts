@@ -33,5 +33,5 @@ test('terminates the script when the lock is lost, and prints the reason', async
   const script = shell(`(${HOLD_LINE}; echo ready; sleep 60; echo never) 2>&1 | cat`)
   await script.waitForOutput(/ready/)
   await call('release', '--yes', 'x')
-  expect((await script.exited).out).toMatch(/^ready\nhalocksmith: terminating the script: the lock "x" was lost.*\n$/)
+  expect((await script.exited).out).toMatch(/^ready\nhalocksmith: terminating the script: Lock "x" was lost.*\n$/)
 })

@@ -190,7 +190,7 @@ describe('losing the lock', () => {
     // No process is left when the CLI exits.
     expect(pids.map(processState)).toEqual(['gone', 'gone'])
     expect({ code, out }).toEqual({ code: 75, out: expect.not.stringContaining('after') })
-    expect(err).toBe('halocksmith: terminating the command: the lock "x" was lost: the server no longer has it\n')
+    expect(err).toBe('halocksmith: terminating the command: Lock "x" was lost: the store no longer has it\n')
   })
 
   test('kills processes that ignore SIGTERM after the grace period', async () => {

@@ -39,7 +39,7 @@ test('loses the lock without the option, and the error gives the cause and the f
   const worker = await spawn(redis.url)
   const { state, error } = await worker.acquireAndBlock({ name: 'lost', options: { ttlMs: 500 } }, 1_500, { computes: true })
   expect(state).toBe('lost')
-  expect(error?.message).toMatch(/its lease of 500 ms has ended while the event loop was blocked for \d\.\d s; .*renewInThread: true/)
+  expect(error?.message).toMatch(/its lease of 500 ms expired while the event loop was blocked for \d\.\d s\. .*renewInThread: true/)
 })
 
 test('finds the worker script when the package cannot be resolved by name', async () => {

@@ -62,8 +62,8 @@ test('a claim without waitMs warns once per cause that the server is unreachable
     await delay(2_500)
   })
   const warningsFor = (address: string) => printed.filter((message) => message.includes(address))
-  const cause = `the server can't be reached: connect ECONNREFUSED ${refusing}. Check that Redis is running`
-  expect(warningsFor(refusing)).toEqual([`${cause}. Waiting for it: the lock "a", and 1 more`])
+  const cause = `The store is unreachable: connect ECONNREFUSED ${refusing}. Check that Redis is running`
+  expect(warningsFor(refusing)).toEqual([`${cause}. Still waiting: a request for lock "a" and 1 more`])
   expect(warningsFor(silent)).toEqual([expect.stringMatching(/: no response.*"a"$/)])
   expect(warningsFor(closing)).toEqual([expect.stringMatching(/: the server closed the connection immediately.*rediss:\/\//)])
   expect(events).toMatchObject(printed.map(() => ({ name: 'a', code: 'UNREACHABLE' })))

@@ -77,7 +77,7 @@ test('with an unreachable server, a waiting invocation warns and the others exit
       err: expect.stringMatching(/^halocksmith: .*127\.0\.0\.1:1/),
     })
   }
-  await waiting.waitForOutput(/the server can't be reached/)
+  await waiting.waitForOutput(/The store is unreachable/)
 })
 
 test('does not load unneeded modules, which would slow down startup', () => {

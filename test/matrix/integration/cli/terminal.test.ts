@@ -84,7 +84,7 @@ describe('run', () => {
     await screen.shows(/Stopped/)
     await until(async () => (await call('run', '--no-wait', 'x', '--', 'true')).code === 0, { timeoutMs: 20_000 })
     screen.type('fg; echo "code $?"', 'Enter')
-    expect(await screen.shows(/^code 75/m)).toMatch(/^halocksmith: terminating the command: the lock "x" was lost/m)
+    expect(await screen.shows(/^code 75/m)).toMatch(/^halocksmith: terminating the command: Lock "x" was lost/m)
   })
 
   test('the command runs in the terminal’s foreground', async () => {

@@ -25,10 +25,10 @@ test('warns once per outage, after two seconds', async () => {
       await clock.advance(5_000)
     }
   })
-  const cause = "the server can't be reached: the test disconnected the store. Waiting for it:"
+  const cause = 'The store is unreachable: the test disconnected the store. Still waiting:'
   expect(messages).toEqual([
-    { name: 'a', code: 'UNREACHABLE', message: `${cause} the lock "a", and 1 more` },
-    { name: 'b', code: 'UNREACHABLE', message: `${cause} the lock "b", and 1 more` },
+    { name: 'a', code: 'UNREACHABLE', message: `${cause} a request for lock "a" and 1 more` },
+    { name: 'b', code: 'UNREACHABLE', message: `${cause} a request for lock "b" and 1 more` },
   ])
 })
 

@@ -100,7 +100,7 @@ describe.for(['the built-in client', ...Object.keys(CLIENTS)])('%s', (via) => {
     const error = await getRejection(locksmith.acquire('a', { minReplicas: 2, ttlMs: 3_000 }))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'a' })
     expect(error.message).toBe(
-      'the lock "a" could not be asked for: only 1 of the 2 replicas that minReplicas asks for had the grant within 500 ms; it was given back',
+      'Failed to acquire lock "a": only 1 of the 2 replicas that minReplicas asks for had the grant within 500 ms; it was given back',
     )
     const lock = await locksmith.acquire('a', { minReplicas: 1 })
     await lock.release()
@@ -223,7 +223,7 @@ describe('a held lock', () => {
     await pauseReplicas(2)
     await until(() => lock.signal.aborted, { description: 'the signal aborts' })
     expect(lock.state).toBe('lost')
-    expect(lock.signal.reason.message).toContain('no renewal got through')
+    expect(lock.signal.reason.message).toContain('no renewal succeeded')
     expect(await lock.release()).toEqual({ released: false, reason: 'lost' })
     await resumeAll()
     await (await inspectPrimary()).expectOnlyTokens()
