@@ -1,10 +1,16 @@
-// Runs every `js run` block in the documentation verbatim, against a test server or in a temporary directory.
+// Tests the examples in the documentation, according to the info string of each code fence:
+//
+//   js run, ts run    runs verbatim, against a test server or in a temporary directory
+//   ts, ts run        compiles in strict mode against the built package, as does every `@example` in the declaration files
+//   ts signature      is skipped, because it is not a module
+//   ts external       is skipped, because it imports a package that is not a development dependency
 
 import { execFile } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { describe, expect, test } from 'vitest'
+import { compileExamples, type Example, findCodeBlocks, findJsdocExamples } from '../../../support/doc-examples.js'
 import { createTempDir } from '../../../support/file/temp-dir.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
 import { createRoleWithDatabase } from '../../../support/servers/postgres-role.js'
@@ -13,30 +19,18 @@ import { useRedis } from '../../../support/servers/redis.js'
 const root = fileURLToPath(new URL('../../../..', import.meta.url))
 const redis = useRedis()
 
-/** The URL that the examples use for the SQLite store: a directory next to the program. */
-const FILE_URL = "'file:locks'"
+/** The URLs that the examples use for the SQLite store: a directory next to the program. */
+const FILE_URL = /'file:\.?locks'/g
 
-interface Example {
-  readonly where: string
-  readonly code: string
-}
+const blocks = findCodeBlocks()
+const examples = blocks.filter(({ info }) => /^[jt]s run$/.test(info))
+const typescriptBlocks = blocks.filter(({ info }) => /^ts( run)?$/.test(info))
+const jsdocExamples = findJsdocExamples()
+const compiled = compileExamples([...typescriptBlocks, ...jsdocExamples])
 
-function findExamples(file: string): Example[] {
-  const text = readFileSync(`${root}/${file}`, 'utf8')
-  return [...text.matchAll(/^```js run\n([\s\S]*?)^```/gm)].map((match) => {
-    const line = text.slice(0, match.index).split('\n').length
-    return { where: `${file}:${line}`, code: match[1] as string }
-  })
-}
+const getJavascript = (example: Example): string => compiled.get(example)?.javascript ?? example.code
 
-function listPages(): string[] {
-  const pages = readdirSync(`${root}/docs`, { recursive: true }).map((file) => `docs/${String(file).replaceAll('\\', '/')}`)
-  return ['README.md', ...pages].filter((file) => file.endsWith('.md'))
-}
-
-const examples = listPages().flatMap(findExamples)
-
-const inFile = examples.filter(({ code }) => code.includes(FILE_URL))
+const inFile = examples.filter(({ code }) => code.match(FILE_URL))
 const inDatabase = examples.filter(({ code }) => code.includes('env.DATABASE_URL'))
 
 test('the documentation has examples, and the first needs no server', () => {
@@ -44,7 +38,19 @@ test('the documentation has examples, and the first needs no server', () => {
   expect(inFile).toContain(examples[0])
 })
 
-test.for(examples.filter((example) => !inFile.includes(example) && !inDatabase.includes(example)))('$where runs', async ({ code }) => {
+test('finds every TypeScript example', () => {
+  const misspelled = blocks.filter(({ info }) => /^([cm]?ts|typescript)\b/.test(info) && !/^ts( run| signature| external)?$/.test(info))
+  expect(misspelled.map(({ where }) => where)).toEqual([])
+  expect(jsdocExamples.length).toBeGreaterThan(10)
+})
+
+// These titles are not interpolated with `$where`, which truncates long paths.
+for (const example of compiled.keys()) {
+  test(`${example.where} compiles`, () => expect(compiled.get(example)?.errors).toEqual([]))
+}
+
+test.for(examples.filter((example) => !inFile.includes(example) && !inDatabase.includes(example)))('$where runs', async (example) => {
+  const code = getJavascript(example)
   const isModule = /^import /m.test(code)
   // The halocksmith 2 example has no address and calls a user-defined function. It never closes its connection, which does not keep the
   // process alive.
@@ -57,8 +63,8 @@ test.for(examples.filter((example) => !inFile.includes(example) && !inDatabase.i
 })
 
 describe('with the SQLite store', () => {
-  test.for(inFile)('$where runs, and prints something each time', async ({ code }) => {
-    const program = code.replace(FILE_URL, JSON.stringify(`file:${createTempDir()}`))
+  test.for(inFile)('$where runs, and prints something each time', async (example) => {
+    const program = getJavascript(example).replace(FILE_URL, JSON.stringify(`file:${createTempDir()}`))
     expect(await run(program)).not.toBe('')
     expect(await run(program)).not.toBe('')
   })
@@ -80,8 +86,8 @@ describe('with the SQLite store', () => {
 describe('with the PostgreSQL store', () => {
   const postgres = usePostgres()
 
-  test.for(inDatabase)('$where runs, and prints something', async ({ code }) => {
-    expect(await run(code, 'module', await createRoleWithDatabase(postgres))).not.toBe('')
+  test.for(inDatabase)('$where runs, and prints something', async (example) => {
+    expect(await run(getJavascript(example), 'module', await createRoleWithDatabase(postgres))).not.toBe('')
   })
 })
 
