@@ -15,7 +15,8 @@ const discovery = lazy((): typeof import('./topology/discovering-store.js') => r
 export function openRedisStore({ protocol, pollMs, servers, client, sentinelName, promoteAfterMs, ...common }: RedisSettings): LockStore {
   if (protocol === 'setnx') {
     const redisClient = servers === undefined ? detect().adaptClient(client) : createBuiltinClient(servers.nodes[0] as RedisTarget)
-    if (redisClient.isCluster) throw new LockOptionError('protocol', 'setnx', 'works on one server, and the client is of a Cluster')
+    if (redisClient.isCluster)
+      throw new LockOptionError('protocol', 'setnx', 'requires a single server, but the client is a Cluster client')
     return new (setnx().SetnxStore)({ ...common, client: redisClient, pollMs })
   }
   if (servers === undefined) return new RedisStore({ ...common, client: detect().adaptClient(client) })

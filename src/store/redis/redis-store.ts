@@ -212,7 +212,11 @@ export class RedisStore implements LockStore {
       // If the user lacks permission for TYPE, keep the server's error.
       const type = replies.replyToString(await this.pipeline.commands.command(['TYPE', key], key).catch(() => 'none'))
       if (type === 'none' || type === expectedType) continue
-      return new StoreFailure('conflict', `${key} holds a ${type} that is not ours; a lock needs a ${expectedType} there`, failure)
+      return new StoreFailure(
+        'conflict',
+        `${key} holds a ${type}, but a lock needs a ${expectedType} there. Use another prefix or lock name`,
+        failure,
+      )
     }
     return failure
   }
@@ -251,7 +255,7 @@ export class RedisStore implements LockStore {
       if (cursor === '0') return
     }
     const keyCount = (SCAN_COUNT * MAX_SCAN_CALLS).toLocaleString('en')
-    throw new StoreFailure('refused', `there are more than ${keyCount} keys, too many to look for locks among them: ask for one name`)
+    throw new StoreFailure('refused', `the database has more than ${keyCount} keys, too many to scan. Query a single lock name`)
   }
 
   /** Warns if the server may evict locks under memory pressure. Runs once. Uses INFO, which also works where CONFIG is disabled. */
@@ -264,7 +268,7 @@ export class RedisStore implements LockStore {
         const policy = /^maxmemory_policy:(\S+)/m.exec(memory)?.[1] ?? 'noeviction'
         const hasMemoryLimit = !/^maxmemory:0\s*$/m.test(memory)
         if (!hasMemoryLimit || policy === 'noeviction') continue
-        this.warn('EVICTION', `maxmemory-policy ${policy} may evict locks when memory is short; an evicted lock is lost. Use noeviction`)
+        this.warn('EVICTION', `Redis may evict held locks under memory pressure: maxmemory-policy is ${policy}. Set it to noeviction`)
       }
     } catch {
       // INFO was denied or timed out. The check is optional.

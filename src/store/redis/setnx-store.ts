@@ -37,10 +37,10 @@ export class SetnxStore extends RedisStore {
   }
 
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
-    if (request.mode !== 'exclusive') throw unsupported('has exclusive locks only: halocksmith 2 has neither readers nor permits')
-    if (request.acceptCachedResult) throw unsupported('has no results of `once` to share: halocksmith 2 knows none')
-    if (request.steal) throw unsupported('lets nobody steal: processes of halocksmith 2 would not hear of it')
-    if (request.priority !== 0) throw unsupported('knows no priority: there is no queue')
+    if (request.mode !== 'exclusive') throw unsupported('supports only exclusive locks: halocksmith 2 has no read locks or semaphores')
+    if (request.acceptCachedResult) throw unsupported('does not support once(): halocksmith 2 has no cached results')
+    if (request.steal) throw unsupported('does not support steal: a halocksmith 2 holder would not be notified')
+    if (request.priority !== 0) throw unsupported('does not support priority: it has no queue')
     try {
       return await super.acquire(request)
     } catch (error) {
@@ -59,7 +59,7 @@ export class SetnxStore extends RedisStore {
   }
 
   override async downgrade(): Promise<never> {
-    throw unsupported('has exclusive locks only: halocksmith 2 has no readers')
+    throw unsupported('supports only exclusive locks: halocksmith 2 has no read locks')
   }
 
   /** This protocol has no cached results. */

@@ -107,7 +107,7 @@ const MAX_BATCH_LIMIT = 1_024
 const MIN_PROMOTION_NODES = 3
 const DEFAULT_FAILOVER_MS = 10_000
 const MIN_FAILOVER_MS = 1_000
-const V2_SINGLE_SERVER = 'halocksmith 2 locks on one server'
+const V2_SINGLE_SERVER = 'halocksmith 2 supports only a single server'
 
 /** The validated options. They are also sent to the renewal worker. */
 export interface RedisSettings {
@@ -137,14 +137,14 @@ export function resolveRedisOptions(options: RedisOptions, detectClient: ClientD
   const pollMs = checkProtocol(options)
   const { client, protocol = 'queue', sentinelName } = options
   if (sentinelName !== undefined && (typeof sentinelName !== 'string' || sentinelName === '')) {
-    throw new LockOptionError('sentinelName', sentinelName, 'must be a name')
+    throw new LockOptionError('sentinelName', sentinelName, 'must be a non-empty string')
   }
   const servers = client === undefined ? resolveServers(options, detectClient) : undefined
   const promoteAfterMs = checkFailover(options, servers)
   if (servers === undefined) checkClient(options)
   if (protocol === 'setnx') {
     if (servers !== undefined && servers.nodes.length > 1) {
-      throw new LockOptionError(servers.option, servers.nodes, `must name one node with protocol: 'setnx': ${V2_SINGLE_SERVER}`)
+      throw new LockOptionError(servers.option, servers.nodes, `must contain exactly one node with protocol: 'setnx': ${V2_SINGLE_SERVER}`)
     }
   } else if (sentinelName !== undefined && (servers === undefined || (servers.option === 'url' && servers.nodes.length === 1))) {
     throw new LockOptionError('sentinelName', sentinelName, 'has no effect without sentinels')
@@ -153,7 +153,8 @@ export function resolveRedisOptions(options: RedisOptions, detectClient: ClientD
 }
 
 function resolveServers({ url, nodes, sentinels, redis: rawOptions = {} }: RedisOptions, detectClient: ClientDetector): RedisServers {
-  if (typeof rawOptions === 'string') throw new LockOptionError('redis', REDACTED, 'must be an object: an address is the option url')
+  if (typeof rawOptions === 'string')
+    throw new LockOptionError('redis', REDACTED, 'must be an object. Pass a connection string as the url option')
   checkObject('redis', rawOptions)
   const redis = checkConnectionOptions(rawOptions, (url ?? nodes ?? sentinels) !== undefined, detectClient)
   const toServers = (option: RedisServers['option'], targets: RedisTarget[]) => ({
@@ -168,11 +169,11 @@ function resolveServers({ url, nodes, sentinels, redis: rawOptions = {} }: Redis
 
 function checkClient({ client, redis }: RedisOptions): void {
   if (typeof client === 'string' || isUrl(client))
-    throw new LockOptionError('client', REDACTED, 'must be a client: an address is the option url')
+    throw new LockOptionError('client', REDACTED, 'must be a Redis client. Pass a connection string as the url option')
   if (typeof client === 'object' && client !== null && !hasMethods(client) && ADDRESS_OPTIONS.some((name) => name in client)) {
-    throw new LockOptionError('client', client, 'must be a client that was made, and not the options for it')
+    throw new LockOptionError('client', client, 'must be a Redis client instance. Pass connection options as the redis option')
   }
-  if (redis !== undefined) throw new LockOptionError('redis', redis, 'has no effect on a client that was made already')
+  if (redis !== undefined) throw new LockOptionError('redis', redis, 'has no effect on an existing client')
 }
 
 /** Validates the failover options. Returns how long the primary must be down before a promotion, or undefined if that is disabled. */
@@ -183,15 +184,11 @@ function checkFailover({ failover = 'none', failoverAfterMs }: RedisOptions, ser
     throw new LockOptionError('failoverAfterMs', failoverAfterMs, "has no effect without failover: 'promote'")
   }
   if (servers === undefined || servers.option === 'sentinels' || servers.nodes.length < MIN_PROMOTION_NODES) {
-    throw new LockOptionError('failover', failover, 'needs at least three nodes: a majority must be left when one of them is gone')
+    throw new LockOptionError('failover', failover, 'requires at least three nodes, so that a majority remains when one fails')
   }
   const unixSocketNode = servers.nodes.find(({ label }) => parseHostPort(label) === undefined)
   if (unixSocketNode !== undefined) {
-    throw new LockOptionError(
-      'failover',
-      failover,
-      `needs addresses that the nodes can reach each other at, and has ${unixSocketNode.label}`,
-    )
+    throw new LockOptionError('failover', failover, `requires TCP addresses, but ${unixSocketNode.label} is a Unix socket`)
   }
   if (failoverAfterMs === undefined) return DEFAULT_FAILOVER_MS
   return checkInteger('failoverAfterMs', failoverAfterMs, MIN_FAILOVER_MS, MAX_DURATION_MS)
@@ -205,10 +202,10 @@ function checkProtocol(options: RedisOptions): number | undefined {
   }
   for (const option of protocol === 'setnx' ? (['sentinels', 'sentinelName', 'failover', 'failoverAfterMs'] as const) : []) {
     if (options[option] === undefined) continue
-    throw new LockOptionError(option, options[option], `can't be given with protocol: 'setnx': ${V2_SINGLE_SERVER}`)
+    throw new LockOptionError(option, options[option], `cannot be combined with protocol: 'setnx': ${V2_SINGLE_SERVER}`)
   }
   if (pollMs === undefined) return undefined
-  if (protocol !== 'setnx') throw new LockOptionError('pollMs', pollMs, "has no effect but with protocol: 'setnx': waiters are woken")
+  if (protocol !== 'setnx') throw new LockOptionError('pollMs', pollMs, "requires protocol: 'setnx'. Otherwise waiters are notified")
   return checkInteger('pollMs', pollMs, MIN_POLL_MS, MAX_DURATION_MS)
 }
 
@@ -219,11 +216,11 @@ export function checkPrefix(value: unknown): string {
     throw new LockOptionError(
       'prefix',
       value,
-      "must not have '{}' as its first braces: the keys of a lock would fall into different Cluster slots",
+      "must not have an empty hash tag '{}': the keys of a lock would map to different Cluster slots",
     )
   }
   if (Buffer.byteLength(value) > MAX_PREFIX_BYTES) {
-    throw new LockOptionError('prefix', value, `must have at most ${MAX_PREFIX_BYTES} bytes in UTF-8`)
+    throw new LockOptionError('prefix', value, `must be at most ${MAX_PREFIX_BYTES} bytes in UTF-8`)
   }
   return value
 }

@@ -26,7 +26,7 @@ const DEFAULT_PORT = 6379
 /** String options of the client that cannot be a misnamed address. */
 const NON_ADDRESS_OPTIONS = new Set(['name', 'keyPrefix', 'clientInfoTag', 'maintNotifications', 'maintEndpointType'])
 /** The error reason when two options specify the address of one server. */
-const CONFLICTING_ADDRESS_REASON = "can't be given together with another address: choose one"
+const CONFLICTING_ADDRESS_REASON = 'cannot be combined with another address. Specify only one'
 
 /** Returns the server that the connection options specify. Default: 127.0.0.1:6379. */
 export function targetsFromOptions(redis: Options = {}): RedisTarget[] {
@@ -78,10 +78,10 @@ function parseNodeList(nodes: unknown, option: string, shared: ServerSettings): 
     throw new LockOptionError(
       option,
       isString ? REDACTED : nodes,
-      `must be an array of addresses${isString ? ': a text is the option url' : ''}`,
+      `must be an array of addresses${isString ? '. Pass a connection string as the url option' : ''}`,
     )
   }
-  if (nodes.length === 0) throw new LockOptionError(option, nodes, 'must name at least one node')
+  if (nodes.length === 0) throw new LockOptionError(option, nodes, 'must contain at least one node')
   let previous: ServerSettings = {}
   // `map` would skip holes in the array.
   return Array.from(nodes, (node: unknown) => {
@@ -108,13 +108,13 @@ function parseNode(entry: unknown, previous: ServerSettings): ServerSettings[] {
   }
   rejectUnsetHost(node, settings)
   if ((settings.host ?? settings.port ?? settings.path) === undefined) {
-    throw new LockOptionError('node', node, 'must have a host: perhaps an environment variable is not set')
+    throw new LockOptionError('node', node, 'must have a host. Check for an unset environment variable')
   }
   const misnamedHost = Object.keys(settings.client ?? {}).find(
     (name) => typeof settings.client?.[name] === 'string' && !NON_ADDRESS_OPTIONS.has(name),
   )
   if (settings.host === undefined && settings.path === undefined && misnamedHost !== undefined) {
-    throw new LockOptionError('node', node, `must have a host, and ${misnamedHost} is no name of it`)
+    throw new LockOptionError('node', node, `must have a host. If ${misnamedHost} is the host, rename it to host`)
   }
   return [settings]
 }
@@ -123,7 +123,7 @@ function parseNode(entry: unknown, previous: ServerSettings): ServerSettings[] {
 function parseUrlOption(url: unknown): ServerSettings[] {
   if (typeof url === 'string') return parseConnectionString(url, 'url')
   if (isUrl(url)) return parseConnectionString(url.href, 'url')
-  throw new LockOptionError('url', url, url === null ? EMPTY_VALUE_REASON : 'must be a text such as redis://user:password@host:6379/0')
+  throw new LockOptionError('url', url, url === null ? EMPTY_VALUE_REASON : 'must be a string such as redis://user:password@host:6379/0')
 }
 
 /**
@@ -133,8 +133,8 @@ function parseUrlOption(url: unknown): ServerSettings[] {
  */
 function mergeWithAddress(options: ServerSettings, address: ServerSettings): ServerSettings {
   if (options.tls !== undefined && address.tls !== undefined && options.tls !== address.tls) {
-    const reason = address.tls ? 'with TLS' : 'without TLS: rediss:// is with it'
-    throw new LockOptionError('tls', options.tls, `contradicts the address, which is ${reason}`)
+    const reason = address.tls ? 'uses TLS' : 'does not use TLS. Use rediss:// for TLS'
+    throw new LockOptionError('tls', options.tls, `conflicts with the address, which ${reason}`)
   }
   if (address.username === undefined && address.password === undefined) return mergeSettings(options, address)
   // Drop the provider, which would override the credentials in the address.
@@ -146,7 +146,7 @@ function mergeWithAddress(options: ServerSettings, address: ServerSettings): Ser
 function rejectUnsetHost(options: Options, { host, path }: ServerSettings): void {
   if (host !== undefined || path !== undefined) return
   for (const name of ['host', 'hostname']) {
-    if (name in options) throw new LockOptionError('node.host', options[name], `${EMPTY_VALUE_REASON}; this machine is 127.0.0.1`)
+    if (name in options) throw new LockOptionError('node.host', options[name], `${EMPTY_VALUE_REASON}, or use 127.0.0.1 for localhost`)
   }
 }
 
@@ -154,7 +154,8 @@ function rejectUnsetHost(options: Options, { host, path }: ServerSettings): void
 function checkTargets(targets: RedisTarget[], option: string, received: unknown, redis: Options): RedisTarget[] {
   const seen = new Set<string>()
   const duplicate = targets.find(({ label }) => seen.size === seen.add(label).size)
-  if (duplicate !== undefined) throw new LockOptionError(option, received, `must name each node once, and has ${duplicate.label} twice`)
+  if (duplicate !== undefined)
+    throw new LockOptionError(option, received, `must not contain duplicates, but lists ${duplicate.label} twice`)
   const { host, path } = parseConnectionOptions({ host: redis.host, path: redis.path })
   const sharedAddress = host ?? path
   const isListed = targets.some(

@@ -54,7 +54,7 @@ export class CommandRunner {
       isSent = true
       return withNativeTimers(request)
     })
-    const timeoutError = () => new StoreFailure('unreachable', `${description}: no answer within ${this.host.getTimeoutMs()} ms`)
+    const timeoutError = () => new StoreFailure('unreachable', `${description}: no response within ${this.host.getTimeoutMs()} ms`)
     this.inFlightCount += 1
     this.host.onInFlightChange()
     try {

@@ -33,12 +33,12 @@ export function getReplicaAck(minReplicas: number | undefined, ttlMs: number): R
 }
 
 /** @throws StoreFailure if too few replicas acknowledged the write */
-export function checkReplicaAck({ replicas, timeoutMs }: ReplicaAck, ackedReplicas: number | undefined, kind: 'grant' | 'renewal'): void {
+export function checkReplicaAck({ replicas, timeoutMs }: ReplicaAck, ackedReplicas: number | undefined, kind: 'lock' | 'renewal'): void {
   const ackCount = ackedReplicas || 0
   if (ackCount >= replicas) return
-  const message = `only ${ackCount} of the ${replicas} replicas that minReplicas asks for had the ${kind} within ${timeoutMs} ms`
+  const message = `only ${ackCount} of the ${replicas} replicas required by minReplicas acknowledged the ${kind} within ${timeoutMs} ms`
   // A grant is released and not retried. A renewal is retried until the lease expires.
-  throw kind === 'grant' ? new StoreFailure('refused', `${message}; it was given back`) : new StoreFailure('unreachable', message)
+  throw kind === 'lock' ? new StoreFailure('refused', `${message}, so it was released`) : new StoreFailure('unreachable', message)
 }
 
 /** An operation that is waiting to be sent. */

@@ -394,7 +394,7 @@ export class ScriptPipeline {
     const { timeoutMs } = this
     const cutoffMs = this.clock.now() - timeoutMs
     const reason = this.lastError === undefined ? '' : ` (${this.lastError.message})`
-    const failure = new StoreFailure('unreachable', `no answer within ${timeoutMs} ms${reason}`, this.lastError)
+    const failure = new StoreFailure('unreachable', `no response within ${timeoutMs} ms${reason}`, this.lastError)
     const timedOut: ScriptBatch[] = []
     for (const batch of this.inFlight) {
       if ((batch.operations[0] as ScriptOperation).startedAtMs > cutoffMs) break

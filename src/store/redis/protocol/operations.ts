@@ -54,7 +54,7 @@ export function encodeClaim(request: ClaimRequest, queue: QueueMode, wake: strin
 function createAckedClaimParser(replicaAck: ReplicaAck): Operation<ClaimReply>['parse'] {
   return (rawReply) => {
     const reply = replies.parseClaimReply(rawReply)
-    if (reply.status === 'granted') checkReplicaAck(replicaAck, rawReply.ackedReplicas, 'grant')
+    if (reply.status === 'granted') checkReplicaAck(replicaAck, rawReply.ackedReplicas, 'lock')
     return reply
   }
 }

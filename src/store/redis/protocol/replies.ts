@@ -82,8 +82,9 @@ export function classifyServerError(code: string, text: string, key?: string): S
   }
   if (WAIT_ON_REPLICA.test(text)) return classifyServerError('READONLY', text.replace(WAIT_ON_REPLICA, 'READONLY '), key)
   const [, type, foreignKey] = FOREIGN_DATA.exec(text) ?? []
-  if (type !== undefined) return new StoreFailure('conflict', `${foreignKey} holds a ${type} that is not ours`)
-  if (code === 'WRONGTYPE') return new StoreFailure('conflict', `${key ?? 'a key'} or a key beside it holds data of another type: ${text}`)
+  if (type !== undefined)
+    return new StoreFailure('conflict', `${foreignKey} holds a ${type} not written by halocksmith. Use another prefix or lock name`)
+  if (code === 'WRONGTYPE') return new StoreFailure('conflict', `${key ?? 'a key'} or a related key holds the wrong type: ${text}`)
   if (TRANSIENT_CODES.has(code) || TRANSIENT_MESSAGE.test(text)) return new StoreFailure('unreachable', text, undefined, code)
   return new StoreFailure('refused', text + getMissingCommandHint(text, key), undefined, code)
 }
@@ -106,7 +107,7 @@ const NEEDED_FOR: Readonly<Record<string, string>> = {
 /** Returns a hint that names the missing permission or command, or ''. Redis 7.0 names neither the keys nor, in a script, the command. */
 function getMissingCommandHint(text: string, key: string | undefined): string {
   const feature = NEEDED_FOR[/^ERR .*command\W+(\w+)/i.exec(text)?.[1]?.toUpperCase() ?? '']
-  if (feature !== undefined) return `; ${feature} needs it`
+  if (feature !== undefined) return `; ${feature} requires this command`
   const isKeyDenied = /^NOPERM .*\bkeys?\b|^ERR The user executing the script can't access at least one of the keys/.test(text)
   if (isKeyDenied && key !== undefined) return `; grant the user ~${key.slice(0, key.lastIndexOf('{'))}*`
   const isDenied = /^ERR The user executing the script (?:can't run this command|is lacking)/.test(text)
@@ -188,12 +189,12 @@ function parseClaimDecision(reply: OperationReply): ClaimDecision {
 /** The failure for an existing key at the location of a halocksmith 2 lock. @param reason why the key is not such a lock, if it is not */
 function v2KeyFailure(key: string, reason: unknown): StoreFailure {
   const text = {
-    text: 'holds a string that is not a halocksmith 2 lock, which would be a number',
-    type: 'holds data of another type, and halocksmith 2 locks are strings',
+    text: 'holds a non-numeric string, which is not a halocksmith 2 lock. Use another prefix or lock name',
+    type: 'holds a non-string value, which is not a halocksmith 2 lock. Use another prefix or lock name',
   }[replyToString(reason)]
   const v2LockText =
-    "holds a string, as halocksmith 2 writes for a lock: one of its processes holds it, or died with it. protocol: 'setnx' shares locks " +
-    'with that version; when none of it runs any more, delete the key'
+    "holds a halocksmith 2 lock: a process of that version holds it or crashed while holding it. Use protocol: 'setnx' to share locks " +
+    'with that version, or delete the key if no such process is still running'
   return new StoreFailure('conflict', `${key} ${text ?? v2LockText}`)
 }
 
@@ -341,7 +342,7 @@ function parseDigits(text: string): number {
 
 /** The failure for a reply that the script never returns. */
 export function unexpectedReplyFailure(value: unknown): StoreFailure {
-  return new StoreFailure('refused', `the server's reply is not one of ours: ${JSON.stringify(replyToString(value).slice(0, 120))}`)
+  return new StoreFailure('refused', `unexpected reply from Redis: ${JSON.stringify(replyToString(value).slice(0, 120))}`)
 }
 
 /** Splits an inspect reply into its three lists. The first two are preceded by their length. */

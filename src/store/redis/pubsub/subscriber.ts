@@ -163,8 +163,8 @@ export class Subscriber {
   private warnPolling(error: Error): void {
     if (this.hasWarnedPolling) return
     this.hasWarnedPolling = true
-    const hint = isConnectionError(error) ? '. The server, or a proxy before it, may allow no further connection, or no SUBSCRIBE' : ''
-    this.warn('NO_WAKE_UP', `messages can't be heard, and waiters poll instead of being woken: ${error.message}${hint}`)
+    const hint = isConnectionError(error) ? '. Check that Redis and any proxy allow another connection and SUBSCRIBE' : ''
+    this.warn('NO_WAKE_UP', `Failed to subscribe to notifications, so waiters fall back to polling: ${error.message}${hint}`)
   }
 
   private async removeSession(session: string): Promise<void> {
@@ -198,12 +198,8 @@ export class Subscriber {
         },
         (error) => {
           if (error instanceof ClientError && isCommandDenied(error)) {
-            const poll = `subscribe to ${this.keys.inboxPrefix}*: waiters poll instead of being woken`
-            const text =
-              error.replyCode === 'NOPERM'
-                ? `the user may not ${poll}; grant the user &${this.keys.prefix}*`
-                : `the server lets nobody ${poll}`
-            this.warn('NO_CHANNEL_RIGHT', `${text} (${error.message})`)
+            const message = `Cannot subscribe to ${this.keys.inboxPrefix}*, so waiters fall back to polling (${error.message})`
+            this.warn('NO_CHANNEL_RIGHT', error.replyCode === 'NOPERM' ? `${message}. Grant the user &${this.keys.prefix}*` : message)
             return undefined
           }
           entry.subscribed = undefined

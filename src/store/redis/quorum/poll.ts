@@ -93,7 +93,7 @@ export function pollQuorum<V extends { readonly label: string }, T, R>(
 export function noMajorityFailure(nodes: readonly { readonly label: string }[], replies: QuorumReplies<unknown>): StoreFailure {
   const reasons = nodes.flatMap(({ label }, index) => {
     if (replies.values[index] !== undefined) return []
-    const text = replies.failures[index]?.message ?? 'no answer'
+    const text = replies.failures[index]?.message ?? 'no response'
     return [text.startsWith(`${label}: `) ? text : `${label}: ${text}`]
   })
   const majority = majoritySize(nodes.length)
@@ -102,7 +102,7 @@ export function noMajorityFailure(nodes: readonly { readonly label: string }[], 
   const kinds = (['conflict', 'refused'] as const).filter(
     (kind) => nodes.length - failures.filter((failure) => failure.kind === kind).length < majority,
   )
-  const message = `fewer than ${majority} of ${nodes.length} servers answered: ${reasons.join('; ')}`
+  const message = `fewer than ${majority} of ${nodes.length} servers responded: ${reasons.join('; ')}`
   return new StoreFailure(kinds[0] ?? 'unreachable', message, failures[0])
 }
 

@@ -381,7 +381,7 @@ export class QuorumAcquirer {
     attempt.round = undefined
     round?.graceTimer?.cancel()
     // Has no effect if the round is already settled.
-    if (attempt.hasEnded) round?.reject(new StoreFailure('unreachable', 'the claim was given up'))
+    if (attempt.hasEnded) round?.reject(new StoreFailure('unreachable', 'the lock request was canceled'))
   }
 
   /** Discards the state of claims whose locks were never released. */

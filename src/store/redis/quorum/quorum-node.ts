@@ -162,7 +162,7 @@ export class QuorumNode {
 function withQuarantineEnd(failure: StoreFailure): StoreFailure {
   const remainingMs = QUARANTINED.exec(failure.message)?.[1]
   if (remainingMs === undefined) return failure
-  const message = `NOVOTE until ${formatTimeFromNow(Number(remainingMs))}: it may have forgotten locks that are held`
+  const message = `NOVOTE until ${formatTimeFromNow(Number(remainingMs))}: it may have lost held locks`
   return new StoreFailure(failure.kind, message, failure, failure.replyCode)
 }
 

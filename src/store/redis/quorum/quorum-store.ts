@@ -112,12 +112,12 @@ export class QuorumStore implements LockStore {
 
   async acquire(request: ClaimRequest): Promise<ClaimReply> {
     if (request.mode === 'counted' && request.limit > 1) {
-      const reason = `must be 1 on several independent servers: of ${request.limit} permits each server would grant as many, to different holders`
+      const reason = `must be 1 on a Redis quorum: each server could grant its ${request.limit} permits to different holders`
       throw new OptionFailure('limit', request.limit, reason)
     }
     rejectMinReplicas(request.minReplicas)
     if (request.acceptCachedResult) throw new OptionFailure('name', request.name, ONCE_UNSUPPORTED_REASON)
-    if (request.steal) throw new OptionFailure('steal', true, 'is not possible on several independent servers: use forceRelease')
+    if (request.steal) throw new OptionFailure('steal', true, 'is not supported on a Redis quorum. Use forceRelease()')
     const announced = this.admission.announceLease(request.ttlMs)
     if (announced !== undefined) await announced
     return this.acquirer.acquire(request)
@@ -341,11 +341,11 @@ export class QuorumStore implements LockStore {
 }
 
 const ONCE_UNSUPPORTED_REASON =
-  'can not be run with once() on several independent servers, which have no place for its result: use one server, replicas or a Cluster'
+  'cannot be used with once() on a Redis quorum, which cannot cache results. Use a single server, a primary with replicas, or a Cluster'
 
 function rejectMinReplicas(minReplicas = 0): void {
   if (minReplicas === 0) return
-  throw new OptionFailure('minReplicas', minReplicas, 'must be 0 on several independent servers: a majority of them has each grant')
+  throw new OptionFailure('minReplicas', minReplicas, 'must be 0 on a Redis quorum, which stores each lock on a majority')
 }
 
 /** Returns the time until which a majority holds the lock. */

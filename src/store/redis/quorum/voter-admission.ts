@@ -152,21 +152,18 @@ export class VoterAdmission {
     // If a majority is or was blank, there may not be enough nodes left that know the longest lease.
     const wasMajorityBlank = blankNames.length >= majority || peerRecord !== undefined || ownRecord.peers.includes(ownRecord.name)
     if (witnesses.length < this.minWitnesses && !wasMajorityBlank)
-      throwNoVote(node, `${this.minWitnesses} other servers tell how long the leases may be that it has forgotten`)
+      throwNoVote(node, `${this.minWitnesses} other servers report the longest lease that it may have lost`)
     const maxLeaseMs = Math.max(this.announcedMs, ...records.map((record) => record?.maxLeaseMs ?? 0))
     const quarantineMs = isNew ? 0 : Math.max(0, maxLeaseMs + MARGIN_MS - ownRecord.idleMs)
     // Do not write the record yet. Once the missing nodes are reachable, all nodes may turn out to be new.
     if (witnesses.length === 0 && !hasRecord(ownRecord) && quarantineMs > 0) {
-      throwNoVote(
-        node,
-        `${formatTimeFromNow(quarantineMs)}: it may have forgotten locks that are held; new servers vote as soon as all can be asked`,
-      )
+      throwNoVote(node, `${formatTimeFromNow(quarantineMs)}: it may have lost held locks. New servers vote once all are reachable`)
     }
     const peers = isNew ? peerRecord.peers : [...new Set([ownRecord.name, ...blankNames])]
     if (witnesses.length + 1 < majority && !isNew) {
       const updated = await this.writePeers(records, peers)
       const informedCount = updated.filter((record, i) => i !== index && record !== undefined && record.peers.length > 0).length
-      if (witnesses.length + 1 + informedCount < majority) throwNoVote(node, 'a majority can be told of it')
+      if (witnesses.length + 1 + informedCount < majority) throwNoVote(node, 'a majority of the servers is reachable')
     }
     await this.writeDecision(node, { basedOn: ownRecord, quarantineMs, peers }, maxLeaseMs)
   }

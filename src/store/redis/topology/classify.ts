@@ -40,11 +40,11 @@ export function classifyTopology(nodes: readonly ProbeResult[], minReplies = maj
   })
   for (const [kind, description] of [
     ['sentinel', 'sentinels'],
-    ['cluster', 'nodes of a Cluster'],
+    ['cluster', 'Cluster nodes'],
   ] as const) {
     const matching = responding.filter(({ info }) => info.kind === kind)
     if (matching.length === 0) continue
-    if (matching.length < responding.length) return contradiction(`must name only ${description}, or none`)
+    if (matching.length < responding.length) return contradiction(`must not mix ${description} with other servers`)
     if (kind === 'cluster') return { kind }
     return { kind: 'sentinels', monitoredPrimaries: [...new Set(matching.flatMap(({ info }) => info.monitoredPrimaries))] }
   }
@@ -54,21 +54,20 @@ export function classifyTopology(nodes: readonly ProbeResult[], minReplies = maj
   if (!responding.some(isReplica)) {
     if (!groups.some(isReplicaSet)) return { kind: nodes.length === 1 ? 'single' : 'quorum' }
     // Some nodes share a replication history, so one may become a replica of another again. A quorum would then lose votes.
-    if (groups.length > 1)
-      return contradiction('must name independent servers, and some of these were replicas of others before they became primaries')
+    if (groups.length > 1) return contradiction('must list independent servers, but some of these are former replicas of the others')
   }
-  if (nodes.length === 1) return contradiction('names a replica without its primary')
+  if (nodes.length === 1) return contradiction('points to a replica without its primary')
   if (groups.filter((group) => group.some(isReplica)).some((group) => group !== main && group.some(isLinked))) {
-    return contradiction('must name one primary and its replicas: these replicate from different ones')
+    return contradiction('must list one primary and its replicas, but these replicate from different primaries')
   }
   if (groups.length > 1 && main.length < minReplies)
-    return contradiction('must name either independent servers, or one primary and its replicas')
+    return contradiction('must list either independent servers, or one primary and its replicas')
   const hasPrimary = responding.some(({ info }) => info.kind === 'primary')
   const labels = new Set(nodes.map(({ label }) => label))
   const isPrimaryUnlisted = responding.every((node) => isLinked(node) || labels.has(node.info.primaryAddress ?? ''))
-  if (!hasPrimary && responding.length === nodes.length && isPrimaryUnlisted) return contradiction('names replicas without their primary')
+  if (!hasPrimary && responding.length === nodes.length && isPrimaryUnlisted) return contradiction('lists replicas without their primary')
   const unrelatedPrimaries =
-    groups.length === 1 ? undefined : contradiction('must name either independent servers, or one primary and its replicas').reason
+    groups.length === 1 ? undefined : contradiction('must list either independent servers, or one primary and its replicas').reason
   return { kind: 'replicas', unrelatedPrimaries }
 }
 
@@ -101,11 +100,11 @@ export function formatProbeResult({ label, reply }: ProbeResult): string {
     case 'primary':
       return `${label} is a primary`
     case 'replica':
-      return `${label} is a replica of ${primaryAddress}${linkUp ? '' : ', which it does not reach'}`
+      return `${label} is a replica of ${primaryAddress}${linkUp ? '' : ', which it cannot reach'}`
     case 'sentinel':
       return `${label} is a sentinel${monitoredPrimaries.length === 0 ? '' : ` of ${monitoredPrimaries.join(', ')}`}`
     case 'cluster':
-      return `${label} is a node of a Cluster`
+      return `${label} is a Cluster node`
   }
 }
 
@@ -123,10 +122,12 @@ function sharesData(primary: NodeInfo | undefined, replica: NodeInfo): boolean {
 
 function tooFewReplies(nodes: readonly ProbeResult[], minReplies: number): UnknownTopology {
   const denied = nodes.filter(({ reply }) => reply instanceof ClientError && (isAuthError(reply) || isCommandDenied(reply)))
-  const reason = nodes.length === 1 ? '' : `${minReplies} of ${nodes.length} nodes must answer: `
+  const reason = nodes.length === 1 ? '' : `${minReplies} of ${nodes.length} nodes must respond: `
   // The failure is permanent only if the nodes that deny access are the cause: the rest would be too few even if all of them replied.
   const kind = nodes.length - denied.length < minReplies ? 'refused' : 'unreachable'
-  const hint = nodes.some(({ reply }) => reply instanceof ClientError && isCommandDenied(reply)) ? '; INFO tells what nodes are' : ''
+  const hint = nodes.some(({ reply }) => reply instanceof ClientError && isCommandDenied(reply))
+    ? '; INFO is required to detect the topology'
+    : ''
   return { kind, reason: reason + nodes.map(formatProbeResult).join('; ') + hint }
 }
 

@@ -42,8 +42,8 @@ const TOPOLOGY_DESCRIPTIONS: Record<Topology['kind'], string> = {
   single: 'a single server',
   quorum: 'independent servers',
   replicas: 'a primary and its replicas',
-  sentinels: 'sentinels, which see to that',
-  cluster: 'a Cluster, which sees to that',
+  sentinels: 'sentinels, which handle failover themselves',
+  cluster: 'a Cluster, which handles failover itself',
 }
 
 interface SessionEntry {
@@ -137,11 +137,7 @@ export class DiscoveringStore implements LockStore {
   downgrade(name: string, id: string, fencingToken: number): Promise<DowngradeReply> {
     return this.delegate((store) => {
       if (store.downgrade !== undefined) return store.downgrade(name, id, fencingToken)
-      throw new OptionFailure(
-        'downgrade',
-        name,
-        'is not possible on several independent servers: release the lock and acquire it as a reader',
-      )
+      throw new OptionFailure('downgrade', name, 'is not supported on a Redis quorum. Release the lock and acquire a read lock')
     })
   }
 
@@ -221,24 +217,24 @@ export class DiscoveringStore implements LockStore {
     const { option, sentinelName, promoteAfterMs } = this.options
     if (isUnknownTopology(topology)) {
       // During a failover, a single address may soon resolve to another server, so report a transient failure.
-      if (topology.kind === 'contradiction' && option === 'url') throw new StoreFailure('unreachable', `the server ${topology.reason}`)
+      if (topology.kind === 'contradiction' && option === 'url') throw new StoreFailure('unreachable', `url ${topology.reason}`)
       if (topology.kind === 'contradiction') this.rejectNodes(topology.reason)
       throw new StoreFailure(topology.kind, topology.reason)
     }
     if (promoteAfterMs !== undefined && topology.kind !== 'replicas') {
-      throw new OptionFailure('failover', 'promote', `needs a primary and its replicas, and not ${TOPOLOGY_DESCRIPTIONS[topology.kind]}`)
+      throw new OptionFailure('failover', 'promote', `requires a primary and its replicas, not ${TOPOLOGY_DESCRIPTIONS[topology.kind]}`)
     }
     if (topology.kind !== 'sentinels') {
-      if (option === 'sentinels') this.rejectNodes('must name sentinels, and these servers are not')
+      if (option === 'sentinels') this.rejectNodes('must list sentinels, but these servers are not sentinels')
       if (sentinelName === undefined) return topology
       throw new OptionFailure('sentinelName', sentinelName, 'has no effect: the nodes are not sentinels')
     }
     const { monitoredPrimaries } = topology
-    const hint = `the sentinels watch over ${monitoredPrimaries.join(', ') || 'none'}`
+    const hint = `the sentinels monitor ${monitoredPrimaries.join(', ') || 'none'}`
     if (sentinelName === undefined && monitoredPrimaries.length !== 1)
-      throw new OptionFailure('sentinelName', sentinelName, `must be given: ${hint}`)
+      throw new OptionFailure('sentinelName', sentinelName, `is required: ${hint}`)
     if (sentinelName !== undefined && !monitoredPrimaries.includes(sentinelName)) {
-      throw new OptionFailure('sentinelName', sentinelName, `must be one that they know: ${hint}`)
+      throw new OptionFailure('sentinelName', sentinelName, `must be the name of a monitored primary: ${hint}`)
     }
     return topology
   }
@@ -275,7 +271,7 @@ export class DiscoveringStore implements LockStore {
     const nodes = this.createSeedNodes()
     this.rediscover(current, nodes)
       // Keep the current store. The next sign of a change triggers another rediscovery.
-      .catch((error) => this.warn('NODES', `the nodes could not be asked again: ${error.message}`))
+      .catch((error) => this.warn('NODES', `Failed to refresh the Redis topology: ${error.message}`))
       .finally(() => {
         this.isRediscovering = false
       })
@@ -295,13 +291,13 @@ export class DiscoveringStore implements LockStore {
       if (topology.kind === 'replicas' && topology.unrelatedPrimaries !== undefined) this.rejectNodes(topology.unrelatedPrimaries)
       return this.validateTopology(topology)
     } catch (error) {
-      if (error instanceof OptionFailure) this.warn('NODES', error.message)
+      if (error instanceof OptionFailure) this.warn('NODES', `The Redis nodes no longer match the options: ${error.message}`)
       return undefined
     }
   }
 
   private async replaceStore(previous: TopologyStore, nodes: readonly SeedNode[], topology: Topology): Promise<void> {
-    this.warn('NODES', `the roles of the nodes changed: from ${previous.kind} to ${topology.kind}`)
+    this.warn('NODES', `The Redis topology changed from ${previous.kind} to ${topology.kind}`)
     this.nodes = nodes
     this.current = this.factory.create(nodes, topology)
     const { store } = this.current

@@ -95,5 +95,5 @@ async function assertPrimary(send: NodeCommand, resolver: PrimaryResolver): Prom
   const role = /^role:(\w+)/m.exec(String(info))?.[1]
   if (role !== 'slave') return
   resolver.invalidate?.()
-  throw new ClientError('CONNECTION', 'it is a replica, and not the primary')
+  throw new ClientError('CONNECTION', 'the node is a replica, not the primary')
 }

@@ -66,7 +66,7 @@ export class PrimaryMonitor {
         this.foundAtMs = this.clock.now()
         if (primary.label === this.last?.label || this.last !== last || this.closed) return
         this.last = primary
-        this.onPrimaryChanged(`the primary is ${primary.label} now, and not ${last.label}`)
+        this.onPrimaryChanged(`the primary changed from ${last.label} to ${primary.label}`)
       },
       // Usually the connection is lost too, and nothing needs to be done here.
       (error: Error) => {

@@ -55,7 +55,7 @@ export function probeNodes(nodes: readonly SeedNode[], { timeoutMs, ...options }
   return fanOut<SeedNode, ProbeResult>(nodes, {
     ...options,
     request: async (node) => ({ label: node.label, reply: await probeNode(node, timeoutMs, options.clock) }),
-    placeholder: ({ label }) => ({ label, reply: new ClientError('CONNECTION', `${label}: no answer yet`) }),
+    placeholder: ({ label }) => ({ label, reply: new ClientError('CONNECTION', `${label}: no response yet`) }),
   })
 }
 

@@ -150,7 +150,7 @@ export class ReplicaPromoter {
     const { label } = candidate
     // The candidate may already be a primary without replicas, if another process promoted it and then died.
     if (getInfo(candidate)?.kind === 'replica') await this.replicaOf(label, 'NO', 'ONE')
-    this.options.warn(`the primary was away, and ${label} was made the primary in its place`)
+    this.options.warn(`The Redis primary was unreachable, so ${label} was promoted to primary`)
     const others = results.filter((result) => result !== candidate && getInfo(result)?.kind === 'replica')
     await this.replicateFrom(others, label)
   }
@@ -163,7 +163,7 @@ export class ReplicaPromoter {
     if (primary === undefined || detached.length === 0 || !isElected()) return
     await this.replicateFrom(detached, primary.label)
     const names = detached.map(({ label }) => label).join(', ')
-    this.options.warn(`${names} came back, and was made a replica of ${primary.label}`)
+    this.options.warn(`Reconfigured ${names}, now reachable again, to replicate from ${primary.label}`)
   }
 
   /** Probes all nodes again, because another process may have changed their roles before the election. */

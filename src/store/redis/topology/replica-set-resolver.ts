@@ -34,12 +34,13 @@ export class ReplicaSetResolver implements PrimaryResolver {
     }
     // If no majority is reachable, other processes may have promoted another node by now.
     const replyCount = results.filter(({ reply }) => !(reply instanceof ClientError)).length
-    if (promoter !== undefined && replyCount < majoritySize(nodes.length)) throw new ClientError('CONNECTION', `no majority: ${summary}`)
+    if (promoter !== undefined && replyCount < majoritySize(nodes.length))
+      throw new ClientError('CONNECTION', `no majority of the nodes is reachable: ${summary}`)
     return primary.target
   }
 
   invalidate(): void {
-    for (const { client } of this.nodes) client.redirect('it was a replica, and not the primary')
+    for (const { client } of this.nodes) client.redirect('the node was a replica, not the primary')
   }
 
   async close(): Promise<void> {

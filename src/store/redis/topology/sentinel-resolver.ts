@@ -55,10 +55,7 @@ export class SentinelResolver implements PrimaryResolver {
     const replies = results.filter((result): result is SentinelReply => !(result instanceof ClientError))
     if (replies.length === 0) {
       const errors = results.map((result, i) => formatError(this.set.sentinels[i] as SeedNode, result as ClientError))
-      throw new ClientError(
-        'CONNECTION',
-        `no sentinel tells where the primary ${JSON.stringify(this.set.primaryName)} is: ${errors.join('; ')}`,
-      )
+      throw new ClientError('CONNECTION', `no sentinel reported the primary ${JSON.stringify(this.set.primaryName)}: ${errors.join('; ')}`)
     }
     const { host, port } = this.selectReply(replies)
     const { options, label } = this.set.createTarget(host, port)
@@ -122,7 +119,7 @@ export class SentinelResolver implements PrimaryResolver {
     const { sentinels } = this.set
     return fanOut<SeedNode, SentinelReply | ClientError>(sentinels, {
       request: (sentinel) => this.queryWithTimeout(sentinel),
-      placeholder: () => new ClientError('CONNECTION', 'no answer yet'),
+      placeholder: () => new ClientError('CONNECTION', 'no response yet'),
       isSufficient: (results) => results.filter((result) => !(result instanceof ClientError)).length >= majoritySize(sentinels.length),
       graceMs: GRACE_MS,
       clock: this.clock,
@@ -143,11 +140,11 @@ export class SentinelResolver implements PrimaryResolver {
       client.command(['SENTINEL', 'GET-MASTER-ADDR-BY-NAME', name]),
       client.command(['SENTINEL', 'MASTER', name]),
     ])
-    if (!Array.isArray(address)) return new ClientError('REPLY', `it watches no primary with the name ${JSON.stringify(name)}`)
+    if (!Array.isArray(address)) return new ClientError('REPLY', `does not monitor a primary named ${JSON.stringify(name)}`)
     const [host, port] = address as unknown[]
     const epoch = Number(getField(details, 'config-epoch') ?? 0)
     const isAddress = typeof host === 'string' && host !== '' && Number(port) > 0 && Number(port) <= 65_535
-    if (!isAddress || !Number.isSafeInteger(epoch)) return new ClientError('REPLY', 'its answer is not the address of a primary')
+    if (!isAddress || !Number.isSafeInteger(epoch)) return new ClientError('REPLY', 'replied with an invalid primary address')
     return { host, port: Number(port), epoch }
   }
 }

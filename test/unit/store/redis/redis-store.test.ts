@@ -104,7 +104,7 @@ describe('foreign data under a lock key', () => {
   test('is reported with its key and type', async () => {
     const failing = expect(store.renew('k', 's.1', 500)).rejects.toMatchObject({
       kind: 'conflict',
-      message: 'p:{k}:queue holds a list that is not ours; a lock needs a zset there',
+      message: 'p:{k}:queue holds a list, but a lock needs a zset there. Use another prefix or lock name',
     })
     await replyWith(WRONGTYPE)
     await client.take('TYPE').reply('hash')
@@ -189,7 +189,7 @@ describe('warnings', () => {
   ])('warns if the server may evict locks: %j', async (memory, count) => {
     const { listener } = await listen(memory)
     expect(listener.warning).toHaveBeenCalledTimes(count)
-    if (count) expect(listener.warning).toHaveBeenCalledWith('EVICTION', expect.stringContaining('Use noeviction'))
+    if (count) expect(listener.warning).toHaveBeenCalledWith('EVICTION', expect.stringContaining('Set it to noeviction'))
   })
 
   test('sends client warnings to each session, and checks the server only once', async () => {

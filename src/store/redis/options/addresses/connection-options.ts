@@ -31,7 +31,7 @@ export function parseConnectionOptions({ url: _, ...input }: OptionsRecord): Ser
   const topLevelTls = parseTls(tls ?? ssl, 'tls')
   const nestedTls = parseTls(socketTls, 'socket.tls')
   if (topLevelTls && nestedTls && topLevelTls.tls !== nestedTls.tls) {
-    throw new LockOptionError('socket.tls', nestedTls.tls, `contradicts tls, which is ${topLevelTls.tls ? 'on' : 'off'}`)
+    throw new LockOptionError('socket.tls', nestedTls.tls, `conflicts with tls, which is ${topLevelTls.tls ? 'enabled' : 'disabled'}`)
   }
   const baseSocketOptions: OptionsRecord = {
     ...(family !== undefined && { family }),
@@ -54,24 +54,24 @@ export function parseConnectionOptions({ url: _, ...input }: OptionsRecord): Ser
 
 function parseAddress(host: unknown, port: unknown, path: unknown): Pick<ServerSettings, 'host' | 'port' | 'path'> {
   if (path !== undefined && path !== null) {
-    if (typeof path !== 'string' || /^\s*$|:\/\//.test(path)) throw new LockOptionError('path', REDACTED, 'must be the path of a socket')
+    if (typeof path !== 'string' || /^\s*$|:\/\//.test(path)) throw new LockOptionError('path', REDACTED, 'must be a Unix socket path')
     return { path }
   }
   const parsedHost = host === undefined || host === null ? {} : parseHostOption(host)
   const parsedPort = port === undefined || port === null ? undefined : parsePortOption(port)
   if (parsedHost.port !== undefined && parsedPort !== undefined && parsedHost.port !== parsedPort) {
-    throw new LockOptionError('port', parsedPort, `contradicts the host, which has the port ${parsedHost.port} behind it`)
+    throw new LockOptionError('port', parsedPort, `conflicts with port ${parsedHost.port} in the host option`)
   }
   return { host: parsedHost.host, port: parsedPort ?? parsedHost.port }
 }
 
 /** Parses the `host` option, which may include a port. */
 function parseHostOption(host: unknown): { host?: string; port?: number } {
-  if (typeof host !== 'string') throw new LockOptionError('node.host', host, 'must be a host name or an address')
+  if (typeof host !== 'string') throw new LockOptionError('node.host', host, 'must be a host name or an IP address')
   const trimmed = trimAndUnquote(host)
   if (trimmed === '') throw new LockOptionError('node.host', host, EMPTY_VALUE_REASON)
   const reject: RejectAddress = () => {
-    throw new LockOptionError('node.host', REDACTED, 'must be a host name or an address, and nothing beside it: a URL is the option url')
+    throw new LockOptionError('node.host', REDACTED, 'must be only a host name or an IP address. Pass a URL as the url option')
   }
   const address = parseHost(trimmed, reject)
   return address.host === undefined ? reject('') : address
@@ -97,7 +97,7 @@ function parseTls(value: unknown, option: string): { tls: boolean; options?: Opt
   if (value === undefined || value === null) return undefined
   if (typeof value === 'object' && !Array.isArray(value)) return { tls: true, options: value as OptionsRecord }
   const tls = parseBoolean(value)
-  if (tls === undefined) throw new LockOptionError(option, REDACTED, 'must be true, false, or an object with options of TLS')
+  if (tls === undefined) throw new LockOptionError(option, REDACTED, 'must be true, false, or an object with TLS options')
   return { tls }
 }
 
@@ -105,5 +105,5 @@ function parseTls(value: unknown, option: string): { tls: boolean; options?: Opt
 export function checkTls({ tls, socket = {} }: ServerSettings): void {
   const option = TLS_OPTIONS.find((name) => socket[name] !== undefined)
   if (tls !== undefined || option === undefined) return
-  throw new LockOptionError(`socket.${option}`, REDACTED, 'has no effect without TLS: add tls: true, or write rediss:// before the address')
+  throw new LockOptionError(`socket.${option}`, REDACTED, 'has no effect without TLS. Add tls: true, or use a rediss:// URL')
 }

@@ -48,18 +48,18 @@ export function parseConnectionString(text: string, option: 'url' | 'node', prev
       throw new LockOptionError('url', REDACTED, part === undefined ? reason : `has a ${part} that ${reason}`)
     }
     if (scheme === undefined && urls.length > 1)
-      reject('must begin with a scheme where one of its addresses has one: it says whether TLS is used')
+      reject('must start with a scheme if a later address has one, because the scheme selects TLS')
     const servers =
       scheme === undefined ? parseSchemeless(url, omitAddress(previous), reject) : parseUrl(scheme.toLowerCase(), rest, reject)
     // In a node list, a bare port means localhost. Anywhere else, a missing host is a mistake.
     const isHostMissing = !isNode && servers.some(({ host, path }) => host === undefined && path === undefined)
-    return isHostMissing ? reject('names no host: perhaps an environment variable is not set; this machine is 127.0.0.1') : servers
+    return isHostMissing ? reject('has no host. Check for an unset environment variable, or use 127.0.0.1 for localhost') : servers
   })
 }
 
 function parseUrl(scheme: string, rest: string, reject: RejectAddress): ServerSettings[] {
   if (!Object.hasOwn(SCHEMES, scheme))
-    reject(`must begin with ${Object.keys(SCHEMES).join('://, ')}://, postgres:// or file:, or be 'host:port'`)
+    reject(`must start with ${Object.keys(SCHEMES).join('://, ')}://, postgres:// or file:, or be 'host:port'`)
   const tls = SCHEMES[scheme]
   // There is no userinfo before the path, so any @ belongs to the path or the query.
   if (tls === undefined && rest.startsWith('/')) return [parseSocketPath(rest, {}, reject)]
@@ -67,7 +67,7 @@ function parseUrl(scheme: string, rest: string, reject: RejectAddress): ServerSe
   const credentials = userinfo === undefined ? {} : parseUserinfo(userinfo, reject)
   if (tls === undefined) return [parseSocketPath(location, credentials, reject)]
   return parseHostList(location, credentials, reject).map((settings) => {
-    if (tls && settings.tls === false) reject(`begins with ${scheme}://, which is with TLS, and has a parameter that says the opposite`)
+    if (tls && settings.tls === false) reject(`starts with ${scheme}://, which enables TLS, but has a parameter that disables it`)
     return mergeSettings({ tls }, settings)
   })
 }
@@ -75,9 +75,9 @@ function parseUrl(scheme: string, rest: string, reject: RejectAddress): ServerSe
 /** Parses an address without a scheme. */
 function parseSchemeless(text: string, previous: ServerSettings, reject: RejectAddress): ServerSettings[] {
   if (text.startsWith('/')) return text.split(',').map((path) => parseSocketPath(path, {}, reject))
-  if (text.includes('@')) reject('has a user or a password and no scheme: write redis://user:password@host:port, or rediss:// for TLS')
+  if (text.includes('@')) reject('has credentials but no scheme. Use redis://user:password@host:port, or rediss:// for TLS')
   if (text.includes('=') && !text.includes('?')) {
-    reject('has the form name=value, as other libraries have it: write redis://user:password@host:port, or rediss:// for TLS')
+    reject('has the unsupported form name=value. Use redis://user:password@host:port, or rediss:// for TLS')
   }
   return parseHostList(text, {}, reject).map((settings) => mergeSettings(previous, settings))
 }
@@ -85,23 +85,23 @@ function parseSchemeless(text: string, previous: ServerSettings, reject: RejectA
 /** Parses `host:port,host:port/database?parameters`. */
 function parseHostList(text: string, credentials: ServerSettings, reject: RejectAddress): ServerSettings[] {
   const [, hosts = '', path = '', query = '', fragment] = /^([^/?#]*)(?:\/([^?#]*))?(?:\?([^#]*))?(#.*)?$/s.exec(text) ?? []
-  if (fragment !== undefined) reject('has a # in it, which means nothing here: in a user or a password it is written %23')
+  if (fragment !== undefined) reject('must not contain a #. Encode a # in the username or password as %23')
   const common = mergeConsistent([credentials, parseDatabase(path, reject), ...parseQueryParameters(query, reject)], reject)
   return hosts.split(',').map((host) => ({ ...common, ...parseHost(host, reject) }))
 }
 
 function parseSocketPath(text: string, credentials: ServerSettings, reject: RejectAddress): ServerSettings {
   const [, path = '', query = ''] = /^([^?]*)(?:\?(.*))?$/s.exec(text.trim()) ?? []
-  if (!/^\/[^/]/.test(path)) reject('must have the whole path of the socket: unix:///run/redis.sock')
+  if (!/^\/[^/]/.test(path)) reject('must have an absolute socket path, such as unix:///run/redis.sock')
   return { ...mergeConsistent([credentials, ...parseQueryParameters(query, reject)], reject), path: percentDecode(path, reject) }
 }
 
 function parseDatabase(path: string, reject: RejectAddress): ServerSettings {
-  if (isUnsetPlaceholder(path)) reject('has no database behind the /: perhaps an environment variable is not set')
+  if (isUnsetPlaceholder(path)) reject('has no database number after the /. Check for an unset environment variable')
   const [, number] = /^\s*(\d*)\/*\s*$/.exec(path) ?? []
   const database = Number(number)
   if (number === undefined || database > MAX_DATABASE) {
-    reject("must have a number as the database, behind the last host; a socket's path is written unix:///run/redis.sock")
+    reject('must have a numeric database after the last host. For a Unix socket, use unix:///run/redis.sock')
   }
   return number === '' ? {} : { database }
 }
@@ -154,10 +154,9 @@ function parseQueryParameters(query: string, reject: RejectAddress): ServerSetti
     const parse = Object.hasOwn(PARAMETERS, name) ? PARAMETERS[name] : undefined
     // Never print what may be part of a password: anything after the password, whose & may be unescaped, or a word without a value.
     const isSafeToPrint = equals !== -1 && !seen.has('password') && /^[a-z][a-z_.-]{0,30}$/.test(name)
-    if (parse === undefined)
-      reject(`has ${isSafeToPrint ? `the parameter ${name}, which is not known` : 'an unknown parameter'}; known are ${KNOWN_PARAMETERS}`)
+    if (parse === undefined) reject(`has an unknown parameter${isSafeToPrint ? ` "${name}"` : ''}. Valid parameters: ${KNOWN_PARAMETERS}`)
     const settings = parse(percentDecode(parameter.slice(equals + 1), reject))
-    if (settings === undefined) reject(`has a value for the parameter ${name} that is not valid`)
+    if (settings === undefined) reject(`has an invalid value for the parameter ${name}`)
     seen.add(name)
     return [settings]
   })

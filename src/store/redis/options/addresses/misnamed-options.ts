@@ -7,14 +7,14 @@ import { LockOptionError, REDACTED } from '../../../../errors.js'
 
 const KNOWN_OPTIONS = ['host', 'port', 'path', 'url', 'tls', 'username', 'password', 'database', 'socket']
 
-const USE_NODE_LIST = 'nodes or sentinels, which are options beside these'
-const USE_PROPERTIES = 'its members without it'
+const USE_NODE_LIST = 'the top-level nodes or sentinels option'
+const USE_PROPERTIES = 'its properties directly'
 const SUGGESTIONS: Readonly<Record<string, string>> = {
   ...Object.fromEntries(['hostname', 'server', 'address', 'addr', 'endpoint', 'ip'].map((name) => [name, 'host'])),
   ...Object.fromEntries(['connectionstring', 'redisurl'].map((name) => [name, 'url'])),
   ...Object.fromEntries(['auth', 'pass', 'passwd', 'pwd'].map((name) => [name, 'password'])),
   ...Object.fromEntries(['secure', 'usetls', 'usessl'].map((name) => [name, 'tls'])),
-  ...Object.fromEntries(['ca', 'cert', 'pfx', 'rejectunauthorized', 'servername'].map((name) => [name, 'it as a member of tls'])),
+  ...Object.fromEntries(['ca', 'cert', 'pfx', 'rejectunauthorized', 'servername'].map((name) => [name, 'it inside tls'])),
   ...Object.fromEntries(
     ['hosts', 'servers', 'addresses', 'nodes', 'sentinels', 'rootnodes', 'startupnodes'].map((name) => [name, USE_NODE_LIST]),
   ),
@@ -32,11 +32,7 @@ export function rejectMisnamedOptions(options: Readonly<Record<string, unknown>>
       ? SUGGESTIONS[normalized]
       : KNOWN_OPTIONS.find((known) => isTypo(normalized, known))
     if (suggestion === undefined) continue
-    throw new LockOptionError(
-      name,
-      typeof value === 'string' ? REDACTED : value,
-      `is not an option of a connection to Redis: write ${suggestion}`,
-    )
+    throw new LockOptionError(name, typeof value === 'string' ? REDACTED : value, `is not a Redis connection option. Use ${suggestion}`)
   }
 }
 

@@ -25,7 +25,7 @@ export const MAX_DATABASE = 2 ** 31 - 1
 export type RejectAddress = (reason: string, part?: 'port') => never
 
 /** The error reason for an empty value. */
-export const EMPTY_VALUE_REASON = 'is empty: perhaps an environment variable is not set'
+export const EMPTY_VALUE_REASON = 'is empty. Check for an unset environment variable'
 
 /** Whether a string is what a template literal or `String()` produces for an unset variable. */
 export function isUnsetPlaceholder(text: string): boolean {
@@ -65,8 +65,7 @@ export function parseBoolean(value: unknown): boolean | undefined {
   return /^(false|no|0)$/i.test(value) ? false : undefined
 }
 
-const INVALID_ADDRESS_REASON =
-  "must be 'host:port', 'host', a port, the path of a socket, or a URL such as redis://user:password@host:6379/0"
+const INVALID_ADDRESS_REASON = "must be 'host:port', 'host', a port, a Unix socket path, or a URL such as redis://user:password@host:6379/0"
 
 /**
  * Parses `host:port`, `host`, `:port`, `[ipv6]:port`, an IPv6 address, or a bare port. Errors never include the input, because it may be a
@@ -74,25 +73,26 @@ const INVALID_ADDRESS_REASON =
  */
 export function parseHost(text: string, reject: RejectAddress): { host?: string; port?: number } {
   const address = text.trim()
-  if (address === '') reject('has nothing where a host belongs: perhaps an environment variable is not set')
+  if (address === '') reject('has an empty host. Check for an unset environment variable')
   if (/^\d+$/.test(address)) return { port: parsePort(address, reject) }
   // An IPv6 address has at least two colons. Checking that first avoids the 6 ms that the first call of `isIPv6` takes.
   if (/:.*:/.test(address) && isIPv6(address)) {
     // `::1:6379` is a valid address, but its last group was most likely meant as a port.
-    if (/:\d{4,}$/.test(address) && isIPv6(address.slice(0, address.lastIndexOf(':')))) reject('must have brackets: [::1]:6379')
+    if (/:\d{4,}$/.test(address) && isIPv6(address.slice(0, address.lastIndexOf(':'))))
+      reject('must enclose an IPv6 address in brackets, as in [::1]:6379')
     return { host: address }
   }
   const [, ipv6, name = '', port] = /^(?:\[([^[\]]*)\]|([^:[\]]*))(?::(.*))?$/s.exec(address) ?? reject(INVALID_ADDRESS_REASON)
   const portSetting = port === undefined ? {} : { port: parsePort(port, reject) }
   if (ipv6 !== undefined) return isIPv6(ipv6) ? { host: ipv6.replace('%25', '%'), ...portSetting } : reject(INVALID_ADDRESS_REASON)
   if (name === '') return portSetting
-  if (isUnsetPlaceholder(name)) reject(`has the text ${name} where a host belongs: perhaps an environment variable is not set`)
+  if (isUnsetPlaceholder(name)) reject(`has "${name}" as its host. Check for an unset environment variable`)
   return /^[\w.\-\u0080-\uffff]+$/.test(name) ? { host: name, ...portSetting } : reject(INVALID_ADDRESS_REASON)
 }
 
 function parsePort(text: string, reject: RejectAddress): number {
-  if (text === '' || isUnsetPlaceholder(text)) reject('has nothing where a port belongs: perhaps an environment variable is not set')
-  if (!/^\d+$/.test(text)) reject('must have a number as its port; a password stands before the host: redis://:password@host:6379')
+  if (text === '' || isUnsetPlaceholder(text)) reject('has an empty port. Check for an unset environment variable')
+  if (!/^\d+$/.test(text)) reject('must have a numeric port. Put a password before the host, as in redis://:password@host:6379')
   const port = Number(text)
-  return port >= 1 && port <= 65_535 ? port : reject('must be a whole number from 1 to 65535', 'port')
+  return port >= 1 && port <= 65_535 ? port : reject('must be an integer from 1 to 65535', 'port')
 }

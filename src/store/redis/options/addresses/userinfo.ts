@@ -11,7 +11,7 @@ export function splitUserinfo(text: string, reject: RejectAddress): [userinfo: s
   if (at === -1) return [undefined, text]
   const userinfo = text.slice(0, at)
   const delimiter = findAddressDelimiter(userinfo)
-  if (delimiter !== undefined) reject(`${formatAmbiguity(delimiter)}, and an @ behind the host %40`)
+  if (delimiter !== undefined) reject(`${formatAmbiguity(delimiter)}, and an @ after the host as %40`)
   // `a:6379,:password@b:6379` is either a list in which one address has a password, or one address with the password `6379,:password`.
   if (userinfo.includes(',') && isAddressList(text.replace(/[/?#].*$/s, ''))) reject(formatAmbiguity(','))
   return [userinfo, text.slice(at + 1)]
@@ -35,7 +35,7 @@ export function parseUserinfo(userinfo: string, reject: RejectAddress): Pick<Ser
   const username = percentDecode(colon === -1 ? userinfo : userinfo.slice(0, colon), reject)
   const password = colon === -1 ? '' : percentDecode(userinfo.slice(colon + 1), reject)
   if (isUnsetPlaceholder(username) || isUnsetPlaceholder(password))
-    reject('has no user or password before the @: perhaps an environment variable is not set')
+    reject('has no username or password before the @. Check for an unset environment variable')
   return { username: username || undefined, password: password || undefined }
 }
 
@@ -51,7 +51,7 @@ export function percentDecode(text: string, reject: RejectAddress): string {
 }
 
 function formatAmbiguity(character: string): string {
-  return `can be read in two ways: a ${character} in a user or a password is written ${encodeURIComponent(character)}`
+  return `is ambiguous. Encode a ${character} in the username or password as ${encodeURIComponent(character)}`
 }
 
 /** Whether each comma-separated part can be `host:port`, with or without userinfo. */

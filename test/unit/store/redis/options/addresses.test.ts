@@ -71,22 +71,22 @@ describe('the database and parameters', () => {
   })
 
   test.each([
-    ['redis://h?timeout=5', 'the parameter timeout, which is not known; known are db, '],
-    ['redis://h?db=1&allowUsernameInURI=true', 'the parameter allowusernameinuri'],
-    ['redis://h?db=one', 'a value for the parameter db that is not valid'],
-    ['redis://h?db=99999999999', 'a value for the parameter db that is not valid'],
-    ['redis://h?tls=maybe', 'a value for the parameter tls that is not valid'],
-    ['redis://h?tls', 'a value for the parameter tls that is not valid'],
-    ['redis://h?family=5', 'a value for the parameter family that is not valid'],
-    ['redis://h?password=', 'a value for the parameter password that is not valid'],
+    ['redis://h?timeout=5', 'an unknown parameter "timeout". Valid parameters: db, '],
+    ['redis://h?db=1&allowUsernameInURI=true', 'parameter "allowusernameinuri"'],
+    ['redis://h?db=one', 'an invalid value for the parameter db'],
+    ['redis://h?db=99999999999', 'an invalid value for the parameter db'],
+    ['redis://h?tls=maybe', 'an invalid value for the parameter tls'],
+    ['redis://h?tls', 'an invalid value for the parameter tls'],
+    ['redis://h?family=5', 'an invalid value for the parameter family'],
+    ['redis://h?password=', 'an invalid value for the parameter password'],
     ['redis://h/1?db=2', 'two different values for the database'],
     ['redis://:a@h?password=b', 'two different values for the password'],
-    ['rediss://h?tls=false', 'with TLS, and has a parameter that says the opposite'],
-    ['redis://h/main', 'a number as the database'],
-    ['redis://h/1/2', 'a number as the database'],
-    ['redis://h/99999999999', 'a number as the database'],
+    ['rediss://h?tls=false', 'enables TLS, but has a parameter that disables it'],
+    ['redis://h/main', 'a numeric database'],
+    ['redis://h/1/2', 'a numeric database'],
+    ['redis://h/99999999999', 'a numeric database'],
     ['redis:///run/redis.sock', 'unix:///run/redis.sock'],
-    ['redis://h/0#comment', 'has a # in it'],
+    ['redis://h/0#comment', 'must not contain a #'],
   ])('rejects %s: %s', (url, reason) => {
     const { option, message } = expectOptionError(() => parse(url))
     expect(option).toBe('url')
@@ -134,27 +134,27 @@ describe('a password', () => {
   ])('is ambiguous in %s: %s must be encoded as %s', (url, character, escaped) => {
     const { option, message } = expectOptionError(() => parse(url))
     expect(option).toBe('url')
-    expect(message).toContain(`can be read in two ways: a ${character} in a user or a password is written ${escaped}`)
+    expect(message).toContain(`is ambiguous. Encode a ${character} in the username or password as ${escaped}`)
     expect(message).not.toContain('s3cret')
   })
 
   test.each([
-    ['h:6380,password=s3cret,ssl=True,abortConnect=False', 'has the form name=value'],
+    ['h:6380,password=s3cret,ssl=True,abortConnect=False', 'has the unsupported form name=value'],
     ['redis://h:6380,password=s3cret', "must be 'host:port'"],
-    ['password=s3cret', 'has the form name=value'],
-    ['h:6379:s3cret', 'a password stands before the host'],
-    ['h:s3cret', 'a password stands before the host'],
+    ['password=s3cret', 'has the unsupported form name=value'],
+    ['h:6379:s3cret', 'Put a password before the host'],
+    ['h:s3cret', 'Put a password before the host'],
     ['h:20242024', 'from 1 to 65535'],
-    ['redis://h:6379:s3cret', 'a password stands before the host'],
+    ['redis://h:6379:s3cret', 'Put a password before the host'],
     ['me:s3cret@h:6379', 'no scheme'],
     ['redis//me:s3cret@h', 'no scheme'],
     ['redis-cli -u redis://:s3cret@h', 'no scheme'],
-    ['https://:s3cret@h', 'must begin with redis://, rediss://'],
+    ['https://:s3cret@h', 'must start with redis://, rediss://'],
     ['redis://me:s3cret@[h', "must be 'host:port'"],
-    ['redis://:s3cret@', 'nothing where a host belongs'],
-    ['redis://h?s3cret', 'an unknown parameter'],
-    ['redis://h?s3cret=', 'an unknown parameter'],
-    ['redis://h?password=x&scret=y', 'an unknown parameter'],
+    ['redis://:s3cret@', 'has an empty host'],
+    ['redis://h?s3cret', 'an unknown parameter. '],
+    ['redis://h?s3cret=', 'an unknown parameter. '],
+    ['redis://h?password=x&scret=y', 'an unknown parameter. '],
   ])('is not revealed when misplaced: %s', (url, reason) => {
     const errors = [expectOptionError(() => parse(url)), expectOptionError(() => targetsFromNodes([url], 'nodes'))]
     for (const { message } of errors) {
@@ -191,7 +191,7 @@ describe('an unset environment variable', () => {
   ])('%j never falls back to localhost', (url) => {
     const { option, message } = expectOptionError(() => parse(url))
     expect(option).toBe('url')
-    expect(message).toContain('perhaps an environment variable is not set')
+    expect(message).toContain('Check for an unset environment variable')
   })
 
   test.each(['redis://${REDIS_HOST}:6379', '%REDIS_HOST%:6379', '<host>:6379'])('rejects the unexpanded placeholder in %s', (url) => {
@@ -238,9 +238,9 @@ describe('several servers', () => {
   })
 
   test.each([
-    ['a:1,rediss://b:2', 'must begin with a scheme'],
-    ['a:1,a:1', 'has a:1 twice'],
-    ['redis://a:1/2,b:2', 'behind the last host'],
+    ['a:1,rediss://b:2', 'must start with a scheme'],
+    ['a:1,a:1', 'lists a:1 twice'],
+    ['redis://a:1/2,b:2', 'after the last host'],
   ])('rejects %s: %s', (url, reason) => {
     expect(expectOptionError(() => parse(url)).message).toContain(reason)
   })

@@ -97,7 +97,7 @@ describe('a node', () => {
   ])('does not default %j to 127.0.0.1, because a variable may be unset', (node, option) => {
     const error = expectOptionError(() => targetFromNode(node))
     expect(error.option).toBe(option)
-    expect(error.message).toContain('an environment variable is not set')
+    expect(error.message).toContain('Check for an unset environment variable')
   })
 })
 
@@ -117,7 +117,7 @@ describe('misnamed options', () => {
     [{ uri: 'redis://h' }, 'uri', 'url'],
     [{ host: 'h', pass: 'secret' }, 'pass', 'password'],
     [{ sentinels: [{ host: 'h' }], name: 'mymaster' }, 'sentinels', 'sentinels'],
-    [{ host: 'h', redisOptions: { tls: {} } }, 'redisOptions', 'its members'],
+    [{ host: 'h', redisOptions: { tls: {} } }, 'redisOptions', 'its properties'],
   ])('suggests the correct name for %j', (options, option, suggestion) => {
     for (const parse of [targetFromNode, targetFromOptions]) {
       const error = expectOptionError(() => parse(options))
@@ -129,7 +129,7 @@ describe('misnamed options', () => {
 
   test('rejects a node with a port and an unknown string property that may be its host', () => {
     expect(expectOptionError(() => targetFromNode({ primary: 'h', port: 1 })).message).toContain(
-      'must have a host, and primary is no name of it',
+      'must have a host. If primary is the host, rename it to host',
     )
   })
 
@@ -294,10 +294,10 @@ describe('TLS', () => {
   })
 
   test.each([
-    ['redis://h', { tls: true }, 'without TLS: rediss://'],
-    ['redis://h', { socket: { tls: true } }, 'without TLS: rediss://'],
-    ['redis://h', { tls: { ca: 'x' } }, 'without TLS: rediss://'],
-    ['rediss://h', { tls: false }, 'with TLS'],
+    ['redis://h', { tls: true }, 'does not use TLS. Use rediss://'],
+    ['redis://h', { socket: { tls: true } }, 'does not use TLS. Use rediss://'],
+    ['redis://h', { tls: { ca: 'x' } }, 'does not use TLS. Use rediss://'],
+    ['rediss://h', { tls: false }, 'uses TLS'],
   ])('%s contradicts %j', (url, redis, reason) => {
     for (const parse of [() => targetsFromUrl(url, redis), () => targetFromNode(url, redis), () => targetFromNode({ url, ...redis })]) {
       const error = expectOptionError(parse)
@@ -368,7 +368,7 @@ describe('a list of nodes', () => {
   test.each([
     ['h:1', 'must be an array'],
     [[], 'at least one node'],
-    [['h:1', 'h:2', { host: 'h', port: 1, password: 'secret' }], 'has h:1 twice'],
+    [['h:1', 'h:2', { host: 'h', port: 1, password: 'secret' }], 'lists h:1 twice'],
   ])('%j is rejected', (nodes, reason) => {
     const { message, option } = expectOptionError(() => targetsFromNodes(nodes, 'nodes'))
     expect(option).toBe('nodes')

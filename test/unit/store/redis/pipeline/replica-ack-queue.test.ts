@@ -32,13 +32,13 @@ describe('checking replica acknowledgments', () => {
   const replicaAck = { replicas: 2, timeoutMs: 500 }
 
   test.each([0, 1, undefined, Number.NaN])('throws for %j of 2', (ackedReplicas) => {
-    expect(() => checkReplicaAck(replicaAck, ackedReplicas, 'grant')).toThrow(`only ${ackedReplicas || 0} of the 2 replicas`)
-    expect(() => checkReplicaAck(replicaAck, ackedReplicas, 'grant')).toThrow(expect.objectContaining({ kind: 'refused' }))
+    expect(() => checkReplicaAck(replicaAck, ackedReplicas, 'lock')).toThrow(`only ${ackedReplicas || 0} of the 2 replicas`)
+    expect(() => checkReplicaAck(replicaAck, ackedReplicas, 'lock')).toThrow(expect.objectContaining({ kind: 'refused' }))
     expect(() => checkReplicaAck(replicaAck, ackedReplicas, 'renewal')).toThrow(expect.objectContaining({ kind: 'unreachable' }))
   })
 
   test.each([2, 3])('accepts %i of 2', (ackedReplicas) => {
-    expect(() => checkReplicaAck(replicaAck, ackedReplicas, 'grant')).not.toThrow()
+    expect(() => checkReplicaAck(replicaAck, ackedReplicas, 'lock')).not.toThrow()
   })
 })
 

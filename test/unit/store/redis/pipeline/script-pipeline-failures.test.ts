@@ -15,7 +15,7 @@ describe('a failure', () => {
     [new ClientError('CLOSED', 'the client was closed'), 'refused', 'the client was closed'],
     [replyError('LOADING wait'), 'unreachable', 'LOADING wait'],
     [replyError('OOM no memory'), 'unreachable', 'OOM no memory'],
-    [replyError('WRONGTYPE of a key'), 'conflict', 'another type'],
+    [replyError('WRONGTYPE of a key'), 'conflict', 'the wrong type'],
     ['a bare text', 'unreachable', 'a bare text'],
   ])('classifies %s as %s', async (error, kind, message) => {
     const results = [send(), send()]
@@ -85,7 +85,7 @@ describe('while disconnected', () => {
     await clock.advance(REQUEST_TIMEOUT_MS - 1)
     expect(sent.error).toBeUndefined()
     await clock.advance(1)
-    expect(sent.error).toMatchObject({ kind: 'unreachable', message: `no answer within ${REQUEST_TIMEOUT_MS} ms` })
+    expect(sent.error).toMatchObject({ kind: 'unreachable', message: `no response within ${REQUEST_TIMEOUT_MS} ms` })
     expect(client.reconnectCount).toBe(0)
   })
 })
@@ -95,7 +95,7 @@ test('uses a longer timeout before the first reply, to cover loading the library
   await clock.advance(4_999)
   expect(sent.error).toBeUndefined()
   await clock.advance(1)
-  expect(sent.error).toMatchObject({ kind: 'unreachable', message: 'no answer within 5000 ms' })
+  expect(sent.error).toMatchObject({ kind: 'unreachable', message: 'no response within 5000 ms' })
 })
 
 test('applies the shorter timeout after the first reply, including to requests in flight', async () => {
@@ -108,7 +108,7 @@ test('applies the shorter timeout after the first reply, including to requests i
   await clock.advance(999)
   expect(second.error).toBeUndefined()
   await clock.advance(1)
-  expect(second.error).toMatchObject({ message: 'no answer within 2000 ms' })
+  expect(second.error).toMatchObject({ message: 'no response within 2000 ms' })
 })
 
 describe('the request timeout', () => {
@@ -119,7 +119,7 @@ describe('the request timeout', () => {
     client.isUp = true
     const sent = send()
     await clock.advance(REQUEST_TIMEOUT_MS)
-    expect(sent.error.message).toBe(`no answer within ${REQUEST_TIMEOUT_MS} ms (the line was cut)`)
+    expect(sent.error.message).toBe(`no response within ${REQUEST_TIMEOUT_MS} ms (the line was cut)`)
     await expectIdle()
   })
 
@@ -177,7 +177,7 @@ describe('the request timeout', () => {
     const late = send()
     await flushPromises()
     await clock.advance(2_400)
-    expect(late.error).toMatchObject({ message: 'no answer within 2000 ms' })
+    expect(late.error).toMatchObject({ message: 'no response within 2000 ms' })
     await client.take('EVALSHA').reply('777000\n1')
     const second = send()
     await flushPromises()
@@ -188,7 +188,7 @@ describe('the request timeout', () => {
     const third = send()
     await flushPromises()
     await clock.advance(4_800)
-    expect(third.error).toMatchObject({ message: 'no answer within 4800 ms' })
+    expect(third.error).toMatchObject({ message: 'no response within 4800 ms' })
   })
 
   test('discards the result of a late reply', async () => {

@@ -291,7 +291,7 @@ describe('a plain command', () => {
 
   test('times out', async () => {
     await completeFirstRequest()
-    const reply = expect(pipeline.commands.command(['SCAN', '0'])).rejects.toMatchObject({ message: 'SCAN: no answer within 2000 ms' })
+    const reply = expect(pipeline.commands.command(['SCAN', '0'])).rejects.toMatchObject({ message: 'SCAN: no response within 2000 ms' })
     await clock.advance(REQUEST_TIMEOUT_MS)
     await reply
     await expectIdle()

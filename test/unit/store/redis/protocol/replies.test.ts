@@ -82,12 +82,9 @@ describe('the reply to a claim', () => {
   })
 
   test.each([
-    [
-      [5, 'p:a'],
-      "p:a holds a string, as halocksmith 2 writes for a lock: one of its processes holds it, or died with it. protocol: 'setnx'",
-    ],
-    [['5', 'p:a', 'text'], 'p:a holds a string that is not a halocksmith 2 lock'],
-    [['5', 'p:a', 'type'], 'p:a holds data of another type'],
+    [[5, 'p:a'], "p:a holds a halocksmith 2 lock: a process of that version holds it or crashed while holding it. Use protocol: 'setnx'"],
+    [['5', 'p:a', 'text'], 'p:a holds a non-numeric string, which is not a halocksmith 2 lock'],
+    [['5', 'p:a', 'type'], 'p:a holds a non-string value'],
   ])('%j is a conflict', (fields, description) => {
     expect(() => parseClaimReply(createReply(...fields))).toThrow(
       expect.objectContaining({ kind: 'conflict', message: expect.stringContaining(description) }),
@@ -147,7 +144,7 @@ describe('a failure', () => {
     const { kind, message } = classifyServerError('WRONGTYPE', 'WRONGTYPE Operation against a key', 'p:{a}')
     expect(kind).toBe('conflict')
     expect(message).toContain('p:{a}')
-    expect(message).toContain('another type')
+    expect(message).toContain('the wrong type')
   })
 
   test.each(['ERR max number of clients reached', 'ERR max number of clients + cluster connections reached'])(

@@ -93,7 +93,7 @@ describe('a session', () => {
     client.subscribeError = replyError('NOPERM this user has no permissions to access one of the channels')
     await subscriber.addSession(SESSION, createSpyListener())
     expect(subscriber.getWakeCode(SESSION, NAME)).toBe('-')
-    expect(warn).toHaveBeenCalledWith('NO_CHANNEL_RIGHT', expect.stringContaining('grant the user &p:*'))
+    expect(warn).toHaveBeenCalledWith('NO_CHANNEL_RIGHT', expect.stringContaining('Grant the user &p:*'))
   })
 
   test.each([new ClientError('CONNECTION', 'reset'), replyError('ERR max number of clients reached')])(

@@ -24,7 +24,7 @@ describe('a poll', () => {
   test('fails as soon as a majority is impossible, and names every server that did not reply', async () => {
     await expect(majority([unreachable('refused'), unreachable('b:2: reset'), never])).rejects.toMatchObject({
       kind: 'unreachable',
-      message: 'fewer than 2 of 3 servers answered: a:1: refused; b:2: reset; c:3: no answer',
+      message: 'fewer than 2 of 3 servers responded: a:1: refused; b:2: reset; c:3: no response',
     })
   })
 

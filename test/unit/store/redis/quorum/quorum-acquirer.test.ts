@@ -75,7 +75,7 @@ test.each([false, true])('a late reply to an earlier request does not decide the
 test('a late reply does not count toward a majority when the other servers fail', async () => {
   const { requests, repeated } = await repeatRequest(REQUEST)
   for (const pending of requests.slice(3, 5)) pending.fail()
-  await expect(repeated).rejects.toThrow('fewer than 2 of 3 servers answered: a: cut off; b: cut off')
+  await expect(repeated).rejects.toThrow('fewer than 2 of 3 servers responded: a: cut off; b: cut off')
 })
 
 test('reports unresponsive servers 500 ms after each claim starts', async () => {
@@ -86,6 +86,6 @@ test('reports unresponsive servers 500 ms after each claim starts', async () => 
   acquirer.acquire({ ...REQUEST, id: 'session.2' }).catch(() => undefined)
   await clock.advance(600)
   expect(warnings.map(({ atMs }) => atMs - startedMs).slice(0, 2)).toEqual([500, 900])
-  expect(warnings[0]?.message).toContain('a: no answer')
+  expect(warnings[0]?.message).toContain('a: no response')
   acquirer.close()
 })

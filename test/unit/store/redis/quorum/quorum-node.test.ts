@@ -14,12 +14,12 @@ beforeEach(() => {
   node = new QuorumNode({ client, label: 'a:1', prefix: 'p:', voterKey: 'p:voter', clock }, async () => {})
 })
 
-const timeOut = () => Promise.reject(new StoreFailure('unreachable', 'no answer'))
+const timeOut = () => Promise.reject(new StoreFailure('unreachable', 'no response'))
 
 describe('a server that did not reply to a request', () => {
   test('receives one request per second, and the other requests fail immediately', async () => {
     const request = vi.fn(timeOut)
-    const expectTimeout = () => expect(node.request(1, request)).rejects.toThrow('no answer')
+    const expectTimeout = () => expect(node.request(1, request)).rejects.toThrow('no response')
     await expectTimeout()
     await expectTimeout()
     await clock.advance(999)
@@ -31,14 +31,14 @@ describe('a server that did not reply to a request', () => {
   })
 
   test('receives requests normally again after a reply or a reconnect', async () => {
-    const succeed = async () => 'answer'
-    await expect(node.request(1, timeOut)).rejects.toThrow('no answer')
+    const succeed = async () => 'reply'
+    await expect(node.request(1, timeOut)).rejects.toThrow('no response')
     await clock.advance(1_000)
-    for (let i = 0; i < 3; i++) expect(await node.request(1, succeed)).toBe('answer')
-    await expect(node.request(1, timeOut)).rejects.toThrow('no answer')
+    for (let i = 0; i < 3; i++) expect(await node.request(1, succeed)).toBe('reply')
+    await expect(node.request(1, timeOut)).rejects.toThrow('no response')
     await client.down()
     await expect(node.request(1, succeed)).rejects.toThrow('connection lost')
     await client.up()
-    expect(await node.request(1, succeed)).toBe('answer')
+    expect(await node.request(1, succeed)).toBe('reply')
   })
 })

@@ -103,17 +103,17 @@ describe('the first of several servers', () => {
     [
       'one server is unreachable and no reachable server has a record',
       [BLANK, BLANK, null],
-      /^s0: NOVOTE until \d{4}-.*Z: it may have forgotten locks/,
+      /^s0: NOVOTE until \d{4}-.*Z: it may have lost held locks/,
     ],
     ['one server was notified that a lock is held', [BLANK, LOST, BLANK], /^s0: NOVOTE until \d{4}-/],
     ['another server has recorded different peers', [BLANK, { ...BLANK, peers: 'all n0 n1 n9' }, BLANK], /^s0: NOVOTE until \d{4}-/],
-    ['too few servers report the maximum lease', [BLANK, PRESENT, null], /^s0: NOVOTE until 2 other servers tell how long/],
+    ['too few servers report the maximum lease', [BLANK, PRESENT, null], /^s0: NOVOTE until 2 other servers report the longest lease/],
     [
       'too few servers report the maximum lease after a restart',
       [{ state: 'former' }, PRESENT, null],
-      /^s0: NOVOTE until 2 other servers tell how long/,
+      /^s0: NOVOTE until 2 other servers report the longest lease/,
     ],
-    ['it has waited, but too few servers are reachable', [WAITED, null, null, null], /^fewer than 3 of 4 servers answered/],
+    ['it has waited, but too few servers are reachable', [WAITED, null, null, null], /^fewer than 3 of 4 servers responded/],
   ])('is not admitted yet: %s', async ([, records, reason]) => {
     await expect(admitFirst(records)).rejects.toThrow(reason)
   })

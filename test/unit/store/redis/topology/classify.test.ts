@@ -86,13 +86,13 @@ describe('reports each node and its role for an inconsistent list', () => {
       ['S m', 'P x', '-'],
       ['a:1 is a sentinel of m', 'b:1 is a primary', 'connect ECONNREFUSED c:1'],
     ],
-    ['Cluster nodes mixed with other nodes', ['C', 'P x', 'C'], ['a:1 is a node of a Cluster', 'b:1 is a primary']],
+    ['Cluster nodes mixed with other nodes', ['C', 'P x', 'C'], ['a:1 is a Cluster node', 'b:1 is a primary']],
     ['a single replica', ['R x q'], ['a:1 is a replica of q:1']],
     ['replicas without their primary', ['R x q', 'R x q'], ['a:1 is a replica of q:1', 'b:1 is a replica of q:1']],
     ['a replica of another primary', ['P x', 'R x a', 'R y q'], ['c:1 is a replica of q:1']],
     ['two replica sets', ['P x', 'R x a', 'P y', 'R y c'], ['b:1 is a replica of a:1', 'd:1 is a replica of c:1']],
     ['independent primaries, and a replica of one', ['P x', 'P y', 'P z', 'R z c'], ['d:1 is a replica of c:1']],
-    ['a promoted replica among independent primaries', ['P x', 'P y x', 'P z'], ['b:1 is a primary', 'were replicas']],
+    ['a promoted replica among independent primaries', ['P x', 'P y x', 'P z'], ['b:1 is a primary', 'are former replicas']],
     ['a primary, and a replica of an unlisted server', ['P x', 'R y q'], ['b:1 is a replica of q:1']],
   ])('%s', (_, specs, expected) => {
     const decision = classifyTopology(nodes(specs))

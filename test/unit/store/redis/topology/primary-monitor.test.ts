@@ -99,7 +99,7 @@ describe('reports', () => {
     expect(moves).toEqual([])
     primary = 'b:1'
     await clock.advance(3_000)
-    expect(moves).toEqual(['the primary is b:1 now, and not a:1'])
+    expect(moves).toEqual(['the primary changed from a:1 to b:1'])
   })
 
   test('nothing while the primary is unknown, because the connection is better evidence', async () => {
