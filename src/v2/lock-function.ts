@@ -1,12 +1,11 @@
 /** The callback API of halocksmith 2, on top of a locksmith. Leases are in seconds and not renewed, and errors keep their v2 messages. */
 
 import { readOption } from '../checks.js'
-import { LockLostError, LockOptionError, LockTimeoutError } from '../errors.js'
+import { isLockError, LockLostError, LockOptionError, LockTimeoutError } from '../errors.js'
 import type { HeldLock } from '../locks/held-lock.js'
 import type { CloseOptions, Locksmith } from '../locksmith/locksmith.js'
-import { checkName } from '../options/names.js'
+import { checkName, isLongName, toStoredName } from '../options/names.js'
 import { setImmediate } from '../util/time/native-timers.js'
-import { getLockNames, setErrorKey } from './long-keys.js'
 import { resolveV2Options, type V2OptionsInput, type V2Settings } from './options.js'
 
 export type { HalocksmithOptions } from './options.js'
@@ -86,6 +85,16 @@ async function acquire({ locksmith, ttlMs, waitMs, usesSetnxProtocol }: V2Settin
     // The message of halocksmith 2, including its misspelling, because applications may match it.
     throw new LockTimeoutError(`maximum retries hit while aquiring lock for: ${key}`, { key, cause: error, holders: error.holders })
   }
+}
+
+/** With `setnx`, a long key locks two names: halocksmith 2 knows only the full key, and processes without `setnx` know only the digest. */
+export function getLockNames(key: string, usesSetnxProtocol: boolean): string[] {
+  return usesSetnxProtocol && isLongName(key) ? [toStoredName(key), key] : [toStoredName(key)]
+}
+
+/** Replaces the stored name in `error.key` with the user's key. */
+function setErrorKey(error: unknown, key: string): unknown {
+  return isLockError(error) && error.key !== undefined && error.key !== key ? Object.assign(error, { key }) : error
 }
 
 /** For a lock whose stored name differs from the key: makes its errors report the key, and its lease last `ttlMs` from now. */

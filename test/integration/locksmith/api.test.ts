@@ -83,7 +83,11 @@ describe('a single attempt', () => {
     expect([calls.evalsha, calls.eval, calls.subscribe]).toEqual([commands, undefined, undefined])
     if (method === 'tryAcquire') expect(result).toBeNull()
     else
-      expect(result).toMatchObject({ code: 'LOCK_TIMEOUT', key: 'k', message: expect.stringContaining('the lock "k" was busy for 0 ms') })
+      expect(result).toMatchObject({
+        code: 'LOCK_TIMEOUT',
+        key: 'k',
+        message: expect.stringContaining('Failed to acquire lock "k" within 0 ms'),
+      })
     const { held, pending } = await b.query({ name: 'k' })
     expect([held.length, pending.length]).toEqual([1, 0])
   })
@@ -114,7 +118,11 @@ describe('waiting', () => {
     const startMs = performance.now()
     const error = await getRejection(b.acquire('k', { waitMs: 500 }))
     expect(error).toBeInstanceOf(LockTimeoutError)
-    expect(error).toMatchObject({ code: 'LOCK_TIMEOUT', key: 'k', message: expect.stringContaining('the lock "k" was busy for 500 ms') })
+    expect(error).toMatchObject({
+      code: 'LOCK_TIMEOUT',
+      key: 'k',
+      message: expect.stringContaining('Failed to acquire lock "k" within 500 ms'),
+    })
     expect(performance.now() - startMs).toBeGreaterThanOrEqual(499)
     await waitForWaiters(a, 'k', 0)
   })
@@ -122,7 +130,7 @@ describe('waiting', () => {
   test('is unlimited by default, and takes waitMs from the locksmith, the mutex or the call', async () => {
     const store = new MemoryStore()
     await makeLocksmith({ store }).acquire('k')
-    const waitedMs = async (acquiring: Promise<unknown>) => /for (\d+) ms/.exec((await getRejection(acquiring)).message)?.[1]
+    const waitedMs = async (acquiring: Promise<unknown>) => /within (\d+) ms/.exec((await getRejection(acquiring)).message)?.[1]
     const withTimeout = makeLocksmith({ store, waitMs: 40 })
     expect(await waitedMs(withTimeout.acquire('k'))).toBe('40')
     expect(await waitedMs(withTimeout.mutex('k', { waitMs: 20 }).acquire())).toBe('20')

@@ -61,7 +61,7 @@ describe('forceRelease() of one holder', () => {
     const locksmith = createLocksmith({ store: new LegacyStore() })
     const lock = await locksmith.acquire('job')
     const { held } = await locksmith.query({ name: 'job' })
-    await expect(locksmith.forceRelease('job', held[0])).rejects.toThrow(/needs a store whose forceRelease\(\)/)
+    await expect(locksmith.forceRelease('job', held[0])).rejects.toThrow(/requires a store whose forceRelease\(\)/)
     lock.assertHeld()
     await locksmith.close()
   })

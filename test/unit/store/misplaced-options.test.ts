@@ -126,15 +126,15 @@ describe('rejects values that are related to a client but are not clients', () =
 describe('names the correct option for a misplaced address without revealing the address', () => {
   const address = 'redis://me:secret@host:1/2'
   test.each<[unknown, string]>([
-    [address, 'write { url: … }'],
-    ['not-an-address-secret', 'write { url: … }'],
+    [address, 'use { url: … }'],
+    ['not-an-address-secret', 'use { url: … }'],
     [new URL(address), 'For a URL, use the url option'],
     [{ redis: address }, 'an address is the option url'],
     [{ redis: new URL(address) }, 'For a URL, use the url option'],
     [{ client: address }, 'an address is the option url'],
     [{ client: new URL(address) }, 'an address is the option url'],
     [[address], '{ nodes: […] }'],
-    [6_380, 'write { nodes: [6380] }'],
+    [6_380, 'use { nodes: [6380] }'],
     [{ client: { host: 'host', password: 'secret' } }, 'must be a client that was made'],
   ])('%j', (options, expected) => {
     const { message } = expectOptionError(() => resolve(options))
@@ -232,7 +232,7 @@ describe('the v2 API', () => {
 
   test.each<[string, (client: object) => unknown, string]>([
     ['redis', (client) => ({ redis: client }), 'redisClient'],
-    ['client', (client) => ({ client }), 'write redisClient'],
+    ['client', (client) => ({ client }), 'Use redisClient'],
     ['ioredis', (client) => ({ ioredis: client }), 'use the redisClient option'],
     ['nodes', (client) => [client, 'host:1'], 'pass a single one as redisClient'],
   ])('rejects a client passed as %s', (option, toOptions, expected) => {

@@ -217,7 +217,7 @@ test('a second locksmith acts as another process: busy, timed out, then granted'
   await clock.advance(5_000)
   expect(await timingOut).toMatchObject({
     ...CODE.timeout,
-    message: expect.stringContaining('the lock "a" was busy for 5000 ms: "a" is held by this very process'),
+    message: expect.stringContaining('Failed to acquire lock "a" within 5000 ms: "a" is held by this process'),
   })
   const acquiring = locksmith.acquire('a')
   await otherLock.release()

@@ -233,7 +233,7 @@ describe('the query cache', () => {
     const fetchLocks = async () => (await send(`${url}/locks.json`)).body
     expect(await fetchLocks()).toMatchObject({ names: 1, rows: [{ name: 'a' }] })
     await redis.server.kill()
-    await eventually(async () => expect(await fetchLocks()).toMatchObject({ names: 1, problem: expect.stringContaining('did not answer') }))
+    await eventually(async () => expect(await fetchLocks()).toMatchObject({ names: 1, problem: expect.stringContaining('store failed') }))
     await redis.server.start()
     await eventually(async () => expect((await fetchLocks()).problem).toBeUndefined())
   })

@@ -312,14 +312,10 @@ describe("the client's key prefix", () => {
 describe('rejects invalid arguments before sending anything', () => {
   const loneSurrogate = 'a\uD800'
   test.each<[string, () => unknown, RegExp]>([
-    ['no token', () => fence(undefined as never, client), /^lock must be a whole number from 1 .* or a held lock; got undefined/],
+    ['no token', () => fence(undefined as never, client), /^lock must be an integer from 1 .* or a held lock; got undefined/],
     ['a token of 0', () => fence(0, client), /^lock must be .* got 0/],
     ['a token as a string', () => fence('12' as never, client), /write Number\("12"\)/],
-    [
-      'an object that is not a lock',
-      () => fence({} as never, client),
-      /^lock\.fencingToken must be a whole number from 1 .*; got undefined/,
-    ],
+    ['an object that is not a lock', () => fence({} as never, client), /^lock\.fencingToken must be an integer from 1 .*; got undefined/],
     ['no client', () => fence(1, undefined), /^client must be a client of redis/],
     ['a key that is not a string', () => fence(1, client).set(1 as never, ''), /^key must be a string; got 1/],
     ['a lone surrogate', () => fence(1, client).set(loneSurrogate, ''), /^key must be well-formed/],

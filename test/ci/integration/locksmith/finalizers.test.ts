@@ -18,7 +18,7 @@ test('stops renewing a garbage-collected lock and warns once', async () => {
     {
       name: 'HalocksmithWarning',
       code: 'HALOCKSMITH_FORGOTTEN',
-      message: expect.stringMatching(/^the held lock "forgotten\/." was dropped without release\(\); it is not renewed any more/),
+      message: expect.stringMatching(/^Lock "forgotten\/." was garbage-collected without release\(\)\. It is no longer renewed/),
     },
   ])
   expect(await worker.exited).toEqual({ code: 0, signal: null })

@@ -107,7 +107,10 @@ describe.each(STORES)('with the %s store', (_, openLocksmith) => {
     finish()
     expect(await first).toBe(error)
     const { code, message, cause } = (await other) as Error & { code: string }
-    expect([code, message]).toEqual(['LOCK_ONCE_FAILED', `"${name}" was run by another caller, and failed: there is no such page`])
+    expect([code, message]).toEqual([
+      'LOCK_ONCE_FAILED',
+      `Another caller ran once("${name}"), and its callback failed: there is no such page`,
+    ])
     expect(cause).toBeInstanceOf(Error)
     expect(cause).toMatchObject({ ...properties, message: 'there is no such page' })
     expect(Object.keys(cause as Error).sort()).toEqual(['code', 'status'])
@@ -241,7 +244,9 @@ describe.each(WITH_PLAIN_RESULTS)('processes of $commit', (release) => {
       finish()
       await first
       const { message } = (await other) as Error
-      expect(message.trimEnd()).toBe(`"${name}" was run by another caller, and failed: there is no such page`)
+      const prefix =
+        follower === older ? `"${name}" was run by another caller, and` : `Another caller ran once("${name}"), and its callback`
+      expect(message.trimEnd()).toBe(`${prefix} failed: there is no such page`)
       await runner.once(name, { keepMs: 60_000 }, () => ({ a: [1, 'x'] }))
       expect(await follower.once(name, () => 'never')).toEqual({ a: [1, 'x'] })
     }

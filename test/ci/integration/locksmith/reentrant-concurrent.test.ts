@@ -172,7 +172,10 @@ describe('a nested claim that waits for a sibling', () => {
     const error = await withBusySibling((locksmith, name) =>
       getRejection(locksmith.using(name, { ...REENTRANT, waitMs: 30 }, () => 'never')),
     )
-    expect(error).toMatchObject({ code: 'LOCK_TIMEOUT', message: expect.stringContaining('a call beside this one has its turn') })
+    expect(error).toMatchObject({
+      code: 'LOCK_TIMEOUT',
+      message: expect.stringContaining('a concurrent reentrant call inside the same callback is using it'),
+    })
   })
 
   test('rejects when its signal aborts', async () => {
@@ -254,5 +257,5 @@ test('warns once when a nested claim waits long for a sibling', async () => {
     await clock.advance(30_000)
     await done
   })
-  expect(messages).toMatchObject([{ name: 'a', code: 'NESTED', message: expect.stringContaining('a call beside it') }])
+  expect(messages).toMatchObject([{ name: 'a', code: 'NESTED', message: expect.stringContaining('a concurrent reentrant call') }])
 })

@@ -76,7 +76,9 @@ describe('a timeout error names the holder:', () => {
     const worker = spawnWorker('exit-scenarios.cjs', {}, { env: { REDIS_URL: redis.url, SCENARIO: 'holds' } })
     await worker.exited
     const error = await getRejection(makeLocksmith(redis.url).acquire('k', { waitMs: 100 }))
-    expect(error.message).toMatch(/^the lock "k" was busy for 100 ms: "k" is held by process \d+ on "[^"]+", for [\d.]+ s$/)
+    expect(error.message).toMatch(
+      /^Failed to acquire lock "k" within 100 ms: "k" is held by process \d+ on "[^"]+" for [\d.]+ s\. Retry later or increase waitMs$/,
+    )
     expect(error.message).toContain(`process ${worker.pid} on ${JSON.stringify(hostname())}`)
     expect(error.holders).toMatchObject([{ name: 'k', pid: worker.pid, host: hostname() }])
   })
@@ -86,10 +88,10 @@ describe('a timeout error names the holder:', () => {
     cleanups.push(() => holder.close())
     const claim = () => getRejection(waiter.acquire('a', { waitMs: 100 }))
     const [lock, nestedError] = await holder.using('a', async (lock) => [lock, await claim()] as const)
-    const holderPattern = /^the lock "a" was busy for 100 ms: "a" is held by "night \\"shift\\"", this very process, for \d\.\d s/
+    const holderPattern = /^Failed to acquire lock "a" within 100 ms: "a" is held by "night \\"shift\\"" \(this process\) for \d\.\d s/
     expect(lock.state).toBe('released')
     expect(nestedError.message).toMatch(holderPattern)
-    expect(nestedError.message).toContain('. A claim made inside the section that holds the same lock waits for itself')
+    expect(nestedError.message).toContain('. A request inside the callback that holds the same lock waits for itself')
     await holder.acquire('a')
     const concurrentError = await claim()
     expect(concurrentError.message).toMatch(holderPattern)
@@ -101,6 +103,6 @@ describe('a timeout error names the holder:', () => {
     await holder.acquire('b')
     const error = await getRejection(waiter.acquire(['a', 'b', 'c'], { waitMs: 100 }))
     expect(error).toMatchObject({ code: 'LOCK_TIMEOUT', key: 'a, b, c' })
-    expect(error.message).toMatch(/^the lock "a, b, c" was busy for 100 ms: "b" is held by/)
+    expect(error.message).toMatch(/^Failed to acquire lock "a, b, c" within 100 ms: "b" is held by/)
   })
 })

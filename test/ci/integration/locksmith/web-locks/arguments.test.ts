@@ -3,7 +3,7 @@ import { createLocksmith, onLockEvent } from '../../../../../src/index.js'
 import { MemoryStore } from '../../../../../src/memory.js'
 import { toStoredName } from '../../../../../src/options/names.js'
 import { TestStore } from '../../../../../src/testing/index.js'
-import { getLockNames } from '../../../../../src/v2/long-keys.js'
+import { getLockNames } from '../../../../../src/v2/lock-function.js'
 import { collectEvents, getRejection } from '../../../../support/locksmiths.js'
 import { describeEachStore, getModes, startRequest } from '../../../../support/web-locks.js'
 

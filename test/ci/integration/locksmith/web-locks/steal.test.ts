@@ -6,7 +6,7 @@ import { describeEachStore, getModes, startRequest } from '../../../../support/w
 
 /** The `steal` option, and how the previous holder is notified. */
 
-const ABORTED = { name: 'AbortError', code: 20, message: expect.stringMatching(/^the lock "resource \d+" was stolen or lost$/) }
+const ABORTED = { name: 'AbortError', code: 20, message: expect.stringMatching(/^Lock "resource \d+" was stolen or lost$/) }
 
 describeEachStore('a steal', (makeLocksmith, uniqueName) => {
   test('of a free lock behaves like a normal request', async () => {
