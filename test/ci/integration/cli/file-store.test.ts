@@ -71,7 +71,7 @@ describe('the store URL', () => {
   test.each([
     ['--nodes', 'file:a,file:b', '--nodes expects Redis servers, but file:a is a SQLite directory. Use --url file:a'],
     ['--sentinels', 'file:a', '--sentinels expects Redis servers, but file:a is a SQLite directory. Use --url file:a'],
-    ['--sentinel-name', 'main', '--sentinel-name has no effect on locks in a file'],
+    ['--sentinel-name', 'main', '--sentinel-name applies only to Redis, not to the SQLite store'],
   ])('rejects %s %s', async (option, value, message) => {
     expect(await call('ls', option, value)).toMatchObject({ code: 64, err: expect.stringContaining(message) })
   })
