@@ -277,7 +277,7 @@ test('rejects minReplicas and semaphores with several permits, and gives the rea
   const locksmith = make()
   const error = await getRejection(locksmith.semaphore('many', 2).acquire())
   expect(error).toMatchObject({ code: 'LOCK_OPTION', option: 'limit' })
-  expect(error.message).toMatch(/must be 1 on several independent servers: .*; got 2/)
+  expect(error.message).toMatch(/must be 1 on a Redis quorum: .*; got 2/)
   await (await locksmith.semaphore('one', 1).acquire()).release()
   await expect(locksmith.acquire('copied', { minReplicas: 1 })).rejects.toMatchObject({ code: 'LOCK_OPTION', option: 'minReplicas' })
 })

@@ -38,7 +38,7 @@ test('independent servers: locks with a majority, and reports an unreachable ser
   await servers[1]!.kill()
   expect(await doctor('--nodes', list)).toEqual({
     code: 2,
-    findings: [expect.stringMatching(/^problem: cannot use Redis: 2 of 3 nodes must answer/)],
+    findings: [expect.stringMatching(/^problem: cannot use Redis: 2 of 3 nodes must respond/)],
   })
 })
 

@@ -22,7 +22,7 @@ async function getServerRemainingMs(fixture: FaultFixture): Promise<number> {
 
 /** The lock's events, except for renewals that timed out after two seconds: a busy machine can stall that long. */
 function getEventKinds({ events: diary }: FaultFixture): string[] {
-  const isTimeout = ({ kind, message }: LoggedEvent) => kind === 'unknown' && String(message.error).includes('no answer within 2000 ms')
+  const isTimeout = ({ kind, message }: LoggedEvent) => kind === 'unknown' && String(message.error).includes('no response within 2000 ms')
   return diary.entries.filter((entry) => entry.kind !== 'held' && !isTimeout(entry)).map(({ kind }) => kind)
 }
 

@@ -117,7 +117,7 @@ test('new servers wait for an unreachable server, and the error says so', async 
   const { locksmith, accept } = await createPartitioned(group, 2)
   const error = await getRejection(locksmith.acquire('x', { waitMs: 1_500 }))
   expect(error.code).toBe('LOCK_UNAVAILABLE')
-  expect(error.message).toMatch(/NOVOTE until \d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ: .*as soon as all can be asked/)
+  expect(error.message).toMatch(/NOVOTE until \d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ: .*once all are reachable/)
   await accept()
   await (await locksmith.acquire('x', { waitMs: 10_000 })).release()
 })

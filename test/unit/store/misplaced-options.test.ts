@@ -129,13 +129,13 @@ describe('names the correct option for a misplaced address without revealing the
     [address, 'use { url: … }'],
     ['not-an-address-secret', 'use { url: … }'],
     [new URL(address), 'For a URL, use the url option'],
-    [{ redis: address }, 'an address is the option url'],
+    [{ redis: address }, 'Pass a connection string as the url option'],
     [{ redis: new URL(address) }, 'For a URL, use the url option'],
-    [{ client: address }, 'an address is the option url'],
-    [{ client: new URL(address) }, 'an address is the option url'],
+    [{ client: address }, 'Pass a connection string as the url option'],
+    [{ client: new URL(address) }, 'Pass a connection string as the url option'],
     [[address], '{ nodes: […] }'],
     [6_380, 'use { nodes: [6380] }'],
-    [{ client: { host: 'host', password: 'secret' } }, 'must be a client that was made'],
+    [{ client: { host: 'host', password: 'secret' } }, 'must be a Redis client instance'],
   ])('%j', (options, expected) => {
     const { message } = expectOptionError(() => resolve(options))
     expect(message).toContain(expected)

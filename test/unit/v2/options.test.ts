@@ -36,7 +36,7 @@ describe('the address', () => {
   test.each(['', [''], [undefined], { nodes: '' }, { nodes: [{}] }, { nodes: [{ host: undefined }] }, { host: '' }, { url: '' }])(
     'of %j is rejected, because an environment variable may be unset',
     (options) => {
-      expect(() => createLockFunction(options as HalocksmithOptions)).toThrow('an environment variable is not set')
+      expect(() => createLockFunction(options as HalocksmithOptions)).toThrow('Check for an unset environment variable')
     },
   )
 

@@ -127,11 +127,6 @@ export class ScriptPipeline {
     })
   }
 
-  /** Submits a read-only operation. */
-  send<T>(key: string, text: string, parse: Operation<T>['parse']): Promise<T> {
-    return this.submit(key, { kind: 'inspect', retryable: true, text, parse })
-  }
-
   /**
    * Converts a server time to a lower bound on the local clock. The reference is the last reply: when its request was sent, the server's
    * clock showed at most the time in that reply. Returns NaN before the first reply on this connection.

@@ -40,7 +40,7 @@ test("rejects with the server's error if the ACL forbids reading the halocksmith
   expect(await getRejection(locksmith.acquire('a', { waitMs: 5_000 }))).toMatchObject({
     code: 'LOCK_UNAVAILABLE',
     // The error must not be reported as an unrecognized reply that merely quotes this message.
-    message: expect.stringMatching(/^(?!.*one of ours).*(?:can't run this command|no permissions to run)/),
+    message: expect.stringMatching(/^(?!.*unexpected reply).*(?:can't run this command|no permissions to run)/),
   })
 })
 
@@ -208,9 +208,9 @@ describe('when halocksmith 2 changes the v2 key', () => {
   })
 
   test.each([
-    [['SET', KEY, 'someone'], 'holds a string that is not a halocksmith 2 lock'],
-    [['SET', KEY, 'NaN'], 'holds a string that is not a halocksmith 2 lock'],
-    [['HSET', KEY, 'a', 'b'], 'holds data of another type'],
+    [['SET', KEY, 'someone'], 'holds a non-numeric string, which is not a halocksmith 2 lock'],
+    [['SET', KEY, 'NaN'], 'holds a non-numeric string, which is not a halocksmith 2 lock'],
+    [['HSET', KEY, 'a', 'b'], 'holds a non-string value'],
   ])('reports foreign data as a conflict and leaves it unchanged: %j', async (command, detail) => {
     await redis.command(...command)
     const before = await redis.command('DUMP', KEY)

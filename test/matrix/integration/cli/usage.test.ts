@@ -36,9 +36,9 @@ test.each([
     /^halocksmith: HALOCKSMITH_DASHBOARD_TOKEN must be a text of at least \d+ characters\n$/,
   ],
   [['dashboard', '--allow-host', 'a/b'], {}, /^halocksmith: --allow-host must have names alone/],
-  [['ls'], { HALOCKSMITH_URL: 'http://a' }, /^halocksmith: HALOCKSMITH_URL must begin with /],
-  [['ls'], { HALOCKSMITH_URL: '', REDIS_URL: 'http://a' }, /^halocksmith: REDIS_URL must begin with /],
-  [['ls', '--url', 'http://a'], {}, /^halocksmith: --url must begin with /],
+  [['ls'], { HALOCKSMITH_URL: 'http://a' }, /^halocksmith: HALOCKSMITH_URL must start with /],
+  [['ls'], { HALOCKSMITH_URL: '', REDIS_URL: 'http://a' }, /^halocksmith: REDIS_URL must start with /],
+  [['ls', '--url', 'http://a'], {}, /^halocksmith: --url must start with /],
 ])('%j with %j: the error names the flag or variable that supplied the value', async (args, env, message) => {
   expect(await start(args, { env }).exited).toMatchObject({ code: 64, out: '', err: expect.stringMatching(message) })
 })

@@ -3,6 +3,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest'
 import { createLocksmith } from '../../../../src/index.js'
 import { MemoryStore } from '../../../../src/memory.js'
 import { ScriptPipeline } from '../../../../src/store/redis/pipeline/script-pipeline.js'
+import { encodeInspect } from '../../../../src/store/redis/protocol/operations.js'
 import type { ClaimRequest } from '../../../../src/store/store.js'
 import { FakeClock } from '../../../../src/testing/fake-clock.js'
 import { captureContext, runInContext, runOutsideContext, tieContextTo } from '../../../../src/util/async/context.js'
@@ -107,7 +108,7 @@ test('a batch runs in the context of its only caller, or in none if there are se
   const observed: unknown[] = []
   command.mockImplementation(async () => void observed.push(currentRequest()))
   const pipeline = new ScriptPipeline(client, new FakeClock(), { source: '', sha1: '' })
-  const send = (name: string) => request.run(name, () => void pipeline.send(name, 'Q', () => undefined).catch(() => {}))
+  const send = (name: string) => request.run(name, () => void pipeline.submit(name, encodeInspect(name, false)).catch(() => {}))
   send('a')
   await flushPromises()
   send('b')

@@ -114,7 +114,7 @@ test('with the halocksmith 2 protocol, steal is rejected with the reason and oth
   const { locks } = makeLocksmith({ protocol: 'setnx', pollMs: 10 })
   const holder = startRequest(locks, 'a')
   await holder.granted
-  expect(await getRejection(locks.request('a', { steal: true }, unreached))).toMatchObject(optionError(/steal: processes of halocksmith 2/))
+  expect(await getRejection(locks.request('a', { steal: true }, unreached))).toMatchObject(optionError(/steal: a halocksmith 2 holder/))
   expect(await locks.request('a', { ifAvailable: true }, (lock) => lock)).toBeNull()
   holder.end('kept')
   expect(await holder.done).toBe('kept')
@@ -125,9 +125,7 @@ test('on a quorum of independent servers, steal is rejected with the reason and 
   const [local, other] = [openLocksmith().locks, openLocksmith().locks]
   const holder = startRequest(local, 'a')
   await holder.granted
-  expect(await getRejection(other.request('a', { steal: true }, unreached))).toMatchObject(
-    optionError(/independent servers: use forceRelease/),
-  )
+  expect(await getRejection(other.request('a', { steal: true }, unreached))).toMatchObject(optionError(/Redis quorum\. Use forceRelease/))
   expect(await other.request('a', { ifAvailable: true }, (lock) => lock)).toBeNull()
   const readers = [local, other].map((locks) => startRequest(locks, 'a', { mode: 'shared' }))
   holder.end('kept')

@@ -141,7 +141,7 @@ const SCENARIOS: Record<string, (a: Locksmith, b: Locksmith, prefix: string) => 
   'report conflicting keys': async (a, _, prefix) => {
     await redis.command('SET', `${prefix}{other}`, 'x')
     const error = await getRejection(a.acquire('other'))
-    if (!error.message.includes('holds a string that is not ours')) throw error
+    if (!error.message.includes('holds a string, but a lock needs')) throw error
     await redis.command('SET', `${prefix}2013`, '1')
     const old = await getRejection(a.acquire('2013'))
     if (old.code !== 'LOCK_CONFLICT') throw old

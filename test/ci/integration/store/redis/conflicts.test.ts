@@ -123,7 +123,10 @@ test.each([
     const locksmith = makeLocksmith(options)
     const errors = [locksmith.acquire('k'), locksmith.forceRelease('k'), locksmith.query({ name: 'k' })].map(getRejection)
     for (const error of await Promise.all(errors)) {
-      expect(error).toMatchObject({ code: 'LOCK_CONFLICT', message: `${STATE} holds a hash that is not ours` })
+      expect(error).toMatchObject({
+        code: 'LOCK_CONFLICT',
+        message: `${STATE} holds a hash not written by halocksmith. Use another prefix or lock name`,
+      })
     }
   }
   expect(await redis.leftovers(STATE)).toMatchObject([{ key: STATE, ttlMs: -1, fields: Object.keys(fields) }])

@@ -45,5 +45,6 @@ test.each(libraries)('$name: locks over the existing connection, and warns that 
     await lock.release()
     await (await next).release()
   })
-  for (const { message } of [...warnings, ...laterWarnings]) expect(message).toMatch(/^messages can't be heard, and waiters poll/)
+  for (const { message } of [...warnings, ...laterWarnings])
+    expect(message).toMatch(/^Failed to subscribe to notifications, so waiters fall back to polling/)
 })

@@ -100,7 +100,7 @@ describe.for(['the built-in client', ...Object.keys(CLIENTS)])('%s', (via) => {
     const error = await getRejection(locksmith.acquire('a', { minReplicas: 2, ttlMs: 3_000 }))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'a' })
     expect(error.message).toBe(
-      'Failed to acquire lock "a": only 1 of the 2 replicas that minReplicas asks for had the grant within 500 ms; it was given back',
+      'Failed to acquire lock "a": only 1 of the 2 replicas required by minReplicas acknowledged the lock within 500 ms, so it was released',
     )
     const lock = await locksmith.acquire('a', { minReplicas: 1 })
     await lock.release()
@@ -211,7 +211,7 @@ describe('a held lock', () => {
     await pauseReplicas(2)
     await until(() => lock.state === 'unknown', { description: 'the lock is unknown' })
     const error = await getRejection(lock.extend())
-    expect(error.message).toContain('only 0 of the 1 replicas that minReplicas asks for had the renewal')
+    expect(error.message).toContain('only 0 of the 1 replicas required by minReplicas acknowledged the renewal')
     await resumeAll()
     await until(() => lock.state === 'held', { description: 'the lock is held again' })
     expect((await lock.release()).released).toBe(true)

@@ -24,7 +24,7 @@ describe.each(['a', '', '%', '{}', 'a b', '%7B', '\u{1F512}'])('the name %j', (n
     ]) {
       const error = await getRejection(claim())
       expect(error).toMatchObject({ code: 'LOCK_CONFLICT', key: name })
-      expect(error.message).toContain(`${key} holds a string, as halocksmith 2 writes for a lock`)
+      expect(error.message).toContain(`${key} holds a halocksmith 2 lock`)
       expect(error.message).toContain("protocol: 'setnx'")
     }
     expect(await redis.keys()).toEqual([key])

@@ -47,12 +47,12 @@ test('several nodes without INFO are rejected immediately, with the reason', asy
   const locksmith = createLocksmith({ nodes })
   expect(await getRejection(locksmith.acquire('k'))).toMatchObject({
     code: 'LOCK_UNAVAILABLE',
-    message: expect.stringContaining('INFO tells what nodes are'),
+    message: expect.stringContaining('INFO is required to detect the topology'),
   })
   await locksmith.close()
 })
 
-describe('the error names the missing command and the feature that needs it', () => {
+describe('the error names the missing command and the feature that requires this command', () => {
   const disableCommands = async (...commands: string[]): Promise<LocksmithOptions> => ({
     nodes: [
       await startRewritingProxy(redis, (args) =>
@@ -63,18 +63,20 @@ describe('the error names the missing command and the feature that needs it', ()
 
   test('minReplicas', async () => {
     const locksmith = createTestLocksmith({ ...(await disableCommands('WAIT')), minReplicas: 1 })
-    expect((await getRejection(locksmith.acquire('k'))).message).toContain("unknown command 'WAIT'; minReplicas needs it")
+    expect((await getRejection(locksmith.acquire('k'))).message).toContain("unknown command 'WAIT'; minReplicas requires this command")
   })
 
   test('query() without a name', async () => {
     const locksmith = createTestLocksmith(await disableCommands('SCAN'))
-    expect((await getRejection(locksmith.query())).message).toContain("unknown command 'SCAN'; query() without a name needs it")
+    expect((await getRejection(locksmith.query())).message).toContain(
+      "unknown command 'SCAN'; query() without a name requires this command",
+    )
     expect(await locksmith.query({ name: 'k' })).toEqual({ held: [], pending: [] })
   })
 
   test('every lock', async () => {
     const locksmith = createTestLocksmith(await disableCommands('EVALSHA', 'EVAL'))
-    expect((await getRejection(locksmith.acquire('k'))).message).toContain("unknown command 'EVAL'; every lock needs it")
+    expect((await getRejection(locksmith.acquire('k'))).message).toContain("unknown command 'EVAL'; every lock requires this command")
   })
 })
 

@@ -107,18 +107,18 @@ describe('rejects an invalid node list, naming each node and its role', () => {
     [
       'a Cluster node among standalone nodes',
       () => ({ nodes: [address(primary(0)), address(primary(3))] }),
-      () => [`${address(primary(3))} is a node of a Cluster`, `${address(primary(0))} is a primary`],
+      () => [`${address(primary(3))} is a Cluster node`, `${address(primary(0))} is a primary`],
     ],
     [
       'independent primaries mixed with a replica set',
       () => ({ nodes: [address(primary(0)), address(primary(1)), ...replicaSet.set.addresses.slice(1)] }),
       () => [`${address(primary(1))} is a primary`],
     ],
-    ['data nodes as sentinels', () => ({ sentinels: [address(primary(0))] }), () => ['sentinels must name sentinels']],
+    ['data nodes as sentinels', () => ({ sentinels: [address(primary(0))] }), () => ['sentinels must list sentinels']],
     [
       'a sentinelName that the sentinels do not know',
       () => ({ sentinels: replicaSet.set.sentinelAddresses, sentinelName: 'other' }),
-      () => ['sentinelName', 'watch over mymaster', '"other"'],
+      () => ['sentinelName', 'monitor mymaster', '"other"'],
     ],
     [
       'failover by promotion on independent servers',
@@ -193,7 +193,7 @@ describe('with nodes that are unreachable at startup', () => {
     const nodes = [CLOSED_PORT, { host: '127.0.0.1', port: 2, password: 'secret' }, address(primary(0))]
     const error = await getRejection(createTestLocksmith({ nodes }).acquire('k', { waitMs: 100 }))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-    expect(error.message).toContain('2 of 3 nodes must answer')
+    expect(error.message).toContain('2 of 3 nodes must respond')
     for (const text of ['127.0.0.1:1', '127.0.0.1:2', 'ECONNREFUSED', `${address(primary(0))} is a primary`]) {
       expect(error.message).toContain(text)
     }

@@ -89,7 +89,7 @@ describe('when the primary is down', () => {
     // One replica was promoted once, and the other was reconfigured once.
     expect(await Promise.all(replicas.map(countReplicaOf))).toEqual([1, 1])
     const promotions = workers.flatMap(({ messages }) =>
-      messages.filter(({ type, message }) => type === 'warning' && /made the primary/.test(message)),
+      messages.filter(({ type, message }) => type === 'warning' && /promoted to primary/.test(message)),
     )
     expect(promotions).toHaveLength(1)
     expect(promotions[0]?.message).toContain(address(next))
