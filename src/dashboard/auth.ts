@@ -1,4 +1,4 @@
-/** Decides who may see the locks, and who may release one. */
+/** Access control for the dashboard: token authentication, and CSRF protection for force releases. */
 
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
@@ -6,41 +6,42 @@ import { URL } from 'node:url'
 import { getForwardedHosts, getRequestHosts } from './host-names.js'
 import type { DashboardSettings } from './options.js'
 
-/** The page sends its token in this header, because browsers put the password for a proxy into `Authorization`. */
+/** The page sends the token in this header, because browsers use `Authorization` for a reverse proxy's basic authentication. */
 export const TOKEN_HEADER = 'x-halocksmith-token'
 
-/** Whether a request has the token, in the header above or in `Authorization`, as programs and some proxies send it. */
+/** Checks for the token in {@link TOKEN_HEADER}, or as a bearer token, which non-browser clients and some proxies send. */
 export function hasToken({ headers }: IncomingMessage, token: string | undefined): boolean {
   if (token === undefined) return true
   const bearer = /^Bearer (.+)$/i.exec(headers.authorization ?? '')?.[1]
-  return [headers[TOKEN_HEADER], bearer].some((given) => isSame(given, token))
+  return [headers[TOKEN_HEADER], bearer].some((candidate) => matchesToken(candidate, token))
 }
 
-/** Takes the same time for every token, so that its duration tells nothing. */
-const isSame = (given: string | string[] | undefined, token: string): boolean => timingSafeEqual(digest(String(given ?? '')), digest(token))
+/** Compares in constant time, so that timing does not reveal the token. */
+const matchesToken = (candidate: string | string[] | undefined, token: string): boolean =>
+  timingSafeEqual(digest(String(candidate ?? '')), digest(token))
 
 const digest = (text: string): Buffer => createHash('sha256').update(text).digest()
 
 /**
- * Whether a request is from our own page, or from a program that is no browser. Forms of other sites can't send the header `x-halocksmith`.
- * Their scripts can if the application allows it by CORS, so we also check from which site the browser says the request comes.
+ * Accepts requests from the dashboard's own page and from non-browser clients. A cross-site form cannot set the `x-halocksmith` header.
+ * A cross-site script can if the application's CORS policy allows it, so the origin that the browser reports is checked too.
  */
 export function passesCsrfCheck(request: IncomingMessage, { token, hosts }: Pick<DashboardSettings, 'token' | 'hosts'>): boolean {
   const { headers } = request
   if (headers['x-halocksmith'] !== 'release') return false
   const site = headers['sec-fetch-site']
   if (site !== undefined) return site === 'same-origin'
-  // Over plain HTTP browsers do not send that header, but Origin.
+  // Over plain HTTP, browsers send Origin but not Sec-Fetch-Site.
   if (headers.origin === undefined) return true
-  // Another site does not know the token.
-  if (token !== undefined && isSame(headers[TOKEN_HEADER], token)) return true
-  // The names that a proxy forwards can be trusted if `hosts` was checked before.
-  const ours = [...getRequestHosts(request), ...(hosts === undefined ? [] : getForwardedHosts(headers))]
-  return ours.some((host) => isAt(host, headers.origin as string))
+  // Another site cannot know the token.
+  if (token !== undefined && matchesToken(headers[TOKEN_HEADER], token)) return true
+  // Forwarded hosts are trusted only if they have been validated against `hosts`.
+  const trustedHosts = [...getRequestHosts(request), ...(hosts === undefined ? [] : getForwardedHosts(headers))]
+  return trustedHosts.some((host) => matchesOrigin(host, headers.origin as string))
 }
 
 /** Compares as URLs, because some proxies add the default port. */
-function isAt(host: string, origin: string): boolean {
+function matchesOrigin(host: string, origin: string): boolean {
   const [scheme] = /^https?:\/\//.exec(origin) ?? []
   const url = `${scheme}${host}`
   return scheme !== undefined && URL.canParse(url) && new URL(url).origin === origin

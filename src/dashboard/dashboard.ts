@@ -1,4 +1,4 @@
-/** The HTTP handler of the dashboard. */
+/** The dashboard's HTTP handler. Serves the static page, `locks.json` (the data that the page polls) and `release.json` (force release). */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isLockError, type Locksmith } from '../index.js'
@@ -11,7 +11,7 @@ import { QueryCache } from './query-cache.js'
 import type { ListReply, NameReply } from './reply.js'
 import { getLockDetails, getNewestToken, searchLocks } from './summaries.js'
 
-/** Answers requests for the page and its data. It reads no request bodies, so it works behind any body parser. */
+/** An HTTP request listener that serves the dashboard. It does not read request bodies, so it works behind any body parser. */
 export type DashboardHandler = (request: IncomingMessage, response: ServerResponse) => void
 
 interface HttpReply {
@@ -21,11 +21,11 @@ interface HttpReply {
   readonly body?: string
 }
 
-const NOT_OF_THE_PAGE =
+const CSRF_MESSAGE =
   'Only the page itself may release a lock. If this is the page, a proxy changes the header Host. In nginx, set this: proxy_set_header Host $http_host; in Apache: ProxyPreserveHost On. Until then, use the command: halocksmith release NAME'
 
-/** Allow nothing from other sites, no inline scripts, and no frame around the page, in which people could be made to click. */
-const HEADERS = {
+/** Security headers. They forbid external resources, inline scripts and framing (clickjacking). */
+const SECURITY_HEADERS = {
   'content-security-policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'",
   'cache-control': 'no-store',
@@ -36,10 +36,12 @@ const HEADERS = {
 }
 
 /**
- * Makes a handler for `node:http`, and for frameworks based on it, that shows all locks of the locksmith's server and prefix. It works
- * under any path. While the page is open, it queries the server about once a second.
+ * Creates a request listener, for `node:http` and frameworks built on it, that serves a live view of all locks in the store and prefix of
+ * `locksmith`. It can be mounted at any path. While the dashboard is open, it queries the store about once per second.
  *
- * @throws LockOptionError an option is wrong or unknown, or the first argument is no locksmith
+ * @throws {LockOptionError} if an option is invalid or unknown, or `locksmith` is not a `Locksmith` instance
+ * @example
+ * createServer(createDashboard(locksmith, { token: process.env.DASHBOARD_TOKEN })).listen(7420)
  */
 export function createDashboard(locksmith: Locksmith, options: DashboardOptions = {}): DashboardHandler {
   checkLocksmith(locksmith)
@@ -49,78 +51,78 @@ export function createDashboard(locksmith: Locksmith, options: DashboardOptions 
       .handle(request)
       .catch((error: Error) => json(500, { error: error.message }))
       .then(async ({ status, headers, type = 'text/plain; charset=utf-8', body = '' }) => {
-        // Hono always answers HEAD by itself, and fails if it is not the first.
+        // Hono always sends its own response to HEAD, and fails if the headers have already been sent.
         if (request.method === 'HEAD') await new Promise((resolve) => setImmediate(resolve))
-        // The browser may be gone, or a framework may have answered.
+        // The client may have disconnected, or a framework may have responded.
         if (response.writableEnded) return
-        if (!response.headersSent) response.writeHead(status, { ...HEADERS, 'content-type': type, ...headers })
+        if (!response.headersSent) response.writeHead(status, { ...SECURITY_HEADERS, 'content-type': type, ...headers })
         response.end(body)
       })
-      // An unhandled rejection would end the program.
+      // An unhandled rejection would terminate the process.
       .catch(() => response.destroy())
   }
 }
 
 class Dashboard {
-  private readonly watch: QueryCache
+  private readonly cache: QueryCache
 
   constructor(
     private readonly locksmith: Locksmith,
     private readonly settings: DashboardSettings,
   ) {
-    this.watch = new QueryCache(locksmith)
+    this.cache = new QueryCache(locksmith)
   }
 
   async handle(request: IncomingMessage): Promise<HttpReply> {
-    // Express removes the path at which the handler is mounted from `url`, and keeps the whole in `originalUrl`.
+    // Express strips the mount path from `url` and keeps the full URL in `originalUrl`.
     const { originalUrl = request.url ?? '/' } = request as { originalUrl?: string }
     const [path = '', query = ''] = originalUrl.split(/\?(.*)/s)
-    const last = path.slice(path.lastIndexOf('/') + 1)
-    const objection = getHostRejection(request, this.settings.hosts)
-    if (objection !== undefined) return text(421, objection)
-    if (last === 'release.json') return this.release(request, new URLSearchParams(query))
+    const segment = path.slice(path.lastIndexOf('/') + 1)
+    const rejection = getHostRejection(request, this.settings.hosts)
+    if (rejection !== undefined) return text(421, rejection)
+    if (segment === 'release.json') return this.handleRelease(request, new URLSearchParams(query))
     if (request.method !== 'GET' && request.method !== 'HEAD') return text(405, 'Only GET.', { allow: 'GET, HEAD' })
-    if (last === 'locks.json') return this.locks(request, new URLSearchParams(query))
-    const file = PAGE.get(last === '' ? 'index.html' : last)
+    if (segment === 'locks.json') return this.handleLocks(request, new URLSearchParams(query))
+    const file = PAGE.get(segment === '' ? 'index.html' : segment)
     if (file !== undefined) return { status: 200, type: file.type, body: file.text }
-    // No names of files, and no characters that a header can't have or that would lead to another site.
-    if (!/^[\w%~+@-]+$/.test(last)) return text(404, 'There is no such page.')
-    // The page needs a slash at the end to find its files. The address is relative, because the path may be another one behind a proxy.
-    return text(302, 'The page is there.', { location: `./${last}/` })
+    // Do not redirect file names, or segments with characters that are invalid in a header or could lead to another origin.
+    if (!/^[\w%~+@-]+$/.test(segment)) return text(404, 'There is no such page.')
+    // The page's relative URLs need a trailing slash. The redirect is relative, because a proxy may rewrite the path.
+    return text(302, 'The page is there.', { location: `./${segment}/` })
   }
 
-  private async locks(request: IncomingMessage, query: URLSearchParams): Promise<HttpReply> {
-    if (!hasToken(request, this.settings.token)) return needsToken(request)
-    await this.watch.refresh()
-    const { summaries: views, lastError: problem, history, nextInMs } = this.watch
-    // An empty list would look as if nobody held a lock.
-    if (views === undefined) return json(503, { error: problem })
-    const common = { allowRelease: this.settings.allowRelease, names: views.length, problem, nextInMs }
+  private async handleLocks(request: IncomingMessage, query: URLSearchParams): Promise<HttpReply> {
+    if (!hasToken(request, this.settings.token)) return unauthorized(request)
+    await this.cache.refresh()
+    const { summaries, lastError, history, nextInMs } = this.cache
+    // An empty list would wrongly suggest that no locks are held.
+    if (summaries === undefined) return json(503, { error: lastError })
+    const common = { allowRelease: this.settings.allowRelease, names: summaries.length, problem: lastError, nextInMs }
     const name = query.get('name')
-    if (name !== null) return json(200, { ...common, ...getLockDetails(views, name) } satisfies NameReply)
-    const list = await searchLocks(views, query.get('search') ?? '', query.get('sort') ?? '')
+    if (name !== null) return json(200, { ...common, ...getLockDetails(summaries, name) } satisfies NameReply)
+    const list = await searchLocks(summaries, query.get('search') ?? '', query.get('sort') ?? '')
     return json(200, { ...common, ...list, history } satisfies ListReply)
   }
 
-  private async release(request: IncomingMessage, query: URLSearchParams): Promise<HttpReply> {
+  private async handleRelease(request: IncomingMessage, query: URLSearchParams): Promise<HttpReply> {
     if (!this.settings.allowRelease) return json(403, { error: 'This page only reads: see the option allowRelease.' })
     if (request.method !== 'POST') return text(405, 'Only POST.', { allow: 'POST' })
-    if (!passesCsrfCheck(request, this.settings)) return json(403, { error: NOT_OF_THE_PAGE })
-    if (!hasToken(request, this.settings.token)) return needsToken(request)
+    if (!passesCsrfCheck(request, this.settings)) return json(403, { error: CSRF_MESSAGE })
+    if (!hasToken(request, this.settings.token)) return unauthorized(request)
     const name = query.get('name')
     if (name === null) return json(400, { error: 'Which lock? There is no name.' })
     try {
       const { held } = await this.locksmith.query({ name })
-      const one = query.get('holder')
-      const holder = held.find(({ fencingToken }) => String(fencingToken) === one)
-      // Meanwhile the lock may have gone to another holder, who must not lose it.
-      const isOther = one === null ? String(getNewestToken(held)) !== query.get('newestToken') : holder === undefined
-      if (isOther) return json(409, { error: 'Its holder has changed meanwhile.' })
+      const holderToken = query.get('holder')
+      const holder = held.find(({ fencingToken }) => String(fencingToken) === holderToken)
+      // The lock may have been granted to another holder since the page was rendered. That holder must not lose it.
+      const holderChanged = holderToken === null ? String(getNewestToken(held)) !== query.get('newestToken') : holder === undefined
+      if (holderChanged) return json(409, { error: 'Its holder has changed meanwhile.' })
       return json(200, { released: await this.locksmith.forceRelease(name, holder) })
     } catch (error) {
       return json(isLockError(error, 'LOCK_OPTION') ? 400 : 503, { error: (error as Error).message })
     } finally {
-      this.watch.invalidate()
+      this.cache.invalidate()
     }
   }
 }
@@ -128,11 +130,11 @@ class Dashboard {
 const text = (status: number, body: string, headers?: Readonly<Record<string, string>>): HttpReply => {
   return { status, body, ...(headers !== undefined && { headers }) }
 }
-/** JSON has no Infinity, so the end of a lease without one is left out. */
-const finite = (_: string, value: unknown): unknown => (value === Number.POSITIVE_INFINITY ? undefined : value)
-const json = (status: number, body: object): HttpReply => ({ status, type: 'application/json', body: JSON.stringify(body, finite) })
-/** The page gets 403, because browsers forget the password for a proxy at a 401. Programs get the usual 401. */
-function needsToken({ headers }: IncomingMessage): HttpReply {
+/** JSON cannot represent Infinity, so the expiry of an unlimited lease is omitted. */
+const omitInfinity = (_: string, value: unknown): unknown => (value === Number.POSITIVE_INFINITY ? undefined : value)
+const json = (status: number, body: object): HttpReply => ({ status, type: 'application/json', body: JSON.stringify(body, omitInfinity) })
+/** Responds 403 to the page, because a 401 makes browsers discard their basic authentication credentials. Other clients get 401. */
+function unauthorized({ headers }: IncomingMessage): HttpReply {
   const error = 'A token is needed.'
   if (headers[TOKEN_HEADER] !== undefined) return json(403, { error, needsToken: true })
   return { ...json(401, { error }), headers: { 'www-authenticate': 'Bearer' } }

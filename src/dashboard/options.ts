@@ -1,36 +1,36 @@
-/** Checks the options of a dashboard. */
+/** Validates the arguments of `createDashboard()`. */
 
 import { checkBoolean, checkObject, readOption, rejectUnknownOptions } from '../checks.js'
 import { LockOptionError, type Locksmith } from '../index.js'
 import { normalizeHostname } from './host-names.js'
 
-/** Options of `createDashboard`. */
+/** Options for `createDashboard()`. */
 export interface DashboardOptions {
-  /** Whether people can release locks of others on the page. Default false: they can only look. */
+  /** Lets users force-release locks. Otherwise the dashboard is read-only. @default false */
   allowRelease?: boolean | undefined
-  /** A password for the page, of at least 16 characters. The page asks for it. Default none: everybody who reaches the page sees all locks. */
+  /** An access token of at least 16 characters, which the dashboard prompts for. Without one, every visitor sees all locks. */
   token?: string | undefined
   /**
-   * The names by which browsers reach the page, without ports. Requests by other names are refused, except `localhost` and IP addresses,
-   * because another site could let its name lead to this server. Default: any name.
+   * The hostnames, without ports, at which browsers reach the dashboard. Requests for other hostnames are rejected to prevent DNS
+   * rebinding, except for `localhost` and IP addresses. By default, any hostname is accepted.
    */
   hosts?: readonly string[] | undefined
 }
 
-/** The checked options, copied so that later changes of the caller's object have no effect. */
+/** The validated options, copied so that later changes to the caller's object have no effect. */
 export interface DashboardSettings {
   readonly allowRelease: boolean
   readonly token: string | undefined
   readonly hosts: readonly string[] | undefined
 }
 
-const KNOWN = new Set(['allowRelease', 'token', 'hosts'])
-const SHORTEST_TOKEN = 16
+const OPTION_NAMES = new Set(['allowRelease', 'token', 'hosts'])
+const MIN_TOKEN_LENGTH = 16
 
 export function resolveDashboardOptions(options: DashboardOptions): DashboardSettings {
   return readOption('options', options, () => {
     checkObject('options', options)
-    rejectUnknownOptions(options, KNOWN, 'a dashboard')
+    rejectUnknownOptions(options, OPTION_NAMES, 'a dashboard')
     const { allowRelease = false, token, hosts } = options
     return {
       allowRelease: checkBoolean('allowRelease', allowRelease),
@@ -49,11 +49,11 @@ export function checkLocksmith(locksmith: Locksmith): void {
 }
 
 function checkToken(token: unknown): string {
-  // The error must not show the token.
-  if (typeof token !== 'string' || token.length < SHORTEST_TOKEN) {
-    throw new LockOptionError('token', typeof token, `must be a text of at least ${SHORTEST_TOKEN} characters`)
+  // The error must not reveal the token.
+  if (typeof token !== 'string' || token.length < MIN_TOKEN_LENGTH) {
+    throw new LockOptionError('token', typeof token, `must be a text of at least ${MIN_TOKEN_LENGTH} characters`)
   }
-  // Browsers can't send other characters in a header.
+  // Browsers cannot send other characters in a header.
   if (!/^[!-~]+$/.test(token)) throw new LockOptionError('token', typeof token, 'must have letters, digits and signs of ASCII only')
   return token
 }

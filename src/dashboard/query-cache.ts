@@ -1,78 +1,76 @@
-/** Queries the server when a page asks, but at most once a second, however many pages are open. */
+/** Caches the result of `query()` for the dashboard: the store is queried on demand, and at most once per second for all open pages. */
 
 import type { Locksmith } from '../index.js'
 import { monotonicMs } from '../util/time/native-timers.js'
 import type { HistoryPoint } from './reply.js'
 import { type LockSummary, summarizeLocks } from './summaries.js'
 
-const LOOK_EVERY_MS = 1_000
-/** The pause after a query is at least so many times as long as the query took, so that very many locks do not keep the server busy. */
-const REST = 10
-const LONGEST_REST_MS = 10_000
-/** How far back the chart goes. */
+const MIN_INTERVAL_MS = 1_000
+/** The interval is at least this multiple of a query's duration, so that a store with many locks is not kept busy. */
+const INTERVAL_FACTOR = 10
+const MAX_INTERVAL_MS = 10_000
+/** The time span of the chart. */
 const HISTORY_MS = 300_000
 
 export class QueryCache {
-  /** The result of the last query that succeeded. Undefined: none has. */
+  /** The result of the last successful query, if any. */
   summaries: readonly LockSummary[] | undefined
-  /** Why the last query failed. */
+  /** The error message of the last query, if it failed. */
   lastError: string | undefined
-  private readonly moments: { atMs: number; held: number; waiting: number }[] = []
-  private looking: Promise<void> | undefined
+  private readonly samples: { atMs: number; held: number; waiting: number }[] = []
+  private inFlight: Promise<void> | undefined
   private nextAtMs = Number.NEGATIVE_INFINITY
-  private beforeTookMs = 0
+  private previousTookMs = 0
 
   constructor(private readonly locksmith: Pick<Locksmith, 'query'>) {}
 
-  /** Resolves when `views` is fresh enough. Never rejects: see `problem`. */
+  /** Resolves when `summaries` is fresh. Never rejects: a failure is stored in `lastError`. */
   async refresh(): Promise<void> {
-    if (this.looking === undefined && monotonicMs() < this.nextAtMs) return
-    this.looking ??= this.ask().finally(() => {
-      this.looking = undefined
+    if (this.inFlight === undefined && monotonicMs() < this.nextAtMs) return
+    this.inFlight ??= this.load().finally(() => {
+      this.inFlight = undefined
     })
-    await this.looking
+    await this.inFlight
   }
 
-  /** Makes the next call of `look` query the server, because something was changed. */
+  /** Makes the next `refresh()` query the store. */
   invalidate(): void {
     this.nextAtMs = Number.NEGATIVE_INFINITY
   }
 
-  /** When `look` will query the server again. */
+  /** The time until `refresh()` queries the store again. */
   get nextInMs(): number {
     return Math.max(0, Math.ceil(this.nextAtMs - monotonicMs()))
   }
 
   get history(): HistoryPoint[] {
     const nowMs = monotonicMs()
-    return this.moments.map(({ atMs, held, waiting }) => [Math.round(nowMs - atMs), held, waiting])
+    return this.samples.map(({ atMs, held, waiting }) => [Math.round(nowMs - atMs), held, waiting])
   }
 
-  private async ask(): Promise<void> {
+  private async load(): Promise<void> {
     const startedMs = monotonicMs()
     try {
-      const found = await this.locksmith.query()
-      const views = await summarizeLocks(found)
-      this.summaries = views
+      const snapshot = await this.locksmith.query()
+      const summaries = await summarizeLocks(snapshot)
+      this.summaries = summaries
       this.lastError = undefined
-      this.remember(
-        found.held.length,
-        views.reduce((sum, { waiting }) => sum + waiting, 0),
-      )
+      const waiterCount = summaries.reduce((sum, { waiting }) => sum + waiting, 0)
+      this.addSample(snapshot.held.length, waiterCount)
       const tookMs = monotonicMs() - startedMs
-      // A single slow query has probably waited for a connection, so the faster of the last two counts.
-      const restMs = Math.min(LONGEST_REST_MS, REST * Math.min(tookMs, this.beforeTookMs))
-      this.beforeTookMs = tookMs
-      this.nextAtMs = startedMs + Math.max(LOOK_EVERY_MS, restMs)
+      // A single slow query has probably waited for a connection, so use the faster of the last two.
+      const intervalMs = Math.min(MAX_INTERVAL_MS, INTERVAL_FACTOR * Math.min(tookMs, this.previousTookMs))
+      this.previousTookMs = tookMs
+      this.nextAtMs = startedMs + Math.max(MIN_INTERVAL_MS, intervalMs)
     } catch (error) {
       this.lastError = (error as Error).message
-      this.nextAtMs = monotonicMs() + LOOK_EVERY_MS
+      this.nextAtMs = monotonicMs() + MIN_INTERVAL_MS
     }
   }
 
-  private remember(held: number, waiting: number): void {
+  private addSample(held: number, waiting: number): void {
     const atMs = monotonicMs()
-    this.moments.push({ atMs, held, waiting })
-    while ((this.moments[0]?.atMs ?? atMs) < atMs - HISTORY_MS) this.moments.shift()
+    this.samples.push({ atMs, held, waiting })
+    while ((this.samples[0]?.atMs ?? atMs) < atMs - HISTORY_MS) this.samples.shift()
   }
 }

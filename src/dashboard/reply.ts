@@ -1,31 +1,31 @@
-/** The data that the handler sends to the page. */
+/** The response bodies of `locks.json`. Field names must not change: a page that an older version served may still be polling. */
 
 import type { LockInfo } from '../index.js'
 
 interface BaseReply {
   readonly allowRelease: boolean
-  /** How many names there are in all. */
+  /** The total number of lock names. */
   readonly names: number
-  /** Why the last query failed. The data is then that of an earlier one. */
+  /** The error message of the last query, if it failed. The data then comes from an earlier query. */
   readonly problem: string | undefined
-  /** When to ask again: there is nothing new before. */
+  /** The time until the cached data expires and the page should poll again. */
   readonly nextInMs: number
 }
 
-/** The names that a search has found, or all. */
+/** The list of locks, optionally filtered by a search. */
 export interface ListReply extends BaseReply {
-  /** How many there are. */
+  /** The number of matching locks. */
   readonly found: number
-  /** The first of them. */
+  /** The first matches in sort order. */
   readonly rows: readonly LockListRow[]
-  /** How many claims held and waited, the oldest first. There is a gap where the page was not open. */
+  /** Holder and waiter counts, oldest first. There are gaps where no page was open. */
   readonly history: readonly HistoryPoint[]
 }
 export type HistoryPoint = readonly [agoMs: number, held: number, waiting: number]
 
 export interface LockListRow {
   readonly name: string
-  /** The one who has held it longest. */
+  /** The oldest holder. */
   readonly holder: LockInfo | undefined
   readonly holders: number
   readonly waiting: number
@@ -33,12 +33,12 @@ export interface LockListRow {
   readonly waitedMs: number
 }
 
-/** One name, with its first holders and waiters. */
+/** The details of one lock, with its first holders and waiters. */
 export interface NameReply extends BaseReply {
   readonly name: string
   readonly holders: number
   readonly waiting: number
-  /** The token of the latest holder; 0: nobody holds it. A release sends it back, so that it can't hit a holder who was not shown. */
+  /** The highest fencing token among the holders, or 0. A force release sends it back, so that it cannot affect a newer holder. */
   readonly newestToken: number
   readonly held: readonly LockInfo[]
   readonly pending: readonly LockInfo[]

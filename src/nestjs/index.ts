@@ -1,7 +1,4 @@
-/**
- * `halocksmith/nestjs`: a module that provides a locksmith to a NestJS application and closes it at the right time, and a decorator for
- * methods that run under a lock.
- */
+/** `halocksmith/nestjs`: a NestJS module that provides a `Locksmith` and closes it on shutdown, and the `@Locked` method decorator. */
 
 export { currentLock } from './current-lock.js'
 export type { LockNames } from './lock-names.js'

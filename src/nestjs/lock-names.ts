@@ -1,64 +1,68 @@
-/** Makes the names of a call's locks from patterns and its arguments. A missing value is an error, so that it never becomes a part of a name. */
+/** Resolves the lock names of a `@Locked` call from its arguments. A missing value throws instead of becoming part of a name. */
 
 import { readOption } from '../checks.js'
 import { LockOptionError } from '../index.js'
 
 /**
- * One name or several, or a function that makes them from the method's arguments. In a text, `{0}` stands for the first argument and
- * `{0.id}` for its property `id`.
+ * One or more lock names, or a function that computes them from the method's arguments. In a string, `{0}` is replaced with the first
+ * argument, and `{0.id}` with its `id` property.
  */
 export type LockNames<Args extends unknown[] = unknown[]> = string | readonly string[] | ((...args: Args) => string | readonly string[])
 
-/** What braces may contain: the index of an argument and names of properties, such as `0.customer.id`. */
-const PATH = /^\d+(\.[\w$-]+)*$/
-/** What JavaScript writes into a text for a missing value. `null` and `NaN` count only if they are no part of a word or an id. */
-const MISSING = /undefined|\[object \w+\]|(?<![A-Za-z\d])(?:null|NaN)(?![A-Za-z\d])/
+/** The content of a placeholder: an argument index followed by property names, such as `0.customer.id`. */
+const PLACEHOLDER = /^\d+(\.[\w$-]+)*$/
+/** The string forms of missing values. `null` and `NaN` match only if they are not part of a word or an ID. */
+const MISSING_VALUE = /undefined|\[object \w+\]|(?<![A-Za-z\d])(?:null|NaN)(?![A-Za-z\d])/
 
 type LockNameResolver = (args: readonly unknown[]) => string | readonly string[]
 
-/** Checks the names that a decorator was given. The function that it returns makes the names for a call. */
+/** Validates the `names` argument of `@Locked`, and returns a function that resolves the names for one call. */
 export function compileLockNames(names: LockNames<never[]>): LockNameResolver {
-  return readOption('names', names, () => toFill(names))
+  return readOption('names', names, () => createResolver(names))
 }
 
-function toFill(names: LockNames<never[]>): LockNameResolver {
-  if (typeof names === 'function') return (args) => checkMade(names(...(args as never[])))
-  if (typeof names === 'string') return pattern(names)
+function createResolver(names: LockNames<never[]>): LockNameResolver {
+  if (typeof names === 'function') return (args) => checkComputedNames(names(...(args as never[])))
+  if (typeof names === 'string') return compileTemplate(names)
   if (!Array.isArray(names) || names.length === 0) {
     throw new LockOptionError('names', names, 'must be a text, an array of texts, or a function that returns one of these')
   }
-  const patterns = Array.from(names, pattern)
-  return (args) => patterns.map((fill) => fill(args))
+  const resolvers = Array.from(names, compileTemplate)
+  return (args) => resolvers.map((resolve) => resolve(args))
 }
 
-function pattern(text: string): (args: readonly unknown[]) => string {
-  if (typeof text !== 'string') throw new LockOptionError('name', text, 'must be a string')
-  // The parts with odd indexes were in braces.
-  const parts = text.split(/\{([^{}]*)\}/)
+function compileTemplate(template: string): (args: readonly unknown[]) => string {
+  if (typeof template !== 'string') throw new LockOptionError('name', template, 'must be a string')
+  // The parts at odd indexes are placeholders.
+  const parts = template.split(/\{([^{}]*)\}/)
   for (const [i, part] of parts.entries()) {
-    if (i % 2 === 0 ? !/[{}]/.test(part) : PATH.test(part)) continue
-    // Names of parameters can't work, because a minifier changes them.
+    if (i % 2 === 0 ? !/[{}]/.test(part) : PLACEHOLDER.test(part)) continue
+    // Parameter names are not supported, because minifiers change them.
     const reason = 'may have only the places of arguments in braces, such as {0} or {0.id}; for anything else, give a function: (id) => `…`'
-    throw new LockOptionError('name', text, reason)
+    throw new LockOptionError('name', template, reason)
   }
-  return (args) => parts.map((part, i) => (i % 2 === 0 ? part : valueAt(part, args, text))).join('')
+  return (args) => parts.map((part, i) => (i % 2 === 0 ? part : resolvePlaceholder(part, args, template))).join('')
 }
 
-function valueAt(path: string, args: readonly unknown[], text: string): string {
+function resolvePlaceholder(path: string, args: readonly unknown[], template: string): string {
   let value: unknown = args
   for (const key of path.split('.')) value = (value as Record<string, unknown> | null | undefined)?.[key]
-  const isText = typeof value === 'string' && value !== ''
-  if (isText || Number.isFinite(value) || typeof value === 'bigint' || typeof value === 'boolean') return String(value)
-  throw new LockOptionError(`{${path}}`, value, `in the lock's name ${JSON.stringify(text)} must be a text that is not empty, or a number`)
+  const isNonEmpty = typeof value === 'string' && value !== ''
+  if (isNonEmpty || Number.isFinite(value) || typeof value === 'bigint' || typeof value === 'boolean') return String(value)
+  throw new LockOptionError(
+    `{${path}}`,
+    value,
+    `in the lock's name ${JSON.stringify(template)} must be a text that is not empty, or a number`,
+  )
 }
 
-/** Refuses names in which a template literal has put a missing value. */
-function checkMade(made: string | readonly string[]): string | readonly string[] {
-  for (const name of Array.isArray(made) ? made : [made]) {
-    const missing = typeof name === 'string' && MISSING.exec(name)?.[0]
+/** Rejects names into which a template literal has interpolated a missing value. */
+function checkComputedNames(names: string | readonly string[]): string | readonly string[] {
+  for (const name of Array.isArray(names) ? names : [names]) {
+    const missing = typeof name === 'string' && MISSING_VALUE.exec(name)?.[0]
     if (!missing) continue
     const reason = `was made of a value that is missing: it has ${missing} in it. Where that is a value, use a text with {0}`
     throw new LockOptionError('name', name, reason)
   }
-  return made
+  return names
 }

@@ -1,77 +1,75 @@
-/** The decorator for methods that run under a lock. */
+/** The `@Locked` decorator, which runs a method while holding a lock. */
 
 import { type AcquireOptions, type HeldLock, LockOptionError, type Locksmith } from '../index.js'
 import { runWithCurrentLock } from './current-lock.js'
 import { compileLockNames, type LockNames } from './lock-names.js'
 import { getLocksmithPropertyKey, injectLocksmithProperty } from './tokens.js'
 
-/** Options of `@Locked`, besides those of a claim. */
+/** Options for `@Locked`, in addition to those of `acquire()`. */
 export interface LockedOptions extends AcquireOptions {
-  /**
-   * Whether to skip the call if the lock is busy, instead of waiting for it: it then resolves to undefined. `waitMs` has no effect. Default
-   * false.
-   */
+  /** If the lock is busy, skips the method and resolves to `undefined` instead of waiting. `waitMs` is ignored. @default false */
   skipIfBusy?: boolean | undefined
-  /** The name of the locksmith, if the application has several. Default: the one without a name. */
+  /** The name of the `Locksmith` instance to use, if the application has several. Defaults to the unnamed instance. */
   locksmith?: string | undefined
 }
 
-/** A method that can be locked. It must return a promise or nothing, because callers of a locked method always get a promise. */
-// biome-ignore lint/suspicious/noConfusingVoidType: a method that returns nothing is declared so
+/** A method that `@Locked` can decorate. It must return a promise or nothing, because the decorated method always returns a promise. */
+// biome-ignore lint/suspicious/noConfusingVoidType: `void` is the return type of a method that returns nothing
 export type LockableMethod = (...args: never[]) => Promise<unknown> | void
 
-/** Works as a decorator of TypeScript's `experimentalDecorators`, which Nest uses, and as a standard one. */
+/** The decorator that `Locked()` returns. Supports both standard decorators and `experimentalDecorators`, which Nest uses. */
 export interface LockedDecorator {
-  /** As a standard decorator. */
+  /** Decorates a method as a standard decorator. */
   <Method extends LockableMethod>(method: Method, context: ClassMethodDecoratorContext): Method
-  /** With `experimentalDecorators`. */
+  /** Decorates a method with `experimentalDecorators`. */
   <Method extends LockableMethod>(target: object, key: string | symbol, descriptor: TypedPropertyDescriptor<Method>): void
 }
 
 /**
- * Runs the method under a lock: `@Locked('invoice:{0}')` or `@Locked((id) => `invoice:${id}`)`. In the method, `currentLock()` returns the
- * lock. Calls reject with the same errors as {@link Locksmith.using}.
+ * Runs the decorated method while holding a lock, which `currentLock()` returns inside the method. Calls reject with the same errors as
+ * {@link Locksmith.using}.
  *
- * @throws LockOptionError the names or options are wrong, or this is no method of an object
+ * @param names one or more name templates, as in `@Locked('invoice:{0}')`, or a function, as in `@Locked((order: Order) => order.id)`
+ * @throws {LockOptionError} if `names` or an option is invalid, or the target is not an instance method
  */
 export function Locked<Args extends unknown[]>(names: LockNames<Args>, options: LockedOptions = {}): LockedDecorator {
-  const namesOf = compileLockNames(names as LockNames<never[]>)
+  const resolveNames = compileLockNames(names as LockNames<never[]>)
   const { skipIfBusy = false, locksmith, ...acquireOptions } = options
   if (typeof skipIfBusy !== 'boolean') throw new LockOptionError('skipIfBusy', skipIfBusy, 'must be true or false')
   const key = getLocksmithPropertyKey(locksmith)
 
-  const lock = (method: Method): Method =>
-    likeOriginal(method, async function (this: object, ...args) {
-      const names = namesOf(args)
+  const wrap = (method: Method): Method =>
+    copyMetadata(method, async function (this: object, ...args) {
+      const names = resolveNames(args)
       const run = (held: HeldLock) => runWithCurrentLock(held, () => method.apply(this, args))
-      const theirs = locksmithOf(this, key)
-      if (!skipIfBusy) return theirs.using(names, acquireOptions, run)
-      const tried = await theirs.tryUsing(names, acquireOptions, run)
-      return tried.ran ? tried.value : undefined
+      const injected = getInjectedLocksmith(this, key)
+      if (!skipIfBusy) return injected.using(names, acquireOptions, run)
+      const result = await injected.tryUsing(names, acquireOptions, run)
+      return result.ran ? result.value : undefined
     })
 
-  const decorate = (target: unknown, place: unknown, descriptor?: PropertyDescriptor): unknown => {
-    if (isContext(place)) return lock(checkMethod(target, place.kind === 'method' && !place.static))
+  const decorate = (target: unknown, keyOrContext: unknown, descriptor?: PropertyDescriptor): unknown => {
+    if (isContext(keyOrContext)) return wrap(checkMethod(target, keyOrContext.kind === 'method' && !keyOrContext.static))
     const method = checkMethod(descriptor?.value, typeof target !== 'function')
     injectLocksmithProperty(target as object, locksmith)
-    return { ...descriptor, value: lock(method) }
+    return { ...descriptor, value: wrap(method) }
   }
   return decorate as LockedDecorator
 }
 
 type Method = (this: object, ...args: unknown[]) => unknown
 
-/** Whether the second argument is that of a standard decorator; the others get the method's name. */
-function isContext(place: unknown): place is DecoratorContext {
-  return typeof place === 'object' && place !== null
+/** A standard decorator receives a context object as its second argument. A legacy decorator receives the method's name. */
+function isContext(value: unknown): value is DecoratorContext {
+  return typeof value === 'object' && value !== null
 }
 
-function checkMethod(value: unknown, isOfObject: boolean): Method {
-  if (typeof value === 'function' && isOfObject) return value as Method
+function checkMethod(value: unknown, isInstanceMember: boolean): Method {
+  if (typeof value === 'function' && isInstanceMember) return value as Method
   throw new LockOptionError('@Locked()', value, 'can be only on a method, and not on a static one: Nest gives a locksmith to objects')
 }
 
-function locksmithOf(instance: object, key: symbol): Locksmith {
+function getInjectedLocksmith(instance: object, key: symbol): Locksmith {
   const locksmith = (instance as Record<symbol, Locksmith | undefined> | undefined)?.[key]
   if (locksmith !== undefined) return locksmith
   const reason =
@@ -79,17 +77,17 @@ function locksmithOf(instance: object, key: symbol): Locksmith {
   throw new LockOptionError(`the locksmith of ${instance?.constructor?.name ?? 'a method without its object'}`, locksmith, reason)
 }
 
-/** What the package reflect-metadata, which Nest loads, adds to Reflect. */
+/** The methods that reflect-metadata, which Nest loads, adds to `Reflect`. */
 interface ReflectMetadata {
   getOwnMetadataKeys(target: object): unknown[]
   getOwnMetadata(key: unknown, target: object): unknown
   defineMetadata(key: unknown, value: unknown, target: object): void
 }
 
-/** Copies what other decorators have stored on the original function, such as the path of a route. */
-function likeOriginal(original: Method, replacement: Method): Method {
+/** Copies the properties and metadata that other decorators stored on the original method, such as a route's path. */
+function copyMetadata(original: Method, replacement: Method): Method {
   for (const key of Reflect.ownKeys(original)) {
-    // Every function has these of its own.
+    // These properties belong to the function itself.
     if (key === 'prototype' || key === 'arguments' || key === 'caller') continue
     Object.defineProperty(replacement, key, Object.getOwnPropertyDescriptor(original, key) as PropertyDescriptor)
   }

@@ -1,36 +1,39 @@
-/** The locksmith that an application injects. It passes each call to the locksmith that accepts claims at that moment: see `shifts.ts`. */
+/** The injected `Locksmith`: a proxy that forwards each call to the current instance of a {@link LocksmithRotation}. */
 
 import type { Locksmith } from '../index.js'
 import type { LocksmithRotation } from './locksmith-rotation.js'
 
 type Methods = Readonly<Record<string, (...args: readonly unknown[]) => Promise<never>>>
 
-const all = new WeakMap<object, LocksmithRotation>()
+const rotations = new WeakMap<object, LocksmithRotation>()
 
-/** Undefined: a test has replaced the locksmith by its own. */
-export const getRotation = (locksmith: object): LocksmithRotation | undefined => all.get(locksmith)
+/** Returns `undefined` if a test has overridden the provider. */
+export const getRotation = (locksmith: object): LocksmithRotation | undefined => rotations.get(locksmith)
 
-export function createLocksmithProxy(shifts: LocksmithRotation): Locksmith {
+export function createLocksmithProxy(rotation: LocksmithRotation): Locksmith {
   const method = <Name extends keyof Locksmith>(name: Name) =>
     ((...args: unknown[]) =>
-      shifts.call(
+      rotation.call(
         args,
         (locksmith, tracked) => (locksmith as unknown as Methods)[name as string]?.(...tracked) as never,
       )) as Locksmith[Name]
 
-  /** A mutex or the like, whose methods make the same one on the present locksmith at each call. Making one sends nothing. */
-  const recipe = <Recipe extends object>(make: (locksmith: Locksmith) => Recipe): Recipe => {
-    const follow = ([name, value]: [string, unknown]): [string, unknown] => {
-      const part = (locksmith: Locksmith) => (make(locksmith) as Record<string, unknown>)[name]
-      if (typeof value === 'object' && value !== null) return [name, recipe(part as (locksmith: Locksmith) => object)]
+  /** Proxies a primitive such as a mutex. Each method call recreates it on the current locksmith, which needs no request to the store. */
+  const proxyPrimitive = <T extends object>(create: (locksmith: Locksmith) => T): T => {
+    const proxyMember = ([name, value]: [string, unknown]): [string, unknown] => {
+      const getMember = (locksmith: Locksmith) => (create(locksmith) as Record<string, unknown>)[name]
+      if (typeof value === 'object' && value !== null) return [name, proxyPrimitive(getMember as (locksmith: Locksmith) => object)]
       if (typeof value !== 'function') return [name, value]
-      return [name, (...args: unknown[]) => shifts.call(args, (locksmith, tracked) => (part(locksmith) as Methods[string])(...tracked))]
+      return [
+        name,
+        (...args: unknown[]) => rotation.call(args, (locksmith, tracked) => (getMember(locksmith) as Methods[string])(...tracked)),
+      ]
     }
-    return Object.freeze(Object.fromEntries(Object.entries(make(shifts.locksmith)).map(follow))) as Recipe
+    return Object.freeze(Object.fromEntries(Object.entries(create(rotation.locksmith)).map(proxyMember))) as T
   }
 
-  const locks = recipe((locksmith) => locksmith.locks)
-  const close: Locksmith['close'] = (options) => shifts.close(options)
+  const locks = proxyPrimitive((locksmith) => locksmith.locks)
+  const close: Locksmith['close'] = (options) => rotation.close(options)
   const locksmith: Locksmith = {
     acquire: method('acquire'),
     tryAcquire: method('tryAcquire'),
@@ -39,10 +42,11 @@ export function createLocksmithProxy(shifts: LocksmithRotation): Locksmith {
     once: method('once'),
     tryOnce: method('tryOnce'),
     forget: method('forget'),
-    lead: (...args: unknown[]) => shifts.lead(args, (locksmith, tracked) => (locksmith as unknown as Methods).lead?.(...tracked) as never),
-    mutex: (...args) => recipe((locksmith) => locksmith.mutex(...args)),
-    semaphore: (...args) => recipe((locksmith) => locksmith.semaphore(...args)),
-    readWriteLock: (...args) => recipe((locksmith) => locksmith.readWriteLock(...args)),
+    lead: (...args: unknown[]) =>
+      rotation.lead(args, (locksmith, tracked) => (locksmith as unknown as Methods).lead?.(...tracked) as never),
+    mutex: (...args) => proxyPrimitive((locksmith) => locksmith.mutex(...args)),
+    semaphore: (...args) => proxyPrimitive((locksmith) => locksmith.semaphore(...args)),
+    readWriteLock: (...args) => proxyPrimitive((locksmith) => locksmith.readWriteLock(...args)),
     locks,
     query: method('query'),
     forceRelease: method('forceRelease'),
@@ -50,6 +54,6 @@ export function createLocksmithProxy(shifts: LocksmithRotation): Locksmith {
     close,
     [Symbol.asyncDispose]: () => close(),
   }
-  all.set(locksmith, shifts)
+  rotations.set(locksmith, rotation)
   return locksmith
 }

@@ -1,27 +1,27 @@
 /**
- * Lets an application use locks while it shuts down. Nest calls `onModuleDestroy` while its server still accepts requests, and these need
- * locks. After that hook, other providers may close their connections, so all functions under a lock have to end in it. So we close the
- * locksmith, and a new one (the next shift) takes new claims.
+ * Keeps locks available while a Nest application shuts down. Locked callbacks must finish during `onModuleDestroy`, because other providers
+ * may close their connections afterwards. But the HTTP server still accepts requests then, and those need locks. The hook therefore closes
+ * the current locksmith and replaces it with a new one, the next generation, which takes new claims.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { type CloseOptions, LockClosedError, type Locksmith } from '../index.js'
 import { clearTimeout, monotonicMs, setTimeout } from '../util/time/native-timers.js'
 
-/** The longest delay of Node's timers. */
-const LONGEST_TIMEOUT_MS = 2 ** 31 - 1
+/** The maximum delay of a Node.js timer. */
+const MAX_TIMEOUT_MS = 2 ** 31 - 1
 
-/** How long the first locksmith stays open for claims that wait. Most get their lock in this time; the others go on with the next locksmith. */
-const CLAIM_MS = 2_000
+/** How long the first locksmith stays open for waiting claims. Most are granted in this time; the rest are retried on the next one. */
+const WAITER_GRACE_MS = 2_000
 /**
- * How long a claim may wait during the shutdown, in all. Nest waits for requests and hooks, which may wait for a lock, so that it could
- * take for ever. Each locksmith but the first is replaced after this time.
+ * Limits a claim's total wait during shutdown. Nest waits for requests and hooks, so one that waits for a lock could block shutdown
+ * indefinitely. Every locksmith after the first is replaced after this time.
  */
-const LONGEST_WAIT_MS = 5_000
-/** How long functions under a lock of a replaced locksmith have at least: they may have just begun. */
-const REQUEST_MS = 2_000
+const MAX_WAIT_MS = 5_000
+/** The minimum drain time when the timer replaces a locksmith, whose callbacks may have just started. */
+const MIN_DRAIN_MS = 2_000
 
-/** A locksmith, with the number of its waiting claims and running functions. */
+/** A locksmith, with counts of its waiting claims and running callbacks. */
 class Generation {
   private waiting = 0
   private running = 0
@@ -29,7 +29,7 @@ class Generation {
 
   constructor(readonly locksmith: Locksmith) {}
 
-  /** Counts a claim as waiting until the function that is returned is called. */
+  /** Counts a claim as waiting until the returned function is called. */
   trackWaiter(): () => void {
     let count = 1
     this.waiting += 1
@@ -50,133 +50,133 @@ class Generation {
     }
   }
 
-  /** Resolves when nothing runs or waits, or after `limitMs`. Waiting claims count only for `claimMs`. */
-  async waitForIdle(limitMs: number, claimMs: number): Promise<void> {
-    if (limitMs === 0) return
+  /** Resolves when no callback runs and no claim waits, or after `timeoutMs`. Waiting claims are ignored after `waiterGraceMs`. */
+  async waitForIdle(timeoutMs: number, waiterGraceMs: number): Promise<void> {
+    if (timeoutMs === 0) return
     const timers: ReturnType<typeof setTimeout>[] = []
     await new Promise<void>((resolve) => {
-      let isPatient = claimMs > 0
+      let inGracePeriod = waiterGraceMs > 0
       this.onChange = () => {
-        if (this.running === 0 && (this.waiting === 0 || !isPatient)) resolve()
+        if (this.running === 0 && (this.waiting === 0 || !inGracePeriod)) resolve()
       }
-      const losePatience = () => {
-        isPatient = false
+      const endGracePeriod = () => {
+        inGracePeriod = false
         this.onChange()
       }
-      timers.push(setTimeout(losePatience, claimMs), setTimeout(resolve, Math.min(limitMs, LONGEST_TIMEOUT_MS)))
+      timers.push(setTimeout(endGracePeriod, waiterGraceMs), setTimeout(resolve, Math.min(timeoutMs, MAX_TIMEOUT_MS)))
       this.onChange()
     })
     for (const timer of timers) clearTimeout(timer)
   }
 }
 
-/** A function under a lock. Timers or servers that it has started keep its async context, so `isRunning` says when it has ended. */
+/** The async context of a locked callback. Timers and servers that the callback started outlive it in this context, hence `isRunning`. */
 interface CallbackContext {
   readonly generation: Generation
   isRunning: boolean
 }
 
-/** Calls a method of a locksmith. Functions among the arguments run under its locks. */
+/** Calls a locksmith method. Functions among the arguments are callbacks that run while the lock is held. */
 type LocksmithCall<T> = (locksmith: Locksmith, args: readonly unknown[]) => Promise<T>
 
 export class LocksmithRotation {
-  readonly #around = new AsyncLocalStorage<CallbackContext>()
-  readonly #ending = new Set<Promise<void>>()
-  readonly #make: () => Locksmith
+  readonly #context = new AsyncLocalStorage<CallbackContext>()
+  readonly #closing = new Set<Promise<void>>()
+  readonly #create: () => Locksmith
   readonly #first: Generation
-  #now: Generation
+  #current: Generation
   #isClosed = false
-  /** That of the first call of {@link rotate}. */
+  /** The `drainMs` of the first {@link rotate} call. Undefined until shutdown begins. */
   #drainMs: number | undefined
   #timer: ReturnType<typeof setTimeout> | undefined
 
-  /** @param make makes a locksmith, always with the same options */
-  constructor(make: () => Locksmith) {
-    this.#make = make
-    this.#first = new Generation(make())
-    this.#now = this.#first
+  /** @param create creates a locksmith, always with the same options */
+  constructor(create: () => Locksmith) {
+    this.#create = create
+    this.#first = new Generation(create())
+    this.#current = this.#first
   }
 
   get locksmith(): Locksmith {
-    return this.#now.locksmith
+    return this.#current.locksmith
   }
 
-  /** Makes a claim on the present locksmith. If that is closed before the claim is granted, it goes on with the next one. */
-  async call<T>(args: readonly unknown[], ask: LocksmithCall<T>): Promise<T> {
-    const around = this.#around.getStore()
-    // A function may need more locks to finish. Only its own locksmith knows which ones it holds.
-    if (around?.isRunning) return ask(around.generation.locksmith, this.#tracked(args, around.generation))
+  /** Makes a claim on the current locksmith, and retries it on the next one if that locksmith is closed before the grant. */
+  async call<T>(args: readonly unknown[], invoke: LocksmithCall<T>): Promise<T> {
+    const context = this.#context.getStore()
+    // A running callback may need more locks to finish. Only its own locksmith knows which locks it already holds.
+    if (context?.isRunning) return invoke(context.generation.locksmith, this.#trackCallbacks(args, context.generation))
     const sinceMs = monotonicMs()
     for (;;) {
-      const shift = this.#now
-      const stopWaiting = shift.trackWaiter()
-      let began = false
-      const begin = () => {
-        began = true
+      const generation = this.#current
+      const stopWaiting = generation.trackWaiter()
+      let started = false
+      const onStart = () => {
+        started = true
         stopWaiting()
       }
-      this.#limit()
+      this.#scheduleRotation()
       try {
-        return await ask(shift.locksmith, this.#tracked(args, shift, begin))
+        return await invoke(generation.locksmith, this.#trackCallbacks(args, generation, onStart))
       } catch (error) {
-        const isRelieved = error instanceof LockClosedError && shift !== this.#now
-        if (began || !isRelieved || monotonicMs() - sinceMs > LONGEST_WAIT_MS) throw error
+        const wasReplaced = error instanceof LockClosedError && generation !== this.#current
+        if (started || !wasReplaced || monotonicMs() - sinceMs > MAX_WAIT_MS) throw error
       } finally {
         stopWaiting()
       }
     }
   }
 
-  /** `lead` always uses the first locksmith, so that it ends when the shutdown begins and does not start again. */
-  lead(args: readonly unknown[], ask: LocksmithCall<void>): Promise<void> {
-    return ask(this.#first.locksmith, this.#tracked(args, this.#first))
+  /** `lead()` always uses the first locksmith, so that leadership ends when shutdown begins and is not acquired again. */
+  lead(args: readonly unknown[], invoke: LocksmithCall<void>): Promise<void> {
+    return invoke(this.#first.locksmith, this.#trackCallbacks(args, this.#first))
   }
 
-  /** Closes the present locksmith, while new claims go to the next one. */
-  async rotate(drainMs: number, claimMs = CLAIM_MS): Promise<void> {
+  /** Drains and closes the current locksmith, while new claims go to its replacement. */
+  async rotate(drainMs: number, waiterGraceMs = WAITER_GRACE_MS): Promise<void> {
     if (this.#isClosed) return
     this.#drainMs ??= drainMs
-    const ended = this.#now
-    this.#now = new Generation(this.#make())
+    const previous = this.#current
+    this.#current = new Generation(this.#create())
     const sinceMs = monotonicMs()
-    const ending = ended
-      .waitForIdle(drainMs, claimMs)
-      .then(() => ended.locksmith.close({ drainMs: Math.max(0, Math.floor(drainMs - (monotonicMs() - sinceMs))) }))
-      .finally(() => this.#ending.delete(ending))
-    this.#ending.add(ending)
-    await ending
+    const closing = previous
+      .waitForIdle(drainMs, waiterGraceMs)
+      .then(() => previous.locksmith.close({ drainMs: Math.max(0, Math.floor(drainMs - (monotonicMs() - sinceMs))) }))
+      .finally(() => this.#closing.delete(closing))
+    this.#closing.add(closing)
+    await closing
   }
 
   async close(options?: CloseOptions): Promise<void> {
-    const closed = this.#now.locksmith.close(options)
+    const closed = this.#current.locksmith.close(options)
     this.#isClosed = true
     clearTimeout(this.#timer)
-    await Promise.all([closed, ...this.#ending])
+    await Promise.all([closed, ...this.#closing])
   }
 
-  /** Called at each claim during the shutdown: makes sure that the locksmith is replaced after {@link LONGEST_WAIT_MS}. */
-  #limit(): void {
+  /** Called for each claim. During shutdown, schedules the replacement of the locksmith after {@link MAX_WAIT_MS}. */
+  #scheduleRotation(): void {
     if (this.#isClosed || this.#drainMs === undefined) return
-    const drainMs = Math.max(this.#drainMs, REQUEST_MS)
+    const drainMs = Math.max(this.#drainMs, MIN_DRAIN_MS)
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined
       // `close()` reports failures.
       this.rotate(drainMs, 0).catch(() => undefined)
-    }, LONGEST_WAIT_MS)
+    }, MAX_WAIT_MS)
   }
 
-  /** Wraps functions among the arguments, so that we know while they run. */
-  #tracked(args: readonly unknown[], shift: Generation, begin = (): void => {}): readonly unknown[] {
+  /** Wraps the callbacks among the arguments, to track when they are running. */
+  #trackCallbacks(args: readonly unknown[], generation: Generation, onStart = (): void => {}): readonly unknown[] {
     return args.map((arg) => {
       if (typeof arg !== 'function') return arg
-      return (...given: unknown[]) => {
-        const section = { generation: shift, isRunning: true }
+      return (...callbackArgs: unknown[]) => {
+        const context = { generation, isRunning: true }
         const run = () => {
-          begin()
-          return this.#around.run(section, () => arg(...given))
+          onStart()
+          return this.#context.run(context, () => arg(...callbackArgs))
         }
-        return shift.trackCallback(run).finally(() => {
-          section.isRunning = false
+        return generation.trackCallback(run).finally(() => {
+          context.isRunning = false
         })
       }
     })

@@ -1,4 +1,4 @@
-/** The module that a NestJS application imports to get a locksmith. */
+/** The dynamic module that provides a `Locksmith` to a NestJS application. */
 
 import { type DynamicModule, Module, type Provider } from '@nestjs/common'
 import { HttpAdapterHost, ModulesContainer } from '@nestjs/core'
@@ -9,44 +9,49 @@ import type { HalocksmithAsyncOptions, HalocksmithModuleOptions, LocksmithOption
 import { prioritizeShutdownHooks, ShutdownHooks } from './shutdown-hooks.js'
 import { getLocksmithToken } from './tokens.js'
 
-/** Tokens of internal providers, which are not exported. */
+/** Injection tokens of the internal providers, which are not exported. */
 const OPTIONS = 'halocksmith options'
-const CLOSING = 'halocksmith closing'
-const NUMBER = 'halocksmith number'
-const LONGEST_DRAIN_MS = 365 * 24 * 3_600_000
+const SHUTDOWN_HOOKS = 'halocksmith closing'
+const MODULE_ID = 'halocksmith number'
+const MAX_DRAIN_MS = 365 * 24 * 3_600_000
 
 /**
- * A number for each module. Nest 10, and newer versions with `deep-hash`, treat modules as the same if the text of their metadata is.
- * Different factories can have the same text.
+ * Makes each module's metadata unique. Nest 10, and later versions with `deep-hash`, deduplicate modules by their serialized metadata, and
+ * different factories can have the same source text.
  */
-let made = 0
+let moduleCount = 0
 
-/** Provides a locksmith to the application, and closes it when the application shuts down. */
-// biome-ignore lint/complexity/noStaticOnlyClass: this is what a dynamic module is
+/**
+ * Provides a `Locksmith` instance to the application, and closes it when the application shuts down.
+ *
+ * @example
+ * const imports = [HalocksmithModule.forRoot({ url: process.env.REDIS_URL })]
+ */
+// biome-ignore lint/complexity/noStaticOnlyClass: Nest's dynamic modules are classes with static methods
 export class HalocksmithModule {
-  /** For options that are known when the program is loaded. */
+  /** Registers the module with options that are known at load time. */
   static forRoot(options: HalocksmithModuleOptions = {}): DynamicModule {
     const { locksmith, isGlobal } = options
-    return HalocksmithModule.forRootAsync({ locksmith, isGlobal, useFactory: () => without(options, ['locksmith', 'isGlobal']) })
+    return HalocksmithModule.forRootAsync({ locksmith, isGlobal, useFactory: () => omit(options, ['locksmith', 'isGlobal']) })
   }
 
   /**
-   * For options that depend on other providers.
+   * Registers the module with options that depend on other providers.
    *
-   * @throws LockOptionError there is not exactly one of `useFactory`, `useClass` and `useExisting`
+   * @throws {LockOptionError} unless exactly one of `useFactory`, `useClass` and `useExisting` is set
    */
   static forRootAsync(options: HalocksmithAsyncOptions): DynamicModule {
     const token = getLocksmithToken(options.locksmith)
-    made += 1
+    moduleCount += 1
     return {
       module: HalocksmithModule,
       global: options.isGlobal ?? true,
       imports: options.imports ?? [],
       providers: [
-        ...optionsProviders(options),
-        { provide: NUMBER, useValue: made },
-        { provide: token, useFactory: makeLocksmith, inject: [OPTIONS] },
-        { provide: CLOSING, useFactory: makeClosing, inject: [token, OPTIONS, ModulesContainer, HttpAdapterHost] },
+        ...createOptionsProviders(options),
+        { provide: MODULE_ID, useValue: moduleCount },
+        { provide: token, useFactory: provideLocksmith, inject: [OPTIONS] },
+        { provide: SHUTDOWN_HOOKS, useFactory: createHooks, inject: [token, OPTIONS, ModulesContainer, HttpAdapterHost] },
       ],
       exports: [token],
     }
@@ -55,41 +60,41 @@ export class HalocksmithModule {
 // Called as a function, because this package is compiled without decorators.
 Module({})(HalocksmithModule)
 
-function optionsProviders({ useFactory, useClass, useExisting, inject = [] }: HalocksmithAsyncOptions): Provider[] {
-  if ([useFactory, useClass, useExisting].filter((one) => one !== undefined).length !== 1) {
+function createOptionsProviders({ useFactory, useClass, useExisting, inject = [] }: HalocksmithAsyncOptions): Provider[] {
+  if ([useFactory, useClass, useExisting].filter((source) => source !== undefined).length !== 1) {
     throw new LockOptionError('options', undefined, 'must have exactly one of useFactory, useClass and useExisting')
   }
   if (useFactory !== undefined) return [{ provide: OPTIONS, useFactory, inject }]
-  const useMade = (factory: LocksmithOptionsFactory) => factory.createLocksmithOptions()
-  if (useExisting !== undefined) return [{ provide: OPTIONS, useFactory: useMade, inject: [useExisting] }]
-  const made = useClass as NonNullable<typeof useClass>
+  const callFactory = (factory: LocksmithOptionsFactory) => factory.createLocksmithOptions()
+  if (useExisting !== undefined) return [{ provide: OPTIONS, useFactory: callFactory, inject: [useExisting] }]
+  const factoryClass = useClass as NonNullable<typeof useClass>
   return [
-    { provide: made, useClass: made },
-    { provide: OPTIONS, useFactory: useMade, inject: [made] },
+    { provide: factoryClass, useClass: factoryClass },
+    { provide: OPTIONS, useFactory: callFactory, inject: [factoryClass] },
   ]
 }
 
-function makeLocksmith(source: LocksmithSource): Locksmith {
-  // Without options, locks would silently be on the default server.
+function provideLocksmith(source: LocksmithSource): Locksmith {
+  // Without options, the locksmith would silently use the default Redis server.
   if (source === undefined || source === null) throw new LockOptionError('options', source, 'must be an object, whoever makes them')
   const { drainMs = 0 } = source
-  // Checked now, because close() would find out only when the application shuts down.
-  if (!Number.isInteger(drainMs) || drainMs < 0 || drainMs > LONGEST_DRAIN_MS) {
-    throw new LockOptionError('drainMs', drainMs, `must be a whole number from 0 to ${LONGEST_DRAIN_MS}`)
+  // Validate at startup, because close() would only do so at shutdown.
+  if (!Number.isInteger(drainMs) || drainMs < 0 || drainMs > MAX_DRAIN_MS) {
+    throw new LockOptionError('drainMs', drainMs, `must be a whole number from 0 to ${MAX_DRAIN_MS}`)
   }
-  const options = without(source, ['drainMs'])
+  const options = omit(source, ['drainMs'])
   return createLocksmithProxy(new LocksmithRotation(() => createLocksmith(options)))
 }
 
 /**
- * Copies the options without some members. Spread syntax would lose getters of a class, and the methods by which a client is recognized, so
- * that locks would silently be on the default server.
+ * Copies the options without the given properties. Spread syntax would drop class getters and the methods by which a client is detected,
+ * and the locksmith would silently use the default Redis server.
  */
-function without(options: object, names: readonly string[]): object {
+function omit(options: object, names: readonly string[]): object {
   if (typeof options !== 'object' || !names.some((name) => name in options)) return options
   const rest = Object.fromEntries(Object.entries(options).filter(([name]) => !names.includes(name)))
-  for (let from = Object.getPrototypeOf(options); from !== null && from !== Object.prototype; from = Object.getPrototypeOf(from)) {
-    for (const name of Object.getOwnPropertyNames(from)) {
+  for (let proto = Object.getPrototypeOf(options); proto !== null && proto !== Object.prototype; proto = Object.getPrototypeOf(proto)) {
+    for (const name of Object.getOwnPropertyNames(proto)) {
       if (names.includes(name) || name in rest) continue
       Object.defineProperty(rest, name, { get: () => (options as Record<string, unknown>)[name] })
     }
@@ -97,7 +102,7 @@ function without(options: object, names: readonly string[]): object {
   return rest
 }
 
-function makeClosing(locksmith: Locksmith, { drainMs }: LocksmithSource, modules: ModulesContainer, host: HttpAdapterHost): ShutdownHooks {
+function createHooks(locksmith: Locksmith, { drainMs }: LocksmithSource, modules: ModulesContainer, host: HttpAdapterHost): ShutdownHooks {
   prioritizeShutdownHooks(HalocksmithModule, modules)
   return new ShutdownHooks(locksmith, drainMs, host)
 }

@@ -1,39 +1,39 @@
-/** Options of the module. They have the same forms as those of Nest's own modules. */
+/** The options of `HalocksmithModule`, which follow the conventions of Nest's own modules. */
 
 import type { InjectionToken, ModuleMetadata, OptionalFactoryDependency, Type } from '@nestjs/common'
 import type { CloseOptions, LocksmithOptions } from '../index.js'
 
-/** What a factory returns: the options of `createLocksmith` and of its `close`. */
+/** The options that a factory returns: those of `createLocksmith()` and of `close()`. */
 export interface LocksmithSource extends LocksmithOptions, CloseOptions {}
 
-/** Which locksmith it is, and who can inject it. */
+/** Options that control how the provider is registered. */
 interface RegistrationOptions {
-  /** The name of this locksmith, if the application has several: `@InjectLocksmith('reports')`. Default: none. */
+  /** A name for this `Locksmith` instance, if the application has several: `@InjectLocksmith('reports')`. */
   locksmith?: string | undefined
-  /** Whether all modules can inject the locksmith. If not, only those that import this module can. Default true. */
+  /** Makes the instance available to all modules. If `false`, only modules that import this module can inject it. @default true */
   isGlobal?: boolean | undefined
 }
 
-/** Options of `HalocksmithModule.forRoot`. */
+/** Options for `HalocksmithModule.forRoot()`. */
 export interface HalocksmithModuleOptions extends LocksmithSource, RegistrationOptions {}
 
-/** A class that makes the options, for `useClass` and `useExisting`. */
+/** A class that creates the options, for `useClass` and `useExisting`. */
 export interface LocksmithOptionsFactory {
-  /** Called once, when the application starts. */
+  /** Returns the options. Called once, when the application starts. */
   createLocksmithOptions(): LocksmithSource | Promise<LocksmithSource>
 }
 
-/** Options of `HalocksmithModule.forRootAsync`: exactly one of `useFactory`, `useClass` and `useExisting`. */
+/** Options for `HalocksmithModule.forRootAsync()`. Set exactly one of `useFactory`, `useClass` and `useExisting`. */
 export interface HalocksmithAsyncOptions extends RegistrationOptions {
-  /** Modules whose providers the factory needs. Default: none. */
+  /** The modules that export the providers that the factory needs. @default [] */
   imports?: ModuleMetadata['imports']
-  /** The providers that `useFactory` gets as arguments. Default: none. */
+  /** The providers to pass to `useFactory` as arguments. @default [] */
   inject?: (InjectionToken | OptionalFactoryDependency)[]
-  /** Makes the options. */
-  // biome-ignore lint/suspicious/noExplicitAny: what it gets is as `inject` says, which types can't follow
+  /** A function that returns the options. */
+  // biome-ignore lint/suspicious/noExplicitAny: the argument types depend on `inject`, and cannot be inferred from it
   useFactory?: (...args: any[]) => LocksmithSource | Promise<LocksmithSource>
-  /** A class that makes the options. Nest creates an object of it. */
+  /** A class that creates the options. Nest instantiates it. */
   useClass?: Type<LocksmithOptionsFactory>
-  /** An existing provider that makes the options. */
+  /** An existing provider that creates the options. */
   useExisting?: InjectionToken<LocksmithOptionsFactory>
 }

@@ -1,13 +1,13 @@
 /**
- * Closes the locksmith when the application shuts down, in the order of Nest's hooks:
+ * Closes the locksmith when the application shuts down. Nest's shutdown sequence is:
  *
- * 1. `onModuleDestroy`: many providers close their connections. Functions under a lock end before that.
- * 2. `beforeApplicationShutdown`: providers may wait until no more requests are sent to this process. Locks are granted as before.
- * 3. The server accepts no more connections, and Nest waits for the last requests.
- * 4. `onApplicationShutdown`: the other providers close their connections. The locksmith is closed before that.
+ * 1. `onModuleDestroy`: many providers close their connections. Locked callbacks must finish first.
+ * 2. `beforeApplicationShutdown`: providers may wait until the load balancer stops sending requests. Locks are still granted.
+ * 3. The HTTP server stops accepting connections, and Nest waits for the remaining requests.
+ * 4. `onApplicationShutdown`: the remaining providers close their connections. The locksmith is closed first.
  *
- * Nest calls each hook module by module, by their distance from the root: in Nest 10 the farthest first, since Nest 11 the nearest first,
- * with global modules last. So we set the distance of this module to the value that comes first.
+ * Nest calls each hook module by module, ordered by distance from the root module: farthest first in Nest 10, and nearest first, with
+ * global modules last, since Nest 11. This module's distance is overridden so that it comes first.
  */
 
 import type { Type } from '@nestjs/common'
@@ -15,10 +15,10 @@ import type { HttpAdapterHost, ModulesContainer } from '@nestjs/core'
 import type { Locksmith } from '../index.js'
 import { getRotation } from './locksmith-proxy.js'
 
-/** The default of `drainMs` while an HTTP server runs: how long requests have to end undisturbed. */
-const REQUEST_MS = 2_000
+/** The default `drainMs` while an HTTP server is listening: the time that requests in flight have before their signals abort. */
+const HTTP_DRAIN_MS = 2_000
 
-/** A provider with Nest's hooks. Nest waits for each before it calls those of the next module. */
+/** A provider that implements Nest's shutdown hooks. Nest awaits each hook before it calls the next module's. */
 export class ShutdownHooks {
   constructor(
     private readonly locksmith: Locksmith,
@@ -27,10 +27,10 @@ export class ShutdownHooks {
   ) {}
 
   async onModuleDestroy(): Promise<void> {
-    const shifts = getRotation(this.locksmith)
-    const hasRequests = this.host.httpAdapter?.getHttpServer?.()?.listening === true
-    if (shifts !== undefined) return shifts.rotate(this.drainMs ?? (hasRequests ? REQUEST_MS : 0))
-    // A test may have replaced the locksmith by an object with only the methods that it needs.
+    const rotation = getRotation(this.locksmith)
+    const isListening = this.host.httpAdapter?.getHttpServer?.()?.listening === true
+    if (rotation !== undefined) return rotation.rotate(this.drainMs ?? (isListening ? HTTP_DRAIN_MS : 0))
+    // A test may have overridden the provider with a partial mock.
     await this.locksmith.close?.({ drainMs: this.drainMs })
   }
 
@@ -39,12 +39,12 @@ export class ShutdownHooks {
   }
 }
 
-/** Makes Nest call the hooks of a module before all others. It sorts them after all providers have been made. */
+/** Makes Nest call a module's shutdown hooks before all others. Nest sorts the modules after it has instantiated all providers. */
 export function prioritizeShutdownHooks(module: Type, modules: ModulesContainer): void {
-  const all = [...modules.values()]
-  // The first module is Nest's own, which is global. Only since Nest 11 does that give it the largest distance.
-  const isNearestFirst = all[0]?.distance === Number.MAX_VALUE
-  for (const one of all) {
-    if (one.metatype === module) one.distance = isNearestFirst ? -1 : Number.MAX_VALUE
+  const moduleRefs = [...modules.values()]
+  // The first module is Nest's global core module. Only since Nest 11 do global modules have the maximum distance.
+  const isNearestFirst = moduleRefs[0]?.distance === Number.MAX_VALUE
+  for (const moduleRef of moduleRefs) {
+    if (moduleRef.metatype === module) moduleRef.distance = isNearestFirst ? -1 : Number.MAX_VALUE
   }
 }

@@ -1,22 +1,22 @@
-/** Injects locksmiths: by token, by decorator, and into objects with locked methods. */
+/** Dependency injection of a `Locksmith`: its token, the `@InjectLocksmith` decorator, and the hidden property that `@Locked` reads. */
 
 import { Inject } from '@nestjs/common'
 import { LockOptionError } from '../index.js'
 
-/** Injects a locksmith into a parameter of a constructor, a property, or the locked methods of a class. */
+/** The decorator that `InjectLocksmith()` returns. Applies to a constructor parameter, a property or a class. */
 export interface InjectLocksmithDecorator {
-  /** On a class, for its locked methods. Only needed with standard decorators. */
-  // biome-ignore lint/complexity/noBannedTypes: a class is a function of any kind
+  /** Injects the `Locksmith` instance for the `@Locked` methods of a class. Needed only with standard decorators. */
+  // biome-ignore lint/complexity/noBannedTypes: any class must be assignable
   (target: Function, context?: ClassDecoratorContext): void
-  /** On a parameter or property. */
+  /** Injects the `Locksmith` instance into a constructor parameter or a property. */
   (target: object, key: string | symbol | undefined, index?: number): void
 }
 
 /**
- * The injection token of a locksmith, for `inject: [getLocksmithToken()]` and `overrideProvider()`.
+ * Returns the injection token of a `Locksmith` instance, for `inject: [getLocksmithToken()]` and `overrideProvider()`.
  *
- * @param locksmith its name, if the application has several
- * @throws LockOptionError it is no name
+ * @param locksmith the instance's name, if the application has several
+ * @throws {LockOptionError} if the name is not a non-empty string
  */
 export function getLocksmithToken(locksmith?: string): string {
   if (locksmith === undefined) return 'halocksmith'
@@ -24,7 +24,7 @@ export function getLocksmithToken(locksmith?: string): string {
   throw new LockOptionError('locksmith', locksmith, 'must be the name of a locksmith')
 }
 
-/** Injects a locksmith. @param locksmith its name, if the application has several */
+/** Injects a `Locksmith` instance. @param locksmith the instance's name, if the application has several */
 export function InjectLocksmith(locksmith?: string): InjectLocksmithDecorator {
   const token = getLocksmithToken(locksmith)
   return (target: object | undefined, key?: unknown, index?: number): void => {
@@ -37,17 +37,17 @@ export function InjectLocksmith(locksmith?: string): InjectLocksmithDecorator {
   }
 }
 
-/** The property in which locked methods find their locksmith. Nest shows its description if there is no locksmith. */
+/** Returns the key of the property from which locked methods read their locksmith. Nest prints its description if injection fails. */
 export function getLocksmithPropertyKey(locksmith?: string): symbol {
   return Symbol.for(`${getLocksmithToken(locksmith)}, provided by HalocksmithModule.forRoot()`)
 }
 
-/** Makes Nest inject the locksmith into each object of a class, so that every application in the process uses its own. */
+/** Makes Nest inject the locksmith into each instance of a class, so that every application in the process uses its own. */
 export function injectLocksmithProperty(prototype: object, locksmith?: string): void {
   const key = getLocksmithPropertyKey(locksmith)
   if (key in prototype) return
   Inject(getLocksmithToken(locksmith))(prototype, key)
-  // Not enumerable, so that it does not appear when the object is printed, compared or copied.
+  // Not enumerable, so that the property does not appear when the instance is printed, compared or copied.
   Object.defineProperty(prototype, key, {
     configurable: true,
     get: () => undefined,

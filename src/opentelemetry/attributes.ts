@@ -1,37 +1,36 @@
-/** Attributes of metrics and spans. Each must have few different values, because every combination makes its own time series. */
+/** Attributes of metrics and spans. They must have low cardinality, because every combination of values is a separate time series. */
 
 import { type Attributes, diag } from '@opentelemetry/api'
 import { isLockError, type LockEvents } from '../index.js'
 import type { InstrumentLocksOptions } from './options.js'
 
-/** The error type of a lost lock. */
+/** The `error.type` of a lost lock. */
 export const LOCK_LOST = 'LOCK_LOST'
 export const ATTR_LOCK_NAME = 'halocksmith.lock.name'
-/** OpenTelemetry's own attribute for the type of an error. */
-const ERROR_TYPE = 'error.type'
+const ATTR_ERROR_TYPE = 'error.type'
 
-/** The attributes of a lock with this name. */
+/** Returns the attributes for a lock name. */
 export type AttributeResolver = (name: string) => Attributes
 
 export function createAttributeResolver(nameOf: NonNullable<InstrumentLocksOptions['nameOf']>): AttributeResolver {
   return (name) => {
     try {
-      const shown: unknown = nameOf(name)
-      return typeof shown === 'string' ? { [ATTR_LOCK_NAME]: shown } : {}
+      const value: unknown = nameOf(name)
+      return typeof value === 'string' ? { [ATTR_LOCK_NAME]: value } : {}
     } catch (error) {
-      // This runs in an event listener, where an error would end the process.
+      // This runs in an event listener, where an exception would terminate the process.
       diag.error('halocksmith: nameOf has thrown', error)
       return {}
     }
   }
 }
 
-/** @param type undefined: there was no error */
+/** Adds `error.type`, unless `type` is undefined. */
 export function withErrorType(attributes: Attributes, type: string | undefined): Attributes {
-  return type === undefined ? attributes : { ...attributes, [ERROR_TYPE]: type }
+  return type === undefined ? attributes : { ...attributes, [ATTR_ERROR_TYPE]: type }
 }
 
-/** The type of the error with which a claim ended, if any. Its message would have too many values, because it contains the lock's name. */
+/** Returns the `error.type` of a failed claim. The message is not used: it contains the lock name, so its cardinality is unbounded. */
 export function getErrorType({ reason, error }: LockEvents['halocksmith:ungranted']): string | undefined {
   if (reason === 'timeout') return 'LOCK_TIMEOUT'
   if (reason === 'aborted') return 'aborted'

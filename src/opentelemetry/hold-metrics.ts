@@ -7,14 +7,14 @@ import { observeGauge } from './gauge.js'
 import type { TelemetryRecorder } from './recorder.js'
 import { DURATION_HISTOGRAM_OPTIONS, HOLD_HISTOGRAM_OPTIONS, toSeconds } from './units.js'
 
-/** An SDK keeps so many different sets of attributes for each metric. */
-const MOST_NAMES = 2_000
+/** The SDK's cardinality limit for one metric. */
+const MAX_NAMES = 2_000
 
 interface ActiveHold {
   readonly name: string
   readonly attributes: Attributes
   readonly sinceMs: number
-  /** Undefined until the first renewal. Most locks are released before. */
+  /** Undefined until the first renewal. Most locks are released earlier. */
   renewedAtMs: number | undefined
 }
 
@@ -23,8 +23,12 @@ export interface HoldRecorder extends TelemetryRecorder {
   readonly held: ReadonlyMap<string, ActiveHold>
 }
 
-/** @param before the locks that are held already */
-export function createHoldRecorder(meter: Meter, attributesOf: AttributeResolver, before: HoldRecorder['held'] = new Map()): HoldRecorder {
+/** @param initial the locks that are already held */
+export function createHoldRecorder(
+  meter: Meter,
+  getAttributes: AttributeResolver,
+  initial: HoldRecorder['held'] = new Map(),
+): HoldRecorder {
   const duration = meter.createHistogram('halocksmith.hold.duration', {
     ...HOLD_HISTOGRAM_OPTIONS,
     description: 'Time from the grant of a lock to its release or loss',
@@ -34,23 +38,23 @@ export function createHoldRecorder(meter: Meter, attributesOf: AttributeResolver
 
   const held = new Map<string, ActiveHold>()
   const begin = (id: string, name: string, sinceMs: number, renewedAtMs?: number): void => {
-    const attributes = attributesOf(name)
+    const attributes = getAttributes(name)
     held.set(id, { name, attributes, sinceMs, renewedAtMs })
     holders.add(1, attributes)
-    // A counter must begin with 0, or Prometheus does not see its first increase.
+    // A counter must start at 0, or Prometheus misses its first increase.
     losses.add(0, attributes)
   }
   const end = (id: string, errorType?: string): void => {
     const hold = held.get(id)
-    // The lock was granted before measuring began, or was lost before its release.
+    // The lock was acquired before instrumentation was enabled, or its loss has already been recorded.
     if (hold === undefined) return
     held.delete(id)
     holders.add(-1, hold.attributes)
     duration.record(toSeconds(monotonicMs() - hold.sinceMs), withErrorType(hold.attributes, errorType))
   }
-  for (const [id, { name, sinceMs, renewedAtMs }] of before) begin(id, name, sinceMs, renewedAtMs)
-  const stopAge = observeAge(meter, held)
-  const renewals = measureRenewals(meter, held)
+  for (const [id, { name, sinceMs, renewedAtMs }] of initial) begin(id, name, sinceMs, renewedAtMs)
+  const stopAge = observeHoldAge(meter, held)
+  const renewals = createRenewalRecorder(meter, held)
   return {
     held,
     handlers: {
@@ -59,7 +63,7 @@ export function createHoldRecorder(meter: Meter, attributesOf: AttributeResolver
       'halocksmith:released': ({ id, released }) => end(id, released ? undefined : LOCK_LOST),
       'halocksmith:dropped': ({ id }) => end(id, 'dropped'),
       'halocksmith:lost': ({ name, id }) => {
-        losses.add(1, held.get(id)?.attributes ?? attributesOf(name))
+        losses.add(1, held.get(id)?.attributes ?? getAttributes(name))
         end(id, LOCK_LOST)
       },
     },
@@ -72,32 +76,32 @@ export function createHoldRecorder(meter: Meter, attributesOf: AttributeResolver
   }
 }
 
-/** For locks that are never released: the histogram gets a lock only at its release. */
-function observeAge(meter: Meter, held: ReadonlyMap<string, ActiveHold>): () => void {
+/** Reveals locks that are never released, which the duration histogram does not record. */
+function observeHoldAge(meter: Meter, held: ReadonlyMap<string, ActiveHold>): () => void {
   const gauge = meter.createObservableGauge('halocksmith.hold.age', {
     unit: 's',
     description: 'For how long the lock that this process has held for longest is held; 0: none is',
   })
-  // An SDK goes on to show the last value of attributes that are no longer observed, so they are set to 0.
-  const shown = new Map<unknown, Attributes>()
+  // An SDK keeps exporting the last value of a series that is no longer observed, so released locks are reported as 0.
+  const reported = new Map<unknown, Attributes>()
   const observe = (result: ObservableResult): void => {
     const nowMs = monotonicMs()
     const oldest = new Map<unknown, number>()
     for (const { attributes, sinceMs } of held.values()) {
       const name = attributes[ATTR_LOCK_NAME]
-      shown.set(name, attributes)
+      reported.set(name, attributes)
       oldest.set(name, Math.max(oldest.get(name) ?? 0, nowMs - sinceMs))
     }
-    for (const [name, attributes] of shown) {
+    for (const [name, attributes] of reported) {
       result.observe(toSeconds(oldest.get(name) ?? 0), attributes)
-      if (shown.size > MOST_NAMES && !oldest.has(name)) shown.delete(name)
+      if (reported.size > MAX_NAMES && !oldest.has(name)) reported.delete(name)
     }
   }
   return observeGauge(gauge, observe)
 }
 
-/** Without names of locks, because these times depend on the server only. */
-function measureRenewals(meter: Meter, held: ReadonlyMap<string, ActiveHold>): TelemetryRecorder {
+/** Renewal metrics have no lock name attribute, because they depend only on the store. */
+function createRenewalRecorder(meter: Meter, held: ReadonlyMap<string, ActiveHold>): TelemetryRecorder {
   const duration = meter.createHistogram('halocksmith.renewal.duration', {
     ...DURATION_HISTOGRAM_OPTIONS,
     description: 'Time that the server took to renew a lock',
@@ -108,9 +112,9 @@ function measureRenewals(meter: Meter, held: ReadonlyMap<string, ActiveHold>): T
   })
   const observe = (result: ObservableResult): void => {
     const nowMs = monotonicMs()
-    let longestMs = 0
-    for (const { renewedAtMs = nowMs } of held.values()) longestMs = Math.max(longestMs, nowMs - renewedAtMs)
-    result.observe(toSeconds(longestMs))
+    let maxAgeMs = 0
+    for (const { renewedAtMs = nowMs } of held.values()) maxAgeMs = Math.max(maxAgeMs, nowMs - renewedAtMs)
+    result.observe(toSeconds(maxAgeMs))
   }
   return {
     handlers: {
@@ -119,7 +123,7 @@ function measureRenewals(meter: Meter, held: ReadonlyMap<string, ActiveHold>): T
         const hold = held.get(id)
         if (hold !== undefined) hold.renewedAtMs = monotonicMs()
       },
-      // The first renewal has failed.
+      // If the first renewal fails, the age counts from the grant.
       'halocksmith:unknown': ({ id }) => {
         const hold = held.get(id)
         if (hold !== undefined) hold.renewedAtMs ??= hold.sinceMs

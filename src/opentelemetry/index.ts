@@ -1,6 +1,6 @@
 /**
- * `halocksmith/opentelemetry`: metrics and spans that show how long a program waits for locks and holds them. Nothing else in the package
- * loads OpenTelemetry.
+ * `halocksmith/opentelemetry`: metrics and spans for the time that an application waits for and holds locks. No other entry point loads
+ * OpenTelemetry.
  */
 
 export { instrumentLocks } from './instrument.js'

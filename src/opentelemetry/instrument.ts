@@ -4,10 +4,12 @@ import { registerTelemetry } from './lock-telemetry.js'
 import { checkOptions, type InstrumentLocksOptions } from './options.js'
 
 /**
- * Makes metrics and spans of all locks of this process, until the function that is returned is called. If it is called several times, each
- * provider still gets every lock only once.
+ * Records OpenTelemetry metrics and spans for all locks in this process, until the returned function is called. Each provider receives
+ * every lock once, even if `instrumentLocks()` is called several times.
  *
- * @throws LockOptionError an option is wrong, or the installed `@opentelemetry/api` is older than 1.3
+ * @throws {LockOptionError} if an option is invalid, or the installed `@opentelemetry/api` is older than 1.3
+ * @example
+ * const stop = instrumentLocks({ nameOf: (name) => name.split(':')[0] })
  */
 export function instrumentLocks(options: InstrumentLocksOptions = {}): () => void {
   return registerTelemetry(checkOptions(options)).leave

@@ -6,9 +6,10 @@ import { checkOptions, type InstrumentLocksOptions } from './options.js'
 import { isGlobalProvider } from './providers.js'
 
 /**
- * Does the same as `instrumentLocks`, for `registerInstrumentations` and the `instrumentations` of a `NodeSDK`, which enable it.
+ * Records OpenTelemetry metrics and spans for all locks in this process, like `instrumentLocks()`. Add it to the `instrumentations` of
+ * `NodeSDK` or `registerInstrumentations()`, which enable it.
  *
- * @throws LockOptionError an option is wrong, or the installed `@opentelemetry/api` is older than 1.3
+ * @throws {LockOptionError} if an option is invalid, or the installed `@opentelemetry/api` is older than 1.3
  */
 export class HalocksmithInstrumentation {
   /** The name of this instrumentation. */
@@ -16,46 +17,46 @@ export class HalocksmithInstrumentation {
   /** The version of halocksmith. */
   readonly instrumentationVersion = VERSION
   private options: InstrumentLocksOptions
-  private asker: TelemetryRegistration | undefined
+  private registration: TelemetryRegistration | undefined
 
   constructor(options: InstrumentLocksOptions = {}) {
     this.options = checkOptions(options)
   }
 
-  /** Begins to make metrics and spans. */
+  /** Starts recording metrics and spans. */
   enable(): void {
-    this.asker ??= registerTelemetry(this.options)
+    this.registration ??= registerTelemetry(this.options)
   }
 
-  /** Stops making metrics and spans. */
+  /** Stops recording metrics and spans. */
   disable(): void {
-    this.asker?.leave()
-    this.asker = undefined
+    this.registration?.leave()
+    this.registration = undefined
   }
 
-  /** Sends the metrics to this provider. The global one is ignored if another was given, because registrations pass it to all instrumentations. */
+  /** Sends metrics to this provider. Ignores the global provider, which the SDK passes to every instrumentation by default. */
   setMeterProvider(meterProvider: MeterProvider): void {
-    if (!isGlobalProvider(meterProvider)) this.change(checkOptions({ meterProvider }))
+    if (!isGlobalProvider(meterProvider)) this.update(checkOptions({ meterProvider }))
   }
 
-  /** Sends the spans to this provider, as {@link setMeterProvider} does with metrics. */
+  /** Sends spans to this provider. Ignores the global provider, which the SDK passes to every instrumentation by default. */
   setTracerProvider(tracerProvider: TracerProvider): void {
-    if (!isGlobalProvider(tracerProvider)) this.change(checkOptions({ tracerProvider }))
+    if (!isGlobalProvider(tracerProvider)) this.update(checkOptions({ tracerProvider }))
   }
 
-  /** Changes the options that are given. */
+  /** Updates the given options, and keeps the others. */
   setConfig(options: InstrumentLocksOptions & { enabled?: boolean }): void {
     const { enabled: _, ...changed } = options
-    this.change(checkOptions(changed))
+    this.update(checkOptions(changed))
   }
 
-  /** The options, and whether it is enabled. */
+  /** Returns the options, and whether the instrumentation is enabled. */
   getConfig(): InstrumentLocksOptions & { enabled: boolean } {
-    return { ...this.options, enabled: this.asker !== undefined }
+    return { ...this.options, enabled: this.registration !== undefined }
   }
 
-  private change(options: InstrumentLocksOptions): void {
+  private update(options: InstrumentLocksOptions): void {
     this.options = { ...this.options, ...options }
-    this.asker?.change(this.options)
+    this.registration?.change(this.options)
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Measures all locks of the process. There is only one such object, shared by all calls and all copies of the package, because a second one
- * would count every lock twice.
+ * Subscribes to lock events and dispatches them to the recorders of each OpenTelemetry provider. One instance is shared by all
+ * registrations and all installed copies of the package, because a second instance would count every lock twice.
  */
 
 import { type LockEventName, onLockEvent } from '../index.js'
@@ -22,95 +22,94 @@ const EVENTS: readonly LockEventName[] = [
   ...(['halocksmith:renewed', 'halocksmith:unknown', 'halocksmith:lost', 'halocksmith:dropped'] as const),
 ]
 
-/** One call of `instrumentLocks`, or one enabled instrumentation. */
+/** One `instrumentLocks()` call or enabled instrumentation. Other installed copies call these methods, so their names are fixed. */
 export interface TelemetryRegistration {
   change(options: InstrumentLocksOptions): void
   leave(): void
 }
 
-/** Where copies of the package share the object. Change the number when its methods change. */
-const SHARED = Symbol.for('halocksmith.opentelemetry.1')
+/** The global key of the shared instance. Increment the number if `join()` or {@link TelemetryRegistration} changes. */
+const SHARED_KEY = Symbol.for('halocksmith.opentelemetry.1')
 
-/** @throws what a provider throws */
+/** Adds a registration to the shared instance. Rethrows any error from a provider. */
 export function registerTelemetry(options: InstrumentLocksOptions): TelemetryRegistration {
-  const shared = globalThis as { [SHARED]?: Pick<LockTelemetry, 'join'> | undefined }
-  shared[SHARED] ??= new LockTelemetry(() => {
-    shared[SHARED] = undefined
+  const shared = globalThis as { [SHARED_KEY]?: Pick<LockTelemetry, 'join'> | undefined }
+  shared[SHARED_KEY] ??= new LockTelemetry(() => {
+    shared[SHARED_KEY] = undefined
   })
-  return shared[SHARED].join(options)
+  return shared[SHARED_KEY].join(options)
 }
 
-const WARNING =
+const NAME_OF_WARNING =
   'The metrics and spans of locks were asked for more than once, with different nameOf. Each lock is counted once, and shown by the last nameOf that was given'
 
 class LockTelemetry {
-  /** In the order of their calls. */
-  private readonly askers = new Map<object, InstrumentLocksOptions>()
-  private readonly outputs: readonly Pick<ProviderRegistry<object, TelemetryRecorder>, 'reconcile' | 'getRecorders'>[] = [
-    new ProviderRegistry(getMeterProvider, (provider, attributesOf, before: WaitRecorder | undefined) =>
-      createWaitRecorder(provider.getMeter(INSTRUMENTATION_SCOPE, VERSION), attributesOf, before?.waiting),
+  /** In registration order. */
+  private readonly registrations = new Map<object, InstrumentLocksOptions>()
+  private readonly registries: readonly Pick<ProviderRegistry<object, TelemetryRecorder>, 'reconcile' | 'getRecorders'>[] = [
+    new ProviderRegistry(getMeterProvider, (provider, getAttributes, existing: WaitRecorder | undefined) =>
+      createWaitRecorder(provider.getMeter(INSTRUMENTATION_SCOPE, VERSION), getAttributes, existing?.waiting),
     ),
-    new ProviderRegistry(getMeterProvider, (provider, attributesOf, before: HoldRecorder | undefined) =>
-      createHoldRecorder(provider.getMeter(INSTRUMENTATION_SCOPE, VERSION), attributesOf, before?.held),
+    new ProviderRegistry(getMeterProvider, (provider, getAttributes, existing: HoldRecorder | undefined) =>
+      createHoldRecorder(provider.getMeter(INSTRUMENTATION_SCOPE, VERSION), getAttributes, existing?.held),
     ),
-    new ProviderRegistry(getTracerProvider, (provider, attributesOf) =>
-      createSpanRecorder(provider.getTracer(INSTRUMENTATION_SCOPE, VERSION), attributesOf),
+    new ProviderRegistry(getTracerProvider, (provider, getAttributes) =>
+      createSpanRecorder(provider.getTracer(INSTRUMENTATION_SCOPE, VERSION), getAttributes),
     ),
   ]
-  /** The parts of all outputs. */
-  private parts: readonly TelemetryRecorder[] = []
-  private globalMeters: unknown
-  private globalTracers: unknown
-  private stops: readonly (() => void)[] = []
+  private recorders: readonly TelemetryRecorder[] = []
+  private globalMeterProvider: unknown
+  private globalTracerProvider: unknown
+  private unsubscribes: readonly (() => void)[] = []
   private warned = false
 
-  constructor(private readonly ended: () => void) {}
+  constructor(private readonly onEmpty: () => void) {}
 
   join(options: InstrumentLocksOptions): TelemetryRegistration {
-    const asker = {}
+    const key = {}
     const change = (changed: InstrumentLocksOptions): void => {
-      const before = this.askers.get(asker)
-      this.askers.set(asker, changed)
+      const previous = this.registrations.get(key)
+      this.registrations.set(key, changed)
       try {
-        this.adjust()
+        this.reconcile()
       } catch (error) {
-        if (before === undefined) leave()
-        else change(before)
+        if (previous === undefined) leave()
+        else change(previous)
         throw error
       }
     }
     const leave = (): void => {
-      if (this.askers.delete(asker)) this.adjust()
+      if (this.registrations.delete(key)) this.reconcile()
     }
     change(options)
     return { change, leave }
   }
 
-  private adjust(): void {
-    this.globalMeters = getMeterProvider({})
-    this.globalTracers = getTracerProvider({})
-    const all = [...this.askers.values()]
-    const ignored = this.outputs.map((outputs) => outputs.reconcile(all))
-    this.parts = this.outputs.flatMap((outputs) => outputs.getRecorders())
-    if (ignored.includes(true) && !this.warned) this.warn()
-    if (all.length > 0 && this.stops.length === 0) this.stops = EVENTS.map((event) => this.listen(event))
+  private reconcile(): void {
+    this.globalMeterProvider = getMeterProvider({})
+    this.globalTracerProvider = getTracerProvider({})
+    const all = [...this.registrations.values()]
+    const overridden = this.registries.map((registry) => registry.reconcile(all))
+    this.recorders = this.registries.flatMap((registry) => registry.getRecorders())
+    if (overridden.includes(true) && !this.warned) this.warn()
+    if (all.length > 0 && this.unsubscribes.length === 0) this.unsubscribes = EVENTS.map((event) => this.subscribe(event))
     if (all.length > 0) return
-    for (const stop of this.stops) stop()
-    this.stops = []
-    this.ended()
+    for (const unsubscribe of this.unsubscribes) unsubscribe()
+    this.unsubscribes = []
+    this.onEmpty()
   }
 
-  private listen<K extends LockEventName>(event: K): () => void {
+  private subscribe<K extends LockEventName>(event: K): () => void {
     return onLockEvent(event, (message) => {
-      // The SDK may set the global providers after this began.
-      if (getMeterProvider({}) !== this.globalMeters || getTracerProvider({}) !== this.globalTracers) this.adjust()
-      for (const { handlers: on } of this.parts) on[event]?.(message)
+      // The SDK may register the global providers after instrumentation was enabled.
+      if (getMeterProvider({}) !== this.globalMeterProvider || getTracerProvider({}) !== this.globalTracerProvider) this.reconcile()
+      for (const { handlers } of this.recorders) handlers[event]?.(message)
     })
   }
 
   private warn(): void {
     this.warned = true
-    process.emitWarning(WARNING, {
+    process.emitWarning(NAME_OF_WARNING, {
       type: 'HalocksmithWarning',
       code: 'HALOCKSMITH_NAME_OF',
     })

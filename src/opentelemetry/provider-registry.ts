@@ -7,63 +7,64 @@ import type { TelemetryRecorder } from './recorder.js'
 
 type NameOf = InstrumentLocksOptions['nameOf']
 
-interface ProviderEntry<P> {
+interface ProviderEntry<Recorder> {
   nameOf: NameOf
-  readonly recorder: P
+  readonly recorder: Recorder
 }
 
-export class ProviderRegistry<Provider extends object, P extends TelemetryRecorder> {
-  private readonly outputs = new Map<Provider, ProviderEntry<P>>()
+/** Keeps exactly one recorder for each provider, however many registrations use that provider. */
+export class ProviderRegistry<Provider extends object, Recorder extends TelemetryRecorder> {
+  private readonly entries = new Map<Provider, ProviderEntry<Recorder>>()
 
   constructor(
-    private readonly providerOf: (options: InstrumentLocksOptions) => Provider,
-    /** @param before the part of another provider, which knows the locks that are held already */
-    private readonly begin: (provider: Provider, attributesOf: AttributeResolver, before: P | undefined) => P,
+    private readonly getProvider: (options: InstrumentLocksOptions) => Provider,
+    /** @param existing another provider's recorder, from which the new recorder copies the current holders or waiters */
+    private readonly createRecorder: (provider: Provider, getAttributes: AttributeResolver, existing: Recorder | undefined) => Recorder,
   ) {}
 
-  /** The parts of all providers, in the order of their beginning. */
-  getRecorders(): P[] {
-    return Array.from(this.outputs.values(), ({ recorder: part }) => part)
+  /** Returns the recorders of all providers, oldest first. */
+  getRecorders(): Recorder[] {
+    return Array.from(this.entries.values(), ({ recorder }) => recorder)
   }
 
   /**
-   * Starts and stops parts, so that they fit all these options. If several name the same provider, the last `nameOf` counts.
+   * Starts and stops recorders to match the registrations. If several use the same provider, the last `nameOf` wins.
    *
-   * @returns whether another `nameOf` has no effect
+   * @returns whether a different `nameOf` was overridden
    */
-  reconcile(all: Iterable<InstrumentLocksOptions>): boolean {
+  reconcile(registrations: Iterable<InstrumentLocksOptions>): boolean {
     const wanted = new Map<Provider, NameOf>()
-    let isIgnored = false
-    for (const options of all) {
-      const provider = this.providerOf(options)
-      const earlier = wanted.get(provider)
-      // Compared by text, because a hot reload makes a new function of the same code.
-      const isOther = earlier !== undefined && options.nameOf !== undefined && String(earlier) !== String(options.nameOf)
-      isIgnored ||= isOther && !isPlaceholderProvider(provider)
-      wanted.set(provider, options.nameOf ?? earlier)
+    let isOverridden = false
+    for (const options of registrations) {
+      const provider = this.getProvider(options)
+      const previous = wanted.get(provider)
+      // Compare the source text, because a hot reload creates a new function from the same code.
+      const differs = previous !== undefined && options.nameOf !== undefined && String(previous) !== String(options.nameOf)
+      isOverridden ||= differs && !isPlaceholderProvider(provider)
+      wanted.set(provider, options.nameOf ?? previous)
     }
-    const [before] = this.getRecorders()
-    for (const [provider, nameOf] of wanted) this.give(provider, nameOf, before)
-    for (const [provider, { recorder: part }] of this.outputs) {
+    const [existing] = this.getRecorders()
+    for (const [provider, nameOf] of wanted) this.upsert(provider, nameOf, existing)
+    for (const [provider, { recorder }] of this.entries) {
       if (wanted.has(provider)) continue
-      this.outputs.delete(provider)
-      part.stop()
+      this.entries.delete(provider)
+      recorder.stop()
     }
-    return isIgnored
+    return isOverridden
   }
 
-  private give(provider: Provider, nameOf: NameOf, before: P | undefined): void {
-    const known = this.outputs.get(provider)
-    if (known !== undefined) {
-      known.nameOf = nameOf
+  private upsert(provider: Provider, nameOf: NameOf, existing: Recorder | undefined): void {
+    const entry = this.entries.get(provider)
+    if (entry !== undefined) {
+      entry.nameOf = nameOf
       return
     }
-    const shown = { nameOf }
-    const part = this.begin(
+    const state = { nameOf }
+    const recorder = this.createRecorder(
       provider,
-      createAttributeResolver((name) => shown.nameOf?.(name)),
-      before,
+      createAttributeResolver((name) => state.nameOf?.(name)),
+      existing,
     )
-    this.outputs.set(provider, Object.assign(shown, { recorder: part }))
+    this.entries.set(provider, Object.assign(state, { recorder }))
   }
 }

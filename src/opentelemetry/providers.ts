@@ -3,12 +3,12 @@
 import { type MeterProvider, metrics, type TracerProvider, trace } from '@opentelemetry/api'
 import type { InstrumentLocksOptions } from './options.js'
 
-/** Whether it is a stand-in of the API, of any copy, which is used until a real provider is set. */
+/** Detects the no-op and proxy providers that any copy of the API returns until an SDK is registered. */
 export function isPlaceholderProvider(provider: object | undefined): boolean {
   return /^(Noop|Proxy)(Meter|Tracer)Provider$/.test(provider?.constructor?.name ?? '')
 }
 
-/** Whether `registerInstrumentations` passes this provider if it was given none. */
+/** Detects the provider that `registerInstrumentations()` passes by default. */
 export function isGlobalProvider(provider: MeterProvider | TracerProvider): boolean {
   return provider === metrics.getMeterProvider() || provider === trace.getTracerProvider() || isPlaceholderProvider(provider)
 }
@@ -17,7 +17,7 @@ export function getMeterProvider({ meterProvider }: InstrumentLocksOptions): Met
   return meterProvider ?? metrics.getMeterProvider()
 }
 
-/** The global provider is a proxy of the real one. If the real one is given too, both must count as the same. */
+/** Unwraps the global proxy provider, so that it is identical to its delegate when that is also passed explicitly. */
 export function getTracerProvider({ tracerProvider = trace.getTracerProvider() }: InstrumentLocksOptions): TracerProvider {
   return (tracerProvider as { getDelegate?: () => TracerProvider }).getDelegate?.() ?? tracerProvider
 }

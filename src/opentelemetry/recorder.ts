@@ -1,8 +1,8 @@
 import type { LockEventName, LockEvents } from '../index.js'
 
-/** Makes some of the metrics, or the spans, from events. */
+/** Turns lock events into a group of metrics, or into spans. */
 export interface TelemetryRecorder {
   readonly handlers: { readonly [K in LockEventName]?: (message: LockEvents[K]) => void }
-  /** Ends open measurements and spans, because no more events will arrive. */
+  /** Ends open measurements and spans. Called when no more events will arrive. */
   stop(): void
 }

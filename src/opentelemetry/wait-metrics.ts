@@ -15,11 +15,11 @@ export interface WaitRecorder extends TelemetryRecorder {
   readonly waiting: ReadonlyMap<string, ActiveWait>
 }
 
-/** @param before the claims that are waiting already */
+/** @param initial the claims that are already waiting */
 export function createWaitRecorder(
   meter: Meter,
-  attributesOf: AttributeResolver,
-  before: WaitRecorder['waiting'] = new Map(),
+  getAttributes: AttributeResolver,
+  initial: WaitRecorder['waiting'] = new Map(),
 ): WaitRecorder {
   const duration = meter.createHistogram('halocksmith.wait.duration', {
     ...DURATION_HISTOGRAM_OPTIONS,
@@ -36,39 +36,39 @@ export function createWaitRecorder(
   })
 
   const waiting = new Map<string, ActiveWait>()
-  const enter = (id: string, name: string): void => {
-    const attributes = attributesOf(name)
+  const begin = (id: string, name: string): void => {
+    const attributes = getAttributes(name)
     waiting.set(id, { name, attributes })
     waiters.add(1, attributes)
   }
-  const leave = (id: string): void => {
+  const end = (id: string): void => {
     const wait = waiting.get(id)
     if (wait === undefined) return
     waiting.delete(id)
     waiters.add(-1, wait.attributes)
   }
-  for (const [id, { name }] of before) enter(id, name)
+  for (const [id, { name }] of initial) begin(id, name)
   return {
     waiting,
     handlers: {
-      'halocksmith:waiting': ({ name, id }) => enter(id, name),
+      'halocksmith:waiting': ({ name, id }) => begin(id, name),
       'halocksmith:granted': ({ name, id, waitedMs }) => {
-        leave(id)
-        const attributes = attributesOf(name)
+        end(id)
+        const attributes = getAttributes(name)
         grants.add(1, attributes)
-        // A counter must begin with 0, or Prometheus does not see its first increase.
+        // A counter must start at 0, or Prometheus misses its first increase.
         timeouts.add(0, attributes)
         duration.record(toSeconds(waitedMs), attributes)
       },
       'halocksmith:ungranted': (message) => {
-        leave(message.id)
-        const attributes = attributesOf(message.name)
+        end(message.id)
+        const attributes = getAttributes(message.name)
         timeouts.add(message.reason === 'timeout' ? 1 : 0, attributes)
         duration.record(toSeconds(message.waitedMs), withErrorType(attributes, getErrorType(message)))
       },
     },
     stop() {
-      for (const id of waiting.keys()) leave(id)
+      for (const id of waiting.keys()) end(id)
     },
   }
 }

@@ -1,26 +1,26 @@
-/** Requests to the handler, with the token if there is one. The tab keeps it until it is closed, and it is never part of an address. */
+/** Sends requests to the dashboard's handler. The access token is kept in session storage, and never appears in a request URL. */
 
-const KEY = 'halocksmith-token'
+const STORAGE_KEY = 'halocksmith-token'
 
-export const hasToken = () => sessionStorage.getItem(KEY) !== null
+export const hasToken = () => sessionStorage.getItem(STORAGE_KEY) !== null
 
 /** @param {string} token */
-export const keepToken = (token) => sessionStorage.setItem(KEY, token)
+export const saveToken = (token) => sessionStorage.setItem(STORAGE_KEY, token)
 
 /**
- * @param {string} path relative, because the page may be under any path
+ * @param {string} path a relative path, because the dashboard can be mounted anywhere
  * @param {Record<string, string>} query
  * @param {RequestInit & { headers?: Record<string, string> }} [options]
  */
-export async function ask(path, query, options = {}) {
-  const token = sessionStorage.getItem(KEY) ?? ''
-  // The page's own address may contain a user and password for a proxy. Browsers refuse to fetch addresses relative to that.
+export async function request(path, query, options = {}) {
+  const token = sessionStorage.getItem(STORAGE_KEY) ?? ''
+  // The page's URL may contain credentials for a proxy, and fetch() rejects URLs that are resolved against such a URL.
   const url = new URL(`${path}?${new URLSearchParams(query)}`, location.origin + location.pathname)
   /** @param {Record<string, string>} header */
   const send = (header) => fetch(url, { ...options, headers: { ...options.headers, ...header } })
-  // Not in `Authorization`, where the browser puts that password. Sent even without a token, because it shows that the request is from this page.
-  const reply = await send({ 'x-halocksmith-token': token })
-  const isOlder = reply.status === 401 && reply.headers.get('www-authenticate') === 'Bearer'
-  // During a deploy an older version may answer, which expects the token in `Authorization`.
-  return isOlder && token !== '' ? send({ authorization: `Bearer ${token}` }) : reply
+  // Browsers use `Authorization` for those credentials. This header is sent even without a token, to identify requests from the page.
+  const response = await send({ 'x-halocksmith-token': token })
+  const isOlderVersion = response.status === 401 && response.headers.get('www-authenticate') === 'Bearer'
+  // During a rolling deploy, the request may reach an older version that expects the token in `Authorization`.
+  return isOlderVersion && token !== '' ? send({ authorization: `Bearer ${token}` }) : response
 }

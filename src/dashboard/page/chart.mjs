@@ -1,21 +1,21 @@
-/** Draws how many claims held and waited in the last minutes. */
+/** Draws the number of holders and waiters over the last few minutes. */
 
 import { byId, element } from './text.mjs'
 
-const LONGEST_MS = 300_000
-const SHORTEST_MS = 60_000
-/** Points that are further apart are not joined, because nothing is known of the time between them. */
-const GAP_MS = 15_000
+const MAX_SPAN_MS = 300_000
+const MIN_SPAN_MS = 60_000
+/** Points that are further apart are not connected, because there is no data between them. */
+const MAX_GAP_MS = 15_000
 const WIDTH = 600
 const HEIGHT = 72
-const SVG = 'http://www.w3.org/2000/svg'
+const SVG_NS = 'http://www.w3.org/2000/svg'
 
 /** @param {readonly import('../reply.js').HistoryPoint[]} history */
 export function drawChart(history) {
-  const most = Math.max(1, ...history.map(([, held, waiting]) => Math.max(held, waiting)))
-  // As many whole minutes as there is data for.
-  const spanMs = Math.min(LONGEST_MS, Math.max(1, Math.ceil((history[0]?.[0] ?? 0) / SHORTEST_MS)) * SHORTEST_MS)
-  const svg = document.createElementNS(SVG, 'svg')
+  const max = Math.max(1, ...history.map(([, held, waiting]) => Math.max(held, waiting)))
+  // Round the time span up to whole minutes.
+  const spanMs = Math.min(MAX_SPAN_MS, Math.max(1, Math.ceil((history[0]?.[0] ?? 0) / MIN_SPAN_MS)) * MIN_SPAN_MS)
+  const svg = document.createElementNS(SVG_NS, 'svg')
   svg.setAttribute('viewBox', `0 0 ${WIDTH} ${HEIGHT}`)
   svg.setAttribute('preserveAspectRatio', 'none')
   svg.setAttribute('aria-hidden', 'true')
@@ -23,31 +23,31 @@ export function drawChart(history) {
     ['held', 1],
     ['waiting', 2],
   ])) {
-    const path = document.createElementNS(SVG, 'path')
+    const path = document.createElementNS(SVG_NS, 'path')
     path.setAttribute('class', name)
-    path.setAttribute('d', lineOf(history, column, most, spanMs))
+    path.setAttribute('d', toPathData(history, column, max, spanMs))
     svg.append(path)
   }
   const caption = element('figcaption', '', element('span', '', `${spanMs / 60_000} min ago`), element('span', '', 'now'))
-  byId('chart').replaceChildren(element('span', 'most', most.toLocaleString('en')), svg, caption)
+  byId('chart').replaceChildren(element('span', 'max', max.toLocaleString('en')), svg, caption)
 }
 
 /**
  * @param {readonly import('../reply.js').HistoryPoint[]} history
  * @param {1 | 2} column
- * @param {number} most
+ * @param {number} max
  * @param {number} spanMs
  */
-function lineOf(history, column, most, spanMs) {
-  let beforeMs = Number.POSITIVE_INFINITY
-  const steps = history.map((moment) => {
-    const agoMs = moment[0]
+function toPathData(history, column, max, spanMs) {
+  let previousMs = Number.POSITIVE_INFINITY
+  const steps = history.map((point) => {
+    const agoMs = point[0]
     const x = (WIDTH * (1 - agoMs / spanMs)).toFixed(1)
-    const y = (HEIGHT - 2 - (moment[column] / most) * (HEIGHT - 4)).toFixed(1)
-    const isFirst = beforeMs - agoMs > GAP_MS
-    beforeMs = agoMs
-    // A line without length is drawn as a dot.
-    return isFirst ? `M${x} ${y}h0` : `L${x} ${y}`
+    const y = (HEIGHT - 2 - (point[column] / max) * (HEIGHT - 4)).toFixed(1)
+    const startsSegment = previousMs - agoMs > MAX_GAP_MS
+    previousMs = agoMs
+    // A zero-length line is drawn as a dot.
+    return startsSegment ? `M${x} ${y}h0` : `L${x} ${y}`
   })
   return steps.join('')
 }

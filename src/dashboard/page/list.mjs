@@ -1,10 +1,10 @@
-/** The list of names. */
+/** Renders the list of locks. */
 
 import { drawChart } from './chart.mjs'
-import { byId, counted, duration, element, linkTo, moment, placeOf, plain, renew, write } from './text.mjs'
+import { byId, element, formatDuration, formatProcess, formatTime, getLockUrl, patch, pluralize, sanitize, setText } from './text.mjs'
 
 /** @type {Map<string, HTMLElement>} */
-const lines = new Map()
+const rowElements = new Map()
 
 /**
  * @param {import('../reply.js').ListReply} reply
@@ -12,67 +12,70 @@ const lines = new Map()
  */
 export function showList({ rows, found, names, history }, search) {
   const [, held, waiting] = history.at(-1) ?? [0, 0, 0]
-  write(byId('held'), held.toLocaleString('en'))
-  write(byId('waiting'), waiting.toLocaleString('en'))
+  setText(byId('held'), held.toLocaleString('en'))
+  setText(byId('waiting'), waiting.toLocaleString('en'))
   drawChart(history)
-  const all = search === '' ? counted(found, 'name', 'names') : `${found.toLocaleString('en')} of ${counted(names, 'name', 'names')}`
-  write(byId('found'), rows.length < found ? `${all}; the first ${rows.length} are shown. Search to see others.` : all)
-  byId('found').hidden = names === 0
+  const total = search === '' ? pluralize(found, 'name', 'names') : `${found.toLocaleString('en')} of ${pluralize(names, 'name', 'names')}`
+  setText(byId('match-count'), rows.length < found ? `${total}; the first ${rows.length} are shown. Search to see others.` : total)
+  byId('match-count').hidden = names === 0
   byId('table').hidden = rows.length === 0
-  byId('none').hidden = rows.length > 0
-  write(byId('none'), names === 0 ? 'Nobody holds a lock, and nobody waits for one.' : 'No name, host, label or metadata has this in it.')
-  arrange(rows)
+  byId('empty').hidden = rows.length > 0
+  setText(
+    byId('empty'),
+    names === 0 ? 'Nobody holds a lock, and nobody waits for one.' : 'No name, host, label or metadata has this in it.',
+  )
+  updateRows(rows)
 }
 
 /**
- * Updates the rows, and keeps those that stay, so that the focus stays too.
+ * Updates the table in place. Existing rows are reused, so that they keep the keyboard focus.
  *
  * @param {readonly import('../reply.js').LockListRow[]} rows
  */
-function arrange(rows) {
+function updateRows(rows) {
   const focused = document.activeElement
-  const shown = new Set(rows.map(({ name }) => name))
-  for (const [name, line] of lines) {
-    if (shown.has(name)) continue
-    line.remove()
-    lines.delete(name)
+  const names = new Set(rows.map(({ name }) => name))
+  for (const [name, tr] of rowElements) {
+    if (names.has(name)) continue
+    tr.remove()
+    rowElements.delete(name)
   }
   const body = byId('rows')
   for (const [i, row] of rows.entries()) {
-    const fresh = lineOf(row)
-    const line = lines.get(row.name) ?? fresh
-    lines.set(row.name, line)
-    renew(line, fresh)
-    if (body.children[i] !== line) body.insertBefore(line, body.children[i] ?? null)
+    const next = createRow(row)
+    const tr = rowElements.get(row.name) ?? next
+    rowElements.set(row.name, tr)
+    patch(tr, next)
+    if (body.children[i] !== tr) body.insertBefore(tr, body.children[i] ?? null)
   }
   if (focused instanceof HTMLElement && focused !== document.activeElement && focused.isConnected) focused.focus({ preventScroll: true })
 }
 
 /** @param {Record<string, string>} metadata */
-const textOf = (metadata) =>
+const formatMetadata = (metadata) =>
   Object.entries(metadata)
-    .map(([key, value]) => plain(`${key}=${value}`))
+    .map(([key, value]) => sanitize(`${key}=${value}`))
     .join(' ')
 
 /** @param {string} name */
-export const focusName = (name) => lines.get(name)?.querySelector('a')?.focus()
+export const focusLock = (name) => rowElements.get(name)?.querySelector('a')?.focus()
 
 /** @param {import('../reply.js').LockListRow} row */
-function lineOf({ name, holder, holders, waiting, waitedMs }) {
-  const link = element('a', '', element('bdi', '', plain(name) || '(empty name)'))
-  link.setAttribute('href', linkTo(name))
-  const place = holder === undefined ? 'nobody' : placeOf(holder)
-  const who = element('td', 'holder', element('bdi', 'who', holder?.label ? plain(holder.label) : place))
-  if (holder?.label) who.append(element('bdi', 'small', place))
-  if (holder?.metadata) who.append(element('bdi', 'small', textOf(holder.metadata)))
-  if (holders > 1) who.append(element('span', 'small', `and ${counted(holders - 1, 'other', 'others')}`))
-  const since = element('td', 'since', holder === undefined ? '' : duration(holder.heldMs ?? 0))
-  if (holder !== undefined) since.append(element('span', 'small', `since ${moment(holder.heldMs ?? 0, {})}`))
-  const queue = element('td', 'queue', element('span', waiting > 0 ? 'count' : 'zero', waiting.toLocaleString('en')))
-  if (waiting > 0) queue.append(element('span', 'small', `for ${duration(waitedMs)}`))
-  const line = element('tr', '', element('td', 'name', link), who, since, queue)
-  // index.html says why.
-  line.setAttribute('role', 'row')
-  for (const cell of line.children) cell.setAttribute('role', 'cell')
-  return line
+function createRow({ name, holder, holders, waiting, waitedMs }) {
+  const link = element('a', '', element('bdi', '', sanitize(name) || '(empty name)'))
+  link.setAttribute('href', getLockUrl(name))
+  const processName = holder === undefined ? 'nobody' : formatProcess(holder)
+  const holderCell = element('td', 'holder', element('bdi', 'who', holder?.label ? sanitize(holder.label) : processName))
+  if (holder?.label) holderCell.append(element('bdi', 'small', processName))
+  if (holder?.metadata) holderCell.append(element('bdi', 'small', formatMetadata(holder.metadata)))
+  if (holders > 1) holderCell.append(element('span', 'small', `and ${pluralize(holders - 1, 'other', 'others')}`))
+  const durationCell = element('td', 'since', holder === undefined ? '' : formatDuration(holder.heldMs ?? 0))
+  if (holder !== undefined) durationCell.append(element('span', 'small', `since ${formatTime(holder.heldMs ?? 0, {})}`))
+  const queueCell = element('td', 'queue', element('span', waiting > 0 ? 'count' : 'zero', waiting.toLocaleString('en')))
+  if (waiting > 0) queueCell.append(element('span', 'small', `for ${formatDuration(waitedMs)}`))
+  const tr = element('tr', '', element('td', 'name', link), holderCell, durationCell, queueCell)
+  // Explicit roles, for the reason given in index.html.
+  tr.setAttribute('role', 'row')
+  for (const cell of tr.children) cell.setAttribute('role', 'cell')
+  return tr
 }

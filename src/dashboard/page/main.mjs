@@ -1,10 +1,10 @@
-/** Fetches the locks, shows them, and repeats that while the page is visible. */
+/** The page's entry point. Polls the handler while the page is visible, and renders either the list of locks or one lock's details. */
 
-import { ask, hasToken, keepToken } from './ask.mjs'
-import { focusName, showList } from './list.mjs'
-import { showName, whenChosen } from './name.mjs'
+import { hasToken, request, saveToken } from './ask.mjs'
+import { focusLock, showList } from './list.mjs'
+import { onReleaseHolder, showDetails } from './name.mjs'
 import { release } from './release.mjs'
-import { byId, plain, write } from './text.mjs'
+import { byId, sanitize, setText } from './text.mjs'
 
 const RETRY_MS = 2000
 
@@ -12,123 +12,123 @@ const search = /** @type {HTMLInputElement} */ (byId('search'))
 const sort = /** @type {HTMLSelectElement} */ (byId('sort'))
 const token = /** @type {HTMLInputElement} */ (byId('token'))
 
-/** @type {string | null} the name whose page is open */
+/** @type {string | null} the lock whose details are open */
 let name = null
 let isPaused = false
 /** @type {ReturnType<typeof setTimeout> | undefined} */
 let timer
-/** Counts requests, because only the answer to the latest is shown. */
-let questions = 0
+/** Numbers the requests, so that only the latest response is rendered. */
+let lastRequestId = 0
 /** @type {import('../reply.js').NameReply | undefined} */
-let shown
+let details
 
 async function refresh() {
   clearTimeout(timer)
-  questions += 1
-  const question = questions
+  lastRequestId += 1
+  const requestId = lastRequestId
   /** @type {Record<string, string>} */
   const query = name === null ? { search: search.value, sort: sort.value } : { name }
-  const answer = await ask('locks.json', query)
-    .then(async (reply) => ({ status: reply.status, body: await reply.json() }))
+  const result = await request('locks.json', query)
+    .then(async (response) => ({ status: response.status, body: await response.json() }))
     .catch(() => undefined)
-  if (question !== questions) return
-  const nextInMs = show(answer?.status, answer?.body)
+  if (requestId !== lastRequestId) return
+  const nextInMs = render(result?.status, result?.body)
   if (nextInMs === undefined || isPaused || document.hidden) return
   timer = setTimeout(refresh, nextInMs)
 }
 
 /**
- * @param {number | undefined} status undefined: the program that serves this page does not answer, or not in JSON
+ * @param {number | undefined} status undefined if the request failed or the response is not JSON
  * @param {any} reply
- * @returns {number | undefined} when to ask again
+ * @returns {number | undefined} the delay until the next poll, or undefined to stop polling
  */
-function show(status, reply) {
-  const isLocked = status === 401 || reply?.needsToken === true
-  byId('login').hidden = !isLocked
-  if (isLocked) {
+function render(status, reply) {
+  const needsLogin = status === 401 || reply?.needsToken === true
+  byId('login').hidden = !needsLogin
+  if (needsLogin) {
     byId('content').hidden = true
-    tell(hasToken() ? 'The token is not the right one.' : '')
+    showError(hasToken() ? 'The token is not the right one.' : '')
     token.focus()
     return undefined
   }
   if (status !== 200) {
-    tell(reply?.error === undefined ? 'This page gets no answer.' : `The locks are not known: ${plain(reply.error)}`)
+    showError(reply?.error === undefined ? 'This page gets no answer.' : `The locks are not known: ${sanitize(reply.error)}`)
     return RETRY_MS
   }
   byId('content').hidden = false
-  tell(reply.problem === undefined ? '' : `What you see may be out of date: ${plain(reply.problem)}`)
+  showError(reply.problem === undefined ? '' : `What you see may be out of date: ${sanitize(reply.problem)}`)
   byId('list').hidden = name !== null
-  byId('one').hidden = name === null
-  shown = name === null ? undefined : reply
+  byId('details').hidden = name === null
+  details = name === null ? undefined : reply
   if (name === null) showList(reply, search.value.trim())
-  else showName(reply)
+  else showDetails(reply)
   return reply.nextInMs + 20
 }
 
-/** @param {string} problem */
-function tell(problem) {
-  byId('problem').hidden = problem === ''
-  write(byId('problem'), problem)
+/** @param {string} message */
+function showError(message) {
+  byId('error').hidden = message === ''
+  setText(byId('error'), message)
   showState()
 }
 
 function showState() {
-  const isLocked = !byId('login').hidden
-  byId('state').hidden = isLocked
-  byId('pause').hidden = isLocked
-  const isStale = !byId('problem').hidden
-  write(byId('state'), isPaused ? 'paused' : isStale ? 'no answer' : 'live')
+  const needsLogin = !byId('login').hidden
+  byId('state').hidden = needsLogin
+  byId('pause').hidden = needsLogin
+  const isStale = !byId('error').hidden
+  setText(byId('state'), isPaused ? 'paused' : isStale ? 'no answer' : 'live')
   byId('state').className = isPaused ? 'state' : isStale ? 'state stale' : 'state live'
 }
 
-/** Reads what is after the `#` of the address: the name to show, or a token in a link that somebody was sent. */
-async function follow() {
-  const where = new URLSearchParams(location.hash.slice(1))
-  const given = where.get('token')
-  if (given !== null) {
-    keepToken(given)
+/** Routes by the URL fragment, which holds the name of the lock to show, or the access token of a shared link. */
+async function route() {
+  const params = new URLSearchParams(location.hash.slice(1))
+  const linkToken = params.get('token')
+  if (linkToken !== null) {
+    saveToken(linkToken)
     history.replaceState(null, '', location.pathname + location.search)
   }
-  const before = name
-  name = where.get('name')
-  document.title = name === null ? 'Locks' : `${plain(name)} · Locks`
-  write(byId('news'), '')
+  const previousName = name
+  name = params.get('name')
+  document.title = name === null ? 'Locks' : `${sanitize(name)} · Locks`
+  setText(byId('status'), '')
   await refresh()
   if (name !== null) byId('name').focus()
-  else if (before !== null) focusName(before)
+  else if (previousName !== null) focusLock(previousName)
 }
 
-/** Fetches again, unless the page is paused or hidden. */
-function goOn() {
+/** Resumes polling, or stops it while the page is paused or hidden. */
+function updatePolling() {
   if (isPaused || document.hidden) clearTimeout(timer)
   else void refresh()
 }
 
-addEventListener('hashchange', follow)
-document.addEventListener('visibilitychange', goOn)
+addEventListener('hashchange', route)
+document.addEventListener('visibilitychange', updatePolling)
 search.addEventListener('input', refresh)
 sort.addEventListener('change', refresh)
 byId('pause').addEventListener('click', () => {
   isPaused = !isPaused
-  write(byId('pause'), isPaused ? 'Resume' : 'Pause')
+  setText(byId('pause'), isPaused ? 'Resume' : 'Pause')
   showState()
-  goOn()
+  updatePolling()
 })
 byId('login').addEventListener('submit', (event) => {
   event.preventDefault()
-  keepToken(token.value.trim())
+  saveToken(token.value.trim())
   void refresh()
 })
 /** @param {import('../../index.js').LockInfo} [holder] */
-async function releaseShown(holder) {
-  if (shown === undefined) return
-  const outcome = await release(shown, holder).catch(() => 'Nobody answered: look whether it was released.')
-  if (outcome === undefined) return
-  write(byId('news'), outcome)
+async function confirmAndRelease(holder) {
+  if (details === undefined) return
+  const message = await release(details, holder).catch(() => 'Nobody answered: look whether it was released.')
+  if (message === undefined) return
+  setText(byId('status'), message)
   await refresh()
 }
-byId('release').addEventListener('click', () => releaseShown())
-whenChosen((place) => releaseShown(shown?.held[place]))
+byId('release').addEventListener('click', () => confirmAndRelease())
+onReleaseHolder((index) => confirmAndRelease(details?.held[index]))
 document.addEventListener('keydown', (event) => {
   if (event.target !== document.body && !(event.target instanceof HTMLAnchorElement)) return
   if (event.key === '/' && name === null) {
@@ -137,4 +137,4 @@ document.addEventListener('keydown', (event) => {
   }
 })
 
-void follow()
+void route()

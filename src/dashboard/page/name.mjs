@@ -1,41 +1,41 @@
-/** The page of one name: who holds it, and its queue. */
+/** Renders the details of one lock: its holders and its queue. */
 
-import { byId, counted, duration, element, moment, placeOf, plain, renew, write } from './text.mjs'
+import { byId, element, formatDuration, formatProcess, formatTime, patch, pluralize, sanitize, setText } from './text.mjs'
 
 /** @param {import('../reply.js').NameReply} reply */
-export function showName({ name, holders, waiting, held, pending, allowRelease }) {
-  write(byId('name'), plain(name) || '(empty name)')
+export function showDetails({ name, holders, waiting, held, pending, allowRelease }) {
+  setText(byId('name'), sanitize(name) || '(empty name)')
   byId('release').hidden = !allowRelease || holders === 0
-  write(byId('release'), holders > 1 ? `Release all ${holders.toLocaleString('en')} by force` : 'Release by force')
-  write(byId('holders'), holders === 0 ? 'Nobody holds it' : counted(holders, 'holder', 'holders'))
-  write(byId('waiters'), waiting === 0 ? 'Nobody waits' : `${waiting.toLocaleString('en')} waiting`)
-  fill(byId('holding'), held, allowRelease && holders > 1)
-  fill(byId('queue'), pending, false)
+  setText(byId('release'), holders > 1 ? `Release all ${holders.toLocaleString('en')} by force` : 'Release by force')
+  setText(byId('holders'), holders === 0 ? 'Nobody holds it' : pluralize(holders, 'holder', 'holders'))
+  setText(byId('waiters'), waiting === 0 ? 'Nobody waits' : `${waiting.toLocaleString('en')} waiting`)
+  updateList(byId('holding'), held, allowRelease && holders > 1)
+  updateList(byId('queue'), pending, false)
 }
 
 /**
- * Calls `act` with the index of a holder when its button is clicked.
+ * Calls `listener` with a holder's index when that holder's release button is clicked.
  *
- * @param {(place: number) => void} act
+ * @param {(index: number) => void} listener
  */
-export function whenChosen(act) {
+export function onReleaseHolder(listener) {
   const list = byId('holding')
   list.addEventListener('click', ({ target }) => {
     const card = target instanceof HTMLButtonElement ? target.closest('li') : null
-    if (card !== null) act([...list.children].indexOf(card))
+    if (card !== null) listener([...list.children].indexOf(card))
   })
 }
 
 /**
  * @param {HTMLElement} list
  * @param {readonly import('../../index.js').LockInfo[]} claims
- * @param {boolean} canRelease show a button for each of them
+ * @param {boolean} canRelease whether each claim gets a release button
  */
-function fill(list, claims, canRelease) {
+function updateList(list, claims, canRelease) {
   while (list.children.length > claims.length) list.lastElementChild?.remove()
   for (const [i, claim] of claims.entries()) {
-    const fresh = itemOf(claim, canRelease)
-    renew(list.children[i] ?? list.appendChild(fresh), fresh)
+    const next = createCard(claim, canRelease)
+    patch(list.children[i] ?? list.appendChild(next), next)
   }
 }
 
@@ -43,7 +43,7 @@ function fill(list, claims, canRelease) {
  * @param {import('../../index.js').LockInfo} claim
  * @param {boolean} canRelease
  */
-function itemOf(claim, canRelease) {
+function createCard(claim, canRelease) {
   const {
     label,
     host,
@@ -58,36 +58,36 @@ function itemOf(claim, canRelease) {
     metadata = {},
   } = claim
   const isWaiter = position !== undefined
-  const head = element('p', 'head', element('bdi', 'who', label ? plain(label) : placeOf(claim)))
+  const head = element('p', 'head', element('bdi', 'who', label ? sanitize(label) : formatProcess(claim)))
   if (isWaiter) head.prepend(element('span', 'position', String(position)))
-  const time = isWaiter ? `waiting for ${duration(waitingMs)}` : `for ${duration(heldMs)}`
-  head.append(element('span', 'time', `${time}, since ${moment(isWaiter ? waitingMs : heldMs)}`))
+  const time = isWaiter ? `waiting for ${formatDuration(waitingMs)}` : `for ${formatDuration(heldMs)}`
+  head.append(element('span', 'time', `${time}, since ${formatTime(isWaiter ? waitingMs : heldMs)}`))
   if (canRelease) head.append(element('button', 'danger', 'Release'))
-  const facts = element('dl', 'facts')
-  if (label && host !== undefined) facts.append(fact('host', plain(host)), fact('process', String(pid ?? 'unknown')))
-  facts.append(fact('mode', modeOf(claim)))
-  if (!isWaiter) facts.append(fact('token', String(fencingToken ?? 'none')), fact('lease', leaseOf(expiresInMs)))
-  if (claims > 1) facts.append(fact('claims', claims.toLocaleString('en')))
-  if (priority !== 0) facts.append(fact('priority', String(priority)))
-  for (const [key, value] of Object.entries(metadata)) facts.append(fact(plain(key), plain(value)))
-  return element('li', 'card', head, facts)
+  const fields = element('dl', 'fields')
+  if (label && host !== undefined) fields.append(field('host', sanitize(host)), field('process', String(pid ?? 'unknown')))
+  fields.append(field('mode', formatMode(claim)))
+  if (!isWaiter) fields.append(field('token', String(fencingToken ?? 'none')), field('lease', formatLease(expiresInMs)))
+  if (claims > 1) fields.append(field('claims', claims.toLocaleString('en')))
+  if (priority !== 0) fields.append(field('priority', String(priority)))
+  for (const [key, value] of Object.entries(metadata)) fields.append(field(sanitize(key), sanitize(value)))
+  return element('li', 'card', head, fields)
 }
 
 /**
- * A lock in a file has no end while its process lives.
+ * In the SQLite store, a lock has no expiry and is held until its process exits.
  *
  * @param {number | undefined} expiresInMs
  */
-const leaseOf = (expiresInMs) => (expiresInMs === undefined ? 'while it lives' : `${duration(expiresInMs)} left`)
+const formatLease = (expiresInMs) => (expiresInMs === undefined ? 'while it lives' : `${formatDuration(expiresInMs)} left`)
 
 /** @param {import('../../index.js').LockInfo} claim */
-function modeOf({ mode, permits, limit }) {
+function formatMode({ mode, permits, limit }) {
   if (mode === 'exclusive') return 'exclusive'
-  return limit === null ? 'shared' : `${permits} of ${counted(limit, 'permit', 'permits')}`
+  return limit === null ? 'shared' : `${permits} of ${pluralize(limit, 'permit', 'permits')}`
 }
 
 /**
  * @param {string} name
  * @param {string} value
  */
-const fact = (name, value) => element('div', '', element('dt', '', element('bdi', '', name)), element('dd', '', element('bdi', '', value)))
+const field = (name, value) => element('div', '', element('dt', '', element('bdi', '', name)), element('dd', '', element('bdi', '', value)))

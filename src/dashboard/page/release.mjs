@@ -1,58 +1,60 @@
-/** Releases a lock of somebody else, after a question. */
+/** Force-releases a lock after the user confirms. */
 
-import { ask } from './ask.mjs'
-import { byId, counted, duration, placeOf, plain, write } from './text.mjs'
+import { request } from './ask.mjs'
+import { byId, formatDuration, formatProcess, pluralize, sanitize, setText } from './text.mjs'
 
-const dialog = /** @type {HTMLDialogElement} */ (byId('sure'))
-/** @type {(isSure: boolean) => void} settles the promise of the open question */
-let decide = () => {}
+const dialog = /** @type {HTMLDialogElement} */ (byId('confirm'))
+/** @type {(confirmed: boolean) => void} resolves the promise of the open dialog */
+let resolveDialog = () => {}
 
 /**
- * Asks, and then releases. Resolves to a message with the result; undefined: the question was cancelled.
+ * Prompts for confirmation and releases the lock. Resolves to a status message, or to undefined if the user cancels.
  *
- * @param {import('../reply.js').NameReply} reply what the page showed: if the holder has changed since, nothing is released
- * @param {import('../../index.js').LockInfo} [one] release this holder alone
+ * @param {import('../reply.js').NameReply} reply the rendered state. Nothing is released if the holders have changed since.
+ * @param {import('../../index.js').LockInfo} [selected] the only holder to release
  */
-export async function release({ name, held, holders, newestToken }, one) {
-  const holder = one ?? held[0]
-  if (holder === undefined || !(await isSure(name, holder, holders, one !== undefined))) return undefined
+export async function release({ name, held, holders, newestToken }, selected) {
+  const holder = selected ?? held[0]
+  if (holder === undefined || !(await confirmRelease(name, holder, holders, selected !== undefined))) return undefined
   /** @type {Record<string, string>} */
-  const query = one === undefined ? { name, newestToken: String(newestToken) } : { name, holder: String(one.fencingToken) }
-  const reply = await ask('release.json', query, { method: 'POST', headers: { 'x-halocksmith': 'release' } })
-  const { released, error } = await reply.json()
-  return reply.ok ? `Released. ${counted(released, 'holder was', 'holders were')} told.` : `Not released. ${error}`
+  const query = selected === undefined ? { name, newestToken: String(newestToken) } : { name, holder: String(selected.fencingToken) }
+  const response = await request('release.json', query, { method: 'POST', headers: { 'x-halocksmith': 'release' } })
+  const { released, error } = await response.json()
+  return response.ok ? `Released. ${pluralize(released, 'holder was', 'holders were')} told.` : `Not released. ${error}`
 }
 
 /**
  * @param {string} name
  * @param {import('../../index.js').LockInfo} holder
  * @param {number} holders
- * @param {boolean} isOne other holders keep the lock
+ * @param {boolean} isSingle whether other holders keep the lock
  */
-function isSure(name, holder, holders, isOne) {
-  write(
-    byId('question'),
-    holders === 1 || isOne ? `Release ${plain(name)}?` : `Release ${plain(name)} from all ${holders.toLocaleString('en')} holders?`,
+function confirmRelease(name, holder, holders, isSingle) {
+  setText(
+    byId('confirm-title'),
+    holders === 1 || isSingle
+      ? `Release ${sanitize(name)}?`
+      : `Release ${sanitize(name)} from all ${holders.toLocaleString('en')} holders?`,
   )
-  const who = holder.label ? `${plain(holder.label)} (${placeOf(holder)})` : placeOf(holder)
-  const since = duration(holder.heldMs ?? 0)
-  const others = isOne && holders > 1 ? `, and ${counted(holders - 1, 'other keeps', 'others keep')} it` : ''
-  const all =
-    holders === 1 || isOne
-      ? `${who} has held it for ${since}${others}`
-      : `${who} and ${counted(holders - 1, 'other', 'others')} hold it, the first for ${since}`
-  write(byId('warning'), `${all}. Work that is under way does not stop by itself, and whoever is next in the queue enters at once.`)
+  const holderName = holder.label ? `${sanitize(holder.label)} (${formatProcess(holder)})` : formatProcess(holder)
+  const heldFor = formatDuration(holder.heldMs ?? 0)
+  const others = isSingle && holders > 1 ? `, and ${pluralize(holders - 1, 'other keeps', 'others keep')} it` : ''
+  const summary =
+    holders === 1 || isSingle
+      ? `${holderName} has held it for ${heldFor}${others}`
+      : `${holderName} and ${pluralize(holders - 1, 'other', 'others')} hold it, the first for ${heldFor}`
+  setText(byId('warning'), `${summary}. Work that is under way does not stop by itself, and whoever is next in the queue enters at once.`)
   dialog.showModal()
-  decide(false)
+  resolveDialog(false)
   return new Promise((resolve) => {
-    decide = resolve
+    resolveDialog = resolve
   })
 }
 
-byId('no').addEventListener('click', () => dialog.close())
-byId('yes').addEventListener('click', () => {
-  decide(true)
+byId('cancel').addEventListener('click', () => dialog.close())
+byId('confirm-release').addEventListener('click', () => {
+  resolveDialog(true)
   dialog.close()
 })
-// The event comes a little later, when the dialog may be open again for the next question.
-dialog.addEventListener('close', () => dialog.open || decide(false))
+// The close event is asynchronous, so the dialog may already have been reopened.
+dialog.addEventListener('close', () => dialog.open || resolveDialog(false))

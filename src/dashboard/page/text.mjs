@@ -1,22 +1,22 @@
-/** Makes texts and elements. Texts from the server were written by others, and never become markup. */
+/** Formatting and DOM helpers. Strings from the store are untrusted, and are never parsed as HTML. */
 
 /**
- * Shows invisible characters, and those that change the direction of text, as their codes, so that no name looks like another.
+ * Escapes invisible and bidirectional control characters, so that one name cannot pass for another.
  *
  * @param {string} text
  */
-export function plain(text) {
+export function sanitize(text) {
   return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (character) => {
     return `\\u${(character.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`
   })
 }
 
 /**
- * A duration in at most two units: `1 h 5 min`, `12 s`.
+ * Formats a duration with at most two units: `1 h 5 min`, `12 s`.
  *
  * @param {number} ms
  */
-export function duration(ms) {
+export function formatDuration(ms) {
   const seconds = Math.max(0, Math.floor(ms / 1000))
   /** @type {[number, string][]} */
   const units = [
@@ -27,87 +27,87 @@ export function duration(ms) {
   ]
   const first = units.findIndex(([count]) => count > 0)
   if (first === -1) return '0 s'
-  const shown = units.slice(first, first + 2).filter(([count]) => count > 0)
-  return shown.map(([count, unit]) => `${count} ${unit}`).join(' ')
+  const parts = units.slice(first, first + 2).filter(([count]) => count > 0)
+  return parts.map(([count, unit]) => `${count} ${unit}`).join(' ')
 }
 
 /**
- * The time of day `agoMs` ago, as it is in logs, with the date if that was not today.
+ * Formats the time `agoMs` ago in 24-hour notation, as logs do, with the date unless it is today.
  *
  * @param {number} agoMs
  * @param {Intl.DateTimeFormatOptions} [seconds]
  */
-export function moment(agoMs, seconds = { second: '2-digit' }) {
-  const then = new Date(Date.now() - agoMs)
-  const time = then.toLocaleTimeString('en', { hour: '2-digit', minute: '2-digit', hourCycle: 'h23', ...seconds })
-  const isToday = then.toDateString() === new Date().toDateString()
-  return isToday ? time : `${then.toLocaleDateString('en', { day: 'numeric', month: 'short' })}, ${time}`
+export function formatTime(agoMs, seconds = { second: '2-digit' }) {
+  const date = new Date(Date.now() - agoMs)
+  const time = date.toLocaleTimeString('en', { hour: '2-digit', minute: '2-digit', hourCycle: 'h23', ...seconds })
+  const isToday = date.toDateString() === new Date().toDateString()
+  return isToday ? time : `${date.toLocaleDateString('en', { day: 'numeric', month: 'short' })}, ${time}`
 }
 
 /**
  * @param {number} count
- * @param {string} one
- * @param {string} many
+ * @param {string} singular
+ * @param {string} plural
  */
-export const counted = (count, one, many) => `${count.toLocaleString('en')} ${count === 1 ? one : many}`
+export const pluralize = (count, singular, plural) => `${count.toLocaleString('en')} ${count === 1 ? singular : plural}`
 
 /**
- * The address of a name's page.
+ * Returns the URL of a lock's details.
  *
  * @param {string} name
  */
-export const linkTo = (name) => `#${new URLSearchParams({ name })}`
+export const getLockUrl = (name) => `#${new URLSearchParams({ name })}`
 
 /** @param {import('../../index.js').LockInfo} claim */
-export function placeOf({ host, pid }) {
-  return host === undefined ? 'unknown process' : `${plain(host)}, process ${pid ?? 'unknown'}`
+export function formatProcess({ host, pid }) {
+  return host === undefined ? 'unknown process' : `${sanitize(host)}, process ${pid ?? 'unknown'}`
 }
 
 /** @param {string} id */
 export function byId(id) {
-  const found = document.getElementById(id)
-  if (found === null) throw new Error(`there is no element ${id}`)
-  return found
+  const node = document.getElementById(id)
+  if (node === null) throw new Error(`there is no element ${id}`)
+  return node
 }
 
 /**
- * Makes an element with a class and content.
+ * Creates an element with a class and children.
  *
  * @param {string} tag
  * @param {string} className
- * @param {...(Node | string)} content
+ * @param {...(Node | string)} children
  */
-export function element(tag, className, ...content) {
-  const made = document.createElement(tag)
-  if (className !== '') made.className = className
-  made.append(...content)
-  return made
+export function element(tag, className, ...children) {
+  const node = document.createElement(tag)
+  if (className !== '') node.className = className
+  node.append(...children)
+  return node
 }
 
 /**
- * Writes a text only if it has changed, because a screen reader would read it again, and a selection would be lost.
+ * Sets the text only if it has changed, because a screen reader would announce it again and the selection would be lost.
  *
- * @param {Element} into
+ * @param {Element} target
  * @param {string} text
  */
-export function write(into, text) {
-  if (into.textContent !== text) into.textContent = text
+export function setText(target, text) {
+  if (target.textContent !== text) target.textContent = text
 }
 
 /**
- * Makes an element equal to a new one, and changes only what differs, so that focus and selection stay.
+ * Updates `current` to match `next`. Changes only the nodes that differ, to preserve focus and selection.
  *
- * @param {Node} old
- * @param {Node} fresh
+ * @param {Node} current
+ * @param {Node} next
  */
-export function renew(old, fresh) {
-  if (old.isEqualNode(fresh)) return
-  if (old instanceof Text && fresh instanceof Text) {
-    old.data = fresh.data
-  } else if (old instanceof Element && fresh instanceof Element && old.childNodes.length === fresh.childNodes.length) {
-    old.className = fresh.className
-    for (const [i, child] of [...fresh.childNodes].entries()) renew(/** @type {Node} */ (old.childNodes[i]), child)
+export function patch(current, next) {
+  if (current.isEqualNode(next)) return
+  if (current instanceof Text && next instanceof Text) {
+    current.data = next.data
+  } else if (current instanceof Element && next instanceof Element && current.childNodes.length === next.childNodes.length) {
+    current.className = next.className
+    for (const [i, child] of [...next.childNodes].entries()) patch(/** @type {Node} */ (current.childNodes[i]), child)
   } else {
-    old.parentNode?.replaceChild(fresh, old)
+    current.parentNode?.replaceChild(next, current)
   }
 }

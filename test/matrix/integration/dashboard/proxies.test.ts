@@ -14,7 +14,7 @@ import { useRedis } from '../../../support/servers/redis.js'
 import { tlsFile } from '../../../support/servers/tls.js'
 import { eventually } from '../../../support/util/until.js'
 
-// The dashboard in a real browser behind a real proxy. dashboard-hosts.test.ts covers the allowed hostnames.
+// The dashboard in a real browser behind a real proxy. test/ci/integration/dashboard/hosts.test.ts covers the allowed hostnames.
 
 const createTestLocksmith = useLocksmiths(useRedis())
 const serve = useHttpServer()
