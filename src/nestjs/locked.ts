@@ -1,7 +1,7 @@
-/** The `@Locked` decorator, which runs a method while holding a lock. */
+/** The `@Locked` decorator, which runs a method while holding a lock, and `currentLock()`. */
 
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { type AcquireOptions, type HeldLock, LockOptionError, type Locksmith } from '../index.js'
-import { runWithCurrentLock } from './current-lock.js'
 import { compileLockNames, type LockNames } from './lock-names.js'
 import { getLocksmithPropertyKey, injectLocksmithProperty } from './tokens.js'
 
@@ -25,6 +25,23 @@ export interface LockedDecorator {
   <Method extends LockableMethod>(target: object, key: string | symbol, descriptor: TypedPropertyDescriptor<Method>): void
 }
 
+/** Exposes the lock through the async context, because a locked method's arguments belong to its caller. */
+const lockStorage = new AsyncLocalStorage<HeldLock>()
+
+/**
+ * Returns the lock of the running `@Locked` method, also in functions that the method calls. If locked methods are nested, returns the
+ * innermost lock. Its `signal` aborts when the method should stop.
+ *
+ * @throws {Error} if no `@Locked` method is running
+ * @example
+ * await fetch(url, { signal: currentLock().signal })
+ */
+export function currentLock(): HeldLock {
+  const lock = lockStorage.getStore()
+  if (lock === undefined) throw new Error('currentLock() was called where no method with @Locked runs')
+  return lock
+}
+
 /**
  * Runs the decorated method while holding a lock, which `currentLock()` returns inside the method. Calls reject with the same errors as
  * {@link Locksmith.using}.
@@ -41,7 +58,7 @@ export function Locked<Args extends unknown[]>(names: LockNames<Args>, options: 
   const wrap = (method: Method): Method =>
     copyMetadata(method, async function (this: object, ...args) {
       const names = resolveNames(args)
-      const run = (held: HeldLock) => runWithCurrentLock(held, () => method.apply(this, args))
+      const run = (held: HeldLock) => lockStorage.run(held, () => method.apply(this, args))
       const injected = getInjectedLocksmith(this, key)
       if (!skipIfBusy) return injected.using(names, acquireOptions, run)
       const result = await injected.tryUsing(names, acquireOptions, run)

@@ -3,6 +3,5 @@
  * OpenTelemetry.
  */
 
-export { instrumentLocks } from './instrument.js'
-export { HalocksmithInstrumentation } from './instrumentation.js'
+export { HalocksmithInstrumentation, instrumentLocks } from './instrumentation.js'
 export type { InstrumentLocksOptions } from './options.js'

@@ -1,9 +1,21 @@
-/** `instrumentLocks` as a class, for programs that have a list of instrumentations. */
+/** The two ways to enable metrics and spans: a function, and a class for OpenTelemetry's list of instrumentations. */
 
 import type { MeterProvider, TracerProvider } from '@opentelemetry/api'
 import { INSTRUMENTATION_SCOPE, registerTelemetry, type TelemetryRegistration, VERSION } from './lock-telemetry.js'
 import { checkOptions, type InstrumentLocksOptions } from './options.js'
 import { isGlobalProvider } from './providers.js'
+
+/**
+ * Records OpenTelemetry metrics and spans for all locks in this process, until the returned function is called. Each provider receives
+ * every lock once, even if `instrumentLocks()` is called several times.
+ *
+ * @throws {LockOptionError} if an option is invalid, or the installed `@opentelemetry/api` is older than 1.3
+ * @example
+ * const stop = instrumentLocks({ nameOf: (name) => name.split(':')[0] })
+ */
+export function instrumentLocks(options: InstrumentLocksOptions = {}): () => void {
+  return registerTelemetry(checkOptions(options)).leave
+}
 
 /**
  * Records OpenTelemetry metrics and spans for all locks in this process, like `instrumentLocks()`. Add it to the `instrumentations` of

@@ -4,13 +4,11 @@
  */
 
 import { type LockEventName, onLockEvent } from '../index.js'
-import { createHoldRecorder, type HoldRecorder } from './hold-metrics.js'
+import { createHoldRecorder, createWaitRecorder, type HoldRecorder, type WaitRecorder } from './metrics.js'
 import type { InstrumentLocksOptions } from './options.js'
-import { ProviderRegistry } from './provider-registry.js'
-import { getMeterProvider, getTracerProvider } from './providers.js'
+import { getMeterProvider, getTracerProvider, ProviderRegistry } from './providers.js'
 import type { TelemetryRecorder } from './recorder.js'
 import { createSpanRecorder } from './spans.js'
-import { createWaitRecorder, type WaitRecorder } from './wait-metrics.js'
 
 export const INSTRUMENTATION_SCOPE = 'halocksmith'
 /** The version in package.json; a test compares them. */
@@ -109,9 +107,6 @@ class LockTelemetry {
 
   private warn(): void {
     this.warned = true
-    process.emitWarning(NAME_OF_WARNING, {
-      type: 'HalocksmithWarning',
-      code: 'HALOCKSMITH_NAME_OF',
-    })
+    process.emitWarning(NAME_OF_WARNING, { type: 'HalocksmithWarning', code: 'HALOCKSMITH_NAME_OF' })
   }
 }

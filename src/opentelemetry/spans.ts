@@ -2,8 +2,7 @@
 
 import { type HrTime, type Span, SpanStatusCode, type Tracer } from '@opentelemetry/api'
 import { wallMs } from '../util/time/native-timers.js'
-import { type AttributeResolver, getErrorType, LOCK_LOST, withErrorType } from './attributes.js'
-import type { TelemetryRecorder } from './recorder.js'
+import { type AttributeResolver, getErrorType, LOCK_LOST, type TelemetryRecorder, withErrorType } from './recorder.js'
 
 const ATTR_OUTCOME = 'halocksmith.wait.outcome'
 const ATTR_FENCING_TOKEN = 'halocksmith.fencing_token'

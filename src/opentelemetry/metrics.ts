@@ -1,14 +1,80 @@
-/** Metrics of locks that are held. */
+/** Records the metrics of waiting claims, held locks and renewals from lock events. */
 
-import type { Attributes, Meter, ObservableResult } from '@opentelemetry/api'
-import { monotonicMs } from '../util/time/native-timers.js'
-import { ATTR_LOCK_NAME, type AttributeResolver, LOCK_LOST, withErrorType } from './attributes.js'
-import { observeGauge } from './gauge.js'
-import type { TelemetryRecorder } from './recorder.js'
+import type { Attributes, Meter, ObservableGauge, ObservableResult } from '@opentelemetry/api'
+import { monotonicMs, queueMicrotask } from '../util/time/native-timers.js'
+import { ATTR_LOCK_NAME, type AttributeResolver, getErrorType, LOCK_LOST, type TelemetryRecorder, withErrorType } from './recorder.js'
 import { DURATION_HISTOGRAM_OPTIONS, HOLD_HISTOGRAM_OPTIONS, toSeconds } from './units.js'
 
 /** The SDK's cardinality limit for one metric. */
 const MAX_NAMES = 2_000
+
+interface ActiveWait {
+  readonly name: string
+  readonly attributes: Attributes
+}
+
+export interface WaitRecorder extends TelemetryRecorder {
+  /** By claim id. */
+  readonly waiting: ReadonlyMap<string, ActiveWait>
+}
+
+/** @param initial the claims that are already waiting */
+export function createWaitRecorder(
+  meter: Meter,
+  getAttributes: AttributeResolver,
+  initial: WaitRecorder['waiting'] = new Map(),
+): WaitRecorder {
+  const duration = meter.createHistogram('halocksmith.wait.duration', {
+    ...DURATION_HISTOGRAM_OPTIONS,
+    description: 'Time until a claim had its lock, or ended without it',
+  })
+  const grants = meter.createCounter('halocksmith.grants', { unit: '{grant}', description: 'Claims that got their lock' })
+  const timeouts = meter.createCounter('halocksmith.timeouts', {
+    unit: '{timeout}',
+    description: 'Claims whose lock was busy until the end of their wait',
+  })
+  const waiters = meter.createUpDownCounter('halocksmith.waiter.count', {
+    unit: '{waiter}',
+    description: 'Claims of this process that wait for a lock',
+  })
+
+  const waiting = new Map<string, ActiveWait>()
+  const begin = (id: string, name: string): void => {
+    const attributes = getAttributes(name)
+    waiting.set(id, { name, attributes })
+    waiters.add(1, attributes)
+  }
+  const end = (id: string): void => {
+    const wait = waiting.get(id)
+    if (wait === undefined) return
+    waiting.delete(id)
+    waiters.add(-1, wait.attributes)
+  }
+  for (const [id, { name }] of initial) begin(id, name)
+  return {
+    waiting,
+    handlers: {
+      'halocksmith:waiting': ({ name, id }) => begin(id, name),
+      'halocksmith:granted': ({ name, id, waitedMs }) => {
+        end(id)
+        const attributes = getAttributes(name)
+        grants.add(1, attributes)
+        // A counter must start at 0, or Prometheus misses its first increase.
+        timeouts.add(0, attributes)
+        duration.record(toSeconds(waitedMs), attributes)
+      },
+      'halocksmith:ungranted': (message) => {
+        end(message.id)
+        const attributes = getAttributes(message.name)
+        timeouts.add(message.reason === 'timeout' ? 1 : 0, attributes)
+        duration.record(toSeconds(message.waitedMs), withErrorType(attributes, getErrorType(message)))
+      },
+    },
+    stop() {
+      for (const id of waiting.keys()) end(id)
+    },
+  }
+}
 
 interface ActiveHold {
   readonly name: string
@@ -130,5 +196,22 @@ function createRenewalRecorder(meter: Meter, held: ReadonlyMap<string, ActiveHol
       },
     },
     stop: observeGauge(gauge, observe),
+  }
+}
+
+/**
+ * Observes a gauge until the returned function is called, and once more afterwards. An SDK keeps exporting the last observed values, so
+ * without a final observation an alert could fire forever.
+ */
+function observeGauge(gauge: ObservableGauge, observe: (result: ObservableResult) => void): () => void {
+  let stopped = false
+  const callback = (result: ObservableResult): void => {
+    observe(result)
+    // Deferred, because the SDK is iterating over its callbacks.
+    if (stopped) queueMicrotask(() => gauge.removeCallback(callback))
+  }
+  gauge.addCallback(callback)
+  return () => {
+    stopped = true
   }
 }
