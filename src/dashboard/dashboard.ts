@@ -22,7 +22,7 @@ interface HttpReply {
 }
 
 const CSRF_MESSAGE =
-  'Only the page itself may release a lock. If this is the page, a proxy changes the header Host. In nginx, set this: proxy_set_header Host $http_host; in Apache: ProxyPreserveHost On. Until then, use the command: halocksmith release NAME'
+  'Cross-origin release requests are not allowed. If this request came from the dashboard, a proxy is rewriting the Host header. Set "proxy_set_header Host $http_host" in nginx or "ProxyPreserveHost On" in Apache, or run "halocksmith release NAME"'
 
 /** Security headers. They forbid external resources, inline scripts and framing (clickjacking). */
 const SECURITY_HEADERS = {
@@ -81,14 +81,14 @@ class Dashboard {
     const rejection = getHostRejection(request, this.settings.hosts)
     if (rejection !== undefined) return text(421, rejection)
     if (segment === 'release.json') return this.handleRelease(request, new URLSearchParams(query))
-    if (request.method !== 'GET' && request.method !== 'HEAD') return text(405, 'Only GET.', { allow: 'GET, HEAD' })
+    if (request.method !== 'GET' && request.method !== 'HEAD') return text(405, 'Method not allowed. Use GET', { allow: 'GET, HEAD' })
     if (segment === 'locks.json') return this.handleLocks(request, new URLSearchParams(query))
     const file = PAGE.get(segment === '' ? 'index.html' : segment)
     if (file !== undefined) return { status: 200, type: file.type, body: file.text }
     // Do not redirect file names, or segments with characters that are invalid in a header or could lead to another origin.
-    if (!/^[\w%~+@-]+$/.test(segment)) return text(404, 'There is no such page.')
+    if (!/^[\w%~+@-]+$/.test(segment)) return text(404, 'Not found')
     // The page's relative URLs need a trailing slash. The redirect is relative, because a proxy may rewrite the path.
-    return text(302, 'The page is there.', { location: `./${segment}/` })
+    return text(302, 'Redirecting to the dashboard', { location: `./${segment}/` })
   }
 
   private async handleLocks(request: IncomingMessage, query: URLSearchParams): Promise<HttpReply> {
@@ -105,19 +105,20 @@ class Dashboard {
   }
 
   private async handleRelease(request: IncomingMessage, query: URLSearchParams): Promise<HttpReply> {
-    if (!this.settings.allowRelease) return json(403, { error: 'This page only reads: see the option allowRelease.' })
-    if (request.method !== 'POST') return text(405, 'Only POST.', { allow: 'POST' })
+    if (!this.settings.allowRelease)
+      return json(403, { error: 'The dashboard is read-only. Set the allowRelease option, or pass --allow-release' })
+    if (request.method !== 'POST') return text(405, 'Method not allowed. Use POST', { allow: 'POST' })
     if (!passesCsrfCheck(request, this.settings)) return json(403, { error: CSRF_MESSAGE })
     if (!hasToken(request, this.settings.token)) return unauthorized(request)
     const name = query.get('name')
-    if (name === null) return json(400, { error: 'Which lock? There is no name.' })
+    if (name === null) return json(400, { error: 'The "name" query parameter is required' })
     try {
       const { held } = await this.locksmith.query({ name })
       const holderToken = query.get('holder')
       const holder = held.find(({ fencingToken }) => String(fencingToken) === holderToken)
       // The lock may have been granted to another holder since the page was rendered. That holder must not lose it.
       const holderChanged = holderToken === null ? String(getNewestToken(held)) !== query.get('newestToken') : holder === undefined
-      if (holderChanged) return json(409, { error: 'Its holder has changed meanwhile.' })
+      if (holderChanged) return json(409, { error: 'The holder has changed since the lock was displayed' })
       return json(200, { released: await this.locksmith.forceRelease(name, holder) })
     } catch (error) {
       return json(isLockError(error, 'LOCK_OPTION') ? 400 : 503, { error: (error as Error).message })
@@ -135,7 +136,7 @@ const omitInfinity = (_: string, value: unknown): unknown => (value === Number.P
 const json = (status: number, body: object): HttpReply => ({ status, type: 'application/json', body: JSON.stringify(body, omitInfinity) })
 /** Responds 403 to the page, because a 401 makes browsers discard their basic authentication credentials. Other clients get 401. */
 function unauthorized({ headers }: IncomingMessage): HttpReply {
-  const error = 'A token is needed.'
+  const error = 'A valid access token is required'
   if (headers[TOKEN_HEADER] !== undefined) return json(403, { error, needsToken: true })
   return { ...json(401, { error }), headers: { 'www-authenticate': 'Bearer' } }
 }

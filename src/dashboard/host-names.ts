@@ -24,11 +24,13 @@ export function getHostRejection(request: IncomingMessage, hosts: readonly strin
   const isAllowed = (name: string) => hosts.includes(name) || LOOPBACK.test(name) || (allowsIps && isIP(name) !== 0)
   const disallowed = names.find((name) => !isAllowed(name))
   if (requested.length === 0 || disallowed !== undefined) {
-    return `This server is not known by ${disallowed ? `the name ${disallowed}` : 'that name'}: see the option hosts, or --allow-host of the command.`
+    return disallowed
+      ? `Host ${disallowed} is not allowed. Add it to the hosts option or to --allow-host`
+      : 'The Host header is missing or invalid. Use a hostname from the hosts option or from --allow-host'
   }
   const isListed = names.some((name) => hosts.includes(name))
   if (isListed || !requested.every((name) => LOOPBACK.test(name)) || !isHostRewritten(request.headers, forwarded)) return undefined
-  return 'A proxy does not pass on the name that the browser asked for, so that the option hosts has nothing to go by. In nginx, set this: proxy_set_header Host $http_host'
+  return 'Cannot check the hosts option, because a proxy does not forward the original Host header. Set "proxy_set_header Host $http_host" in nginx'
 }
 
 /**

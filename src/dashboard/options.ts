@@ -30,7 +30,7 @@ const MIN_TOKEN_LENGTH = 16
 export function resolveDashboardOptions(options: DashboardOptions): DashboardSettings {
   return readOption('options', options, () => {
     checkObject('options', options)
-    rejectUnknownOptions(options, OPTION_NAMES, 'a dashboard')
+    rejectUnknownOptions(options, OPTION_NAMES, 'createDashboard()')
     const { allowRelease = false, token, hosts } = options
     return {
       allowRelease: checkBoolean('allowRelease', allowRelease),
@@ -44,25 +44,25 @@ export function checkLocksmith(locksmith: Locksmith): void {
   readOption('locksmith', locksmith, () => {
     checkObject('locksmith', locksmith)
     if (typeof locksmith.query === 'function' && typeof locksmith.forceRelease === 'function') return
-    throw new LockOptionError('locksmith', locksmith, 'must be what createLocksmith returns')
+    throw new LockOptionError('locksmith', locksmith, 'must be a Locksmith instance from createLocksmith()')
   })
 }
 
 function checkToken(token: unknown): string {
   // The error must not reveal the token.
   if (typeof token !== 'string' || token.length < MIN_TOKEN_LENGTH) {
-    throw new LockOptionError('token', typeof token, `must be a text of at least ${MIN_TOKEN_LENGTH} characters`)
+    throw new LockOptionError('token', typeof token, `must be a string of at least ${MIN_TOKEN_LENGTH} characters`)
   }
   // Browsers cannot send other characters in a header.
-  if (!/^[!-~]+$/.test(token)) throw new LockOptionError('token', typeof token, 'must have letters, digits and signs of ASCII only')
+  if (!/^[!-~]+$/.test(token)) throw new LockOptionError('token', typeof token, 'must contain only printable ASCII, without spaces')
   return token
 }
 
 function checkHosts(hosts: unknown): string[] {
-  if (!Array.isArray(hosts)) throw new LockOptionError('hosts', hosts, 'must be an array of names')
+  if (!Array.isArray(hosts)) throw new LockOptionError('hosts', hosts, 'must be an array of hostnames')
   return Array.from(hosts, (host: unknown) => {
     const name = typeof host === 'string' && /^[^\s/:]+$|^\[?[\da-f:.]+\]?$/i.test(host) ? normalizeHostname(host) : ''
     if (name !== '') return name
-    throw new LockOptionError('hosts', host, 'must have names alone, such as locks.example.com, without port or path')
+    throw new LockOptionError('hosts', host, 'must contain only hostnames, such as locks.example.com, without a port or path')
   })
 }

@@ -25,7 +25,7 @@ function createResolver(names: LockNames<never[]>): LockNameResolver {
   if (typeof names === 'function') return (args) => checkComputedNames(names(...(args as never[])))
   if (typeof names === 'string') return compileTemplate(names)
   if (!Array.isArray(names) || names.length === 0) {
-    throw new LockOptionError('names', names, 'must be a text, an array of texts, or a function that returns one of these')
+    throw new LockOptionError('names', names, 'must be a string, a non-empty array of strings, or a function that returns either')
   }
   const resolvers = Array.from(names, compileTemplate)
   return (args) => resolvers.map((resolve) => resolve(args))
@@ -38,7 +38,7 @@ function compileTemplate(template: string): (args: readonly unknown[]) => string
   for (const [i, part] of parts.entries()) {
     if (i % 2 === 0 ? !/[{}]/.test(part) : PLACEHOLDER.test(part)) continue
     // Parameter names are not supported, because minifiers change them.
-    const reason = 'may have only the places of arguments in braces, such as {0} or {0.id}; for anything else, give a function: (id) => `…`'
+    const reason = 'supports only positional placeholders, such as {0} or {0.id}. For anything else, pass a function: (id) => `…`'
     throw new LockOptionError('name', template, reason)
   }
   return (args) => parts.map((part, i) => (i % 2 === 0 ? part : resolvePlaceholder(part, args, template))).join('')
@@ -49,11 +49,7 @@ function resolvePlaceholder(path: string, args: readonly unknown[], template: st
   for (const key of path.split('.')) value = (value as Record<string, unknown> | null | undefined)?.[key]
   const isNonEmpty = typeof value === 'string' && value !== ''
   if (isNonEmpty || Number.isFinite(value) || typeof value === 'bigint' || typeof value === 'boolean') return String(value)
-  throw new LockOptionError(
-    `{${path}}`,
-    value,
-    `in the lock's name ${JSON.stringify(template)} must be a text that is not empty, or a number`,
-  )
+  throw new LockOptionError(`{${path}}`, value, `in lock name ${JSON.stringify(template)} must be a non-empty string or a number`)
 }
 
 /** Rejects names into which a template literal has interpolated a missing value. */
@@ -61,7 +57,7 @@ function checkComputedNames(names: string | readonly string[]): string | readonl
   for (const name of Array.isArray(names) ? names : [names]) {
     const missing = typeof name === 'string' && MISSING_VALUE.exec(name)?.[0]
     if (!missing) continue
-    const reason = `was made of a value that is missing: it has ${missing} in it. Where that is a value, use a text with {0}`
+    const reason = `contains ${missing}, which indicates a missing value. If that is intended, use a string with a placeholder such as {0}`
     throw new LockOptionError('name', name, reason)
   }
   return names

@@ -38,7 +38,7 @@ const lockStorage = new AsyncLocalStorage<HeldLock>()
  */
 export function currentLock(): HeldLock {
   const lock = lockStorage.getStore()
-  if (lock === undefined) throw new Error('currentLock() was called where no method with @Locked runs')
+  if (lock === undefined) throw new Error('currentLock() must be called inside a @Locked method')
   return lock
 }
 
@@ -83,15 +83,15 @@ function isContext(value: unknown): value is DecoratorContext {
 
 function checkMethod(value: unknown, isInstanceMember: boolean): Method {
   if (typeof value === 'function' && isInstanceMember) return value as Method
-  throw new LockOptionError('@Locked()', value, 'can be only on a method, and not on a static one: Nest gives a locksmith to objects')
+  throw new LockOptionError('@Locked()', value, 'can only decorate an instance method')
 }
 
 function getInjectedLocksmith(instance: object, key: symbol): Locksmith {
   const locksmith = (instance as Record<symbol, Locksmith | undefined> | undefined)?.[key]
   if (locksmith !== undefined) return locksmith
   const reason =
-    'is missing: Nest gives it to the objects that it makes, after their constructor. With standard decorators, put @InjectLocksmith() on the class'
-  throw new LockOptionError(`the locksmith of ${instance?.constructor?.name ?? 'a method without its object'}`, locksmith, reason)
+    'is missing. Nest injects it only into instances that it creates, after the constructor returns. With standard decorators, add @InjectLocksmith() to the class'
+  throw new LockOptionError(`the locksmith of ${instance?.constructor?.name ?? 'an unbound method'}`, locksmith, reason)
 }
 
 /** The methods that reflect-metadata, which Nest loads, adds to `Reflect`. */

@@ -76,11 +76,12 @@ function createOptionsProviders({ useFactory, useClass, useExisting, inject = []
 
 function provideLocksmith(source: LocksmithSource): Locksmith {
   // Without options, the locksmith would silently use the default Redis server.
-  if (source === undefined || source === null) throw new LockOptionError('options', source, 'must be an object, whoever makes them')
+  if (source === undefined || source === null)
+    throw new LockOptionError('options', source, 'must be an object. Check what the factory returns')
   const { drainMs = 0 } = source
   // Validate at startup, because close() would only do so at shutdown.
   if (!Number.isInteger(drainMs) || drainMs < 0 || drainMs > MAX_DRAIN_MS) {
-    throw new LockOptionError('drainMs', drainMs, `must be a whole number from 0 to ${MAX_DRAIN_MS}`)
+    throw new LockOptionError('drainMs', drainMs, `must be an integer from 0 to ${MAX_DRAIN_MS}`)
   }
   const options = omit(source, ['drainMs'])
   return createLocksmithProxy(new LocksmithRotation(() => createLocksmith(options)))

@@ -21,7 +21,7 @@ export interface InjectLocksmithDecorator {
 export function getLocksmithToken(locksmith?: string): string {
   if (locksmith === undefined) return 'halocksmith'
   if (typeof locksmith === 'string' && locksmith !== '') return `halocksmith:${locksmith}`
-  throw new LockOptionError('locksmith', locksmith, 'must be the name of a locksmith')
+  throw new LockOptionError('locksmith', locksmith, 'must be a non-empty string')
 }
 
 /** Injects a `Locksmith` instance. @param locksmith the instance's name, if the application has several */
@@ -30,7 +30,7 @@ export function InjectLocksmith(locksmith?: string): InjectLocksmithDecorator {
   return (target: object | undefined, key?: unknown, index?: number): void => {
     const kind = (key as DecoratorContext | undefined)?.kind
     if (kind !== undefined && kind !== 'class') {
-      throw new LockOptionError('@InjectLocksmith()', kind, 'can be on the class only where decorators are standard ones')
+      throw new LockOptionError('@InjectLocksmith()', kind, 'can only decorate a class when used as a standard decorator')
     }
     if (typeof target === 'function' && index === undefined) injectLocksmithProperty(target.prototype, locksmith)
     else Inject(token)(target as object, key as string | symbol | undefined, index as number)

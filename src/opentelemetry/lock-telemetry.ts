@@ -39,7 +39,7 @@ export function registerTelemetry(options: InstrumentLocksOptions): TelemetryReg
 }
 
 const NAME_OF_WARNING =
-  'The metrics and spans of locks were asked for more than once, with different nameOf. Each lock is counted once, and shown by the last nameOf that was given'
+  'Lock instrumentation was enabled more than once with different nameOf functions. Each lock is counted once, using the last nameOf. Enable it only once, or pass the same function'
 
 class LockTelemetry {
   /** In registration order. */

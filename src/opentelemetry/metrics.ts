@@ -26,16 +26,13 @@ export function createWaitRecorder(
 ): WaitRecorder {
   const duration = meter.createHistogram('halocksmith.wait.duration', {
     ...DURATION_HISTOGRAM_OPTIONS,
-    description: 'Time until a claim had its lock, or ended without it',
+    description: 'Time until a lock request acquired the lock or ended without it',
   })
-  const grants = meter.createCounter('halocksmith.grants', { unit: '{grant}', description: 'Claims that got their lock' })
-  const timeouts = meter.createCounter('halocksmith.timeouts', {
-    unit: '{timeout}',
-    description: 'Claims whose lock was busy until the end of their wait',
-  })
+  const grants = meter.createCounter('halocksmith.grants', { unit: '{grant}', description: 'Lock requests that acquired the lock' })
+  const timeouts = meter.createCounter('halocksmith.timeouts', { unit: '{timeout}', description: 'Lock requests that timed out' })
   const waiters = meter.createUpDownCounter('halocksmith.waiter.count', {
     unit: '{waiter}',
-    description: 'Claims of this process that wait for a lock',
+    description: 'Lock requests that are waiting in this process',
   })
 
   const waiting = new Map<string, ActiveWait>()
@@ -97,9 +94,9 @@ export function createHoldRecorder(
 ): HoldRecorder {
   const duration = meter.createHistogram('halocksmith.hold.duration', {
     ...HOLD_HISTOGRAM_OPTIONS,
-    description: 'Time from the grant of a lock to its release or loss',
+    description: 'Time from acquiring a lock to its release or loss',
   })
-  const losses = meter.createCounter('halocksmith.losses', { unit: '{loss}', description: 'Locks that were lost while they were held' })
+  const losses = meter.createCounter('halocksmith.losses', { unit: '{loss}', description: 'Locks that were lost while held' })
   const holders = meter.createUpDownCounter('halocksmith.holder.count', { unit: '{holder}', description: 'Locks that this process holds' })
 
   const held = new Map<string, ActiveHold>()
@@ -146,7 +143,7 @@ export function createHoldRecorder(
 function observeHoldAge(meter: Meter, held: ReadonlyMap<string, ActiveHold>): () => void {
   const gauge = meter.createObservableGauge('halocksmith.hold.age', {
     unit: 's',
-    description: 'For how long the lock that this process has held for longest is held; 0: none is',
+    description: 'Age of the oldest lock that this process holds, or 0 if it holds none',
   })
   // An SDK keeps exporting the last value of a series that is no longer observed, so released locks are reported as 0.
   const reported = new Map<unknown, Attributes>()
@@ -170,11 +167,11 @@ function observeHoldAge(meter: Meter, held: ReadonlyMap<string, ActiveHold>): ()
 function createRenewalRecorder(meter: Meter, held: ReadonlyMap<string, ActiveHold>): TelemetryRecorder {
   const duration = meter.createHistogram('halocksmith.renewal.duration', {
     ...DURATION_HISTOGRAM_OPTIONS,
-    description: 'Time that the server took to renew a lock',
+    description: 'Time that the store took to renew a lease',
   })
   const gauge = meter.createObservableGauge('halocksmith.renewal.age', {
     unit: 's',
-    description: 'Time since the last renewal, of the lock for which it is longest; 0: none has to be renewed',
+    description: 'Longest time since a held lock was last renewed, or 0 if none needs renewal',
   })
   const observe = (result: ObservableResult): void => {
     const nowMs = monotonicMs()

@@ -28,11 +28,11 @@ const REQUIRED_METHODS: Record<keyof InstrumentLocksOptions, string | undefined>
 export function checkOptions(options: unknown): InstrumentLocksOptions {
   // The API is a peer dependency, so any version may be installed.
   if ((metrics as unknown) === undefined) {
-    throw new LockOptionError('@opentelemetry/api', 'one without metrics', 'must be version 1.3 or later: npm install @opentelemetry/api@1')
+    throw new LockOptionError('@opentelemetry/api', 'an older version', 'must be version 1.3 or later: npm install @opentelemetry/api@1')
   }
   return readOption('options', options, () => {
     checkObject('options', options)
-    rejectUnknownOptions(options, new Set(Object.keys(REQUIRED_METHODS)), 'instrumentLocks')
+    rejectUnknownOptions(options, new Set(Object.keys(REQUIRED_METHODS)), 'instrumentLocks()')
     const checked = Object.entries(REQUIRED_METHODS).flatMap(([option, method]) => {
       const value = options[option]
       if (value === undefined) return []

@@ -29,7 +29,7 @@ export function createAttributeResolver(nameOf: NonNullable<InstrumentLocksOptio
       return typeof value === 'string' ? { [ATTR_LOCK_NAME]: value } : {}
     } catch (error) {
       // This runs in an event listener, where an exception would terminate the process.
-      diag.error('halocksmith: nameOf has thrown', error)
+      diag.error('halocksmith: the nameOf function threw an error', error)
       return {}
     }
   }

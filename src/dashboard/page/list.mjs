@@ -15,15 +15,12 @@ export function showList({ rows, found, names, history }, search) {
   setText(byId('held'), held.toLocaleString('en'))
   setText(byId('waiting'), waiting.toLocaleString('en'))
   drawChart(history)
-  const total = search === '' ? pluralize(found, 'name', 'names') : `${found.toLocaleString('en')} of ${pluralize(names, 'name', 'names')}`
-  setText(byId('match-count'), rows.length < found ? `${total}; the first ${rows.length} are shown. Search to see others.` : total)
+  const total = search === '' ? pluralize(found, 'lock', 'locks') : `${found.toLocaleString('en')} of ${pluralize(names, 'lock', 'locks')}`
+  setText(byId('match-count'), rows.length < found ? `${total}. Showing the first ${rows.length}; search to find others.` : total)
   byId('match-count').hidden = names === 0
   byId('table').hidden = rows.length === 0
   byId('empty').hidden = rows.length > 0
-  setText(
-    byId('empty'),
-    names === 0 ? 'Nobody holds a lock, and nobody waits for one.' : 'No name, host, label or metadata has this in it.',
-  )
+  setText(byId('empty'), names === 0 ? 'No locks are held or requested.' : 'No locks match the search.')
   updateRows(rows)
 }
 
@@ -64,7 +61,7 @@ export const focusLock = (name) => rowElements.get(name)?.querySelector('a')?.fo
 function createRow({ name, holder, holders, waiting, waitedMs }) {
   const link = element('a', '', element('bdi', '', sanitize(name) || '(empty name)'))
   link.setAttribute('href', getLockUrl(name))
-  const processName = holder === undefined ? 'nobody' : formatProcess(holder)
+  const processName = holder === undefined ? 'none' : formatProcess(holder)
   const holderCell = element('td', 'holder', element('bdi', 'who', holder?.label ? sanitize(holder.label) : processName))
   if (holder?.label) holderCell.append(element('bdi', 'small', processName))
   if (holder?.metadata) holderCell.append(element('bdi', 'small', formatMetadata(holder.metadata)))

@@ -47,16 +47,16 @@ function render(status, reply) {
   byId('login').hidden = !needsLogin
   if (needsLogin) {
     byId('content').hidden = true
-    showError(hasToken() ? 'The token is not the right one.' : '')
+    showError(hasToken() ? 'Invalid access token.' : '')
     token.focus()
     return undefined
   }
   if (status !== 200) {
-    showError(reply?.error === undefined ? 'This page gets no answer.' : `The locks are not known: ${sanitize(reply.error)}`)
+    showError(reply?.error === undefined ? 'Cannot reach the dashboard server.' : `Cannot load the locks. ${sanitize(reply.error)}`)
     return RETRY_MS
   }
   byId('content').hidden = false
-  showError(reply.problem === undefined ? '' : `What you see may be out of date: ${sanitize(reply.problem)}`)
+  showError(reply.problem === undefined ? '' : `The data may be out of date. ${sanitize(reply.problem)}`)
   byId('list').hidden = name !== null
   byId('details').hidden = name === null
   details = name === null ? undefined : reply
@@ -77,7 +77,7 @@ function showState() {
   byId('state').hidden = needsLogin
   byId('pause').hidden = needsLogin
   const isStale = !byId('error').hidden
-  setText(byId('state'), isPaused ? 'paused' : isStale ? 'no answer' : 'live')
+  setText(byId('state'), isPaused ? 'paused' : isStale ? 'disconnected' : 'live')
   byId('state').className = isPaused ? 'state' : isStale ? 'state stale' : 'state live'
 }
 
@@ -122,7 +122,7 @@ byId('login').addEventListener('submit', (event) => {
 /** @param {import('../../index.js').LockInfo} [holder] */
 async function confirmAndRelease(holder) {
   if (details === undefined) return
-  const message = await release(details, holder).catch(() => 'Nobody answered: look whether it was released.')
+  const message = await release(details, holder).catch(() => 'No response from the server. Check whether the lock was released.')
   if (message === undefined) return
   setText(byId('status'), message)
   await refresh()

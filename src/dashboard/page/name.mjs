@@ -6,9 +6,9 @@ import { byId, element, formatDuration, formatProcess, formatTime, patch, plural
 export function showDetails({ name, holders, waiting, held, pending, allowRelease }) {
   setText(byId('name'), sanitize(name) || '(empty name)')
   byId('release').hidden = !allowRelease || holders === 0
-  setText(byId('release'), holders > 1 ? `Release all ${holders.toLocaleString('en')} by force` : 'Release by force')
-  setText(byId('holders'), holders === 0 ? 'Nobody holds it' : pluralize(holders, 'holder', 'holders'))
-  setText(byId('waiters'), waiting === 0 ? 'Nobody waits' : `${waiting.toLocaleString('en')} waiting`)
+  setText(byId('release'), holders > 1 ? `Force release all ${holders.toLocaleString('en')}` : 'Force release')
+  setText(byId('holders'), holders === 0 ? 'No holders' : pluralize(holders, 'holder', 'holders'))
+  setText(byId('waiters'), waiting === 0 ? 'No waiters' : pluralize(waiting, 'waiter', 'waiters'))
   updateList(byId('holding'), held, allowRelease && holders > 1)
   updateList(byId('queue'), pending, false)
 }
@@ -60,14 +60,14 @@ function createCard(claim, canRelease) {
   const isWaiter = position !== undefined
   const head = element('p', 'head', element('bdi', 'who', label ? sanitize(label) : formatProcess(claim)))
   if (isWaiter) head.prepend(element('span', 'position', String(position)))
-  const time = isWaiter ? `waiting for ${formatDuration(waitingMs)}` : `for ${formatDuration(heldMs)}`
+  const time = isWaiter ? `waiting for ${formatDuration(waitingMs)}` : `held for ${formatDuration(heldMs)}`
   head.append(element('span', 'time', `${time}, since ${formatTime(isWaiter ? waitingMs : heldMs)}`))
   if (canRelease) head.append(element('button', 'danger', 'Release'))
   const fields = element('dl', 'fields')
-  if (label && host !== undefined) fields.append(field('host', sanitize(host)), field('process', String(pid ?? 'unknown')))
+  if (label && host !== undefined) fields.append(field('host', sanitize(host)), field('PID', String(pid ?? 'unknown')))
   fields.append(field('mode', formatMode(claim)))
-  if (!isWaiter) fields.append(field('token', String(fencingToken ?? 'none')), field('lease', formatLease(expiresInMs)))
-  if (claims > 1) fields.append(field('claims', claims.toLocaleString('en')))
+  if (!isWaiter) fields.append(field('fencing token', String(fencingToken ?? 'none')), field('lease', formatLease(expiresInMs)))
+  if (claims > 1) fields.append(field('lock requests', claims.toLocaleString('en')))
   if (priority !== 0) fields.append(field('priority', String(priority)))
   for (const [key, value] of Object.entries(metadata)) fields.append(field(sanitize(key), sanitize(value)))
   return element('li', 'card', head, fields)
@@ -78,7 +78,7 @@ function createCard(claim, canRelease) {
  *
  * @param {number | undefined} expiresInMs
  */
-const formatLease = (expiresInMs) => (expiresInMs === undefined ? 'while it lives' : `${formatDuration(expiresInMs)} left`)
+const formatLease = (expiresInMs) => (expiresInMs === undefined ? 'until the process exits' : `${formatDuration(expiresInMs)} left`)
 
 /** @param {import('../../index.js').LockInfo} claim */
 function formatMode({ mode, permits, limit }) {

@@ -20,7 +20,7 @@ export async function release({ name, held, holders, newestToken }, selected) {
   const query = selected === undefined ? { name, newestToken: String(newestToken) } : { name, holder: String(selected.fencingToken) }
   const response = await request('release.json', query, { method: 'POST', headers: { 'x-halocksmith': 'release' } })
   const { released, error } = await response.json()
-  return response.ok ? `Released. ${pluralize(released, 'holder was', 'holders were')} told.` : `Not released. ${error}`
+  return response.ok ? `Released ${pluralize(released, 'holder', 'holders')}.` : `The lock was not released. ${error}`
 }
 
 /**
@@ -30,20 +30,16 @@ export async function release({ name, held, holders, newestToken }, selected) {
  * @param {boolean} isSingle whether other holders keep the lock
  */
 function confirmRelease(name, holder, holders, isSingle) {
-  setText(
-    byId('confirm-title'),
-    holders === 1 || isSingle
-      ? `Release ${sanitize(name)}?`
-      : `Release ${sanitize(name)} from all ${holders.toLocaleString('en')} holders?`,
-  )
+  const releasesAll = holders > 1 && !isSingle
+  const scope = releasesAll ? ` from all ${holders.toLocaleString('en')} holders` : ''
+  setText(byId('confirm-title'), `Force-release ${sanitize(name)}${scope}?`)
   const holderName = holder.label ? `${sanitize(holder.label)} (${formatProcess(holder)})` : formatProcess(holder)
   const heldFor = formatDuration(holder.heldMs ?? 0)
-  const others = isSingle && holders > 1 ? `, and ${pluralize(holders - 1, 'other keeps', 'others keep')} it` : ''
-  const summary =
-    holders === 1 || isSingle
-      ? `${holderName} has held it for ${heldFor}${others}`
-      : `${holderName} and ${pluralize(holders - 1, 'other', 'others')} hold it, the first for ${heldFor}`
-  setText(byId('warning'), `${summary}. Work that is under way does not stop by itself, and whoever is next in the queue enters at once.`)
+  const others = holders > 1 ? ` ${pluralize(holders - 1, 'other holder keeps', 'other holders keep')} the lock.` : ''
+  const summary = releasesAll
+    ? `The oldest holder, ${holderName}, has held the lock for ${heldFor}.`
+    : `${holderName} has held the lock for ${heldFor}.${others}`
+  setText(byId('warning'), `${summary} Work in progress is not stopped, and the next waiter acquires the lock immediately.`)
   dialog.showModal()
   resolveDialog(false)
   return new Promise((resolve) => {

@@ -60,13 +60,13 @@ export const getLockUrl = (name) => `#${new URLSearchParams({ name })}`
 
 /** @param {import('../../index.js').LockInfo} claim */
 export function formatProcess({ host, pid }) {
-  return host === undefined ? 'unknown process' : `${sanitize(host)}, process ${pid ?? 'unknown'}`
+  return host === undefined ? 'unknown process' : `${sanitize(host)}, PID ${pid ?? 'unknown'}`
 }
 
 /** @param {string} id */
 export function byId(id) {
   const node = document.getElementById(id)
-  if (node === null) throw new Error(`there is no element ${id}`)
+  if (node === null) throw new Error(`Element #${id} not found`)
   return node
 }
 

@@ -106,7 +106,10 @@ describe('behind a proxy that rewrites Host to 127.0.0.1', () => {
     const url = await serveProxy([ALLOWED_HOST], extraHeaders)
     expect((await send(url, { ...BROWSER, host: ALLOWED_HOST })).status).toBe(200)
     const response = await send(url, { ...BROWSER, host: 'other.example' })
-    expect(response).toMatchObject({ status: 421, text: expect.stringContaining('by the name other.example: see the option hosts') })
+    expect(response).toMatchObject({
+      status: 421,
+      text: expect.stringContaining('Host other.example is not allowed. Add it to the hosts option'),
+    })
     // A page could set these headers itself.
     expect(
       (await send(url, { ...BROWSER, host: 'other.example', 'x-forwarded-host': ALLOWED_HOST, forwarded: `host=${ALLOWED_HOST}` })).status,
@@ -143,6 +146,6 @@ test('accepts IP addresses when the server listens on a non-loopback address', (
     getHostRejection({ headers: { host }, socket: { localAddress } } as IncomingMessage, [])
   expect(checkHost('192.0.2.1:80', '192.0.2.1')).toBeUndefined()
   expect(checkHost('[2001:db8::1]', '192.0.2.1')).toBeUndefined()
-  expect(checkHost('192.0.2.1', '::ffff:127.0.0.1')).toContain('by the name 192.0.2.1')
-  expect(checkHost('other.example', '192.0.2.1')).toContain('by the name other.example')
+  expect(checkHost('192.0.2.1', '::ffff:127.0.0.1')).toContain('Host 192.0.2.1 is not allowed')
+  expect(checkHost('other.example', '192.0.2.1')).toContain('Host other.example is not allowed')
 })

@@ -50,7 +50,7 @@ test.each([
 test.each([
   [['--port', 'http'], 64, '--port must be an integer'],
   [['name'], 64, 'dashboard does not take a lock name'],
-  [['--allow-host', 'http://a/'], 64, '--allow-host must have names alone'],
+  [['--allow-host', 'http://a/'], 64, '--allow-host must contain only hostnames'],
 ])('rejects %j', async (args, code, message) => {
   expect(await startDashboard(args).exited).toEqual({ code, stderr: expect.stringContaining(message) })
 })

@@ -80,10 +80,10 @@ describe('nginx with its default configuration', () => {
   test('shows a hint if the URL lacks the trailing slash', async () => {
     const { url } = await serveHeld()
     const port = await startNginx(`location /locks { proxy_pass ${url}/; }`)
-    await waitForText(await openPage(`http://tools.test:${port}/locks`), 'a slash at its end')
+    await waitForText(await openPage(`http://tools.test:${port}/locks`), 'Add a trailing slash')
     const page = await openPage(`http://tools.test:${port}/locks/`)
-    await waitForText(page, '1 name')
-    expect(await page.getByText('a slash at its end').isVisible()).toBe(false)
+    await waitForText(page, '1 lock')
+    expect(await page.getByText('Add a trailing slash').isVisible()).toBe(false)
   })
 })
 
@@ -95,10 +95,10 @@ describe('a proxy with basic authentication', () => {
     const { held, url } = await serveHeld({ token: TOKEN })
     const port = await startNginx(`location /locks/ { proxy_pass ${url}; }`, { password: true })
     const page = await openPage(`http://${login}tools.test:${port}/locks/`, options)
-    const field = page.getByLabel('This page needs a token.')
+    const field = page.getByLabel('Access token')
     await field.fill('a-wrong-one')
     await page.keyboard.press('Enter')
-    await waitForText(page, 'The token is not the right one.')
+    await waitForText(page, 'Invalid access token.')
     await field.fill(TOKEN)
     await page.keyboard.press('Enter')
     await release(page)
@@ -110,7 +110,7 @@ describe('a proxy with basic authentication', () => {
     const port = await startNginx(`location /locks/ { proxy_pass ${url}; proxy_set_header Authorization "Bearer ${TOKEN}"; }`, {
       password: true,
     })
-    await waitForText(await openPage(`http://${USER}:${PASSWORD}@tools.test:${port}/locks/`), '1 name')
+    await waitForText(await openPage(`http://${USER}:${PASSWORD}@tools.test:${port}/locks/`), '1 lock')
   })
 })
 
@@ -127,7 +127,7 @@ test('over HTTP/2, accepts only its configured hostname and can release a lock',
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   const { port } = server.address() as AddressInfo
   try {
-    await waitForText(await openPage(`https://other.test:${port}/`, { ignoreHTTPSErrors: true }), 'not known by the name other.test')
+    await waitForText(await openPage(`https://other.test:${port}/`, { ignoreHTTPSErrors: true }), 'Host other.test is not allowed')
     await release(await openPage(`https://locks.test:${port}/`, { ignoreHTTPSErrors: true }))
     await expectLost(held)
     expect([...versions]).toEqual(['2.0'])
