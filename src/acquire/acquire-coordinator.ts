@@ -6,29 +6,32 @@
  * Every claim eventually settles: it is granted, times out, fails, or is aborted.
  */
 
+import type { SessionContext } from '../lease/session-context.js'
 import type { SharedGrant } from '../lease/shared-grant.js'
 import type { HandoffLimits } from '../options/locksmith.js'
-import { type Grant, type LockStore, StoreFailure } from '../store/store.js'
+import { type Grant, StoreFailure } from '../store/store.js'
 import { addAbortListener, getAbortReason } from '../util/async/abort.js'
 import { runInContext } from '../util/async/context.js'
 import { ClaimId } from '../util/claim-id.js'
 import { BoundedMap } from '../util/collections/bounded-map.js'
 import { CompactingMap } from '../util/collections/compacting-map.js'
-import type { Clock } from '../util/time/clock.js'
 import { setImmediate } from '../util/time/native-timers.js'
 import * as errors from './acquire-errors.js'
-import { AcquireRequester, type AcquireResult } from './acquire-requester.js'
+import { AcquireRequester, type AcquireResult, type RequesterOptions } from './acquire-requester.js'
 import { type CacheHit, type Claim, type GrantedClaim, isHandoffCompatible, type WaitOptions } from './claim.js'
 import { ClaimCanceller } from './claim-canceller.js'
 import { HandoffThrottle } from './handoff-throttle.js'
 import { OutageReporter } from './outage-reporter.js'
-import type { NotificationSource } from './subscription-gate.js'
 import { PendingClaim, QueueSlot, type WaitQueue } from './wait-queue.js'
 import { WaitQueueMap } from './wait-queue-map.js'
 import { WaitTimeouts } from './wait-timeouts.js'
 
 /** The capacity of {@link AcquireCoordinator.maybeRevoked}. An id matters only until the store has replied to one renewal. */
 const MAX_REVOKED_IDS = 1_000
+
+interface CoordinatorOptions extends RequesterOptions {
+  readonly handoffLimits: HandoffLimits
+}
 
 export class AcquireCoordinator {
   /** Ids of grants that the store may have revoked (`forceRelease`, `steal`). They are not handed off. */
@@ -44,33 +47,18 @@ export class AcquireCoordinator {
   private lastClaimNumber = 0
 
   constructor(
-    private readonly store: LockStore,
-    private readonly session: string,
-    private readonly clock: Clock,
-    private readonly limits: HandoffLimits,
-    notifications: NotificationSource,
-    /** Called periodically for a claim that has waited for a while. */
-    onSlowWait: (pending: PendingClaim) => void = () => {},
-    /** Adds the number of claims that share a slot to the claim info. */
-    appendClaimCount: (info: string, count: number) => string = (info) => info,
+    private readonly context: SessionContext,
+    private readonly options: CoordinatorOptions,
   ) {
+    const { store, clock } = context
     this.canceller = new ClaimCanceller(store, clock)
-    this.queues = new WaitQueueMap(clock, limits.maxCount > 0, (slot) => this.requester.send(slot))
+    this.queues = new WaitQueueMap(clock, options.handoffLimits.maxCount > 0, (slot) => this.requester.send(slot))
     this.timeouts = new WaitTimeouts(store, clock, (pending, error) =>
       this.abort(pending, () => (error === undefined ? pending.resolve(null) : pending.reject(error))),
     )
     this.outageReporter = new OutageReporter(store, clock, () => this.queues.values())
-    this.requester = new AcquireRequester(
-      store,
-      clock,
-      (slot, result) => this.onResult(slot, result),
-      this.queues,
-      this.canceller,
-      this.outageReporter,
-      notifications,
-      onSlowWait,
-      appendClaimCount,
-    )
+    const { queues, canceller, outageReporter } = this
+    this.requester = new AcquireRequester(context, { queues, canceller, outageReporter, onResult: this.onResult.bind(this) }, options)
   }
 
   /** Waits until a claim is granted. Resolves to null if the lock was busy for the whole wait. */
@@ -79,12 +67,12 @@ export class AcquireCoordinator {
       if (this.closed) return reject(errors.createClosedError(claim.name))
       const { signal, waitMs } = waitOptions
       if (signal?.aborted) return reject(getAbortReason(signal))
-      const pending = new PendingClaim(this.nextId(), claim, waitOptions, this.clock, resolve, reject)
+      const pending = new PendingClaim(this.nextId(), claim, waitOptions, this.context.clock, resolve, reject)
       if (signal !== undefined)
         pending.removeAbortListener = addAbortListener(signal, () => this.abort(pending, () => pending.reject(getAbortReason(signal))))
       if (waitMs > 0 && waitMs < Number.POSITIVE_INFINITY) this.timeouts.arm(pending, waitMs)
       if (waitMs === 0) return this.assignSlot(pending, false)
-      if (!this.store.hasResponded) this.outageReporter.watch()
+      if (!this.context.store.hasResponded) this.outageReporter.watch()
       const queue = this.queues.add(pending)
       if (queue === undefined) return this.assignSlot(pending, true)
       this.admit(pending, queue)
@@ -96,14 +84,15 @@ export class AcquireCoordinator {
    * Called when a holder releases its lock. Returns true if the next local waiter now holds it under the same shared grant, or false if it
    * must be released in the store, because no local claim is eligible or other processes have waited long enough.
    */
-  handOff(name: string, sharedGrant: SharedGrant, nowMs = this.clock.now()): boolean {
+  handOff(name: string, sharedGrant: SharedGrant, nowMs = this.context.clock.now()): boolean {
     const queue = this.queues.get(name)
     const nextWaiter = queue?.waiters.first
     // Cancel the parked slot before the release, which would otherwise grant the lock to that slot.
     if (queue?.parkedSlot !== undefined) this.abandonParkedSlot(queue, queue.parkedSlot)
     if (queue === undefined || nextWaiter === undefined || !isHandoffCompatible(sharedGrant.request, nextWaiter.claim)) return false
     if (this.maybeRevoked.get(sharedGrant.id)) return false
-    const fencingToken = sharedGrant.handOff(nowMs, nextWaiter.priority, queue.contention, this.limits, this.store.claimWindowMs)
+    const { claimWindowMs } = this.context.store
+    const fencingToken = sharedGrant.handOff(nowMs, nextWaiter.priority, queue.contention, this.options.handoffLimits, claimWindowMs)
     if (fencingToken === undefined) return false
     nextWaiter.reportWaiting()
     this.settle(nextWaiter, () => this.throttle.runOrDefer(nowMs, () => nextWaiter.grant(sharedGrant, fencingToken, nowMs)))
@@ -364,7 +353,7 @@ export class AcquireCoordinator {
   }
 
   private nextId(): ClaimId {
-    return new ClaimId(this.session, ++this.lastClaimNumber)
+    return new ClaimId(this.context.session, ++this.lastClaimNumber)
   }
 }
 

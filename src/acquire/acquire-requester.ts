@@ -1,9 +1,10 @@
 /** Sends the acquire requests of queue slots to the store, and turns the replies into results for the `AcquireCoordinator`. */
 
+import type { SessionContext } from '../lease/session-context.js'
 import { SharedGrant } from '../lease/shared-grant.js'
 import { TokenRanges } from '../lease/token-ranges.js'
-import { type ClaimReply, type Grant, type LockStore, StoreFailure } from '../store/store.js'
-import { type Clock, missedMs } from '../util/time/clock.js'
+import { type ClaimReply, type Grant, StoreFailure } from '../store/store.js'
+import { missedMs } from '../util/time/clock.js'
 import { deadlineMs } from '../util/time/lease-timing.js'
 import * as errors from './acquire-errors.js'
 import type { ClaimCanceller } from './claim-canceller.js'
@@ -33,26 +34,34 @@ export type AcquireResult =
   /** The slot was parked, and no claim took it over. */
   | { readonly kind: 'unclaimed' }
 
+export interface RequesterOptions {
+  readonly notifications: NotificationSource
+  /** Called periodically for a claim that has waited for a while. */
+  readonly onSlowWait?: (pending: PendingClaim) => void
+  /** Adds the number of claims that share a slot to the claim info. */
+  readonly appendClaimCount?: (info: string, claimCount: number) => string
+}
+
+/** The parts of the coordinator that the requester uses. */
+interface CoordinatorParts {
+  readonly queues: WaitQueueMap
+  readonly canceller: ClaimCanceller
+  readonly outageReporter: OutageReporter
+  onResult(slot: QueueSlot, result: AcquireResult): void
+}
+
 export class AcquireRequester {
   private readonly tokenRanges = new TokenRanges()
   readonly gate: SubscriptionGate
 
   constructor(
-    private readonly store: LockStore,
-    private readonly clock: Clock,
-    private readonly onResult: (slot: QueueSlot, result: AcquireResult) => void,
-    private readonly queues: WaitQueueMap,
-    private readonly canceller: ClaimCanceller,
-    private readonly outageReporter: OutageReporter,
-    notifications: NotificationSource,
-    /** Called periodically for a claim that has waited for a while. */
-    private readonly onSlowWait: (pending: PendingClaim) => void,
-    /** Adds the number of claims that share a slot to the claim info. */
-    private readonly appendClaimCount: (info: string, claimCount: number) => string,
+    private readonly context: SessionContext,
+    private readonly coordinator: CoordinatorParts,
+    private readonly options: RequesterOptions,
   ) {
     this.gate = new SubscriptionGate(
-      store,
-      notifications,
+      context.store,
+      options.notifications,
       (slot, isProbe) => this.sendNow(slot, isProbe),
       (slot, error) => this.onFailure(slot, error),
     )
@@ -70,10 +79,11 @@ export class AcquireRequester {
 
   private sendNow(slot: QueueSlot, isProbe: boolean): void {
     if (slot.isClosed) return
-    slot.markSent(this.clock.now(), isProbe)
+    slot.markSent(this.context.clock.now(), isProbe)
+    const { appendClaimCount } = this.options
     const claimCount = slot.pending.queue?.reportClaimCount(slot) ?? 1
-    slot.request.info = claimCount > 1 ? this.appendClaimCount(slot.sentInfo, claimCount) : slot.sentInfo
-    this.store.acquire(isProbe ? { ...slot.request, queue: false } : slot.request).then(
+    slot.request.info = claimCount > 1 && appendClaimCount ? appendClaimCount(slot.sentInfo, claimCount) : slot.sentInfo
+    this.context.store.acquire(isProbe ? { ...slot.request, queue: false } : slot.request).then(
       (reply) => {
         slot.inDoubt ||= reply.isRepeated === true
         if (isProbe && reply.status === 'busy' && slot.request.queue && !slot.isClosed) return this.enqueueAfterProbe(slot)
@@ -91,14 +101,14 @@ export class AcquireRequester {
 
   /** The probe found the lock busy: subscribe, then join the queue. */
   private enqueueAfterProbe(slot: QueueSlot): void {
-    this.queues.getForClaim(slot.pending)?.recordReply()
+    this.coordinator.queues.getForClaim(slot.pending)?.recordReply()
     slot.markProbeBusy()
     this.gate.onProbeSettled(slot, true)
   }
 
   private onReply(slot: QueueSlot, reply: ClaimReply): void {
     slot.markReplied()
-    this.canceller.onReply(slot, reply.status)
+    this.coordinator.canceller.onReply(slot, reply.status)
     if (slot.isClosed) return
     this.handleReply(slot, reply)
     if (slot.takeResend()) this.send(slot)
@@ -107,20 +117,20 @@ export class AcquireRequester {
   private handleReply(slot: QueueSlot, reply: ClaimReply): void {
     const { pending } = slot
     const { claim } = pending
-    const queue = reply.status === 'granted' ? pending.queue : this.queues.getForClaim(pending)
+    const queue = reply.status === 'granted' ? pending.queue : this.coordinator.queues.getForClaim(pending)
     queue?.recordReply()
     if (reply.status === 'waiting') return this.handleWaiting(slot, reply)
     if (reply.status === 'granted') return this.handleGrant(slot, reply, false)
-    if (slot.isParked) return this.onResult(slot, { kind: 'unclaimed' })
+    if (slot.isParked) return this.coordinator.onResult(slot, { kind: 'unclaimed' })
     switch (reply.status) {
       case 'busy':
-        return this.onResult(slot, { kind: 'busy' })
+        return this.coordinator.onResult(slot, { kind: 'busy' })
       case 'known':
-        return this.onResult(slot, { kind: 'cached', cachedResult: reply.outcome })
+        return this.coordinator.onResult(slot, { kind: 'cached', cachedResult: reply.outcome })
       case 'conflict':
-        return this.onResult(slot, { kind: 'rejected', error: errors.createLimitConflictError(claim, reply.limit) })
+        return this.coordinator.onResult(slot, { kind: 'rejected', error: errors.createLimitConflictError(claim, reply.limit) })
       case 'withdrawn':
-        return this.onResult(slot, { kind: 'rejected', error: errors.createCanceledError(claim.name) })
+        return this.coordinator.onResult(slot, { kind: 'rejected', error: errors.createCanceledError(claim.name) })
     }
   }
 
@@ -136,54 +146,54 @@ export class AcquireRequester {
     queue.isFull = true
     queue.setContended(slot.isContended || waiters === undefined || waiters > queue.queuedSlotCount)
     queue.pollTimer.pollAtLeaseExpiry(nextEndMs)
-    queue.pollTimer.pollPeriodically(pollMultiplier * this.store.checkEveryMs, pollMultiplier * pending.claim.ttlMs)
-    if (this.clock.now() - pending.startedAtMs > SLOW_WAIT_MS) this.onSlowWait(pending)
+    queue.pollTimer.pollPeriodically(pollMultiplier * this.context.store.checkEveryMs, pollMultiplier * pending.claim.ttlMs)
+    if (this.context.clock.now() - pending.startedAtMs > SLOW_WAIT_MS) this.options.onSlowWait?.(pending)
   }
 
   /** @param pushed the grant arrived in a notification, not in a reply */
   handleGrant(slot: QueueSlot, grant: Grant, pushed: boolean): void {
     const { pending, request } = slot
     const { queue, claim } = pending
-    if (slot.isParked) return this.onResult(slot, { kind: 'unclaimed' })
+    if (slot.isParked) return this.coordinator.onResult(slot, { kind: 'unclaimed' })
     if (pushed) pending.reportWaiting()
     // A pushed grant may lack replica acknowledgment, a check for a cached result, or proof that this process is alive. Resending the
     // request provides all three, and renews the grant.
-    if (pushed && (request.minReplicas || request.acceptCachedResult || this.store.detectsProcessExit)) return this.resend(slot)
-    const nowMs = this.clock.now()
-    if (deadlineMs(grant.validUntilMs, claim.ttlMs) <= nowMs + missedMs(this.clock, grant.validUntilMs - claim.ttlMs)) {
+    if (pushed && (request.minReplicas || request.acceptCachedResult || this.context.store.detectsProcessExit)) return this.resend(slot)
+    const nowMs = this.context.clock.now()
+    if (deadlineMs(grant.validUntilMs, claim.ttlMs) <= nowMs + missedMs(this.context.clock, grant.validUntilMs - claim.ttlMs)) {
       // The grant is too old to use. Resending the request renews it, or puts the claim back into the queue.
       const failure = new StoreFailure('unreachable', `the grant arrived too late for its lease of ${claim.ttlMs} ms. Increase ttlMs`)
       if (pushed) this.resend(slot)
       else this.onFailure(slot, failure)
       return
     }
-    const tokenRange = claim.mode === 'counted' ? this.tokenRanges.addGrant(claim.name, grant.fencingToken) : undefined
-    const sharedGrant = new SharedGrant(request, grant, pushed, slot.inDoubt, slot.sentInfo, nowMs, tokenRange)
+    const sharedGrant = new SharedGrant(slot, grant, nowMs, pushed)
+    if (claim.mode === 'counted') sharedGrant.tokenRange = this.tokenRanges.addGrant(claim.name, grant.fencingToken)
     // The next waiter in the store's queue goes first, whichever process it belongs to.
     if (claim.strictOrder) sharedGrant.disableHandoff()
     slot.sharedGrant = sharedGrant
     queue?.setContended(grant.othersWait !== false)
     // All readers are admitted together. A semaphore may have permits left if this claim did not have to wait.
     const hasCapacity = claim.mode === 'counted' && queue?.isFull === true && (claim.limit === 0 || !pushed)
-    this.onResult(slot, { kind: 'granted', sharedGrant, fencingToken: grant.fencingToken, grantedAtMs: nowMs, hasCapacity })
+    this.coordinator.onResult(slot, { kind: 'granted', sharedGrant, fencingToken: grant.fencingToken, grantedAtMs: nowMs, hasCapacity })
   }
 
   private onFailure(slot: QueueSlot, error: unknown): void {
     slot.markFailed()
-    if (slot.isClosed) return this.canceller.onFailure(slot)
-    if (slot.isParked) return this.onResult(slot, { kind: 'unclaimed' })
+    if (slot.isClosed) return this.coordinator.canceller.onFailure(slot)
+    if (slot.isParked) return this.coordinator.onResult(slot, { kind: 'unclaimed' })
     const failure = error instanceof StoreFailure ? error : new StoreFailure('refused', String(error), error)
     const { claim } = slot.pending
-    const queue = this.queues.getForClaim(slot.pending)
+    const queue = this.coordinator.queues.getForClaim(slot.pending)
     if (failure.kind === 'conflict')
-      return this.onResult(slot, { kind: 'rejected', error: errors.createDataConflictError(claim.name, failure) })
+      return this.coordinator.onResult(slot, { kind: 'rejected', error: errors.createDataConflictError(claim.name, failure) })
     if (failure.kind === 'refused' || queue === undefined) {
       // The next claim must not take over this slot, because the store rejects its id.
-      this.onResult(slot, { kind: 'rejected', error: errors.createUnavailableError(claim.name, failure) })
-      return this.canceller.cancel(slot)
+      this.coordinator.onResult(slot, { kind: 'rejected', error: errors.createUnavailableError(claim.name, failure) })
+      return this.coordinator.canceller.cancel(slot)
     }
     queue.recordFailure(failure)
-    this.outageReporter.watch()
-    queue.pollTimer.scheduleRetry(this.store.checkEveryMs, slot.failureCount - 1)
+    this.coordinator.outageReporter.watch()
+    queue.pollTimer.scheduleRetry(this.context.store.checkEveryMs, slot.failureCount - 1)
   }
 }

@@ -8,7 +8,7 @@
  */
 
 import { releaseWithRetry } from '../store/release-with-retry.js'
-import { type LockStore, StoreFailure } from '../store/store.js'
+import { StoreFailure } from '../store/store.js'
 import { withTimeout } from '../util/async/timeout.js'
 import { BoundedMap } from '../util/collections/bounded-map.js'
 import { CompactingMap } from '../util/collections/compacting-map.js'
@@ -18,6 +18,7 @@ import { renewalDueMs, retryDelayMs } from '../util/time/lease-timing.js'
 import { isError } from '../util/time/native-timers.js'
 import type { Lease, RenewalSupport } from './lease.js'
 import type { RenewalWorkerClient } from './renewal-worker-client.js'
+import type { SessionContext } from './session-context.js'
 
 /** A pushed grant is confirmed after this time. Shorter critical sections save that request. */
 const CONFIRM_AFTER_MS = 50
@@ -33,7 +34,16 @@ const BATCH_MS = 10
 
 const MAX_EARLY_NOTIFICATIONS = 1_000
 
+interface LeaseManagerOptions {
+  /** Renews overdue leases while the event loop is blocked. */
+  readonly worker?: RenewalWorkerClient | undefined
+  /** See {@link RenewalSupport.stallHint}. */
+  readonly stallHint?: string | undefined
+}
+
 export class LeaseManager {
+  private readonly clock: Clock
+  private readonly worker: RenewalWorkerClient | undefined
   private readonly timer: DeadlineTimer<Lease>
   private readonly byId = new CompactingMap<string, Lease>()
   /** Ids to verify as soon as they are tracked: a lock may be revoked at the moment it is granted. */
@@ -43,18 +53,14 @@ export class LeaseManager {
   private readonly support: RenewalSupport
 
   constructor(
-    private readonly store: LockStore,
-    private readonly clock: Clock,
-    /** The session that owns all locks except restored ones. */
-    private readonly session = '',
-    /** Renews overdue leases while the event loop is blocked. */
-    private readonly worker?: RenewalWorkerClient,
-    /** See {@link RenewalSupport.stallHint}. */
-    stallHint = '',
+    private readonly context: SessionContext,
+    { worker, stallHint = '' }: LeaseManagerOptions = {},
   ) {
+    this.clock = context.clock
+    this.worker = worker
     this.support = { stallHint, applyWorkerReports: worker === undefined ? undefined : () => this.applyWorkerReports(worker) }
-    this.tickedAtMs = clock.now()
-    this.timer = new DeadlineTimer(clock, () => this.tick(), true)
+    this.tickedAtMs = this.clock.now()
+    this.timer = new DeadlineTimer(this.clock, () => this.tick(), true)
   }
 
   get leases(): Iterable<Lease> {
@@ -105,7 +111,7 @@ export class LeaseManager {
   detach(lease: Lease): void {
     lease.detach()
     this.worker?.track(lease)
-    if (!lease.willRenew && this.store.detectsProcessExit !== true) return
+    if (!lease.willRenew && this.context.store.detectsProcessExit !== true) return
     const ttlMs = lease.renewalTtlMs()
     const renewOnce = () => void this.renew(lease, ttlMs)
     // A renewal in flight still binds the lock to this process, so the last renewal must follow it.
@@ -197,7 +203,7 @@ export class LeaseManager {
     if (!sharedGrant.inDoubt) return
     // The holder may never release a lost lock, so cancel the id here: a late in-doubt request would create a lock without an owner.
     const untilMs = this.clock.now() + terms.ttlMs
-    releaseWithRetry(this.store, this.clock, terms.name, lease.id, untilMs, { withdraw: true }).catch(() => undefined)
+    releaseWithRetry(this.context.store, this.clock, terms.name, lease.id, untilMs, { withdraw: true }).catch(() => undefined)
   }
 
   private firstDueMs(lease: Lease): number {
@@ -258,9 +264,10 @@ export class LeaseManager {
   private async renewNow(lease: Lease, ttlMs: number): Promise<void> {
     const sentAtMs = this.clock.now()
     try {
+      const { store, session } = this.context
       const { holderUpdate } = lease
-      const ownerBinding = this.store.detectsProcessExit === true ? [lease.getOwnerBinding(this.session)] : []
-      const reply = await this.store.renew(lease.terms.name, lease.id, ttlMs, holderUpdate, lease.terms.minReplicas, ...ownerBinding)
+      const ownerBinding = store.detectsProcessExit === true ? [lease.getOwnerBinding(session)] : []
+      const reply = await store.renew(lease.terms.name, lease.id, ttlMs, holderUpdate, lease.terms.minReplicas, ...ownerBinding)
       if (reply.status === 'lost') {
         this.handleLost(lease)
       } else {

@@ -33,6 +33,16 @@ export interface LeaseTerms {
   readonly isSection?: boolean | undefined
 }
 
+/** How a claim received the lock: from the store, by handoff, or from `restore()`. */
+export interface LeaseGrant {
+  readonly sharedGrant: SharedGrant
+  readonly fencingToken: number
+  /** Default: now. */
+  readonly grantedAtMs?: number
+  /** The async context of the acquire call. All events about the lock are published in it. Default: the current context. */
+  readonly context?: AsyncContext
+}
+
 /** Hooks that the `LeaseManager` installs on a lease. */
 export interface RenewalSupport {
   /** Applies the renewal results queued by the worker thread. Undefined without a worker. */
@@ -47,6 +57,10 @@ type LeaseEvent = `halocksmith:${'held' | 'unknown' | 'lost' | 'released' | 'ren
 const NEARLY_FULL_FRACTION = 0.9
 
 export class Lease implements HeapEntry {
+  readonly sharedGrant: SharedGrant
+  readonly fencingToken: number
+  readonly grantedAtMs: number
+  private context: AsyncContext
   dueMs = 0
   heapIndex = -1
   pendingRenewal: Promise<void> | undefined
@@ -77,13 +91,13 @@ export class Lease implements HeapEntry {
 
   constructor(
     readonly terms: LeaseTerms,
-    readonly sharedGrant: SharedGrant,
-    readonly fencingToken: number,
+    { sharedGrant, fencingToken, grantedAtMs, context = captureContext() }: LeaseGrant,
     private readonly clock: Clock,
-    readonly grantedAtMs = clock.now(),
-    /** The async context of the acquire call. All events about the lock are published in it. */
-    private context: AsyncContext = captureContext(),
   ) {
+    this.sharedGrant = sharedGrant
+    this.fencingToken = fencingToken
+    this.grantedAtMs = grantedAtMs ?? clock.now()
+    this.context = context
     const { ttlMs, autoExtend, info } = terms
     const isHandoff = fencingToken !== sharedGrant.firstToken
     const isNearlyFull = sharedGrant.validUntilMs - this.grantedAtMs >= ttlMs * NEARLY_FULL_FRACTION

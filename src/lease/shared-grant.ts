@@ -17,7 +17,25 @@ const MIN_REMAINING_FRACTION = 2 / 3
 /** Whether other processes wait for a lock: `unknown`, `none`, or the time at which they started waiting. */
 export type Contention = 'unknown' | 'none' | number
 
+/** The request that a grant belongs to. */
+interface SentRequest {
+  readonly request: Pick<
+    ClaimRequest,
+    'id' | 'mode' | 'permits' | 'limit' | 'ttlMs' | 'priority' | 'minReplicas' | 'acceptCachedResult' | 'keepForMs'
+  >
+  readonly sentInfo: string
+  readonly inDoubt: boolean
+}
+
 export class SharedGrant {
+  /** The request that was granted. */
+  request: SentRequest['request']
+  /** The claim info that the store has. */
+  readonly info: string
+  /** A request with this id got no reply and may still reach the store. The release cancels it. */
+  inDoubt: boolean
+  /** Reserved tokens, used by semaphores, readers and quorum stores. */
+  tokenRange: TokenRange | undefined
   readonly firstToken: number
   /** The largest token used so far. */
   lastToken: number
@@ -45,23 +63,16 @@ export class SharedGrant {
   private readonly wasUncontended: boolean
 
   constructor(
-    /** The request that was granted. */
-    public request: Pick<
-      ClaimRequest,
-      'id' | 'mode' | 'permits' | 'limit' | 'ttlMs' | 'priority' | 'minReplicas' | 'acceptCachedResult' | 'keepForMs'
-    >,
+    { request, sentInfo, inDoubt }: SentRequest,
     grant: Grant,
-    /** The grant arrived in a notification. Until a renewal confirms it, the store keeps it only for the claim window. */
-    readonly wasPushed: boolean,
-    /** A request with this id got no reply and may still reach the store. The release cancels it. */
-    public inDoubt: boolean,
-    /** The claim info that the store has. */
-    readonly info: string,
     /** When this process received the grant. */
     readonly receivedAtMs: number,
-    /** Reserved tokens, used by semaphores, readers and quorum stores. */
-    private tokenRange?: TokenRange,
+    /** The grant arrived in a notification. Until a renewal confirms it, the store keeps it only for the claim window. */
+    readonly wasPushed = false,
   ) {
+    this.request = request
+    this.info = sentInfo
+    this.inDoubt = inDoubt
     this.allowsHandoff = grant.allowsHandoff === true
     this.spareTokensOnly = grant.spareTokensOnly === true
     this.wasUncontended = grant.othersWait === false

@@ -3,11 +3,12 @@
 import { isLockError, LockConflictError, LockLostError, LockOptionError, LockUnavailableError, REDACTED } from '../errors.js'
 import type { Lease, LeaseState } from '../lease/lease.js'
 import type { LeaseManager } from '../lease/lease-manager.js'
+import type { SessionContext } from '../lease/session-context.js'
 import type { SharedGrant } from '../lease/shared-grant.js'
 import { checkTtlMs } from '../options/acquire.js'
 import { releaseWithRetry } from '../store/release-with-retry.js'
-import { type CachedResult, type LockStore, OptionFailure, type ReleaseOptions, StoreFailure } from '../store/store.js'
-import { type Clock, missedMs } from '../util/time/clock.js'
+import { type CachedResult, OptionFailure, type ReleaseOptions, StoreFailure } from '../store/store.js'
+import { missedMs } from '../util/time/clock.js'
 import { serializeLock } from './serialization.js'
 import { GUARDED, type GuardTarget, prepareGuardTarget, waitForWriterCommit, waitUntilUnguarded } from './transaction-guard.js'
 
@@ -96,9 +97,7 @@ export interface ManagedLock extends HeldLock {
 const RELEASE_TIMEOUT_MS = 5_000
 
 /** The collaborators shared by all held locks of a locksmith. */
-export interface LockServices {
-  readonly store: LockStore
-  readonly clock: Clock
+export interface LockServices extends SessionContext {
   readonly leaseManager: LeaseManager
   /** Hands the lock off to the next local waiter. Returns false if none is eligible, and the lock must be released in the store. */
   handOff(name: string, sharedGrant: SharedGrant, nowMs: number): boolean

@@ -6,7 +6,7 @@ import type { CacheHit, Claim, GrantedClaim, WaitOptions } from '../acquire/clai
 import type { PendingClaim } from '../acquire/wait-queue.js'
 import { LockClosedError, LockTimeoutError } from '../errors.js'
 import { hasSubscribers, publish } from '../events.js'
-import { Lease, type LeaseTerms } from '../lease/lease.js'
+import { Lease, type LeaseGrant, type LeaseTerms } from '../lease/lease.js'
 import { LeaseManager } from '../lease/lease-manager.js'
 import type { RenewalWorkerClient } from '../lease/renewal-worker-client.js'
 import type { SharedGrant } from '../lease/shared-grant.js'
@@ -25,7 +25,6 @@ import { type AcquireOptions, type ResolvedAcquireOptions, resolveAcquireOptions
 import type { HandoffLimits } from '../options/locksmith.js'
 import { checkName, checkNames } from '../options/names.js'
 import type { LockStore, StoreFilter, StoreSnapshot } from '../store/store.js'
-import type { AsyncContext } from '../util/async/context.js'
 import { CompactingSet } from '../util/collections/compacting-map.js'
 import { withProcessAlive } from '../util/process/keep-alive.js'
 import { nextSequenceNumber } from '../util/sequence.js'
@@ -53,8 +52,14 @@ type BusyHandler = (name: string, options: ResolvedAcquireOptions, key?: string,
 const returnNull = () => null
 const SIBLING_REASON = ': a concurrent reentrant call inside the same callback is using it'
 
-/** How leases are renewed while the event loop is blocked. */
-interface RenewalWorkerOptions {
+interface LockManagerOptions {
+  readonly store: LockStore
+  readonly clock: Clock
+  readonly defaults: ResolvedAcquireOptions
+  readonly identity: ClientIdentity
+  readonly handoffLimits: HandoffLimits
+  /** Whether claims know which locks their enclosing sections hold. */
+  readonly detectDeadlocks: boolean
   /** Creates the renewal worker. Absent if there is none. */
   readonly createWorker?: ((session: string) => RenewalWorkerClient) | undefined
   /** Appended to errors, to suggest enabling the worker. */
@@ -62,8 +67,8 @@ interface RenewalWorkerOptions {
 }
 
 export class LockManager implements ClaimRunner {
-  /** 128 random bits. Must stay secret, because it allows releasing this locksmith's locks. */
-  private readonly session = randomBytes(16).toString('base64url')
+  readonly clock: Clock
+  private readonly store: LockStore
   private readonly leaseManager: LeaseManager
   private readonly coordinator: AcquireCoordinator
   private readonly services: ManagerServices
@@ -74,20 +79,17 @@ export class LockManager implements ClaimRunner {
   private readonly subscription: Subscription
   isClosed = false
 
-  constructor(
-    private readonly store: LockStore,
-    readonly clock: Clock,
-    private readonly defaults: ResolvedAcquireOptions,
-    private readonly identity: ClientIdentity,
-    limits: HandoffLimits,
-    worker: RenewalWorkerOptions = {},
-    /** Whether claims know which locks their enclosing sections hold. */
-    private readonly detectDeadlocks = true,
-  ) {
+  constructor(private readonly options: LockManagerOptions) {
+    const { store, clock, defaults, identity, handoffLimits, createWorker, stallHint } = options
+    // 128 random bits. The session must stay secret, because it allows releasing this locksmith's locks.
+    const session = randomBytes(16).toString('base64url')
+    const context = { store, clock, session }
+    this.store = store
+    this.clock = clock
     this.defaultInfo = encodeClaimInfo(identity)
     this.sectionDefaults = Object.freeze({ ...defaults, isSection: true })
-    this.leaseManager = new LeaseManager(store, clock, this.session, worker.createWorker?.(this.session), worker.stallHint)
-    this.subscription = new Subscription(store, this.session, clock, this.leaseManager, () => this.coordinator)
+    this.leaseManager = new LeaseManager(context, { worker: createWorker?.(session), stallHint })
+    this.subscription = new Subscription(context, this.leaseManager, () => this.coordinator)
     const query = (filter: StoreFilter) => this.query(filter)
     this.holderLookup = new HolderLookup(query, clock, identity)
     this.deadlockDetector = new DeadlockDetector(query, clock, () => this.coordinator, this.holderLookup)
@@ -96,9 +98,9 @@ export class LockManager implements ClaimRunner {
       slowWaitReporter.onSlowWait(pending)
       this.deadlockDetector.onSlowWait(pending)
     }
-    this.coordinator = new AcquireCoordinator(store, this.session, clock, limits, this.subscription, onSlowWait, appendClaimCount)
+    this.coordinator = new AcquireCoordinator(context, { handoffLimits, notifications: this.subscription, onSlowWait, appendClaimCount })
     const handOff = (name: string, sharedGrant: SharedGrant, nowMs: number) => this.coordinator.handOff(name, sharedGrant, nowMs)
-    this.services = { store, clock, leaseManager: this.leaseManager, handOff, pendingReleases: new CompactingSet() }
+    this.services = { ...context, leaseManager: this.leaseManager, handOff, pendingReleases: new CompactingSet() }
   }
 
   acquire(names: string | readonly string[], lockMode: LockMode, options: AcquireOptions | undefined, isTry?: false): Promise<HeldLock>
@@ -111,7 +113,7 @@ export class LockManager implements ClaimRunner {
     isTry = false,
   ): Promise<HeldLock | null> {
     try {
-      return this.claimOrTry(names, lockMode, resolveAcquireOptions(options, this.defaults), isTry)
+      return this.claimOrTry(names, lockMode, resolveAcquireOptions(options, this.options.defaults), isTry)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -147,7 +149,7 @@ export class LockManager implements ClaimRunner {
     { reentrant }: ResolvedAcquireOptions,
     fn: (lock: L) => T | Promise<T>,
   ): (lock: L) => Promise<T> | T {
-    const getStoreId = this.detectDeadlocks ? this.getStoreId : undefined
+    const getStoreId = this.options.detectDeadlocks ? this.getStoreId : undefined
     if (!reentrant) return getStoreId === undefined ? fn : (lock) => runWithHeldLocks(getLockParts(lock), getStoreId, () => fn(lock))
     return async (lock) => {
       const { runReentrantSection } = await import('./section/reentrant.js')
@@ -164,10 +166,10 @@ export class LockManager implements ClaimRunner {
   }
 
   async restore(serialized: string): Promise<HeldLock> {
-    const { store, clock, session, defaultInfo: info, subscription } = this
-    const grants = await restoreGrants(serialized, { store, clock, session, info, subscription, isClosed: () => this.isClosed })
+    const { services, defaultInfo: info, subscription } = this
+    const grants = await restoreGrants(serialized, { ...services, info, subscription, isClosed: () => this.isClosed })
     if (this.isClosed) throw new LockClosedError('Failed to restore the lock: the locksmith was closed')
-    return combineLocks(grants.map(([terms, grant]) => this.createLock(terms, grant, grant.firstToken, grant.receivedAtMs)))
+    return combineLocks(grants.map(([terms, grant]) => this.createLock(terms, grant)))
   }
 
   /** Whether there are no pending claims, held locks or releases in flight. */
@@ -177,7 +179,7 @@ export class LockManager implements ClaimRunner {
 
   /** Lists holders and waiters, both in the store and in this process. */
   query(filter: StoreFilter): Promise<StoreSnapshot> {
-    return queryLocks(filter, this.store, this.leaseManager, this.coordinator, this.clock)
+    return queryLocks(filter, this.services, this.leaseManager, this.coordinator)
   }
 
   close(drainMs = 0): Promise<void> {
@@ -280,7 +282,7 @@ export class LockManager implements ClaimRunner {
   ): Promise<Acquired<Mode> | null> {
     const { priority, maxHoldMs, minReplicas, metadata, autoExtend } = options
     const { mode, permits, limit, acceptCachedResult, strictOrder, steal } = lockMode
-    const info = metadata === undefined ? this.defaultInfo : encodeClaimInfo(this.identity, metadata)
+    const info = metadata === undefined ? this.defaultInfo : encodeClaimInfo(this.options.identity, metadata)
     const ttlMs = Math.min(options.ttlMs, maxHoldMs)
     const keepForMs = this.store.detectsProcessExit === true && autoExtend ? maxHoldMs : undefined
     const claim: Claim = {
@@ -304,15 +306,16 @@ export class LockManager implements ClaimRunner {
   }
 
   private handleGrant(
-    { claimId, sharedGrant, fencingToken, startedAtMs, grantedAtMs, context }: GrantedClaim,
+    granted: GrantedClaim,
     { name, info, ttlMs }: Claim,
     { autoExtend, maxHoldMs, minHoldMs, minReplicas, isSection }: ResolvedAcquireOptions,
   ): SingleHeldLock | Promise<SingleHeldLock> {
+    const { claimId, fencingToken, startedAtMs } = granted
     if (hasSubscribers('halocksmith:granted')) {
       publish('halocksmith:granted', { name, id: String(claimId), fencingToken, waitedMs: this.clock.now() - startedAtMs })
     }
     const terms = { name, claimId, info, ttlMs, autoExtend, maxHoldMs, minHoldMs, minReplicas, isSection }
-    const lock = this.createLock(terms, sharedGrant, fencingToken, grantedAtMs, context)
+    const lock = this.createLock(terms, granted)
     this.subscription.scheduleSubscribe()
     if (!this.isClosed) return lock
     // The lock was granted while the locksmith was being closed.
@@ -321,19 +324,13 @@ export class LockManager implements ClaimRunner {
     })
   }
 
-  private createLock(
-    terms: LeaseTerms,
-    sharedGrant: SharedGrant,
-    fencingToken: number,
-    grantedAtMs: number,
-    context?: AsyncContext,
-  ): SingleHeldLock {
-    const lease = new Lease(terms, sharedGrant, fencingToken, this.clock, grantedAtMs, context)
+  private createLock(terms: LeaseTerms, grant: LeaseGrant): SingleHeldLock {
+    const lease = new Lease(terms, grant, this.clock)
     this.leaseManager.track(lease)
     const lock = new SingleHeldLock(lease, this.services)
     // No finalizer for a section, which may still be running (on a timer, for example) although nothing references its lock.
     // None either if the store detects process exit: an application may then hold a lock for its lifetime without a reference.
-    if ((terms.isSection !== true || this.defaults.policies?.finalizeSections) && this.store.detectsProcessExit !== true)
+    if ((terms.isSection !== true || this.options.defaults.policies?.finalizeSections) && this.store.detectsProcessExit !== true)
       untrackWhenCollected(lock, lease, this.leaseManager)
     return lock
   }

@@ -243,19 +243,12 @@ class StoreLocksmith implements Locksmith {
 
   constructor(setup: Setup) {
     this.#setup = setup
+    const { store, defaults, handoffLimits, detectDeadlocks } = setup
     const identity = { label: setup.label, host: hostname(), pid: process.pid }
-    const clock = setup.store.clock ?? storeClock
+    const clock = store.clock ?? storeClock
     const { storeConfig, stallHint } = setup.renewInThread
     const createWorker = storeConfig && ((session: string) => new (renewalWorker().RenewalWorkerClient)(storeConfig, session, clock))
-    const manager = new LockManager(
-      setup.store,
-      clock,
-      setup.defaults,
-      identity,
-      setup.handoffLimits,
-      { createWorker, stallHint },
-      setup.detectDeadlocks,
-    )
+    const manager = new LockManager({ store, clock, defaults, identity, handoffLimits, detectDeadlocks, createWorker, stallHint })
     this.#manager = manager
     // These closures reference the locksmith, so that it is not collected while one of its mutexes is reachable.
     this.#runner = {

@@ -3,16 +3,15 @@
 import type { AcquireCoordinator } from '../acquire/acquire-coordinator.js'
 import type { PendingClaim } from '../acquire/wait-queue.js'
 import type { LeaseManager } from '../lease/lease-manager.js'
-import type { LockStore, StoreFilter, StoreSnapshot, WaiterRecord } from '../store/store.js'
+import type { SessionContext } from '../lease/session-context.js'
+import type { StoreFilter, StoreSnapshot, WaiterRecord } from '../store/store.js'
 import { forEachYielding, mapYielding } from '../util/async/yielding.js'
-import type { Clock } from '../util/time/clock.js'
 
 export async function queryLocks(
   filter: StoreFilter,
-  store: LockStore,
+  { store, clock }: SessionContext,
   leaseManager: LeaseManager,
   coordinator: AcquireCoordinator,
-  clock: Clock,
 ): Promise<StoreSnapshot> {
   // Earlier claims must appear in the result. If the store has never responded, waiting for them would only delay the error.
   const requestsSent = store.hasResponded && filter.holdersOnly !== true ? coordinator.whenRequestsSent(filter.name) : undefined

@@ -1,24 +1,23 @@
 /** Implements `restore()`: confirms with the store that serialized locks are still held, by renewing them for this locksmith. */
 
 import { LockClosedError, LockLostError, LockUnavailableError } from '../errors.js'
-import type { LeaseTerms } from '../lease/lease.js'
+import type { LeaseGrant, LeaseTerms } from '../lease/lease.js'
+import type { SessionContext } from '../lease/session-context.js'
 import { SharedGrant } from '../lease/shared-grant.js'
-import type { LockServices } from '../locks/held-lock.js'
 import { parseSerializedLocks } from '../locks/serialization.js'
 import type { Subscription } from './subscription.js'
 
-interface RestoreContext extends Pick<LockServices, 'store' | 'clock'> {
-  readonly session: string
+interface RestoreContext extends SessionContext {
   readonly info: string
   readonly subscription: Subscription
   isClosed(): boolean
 }
 
 /** Returns the grants without tracking them: the caller could not release a partially restored lock, so it must not be kept renewed. */
-export async function restoreGrants(serialized: string, context: RestoreContext): Promise<[LeaseTerms, SharedGrant][]> {
+export async function restoreGrants(serialized: string, context: RestoreContext): Promise<[LeaseTerms, LeaseGrant][]> {
   const { store, clock, session, info, subscription } = context
   const parts = parseSerializedLocks(serialized)
-  const restored: [LeaseTerms, SharedGrant][] = []
+  const restored: [LeaseTerms, LeaseGrant][] = []
   for (const { name, id, autoExtend, fencingToken, minReplicas, maxHoldMs = Number.POSITIVE_INFINITY, minHoldMs = 0, ...part } of parts) {
     const prefix = `Failed to restore lock ${JSON.stringify(name)}`
     const ttlMs = Math.min(part.ttlMs, maxHoldMs)
@@ -34,7 +33,9 @@ export async function restoreGrants(serialized: string, context: RestoreContext)
     if (reply.status === 'lost') throw new LockLostError(`${prefix}: it has expired or was released. Acquire it again`, { key: name })
     const request = { id, mode: 'exclusive', permits: 1, limit: 0, ttlMs, priority: 0, minReplicas, keepForMs } as const
     const terms = { name, claimId: id, info, ttlMs, autoExtend, maxHoldMs, minHoldMs, minReplicas }
-    restored.push([terms, new SharedGrant(request, { fencingToken, validUntilMs: reply.validUntilMs }, false, false, info, clock.now())])
+    const grant = { fencingToken, validUntilMs: reply.validUntilMs }
+    const sharedGrant = new SharedGrant({ request, sentInfo: info, inDoubt: false }, grant, clock.now())
+    restored.push([terms, { sharedGrant, fencingToken, grantedAtMs: sharedGrant.receivedAtMs }])
   }
   return restored
 }

@@ -3,9 +3,10 @@
 import type { AcquireCoordinator } from '../acquire/acquire-coordinator.js'
 import type { NotificationSource } from '../acquire/subscription-gate.js'
 import type { LeaseManager } from '../lease/lease-manager.js'
-import type { LockStore, SessionListener } from '../store/store.js'
+import type { SessionContext } from '../lease/session-context.js'
+import type { SessionListener } from '../store/store.js'
 import { bindOutsideContext, runOutsideContext } from '../util/async/context.js'
-import type { Clock, Timer } from '../util/time/clock.js'
+import type { Timer } from '../util/time/clock.js'
 import { warn } from '../warnings.js'
 
 /** A holder subscribes after this delay. A process that exits sooner saves the subscription and its connection. */
@@ -21,9 +22,7 @@ export class Subscription implements NotificationSource {
   private unsubscribe: (() => Promise<void>) | undefined
 
   constructor(
-    private readonly store: LockStore,
-    private readonly session: string,
-    private readonly clock: Clock,
+    private readonly context: SessionContext,
     private readonly leaseManager: LeaseManager,
     private readonly getCoordinator: () => AcquireCoordinator,
   ) {}
@@ -39,7 +38,7 @@ export class Subscription implements NotificationSource {
   scheduleSubscribe(delayMs = SUBSCRIBE_DELAY_MS): void {
     if (this.isReady || this.subscribing !== undefined || this.isClosed) return
     this.timer ??= runOutsideContext(() =>
-      this.clock.after(delayMs, () => {
+      this.context.clock.after(delayMs, () => {
         this.timer = undefined
         void this.ready()
       }),
@@ -53,8 +52,8 @@ export class Subscription implements NotificationSource {
   }
 
   private subscribe(): Promise<void> {
-    const mayHoldLocks = this.store.canAcquireBeforeSubscribe === true
-    const subscribing = this.store.listen(this.session, this.createListener()).then(
+    const mayHoldLocks = this.context.store.canAcquireBeforeSubscribe === true
+    const subscribing = this.context.store.listen(this.context.session, this.createListener()).then(
       (unsubscribe) => {
         if (this.isClosed) return void unsubscribe().catch(() => undefined)
         this.unsubscribe = unsubscribe

@@ -138,13 +138,8 @@ async function runWithLock(lock: HeldLock, { name, command, graceMs, lease, file
   if (shutdownSignal !== undefined) return createSignalResult(shutdownSignal)
   let stopped: Promise<void> | undefined
   const env = { HALOCKSMITH_NAME: name, HALOCKSMITH_TOKEN: String(lock.fencingToken) }
-  const child = new ChildCommand(
-    command,
-    env,
-    graceMs,
-    createStuckReporter(() => stopped === undefined),
-    transferred,
-  )
+  const onStuck = createStuckReporter(() => stopped === undefined)
+  const child = new ChildCommand(command, { env, graceMs, onStuck, transferred })
   const stop = (reason: string) => {
     if (stopped !== undefined) return
     muteWarning('LOCK_LOST')

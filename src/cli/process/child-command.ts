@@ -23,6 +23,13 @@ export interface CommandExit {
 /** If the command handles Ctrl-C and exits with its own code, the same SIGINT may reach this process up to this much later. */
 const LATE_SIGNAL_MS = 500
 
+interface ChildCommandOptions {
+  readonly env: Record<string, string>
+  readonly graceMs: number
+  readonly onStuck: (reason: string) => void
+  readonly transferred: TransferredLock | undefined
+}
+
 export class ChildCommand {
   /** Resolves when the command has exited, and so have its orphans if a signal killed it. */
   readonly exited: Promise<CommandExit>
@@ -46,11 +53,9 @@ export class ChildCommand {
    */
   constructor(
     command: readonly string[],
-    env: Record<string, string>,
-    private readonly graceMs: number,
-    private readonly onStuck: (reason: string) => void,
-    transferred?: TransferredLock,
+    private readonly options: ChildCommandOptions,
   ) {
+    const { env, graceMs, onStuck, transferred } = options
     // Set up before spawning: this process can be killed at any time, and from now on signals are meant for the command.
     this.watchdog = new Watchdog(graceMs, (pid) => this.onSignalDenied(pid), transferred)
     this.signals = new SignalForwarder(command, this.watchdog.signalLog, (received) => this.forwardSignal(received))
@@ -77,7 +82,7 @@ export class ChildCommand {
     await this.spawned
     if (await this.watchdog.stop()) return
     this.send('SIGTERM')
-    const timer = systemClock.after(this.graceMs, () => this.send('SIGKILL'))
+    const timer = systemClock.after(this.options.graceMs, () => this.send('SIGKILL'))
     await this.exited
     timer.cancel()
   }
@@ -118,7 +123,7 @@ export class ChildCommand {
 
   private onSignalDenied(pid: number): void {
     this.belongsToOtherUser ||= pid === this.pid
-    this.onStuck(`process ${pid} belongs to another user and cannot be signaled`)
+    this.options.onStuck(`process ${pid} belongs to another user and cannot be signaled`)
   }
 
   private async waitForOrphans(exit: CommandExit): Promise<CommandExit> {

@@ -6,7 +6,7 @@ import type { HandoffLimits } from '../../../src/options/locksmith.js'
 import type { Grant } from '../../../src/store/store.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { FakeStore, flushPromises } from '../store/fake-store.js'
-import { HANDOFF_LIMITS, READY_SUBSCRIPTION } from '../store/lock-manager.js'
+import { createContext, HANDOFF_LIMITS, READY_SUBSCRIPTION } from '../store/lock-manager.js'
 
 /** An `AcquireCoordinator` on a `FakeStore` and a `FakeClock`. Importing this module creates a new fixture before each test. */
 
@@ -22,7 +22,7 @@ beforeEach(() => {
   vi.spyOn(Math, 'random').mockReturnValue(0.5)
   clock = new FakeClock()
   store = new FakeStore()
-  coordinator = new AcquireCoordinator(store, 'session', clock, HANDOFF_LIMITS, READY_SUBSCRIPTION)
+  coordinator = new AcquireCoordinator(createContext(store, clock), { handoffLimits: HANDOFF_LIMITS, notifications: READY_SUBSCRIPTION })
 })
 
 afterEach(() => {
@@ -31,7 +31,7 @@ afterEach(() => {
 
 /** Replaces the coordinator with one that has these handoff limits. */
 export function setHandoffLimits(limits: HandoffLimits): void {
-  coordinator = new AcquireCoordinator(store, 'session', clock, limits, READY_SUBSCRIPTION)
+  coordinator = new AcquireCoordinator(createContext(store, clock), { handoffLimits: limits, notifications: READY_SUBSCRIPTION })
 }
 
 export const createGrant = (overrides: Partial<Grant> = {}) => ({

@@ -23,5 +23,5 @@ export function createSharedGrant(nowMs: number, overrides: SharedGrantOverrides
   } = overrides
   const { fencingToken = 7, validUntilMs = nowMs + ttlMs, othersWait, allowsHandoff } = overrides
   const grant = { fencingToken, validUntilMs, othersWait, allowsHandoff }
-  return new SharedGrant({ id, mode, permits, limit, ttlMs, priority }, grant, pushed, inDoubt, info, nowMs)
+  return new SharedGrant({ request: { id, mode, permits, limit, ttlMs, priority }, sentInfo: info, inDoubt }, grant, nowMs, pushed)
 }

@@ -1,8 +1,10 @@
+import type { SessionContext } from '../../../src/lease/session-context.js'
 import { LockManager } from '../../../src/locksmith/lock-manager.js'
 import { ACQUIRE_DEFAULTS } from '../../../src/options/acquire.js'
 import type { HandoffLimits } from '../../../src/options/locksmith.js'
-import type { ClaimReply } from '../../../src/store/store.js'
+import type { ClaimReply, LockStore } from '../../../src/store/store.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
+import type { Clock } from '../../../src/util/time/clock.js'
 import { FakeStore } from './fake-store.js'
 
 /** The default lease of a claim. */
@@ -28,14 +30,19 @@ export function createLockManagerFixture(
   overrides: Partial<LockManagerFixture> & { pid?: number; limits?: HandoffLimits } = {},
 ): LockManagerFixture {
   const { clock = new FakeClock(), store = new FakeStore(), pid = 1, limits = HANDOFF_LIMITS } = overrides
-  const claims = new LockManager(store, clock, ACQUIRE_DEFAULTS, { label: undefined, host: 'h', pid }, limits)
+  const identity = { label: undefined, host: 'h', pid }
+  const lockManager = new LockManager({ store, clock, defaults: ACQUIRE_DEFAULTS, identity, handoffLimits: limits, detectDeadlocks: true })
   const granted = () => ({ status: 'granted' as const, fencingToken: 7, validUntilMs: clock.now() + TTL_MS })
   const serve = () => {
     store.autoReply('acquire', granted)
     store.autoReply('release', () => ({ status: 'released' }))
     store.autoReply('renew', (_name, _id, ttlMs) => ({ status: 'held', validUntilMs: clock.now() + ttlMs }))
   }
-  return { clock, store, lockManager: claims, grantedReply: granted, autoReply: serve }
+  return { clock, store, lockManager, grantedReply: granted, autoReply: serve }
+}
+
+export function createContext(store: LockStore, clock: Clock): SessionContext {
+  return { store, clock, session: 'session' }
 }
 
 /** Matches a claim id, which may not have been converted to a string yet. */

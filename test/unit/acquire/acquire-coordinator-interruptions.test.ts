@@ -4,7 +4,7 @@ import type { Claim } from '../../../src/acquire/claim.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { collectEvents } from '../../support/locksmiths.js'
 import { FakeStore, flushPromises, unreachableFailure } from '../../support/store/fake-store.js'
-import { HANDOFF_LIMITS, matchClaimId, READY_SUBSCRIPTION } from '../../support/store/lock-manager.js'
+import { createContext, HANDOFF_LIMITS, matchClaimId, READY_SUBSCRIPTION } from '../../support/store/lock-manager.js'
 
 const CLAIM: Claim = { name: 'a', mode: 'exclusive', permits: 1, limit: 0, ttlMs: 30_000, priority: 0, info: '' }
 
@@ -17,7 +17,7 @@ beforeEach(() => {
   vi.spyOn(Math, 'random').mockReturnValue(0.5)
   clock = new FakeClock()
   store = new FakeStore()
-  coordinator = new AcquireCoordinator(store, 'session', clock, HANDOFF_LIMITS, READY_SUBSCRIPTION)
+  coordinator = new AcquireCoordinator(createContext(store, clock), { handoffLimits: HANDOFF_LIMITS, notifications: READY_SUBSCRIPTION })
   controller = new AbortController()
 })
 

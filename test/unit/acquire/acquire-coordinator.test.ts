@@ -9,7 +9,7 @@ import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { toPublicId } from '../../../src/util/claim-id.js'
 import { collectEvents } from '../../support/locksmiths.js'
 import { FakeStore, flushPromises, refusedFailure, unreachableFailure } from '../../support/store/fake-store.js'
-import { HANDOFF_LIMITS, matchClaimId } from '../../support/store/lock-manager.js'
+import { createContext, HANDOFF_LIMITS, matchClaimId } from '../../support/store/lock-manager.js'
 
 const CLAIM: Claim = { name: 'a', mode: 'exclusive', permits: 1, limit: 0, ttlMs: 30_000, priority: 0, info: '' }
 const FOREVER: WaitOptions = { waitMs: Number.POSITIVE_INFINITY }
@@ -31,7 +31,7 @@ beforeEach(() => {
   clock = new FakeClock()
   store = new FakeStore()
   subscribing = undefined
-  coordinator = new AcquireCoordinator(store, 'session', clock, HANDOFF_LIMITS, subscription)
+  coordinator = new AcquireCoordinator(createContext(store, clock), { handoffLimits: HANDOFF_LIMITS, notifications: subscription })
 })
 
 afterEach(() => {
@@ -288,7 +288,10 @@ describe('the waitMs timeout', () => {
   ])('%s', async (_, lateMs, expected) => {
     let stalledMs = 0
     const stallingClock = { now: () => clock.now() + stalledMs, after: clock.after.bind(clock) }
-    coordinator = new AcquireCoordinator(store, 'session', stallingClock, HANDOFF_LIMITS, subscription)
+    coordinator = new AcquireCoordinator(createContext(store, stallingClock), {
+      handoffLimits: HANDOFF_LIMITS,
+      notifications: subscription,
+    })
     const entry = acquire({ waitMs: 150 })
     const request = store.take('acquire')
     stalledMs = lateMs

@@ -4,7 +4,7 @@ import type { Claim } from '../../../src/acquire/claim.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { getRejection } from '../../support/locksmiths.js'
 import { FakeStore, flushPromises, refusedFailure } from '../../support/store/fake-store.js'
-import { HANDOFF_LIMITS } from '../../support/store/lock-manager.js'
+import { createContext, HANDOFF_LIMITS } from '../../support/store/lock-manager.js'
 
 /** SubscriptionGate: requests are delayed until the subscription is ready, which here takes one event loop tick. */
 
@@ -17,7 +17,10 @@ let coordinator: AcquireCoordinator
 beforeEach(() => {
   clock = new FakeClock()
   store = new FakeStore()
-  coordinator = new AcquireCoordinator(store, 'session', clock, HANDOFF_LIMITS, { isReady: false, ready: flushPromises })
+  coordinator = new AcquireCoordinator(createContext(store, clock), {
+    handoffLimits: HANDOFF_LIMITS,
+    notifications: { isReady: false, ready: flushPromises },
+  })
 })
 
 test('never sends a try-acquire that is aborted while subscribing, and leaves no state', async () => {

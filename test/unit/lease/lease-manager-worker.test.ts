@@ -7,6 +7,7 @@ import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { createSharedGrant } from '../../support/lease/shared-grants.js'
 import { collectEvents } from '../../support/locksmiths.js'
 import { FakeStore } from '../../support/store/fake-store.js'
+import { createContext } from '../../support/store/lock-manager.js'
 
 /** Reports from the renewal worker take effect as soon as a lock is inspected after a blocked event loop, before any timer or promise runs. */
 
@@ -24,12 +25,12 @@ beforeEach(() => {
     untrack: () => {},
     drainReports: () => reports.splice(0).values() as never,
   }
-  manager = new LeaseManager(new FakeStore(), clock, 's', workerClient as RenewalWorkerClient)
+  manager = new LeaseManager(createContext(new FakeStore(), clock), { worker: workerClient as RenewalWorkerClient })
 })
 
 function addLease(autoExtend = true): Lease {
   const terms = { name: 'a', claimId: 's.1', info: '', ttlMs: TTL_MS, autoExtend, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
-  const lease = new Lease(terms, createSharedGrant(clock.now(), { id: 's.1', ttlMs: TTL_MS }), 7, clock)
+  const lease = new Lease(terms, { sharedGrant: createSharedGrant(clock.now(), { id: 's.1', ttlMs: TTL_MS }), fencingToken: 7 }, clock)
   manager.track(lease)
   return lease
 }

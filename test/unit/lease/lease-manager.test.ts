@@ -5,6 +5,7 @@ import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { createSharedGrant } from '../../support/lease/shared-grants.js'
 import { expectNoTimer } from '../../support/lease/timers.js'
 import { FakeStore, flushPromises, refusedFailure, unreachableFailure } from '../../support/store/fake-store.js'
+import { createContext } from '../../support/store/lock-manager.js'
 
 const TTL_MS = 3_000
 /** The safety margin of a 3-second lease is 40 ms. */
@@ -21,7 +22,7 @@ beforeEach(() => {
   vi.spyOn(Math, 'random').mockReturnValue(0.5)
   clock = new FakeClock()
   store = new FakeStore()
-  manager = new LeaseManager(store, clock)
+  manager = new LeaseManager(createContext(store, clock))
 })
 
 afterEach(() => {
@@ -39,7 +40,7 @@ function addLease(terms: Partial<LeaseTerms> = {}, { pushed = false, validForMs 
     validUntilMs: clock.now() + validForMs,
     pushed,
   })
-  const lease = new Lease(leaseTerms, sharedGrant, count, clock)
+  const lease = new Lease(leaseTerms, { sharedGrant, fencingToken: count }, clock)
   manager.track(lease)
   return lease
 }
@@ -312,7 +313,7 @@ describe('a notification that a lock may have been force-released', () => {
 
 describe('a lease after a handoff', () => {
   function handOffLease(first: Lease, fencingToken: number): Lease {
-    const lease = new Lease({ ...first.terms, claimId: 's.next', info: 'next' }, first.sharedGrant, fencingToken, clock)
+    const lease = new Lease({ ...first.terms, claimId: 's.next', info: 'next' }, { sharedGrant: first.sharedGrant, fencingToken }, clock)
     manager.untrack(first)
     first.markReleased()
     manager.track(lease)

@@ -29,8 +29,10 @@ function createLease(terms: Partial<LeaseTerms> = {}, pushed = false, validForMs
   const leaseTerms = { ...defaults, ...terms }
   return new Lease(
     leaseTerms,
-    createSharedGrant(clock.now(), { ttlMs: leaseTerms.ttlMs, validUntilMs: clock.now() + validForMs, pushed }),
-    7,
+    {
+      sharedGrant: createSharedGrant(clock.now(), { ttlMs: leaseTerms.ttlMs, validUntilMs: clock.now() + validForMs, pushed }),
+      fencingToken: 7,
+    },
     clock,
   )
 }
@@ -200,7 +202,7 @@ describe('a lease after a handoff', () => {
   test('has the id and deadline of the shared grant, but its own token and start time', async () => {
     const sharedGrant = createSharedGrant(clock.now(), { id: 's.1', ttlMs: TTL_MS })
     await clock.advance(300)
-    const lease = new Lease(terms, sharedGrant, 8, clock)
+    const lease = new Lease(terms, { sharedGrant, fencingToken: 8 }, clock)
     expect(lease).toMatchObject({ id: 's.1', fencingToken: 8, grantedAtMs: 50_300, deadlineMs: 50_000 + TTL_MS - MARGIN_MS })
     expect(lease.holderUpdate).toEqual({ fencingToken: 8, info: 'next' })
   })
@@ -212,21 +214,21 @@ describe('a lease after a handoff', () => {
   ])('%d ms into the grant, with autoExtend: %s, is provisional: %s', async (agoMs, autoExtend, provisional) => {
     const sharedGrant = createSharedGrant(clock.now(), { id: 's.1', ttlMs: TTL_MS })
     await clock.advance(agoMs)
-    const lease = new Lease({ ...terms, autoExtend }, sharedGrant, 8, clock)
+    const lease = new Lease({ ...terms, autoExtend }, { sharedGrant, fencingToken: 8 }, clock)
     expect([lease.isProvisional, lease.provisionalSinceMs]).toEqual([provisional, clock.now()])
   })
 
   test('is provisional from the time of a grant notification, which is valid only for the claim window', async () => {
     const sharedGrant = createSharedGrant(clock.now(), { id: 's.1', ttlMs: TTL_MS, pushed: true })
     await clock.advance(30)
-    const lease = new Lease(terms, sharedGrant, 8, clock)
+    const lease = new Lease(terms, { sharedGrant, fencingToken: 8 }, clock)
     expect([lease.isProvisional, lease.provisionalSinceMs]).toEqual([true, 50_000])
   })
 
   test('extends the shared grant for later holders when it is renewed', () => {
     const sharedGrant = createSharedGrant(clock.now(), { id: 's.1', ttlMs: TTL_MS })
-    new Lease(terms, sharedGrant, 8, clock).confirm(70_000, TTL_MS)
-    expect(new Lease(terms, sharedGrant, 9, clock).deadlineMs).toBe(70_000 - MARGIN_MS)
+    new Lease(terms, { sharedGrant, fencingToken: 8 }, clock).confirm(70_000, TTL_MS)
+    expect(new Lease(terms, { sharedGrant, fencingToken: 9 }, clock).deadlineMs).toBe(70_000 - MARGIN_MS)
   })
 })
 
@@ -241,7 +243,7 @@ test('has a holder update if the grant was requested for another local claim', (
     maxHoldMs: Number.POSITIVE_INFINITY,
     minHoldMs: 0,
   }
-  expect(new Lease(terms, sharedGrant, 7, clock).holderUpdate).toEqual({ fencingToken: 7, info: 'now' })
+  expect(new Lease(terms, { sharedGrant, fencingToken: 7 }, clock).holderUpdate).toEqual({ fencingToken: 7, info: 'now' })
   expect(createLease().holderUpdate).toBeUndefined()
 })
 

@@ -31,7 +31,7 @@ afterEach(async () => {
 
 function createLease(id: string, autoExtend = true): Lease {
   const terms = { name: 'a', claimId: id, info: '', ttlMs: 1e6, autoExtend, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
-  return new Lease(terms, createSharedGrant(clock.now(), { id, ttlMs: 1e6 }), 7, clock)
+  return new Lease(terms, { sharedGrant: createSharedGrant(clock.now(), { id, ttlMs: 1e6 }), fencingToken: 7 }, clock)
 }
 
 test('starts the worker for the first auto-extended lock, stops it when idle, and restarts it on demand', async () => {

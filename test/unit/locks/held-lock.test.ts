@@ -10,6 +10,7 @@ import { createSharedGrant } from '../../support/lease/shared-grants.js'
 import { expectNoTimer } from '../../support/lease/timers.js'
 import { collectEvents } from '../../support/locksmiths.js'
 import { FakeStore, refusedFailure, unreachableFailure } from '../../support/store/fake-store.js'
+import { createContext } from '../../support/store/lock-manager.js'
 
 const TTL_MS = 30_000
 const ID = 'AAAAAAAAAAAAAAAAAAAAAA.1'
@@ -23,16 +24,20 @@ let handOver: LockServices['handOff']
 beforeEach(() => {
   clock = new FakeClock()
   store = new FakeStore()
-  keeper = new LeaseManager(store, clock)
+  keeper = new LeaseManager(createContext(store, clock))
   handOver = () => false
 })
 
 function hold(terms: Partial<LeaseTerms> = {}, { stray = false } = {}): SingleHeldLock {
   const defaults = { name: 'a', claimId: ID, info: '', ttlMs: TTL_MS, autoExtend: false, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
   const leaseTerms = { ...defaults, ...terms }
-  lease = new Lease(leaseTerms, createSharedGrant(clock.now(), { id: ID, ttlMs: leaseTerms.ttlMs, inDoubt: stray }), 7, clock)
+  lease = new Lease(
+    leaseTerms,
+    { sharedGrant: createSharedGrant(clock.now(), { id: ID, ttlMs: leaseTerms.ttlMs, inDoubt: stray }), fencingToken: 7 },
+    clock,
+  )
   keeper.track(lease)
-  return new SingleHeldLock(lease, { store, clock, leaseManager: keeper, handOff: handOver, pendingReleases: new Set() })
+  return new SingleHeldLock(lease, { ...createContext(store, clock), leaseManager: keeper, handOff: handOver, pendingReleases: new Set() })
 }
 
 test('exposes its name, token, state and remaining time', () => {
@@ -227,8 +232,13 @@ describe('release() with handoff', () => {
     hold()
     const sharedGrant = createSharedGrant(clock.now(), { allowsHandoff: true })
     expect(sharedGrant.handOff(clock.now() + 1, 0, Number.POSITIVE_INFINITY, { maxCount: 1, maxDurationMs: 1 }, 5_000)).toBeDefined()
-    lease = new Lease(lease.terms, sharedGrant, sharedGrant.lastToken, clock)
-    new SingleHeldLock(lease, { store, clock, leaseManager: keeper, handOff: handOver, pendingReleases: new Set() }).serialize()
+    lease = new Lease(lease.terms, { sharedGrant, fencingToken: sharedGrant.lastToken }, clock)
+    new SingleHeldLock(lease, {
+      ...createContext(store, clock),
+      leaseManager: keeper,
+      handOff: handOver,
+      pendingReleases: new Set(),
+    }).serialize()
     expect(sharedGrant.handOff(clock.now() + 2, 0, Number.POSITIVE_INFINITY, { maxCount: 1, maxDurationMs: 1 }, 5_000)).toBeUndefined()
   })
 })

@@ -1,0 +1,11 @@
+/** The dependencies that all components of one locksmith share. */
+
+import type { LockStore } from '../store/store.js'
+import type { Clock } from '../util/time/clock.js'
+
+export interface SessionContext {
+  readonly store: LockStore
+  readonly clock: Clock
+  /** Identifies the locksmith in the store. It prefixes all request ids, and owns all locks except restored ones. */
+  readonly session: string
+}
