@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 
 const page = readFileSync(new URL('../../../docs/redis.md', import.meta.url), 'utf8')
 /** Skips earlier sections, whose tables contain the same words. */
-const guide = page.slice(page.indexOf('## Access rights'))
+const guide = page.slice(page.indexOf('## ACL rules'))
 
 /** The rules of the `ACL SETUSER` command in docs/redis.md, after the user name and password. */
 export const ACL_RULES: readonly string[] = /^ACL SETUSER locks on >\S+ ([^`]+)```/m.exec(guide)?.[1]?.trim().split(/\s+/) ?? []

@@ -50,7 +50,7 @@ test('the documented permissions suffice on independent servers', async ({ skip 
   if (redis.path === null) return skip(redis.reason)
   const servers = await Promise.all([0, 1, 2].map(() => startRedis({ redis })))
   cleanups.push(() => Promise.all(servers.map((server) => server.stop())))
-  await addUser(servers, [...ACL_RULES.filter(isPattern), ...COMMAND_PERMISSIONS, ...getExtraPermissions('quorum')])
+  await addUser(servers, [...ACL_RULES.filter(isPattern), ...COMMAND_PERMISSIONS, ...getExtraPermissions('Quorum')])
   await runAllOperations({ nodes: servers.map(({ port }) => port), redis: LOGIN })
   expect(await getDenied(servers)).toEqual([])
 })
@@ -68,7 +68,7 @@ test('the documented permissions suffice on a primary with replicas', async () =
 test('the documented permissions suffice with sentinels', async () => {
   const { nodes, sentinels } = replicas.set
   await addUser(nodes, [...ACL_RULES.filter(isPattern), ...COMMAND_PERMISSIONS])
-  await addUser(sentinels, ['resetchannels', '-@all', ...getExtraPermissions('Sentinel: on the sentinels')])
+  await addUser(sentinels, ['resetchannels', '-@all', ...getExtraPermissions('Sentinel, on the sentinels')])
   const sentinelOptions = replicas.set.sentinelAddresses.map((address) => {
     const [host, port] = address.split(':') as [string, string]
     return { host, port: Number(port), ...LOGIN }
