@@ -1,4 +1,4 @@
-// Starts three instances, as a deployment does.
+// Simulates a deployment with three instances.
 import { fork } from 'node:child_process'
 
 const instances = ['one', 'two', 'three'].map((name) => fork('instance.js', [name]))

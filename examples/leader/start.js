@@ -1,11 +1,11 @@
-// Starts two workers. After three seconds it stops the one that leads, as a deploy does.
+// Starts two workers, and stops the leader after three seconds to simulate a rolling deploy.
 import { fork } from 'node:child_process'
 import { createLocksmith } from 'halocksmith'
 
 const workers = ['one', 'two'].map((name) => fork('worker.js', [name]))
 
 async function stopLeader() {
-  const locksmith = createLocksmith({ url: process.env.REDIS_URL || 'file:locks' })
+  const locksmith = createLocksmith({ url: process.env.REDIS_URL || 'file:.locks' })
   const { held } = await locksmith.query({ name: 'leader' })
   await locksmith.close()
   workers.find(({ pid }) => pid === held[0]?.pid)?.kill('SIGTERM')

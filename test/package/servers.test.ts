@@ -3,14 +3,14 @@ import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { expect, inject, test } from 'vitest'
 import { freePort } from '../../scripts/redis-server.mjs'
+import { getGuideExample } from '../support/guides.js'
 import { useLocksmiths } from '../support/locksmiths.js'
 import { usePrograms } from '../support/processes/programs.js'
-import { getRecipeCode } from '../support/recipes.js'
 import { until } from '../support/util/until.js'
 import { createProject } from './project.js'
 import { requireRedis } from './required-servers.js'
 
-// Runs the documented web server recipes with frameworks that the project does not depend on.
+// Runs the examples of docs/http-servers.md with frameworks that the project does not depend on.
 
 const redis = requireRedis({ shared: false })
 const newLocksmith = useLocksmiths(redis)
@@ -25,7 +25,7 @@ test.each([
   const port = await freePort()
   // Longer than close() waits for a held lock.
   const slow = '() => new Promise((resolve) => setTimeout(resolve, 3_000, `report ${params.id}`))'
-  const program = getRecipeCode(title, { '() => `report ${params.id}`': slow, 3000: `${port}` })
+  const program = getGuideExample('http-servers', title, { '() => `report ${params.id}`': slow, 3000: `${port}` })
   await writeFile(join(project, `${title}.mjs`), program)
   const server = startProgram(process.execPath, [`${title}.mjs`], { cwd: project, env: { REDIS_URL: redis.url } })
   const post = async () => {
@@ -36,7 +36,7 @@ test.each([
   const locksmith = newLocksmith()
   const lock = await locksmith.acquire('report:7')
   const busy = await until(() => post().catch(() => null), { description: 'the server responds', timeoutMs: 30_000 })
-  expect(busy).toEqual([409, 'It is being made.'])
+  expect(busy).toEqual([409, 'The report is already being generated.'])
   await lock.release()
 
   const pendingResponse = post()

@@ -17,7 +17,7 @@ useLibrary(postgres, LIBRARIES.pg!)
 test('the example commits its write and exits', async () => {
   await postgres.run('CREATE TABLE stock (id text, amount integer)', "INSERT INTO stock VALUES ('7', 10)")
   await createAppRole(postgres, 'ALL ON stock', 'CREATE ON SCHEMA public')
-  const [, program = ''] = /^```js\n([\s\S]*?)^```/m.exec(readFileSync(join(root, 'docs/fence.md'), 'utf8')) ?? []
+  const [, program = ''] = /^```js\n([\s\S]*?)^```/m.exec(readFileSync(join(root, 'docs/fencing.md'), 'utf8')) ?? []
   const cwd = createTempDir('program')
   mkdirSync(join(cwd, 'node_modules'))
   symlinkSync(root, join(cwd, 'node_modules/halocksmith'), 'junction')

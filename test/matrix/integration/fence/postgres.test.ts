@@ -5,7 +5,7 @@ import { until } from '../../../support/util/until.js'
 
 /** Runs the SQL statements from the documentation verbatim on a real server. */
 
-const page = readFileSync(new URL('../../../../docs/fence.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../../docs/fencing.md', import.meta.url), 'utf8')
 const [create, raise, write] = Array.from(page.matchAll(/^```sql\n([\s\S]*?)^```/gm), ([, sql]) => sql) as [string, string, string]
 const postgres = usePostgres()
 
