@@ -51,7 +51,7 @@ export class AcquireCoordinator {
     private readonly options: CoordinatorOptions,
   ) {
     const { store, clock } = context
-    this.canceller = new ClaimCanceller(store, clock)
+    this.canceller = new ClaimCanceller(context)
     this.queues = new WaitQueueMap(clock, options.handoffLimits.maxCount > 0, (slot) => this.requester.send(slot))
     this.timeouts = new WaitTimeouts(store, clock, (pending, error) =>
       this.abort(pending, () => (error === undefined ? pending.resolve(null) : pending.reject(error))),

@@ -1,9 +1,6 @@
-/** Cancels abandoned acquire requests, for which the store may still have a queue entry or a grant. */
-
-import { releaseWithRetry } from '../store/release-with-retry.js'
-import type { ClaimReply, LockStore, ReleaseOptions } from '../store/store.js'
+import type { SessionContext } from '../lease/session-context.js'
+import type { ClaimReply } from '../store/store.js'
 import { BoundedMap } from '../util/collections/bounded-map.js'
-import type { Clock } from '../util/time/clock.js'
 import type { QueueSlot } from './wait-queue.js'
 
 /** How many canceled request ids are remembered, in case a grant for one arrives late. */
@@ -11,18 +8,14 @@ const CACHE_SIZE = 1_000
 
 export class ClaimCanceller {
   private readonly namesById = new BoundedMap<string, string>(CACHE_SIZE)
-  private readonly inFlight = new Set<Promise<unknown>>()
   /** Abandoned try-acquires that are still in flight. If the reply is a grant, it is released. */
   private readonly abandoned = new Set<QueueSlot>()
 
-  constructor(
-    private readonly store: LockStore,
-    private readonly clock: Clock,
-  ) {}
+  constructor(private readonly context: SessionContext) {}
 
   /** The number of requests in flight. */
   get size(): number {
-    return this.inFlight.size + this.abandoned.size
+    return this.context.releaser.cancellations.size + this.abandoned.size
   }
 
   /** Abandons a closed slot that no claim needs anymore. */
@@ -41,11 +34,7 @@ export class ClaimCanceller {
   cancel({ sentAtMs, inDoubt, request: { name, id, ttlMs } }: QueueSlot): void {
     if (sentAtMs === undefined) return
     this.namesById.set(id, name)
-    const timeoutMs = Math.max(ttlMs, this.store.claimWindowMs)
-    this.release(name, id, timeoutMs, { withdraw: true })
-    // An in-doubt request may still arrive after this. The first cancellation removes a queue entry or grant; only one that finds nothing
-    // leaves the tombstone that rejects a late request.
-    if (inDoubt) this.release(name, id, timeoutMs, { withdraw: true })
+    this.context.releaser.cancel(name, id, Math.max(ttlMs, this.context.store.claimWindowMs), inDoubt)
   }
 
   /**
@@ -64,21 +53,13 @@ export class ClaimCanceller {
   onGranted(id: string): void {
     const name = this.namesById.get(id)
     // A plain release: the id has already been canceled, and another cancellation might leave a needless tombstone.
-    if (name !== undefined) this.release(name, id, this.store.claimWindowMs)
+    if (name !== undefined) this.context.releaser.releaseAbandoned(name, id, this.context.store.claimWindowMs)
   }
 
   /** Cancels all abandoned try-acquires, and resolves when no cancellation is in flight. */
   async drain(): Promise<void> {
     for (const slot of this.abandoned) this.cancel(slot)
     this.abandoned.clear()
-    await Promise.allSettled(this.inFlight)
-  }
-
-  private release(name: string, id: string, timeoutMs: number, options?: ReleaseOptions): void {
-    const done = releaseWithRetry(this.store, this.clock, name, id, this.clock.now() + timeoutMs, options)
-      // If the store rejects the release, a grant expires with its lease, and a queue entry expires because nothing polls for it.
-      .catch(() => undefined)
-      .finally(() => this.inFlight.delete(done))
-    this.inFlight.add(done)
+    await Promise.allSettled(this.context.releaser.cancellations)
   }
 }

@@ -7,7 +7,6 @@
  * ```
  */
 
-import { releaseWithRetry } from '../store/release-with-retry.js'
 import { StoreFailure } from '../store/store.js'
 import { withTimeout } from '../util/async/timeout.js'
 import { BoundedMap } from '../util/collections/bounded-map.js'
@@ -200,10 +199,8 @@ export class LeaseManager {
     const { sharedGrant, terms } = lease
     if (sharedGrant.isFinished) return
     sharedGrant.isFinished = true
-    if (!sharedGrant.inDoubt) return
     // The holder may never release a lost lock, so cancel the id here: a late in-doubt request would create a lock without an owner.
-    const untilMs = this.clock.now() + terms.ttlMs
-    releaseWithRetry(this.context.store, this.clock, terms.name, lease.id, untilMs, { withdraw: true }).catch(() => undefined)
+    this.context.releaser.cancelIfInDoubt(lease, this.clock.now() + terms.ttlMs)
   }
 
   private firstDueMs(lease: Lease): number {

@@ -87,6 +87,8 @@ export class Lease implements HeapEntry {
   private stopReason: LockLostError | undefined
   /** `serialize()` has transferred the lock. This process can no longer know whether it is held. */
   isDetached = false
+  /** The store did not reply to the release, so it is unknown whether the lock was held until then. */
+  isReleaseUnconfirmed = false
   private renewalsLeft: number
 
   constructor(

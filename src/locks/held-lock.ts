@@ -1,4 +1,4 @@
-/** The lock handle that a successful acquire returns. It implements release, and delegates state and renewal to its `Lease`. */
+/** The lock handle that a successful acquire returns. It delegates to its `Lease`, the `LeaseManager` and the `Releaser`. */
 
 import { isLockError, LockConflictError, LockLostError, LockOptionError, LockUnavailableError, REDACTED } from '../errors.js'
 import type { Lease, LeaseState } from '../lease/lease.js'
@@ -6,8 +6,7 @@ import type { LeaseManager } from '../lease/lease-manager.js'
 import type { SessionContext } from '../lease/session-context.js'
 import type { SharedGrant } from '../lease/shared-grant.js'
 import { checkTtlMs } from '../options/acquire.js'
-import { releaseWithRetry } from '../store/release-with-retry.js'
-import { type CachedResult, OptionFailure, type ReleaseOptions, StoreFailure } from '../store/store.js'
+import { type CachedResult, OptionFailure, StoreFailure } from '../store/store.js'
 import { missedMs } from '../util/time/clock.js'
 import { serializeLock } from './serialization.js'
 import { GUARDED, type GuardTarget, prepareGuardTarget, waitForWriterCommit, waitUntilUnguarded } from './transaction-guard.js'
@@ -93,16 +92,11 @@ export interface ManagedLock extends HeldLock {
   releaseUnlessDetached(): Promise<ReleaseOutcome>
 }
 
-/** How long `release()` waits for an unresponsive store. */
-const RELEASE_TIMEOUT_MS = 5_000
-
 /** The collaborators shared by all held locks of a locksmith. */
 export interface LockServices extends SessionContext {
   readonly leaseManager: LeaseManager
   /** Hands the lock off to the next local waiter. Returns false if none is eligible, and the lock must be released in the store. */
   handOff(name: string, sharedGrant: SharedGrant, nowMs: number): boolean
-  /** The locks with a release in flight, which `close()` waits for. */
-  readonly pendingReleases: { add(lock: SingleHeldLock): unknown; delete(lock: SingleHeldLock): unknown }
 }
 
 /** A lock on one name. */
@@ -115,8 +109,6 @@ export class SingleHeldLock implements ManagedLock {
   private resultToShare: CachedResult | undefined
   /** No caller ever received this lock, so `minHoldMs` does not apply. */
   private isUnused = false
-  /** The store did not reply to the release, so it is unknown whether the lock was held until then. */
-  isReleaseUnconfirmed = false
   /** The number of `guard()` calls with this lock. */
   guardCount = 0
 
@@ -201,9 +193,9 @@ export class SingleHeldLock implements ManagedLock {
   }
 
   release(): Promise<ReleaseOutcome> {
+    const { clock, handOff, releaser } = this.#services
     // Concurrent calls share the release in flight.
-    if (this.releasing !== undefined) return this.releasing
-    const { clock, handOff } = this.#services
+    if (this.releasing !== undefined && releaser.releases.has(this.#lease)) return this.releasing
     // Read the clock only once: a whole local handoff costs little more than a clock read.
     const nowMs = clock.now()
     const state = this.#lease.stateAt(nowMs)
@@ -214,9 +206,11 @@ export class SingleHeldLock implements ManagedLock {
     const { terms, sharedGrant } = this.#lease
     if (isCertain && this.keepMs === 0 && this.resultToShare === undefined && handOff(terms.name, sharedGrant, nowMs)) {
       this.markReleased()
-      return Promise.resolve(this.finishRelease(true, 'released'))
+      this.#lease.emit('halocksmith:released', { released: true })
+      return Promise.resolve({ released: true })
     }
-    this.releasing = this.releaseHeld(nowMs)
+    this.markReleased()
+    this.releasing = releaser.release(this.#lease, nowMs, this.keepMs, this.resultToShare)
     return this.releasing
   }
 
@@ -227,6 +221,11 @@ export class SingleHeldLock implements ManagedLock {
     this.#services.leaseManager.untrack(lease)
     if (lease.isActive) lease.emit('halocksmith:dropped', {})
     return { released: false, reason: 'already released' }
+  }
+
+  /** See {@link Lease.isReleaseUnconfirmed}. */
+  get isReleaseUnconfirmed(): boolean {
+    return this.#lease.isReleaseUnconfirmed
   }
 
   /** Whether this is a mutex or a write lock. */
@@ -304,76 +303,11 @@ export class SingleHeldLock implements ManagedLock {
     this.#lease.markReleased()
   }
 
-  private releaseHeld(nowMs: number): Promise<ReleaseOutcome> {
-    const lease = this.#lease
-    const { keepMs } = this
-    const { store, clock } = this.#services
-    const { terms, sharedGrant } = lease
-    const { name } = terms
-    const { id } = sharedGrant
-    this.markReleased()
-    this.#services.pendingReleases.add(this)
-    sharedGrant.isFinished = true
-    const options = buildReleaseOptions(keepMs, sharedGrant, this.resultToShare)
-    const endMs = lease.isDetached ? Number.POSITIVE_INFINITY : lease.deadlineMs
-    const releasing = releaseWithRetry(store, clock, name, id, Math.min(endMs, nowMs + RELEASE_TIMEOUT_MS), options, true)
-    this.cancelInDoubtRequest(lease.deadlineMs)
-    return releasing.then(
-      ({ status, isInDoubt }) => {
-        this.onReleaseSettled()
-        if (status === 'unanswered') inBackground(releaseWithRetry(store, clock, name, id, lease.deadlineMs, options))
-        // If the lock is absent although its lease is certainly still valid, an earlier attempt released it and the reply was lost.
-        return this.finishRelease(
-          status === 'released' || (status === 'absent' && isInDoubt && clock.now() + this.missedMs < lease.deadlineMs),
-          status,
-        )
-      },
-      (error) => {
-        this.onReleaseSettled()
-        // The lock's key contains other data, so the lock no longer exists.
-        if (error instanceof StoreFailure && error.kind === 'conflict') return this.finishRelease(false, 'absent')
-        lease.emit('halocksmith:dropped', {})
-        const message = `Failed to release lock ${JSON.stringify(name)}: ${describeError(error)}. The lock will expire with its lease`
-        throw new LockUnavailableError(message, { key: name, cause: error })
-      },
-    )
-  }
-
-  /**
-   * An in-doubt acquire request may still reach the store, which must then reject it. A cancellation leaves a tombstone for that, but only
-   * if it finds no lock. So the release is also a cancellation, and this is a second one. Either may be retried and thus arrive last.
-   */
-  private cancelInDoubtRequest(untilMs: number): void {
-    const { store, clock } = this.#services
-    const { terms, sharedGrant } = this.#lease
-    if (sharedGrant.inDoubt) inBackground(releaseWithRetry(store, clock, terms.name, sharedGrant.id, untilMs, { withdraw: true }))
-  }
-
-  private onReleaseSettled(): void {
-    this.releasing = undefined
-    this.#services.pendingReleases.delete(this)
-  }
-
-  private finishRelease(released: boolean, status: string): ReleaseOutcome {
-    const lease = this.#lease
-    lease.emit('halocksmith:released', { released })
-    if (released) return { released }
-    this.isReleaseUnconfirmed = status === 'unanswered'
-    lease.markLostOnRelease(status === 'absent' ? 'the store no longer had it at release' : 'the store did not respond to the release')
-    return { released, reason: 'lost' }
-  }
-
-  /** The store may keep a lost lease for the rest of its safety margin. Releases it in the background, so that waiters are not delayed. */
   private releaseLost(): Promise<ReleaseOutcome> {
-    const { store, clock, leaseManager } = this.#services
-    const { terms, sharedGrant } = this.#lease
-    leaseManager.untrack(this.#lease)
+    this.#services.leaseManager.untrack(this.#lease)
     if (!this.isReleasedAfterLoss) {
       this.isReleasedAfterLoss = true
-      sharedGrant.isFinished = true
-      const untilMs = clock.now() + RELEASE_TIMEOUT_MS
-      inBackground(releaseWithRetry(store, clock, terms.name, sharedGrant.id, untilMs, buildReleaseOptions(0, sharedGrant)))
-      this.cancelInDoubtRequest(untilMs)
+      this.#services.releaser.releaseLost(this.#lease)
     }
     return Promise.resolve({ released: false, reason: 'lost' })
   }
@@ -383,23 +317,6 @@ export class SingleHeldLock implements ManagedLock {
     const { state } = this.#lease
     if (state === 'lost' || state === 'released') throw this.#lease.lossError ?? createNotHeldError(this.name, this.state)
   }
-}
-
-/** Ignores the failure of a release that nothing awaits: the lease then expires by itself. */
-function inBackground(task: Promise<unknown>): void {
-  task.catch(() => undefined)
-}
-
-/** Returns undefined if no option applies, which saves an allocation for most releases. */
-function buildReleaseOptions(keepMs: number, sharedGrant: SharedGrant, outcome?: CachedResult): ReleaseOptions | undefined {
-  const { hasUnreportedToken, lastToken, inDoubt } = sharedGrant
-  if (keepMs === 0 && !hasUnreportedToken && !inDoubt && outcome === undefined) return undefined
-  const options = {
-    ...(keepMs > 0 && { keepMs }),
-    ...(hasUnreportedToken && { fencingToken: lastToken }),
-    ...(inDoubt && { withdraw: true }),
-  }
-  return outcome === undefined ? options : { ...options, outcome }
 }
 
 function createNotHeldError(name: string, state: LeaseState): LockLostError {

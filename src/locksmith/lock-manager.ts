@@ -8,9 +8,10 @@ import { LockClosedError, LockTimeoutError } from '../errors.js'
 import { hasSubscribers, publish } from '../events.js'
 import { Lease, type LeaseGrant, type LeaseTerms } from '../lease/lease.js'
 import { LeaseManager } from '../lease/lease-manager.js'
+import { Releaser } from '../lease/releaser.js'
 import type { RenewalWorkerClient } from '../lease/renewal-worker-client.js'
 import type { SharedGrant } from '../lease/shared-grant.js'
-import { type HeldLock, type ManagedLock, SingleHeldLock } from '../locks/held-lock.js'
+import { type HeldLock, type LockServices, type ManagedLock, SingleHeldLock } from '../locks/held-lock.js'
 import type { ClaimRunner, CriticalSection, LockMode } from '../locks/lock-definition.js'
 import {
   appendClaimCount,
@@ -25,7 +26,6 @@ import { type AcquireOptions, type ResolvedAcquireOptions, resolveAcquireOptions
 import type { HandoffLimits } from '../options/locksmith.js'
 import { checkName, checkNames } from '../options/names.js'
 import type { LockStore, StoreFilter, StoreSnapshot } from '../store/store.js'
-import { CompactingSet } from '../util/collections/compacting-map.js'
 import { withProcessAlive } from '../util/process/keep-alive.js'
 import { nextSequenceNumber } from '../util/sequence.js'
 import type { Clock } from '../util/time/clock.js'
@@ -38,7 +38,7 @@ import { queryLocks } from './query.js'
 import { restoreGrants } from './restore.js'
 import { getLockParts, runWithHeldLocks } from './section/lock-context.js'
 import { checkCallback, runSection } from './section/run-section.js'
-import { type ManagerServices, shutDown } from './shutdown.js'
+import { shutDown } from './shutdown.js'
 import { Subscription } from './subscription.js'
 
 /** A claim can receive a cached result instead of the lock only if its mode accepts one. */
@@ -71,7 +71,7 @@ export class LockManager implements ClaimRunner {
   private readonly store: LockStore
   private readonly leaseManager: LeaseManager
   private readonly coordinator: AcquireCoordinator
-  private readonly services: ManagerServices
+  private readonly services: LockServices
   private readonly defaultInfo: string
   private readonly holderLookup: HolderLookup
   private readonly deadlockDetector: DeadlockDetector
@@ -83,7 +83,7 @@ export class LockManager implements ClaimRunner {
     const { store, clock, defaults, identity, handoffLimits, createWorker, stallHint } = options
     // 128 random bits. The session must stay secret, because it allows releasing this locksmith's locks.
     const session = randomBytes(16).toString('base64url')
-    const context = { store, clock, session }
+    const context = { store, clock, session, releaser: new Releaser(store, clock) }
     this.store = store
     this.clock = clock
     this.defaultInfo = encodeClaimInfo(identity)
@@ -100,7 +100,7 @@ export class LockManager implements ClaimRunner {
     }
     this.coordinator = new AcquireCoordinator(context, { handoffLimits, notifications: this.subscription, onSlowWait, appendClaimCount })
     const handOff = (name: string, sharedGrant: SharedGrant, nowMs: number) => this.coordinator.handOff(name, sharedGrant, nowMs)
-    this.services = { ...context, leaseManager: this.leaseManager, handOff, pendingReleases: new CompactingSet() }
+    this.services = { ...context, leaseManager: this.leaseManager, handOff }
   }
 
   acquire(names: string | readonly string[], lockMode: LockMode, options: AcquireOptions | undefined, isTry?: false): Promise<HeldLock>
@@ -174,7 +174,7 @@ export class LockManager implements ClaimRunner {
 
   /** Whether there are no pending claims, held locks or releases in flight. */
   get isIdle(): boolean {
-    return this.coordinator.isIdle && this.leaseManager.isEmpty && this.services.pendingReleases.size === 0
+    return this.coordinator.isIdle && this.leaseManager.isEmpty && this.services.releaser.releases.size === 0
   }
 
   /** Lists holders and waiters, both in the store and in this process. */

@@ -5,7 +5,6 @@ import { LockClosedError } from '../errors.js'
 import type { Lease } from '../lease/lease.js'
 import { type LockServices, SingleHeldLock } from '../locks/held-lock.js'
 import { waitAtMost } from '../util/async/timeout.js'
-import type { CompactingSet } from '../util/collections/compacting-map.js'
 import type { Subscription } from './subscription.js'
 
 /** How long running callbacks have to finish once their signals have aborted. */
@@ -14,12 +13,9 @@ const GRACE_PERIOD_MS = 2_000
 const RELEASE_TIMEOUT_MS = 1_200
 const DISCONNECT_TIMEOUT_MS = 200
 
-export interface ManagerServices extends LockServices {
-  readonly pendingReleases: CompactingSet<SingleHeldLock>
-}
-
-export async function shutDown(drainMs: number, services: ManagerServices, coordinator: AcquireCoordinator, subscription: Subscription) {
-  const { clock, leaseManager, pendingReleases } = services
+export async function shutDown(drainMs: number, services: LockServices, coordinator: AcquireCoordinator, subscription: Subscription) {
+  const { clock, leaseManager } = services
+  const { releases } = services.releaser
   const isSection = ({ terms }: Lease) => terms.isSection === true
   const release = (leases: Lease[]) =>
     Promise.allSettled(leases.map((lease) => new SingleHeldLock(lease, services).releaseUnlessDetached()))
@@ -32,13 +28,13 @@ export async function shutDown(drainMs: number, services: ManagerServices, coord
   await leaseManager.waitUntilDrained(GRACE_PERIOD_MS, isSection)
   const sectionsReleased = release([...leaseManager.leases])
   // Other locks are already being released, by their holders or because they were granted during shutdown.
-  const othersReleased = claimsCanceled.then(() => Promise.allSettled(pendingReleases.values().map((lock) => lock.release())))
+  const othersReleased = claimsCanceled.then(() => Promise.allSettled(releases.values()))
   const allReleased = Promise.all([handlesReleased, sectionsReleased, othersReleased])
   let previousCount: number
   do {
-    previousCount = pendingReleases.size
+    previousCount = releases.size
     await waitAtMost(RELEASE_TIMEOUT_MS, clock, allReleased)
     // Keep waiting while releases make progress: a very large number of locks takes longer.
-  } while (pendingReleases.size > 0 && pendingReleases.size < previousCount)
+  } while (releases.size > 0 && releases.size < previousCount)
   await waitAtMost(DISCONNECT_TIMEOUT_MS, clock, Promise.all([leaseManager.close(), subscription.close()]))
 }

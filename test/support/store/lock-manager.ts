@@ -1,3 +1,4 @@
+import { Releaser } from '../../../src/lease/releaser.js'
 import type { SessionContext } from '../../../src/lease/session-context.js'
 import { LockManager } from '../../../src/locksmith/lock-manager.js'
 import { ACQUIRE_DEFAULTS } from '../../../src/options/acquire.js'
@@ -42,7 +43,7 @@ export function createLockManagerFixture(
 }
 
 export function createContext(store: LockStore, clock: Clock): SessionContext {
-  return { store, clock, session: 'session' }
+  return { store, clock, session: 'session', releaser: new Releaser(store, clock) }
 }
 
 /** Matches a claim id, which may not have been converted to a string yet. */

@@ -37,7 +37,7 @@ function hold(terms: Partial<LeaseTerms> = {}, { stray = false } = {}): SingleHe
     clock,
   )
   keeper.track(lease)
-  return new SingleHeldLock(lease, { ...createContext(store, clock), leaseManager: keeper, handOff: handOver, pendingReleases: new Set() })
+  return new SingleHeldLock(lease, { ...createContext(store, clock), leaseManager: keeper, handOff: handOver })
 }
 
 test('exposes its name, token, state and remaining time', () => {
@@ -237,7 +237,6 @@ describe('release() with handoff', () => {
       ...createContext(store, clock),
       leaseManager: keeper,
       handOff: handOver,
-      pendingReleases: new Set(),
     }).serialize()
     expect(sharedGrant.handOff(clock.now() + 2, 0, Number.POSITIVE_INFINITY, { maxCount: 1, maxDurationMs: 1 }, 5_000)).toBeUndefined()
   })

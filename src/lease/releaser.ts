@@ -1,0 +1,114 @@
+/**
+ * Sends all releases and cancellations of a locksmith to the store, with retries, and tracks those that `close()` waits for.
+ *
+ * An in-doubt acquire request may still reach the store, which must then reject it. A cancellation leaves a tombstone for that, but only if
+ * it finds no queue entry or grant. So an in-doubt id is canceled twice. Either cancellation may be retried and thus arrive last.
+ */
+
+import { LockUnavailableError } from '../errors.js'
+import { releaseWithRetry } from '../store/release-with-retry.js'
+import { type CachedResult, type LockStore, type ReleaseOptions, StoreFailure } from '../store/store.js'
+import { CompactingMap } from '../util/collections/compacting-map.js'
+import { type Clock, missedMs } from '../util/time/clock.js'
+import type { Lease } from './lease.js'
+import type { SharedGrant } from './shared-grant.js'
+
+/** How long `release()` waits for an unresponsive store. */
+const RELEASE_TIMEOUT_MS = 5_000
+const CANCEL: ReleaseOptions = { withdraw: true }
+
+type ReleaseResult = { released: true } | { released: false; reason: 'lost' }
+
+export class Releaser {
+  /** The releases of held locks that are in flight. */
+  readonly releases = new CompactingMap<Lease, Promise<ReleaseResult>>()
+  /** The cancellations of abandoned requests that are in flight. They never reject. */
+  readonly cancellations = new Set<Promise<unknown>>()
+
+  constructor(
+    private readonly store: LockStore,
+    private readonly clock: Clock,
+  ) {}
+
+  /** Releases a held lock. See {@link ReleaseOptions} for `keepMs` and `outcome`. */
+  release(lease: Lease, nowMs: number, keepMs: number, outcome: CachedResult | undefined): Promise<ReleaseResult> {
+    const { store, clock } = this
+    const { terms, sharedGrant, id } = lease
+    const { name } = terms
+    sharedGrant.isFinished = true
+    const options = buildReleaseOptions(sharedGrant, keepMs, outcome)
+    const endMs = lease.isDetached ? Number.POSITIVE_INFINITY : lease.deadlineMs
+    const releasing = releaseWithRetry(store, clock, name, id, Math.min(endMs, nowMs + RELEASE_TIMEOUT_MS), options, true).then(
+      ({ status, isInDoubt }) => {
+        this.releases.delete(lease)
+        if (status === 'unanswered') void this.send(name, id, lease.deadlineMs, options)
+        // If the lock is absent although its lease is certainly still valid, an earlier attempt released it and the reply was lost.
+        const wasReleased = status === 'absent' && isInDoubt && clock.now() + missedMs(clock, sharedGrant.validFromMs) < lease.deadlineMs
+        return finishRelease(lease, wasReleased ? 'released' : status)
+      },
+      (error) => {
+        this.releases.delete(lease)
+        // The lock's key contains other data, so the lock no longer exists.
+        if (error instanceof StoreFailure && error.kind === 'conflict') return finishRelease(lease, 'absent')
+        lease.emit('halocksmith:dropped', {})
+        const reason = error instanceof StoreFailure ? error.message : String(error)
+        const message = `Failed to release lock ${JSON.stringify(name)}: ${reason}. The lock will expire with its lease`
+        throw new LockUnavailableError(message, { key: name, cause: error })
+      },
+    )
+    this.releases.set(lease, releasing)
+    this.cancelIfInDoubt(lease, lease.deadlineMs)
+    return releasing
+  }
+
+  /** The store may keep a lost lease for the rest of its safety margin. Releases it in the background, so that waiters are not delayed. */
+  releaseLost(lease: Lease): void {
+    const untilMs = this.clock.now() + RELEASE_TIMEOUT_MS
+    lease.sharedGrant.isFinished = true
+    void this.send(lease.terms.name, lease.id, untilMs, buildReleaseOptions(lease.sharedGrant, 0))
+    this.cancelIfInDoubt(lease, untilMs)
+  }
+
+  /** Leaves the tombstone for a lock that is being released, which counts as the first cancellation, or that the store no longer has. */
+  cancelIfInDoubt({ terms, sharedGrant }: Lease, untilMs: number): void {
+    if (sharedGrant.inDoubt) void this.send(terms.name, sharedGrant.id, untilMs, CANCEL)
+  }
+
+  /** Removes the queue entry or grant of an abandoned request. */
+  cancel(name: string, id: string, timeoutMs: number, inDoubt: boolean): void {
+    this.releaseAbandoned(name, id, timeoutMs, CANCEL)
+    if (inDoubt) this.releaseAbandoned(name, id, timeoutMs, CANCEL)
+  }
+
+  /** Releases an id that no claim uses anymore. */
+  releaseAbandoned(name: string, id: string, timeoutMs: number, options?: ReleaseOptions): void {
+    const done = this.send(name, id, this.clock.now() + timeoutMs, options).finally(() => this.cancellations.delete(done))
+    this.cancellations.add(done)
+  }
+
+  /** Ignores failures: a grant then expires with its lease, and a queue entry expires because nothing polls for it. */
+  private send(name: string, id: string, untilMs: number, options: ReleaseOptions | undefined): Promise<unknown> {
+    return releaseWithRetry(this.store, this.clock, name, id, untilMs, options).catch(() => undefined)
+  }
+}
+
+function finishRelease(lease: Lease, status: 'released' | 'absent' | 'unanswered'): ReleaseResult {
+  const released = status === 'released'
+  lease.emit('halocksmith:released', { released })
+  if (released) return { released }
+  lease.isReleaseUnconfirmed = status === 'unanswered'
+  lease.markLostOnRelease(status === 'absent' ? 'the store no longer had it at release' : 'the store did not respond to the release')
+  return { released, reason: 'lost' }
+}
+
+/** Returns undefined if no option applies, which saves an allocation for most releases. */
+function buildReleaseOptions(sharedGrant: SharedGrant, keepMs: number, outcome?: CachedResult): ReleaseOptions | undefined {
+  const { hasUnreportedToken, lastToken, inDoubt } = sharedGrant
+  if (keepMs === 0 && !hasUnreportedToken && !inDoubt && outcome === undefined) return undefined
+  const options = {
+    ...(keepMs > 0 && { keepMs }),
+    ...(hasUnreportedToken && { fencingToken: lastToken }),
+    ...(inDoubt && CANCEL),
+  }
+  return outcome === undefined ? options : { ...options, outcome }
+}
