@@ -7,172 +7,221 @@ import * as memory from '../../src/memory.js'
 import * as nestjs from '../../src/nestjs/index.js'
 import * as opentelemetry from '../../src/opentelemetry/index.js'
 import { ACQUIRE_DEFAULTS } from '../../src/options/acquire.js'
-import { LOCKSMITH_OPTION_NAMES as LOCKSMITH_OPTIONS } from '../../src/options/locksmith.js'
+import { LOCKSMITH_OPTION_NAMES } from '../../src/options/locksmith.js'
 import * as store from '../../src/store/index.js'
 import * as clients from '../../src/store/redis/clients/index.js'
 import * as testing from '../../src/testing/index.js'
 import { listFiles, read } from './project-files.js'
 
-/** Checks that the docs list exactly the package's exports, options and defaults, members, errors, events and warnings. */
-
-const ERROR_CODE = /\bLOCK_[A-Z_]+\b/g
-const sources = listFiles('src', '.ts')
+/** Checks that the reference pages list exactly the package's exports, members, options and defaults, errors, events and warnings. */
 
 /** Returns the distinct matches of the pattern's first capture group. */
 const captureAll = (text: string, pattern: RegExp): string[] => [
   ...new Set(Array.from(text.matchAll(pattern), ([, name]) => name as string)),
 ]
 
-/** Returns the exports of an entry point. Type exports can only be read from its source. */
-const getExports = (file: string, module: object): string[] => {
-  const text = read(file).replace(/^export \* from '\.\/(.*)\.js'$/gm, (_, name) => read(`src/${name}.ts`))
-  const lists = captureAll(text, /^export (?:type )?\{([^}]*)\}/gm).join()
-  return [...new Set([...Object.keys(module), ...captureAll(lists, /(\w+)\s*(?:,|$)/g)])]
+// The names in the code.
+
+const sources = listFiles('src', '.ts')
+const captureInSources = (pattern: RegExp, dir = 'src/'): string[] =>
+  sources.filter((file) => file.startsWith(dir)).flatMap((file) => captureAll(read(file), pattern))
+
+const deprecated = captureInSources(/@deprecated.*\n\s*(?:export type |declare |readonly )*(\w+)/g)
+const isCurrent = (name: string): boolean => !deprecated.includes(name)
+
+/** Returns the exports of an entry point, without deprecated ones. Type exports can only be read from its source. */
+function getExports(file: string, module: object): string[] {
+  const lists = captureAll(read(file), /^export (?:type )?\{([^}]*)\}/gm).join()
+  return [...Object.keys(module), ...captureAll(lists, /(\w+)\s*(?:,|$)/g)].filter(isCurrent)
 }
 
-const getInterfaceBody = (file: string, name: string): string => {
-  const body = new RegExp(`^export interface ${name}\\b.*\\{\\n([\\s\\S]*?)^\\}`, 'm').exec(read(file))?.[1]
-  if (body === undefined) throw new Error(`${file} has no interface ${name}`)
+function getBody(file: string, name: string): string {
+  const body = new RegExp(`^export (?:interface|class) ${name}\\b.*\\{\\n([\\s\\S]*?)^\\}`, 'm').exec(read(`src/${file}.ts`))?.[1]
+  if (body === undefined) throw new Error(`src/${file}.ts does not declare ${name}`)
   return body
 }
-const getMembers = (file: string, name: string): string[] => captureAll(getInterfaceBody(file, name), /^ {2}(?:readonly )?(\w+)[?(<:]/gm)
-const getMethods = (file: string, name: string): string[] => {
-  const [, body = ''] = new RegExp(`^export class ${name}\\b.*\\{\\n([\\s\\S]*?)^\\}`, 'm').exec(read(file)) ?? []
-  return captureAll(body, /^ {2}(?:async |get )?(?!constructor)(\w+)\(/gm)
-}
+
+/** Returns the public members that an interface or class adds to its base type. */
+const getMembers = (file: string, name: string): string[] =>
+  captureAll(getBody(file, name), /^ {2}(?:readonly |async |get )?(?!constructor)(\w+)[?(<:]/gm)
 
 /** The fields shared by all claim events and by all lock events. */
-const COMMON: Record<string, string[]> = { OfClaim: ['name', 'id'], OfLock: ['name', 'id', 'fencingToken'] }
+const COMMON_FIELDS: Record<string, string[]> = { ClaimEventFields: ['name', 'id'], LockEventFields: ['name', 'id', 'fencingToken'] }
 
-/** Each event with its fields, as `channel: name, id`. */
 const events = Array.from(
-  getInterfaceBody('src/events.ts', 'LockEvents').matchAll(/^ {2}'(.*)': (\w*)(?:.*\{\n([\s\S]*?)^ {2}\})?/gm),
-  ([, channel, common = '', body = '']) => `${channel}: ${[...(COMMON[common] ?? []), ...captureAll(body, /^ {4}(\w+):/gm)].join(', ')}`,
+  getBody('events', 'LockEvents').matchAll(/^ {2}'(.*)': (\w*)(?:.*\{\n([\s\S]*?)^ {2}\})?/gm),
+  ([, channel, base = '', body = '']) => ({ channel, fields: [...(COMMON_FIELDS[base] ?? []), ...captureAll(body, /^ {4}(\w+):/gm)] }),
 )
+
+/** One instance of each error class. The arguments fit all constructors: a message and details, or an option, a value and a reason. */
+const errors = Object.values<unknown>(main)
+  .filter((value) => typeof value === 'function' && value.prototype instanceof main.LockError)
+  .map((errorClass): main.LockError => Reflect.construct(errorClass as () => void, ['', { cause: undefined }, '']))
 
 /** Codes passed to `warn`, codes from the client adapters, and the errors that `using` emits as warnings when it cannot throw them. */
 const warnings = [
-  ...sources.flatMap((file) => captureAll(read(file), /\bwarn(?:ing)?\(\s*'([A-Z_]+)'/g)),
-  ...sources
-    .filter((file) => file.startsWith('src/store/redis/clients/'))
-    .flatMap((file) => captureAll(read(file), /\{ code: '([A-Z_]+)'/g)),
+  ...captureInSources(/\b(?:warn|warning|onWarning)\(\s*'([A-Z_]+)'/g),
+  ...captureInSources(/\{ code: '([A-Z_]+)'/g, 'src/store/redis/clients/'),
   ...['LOCK_LOST', 'LOCK_UNAVAILABLE'],
 ]
+
+/** Formats a default value as the tables do. */
+const formatDefault = (value: unknown): string => (value === undefined ? 'none' : `\`${String(value).replace(/\B(?=(\d{3})+$)/g, '_')}\``)
+
+// The names in the pages.
+
+type Extract = (page: string) => string[]
 
 /** Returns the text between a heading and the next heading of any level. */
 const getSection = (page: string, heading: string): string => page.split(/^#+ /m).find((text) => text.startsWith(`${heading}\n`)) ?? ''
 
-/** Returns the cells of the table under `heading` whose first column is titled `column`. */
+const getCodeSpans = (text = ''): string[] => captureAll(text, /`([^`\n]+)`/g)
+
+/** Returns the body rows of the table under `heading` whose first column is titled `column`. */
 function getRows(page: string, heading: string, column: string): string[][] {
-  const tables = getSection(page, heading).split(/\n(?!\|)/)
-  const lines = tables.flatMap((table) => table.trim().split('\n')).map((line) => line.split('|').map((cell) => cell.trim()))
-  const first = lines.findIndex((cells) => cells[1] === column) + 2
-  const end = lines.findIndex((cells, i) => i >= first && cells.length === 1)
-  return lines.slice(first, end === -1 ? undefined : end).map((cells) => cells.slice(1, -1))
+  const blocks = getSection(page, heading).split('\n\n')
+  const table = blocks.find((block) => block.startsWith(`| ${column} |`)) ?? ''
+  return Array.from(table.matchAll(/^\| (.*) \|$/gm), ([, row = '']) => row.split(' | ')).slice(1)
 }
 
-/** Returns the names in code spans, without call arguments. */
-const getCodeNames = (cell = ''): string[] => captureAll(cell, /`([\w:]+)[^`]*`/g)
-const firstCells = (heading: string, column: string) => (page: string) =>
-  getRows(page, heading, column).flatMap(([cell]) => getCodeNames(cell))
-/** Returns the `names` that appear in a code span under the heading. */
-const mentioned = (heading: string, names: readonly string[]) => (page: string) => {
-  const code = captureAll(getSection(page, heading), /`([^`\n]+)`/g).join('\n')
-  return names.filter((name) => new RegExp(`\\b${name}\\b`).test(code))
+/** Extracts the code spans from one cell of each row, by default the first. */
+function cells(heading: string, column: string, index = 0): Extract {
+  return (page) => getRows(page, heading, column).flatMap((row) => getCodeSpans(row[index]))
 }
 
-const exported = (entry: string) => (page: string) => {
-  const row = getRows(page, 'Exports', 'import from').find(([cell]) => cell === `\`${entry}\``) ?? []
-  return row.slice(1).flatMap(getCodeNames)
+/** Extracts the members from headings such as `### lock.name` and `### lock.release()`. */
+function memberHeadings(owner: string): Extract {
+  return (page) => captureAll(page, new RegExp(`^### ${owner}\\.(\\w+)(?:\\(\\))?$`, 'gm'))
 }
 
-const formatDefault = (value: unknown): string => {
-  if (value === undefined) return 'none'
-  return typeof value === 'number' && Number.isFinite(value) ? value.toLocaleString('en') : `\`${value}\``
+/** Extracts the codes from the headings under `## ${title}`. */
+function codeHeadings(title: string): Extract {
+  return (page) => captureAll(page.split(/^## /m).find((text) => text.startsWith(`${title}\n`)) ?? '', /^### (\w+)/gm)
 }
-const defaults = Object.entries(ACQUIRE_DEFAULTS).map(([option, value]) => `${option}: ${value === 0 ? '0' : formatDefault(value)}`)
 
-const DEFINITIONS_HEADING = 'Mutex, semaphore, read-write lock'
-const definitionMembers = [
-  ['lock-definition', 'Recipe'],
-  ['semaphore', 'Semaphore'],
-  ['semaphore', 'SemaphoreOptions'],
-  ['read-write-lock', 'ReadWriteLock'],
-].flatMap(([file, name]) => getMembers(`src/locks/${file}.ts`, name as string))
-const v2Members = getMembers('src/v2/lock-function.ts', 'LockFunction')
-const filters = getMembers('src/locksmith/locksmith.ts', 'QueryFilter')
-const releaseFields = getMembers('src/locks/held-lock.ts', 'ReleaseOutcome')
-const clockMembers = getMethods('src/testing/fake-clock.ts', 'FakeClock')
+/** Extracts the names from the list item of an entry point. */
+function exported(entry: string): Extract {
+  return (page) => getCodeSpans(getSection(page, 'Exports').split(`\n- \`${entry}\``)[1]?.split('\n- ')[0])
+}
 
-type Check = [what: string, offered: readonly string[], documented: (page: string) => string[]]
+const storeOptions = cells('createLocksmith()', 'Store', 1)
+const storeExports = getExports('src/store/index.ts', store)
 
-const CHECKS: Check[] = [
-  ['exports of halocksmith', getExports('src/index.ts', main), exported('halocksmith')],
-  ['exports of halocksmith/memory', getExports('src/memory.ts', memory), exported('halocksmith/memory')],
-  ['exports of halocksmith/store', getExports('src/store/index.ts', store), exported('halocksmith/store')],
-  ['exports of halocksmith/testing', getExports('src/testing/index.ts', testing), exported('halocksmith/testing')],
-  ['exports of halocksmith/dashboard', getExports('src/dashboard/index.ts', dashboard), exported('halocksmith/dashboard')],
-  ['exports of halocksmith/fence', getExports('src/fence/index.ts', fence), exported('halocksmith/fence')],
-  ['exports of halocksmith/nestjs', getExports('src/nestjs/index.ts', nestjs), exported('halocksmith/nestjs')],
-  ['exports of halocksmith/opentelemetry', getExports('src/opentelemetry/index.ts', opentelemetry), exported('halocksmith/opentelemetry')],
-  ['exports of halocksmith/clients', getExports('src/store/redis/clients/index.ts', clients), exported('halocksmith/clients')],
-  ['options of createLocksmith', [...LOCKSMITH_OPTIONS], firstCells('createLocksmith', 'option')],
-  [
-    'acquire options and their defaults',
-    defaults,
-    (page) => getRows(page, 'Acquire options', 'option').map(([option, , defaultValue]) => `${getCodeNames(option)}: ${defaultValue}`),
-  ],
-  ['options of close', getMembers('src/locksmith/locksmith.ts', 'CloseOptions'), firstCells('close', 'option')],
-  ['options of the v2 API', getMembers('src/v2/options.ts', 'HalocksmithOptions'), firstCells('v2 API', 'option')],
-  [
-    'options of a MemoryStore',
-    getMembers('src/store/memory/memory-store.ts', 'MemoryStoreOptions'),
-    firstCells('Stores and tests', 'option'),
-  ],
-  ['filters of query', filters, mentioned('query', filters)],
-  ['methods of a locksmith', getMembers('src/locksmith/locksmith.ts', 'Locksmith'), firstCells('Locksmith', 'method')],
-  ['members of a held lock', getMembers('src/locks/held-lock.ts', 'HeldLock'), firstCells('Held lock', 'member')],
-  ['fields of a release result', releaseFields, mentioned('Held lock', releaseFields)],
-  ['members and options of lock definitions', definitionMembers, mentioned(DEFINITIONS_HEADING, definitionMembers)],
-  ['fields of query', getMembers('src/locks/lock-info.ts', 'LockInfo'), firstCells('query', 'field')],
-  ['members of a lock function', v2Members, mentioned('v2 API', v2Members)],
-  ['methods of a TestStore', getMethods('src/testing/test-store.ts', 'TestStore'), firstCells('Stores and tests', 'method')],
-  ['members of a FakeClock', clockMembers, mentioned('Stores and tests', clockMembers)],
-  [
-    'error codes',
-    ERROR_CODES,
-    (page) =>
-      page
-        .split('\n')
-        .filter((line) => line.startsWith('#'))
-        .flatMap((line) => line.match(ERROR_CODE) ?? []),
-  ],
-  [
-    'events, with their fields',
-    events,
-    (page) => getRows(page, 'Events', 'channel').map(([channel, fields]) => `${getCodeNames(channel)}: ${getCodeNames(fields).join(', ')}`),
-  ],
-  ['warning codes', warnings, firstCells('Warnings', 'code')],
-]
+type Check = [what: string, actual: readonly string[], documented: Extract]
 
-/** The v2 API reference is in the upgrade guide. */
-const page = read('docs/api.md') + read('docs/upgrading.md')
+const CHECKS: Record<string, Check[]> = {
+  'api.md': [
+    ['exports of halocksmith', getExports('src/index.ts', main), exported('halocksmith')],
+    [
+      'exports of halocksmith/memory',
+      getExports('src/memory.ts', memory).filter((name) => !storeExports.includes(name)),
+      exported('halocksmith/memory'),
+    ],
+    ['exports of halocksmith/store', storeExports, exported('halocksmith/store')],
+    ['exports of halocksmith/testing', getExports('src/testing/index.ts', testing), exported('halocksmith/testing')],
+    ['exports of halocksmith/dashboard', getExports('src/dashboard/index.ts', dashboard), exported('halocksmith/dashboard')],
+    ['exports of halocksmith/fence', getExports('src/fence/index.ts', fence), exported('halocksmith/fence')],
+    ['exports of halocksmith/nestjs', getExports('src/nestjs/index.ts', nestjs), exported('halocksmith/nestjs')],
+    [
+      'exports of halocksmith/opentelemetry',
+      getExports('src/opentelemetry/index.ts', opentelemetry),
+      exported('halocksmith/opentelemetry'),
+    ],
+    ['exports of halocksmith/clients', getExports('src/store/redis/clients/index.ts', clients), exported('halocksmith/clients')],
+    ['deprecated aliases', deprecated, (page) => captureAll(getSection(page, 'Deprecated aliases'), /`(\w+)` →/g)],
+    [
+      'functions and classes',
+      [
+        ...['lockFunction', 'release'],
+        ...Object.values({ ...main, ...memory, ...testing, ...fence }).flatMap((value) =>
+          typeof value === 'function' && !(value.prototype instanceof Error) ? [value.name] : [],
+        ),
+      ],
+      (page) => captureAll(page, /^### (?:new )?(\w+)\(\)$/gm),
+    ],
+
+    ['members of a Locksmith', getMembers('locksmith/locksmith', 'Locksmith'), memberHeadings('locksmith')],
+    ['members of a HeldLock', getMembers('locks/held-lock', 'HeldLock'), memberHeadings('lock')],
+    ['members of a Mutex', getMembers('locks/lock-definition', 'LockDefinition'), memberHeadings('mutex')],
+    ['members of a Semaphore', getMembers('locks/semaphore', 'Semaphore'), memberHeadings('semaphore')],
+    ['members of a ReadWriteLock', getMembers('locks/read-write-lock', 'ReadWriteLock'), memberHeadings('readWriteLock')],
+    ['members of a LockFunction', getMembers('v2/lock-function', 'LockFunction'), memberHeadings('lockFunction')],
+    ['members of a TestStore', getMembers('testing/test-store', 'TestStore'), memberHeadings('testStore')],
+    ['members of a FakeClock', getMembers('testing/fake-clock', 'FakeClock'), memberHeadings('fakeClock')],
+    ['members of a Fence', getMembers('fence/fence', 'Fence'), memberHeadings('fence')],
+    ['properties of a LockInfo', getMembers('locks/lock-info', 'LockInfo'), cells('LockInfo', 'Property')],
+    ['properties of a ReleaseOutcome', getMembers('locks/held-lock', 'ReleaseOutcome'), cells('lock.release()', 'Property')],
+
+    [
+      'options of createLocksmith()',
+      [...LOCKSMITH_OPTION_NAMES],
+      (page) => [...cells('createLocksmith()', 'Option')(page), ...storeOptions(page)],
+    ],
+    [
+      'acquire options and their defaults',
+      Object.entries(ACQUIRE_DEFAULTS).map(([option, value]) => `${option}: ${formatDefault(value)}`),
+      (page) => getRows(page, 'Acquire options', 'Option').map(([option, , value]) => `${getCodeSpans(option)}: ${value}`),
+    ],
+    ['options of once()', getMembers('options/once', 'OnceOptions'), cells('locksmith.once()', 'Option')],
+    ['options of query()', getMembers('locksmith/locksmith', 'QueryFilter'), cells('locksmith.query()', 'Option')],
+    ['options of close()', getMembers('locksmith/locksmith', 'CloseOptions'), cells('locksmith.close()', 'Option')],
+    ['options of a Semaphore', getMembers('locks/semaphore', 'SemaphoreOptions'), cells('Semaphore', 'Option')],
+    ['options of the v2 API', getMembers('v2/options', 'HalocksmithOptions'), cells('halocksmith()', 'Option')],
+    ['options of a MemoryStore', getMembers('store/memory/memory-store', 'MemoryStoreOptions'), cells('new MemoryStore()', 'Option')],
+  ],
+  'errors.md': [
+    [
+      'error codes and their classes',
+      errors.map(({ code, name }) => `${code}: ${name}`),
+      (page) => getRows(page, 'Error codes', 'Code').map(([code, name]) => `${getCodeSpans(code)}: ${getCodeSpans(name)}`),
+    ],
+    [
+      'error properties',
+      errors.flatMap(Object.getOwnPropertyNames).filter((name) => name !== 'stack' && isCurrent(name)),
+      cells('Error properties', 'Property'),
+    ],
+    ['warning codes', warnings, cells('Warning codes', 'Code')],
+  ],
+  'events.md': [
+    [
+      'channels and their fields',
+      events.map(({ channel, fields }) => `${channel}: ${fields}`),
+      (page) => getRows(page, 'Channels', 'Channel').map(([channel, fields]) => `${getCodeSpans(channel)}: ${getCodeSpans(fields)}`),
+    ],
+    ['fields', events.flatMap(({ fields }) => fields), cells('Fields', 'Field')],
+  ],
+  'troubleshooting.md': [
+    ['error codes', ERROR_CODES, codeHeadings('Error codes')],
+    ['warning codes', warnings, codeHeadings('Warning codes')],
+  ],
+}
+
 const sorted = (names: readonly string[]): string[] => [...new Set(names)].sort()
 
-test.each(CHECKS)('the docs list the %s', (_, actual, documented) => {
-  expect(sorted(documented(page))).toEqual(sorted(actual))
-  expect(actual).not.toEqual([])
-})
+describe.each(Object.entries(CHECKS))('docs/%s', (file, checks) => {
+  const page = read(`docs/${file}`)
 
-test('ERROR_CODES contains every error code used in the sources', () => {
-  const inSources = new Set(sources.flatMap((file) => read(file).match(ERROR_CODE) ?? []))
-  expect([...inSources].sort()).toEqual([...ERROR_CODES].sort())
-})
+  test.each(checks)('lists the %s', (_, actual, documented) => {
+    expect(sorted(documented(page))).toEqual(sorted(actual))
+    expect(actual).not.toEqual([])
+  })
 
-describe('the check detects a wrong name in the', () => {
-  test.each(CHECKS)('%s', (_, actual, documented) => {
+  test.each(checks)('fails the check with a wrong name in the %s', (_, actual, documented) => {
     const name = (actual.at(-1) as string).replace(/: .*/, '')
     const changed = page.replace(new RegExp(`(?<![\\w:])${name}\\b`, 'g'), 'LOCK_GONE')
     expect(sorted(documented(changed))).not.toEqual(sorted(actual))
   })
+})
+
+test('the store pages describe the options for which docs/api.md links to them', () => {
+  for (const [link = '', options] of getRows(read('docs/api.md'), 'createLocksmith()', 'Store')) {
+    const page = read(`docs/${/\((.*\.md)/.exec(link)?.[1]}`)
+    const missing = getCodeSpans(options).filter((option) => !new RegExp(`\`${option}[\`:.]`).test(page))
+    expect(missing, link).toEqual([])
+  }
+})
+
+test('ERROR_CODES contains every error code used in the sources', () => {
+  // LOCK_MODES is a constant, not a code.
+  expect(sorted(captureInSources(/\b(LOCK_(?!MODES\b)[A-Z_]+)\b/g))).toEqual(sorted(ERROR_CODES))
 })
