@@ -186,10 +186,10 @@ export class AcquireRequester {
     const { claim } = slot.pending
     const queue = this.coordinator.queues.getForClaim(slot.pending)
     if (failure.kind === 'conflict')
-      return this.coordinator.onResult(slot, { kind: 'rejected', error: errors.createDataConflictError(claim.name, failure) })
+      return this.coordinator.onResult(slot, { kind: 'rejected', error: errors.createStoreError(claim.name, failure) })
     if (failure.kind === 'refused' || queue === undefined) {
       // The next claim must not take over this slot, because the store rejects its id.
-      this.coordinator.onResult(slot, { kind: 'rejected', error: errors.createUnavailableError(claim.name, failure) })
+      this.coordinator.onResult(slot, { kind: 'rejected', error: errors.createStoreError(claim.name, failure) })
       return this.coordinator.canceller.cancel(slot)
     }
     queue.recordFailure(failure)

@@ -2,7 +2,7 @@
 
 import type { LockStore } from '../store/store.js'
 import { type Clock, STALL_THRESHOLD_MS } from '../util/time/clock.js'
-import { createUnavailableError } from './acquire-errors.js'
+import { createStoreError } from './acquire-errors.js'
 import type { PendingClaim } from './wait-queue.js'
 
 /**
@@ -40,8 +40,6 @@ export class WaitTimeouts {
   /** Returns undefined if the store reported the lock as busy and no request has failed since. */
   private getUnavailableError({ claim, queue }: PendingClaim): Error | undefined {
     const { hasResponded, lastError } = queue ?? {}
-    return hasResponded === true && lastError === undefined
-      ? undefined
-      : createUnavailableError(claim.name, this.store.lastError ?? lastError)
+    return hasResponded === true && lastError === undefined ? undefined : createStoreError(claim.name, this.store.lastError ?? lastError)
   }
 }

@@ -5,13 +5,13 @@
  * it finds no queue entry or grant. So an in-doubt id is canceled twice. Either cancellation may be retried and thus arrive last.
  */
 
-import { LockUnavailableError } from '../errors.js'
 import { releaseWithRetry } from '../store/release-with-retry.js'
 import { type CachedResult, type LockStore, type ReleaseOptions, StoreFailure } from '../store/store.js'
 import { CompactingMap } from '../util/collections/compacting-map.js'
 import { type Clock, missedMs } from '../util/time/clock.js'
 import type { Lease } from './lease.js'
 import type { SharedGrant } from './shared-grant.js'
+import { toUnavailableError } from './store-errors.js'
 
 /** How long `release()` waits for an unresponsive store. */
 const RELEASE_TIMEOUT_MS = 5_000
@@ -51,9 +51,7 @@ export class Releaser {
         // The lock's key contains other data, so the lock no longer exists.
         if (error instanceof StoreFailure && error.kind === 'conflict') return finishRelease(lease, 'absent')
         lease.emit('halocksmith:dropped', {})
-        const reason = error instanceof StoreFailure ? error.message : String(error)
-        const message = `Failed to release lock ${JSON.stringify(name)}: ${reason}. The lock will expire with its lease`
-        throw new LockUnavailableError(message, { key: name, cause: error })
+        throw toUnavailableError(error, 'release', name, '. The lock will expire with its lease')
       },
     )
     this.releases.set(lease, releasing)

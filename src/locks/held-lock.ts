@@ -1,12 +1,13 @@
 /** The lock handle that a successful acquire returns. It delegates to its `Lease`, the `LeaseManager` and the `Releaser`. */
 
-import { isLockError, LockConflictError, LockLostError, LockOptionError, LockUnavailableError, REDACTED } from '../errors.js'
+import { isLockError, LockConflictError, LockLostError, LockOptionError, REDACTED } from '../errors.js'
 import type { Lease, LeaseState } from '../lease/lease.js'
 import type { LeaseManager } from '../lease/lease-manager.js'
 import type { SessionContext } from '../lease/session-context.js'
 import type { SharedGrant } from '../lease/shared-grant.js'
+import { toLockError, toUnavailableError } from '../lease/store-errors.js'
 import { checkTtlMs } from '../options/acquire.js'
-import { type CachedResult, OptionFailure, StoreFailure } from '../store/store.js'
+import { type CachedResult, OptionFailure } from '../store/store.js'
 import { missedMs } from '../util/time/clock.js'
 import { serializeLock } from './serialization.js'
 import { GUARDED, type GuardTarget, prepareGuardTarget, waitForWriterCommit, waitUntilUnguarded } from './transaction-guard.js'
@@ -156,10 +157,7 @@ export class SingleHeldLock implements ManagedLock {
       else this.#services.leaseManager.confirm(this.#lease, reply.validUntilMs, leaseMs)
     } catch (error) {
       this.assertNotLost()
-      throw new LockUnavailableError(`Failed to extend lock ${JSON.stringify(name)}: ${describeError(error)}`, {
-        key: name,
-        cause: error,
-      })
+      throw toUnavailableError(error, 'extend', name)
     }
     this.assertHeld()
   }
@@ -183,11 +181,8 @@ export class SingleHeldLock implements ManagedLock {
     } catch (error) {
       if (isLockError(error)) throw error
       this.assertNotLost()
-      if (error instanceof OptionFailure) throw new LockOptionError(error.option, error.value, error.reason)
-      throw new LockUnavailableError(`Failed to downgrade lock ${JSON.stringify(name)}: ${describeError(error)}`, {
-        key: name,
-        cause: error,
-      })
+      if (error instanceof OptionFailure) throw toLockError(error, error.message, name)
+      throw toUnavailableError(error, 'downgrade', name)
     }
     this.assertNotLost()
   }
@@ -328,8 +323,4 @@ function createNotHeldError(name: string, state: LeaseState): LockLostError {
 function createDowngradeConflictError(name: string, limit: number): LockConflictError {
   const message = `Failed to downgrade lock ${JSON.stringify(name)}: it is in use as a semaphore with the limit ${limit}`
   return new LockConflictError(message, { key: name })
-}
-
-function describeError(error: unknown): string {
-  return error instanceof StoreFailure ? error.message : String(error)
 }

@@ -2,7 +2,8 @@
 
 import { hostname } from 'node:os'
 import { checkInteger, checkObject, MAX_DURATION_MS, readOption, rejectUnknownOptions } from '../checks.js'
-import { LockClosedError, LockConflictError, LockOptionError, LockUnavailableError, REDACTED } from '../errors.js'
+import { LockClosedError, LockOptionError, REDACTED } from '../errors.js'
+import { toLockError } from '../lease/store-errors.js'
 import type { HeldLock } from '../locks/held-lock.js'
 import { type ClaimRunner, type CriticalSection, parseSectionArgs, type TryResult } from '../locks/lock-definition.js'
 import { type LockInfo, toHolderInfo, toWaiterInfo } from '../locks/lock-info.js'
@@ -14,7 +15,7 @@ import { type LocksmithOptions, type LocksmithSettings, resolveLocksmithOptions 
 import { checkName } from '../options/names.js'
 import type { OnceOptions } from '../options/once.js'
 import { type OpenedStore, openStore } from '../store/factory.js'
-import { OptionFailure, StoreFailure, supportsConditionalForget, supportsReleaseByHolder } from '../store/store.js'
+import { supportsConditionalForget, supportsReleaseByHolder } from '../store/store.js'
 import { mapYielding } from '../util/async/yielding.js'
 import { lazy } from '../util/lazy.js'
 import { storeClock } from '../util/time/clock.js'
@@ -362,10 +363,7 @@ class StoreLocksmith implements Locksmith {
     try {
       return await request()
     } catch (error) {
-      const message = isError(error) ? error.message : String(error)
-      if (error instanceof OptionFailure) throw new LockOptionError(error.option, error.value, error.reason)
-      if (error instanceof StoreFailure && error.kind === 'conflict') throw new LockConflictError(message, { key, cause: error })
-      throw new LockUnavailableError(`The request to the store failed: ${message}`, { key, cause: error })
+      throw toLockError(error, `The request to the store failed: ${isError(error) ? error.message : String(error)}`, key)
     }
   }
 }
