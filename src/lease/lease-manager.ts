@@ -7,7 +7,7 @@
  * ```
  */
 
-import { StoreFailure } from '../store/store.js'
+import { StoreFailure, VERIFY_TTL_MS } from '../store/store.js'
 import { withTimeout } from '../util/async/timeout.js'
 import { BoundedMap } from '../util/collections/bounded-map.js'
 import { CompactingMap } from '../util/collections/compacting-map.js'
@@ -152,10 +152,7 @@ export class LeaseManager {
     }
   }
 
-  /**
-   * Checks with the store whether a lock has been revoked. A 1 ms renewal leaves an existing lease unchanged. An `unknown` lease gets a
-   * full renewal, which it needs anyway.
-   */
+  /** Checks with the store whether a lock has been revoked. An `unknown` lease gets a full renewal, which it needs anyway. */
   verify(id: string): void {
     const lease = this.byId.get(id)
     if (lease === undefined) this.earlyNotifications.set(id, true)
@@ -164,7 +161,7 @@ export class LeaseManager {
   }
 
   private verifyNow(lease: Lease): void {
-    void this.renew(lease, lease.state === 'unknown' ? lease.renewalTtlMs() : 1)
+    void this.renew(lease, lease.state === 'unknown' ? lease.renewalTtlMs() : VERIFY_TTL_MS)
   }
 
   /** Applies a successful renewal and schedules the next one. */
@@ -272,7 +269,7 @@ export class LeaseManager {
         this.confirm(lease, reply.validUntilMs, ttlMs)
         if (lease.state === 'lost') this.untrack(lease)
         // Publish only real renewals: not a 1 ms verification, and not the confirmation of a fixed-length lease.
-        else if (ttlMs > 1 && lease.terms.autoExtend && lease.isActive) {
+        else if (ttlMs > VERIFY_TTL_MS && lease.terms.autoExtend && lease.isActive) {
           lease.emit('halocksmith:renewed', { tookMs: this.clock.now() - sentAtMs })
         }
       }

@@ -2,7 +2,7 @@
 
 import { LockLostError } from '../errors.js'
 import { hasSubscribers, type LockEvents, publish } from '../events.js'
-import type { HolderUpdate, OwnerBinding } from '../store/store.js'
+import { type HolderUpdate, type OwnerBinding, VERIFY_TTL_MS } from '../store/store.js'
 import { type AsyncContext, captureContext, runInContext, tieContextTo } from '../util/async/context.js'
 import type { ClaimId } from '../util/claim-id.js'
 import type { HeapEntry } from '../util/collections/deadline-heap.js'
@@ -215,14 +215,14 @@ export class Lease implements HeapEntry {
     this.register = undefined
   }
 
-  /** Returns the TTL for the next renewal. 1 ms only verifies that the lock is still held, because a renewal never shortens a lease. */
+  /** Returns the TTL for the next renewal. */
   renewalTtlMs(): number {
     const { ttlMs } = this.terms
-    if (this.sharedGrant.validUntilMs === Number.POSITIVE_INFINITY) return 1
+    if (this.sharedGrant.validUntilMs === Number.POSITIVE_INFINITY) return VERIFY_TTL_MS
     if (this.willRenew) return this.clampToMaxHold(ttlMs)
     // This does not extend the lease either, but the reply confirms how long it lasts.
     if (this.mayHaveExpired) return Math.max(1, Math.floor(this.sharedGrant.validUntilMs - this.clock.now()))
-    return this.isProvisional ? Math.max(1, Math.floor(ttlMs - (this.clock.now() - this.grantedAtMs))) : 1
+    return this.isProvisional ? Math.max(1, Math.floor(ttlMs - (this.clock.now() - this.grantedAtMs))) : VERIFY_TTL_MS
   }
 
   /** Limits a TTL to what `maxHoldMs` still allows. The minimum is 1 ms, which leaves the current lease unchanged. */
@@ -245,7 +245,7 @@ export class Lease implements HeapEntry {
   confirm(validUntilMs: number, leaseMs: number): void {
     this.sharedGrant.confirm(validUntilMs, leaseMs, (sinceMs) => missedMs(this.clock, sinceMs))
     if (!this.isActive) return
-    if (leaseMs > 1) {
+    if (leaseMs > VERIFY_TTL_MS) {
       this.confirmed = true
       this.renewalsLeft -= 1
     }

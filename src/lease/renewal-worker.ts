@@ -3,7 +3,7 @@
  * renews them itself and reports each renewal, so only overdue ones are made here. The results are posted back for it to interpret.
  */
 
-import type { LockStore, SessionListener } from '../store/store.js'
+import { type LockStore, type SessionListener, VERIFY_TTL_MS } from '../store/store.js'
 import { CompactingMap } from '../util/collections/compacting-map.js'
 import type { HeapEntry } from '../util/collections/deadline-heap.js'
 import type { Clock } from '../util/time/clock.js'
@@ -105,13 +105,13 @@ export class RenewalWorker {
   /** Subscribes, to detect a force-release immediately. Then verifies all locks, because earlier notifications may have been missed. */
   private subscribe(): void {
     const verifyAll = () => {
-      for (const entry of this.entries.values()) if (entry.isLongHeld) void this.renew(entry, 1)
+      for (const entry of this.entries.values()) if (entry.isLongHeld) void this.renew(entry, VERIFY_TTL_MS)
     }
     const listener: SessionListener = {
       granted: () => {},
       changed: (id) => {
         const entry = this.entries.get(id)
-        if (entry !== undefined) void this.renew(entry, 1)
+        if (entry !== undefined) void this.renew(entry, VERIFY_TTL_MS)
       },
       othersWait: () => {},
       restored: verifyAll,
@@ -124,7 +124,6 @@ export class RenewalWorker {
     })
   }
 
-  /** Renews a lease. A 1 ms renewal only verifies that the lock is still held. */
   private async renew(entry: Entry, leaseMs: number): Promise<void> {
     const { id, name, minReplicas } = entry.lease
     const sentAtMs = this.clock.now()
@@ -135,13 +134,13 @@ export class RenewalWorker {
       if (reply.status === 'lost') {
         this.untrack(id)
         this.postReport({ id })
-      } else if (leaseMs > 1) {
+      } else if (leaseMs > VERIFY_TTL_MS) {
         const { validUntilMs } = reply
         this.postReport({ id, renewed: { validUntilMs, leaseMs, tookMs: this.clock.now() - sentAtMs } })
         this.track({ ...entry.lease, validUntilMs: Math.max(validUntilMs, entry.lease.validUntilMs) })
       }
     } catch (error) {
-      if (leaseMs === 1 || this.entries.get(id) !== entry) return
+      if (leaseMs === VERIFY_TTL_MS || this.entries.get(id) !== entry) return
       this.postReport({ id, problem: (error as Error).message })
       const { validUntilMs, ttlMs } = entry.lease
       const nowMs = this.clock.now()

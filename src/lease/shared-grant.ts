@@ -4,7 +4,7 @@
  */
 
 import type { HandoffLimits } from '../options/locksmith.js'
-import type { ClaimRequest, Grant } from '../store/store.js'
+import { type ClaimRequest, type Grant, VERIFY_TTL_MS } from '../store/store.js'
 import { deadlineMs } from '../util/time/lease-timing.js'
 import { TokenRange } from './token-ranges.js'
 
@@ -110,9 +110,9 @@ export class SharedGrant {
    * @param missedMs returns how much time the clock may have missed since a given time. An older lease may merely appear longer
    */
   confirm(validUntilMs: number, leaseMs: number, missedMs: (sinceMs: number) => number = () => 0): void {
-    this.confirmed ||= leaseMs > 1
+    this.confirmed ||= leaseMs > VERIFY_TTL_MS
     // A 1 ms renewal proves that the lease exists, but not how long it lasts.
-    if (leaseMs <= 1 && validUntilMs < this.validUntilMs) return
+    if (leaseMs <= VERIFY_TTL_MS && validUntilMs < this.validUntilMs) return
     const isLonger = validUntilMs - missedMs(validUntilMs - leaseMs) > this.validUntilMs - missedMs(this.validFromMs)
     if (isLonger) this.setValid(validUntilMs, leaseMs)
   }

@@ -271,6 +271,11 @@ export interface LockStore {
   readonly detectsProcessExit?: boolean | undefined
   /** @deprecated Use `detectsProcessExit`. */
   readonly knowsDeath?: boolean | undefined
+  /**
+   * Declares which optional arguments the store supports: `releaseByHolder` for the `id` of {@link forceRelease}, and `conditionalForget`
+   * for the `text` of {@link forget}. If one is absent, the argument is supported if the method declares at least two parameters.
+   */
+  readonly capabilities?: { readonly releaseByHolder?: boolean | undefined; readonly conditionalForget?: boolean | undefined } | undefined
   /** In a database store, returns the row that records the holder. While a transaction locks that row, no other request is granted. */
   readonly guardRow?: ((name: string) => GuardRow) | undefined
   /**
@@ -304,7 +309,7 @@ export interface LockStore {
   /**
    * Takes a lock from its holders, which receive `changed`. Resolves to the number of holders removed.
    *
-   * @param id removes only this holder. Never passed to a method that declares only one parameter
+   * @param id removes only this holder. See {@link capabilities}. Never passed to a method that declares only one parameter
    */
   forceRelease(name: string, id?: string): Promise<number>
   /**
@@ -318,22 +323,19 @@ export interface LockStore {
    * Invalidates the cached result of a lock for new requests; current waiters still receive it. Resolves to whether there was one. A store with
    * this method supports cached results. If its servers do not, it rejects requests with `acceptCachedResult` with {@link OptionFailure}.
    *
-   * @param text invalidates the result only if it equals this string. Never passed to a method that declares only one parameter
+   * @param text invalidates the result only if it equals this string. See {@link capabilities}. Never passed to a method that declares only
+   * one parameter
    */
   forget?(name: string, text?: string): Promise<boolean>
   /** Closes the connections that the store opened. All other methods reject afterwards. */
   close(): Promise<void>
 }
 
-/** Whether `forceRelease` declares its second parameter. Without it, the method would remove all holders. */
-export function supportsReleaseByHolder({ forceRelease }: LockStore): boolean {
-  return forceRelease.length >= 2
-}
+/** The {@link LockStore.capabilities} of the built-in stores. */
+export const ALL_CAPABILITIES: LockStore['capabilities'] = Object.freeze({ releaseByHolder: true, conditionalForget: true })
 
-/** Whether `forget` declares its second parameter. Without it, the method would invalidate any cached result. */
-export function supportsConditionalForget({ forget }: LockStore): boolean {
-  return forget !== undefined && forget.length >= 2
-}
+/** A renewal with this TTL only verifies that the lock is still held, because a renewal never shortens a lease. */
+export const VERIFY_TTL_MS = 1
 
 /**
  * The category of a {@link StoreFailure}.

@@ -9,6 +9,7 @@ import type { Clock } from '../../util/time/clock.js'
 import type { LockState } from '../rules/lock-state.js'
 import { GUARD_POLL_MS, LockStateMachine, type RulesContext } from '../rules/lock-state-machine.js'
 import {
+  ALL_CAPABILITIES,
   type ClaimReply,
   type ClaimRequest,
   closedFailure,
@@ -47,6 +48,7 @@ const NO_SESSIONS: ReadonlySet<string> = new Set()
 type Operation<Result> = (lock: LockStateMachine, nowMs: number, state: LockState) => Result
 
 export class DocumentStore implements LockStore {
+  readonly capabilities = ALL_CAPABILITIES
   readonly claimWindowMs: number
   readonly detectsProcessExit: boolean
   readonly guardRow: LockStore['guardRow']

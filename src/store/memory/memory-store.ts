@@ -10,6 +10,7 @@ import { addDeprecatedReplyFields, builtinStores, defineDeprecatedNames, normali
 import { createLockState } from '../rules/lock-state.js'
 import { LockStateMachine, type RulesContext } from '../rules/lock-state-machine.js'
 import {
+  ALL_CAPABILITIES,
   type ClaimReply,
   type ClaimRequest,
   closedFailure,
@@ -63,6 +64,7 @@ const EVICTION_INTERVAL_MS = 60_000
  * @throws {LockOptionError} if an option is unknown, `clock` is not a `Clock`, or a duration is not an integer between 1 ms and one year
  */
 export class MemoryStore implements LockStore {
+  readonly capabilities?: LockStore['capabilities'] = ALL_CAPABILITIES
   readonly clock: Clock
   readonly claimWindowMs: number
   readonly checkEveryMs: number

@@ -7,6 +7,7 @@
 import { getSessionId } from '../../util/claim-id.js'
 import { type Clock, systemClock } from '../../util/time/clock.js'
 import {
+  ALL_CAPABILITIES,
   type ClaimReply,
   type ClaimRequest,
   type DowngradeReply,
@@ -54,6 +55,7 @@ const SCAN_COUNT = 1_000
 const MAX_SCAN_CALLS = 100_000
 
 export class RedisStore implements LockStore {
+  readonly capabilities = ALL_CAPABILITIES
   readonly clock: Clock
   readonly claimWindowMs: number
   readonly checkEveryMs: number

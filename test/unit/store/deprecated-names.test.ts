@@ -3,8 +3,7 @@ import { dirname, join } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { createLocksmith } from '../../../src/index.js'
 import { type ClaimReply, type ClaimRequest, type Grant, type LockStore, MemoryStore, StoreFailure } from '../../../src/memory.js'
-import { adaptStore } from '../../../src/store/deprecated-names.js'
-import { supportsConditionalForget, supportsReleaseByHolder } from '../../../src/store/store.js'
+import { adaptStore, supportsConditionalForget, supportsReleaseByHolder } from '../../../src/store/deprecated-names.js'
 import { FakeClock, TestStore } from '../../../src/testing/index.js'
 import { ON_ALL_STORES, type ReleasedVersion, unpackRelease } from '../../support/released.js'
 
@@ -124,6 +123,43 @@ describe.each([MemoryStore, TestStore])('$name', (Store) => {
     await clock.advance(1)
     await store.release('a', 's.1')
     expect(grants).toMatchObject([{ allowsHandoff: true, canHandOn: true }])
+  })
+})
+
+describe('capabilities', () => {
+  /** Forwards every call through rest parameters, like a logging wrapper. */
+  const wrap = (store: LockStore) =>
+    new Proxy(store, {
+      get(target, key) {
+        const value = Reflect.get(target, key)
+        return typeof value === 'function' ? (...args: unknown[]) => value.apply(target, args) : value
+      },
+    })
+  const getSupport = (store: LockStore) => [supportsReleaseByHolder(adaptStore(store)), supportsConditionalForget(adaptStore(store))]
+
+  test('a pass-through wrapper keeps forceRelease(name, holder) and forget(name, seen)', async () => {
+    const locksmith = createLocksmith({ store: wrap(new MemoryStore()) })
+    onTestFinished(() => locksmith.close())
+    await Promise.all([1, 2].map(() => locksmith.semaphore('a', 2).acquire()))
+    const { held } = await locksmith.query({ name: 'a' })
+    expect(await locksmith.forceRelease('a', held[0])).toBe(1)
+    const seen = await locksmith.once('b', { keepMs: 60_000 }, () => 'result')
+    expect([await locksmith.forget('b', 'other'), await locksmith.forget('b', seen)]).toEqual([false, true])
+  })
+
+  test('a wrapper around a store that declares none has none', () => {
+    expect(getSupport(wrap(new released.MemoryStore()))).toEqual([false, false])
+  })
+
+  test('a declaration takes precedence over two parameters', () => {
+    expect(getSupport(Object.assign(new MemoryStore(), { capabilities: { releaseByHolder: false } }))).toEqual([false, true])
+  })
+
+  test('an inherited declaration does not apply to an override with one parameter', () => {
+    class LegacyStore extends MemoryStore {
+      override forget = (name: string) => super.forget(name)
+    }
+    expect(getSupport(new LegacyStore())).toEqual([true, false])
   })
 })
 

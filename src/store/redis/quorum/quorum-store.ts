@@ -14,6 +14,7 @@ import { majoritySize } from '../../../util/majority.js'
 import { type Clock, systemClock } from '../../../util/time/clock.js'
 import { releaseWithRetry } from '../../release-with-retry.js'
 import {
+  ALL_CAPABILITIES,
   type ClaimReply,
   type ClaimRequest,
   closedFailure,
@@ -56,6 +57,7 @@ interface QuorumRenewal {
 }
 
 export class QuorumStore implements LockStore {
+  readonly capabilities = ALL_CAPABILITIES
   readonly clock: Clock
   readonly claimWindowMs: number
   readonly checkEveryMs: number

@@ -7,6 +7,7 @@ import { runOutsideContext } from '../../../util/async/context.js'
 import { majoritySize } from '../../../util/majority.js'
 import { type Clock, systemClock } from '../../../util/time/clock.js'
 import {
+  ALL_CAPABILITIES,
   type ClaimReply,
   type ClaimRequest,
   closedFailure,
@@ -52,6 +53,7 @@ interface SessionEntry {
 }
 
 export class DiscoveringStore implements LockStore {
+  readonly capabilities = ALL_CAPABILITIES
   readonly clock: Clock
   private readonly sessions = new Map<string, SessionEntry>()
   private readonly factory: TopologyStoreFactory

@@ -1,6 +1,7 @@
 /** Conformance cases for the cached results of `once`: a claim with `acceptCachedResult` receives a result instead of the lock. */
 
 import assert from 'node:assert/strict'
+import { supportsConditionalForget } from '../../../../store/deprecated-names.js'
 import { type StoreFixture, skipUnless } from '../fixture.js'
 import type { SentClaim, TestSession, WaitingReply } from '../session.js'
 
@@ -192,8 +193,7 @@ export const cachedResultCases = skipUnless('cachesResults', [
   {
     name: 'forget with a value removes the result only if it matches',
     async run(fixture) {
-      // The second argument is never passed to a store whose `forget` has only one parameter.
-      if (![fixture.store, fixture.peer].every(({ forget }) => forget !== undefined && forget.length >= 2)) return
+      if (![fixture.store, fixture.peer].every(supportsConditionalForget)) return
       const session = await fixture.openSession()
       for (const text of ['', 'first', 'r{"a b":"\u{1F512}"}\n ']) {
         const { id } = await session.claimGranted('work')
