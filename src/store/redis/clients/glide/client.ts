@@ -153,10 +153,11 @@ export class GlideAdapter extends ExternalClient {
   private async tryFallback({ args, options }: ProbeCommand = PING, hasRecovered: () => boolean = () => false): Promise<void> {
     if (this.replacing || this.closed || this.wake === 'none') return
     this.replacing = true
-    const candidate = await this.createFallback()
-    const hasResponded = await isResponding(candidate, args, options)
+    // If `createClient` rejects, the current client stays in use, and the next failure tries again.
+    const candidate = await this.createFallback().catch(() => undefined)
+    const hasResponded = candidate !== undefined && (await isResponding(candidate, args, options))
     this.replacing = false
-    if (!hasResponded || hasRecovered() || this.closed) return candidate.close()
+    if (!hasResponded || hasRecovered() || this.closed) return candidate?.close()
     this.fallback?.close()
     this.fallback = candidate
     this.markDown(new ClientError('CONNECTION', "the client's connection is no longer usable, switching to a fallback connection"))

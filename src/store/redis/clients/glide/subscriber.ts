@@ -66,10 +66,11 @@ export class GlideSubscriber {
   async replaceClient(): Promise<void> {
     if (this.closed || this.client === undefined || this.replacing) return
     this.replacing = true
-    const candidate = await this.createClient()
-    const hasResponded = await isResponding(candidate, ['PING'])
+    // If `createClient` rejects, the current client stays in use, and the next failed check tries again.
+    const candidate = await this.createClient().catch(() => undefined)
+    const hasResponded = candidate !== undefined && (await isResponding(candidate, ['PING']))
     this.replacing = false
-    if (!hasResponded || this.closed) return candidate.close()
+    if (!hasResponded || this.closed) return candidate?.close()
     const previous = this.client
     this.client = Promise.resolve(candidate)
     for (const channel of this.channels.values()) channel.connectionId = undefined

@@ -1,7 +1,8 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { ClientError } from '../../../../../../src/store/redis/clients/client.js'
 import { GlideAdapter } from '../../../../../../src/store/redis/clients/glide/client.js'
 import { type GlideClient, translateGlideError } from '../../../../../../src/store/redis/clients/glide/library.js'
+import { GlideSubscriber } from '../../../../../../src/store/redis/clients/glide/subscriber.js'
 import { FakeClock } from '../../../../../../src/testing/index.js'
 
 /** GLIDE emits no connection events, so the adapter infers the connection state from the results of commands. */
@@ -118,6 +119,46 @@ test('sends EVALSHA only after the script source was sent on the current connect
   take('PING').resolve('PONG')
   await tick()
   await expect(adapter.command(['EVALSHA', sha, '0'])).rejects.toMatchObject(noScript)
+})
+
+function createRespondingClient() {
+  return { customCommand: vi.fn(async () => 'OK'), subscribe: async () => {}, unsubscribe: async () => {}, close: vi.fn() }
+}
+
+function createExternalClient(createClient: () => Promise<unknown>): GlideClient {
+  return { ...createRespondingClient(), config: {}, constructor: { createClient } } as unknown as GlideClient
+}
+
+test('tries a fallback client again after createClient has rejected', async () => {
+  const clock = new FakeClock()
+  const fallback = createRespondingClient()
+  const createClient = vi.fn().mockRejectedValueOnce(new Error('too many open files')).mockResolvedValue(fallback)
+  const adapter = new GlideAdapter(createExternalClient(createClient), clock)
+  adapter.refreshTopology('READONLY')
+  await tick()
+  expect(adapter.isUp).toBe(true)
+  await clock.advance(1_000)
+  adapter.refreshTopology('READONLY')
+  await tick()
+  await adapter.command(['GET', 'k'])
+  expect(fallback.customCommand).toHaveBeenLastCalledWith(['GET', 'k'], expect.anything())
+  await adapter.close()
+})
+
+test('replaces the Pub/Sub client on the next attempt after createClient has rejected', async () => {
+  const first = createRespondingClient()
+  const createClient = vi.fn().mockResolvedValueOnce(first).mockRejectedValueOnce(new Error('too many open files'))
+  createClient.mockResolvedValue(createRespondingClient())
+  const subscriber = new GlideSubscriber(createExternalClient(createClient), new FakeClock())
+  const restored = vi.fn()
+  await subscriber.subscribe('exact', 'inbox', { message: () => {}, restored })
+  await subscriber.replaceClient()
+  expect(first.close).not.toHaveBeenCalled()
+  await subscriber.replaceClient()
+  await tick()
+  expect(first.close).toHaveBeenCalledOnce()
+  expect(restored).toHaveBeenCalledOnce()
+  subscriber.close()
 })
 
 test.each([
