@@ -284,10 +284,7 @@ export class RedisStore implements LockStore {
   }
 }
 
-/**
- * Makes an out-of-memory failure permanent. The caller then releases the lock immediately without caching the result, instead of retrying
- * until the server has memory again.
- */
+/** Makes an out-of-memory failure permanent, so that the caller releases the lock without caching the result instead of retrying. */
 function toPermanentIfOutOfMemory(error: StoreFailure): StoreFailure {
   const { replyCode, message } = error
   return replyCode === 'OOM' ? new StoreFailure('refused', message, error, replyCode) : error

@@ -49,10 +49,7 @@ export class SetnxStore extends RedisStore {
     }
   }
 
-  /**
-   * Cancels a claim only if one of its requests is in doubt. Waiters are not queued here, so any other cancellation would find nothing and
-   * leave a needless tombstone.
-   */
+  /** Cancels only a claim with a request in doubt. Waiters are not queued, so other cancellations would just leave a needless tombstone. */
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const withdraw = options?.withdraw === true && this.inDoubt.get(id) === true
     return super.release(name, id, { ...options, withdraw })

@@ -24,13 +24,11 @@ const nodeRedisSentinel = lazy((): typeof import('./node-redis/sentinel.js') => 
 
 const SUPPORTED_CLIENTS = 'a client of redis, @redis/client, ioredis, iovalkey or @valkey/valkey-glide'
 
-/** Why an object from a client library cannot be used as a client. */
 export interface UnsupportedClient {
   /** The rest of an error message that starts with the name of the option. */
   readonly reason: string
 }
 
-/** The adapter factory for a client, or the reason why the client is unsupported. */
 type ClientDetection = { readonly createAdapter: (client: never) => RedisClient } | UnsupportedClient
 
 /**

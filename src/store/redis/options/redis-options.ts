@@ -92,7 +92,6 @@ export interface RedisOptions {
   pollMs?: number | undefined
 }
 
-/** The property names of {@link RedisOptions}. */
 export const REDIS_OPTIONS = [
   ...(['url', 'nodes', 'sentinels', 'sentinelName', 'failover', 'failoverAfterMs', 'client', 'redis'] as const),
   ...(['prefix', 'batchLimit', 'protocol', 'pollMs'] as const),

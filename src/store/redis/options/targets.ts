@@ -46,11 +46,7 @@ export function targetsFromUrl(url: unknown, redis: Options = {}): RedisTarget[]
   return checkTargets(targets, 'url', REDACTED, options)
 }
 
-/**
- * Returns the servers in a node list, each merged with the shared connection options.
- *
- * @throws LockOptionError if the list is empty, an entry has no address, or a server is listed twice
- */
+/** Returns the servers in a list, each merged with the shared options. Rejects an empty list, a missing address, and duplicates. */
 export function targetsFromNodes(nodes: unknown, option: string, redis: Options = {}): RedisTarget[] {
   if (redis.url !== undefined && Array.isArray(nodes)) throw new LockOptionError('url', REDACTED, CONFLICTING_ADDRESS_REASON)
   return checkTargets(parseNodeList(nodes, option, parseConnectionOptions(redis)), option, nodes, redis)
@@ -62,10 +58,7 @@ export function targetsFromSentinels(sentinels: unknown, { url: _, ...redis }: O
   return checkTargets(parseNodeList(sentinels, 'sentinels', { tls, socket }), 'sentinels', sentinels, {})
 }
 
-/**
- * Returns the connection options for a primary that is discovered through `nodes`. An address in the options is ignored. Unless the options
- * specify TLS, it is enabled if any node uses it.
- */
+/** Returns the options for a primary discovered through `nodes`. Ignores a configured address. TLS defaults to on if any node uses it. */
 export function getPrimaryTarget({ url, ...options }: Options, nodes: readonly RedisTarget[]): RedisTarget {
   const settings = parseConnectionOptions(options)
   const merged = url === undefined ? settings : mergeWithAddress(settings, parseUrlOption(url)[0] as ServerSettings)
@@ -119,18 +112,13 @@ function parseNode(entry: unknown, previous: ServerSettings): ServerSettings[] {
   return [settings]
 }
 
-/** Parses the value of a `url` option. */
 function parseUrlOption(url: unknown): ServerSettings[] {
   if (typeof url === 'string') return parseConnectionString(url, 'url')
   if (isUrl(url)) return parseConnectionString(url.href, 'url')
   throw new LockOptionError('url', url, url === null ? EMPTY_VALUE_REASON : 'must be a string such as redis://user:password@host:6379/0')
 }
 
-/**
- * Merges connection options with a parsed address. The address takes precedence, as in node-redis.
- *
- * @throws LockOptionError if one enables TLS and the other disables it
- */
+/** Merges options with a parsed address, which takes precedence as in node-redis. Throws if one enables TLS and the other disables it. */
 function mergeWithAddress(options: ServerSettings, address: ServerSettings): ServerSettings {
   if (options.tls !== undefined && address.tls !== undefined && options.tls !== address.tls) {
     const reason = address.tls ? 'uses TLS' : 'does not use TLS. Use rediss:// for TLS'
@@ -178,13 +166,11 @@ function toTarget(settings: ServerSettings): RedisTarget {
   return { options, label: path ?? formatAddress(host, port) }
 }
 
-/** Returns the target with a different address. */
 export function withAddress(target: RedisTarget, host: string, port: number): RedisTarget {
   const { socket, ...others } = withoutAddress(target)
   return { options: { ...others, socket: { ...socket, host, port } }, label: formatAddress(host, port) }
 }
 
-/** Returns the target's options without its address. */
 export function withoutAddress({ options }: RedisTarget): Record<string, unknown> & { socket: Record<string, unknown> } {
   const { host: _, port: __, path: ___, ...socket } = options.socket as Record<string, unknown>
   return { ...options, socket }

@@ -10,7 +10,6 @@ import { toStoreFailure } from '../protocol/replies.js'
 
 /** The pipeline that owns the runner. */
 export interface CommandRunnerHost {
-  /** Returns the current request timeout. */
   getTimeoutMs(): number
   /** Starts connecting. {@link CommandRunner.onConnect} or {@link CommandRunner.onDisconnect} is called later. */
   connect(): void

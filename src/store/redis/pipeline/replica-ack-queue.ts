@@ -41,7 +41,6 @@ export function checkReplicaAck({ replicas, timeoutMs }: ReplicaAck, ackedReplic
   throw kind === 'lock' ? new StoreFailure('refused', `${message}, so it was released`) : new StoreFailure('unreachable', message)
 }
 
-/** An operation that is waiting to be sent. */
 interface QueuedOperation {
   readonly key: string
   readonly startedAtMs: number
@@ -87,10 +86,7 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
     this.waiting.push(operation)
   }
 
-  /**
-   * Takes the next batch: the oldest operation and all others with the same WAIT timeout. Returns undefined if nothing can be sent now. The
-   * batch is in flight until {@link completeBatch}.
-   */
+  /** Takes the oldest operation and all others with its WAIT timeout, if they can be sent now. They are in flight until `completeBatch`. */
   takeBatch(): { operations: readonly T[]; replicaAck: ReplicaAck } | undefined {
     const first =
       this.inFlight.length < (this.isCluster ? MAX_CLUSTER_IN_FLIGHT : 1)

@@ -35,7 +35,6 @@ export function shouldRetry({ retryable, replicaAck, isRepeated }: ScriptOperati
   return retryable && replicaAck === undefined && (isRepeated !== true || isCluster)
 }
 
-/** Builds the command that runs the script with these operations. */
 export function buildScriptCommand(
   operations: readonly ScriptOperation[],
   script: LuaScript,

@@ -97,7 +97,6 @@ export class ScriptPipeline {
     this.unwatch = client.watch(bindOutsideContext({ up: () => this.onUp(), down: (error: Error) => this.onDown(error) }))
   }
 
-  /** The current request timeout. */
   private get timeoutMs(): number {
     // WAIT blocks all other replies on the connection.
     return this.timeout.timeoutMs + this.ackQueue.inFlightTimeoutMs

@@ -23,7 +23,6 @@
 
 import { sha1 } from './messages.js'
 
-/** Encodes a lock name for use as a hash tag. */
 export function encodeName(name: string): string {
   if (name === '') return '%'
   return /[%{}]/.test(name) ? name.replaceAll('%', '%25').replaceAll('{', '%7B').replaceAll('}', '%7D') : name
@@ -42,17 +41,14 @@ export function getKeyTypes(stateKey: string): [key: string, type: string][] {
   ]
 }
 
-/** The key of the cached result of `once`. */
 export function resultKey(stateKey: string): string {
   return `${stateKey}:outcome`
 }
 
-/** The key of a quorum node's voter record. */
 export function voterKey(prefix: string): string {
   return `${prefix}voter`
 }
 
-/** The channel on which processes elect the one that promotes a replica. */
 export function promoterChannel(prefix: string): string {
   return `${prefix}promoter`
 }

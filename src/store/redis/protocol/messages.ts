@@ -6,10 +6,7 @@
 
 import { hash } from 'node:crypto'
 
-/**
- * The message with which a session checks that its subscription still works (`lua/fast-path/heartbeat.lua`). It needs no signature, because
- * a message from any other publisher proves the same.
- */
+/** Checks a session's subscription (`lua/fast-path/heartbeat.lua`). It is unsigned, because any publisher's message proves the same. */
 export const HEARTBEAT_MESSAGE = 'h'
 
 /** A notification about a claim. `g`: it was granted; `c`: its state has changed; `o`: other claims are waiting. */

@@ -67,13 +67,7 @@ const WAIT_ON_REPLICA = /^ERR (?=WAIT cannot be used with replica)/
 /** The script's error for a key that has the right type but holds another application's data. */
 const FOREIGN_DATA = /^FOREIGN (\w+) (.*)$/s
 
-/**
- * Converts an error reply to a StoreFailure.
- *
- * @param code the first word of the reply
- * @param text the whole reply
- * @param key the key of the request
- */
+/** Converts an error reply to a StoreFailure. `code` is the first word of the reply `text`, and `key` is the key of the request. */
 export function classifyServerError(code: string, text: string, key?: string): StoreFailure {
   if (SCRIPT_LOCATION.test(text)) {
     const message = text.replace(SCRIPT_LOCATION, '')
@@ -224,7 +218,6 @@ export function parseCountReply(reply: OperationReply): number {
   return parseNatural(reply.fields[0])
 }
 
-/** Parses a SCAN reply into the next cursor and the keys. */
 export function parseScanReply(reply: unknown): { cursor: string; keys: string[] } {
   if (!Array.isArray(reply) || !Array.isArray(reply[1])) throw unexpectedReplyFailure(reply)
   return { cursor: replyToString(reply[0]), keys: reply[1].map(replyToString) }

@@ -43,12 +43,7 @@ export class ShardedSubscriber {
     return entry.isSubscribed
   }
 
-  /**
-   * Subscribes to a channel, unless already subscribed.
-   *
-   * @param id the waiting claim
-   * @param onSubscribed called with the claim id after each subscription, including resubscriptions after a reconnect
-   */
+  /** Subscribes for the waiting claim `id`, unless already subscribed. Calls `onSubscribed` after each subscription and resubscription. */
   subscribe(channel: string, session: string, id: string, message: (text: string) => void, onSubscribed: (id: string) => void): void {
     const existing = this.channels.get(channel)
     if (existing !== undefined) {
@@ -75,7 +70,6 @@ export class ShardedSubscriber {
     )
   }
 
-  /** Unsubscribes from all channels of a session. */
   unsubscribeSession(session: string): void {
     for (const [channel, entry] of this.channels) if (entry.session === session) this.remove(channel, entry)
   }

@@ -29,7 +29,6 @@ const CLOCK_DRIFT_TOLERANCE_MS = 50
 
 /** How long a claim waits for the subscription while the command connection works. */
 const SUBSCRIBE_TIMEOUT_MS = 1_000
-/** The delay before a failed subscription is retried. */
 const getRetryDelayMs = backoff({ baseMs: 1_000, maxMs: 30_000 })
 
 interface SessionSubscription {

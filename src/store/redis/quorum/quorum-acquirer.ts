@@ -102,7 +102,6 @@ export class QuorumAcquirer {
     return this.attempts.get(id)
   }
 
-  /** Whether any claim holds a lock. */
   get isHolding(): boolean {
     return Array.from(this.attempts.values()).some(({ reportedGrant }) => reportedGrant !== undefined)
   }
@@ -375,7 +374,6 @@ export class QuorumAcquirer {
     void waitAtMost(CANCEL_WAIT_MS, this.clock, Promise.all(cancellations)).then(report)
   }
 
-  /** Ends the current round, if any. */
   private endRound(attempt: QuorumAttempt): void {
     const { round } = attempt
     attempt.round = undefined

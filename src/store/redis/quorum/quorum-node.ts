@@ -64,12 +64,7 @@ export class QuorumNode {
     return this.client.isUp
   }
 
-  /**
-   * Sends a request.
-   *
-   * @param proposedUs the timestamp proposed to all nodes, for tickets and tokens
-   * @throws StoreFailure immediately while the node is being skipped
-   */
+  /** Rejects immediately while the node is being skipped. `proposedUs` is the timestamp proposed to all nodes, for tickets and tokens. */
   request<T>(proposedUs: number, request: (store: RedisStore) => Promise<T>): Promise<T> {
     // Preserve the order of requests, or the nodes' queues would differ.
     if (this.admission !== undefined) return this.admission.then(() => this.request(proposedUs, request))

@@ -293,7 +293,6 @@ export class QuorumStore implements LockStore {
     await releaseWithRetry(releaser, this.clock, name, id, untilMs).catch(() => undefined)
   }
 
-  /** Creates the listener for one node's notifications to a session. */
   private createNodeListener(index: number, { label }: QuorumNode, listener: SessionListener): SessionListener {
     return {
       granted: (id, grant) => {

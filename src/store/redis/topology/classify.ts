@@ -72,10 +72,8 @@ export function classifyTopology(nodes: readonly ProbeResult[], minReplies = maj
 }
 
 /**
- * Finds the primary of a replica set: the one with the most replicas, or in a tie the one promoted later. A former primary without replicas
- * therefore loses to any primary that has one.
- *
- * @returns its index, or -1 if no primary has replied
+ * Returns the index of a replica set's primary: the one with the most replicas, or in a tie the one promoted later. A former primary
+ * without replicas therefore loses to any primary that has one. Returns -1 if no primary has replied.
  */
 export function findPrimaryIndex(nodes: readonly ProbeResult[]): number {
   const infos = nodes.map(({ reply }) => (reply instanceof ClientError ? undefined : reply))
@@ -131,10 +129,7 @@ function tooFewReplies(nodes: readonly ProbeResult[], minReplies: number): Unkno
   return { kind, reason: reason + nodes.map(formatProbeResult).join('; ') + hint }
 }
 
-/**
- * Groups nodes that share a replication id, or of which one replicates from the other. The ids also link nodes whose address is spelled in
- * several ways.
- */
+/** Groups nodes that share a replication id or replicate from one another. The ids also link different spellings of one address. */
 function groupByReplication(nodes: readonly RespondingNode[]): RespondingNode[][] {
   let groups: { keys: Set<string>; members: RespondingNode[] }[] = []
   for (const node of nodes) {

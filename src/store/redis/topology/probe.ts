@@ -17,7 +17,6 @@ export interface NodeInfo {
   readonly primaryAddress: string | undefined
   /** For a replica: whether its link to the primary is up. */
   readonly linkUp: boolean
-  /** The replication offset. */
   readonly offset: number
   /** Whether the node may be promoted: its `replica-priority` is not 0. */
   readonly promotable: boolean
@@ -69,7 +68,6 @@ async function probeNode({ client }: SeedNode, timeoutMs: number, clock: Clock):
   return withReplyTimeout(timeoutMs, clock, reply, () => client.reconnect()).catch((error) => toClientError(error))
 }
 
-/** Parses an `INFO` reply. */
 export function parseInfo(text: string): NodeInfo {
   const field = (name: string) => new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(text)?.[1]
   const mode = field('redis_mode') ?? field('server_mode')

@@ -15,7 +15,6 @@ import { type NodeInfo, type ProbeResult, probeNodes, type ReplicaSetNode } from
 
 export interface ReplicaPromoterOptions {
   readonly nodes: readonly ReplicaSetNode[]
-  /** The channel used for voting. */
   readonly channel: string
   /** How long the primary must have been unreachable. */
   readonly promoteAfterMs: number

@@ -69,10 +69,7 @@ export class SentinelResolver implements PrimaryResolver {
     }
   }
 
-  /**
-   * Selects the reply with the highest epoch. Sentinels learn of a failover at different times, so a lower epoch never replaces a higher
-   * one, unless the sentinels were reset.
-   */
+  /** Selects the highest epoch. Sentinels learn of a failover at different times, so a lower epoch wins only after they were reset. */
   private selectReply(replies: readonly SentinelReply[]): SentinelReply {
     const reply = replies.reduce((best, other) => (other.epoch > best.epoch ? other : best))
     if (this.newest !== undefined && reply.epoch < this.newest.epoch) {

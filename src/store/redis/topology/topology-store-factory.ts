@@ -35,7 +35,6 @@ export interface DiscoveringStoreOptions {
   readonly clock?: Clock
 }
 
-/** A store, and the topology for which it was created. */
 export interface TopologyStore {
   readonly kind: Topology['kind']
   readonly store: LockStore

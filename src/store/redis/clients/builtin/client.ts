@@ -10,7 +10,6 @@ import { ProxyDetector } from './proxy-detector.js'
 import { withServerName } from './tls-names.js'
 import { type BuiltinTransport, RespTransport } from './transport.js'
 
-/** The options of {@link createBuiltinClient}. */
 export interface BuiltinClientOptions {
   /**
    * Options in the format of node-redis' `createClient`. The default address is localhost:6379. Differences from node-redis:

@@ -13,7 +13,6 @@ import { ClusterSubscriptions, type SubscriptionNodes } from '../shared/cluster/
 import { type BuiltinRedisClient, createBuiltinClient } from './client.js'
 import { getDiscoveredSocketOptions } from './tls-names.js'
 
-/** Options of {@link createBuiltinClusterClient}. */
 export interface BuiltinClusterOptions {
   /** The nodes from which all others are discovered. One reachable seed is enough. */
   readonly seeds: readonly { readonly host: string; readonly port: number }[]
@@ -279,7 +278,6 @@ class BuiltinClusterNode implements ClusterNode {
   constructor(
     readonly address: string,
     options: NodeRedisOptions,
-    /** The hosts of the configured seed nodes. */
     seedHosts: readonly string[],
     private readonly clock: Clock,
     events: ClusterNodeEvents,
@@ -303,7 +301,6 @@ class BuiltinClusterNode implements ClusterNode {
     return this.client.command(args)
   }
 
-  /** Waits for the connection and then sends a command, each with a timeout. */
   async sendWhenUp(args: readonly string[]): Promise<unknown> {
     await this.whenUp()
     return this.withNodeTimeout(REPLY_TIMEOUT_MS, this.send(args))

@@ -1,7 +1,4 @@
-/**
- * Explains why the built-in client cannot connect to the address that the user configured. The underlying errors say little, and differ
- * from one attempt to the next.
- */
+/** Explains why the built-in client cannot connect to the configured address. The underlying errors say little and vary by attempt. */
 
 import { ClientError } from '../client.js'
 

@@ -25,11 +25,7 @@ export interface ProvidedCredentials extends Credentials {
   dispose(): void
 }
 
-/**
- * Gets the credentials from the provider. Returns undefined if there is no provider, in which case the options contain the credentials.
- *
- * @param reauthenticate authenticates the open connection with new credentials
- */
+/** Returns undefined if there is no provider: the options then contain the credentials. Calls `reauthenticate` after each rotation. */
 export function getProvidedCredentials(
   { credentialsProvider }: NodeRedisOptions,
   reauthenticate: (credentials: Credentials) => Promise<unknown>,

@@ -20,7 +20,6 @@ interface PartialAggregate {
   readonly kind: string
   readonly count: number
   readonly items: unknown[]
-  /** The aggregate that contains this one. */
   readonly parent: PartialAggregate | undefined
 }
 
@@ -161,7 +160,6 @@ function parseInteger(bytes: Buffer, from: number, end: number): number {
   return sign === MINUS ? -value : value
 }
 
-/** Parses a value that consists of a single line. */
 function parseScalar(kind: string, line: string): unknown {
   if (kind === '-') return replyError(line)
   if (kind === '#' && /^[tf]$/.test(line)) return line === 't'

@@ -13,11 +13,8 @@ export function withServerName(options: NodeRedisOptions): NodeRedisOptions {
 }
 
 /**
- * Returns the socket options for a node that another node announced. If it was announced by IP address, its certificate may match a seed
- * hostname instead.
- *
- * @param socket the socket options of the seed nodes. Their `servername` or `checkServerIdentity` takes precedence
- * @param seedHosts the hosts of the seed nodes
+ * Returns the options for a node that another node announced, based on the seeds' `socket` options. If it was announced by IP address, its
+ * certificate may match a seed hostname instead. A configured `servername` or `checkServerIdentity` takes precedence.
  */
 export function getDiscoveredSocketOptions(
   host: string,

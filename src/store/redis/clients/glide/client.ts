@@ -76,7 +76,6 @@ export class GlideAdapter extends ExternalClient {
     })
   }
 
-  /** The client for commands. */
   protected get client(): GlideClient {
     return this.fallback ?? this.external
   }

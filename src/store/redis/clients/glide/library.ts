@@ -85,7 +85,6 @@ const REPLY_CODES: Readonly<Record<string, string>> = {
 }
 const SERVER_ERROR_PREFIX = /^An error was signalled by the server: - (\w+): /
 
-/** Converts a GLIDE error to a {@link ClientError}. */
 export function translateGlideError(error: unknown): ClientError {
   if (error instanceof ClientError) return error
   const { name, message } = error as Error

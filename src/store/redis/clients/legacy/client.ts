@@ -44,7 +44,6 @@ export class LegacyAdapter extends ExternalServerClient {
   override readonly wake: WakeKind
   override readonly warnings: readonly ClientWarning[]
   private readonly returnsBuffers: boolean
-  /** Whether the current disconnect has been reported. */
   private isDisconnectReported = false
 
   constructor(private readonly client: LegacyClient) {

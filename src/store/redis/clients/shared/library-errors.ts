@@ -3,11 +3,7 @@
 import { isError } from '../../../../util/time/native-timers.js'
 import { ClientError, replyError } from '../client.js'
 
-/**
- * Converts a library's error. Copies only the message, because ioredis and the old node_redis attach the command's arguments to errors.
- *
- * @param fallbackCode the code for errors that are not server replies
- */
+/** Copies only the message: ioredis and the old node_redis attach the command's arguments. `fallbackCode` applies to non-reply errors. */
 export function toClientError(error: unknown, fallbackCode: 'CONNECTION' | 'CLOSED' = 'CONNECTION'): ClientError {
   if (error instanceof ClientError) return error
   const message = getMessage(error).replace(HANDSHAKE_PREFIX, '')
@@ -68,10 +64,9 @@ export function isConnectionError(error: unknown): boolean {
   return error instanceof ClientError && error.code === 'CONNECTION'
 }
 
-/** Error codes of a server that is no longer, or not yet, a working primary. */
 const NOT_PRIMARY_CODES = new Set(['READONLY', 'MASTERDOWN', 'NOREPLICAS', 'LOADING'])
 
-/** Whether the code of an error reply shows that the server is not a working primary. */
+/** Whether the code of an error reply shows that the server is no longer, or not yet, a working primary. */
 export function isNotPrimaryCode(replyCode: string): boolean {
   return NOT_PRIMARY_CODES.has(replyCode)
 }

@@ -72,7 +72,6 @@ function parseUrl(scheme: string, rest: string, reject: RejectAddress): ServerSe
   })
 }
 
-/** Parses an address without a scheme. */
 function parseSchemeless(text: string, previous: ServerSettings, reject: RejectAddress): ServerSettings[] {
   if (text.startsWith('/')) return text.split(',').map((path) => parseSocketPath(path, {}, reject))
   if (text.includes('@')) reject('has credentials but no scheme. Use redis://user:password@host:port, or rediss:// for TLS')

@@ -18,13 +18,11 @@ export interface ServerSettings {
   readonly client?: Readonly<Record<string, unknown>> | undefined
 }
 
-/** The highest database number. */
 export const MAX_DATABASE = 2 ** 31 - 1
 
 /** Throws a LockOptionError. `reason` must never include the address itself. `part` names the invalid part of the address. */
 export type RejectAddress = (reason: string, part?: 'port') => never
 
-/** The error reason for an empty value. */
 export const EMPTY_VALUE_REASON = 'is empty. Check for an unset environment variable'
 
 /** Whether a string is what a template literal or `String()` produces for an unset variable. */
@@ -44,7 +42,6 @@ export function mergeSettings(base: ServerSettings, overrides: ServerSettings): 
   }
 }
 
-/** Returns the settings without host, port and path. */
 export function omitAddress(settings: ServerSettings): ServerSettings {
   return { ...settings, host: undefined, port: undefined, path: undefined }
 }
@@ -67,10 +64,7 @@ export function parseBoolean(value: unknown): boolean | undefined {
 
 const INVALID_ADDRESS_REASON = "must be 'host:port', 'host', a port, a Unix socket path, or a URL such as redis://user:password@host:6379/0"
 
-/**
- * Parses `host:port`, `host`, `:port`, `[ipv6]:port`, an IPv6 address, or a bare port. Errors never include the input, because it may be a
- * misplaced password.
- */
+/** Parses `host:port`, `host`, `:port`, `[ipv6]:port`, an IPv6 address or a port. Errors omit the input, which may be a password. */
 export function parseHost(text: string, reject: RejectAddress): { host?: string; port?: number } {
   const address = text.trim()
   if (address === '') reject('has an empty host. Check for an unset environment variable')

@@ -5,7 +5,6 @@ import { toClientError } from '../library-errors.js'
 
 export const SLOT_COUNT = 16_384
 
-/** One node of a Redis Cluster. */
 export interface ClusterNode {
   /** `host:port`, as announced by the cluster. */
   readonly address: string
@@ -17,7 +16,6 @@ export interface ClusterNode {
 
 /** The current view of a cluster's slots and nodes. */
 export interface ClusterMap {
-  /** Returns the primary that serves a slot. */
   getPrimary(slot: number): ClusterNode | undefined
   /** Returns the node at the address in a redirection. The node may be new and not connected yet. */
   getNode(address: string): ClusterNode | Promise<ClusterNode | undefined> | undefined
@@ -31,9 +29,7 @@ const MAX_REDIRECTIONS = 5
 
 /**
  * Sends a command to the node that serves `key`, or to any primary if there is no key. Follows redirections: MOVED also reloads the slot
- * map, while ASK applies only to this command.
- *
- * @throws {ClientError} on every failure
+ * map, while ASK applies only to this command. Every failure is a {@link ClientError}.
  */
 export function sendRouted(map: ClusterMap, args: readonly string[], key?: string): Promise<unknown> {
   const node = key === undefined ? map.primaries().find(({ isUp }) => isUp) : map.getPrimary(slotOf(key))
@@ -90,7 +86,6 @@ function handleUnavailable(map: ClusterMap, node: ClusterNode | undefined): Clie
   return new ClientError('CONNECTION', node === undefined ? 'no known cluster node serves the key' : `${node.address}: not connected`)
 }
 
-/** Returns a function for each primary that sends commands to it. */
 export function getPrimarySenders(map: ClusterMap): NodeCommand[] {
   return map.primaries().map((node) => async (args) => {
     if (!node.isUp) throw handleUnavailable(map, node)

@@ -40,7 +40,6 @@ export class ConnectionSubscriptions {
     this.resubscribe(transport)
   }
 
-  /** Called when the connection is lost. */
   detach(): void {
     this.transport = undefined
     this.retryTimer?.cancel()

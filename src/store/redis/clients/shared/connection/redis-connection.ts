@@ -62,7 +62,6 @@ const SLOW_CONNECT_MS = 1_000
 
 /** Connects lazily, on the first call of `start()`, `whenOpen()`, `send()` or `subscribe()`. */
 export class RedisConnection<T extends Transport> {
-  /** The open transport, if any. */
   transport: T | undefined
   private state: 'idle' | 'connecting' | 'up' | 'waiting' | 'closed' = 'idle'
   /** The transport of the connection attempt in progress. */
@@ -94,7 +93,6 @@ export class RedisConnection<T extends Transport> {
     if (this.state === 'idle') this.startAttempt()
   }
 
-  /** Why there is no open transport. */
   get downReason(): ClientError {
     if (this.state === 'closed') return new ClientError('CLOSED', `${this.options.label}: the client was closed`)
     if (this.lastError === undefined) return new ClientError('CONNECTION', `${this.options.label}: not connected yet`)

@@ -19,7 +19,6 @@ export interface Transport {
   destroy(): void
 }
 
-/** The events that an open transport reports. */
 export interface TransportEvents {
   onMessage(channel: string, payload: string): void
   onConnectionLost(error: unknown): void

@@ -82,7 +82,6 @@ export abstract class ExternalClient implements RedisClient {
     if (this.emitter !== undefined) this.cleanups.push(addSharedListener(this.emitter, event, listener))
   }
 
-  /** Why the client is not up. */
   protected get downReason(): ClientError {
     if (this.closed) return new ClientError('CLOSED', 'the client was closed')
     const cause = this.lastLibraryError === undefined ? undefined : toClientError(this.lastLibraryError)
@@ -105,7 +104,6 @@ export abstract class ExternalClient implements RedisClient {
     for (const listener of this.listeners) listener.down(reason)
   }
 
-  /** Converts the error of a command to a {@link ClientError}. */
   protected translateError(error: unknown): ClientError {
     const clientError = toClientError(error)
     // Libraries report "closed" in many ways. Only the client's state shows whether it is closed permanently.

@@ -175,7 +175,6 @@ class FallbackNode implements ClusterNode {
   private readonly inFlight = new Set<(error: Error) => void>()
 
   constructor(
-    /** The library's object for the node. */
     readonly libraryNode: object,
     external: ClusterNode,
     createConnection: () => RedisConnection<Transport>,

@@ -38,7 +38,6 @@ export class FallbackConnection {
     this.watchdog = new ResponseWatchdog(options.clock, (hasRecovered) => void this.activate(reason, hasRecovered))
   }
 
-  /** Whether the fallback connection is in use. */
   get isActive(): boolean {
     return this.active !== undefined
   }

@@ -102,7 +102,6 @@ export class PinnedDatabase {
     )
   }
 
-  /** Runs a command in the pinned database. */
   send(args: readonly string[]): Promise<unknown> {
     if (this.isDetected) return this.sendPinned(args)
     this.startDetection()
