@@ -87,12 +87,10 @@ export class RedisStore implements LockStore {
     })
     this.client.pinDatabase?.(script.source)
     this.voter = options.voter
-    this.pipeline = new ScriptPipeline(this.client, this.clock, script, options.batchLimit, (key, failure) =>
-      this.explainConflict(key, failure),
-    )
-    this.subscriber = new Subscriber(this.client, this.clock, this.keys, this.pipeline, hasNotifications, (code, message) =>
-      this.warn(code, message),
-    )
+    const explainConflict = (key: string, failure: StoreFailure) => this.explainConflict(key, failure)
+    this.pipeline = new ScriptPipeline(this.client, this.clock, script, options.batchLimit, explainConflict)
+    const warn = (code: string, message: string) => this.warn(code, message)
+    this.subscriber = new Subscriber(this.client, this.clock, this.keys, this.pipeline, hasNotifications, warn)
     this.unwatch = this.client.watch({
       up: () => this.subscriber.listeners.forEach((listener) => listener.restored()),
       down: (error) => this.subscriber.listeners.forEach((listener) => listener.disconnected(error, this.client.followsPrimary === true)),
@@ -214,11 +212,8 @@ export class RedisStore implements LockStore {
       // If the user lacks permission for TYPE, keep the server's error.
       const type = replies.replyToString(await this.pipeline.commands.command(['TYPE', key], key).catch(() => 'none'))
       if (type === 'none' || type === expectedType) continue
-      return new StoreFailure(
-        'conflict',
-        `${key} holds a ${type}, but a lock needs a ${expectedType} there. Use another prefix or lock name`,
-        failure,
-      )
+      const message = `${key} holds a ${type}, but a lock needs a ${expectedType} there. Use another prefix or lock name`
+      return new StoreFailure('conflict', message, failure)
     }
     return failure
   }

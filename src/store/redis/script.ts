@@ -30,17 +30,14 @@ export type LockProtocol = 'queue' | 'setnx'
 
 /** Builds the script. Equal settings produce an identical script. */
 export function scriptFor({ inboxPrefix, claimWindowMs, waiterLifeMs, oldPrefix, protocol, voterKey }: ScriptSettings): LuaScript {
-  const values = [luaString(inboxPrefix), claimWindowMs, waiterLifeMs, luaStringOrFalse(oldPrefix), luaStringOrFalse(voterKey)]
+  const values = [toLua(inboxPrefix), claimWindowMs, waiterLifeMs, toLua(oldPrefix), toLua(voterKey)]
   const source = `local INBOX, CLAIM_WINDOW, WAITER_TTL, V2_PREFIX, VOTER = ${values.join(', ')}\n${protocol === 'setnx' ? setnx : batch}`
   return { source, sha1: sha1(source), voterKey }
 }
 
-function luaStringOrFalse(text: string | undefined): string {
-  return text === undefined ? 'false' : luaString(text)
-}
-
-/** Encodes a Lua string literal. Bytes that could have a special meaning are written as decimal escapes. */
-function luaString(text: string): string {
+/** Encodes a Lua string literal, or `false` for undefined. Bytes that could have a special meaning are written as decimal escapes. */
+function toLua(text: string | undefined): string {
+  if (text === undefined) return 'false'
   const bytes = Array.from(Buffer.from(text), (byte) => {
     const char = String.fromCharCode(byte)
     return /[\w:.-]/.test(char) ? char : `\\${String(byte).padStart(3, '0')}`

@@ -55,7 +55,7 @@ export function adaptClient(client: unknown): RedisClient {
 
 /** Checks whether an object that was passed in place of options is a client. Returns undefined if it is not from a client library. */
 export function recognizeClient(value: object): 'client' | UnsupportedClient | undefined {
-  const detection = detectLibrary(new ObjectInspector(value))
+  const detection = detectLibrary(value)
   return detection === undefined || 'reason' in detection ? detection : 'client'
 }
 
@@ -63,7 +63,7 @@ function detectValue(client: unknown): ClientDetection {
   if (typeof client === 'function') return { reason: 'is a function or a class: pass the client that it creates' }
   if (Array.isArray(client)) return { reason: 'is an array: pass one client, or the addresses of several servers as nodes' }
   if (typeof client !== 'object' || client === null) return { reason: `must be ${SUPPORTED_CLIENTS}` }
-  const detection = detectLibrary(new ObjectInspector(client))
+  const detection = detectLibrary(client)
   if (detection !== undefined) return detection
   // The value may wrap a client, as a framework's provider does.
   const isClient = (value: unknown): boolean => typeof value === 'object' && value !== null && recognizeClient(value) === 'client'
@@ -71,53 +71,37 @@ function detectValue(client: unknown): ClientDetection {
   return { reason: key === undefined ? `must be ${SUPPORTED_CLIENTS}` : `is not a client, but contains one: pass its property ${key}` }
 }
 
-/** Returns undefined if the object is not from a client library. The order matters: newer libraries have most of the older ones' methods. */
-function detectLibrary(client: ObjectInspector): ClientDetection | undefined {
-  if (client.hasMethods('command', 'keepProcessAlive')) return { createAdapter: (adapter: RedisClient) => adapter }
-  if (client.hasMethods('then')) return { reason: `is a promise: await it, and pass ${SUPPORTED_CLIENTS}` }
-  if (client.hasMethods('customCommand')) {
-    if (client.hasMethods('invokeScriptWithRoute'))
-      return { createAdapter: (glide: GlideClient) => new (glideCluster().GlideClusterAdapter)(glide) }
-    return { createAdapter: (glide: GlideClient) => new (glideClient().GlideAdapter)(glide) }
+/** Returns undefined if the object is not from a client library. Calls none of its methods; only its getters run. */
+function detectLibrary(value: object): ClientDetection | undefined {
+  const client = value as Record<string, unknown>
+  const hasMethods = (...names: string[]): boolean => names.every((name) => typeof client[name] === 'function')
+  // The order matters: newer libraries have most of the older ones' methods.
+  if (hasMethods('command', 'keepProcessAlive')) return { createAdapter: (adapter: RedisClient) => adapter }
+  if (hasMethods('then')) return { reason: `is a promise: await it, and pass ${SUPPORTED_CLIENTS}` }
+  if (hasMethods('customCommand')) {
+    if (!hasMethods('invokeScriptWithRoute')) return { createAdapter: (glide: GlideClient) => new (glideClient().GlideAdapter)(glide) }
+    return { createAdapter: (glide: GlideClient) => new (glideCluster().GlideClusterAdapter)(glide) }
   }
-  if (client.hasMethods('callBuffer', 'defineCommand')) {
-    if (client.getProperty('isCluster') === true)
-      return { createAdapter: (cluster: IoredisCluster) => new (ioredisCluster().IoredisClusterAdapter)(cluster) }
-    return { createAdapter: (ioredis: IoredisClient) => new (ioredisClient().IoredisAdapter)(ioredis) }
+  if (hasMethods('callBuffer', 'defineCommand')) {
+    if (client.isCluster !== true) return { createAdapter: (ioredis: IoredisClient) => new (ioredisClient().IoredisAdapter)(ioredis) }
+    return { createAdapter: (cluster: IoredisCluster) => new (ioredisCluster().IoredisClusterAdapter)(cluster) }
   }
-  if (client.hasMethods('execute') && client.hasProperty('totalClients')) {
+  if (hasMethods('execute') && 'totalClients' in client) {
     return { reason: `is a node-redis pool, which does not support Pub/Sub: pass ${SUPPORTED_CLIENTS}` }
   }
-  if (client.hasMethods('sendCommand') && (client.hasProperty('isOpen') || client.hasMethods('sSubscribe'))) {
-    if (client.hasMethods('getSentinelNode'))
+  if (hasMethods('sendCommand') && ('isOpen' in client || hasMethods('sSubscribe'))) {
+    if (hasMethods('getSentinelNode'))
       return { createAdapter: (sentinel: NodeRedisSentinel) => new (nodeRedisSentinel().NodeRedisSentinelAdapter)(sentinel) }
-    if (client.hasMethods('getSlotRandomNode'))
+    if (hasMethods('getSlotRandomNode'))
       return { createAdapter: (cluster: NodeRedisCluster) => new (nodeRedisCluster().NodeRedisClusterAdapter)(cluster) }
     return { createAdapter: (nodeRedis: NodeRedisClient) => new (nodeRedisClient().NodeRedisAdapter)(nodeRedis) }
   }
-  if (client.hasMethods('send_command') || client.hasProperty('haredis_version'))
+  if (hasMethods('send_command') || 'haredis_version' in client)
     return { createAdapter: (legacy: LegacyClient) => new (legacyClient().LegacyAdapter)(legacy) }
-  if (client.hasMethods('sendCommand', 'multi'))
+  if (hasMethods('sendCommand', 'multi'))
     return { reason: "is a node-redis client's legacy() view: pass the client that legacy() was called on" }
-  if (client.hasMethods('send', 'duplicate') && client.hasProperty('connected')) {
+  if (hasMethods('send', 'duplicate') && 'connected' in client) {
     return { reason: `is Bun's RedisClient, which does not resubscribe after a reconnect: pass ${SUPPORTED_CLIENTS}` }
   }
-  return client.hasMethods('createClient') ? { reason: `is a module: pass ${SUPPORTED_CLIENTS}` } : undefined
-}
-
-/** Inspects an object without calling its methods. Only its getters run. */
-class ObjectInspector {
-  constructor(private readonly target: object) {}
-
-  hasMethods(...names: string[]): boolean {
-    return names.every((name) => typeof this.getProperty(name) === 'function')
-  }
-
-  hasProperty(name: string): boolean {
-    return name in this.target
-  }
-
-  getProperty(name: string): unknown {
-    return (this.target as Record<string, unknown>)[name]
-  }
+  return hasMethods('createClient') ? { reason: `is a module: pass ${SUPPORTED_CLIENTS}` } : undefined
 }

@@ -156,11 +156,9 @@ function resolveServers({ url, nodes, sentinels, redis: rawOptions = {} }: Redis
     throw new LockOptionError('redis', REDACTED, 'must be an object. Pass a connection string as the url option')
   checkObject('redis', rawOptions)
   const redis = checkConnectionOptions(rawOptions, (url ?? nodes ?? sentinels) !== undefined, detectClient)
-  const toServers = (option: RedisServers['option'], targets: RedisTarget[]) => ({
-    option,
-    nodes: targets,
-    primary: getPrimaryTarget(redis, targets),
-  })
+  const toServers = (option: RedisServers['option'], targets: RedisTarget[]): RedisServers => {
+    return { option, nodes: targets, primary: getPrimaryTarget(redis, targets) }
+  }
   if (nodes !== undefined) return toServers('nodes', targetsFromNodes(nodes, 'nodes', redis))
   if (sentinels !== undefined) return toServers('sentinels', targetsFromSentinels(sentinels, redis))
   return toServers('url', url === undefined ? targetsFromOptions(redis) : targetsFromUrl(url, redis))
@@ -212,11 +210,8 @@ export function checkPrefix(value: unknown): string {
   if (typeof value !== 'string') throw new LockOptionError('prefix', value, 'must be a string')
   checkWellFormed('prefix', value)
   if (/\{\}/.test(value) && value.indexOf('{') === value.indexOf('{}')) {
-    throw new LockOptionError(
-      'prefix',
-      value,
-      "must not have an empty hash tag '{}': the keys of a lock would map to different Cluster slots",
-    )
+    const reason = "must not have an empty hash tag '{}': the keys of a lock would map to different Cluster slots"
+    throw new LockOptionError('prefix', value, reason)
   }
   if (Buffer.byteLength(value) > MAX_PREFIX_BYTES) {
     throw new LockOptionError('prefix', value, `must be at most ${MAX_PREFIX_BYTES} bytes in UTF-8`)

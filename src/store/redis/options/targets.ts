@@ -66,14 +66,10 @@ export function getPrimaryTarget({ url, ...options }: Options, nodes: readonly R
 }
 
 function parseNodeList(nodes: unknown, option: string, shared: ServerSettings): RedisTarget[] {
-  if (!Array.isArray(nodes)) {
-    const isString = typeof nodes === 'string'
-    throw new LockOptionError(
-      option,
-      isString ? REDACTED : nodes,
-      `must be an array of addresses${isString ? '. Pass a connection string as the url option' : ''}`,
-    )
+  if (typeof nodes === 'string') {
+    throw new LockOptionError(option, REDACTED, 'must be an array of addresses. Pass a connection string as the url option')
   }
+  if (!Array.isArray(nodes)) throw new LockOptionError(option, nodes, 'must be an array of addresses')
   if (nodes.length === 0) throw new LockOptionError(option, nodes, 'must contain at least one node')
   let previous: ServerSettings = {}
   // `map` would skip holes in the array.
@@ -103,9 +99,8 @@ function parseNode(entry: unknown, previous: ServerSettings): ServerSettings[] {
   if ((settings.host ?? settings.port ?? settings.path) === undefined) {
     throw new LockOptionError('node', node, 'must have a host. Check for an unset environment variable')
   }
-  const misnamedHost = Object.keys(settings.client ?? {}).find(
-    (name) => typeof settings.client?.[name] === 'string' && !NON_ADDRESS_OPTIONS.has(name),
-  )
+  const { client = {} } = settings
+  const misnamedHost = Object.keys(client).find((name) => typeof client[name] === 'string' && !NON_ADDRESS_OPTIONS.has(name))
   if (settings.host === undefined && settings.path === undefined && misnamedHost !== undefined) {
     throw new LockOptionError('node', node, `must have a host. If ${misnamedHost} is the host, rename it to host`)
   }
@@ -146,9 +141,7 @@ function checkTargets(targets: RedisTarget[], option: string, received: unknown,
     throw new LockOptionError(option, received, `must not contain duplicates, but lists ${duplicate.label} twice`)
   const { host, path } = parseConnectionOptions({ host: redis.host, path: redis.path })
   const sharedAddress = host ?? path
-  const isListed = targets.some(
-    ({ options: { socket } }) => sharedAddress === (socket as Options).host || sharedAddress === (socket as Options).path,
-  )
+  const isListed = targets.some(({ options: { socket } }) => [(socket as Options).host, (socket as Options).path].includes(sharedAddress))
   if (sharedAddress !== undefined && !isListed) throw new LockOptionError('host', sharedAddress, CONFLICTING_ADDRESS_REASON)
   return targets
 }

@@ -88,10 +88,8 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
 
   /** Takes the oldest operation and all others with its WAIT timeout, if they can be sent now. They are in flight until `completeBatch`. */
   takeBatch(): { operations: readonly T[]; replicaAck: ReplicaAck } | undefined {
-    const first =
-      this.inFlight.length < (this.isCluster ? MAX_CLUSTER_IN_FLIGHT : 1)
-        ? this.waiting.find((operation) => !this.isKeyInFlight(operation))
-        : undefined
+    if (this.inFlight.length >= (this.isCluster ? MAX_CLUSTER_IN_FLIGHT : 1)) return undefined
+    const first = this.waiting.find((operation) => !this.isKeyInFlight(operation))
     if (first === undefined) return undefined
     const timeoutMs = this.waiting.find(({ replicaAck, key }) => replicaAck && this.canShareCall(key, first))?.replicaAck?.timeoutMs
     const operations: T[] = []
@@ -104,7 +102,8 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
       else remaining.push(operation)
     }
     this.waiting = remaining
-    const replicaAck = { replicas: Math.max(...operations.map(getRequiredReplicas)), timeoutMs: timeoutMs ?? MIN_WAIT_MS }
+    const replicas = Math.max(...operations.map((operation) => operation.replicaAck?.replicas ?? 0))
+    const replicaAck = { replicas, timeoutMs: timeoutMs ?? MIN_WAIT_MS }
     this.inFlight.push({ operations, timeoutMs: replicaAck.timeoutMs })
     return { operations, replicaAck }
   }
@@ -154,8 +153,4 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
 
 function hasKey(operations: readonly QueuedOperation[], key: string): boolean {
   return operations.some((operation) => operation.key === key)
-}
-
-function getRequiredReplicas({ replicaAck }: QueuedOperation): number {
-  return replicaAck?.replicas ?? 0
 }

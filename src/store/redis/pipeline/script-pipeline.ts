@@ -64,12 +64,10 @@ export class ScriptPipeline {
   private lastError: Error | undefined
   private closed = false
   private readonly unwatch: () => void
-  private readonly onExit = (): void =>
-    flushReleasesOnExit(this.client, this.script, [
-      ...[...this.inFlight].flatMap(({ operations }) => operations),
-      ...this.backlog,
-      ...this.pending,
-    ])
+  private readonly onExit = (): void => {
+    const sent = [...this.inFlight].flatMap(({ operations }) => operations)
+    flushReleasesOnExit(this.client, this.script, [...sent, ...this.backlog, ...this.pending])
+  }
 
   constructor(
     private readonly client: RedisClient,
@@ -85,7 +83,7 @@ export class ScriptPipeline {
     })
     this.isCluster = client.isCluster === true
     this.quirks = { ...getDefaultQuirks(this.isCluster), oneNamePerCall: this.isCluster || client.isShardingProxy === true }
-    this.ackQueue = new ReplicaAckQueue(batchLimit, client.isCluster === true)
+    this.ackQueue = new ReplicaAckQueue(batchLimit, this.isCluster)
     this.backlog = new Backlog(clock)
     this.commands = new CommandRunner(client, clock, {
       getTimeoutMs: () => this.timeoutMs,
@@ -173,10 +171,7 @@ export class ScriptPipeline {
   }
 
   private sendAll(): void {
-    if (!this.client.isUp) {
-      this.connect()
-      return
-    }
+    if (!this.client.isUp) return this.connect()
     const operations = this.pending
     this.pending = []
     this.dispatchAdmitted(operations)
@@ -209,15 +204,8 @@ export class ScriptPipeline {
   private dispatch(operations: readonly ScriptOperation[], replicaAck?: ReplicaAck): void {
     const quirks = replicaAck === undefined ? this.quirks : this.ackQueue.getQuirksFor(operations, this.quirks)
     const sentAtMs = this.clock.now()
-    const batch: ScriptBatch = {
-      operations,
-      sentAtMs,
-      replicaAck,
-      connectionId: this.connectionId,
-      quirks,
-      prev: undefined,
-      next: undefined,
-    }
+    const { connectionId } = this
+    const batch: ScriptBatch = { operations, sentAtMs, replicaAck, connectionId, quirks, prev: undefined, next: undefined }
     this.inFlight.add(batch)
     this.backlog.recordSent(operations.length)
     this.execute(batch, buildScriptCommand(operations, this.script, quirks))

@@ -16,17 +16,10 @@ import * as replies from './replies.js'
 
 const CLAIM_OPCODES = { acquire: 'A', acquireOrResult: 'O', steal: 'S' } as const
 
+type HolderOperationKind = 'renew' | 'downgrade' | 'release' | 'releaseWithResult'
+
 export interface Operation<T> {
-  readonly kind:
-    | keyof typeof CLAIM_OPCODES
-    | 'renew'
-    | 'release'
-    | 'releaseWithResult'
-    | 'forceRelease'
-    | 'downgrade'
-    | 'forget'
-    | 'inspect'
-    | 'heartbeat'
+  readonly kind: keyof typeof CLAIM_OPCODES | HolderOperationKind | 'forceRelease' | 'forget' | 'inspect' | 'heartbeat'
   /** Whether it may be resent after a lost connection. A queuing claim polls anyway, and a second release would find nothing. */
   readonly retryable: boolean
   /** The script's argument: the opcode and its fields. */

@@ -32,24 +32,11 @@ export interface OperationReply {
   readonly isRepeated?: boolean | undefined
 }
 
-/** Error codes of transient conditions, for which a retry makes sense. */
-const TRANSIENT_CODES = new Set([
-  'LOADING',
-  'BUSY',
-  'MASTERDOWN',
-  'READONLY',
-  'NOREPLICAS',
-  'CLUSTERDOWN',
-  'TRYAGAIN',
-  'MOVED',
-  'ASK',
-  'MISCONF',
-  // OOM: the server is out of memory. MISCONF: it cannot write to its disk.
-  'OOM',
-  'NOVOTE',
-  // The server became a replica during a WAIT.
-  'UNBLOCKED',
-])
+/**
+ * Error codes of transient conditions, for which a retry makes sense. OOM: the server is out of memory. MISCONF: it cannot write to its
+ * disk. UNBLOCKED: it became a replica during a WAIT.
+ */
+const TRANSIENT_CODE = /^(?:LOADING|BUSY|MASTERDOWN|READONLY|NOREPLICAS|CLUSTERDOWN|TRYAGAIN|MOVED|ASK|MISCONF|OOM|NOVOTE|UNBLOCKED)$/
 
 /** Transient errors without a code of their own. The second occurs during a slot migration, if a script reads a key it just emptied. */
 const TRANSIENT_MESSAGE =
@@ -79,7 +66,7 @@ export function classifyServerError(code: string, text: string, key?: string): S
   if (type !== undefined)
     return new StoreFailure('conflict', `${foreignKey} holds a ${type} not written by halocksmith. Use another prefix or lock name`)
   if (code === 'WRONGTYPE') return new StoreFailure('conflict', `${key ?? 'a key'} or a related key holds the wrong type: ${text}`)
-  if (TRANSIENT_CODES.has(code) || TRANSIENT_MESSAGE.test(text)) return new StoreFailure('unreachable', text, undefined, code)
+  if (TRANSIENT_CODE.test(code) || TRANSIENT_MESSAGE.test(text)) return new StoreFailure('unreachable', text, undefined, code)
   return new StoreFailure('refused', text + getMissingCommandHint(text, key), undefined, code)
 }
 
@@ -243,7 +230,7 @@ export function parseInspectReply(name: string, reply: OperationReply): StoreSna
     const expiresInMs = Math.min(expires - nowMs, lease)
     // A token is the time of its grant in µs, unless the server's clock was set back.
     if (expiresInMs > 0)
-      held.push({ ...toClaimRecord(name, id, mode, permits, limit, token / 1000, info, nowMs), fencingToken: token, expiresInMs })
+      held.push({ ...toClaimRecord(name, id, mode, permits, limit, nowMs - token / 1000, info), fencingToken: token, expiresInMs })
   }
   const pending: WaiterRecord[] = []
   for (const member of members) {
@@ -253,11 +240,8 @@ export function parseInspectReply(name: string, reply: OperationReply): StoreSna
     const [, mode, , , , , info = ''] = match
     const [permits, waiterLimit, priority, sinceMs] = match.slice(2, 6).map(parseDigits) as [number, number, number, number]
     if (![permits, waiterLimit, Math.abs(priority), sinceMs].every(isNatural)) continue
-    pending.push({
-      ...toClaimRecord(name, id, mode as string, permits, waiterLimit, sinceMs, info, nowMs),
-      priority,
-      position: pending.length + 1,
-    })
+    const claim = toClaimRecord(name, id, mode as string, permits, waiterLimit, nowMs - sinceMs, info)
+    pending.push({ ...claim, priority, position: pending.length + 1 })
   }
   return { held, pending }
 }
@@ -273,18 +257,9 @@ function parseHolder(record: string, state: ReadonlyMap<string, string>) {
   return { mode: isExclusive ? 'x' : 'c', permits, expires, lease, token, info: match?.[5] ?? record.slice(1) }
 }
 
-function toClaimRecord(
-  name: string,
-  id: string,
-  mode: string,
-  permits: number,
-  limit: number,
-  sinceMs: number,
-  info: string,
-  nowMs: number,
-): ClaimRecord {
+function toClaimRecord(name: string, id: string, mode: string, permits: number, limit: number, spanMs: number, info: string): ClaimRecord {
   const exclusive = mode === 'x'
-  const ageMs = Math.max(0, Math.round(nowMs - sinceMs))
+  const ageMs = Math.max(0, Math.round(spanMs))
   return { name, id, mode: exclusive ? 'exclusive' : 'counted', permits, limit: exclusive ? 1 : limit, info: removeOnceMarker(info), ageMs }
 }
 

@@ -165,16 +165,13 @@ export class QuorumAcquirer {
   private confirmLateGrant({ tally, reportedGrant }: QuorumAttempt, index: number): void {
     const { name, id } = tally.request
     const remainingMs = Math.max(1, Math.floor((reportedGrant?.validUntilMs ?? 0) - this.clock.now()))
-    ;(this.nodes[index] as QuorumNode)
-      .request(this.hybridClock.next(), (store) => store.renew(name, id, remainingMs))
-      .then(
-        (reply) => {
-          if (reply.status === 'held') tally.recordRenewal(index, 0, reply.validUntilMs)
-          else tally.clearVote(index)
-        },
-        // The next renewal determines the node's state.
-        () => undefined,
-      )
+    const node = this.nodes[index] as QuorumNode
+    const renewal = node.request(this.hybridClock.next(), (store) => store.renew(name, id, remainingMs))
+    renewal.then(
+      (reply) => (reply.status === 'held' ? tally.recordRenewal(index, 0, reply.validUntilMs) : tally.clearVote(index)),
+      // The next renewal determines the node's state.
+      () => undefined,
+    )
   }
 
   /** Resends all waiting claims to a node that has become reachable again. */
@@ -344,10 +341,8 @@ export class QuorumAcquirer {
       // The node may have granted the lock and the notification may have been lost. A new request finds out.
       if (token === undefined) this.sendClaim(attempt, index, proposedUs)
       // After several split votes the claim leaves the queue, because another claim holds the other nodes. Its next poll queues it again.
-      else
-        this.send(attempt, index, proposedUs, (store) =>
-          shouldLeave ? store.releaseGrant(request, token) : store.yieldGrant(request, token),
-        )
+      else if (shouldLeave) this.send(attempt, index, proposedUs, (store) => store.releaseGrant(request, token))
+      else this.send(attempt, index, proposedUs, (store) => store.yieldGrant(request, token))
     }
   }
 

@@ -86,7 +86,7 @@ export class QuorumStore implements LockStore {
       this.nodes,
       clock,
       this.hybridClock,
-      (id, grant) => this.getListener(id)?.granted(id, grant),
+      (id, grant) => this.listeners.get(getSessionId(id))?.granted(id, grant),
       (index, { name, id, ttlMs }, isGranted) => this.releaseOnNode(index, name, id, ttlMs, { withdraw: !isGranted }),
       (failure) => this.listeners.forEach((listener) => listener.disconnected(failure, false)),
     )
@@ -263,19 +263,17 @@ export class QuorumStore implements LockStore {
   private acquireOnNode(index: number, request: ClaimRequest): void {
     const { id, name, ttlMs } = request
     const cancel = (isGranted: boolean) => void this.releaseOnNode(index, name, id, ttlMs, { withdraw: !isGranted })
-    ;(this.nodes[index] as QuorumNode)
-      .request(this.hybridClock.next(), (store) => store.acquire(request))
-      .then(
-        (reply) => {
-          if (reply.status !== 'granted') return
-          const attempt = this.acquirer.get(id)
-          if (attempt === undefined) cancel(true)
-          else attempt.tally.recordReply(index, reply, 0)
-        },
-        () => {
-          if (this.acquirer.get(id) === undefined) cancel(false)
-        },
-      )
+    const node = this.nodes[index] as QuorumNode
+    const acquiring = node.request(this.hybridClock.next(), (store) => store.acquire(request))
+    acquiring.then(
+      (reply) => {
+        if (reply.status !== 'granted') return
+        const attempt = this.acquirer.get(id)
+        if (attempt === undefined) cancel(true)
+        else attempt.tally.recordReply(index, reply, 0)
+      },
+      () => this.acquirer.get(id) === undefined && cancel(false),
+    )
   }
 
   /** Releases or cancels a claim on one node in the background. Retries until the node replies or the lease has expired. */
@@ -321,10 +319,6 @@ export class QuorumStore implements LockStore {
     hints.add(key)
     const count = [...hints].filter((entry) => entry.endsWith(hint)).length
     return count === (reportedGrant === undefined ? 1 : this.majority)
-  }
-
-  private getListener(id: string): SessionListener | undefined {
-    return this.listeners.get(getSessionId(id))
   }
 
   private get connectedCount(): number {

@@ -19,7 +19,6 @@ type GrantedReply = Extract<ClaimReply, { status: 'granted' }>
 type WaitingReply = Extract<ClaimReply, { status: 'waiting' }>
 
 export class VoteTally {
-  request: ClaimRequest
   /** The claim's queue position on every node, proposed with the first request. */
   readonly ticket: number
   readonly votes: Vote[]
@@ -32,11 +31,10 @@ export class VoteTally {
   private readonly pushCounts: number[]
 
   constructor(
-    request: ClaimRequest,
+    public request: ClaimRequest,
     proposedUs: number,
     private readonly nodeCount: number,
   ) {
-    this.request = request
     this.ticket = request.ticket > 0 ? request.ticket : proposedUs
     this.votes = new Array(nodeCount).fill(undefined)
     this.sent = new Array(nodeCount).fill(false)

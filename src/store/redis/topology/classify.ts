@@ -60,15 +60,13 @@ export function classifyTopology(nodes: readonly ProbeResult[], minReplies = maj
   if (groups.filter((group) => group.some(isReplica)).some((group) => group !== main && group.some(isLinked))) {
     return contradiction('must list one primary and its replicas, but these replicate from different primaries')
   }
-  if (groups.length > 1 && main.length < minReplies)
-    return contradiction('must list either independent servers, or one primary and its replicas')
+  const mixed = contradiction('must list either independent servers, or one primary and its replicas')
+  if (groups.length > 1 && main.length < minReplies) return mixed
   const hasPrimary = responding.some(({ info }) => info.kind === 'primary')
   const labels = new Set(nodes.map(({ label }) => label))
   const isPrimaryUnlisted = responding.every((node) => isLinked(node) || labels.has(node.info.primaryAddress ?? ''))
   if (!hasPrimary && responding.length === nodes.length && isPrimaryUnlisted) return contradiction('lists replicas without their primary')
-  const unrelatedPrimaries =
-    groups.length === 1 ? undefined : contradiction('must list either independent servers, or one primary and its replicas').reason
-  return { kind: 'replicas', unrelatedPrimaries }
+  return { kind: 'replicas', unrelatedPrimaries: groups.length === 1 ? undefined : mixed.reason }
 }
 
 /**
@@ -123,9 +121,8 @@ function tooFewReplies(nodes: readonly ProbeResult[], minReplies: number): Unkno
   const reason = nodes.length === 1 ? '' : `${minReplies} of ${nodes.length} nodes must respond: `
   // The failure is permanent only if the nodes that deny access are the cause: the rest would be too few even if all of them replied.
   const kind = nodes.length - denied.length < minReplies ? 'refused' : 'unreachable'
-  const hint = nodes.some(({ reply }) => reply instanceof ClientError && isCommandDenied(reply))
-    ? '; INFO is required to detect the topology'
-    : ''
+  const isInfoDenied = denied.some(({ reply }) => reply instanceof ClientError && isCommandDenied(reply))
+  const hint = isInfoDenied ? '; INFO is required to detect the topology' : ''
   return { kind, reason: reason + nodes.map(formatProbeResult).join('; ') + hint }
 }
 

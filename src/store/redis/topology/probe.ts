@@ -73,16 +73,10 @@ export function parseInfo(text: string): NodeInfo {
   const mode = field('redis_mode') ?? field('server_mode')
   const isReplica = field('role') === 'slave'
   const host = field('master_host') ?? ''
-  const kind =
-    mode === 'sentinel'
-      ? 'sentinel'
-      : mode === 'cluster' || field('cluster_enabled') === '1'
-        ? 'cluster'
-        : isReplica
-          ? 'replica'
-          : 'primary'
+  const isCluster = mode === 'cluster' || field('cluster_enabled') === '1'
+  const role = isReplica ? 'replica' : 'primary'
   return {
-    kind,
+    kind: mode === 'sentinel' ? 'sentinel' : isCluster ? 'cluster' : role,
     // An id of all zeros means none.
     replicationIds: [field('master_replid'), field('master_replid2')].filter((id): id is string => id !== undefined && /[^0]/.test(id)),
     primaryAddress: isReplica ? `${host.includes(':') ? `[${host}]` : host}:${field('master_port')}` : undefined,

@@ -60,13 +60,8 @@ export class SentinelResolver implements PrimaryResolver {
     const { host, port } = this.selectReply(replies)
     const { options, label } = this.set.createTarget(host, port)
     const sentinelHosts = this.set.sentinels.map((sentinel) => getHost(sentinel.label))
-    return {
-      options: {
-        ...options,
-        socket: getDiscoveredSocketOptions(host, port, (options.socket ?? {}) as NodeRedisSocketOptions, sentinelHosts),
-      },
-      label,
-    }
+    const socket = getDiscoveredSocketOptions(host, port, (options.socket ?? {}) as NodeRedisSocketOptions, sentinelHosts)
+    return { options: { ...options, socket }, label }
   }
 
   /** Selects the highest epoch. Sentinels learn of a failover at different times, so a lower epoch wins only after they were reset. */
@@ -115,7 +110,7 @@ export class SentinelResolver implements PrimaryResolver {
   private queryAll(): Promise<(SentinelReply | ClientError)[]> {
     const { sentinels } = this.set
     return fanOut<SeedNode, SentinelReply | ClientError>(sentinels, {
-      request: (sentinel) => this.queryWithTimeout(sentinel),
+      request: (sentinel) => this.queryWithTimeout(sentinel).catch(toClientError),
       placeholder: () => new ClientError('CONNECTION', 'no response yet'),
       isSufficient: (results) => results.filter((result) => !(result instanceof ClientError)).length >= majoritySize(sentinels.length),
       graceMs: GRACE_MS,
@@ -124,9 +119,7 @@ export class SentinelResolver implements PrimaryResolver {
   }
 
   private queryWithTimeout({ client }: SeedNode): Promise<SentinelReply | ClientError> {
-    return withReplyTimeout(QUERY_TIMEOUT_MS, this.clock, this.query(client), () => client.reconnect()).catch((error) =>
-      toClientError(error),
-    )
+    return withReplyTimeout(QUERY_TIMEOUT_MS, this.clock, this.query(client), () => client.reconnect())
   }
 
   private async query(client: SeedNode['client']): Promise<SentinelReply | ClientError> {

@@ -58,10 +58,8 @@ export class TopologyStoreFactory {
         return { kind, store: new (quorum().QuorumStore)({ nodes, prefix, batchLimit, clock }) }
       case 'replicas': {
         const members = nodes.map((node, i) => ({ ...node, target: targets[i] as RedisTarget }))
-        return {
-          kind,
-          store: this.createFailoverStore(new (replicaSet().ReplicaSetResolver)(members, clock, this.createPromoter(members)), targets),
-        }
+        const resolver = new (replicaSet().ReplicaSetResolver)(members, clock, this.createPromoter(members))
+        return { kind, store: this.createFailoverStore(resolver, targets) }
       }
       case 'sentinels': {
         const [name] = sentinelName === undefined ? topology.monitoredPrimaries : [sentinelName]

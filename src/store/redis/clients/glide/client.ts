@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto'
 import { atExit } from '../../../../util/process/at-exit.js'
 import { type Clock, systemClock, type Timer } from '../../../../util/time/clock.js'
-import { type ChannelListener, ClientError, type WakeKind } from '../client.js'
+import { type ChannelListener, ClientError, replyError, type WakeKind } from '../client.js'
 import { ResponseWatchdog } from '../shared/connection/response-watchdog.js'
 import { ExternalClient } from '../shared/external/external-client.js'
 import { PinnedDatabase } from '../shared/external/pinned-database.js'
@@ -30,6 +30,9 @@ const FALLBACK_TIMEOUT_MS = 2_000
 const MIN_REFRESH_INTERVAL_MS = 1_000
 
 const COMMAND_OPTIONS = Object.freeze({ decoder: BYTES_DECODER })
+
+/** Created locally, because GLIDE logs every error reply to stdout unless the application disables that. */
+const NO_SCRIPT_REPLY = 'NOSCRIPT the script has not been loaded on this connection yet'
 
 /** A command that is repeated until the server replies. */
 export interface ProbeCommand {
@@ -142,7 +145,7 @@ export class GlideAdapter extends ExternalClient {
   protected send(args: readonly string[], options: GlideCommandOptions, onError: (error: unknown) => never): Promise<unknown> {
     const [name, script = ''] = args
     if (!this.isUp) return Promise.reject(this.downReason)
-    if (name === 'EVALSHA' && !this.loadedScripts.has(script)) return Promise.reject(createNoScriptError())
+    if (name === 'EVALSHA' && !this.loadedScripts.has(script)) return Promise.reject(replyError(NO_SCRIPT_REPLY))
     if (name === 'EVAL') this.loadedScripts.add(createHash('sha1').update(script).digest('hex'))
     this.watchdog.recordRequest(args)
     return this.client.customCommand(args, options).then(this.onReply, onError)
@@ -260,11 +263,6 @@ export class GlideAdapter extends ExternalClient {
     this.database.abortDetection(this.downReason)
     super.emitDown()
   }
-}
-
-/** Creates NOSCRIPT locally, because GLIDE logs every error reply to stdout unless the application disables that. */
-function createNoScriptError(): ClientError {
-  return new ClientError('REPLY', 'NOSCRIPT the script has not been loaded on this connection yet', 'NOSCRIPT')
 }
 
 /** Converts Buffers to strings, and RESP3 maps to flat arrays. */

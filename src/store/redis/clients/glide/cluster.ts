@@ -6,7 +6,7 @@
 import type { ChannelListener, ClientError, NodeCommand } from '../client.js'
 import { getHost, getPort, parseClusterSlots } from '../shared/cluster/cluster-slots.js'
 import { decodeReply, GlideAdapter, type ProbeCommand } from './client.js'
-import { BYTES_DECODER, translateGlideError } from './library.js'
+import { BYTES_DECODER, isResponding, translateGlideError } from './library.js'
 
 const RANDOM_NODE = 'randomNode'
 
@@ -49,10 +49,7 @@ export class GlideClusterAdapter extends GlideAdapter {
 
   /** Marks the client as down only if a random node does not reply either. */
   protected override onProbeFailed(error: ClientError): void {
-    this.client.customCommand(['PING'], { route: RANDOM_NODE }).then(
-      () => {},
-      (pingError) => (translateGlideError(pingError).code === 'REPLY' ? undefined : this.markDown(error)),
-    )
+    void isResponding(this.client, ['PING'], { route: RANDOM_NODE }).then((hasResponded) => hasResponded || this.markDown(error))
   }
 
   /** Always notifies the listeners: claims on the recovered node may have missed messages, even if the cluster was never down. */

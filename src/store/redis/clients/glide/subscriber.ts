@@ -117,8 +117,7 @@ export class GlideSubscriber {
 
   private async unsubscribe(channel: GlideChannel, listener: ChannelListener): Promise<void> {
     const { name, listeners } = channel
-    if (!listeners.delete(listener) || listeners.size > 0) return
-    if (this.channels.get(name) !== channel) return
+    if (!listeners.delete(listener) || listeners.size > 0 || this.channels.get(name) !== channel) return
     this.channels.delete(name)
     if (this.channels.size === 0) this.timer?.cancel()
     const client = await this.client?.catch(() => undefined)

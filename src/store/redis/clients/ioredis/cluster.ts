@@ -8,11 +8,12 @@ import { ClientError, type ClientWarning } from '../client.js'
 import type { ClusterMap, ClusterNode } from '../shared/cluster/cluster-map.js'
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { ExternalClusterClient } from '../shared/external/external-cluster-client.js'
+import type { EventEmitterLike } from '../shared/external/shared-listeners.js'
 import { getIoredisWarnings } from './client.js'
 import { type IoredisClient, IoredisTransport } from './transport.js'
 
 /** The subset of an ioredis Cluster that the adapter uses. */
-export interface IoredisCluster {
+export interface IoredisCluster extends EventEmitterLike {
   readonly status: string
   readonly options: { readonly keyPrefix?: string }
   /** The nodes that serve each slot, as `host:port`, primary first. */
@@ -20,8 +21,6 @@ export interface IoredisCluster {
   nodes(role: 'master'): readonly NodeClient[]
   connect(): Promise<unknown>
   refreshSlotsCache(done: (error?: unknown) => void): void
-  on(event: string, listener: (...args: never[]) => void): unknown
-  removeListener(event: string, listener: (...args: never[]) => void): unknown
 }
 
 type NodeClient = IoredisClient & { readonly options: { readonly host?: string; readonly port?: number } }

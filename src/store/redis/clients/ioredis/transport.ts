@@ -3,9 +3,10 @@
 import { withNativeTimers } from '../../../../util/time/with-native-timers.js'
 import { TCP_KEEP_ALIVE_MS } from '../shared/connection/response-watchdog.js'
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
+import type { EventEmitterLike } from '../shared/external/shared-listeners.js'
 
 /** The subset of an ioredis client that the adapters use. */
-export interface IoredisClient {
+export interface IoredisClient extends EventEmitterLike {
   readonly status: string
   readonly options: {
     readonly keyPrefix?: string
@@ -29,8 +30,6 @@ export interface IoredisClient {
   ssubscribe(channel: string): Promise<unknown>
   sunsubscribe(channel: string): Promise<unknown>
   duplicate(overrides?: object): IoredisClient
-  on(event: string, listener: (...args: never[]) => void): unknown
-  removeListener(event: string, listener: (...args: never[]) => void): unknown
 }
 
 const MAX_CLIENTS_REPLY = /^-(ERR max number of clients[^\r\n]*)/

@@ -10,18 +10,15 @@ import { TCP_KEEP_ALIVE_MS } from '../shared/connection/response-watchdog.js'
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { keyPrefixWarning } from '../shared/external/external-client.js'
 import { ExternalServerClient } from '../shared/external/external-server-client.js'
+import type { EventEmitterLike } from '../shared/external/shared-listeners.js'
 
 type Callback = (error: unknown, reply?: unknown) => void
 
 /** The subset of a legacy client that the adapter uses. */
-export interface LegacyClient {
+export interface LegacyClient extends EventEmitterLike {
   readonly ready: boolean
   readonly closing?: boolean
-  readonly options?: {
-    readonly prefix?: string
-    readonly return_buffers?: boolean
-    readonly detect_buffers?: boolean
-  }
+  readonly options?: { readonly prefix?: string; readonly return_buffers?: boolean; readonly detect_buffers?: boolean }
   /** The database chosen by the options or by `select()`. A duplicate starts in it too. */
   readonly selected_db?: number | string | null
   /** The credentials from the options or from `auth()`. A duplicate does not inherit those from `auth()`. */
@@ -34,8 +31,6 @@ export interface LegacyClient {
   unsubscribe(channels: string[], callback: Callback): unknown
   duplicate?(overrides: object): LegacyClient
   end(flush: boolean): unknown
-  on(event: string, listener: (...args: never[]) => void): unknown
-  removeListener(event: string, listener: (...args: never[]) => void): unknown
   removeAllListeners(): unknown
 }
 

@@ -2,14 +2,7 @@
 
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { ExternalServerClient } from '../shared/external/external-server-client.js'
-import {
-  COMMAND_OPTIONS,
-  createTransportOptions,
-  getEmitter,
-  getSelectedDatabase,
-  type NodeRedisClient,
-  NodeRedisTransport,
-} from './transport.js'
+import { COMMAND_OPTIONS, createTransport, getEmitter, getSelectedDatabase, type NodeRedisClient } from './transport.js'
 
 /** A version 4 client with `legacyMode: true`. Its methods take callbacks, and the promise API is under `v4`. */
 type LegacyModeClient = NodeRedisClient & { readonly v4: Pick<NodeRedisClient, 'sendCommand'> }
@@ -59,7 +52,6 @@ export class NodeRedisAdapter extends ExternalServerClient {
   }
 
   protected createTransport(events: TransportEvents, connectTimeoutMs: number): Transport {
-    const options = { legacyMode: false, ...createTransportOptions(this.client.options?.socket, connectTimeoutMs) }
-    return new NodeRedisTransport(this.client.duplicate(options), events)
+    return createTransport(this.client, events, connectTimeoutMs, { legacyMode: false })
   }
 }

@@ -14,14 +14,7 @@ import { getHost, parseClusterSlots, type SlotOwners } from '../shared/cluster/c
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { ExternalClusterClient } from '../shared/external/external-cluster-client.js'
 import { withReplyTimeout } from '../shared/reply-timeout.js'
-import {
-  COMMAND_OPTIONS,
-  createTransportOptions,
-  getEmitter,
-  type NodeRedisBase,
-  type NodeRedisClient,
-  NodeRedisTransport,
-} from './transport.js'
+import { COMMAND_OPTIONS, createTransport, getEmitter, type NodeRedisBase, type NodeRedisClient } from './transport.js'
 
 /** A node in the library's slot map. With `minimizeConnections`, it has no client before its first use. */
 interface LibraryNode {
@@ -93,8 +86,7 @@ export class NodeRedisClusterAdapter extends ExternalClusterClient {
     const node = this.cluster.nodeByAddress.get(address)
     if (node === undefined) throw new ClientError('CONNECTION', `${address} is no longer a node of the cluster`)
     // Do not wait for the client to connect, which may never happen. A disconnected client can be duplicated too.
-    const client = await (node.client ?? this.opener.open(node))
-    return new NodeRedisTransport(client.duplicate(createTransportOptions(client.options?.socket, connectTimeoutMs)), events)
+    return createTransport(await (node.client ?? this.opener.open(node)), events, connectTimeoutMs)
   }
 
   private toNode(node: LibraryNode | undefined): ClusterNode | undefined {

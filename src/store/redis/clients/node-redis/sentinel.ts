@@ -7,15 +7,7 @@
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { ExternalServerClient } from '../shared/external/external-server-client.js'
 import { addSharedListener } from '../shared/external/shared-listeners.js'
-import {
-  COMMAND_OPTIONS,
-  createTransportOptions,
-  getEmitter,
-  getSelectedDatabase,
-  type NodeRedisBase,
-  type NodeRedisClient,
-  NodeRedisTransport,
-} from './transport.js'
+import { COMMAND_OPTIONS, createTransport, getEmitter, getSelectedDatabase, type NodeRedisBase, type NodeRedisClient } from './transport.js'
 
 /** The subset of a node-redis Sentinel client that the adapter uses. */
 export interface NodeRedisSentinel extends NodeRedisBase<NodeRedisSentinel> {
@@ -97,7 +89,7 @@ export class NodeRedisSentinelAdapter extends ExternalServerClient {
 
   protected createTransport(events: TransportEvents, connectTimeoutMs: number): Transport {
     if (this.primary === undefined) throw this.downReason
-    return new NodeRedisTransport(this.primary.duplicate(createTransportOptions(this.primary.options?.socket, connectTimeoutMs)), events)
+    return createTransport(this.primary, events, connectTimeoutMs)
   }
 
   /** Requests the library's client for the primary. The request stays pending until there is a primary. */

@@ -86,9 +86,15 @@ export function getSelectedDatabase(client: Pick<NodeRedisClient, 'options' | 's
   return selected
 }
 
+/** Creates a transport on a duplicate of `client`. */
+export function createTransport(client: NodeRedisClient, events: TransportEvents, timeoutMs: number, extra?: NodeRedisOptions): Transport {
+  return new NodeRedisTransport(client.duplicate({ ...extra, ...createTransportOptions(client.options?.socket, timeoutMs) }), events)
+}
+
 /** Returns the options for the client of a {@link NodeRedisTransport}. With TLS this starts connecting, so use the options immediately. */
 export function createTransportOptions(socketOptions: NodeRedisSocketOptions | undefined, connectTimeout: number): NodeRedisOptions {
   const socket: NodeRedisSocketOptions = { ...socketOptions, ...TCP_KEEP_ALIVE_OPTIONS }
+  const tcp = socket.tls ? openTcpSocket(socket) : undefined
   return {
     // A command must never be sent after the store has abandoned it.
     disableOfflineQueue: true,
@@ -101,13 +107,7 @@ export function createTransportOptions(socketOptions: NodeRedisSocketOptions | u
     clientSideCache: undefined,
     emitInvalidate: undefined,
     // No idle timeout, because a process that only waits for a lock has an idle connection. RedisConnection reconnects.
-    socket: {
-      ...socket,
-      ...(socket.tls ? { socket: openTcpSocket(socket) } : {}),
-      connectTimeout,
-      socketTimeout: undefined,
-      reconnectStrategy: false,
-    },
+    socket: { ...socket, ...(tcp && { socket: tcp }), connectTimeout, socketTimeout: undefined, reconnectStrategy: false },
   }
 }
 

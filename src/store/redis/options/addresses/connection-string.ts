@@ -19,13 +19,7 @@ import {
 import { parseUserinfo, percentDecode, splitUserinfo } from './userinfo.js'
 
 /** Whether each scheme implies TLS. Undefined for Unix sockets. */
-const SCHEMES: Readonly<Record<string, boolean | undefined>> = {
-  redis: false,
-  rediss: true,
-  valkey: false,
-  valkeys: true,
-  unix: undefined,
-}
+const SCHEMES: Readonly<Record<string, boolean | undefined>> = { redis: false, rediss: true, valkey: false, valkeys: true, unix: undefined }
 const SCHEME = /^([a-z][a-z\d+.-]*):\/\/(.*)$/is
 const NEXT_URL = /,(?=\s*[a-z][a-z\d+.-]*:\/\/)/i
 

@@ -7,20 +7,16 @@ import { LockOptionError, REDACTED } from '../../../../errors.js'
 
 const KNOWN_OPTIONS = ['host', 'port', 'path', 'url', 'tls', 'username', 'password', 'database', 'socket']
 
-const USE_NODE_LIST = 'the top-level nodes or sentinels option'
-const USE_PROPERTIES = 'its properties directly'
+const NODE_LIST_OPTIONS = 'the top-level nodes or sentinels option'
+const suggest = (suggestion: string, names: readonly string[]) => Object.fromEntries(names.map((name) => [name, suggestion]))
 const SUGGESTIONS: Readonly<Record<string, string>> = {
-  ...Object.fromEntries(['hostname', 'server', 'address', 'addr', 'endpoint', 'ip'].map((name) => [name, 'host'])),
-  ...Object.fromEntries(['connectionstring', 'redisurl'].map((name) => [name, 'url'])),
-  ...Object.fromEntries(['auth', 'pass', 'passwd', 'pwd'].map((name) => [name, 'password'])),
-  ...Object.fromEntries(['secure', 'usetls', 'usessl'].map((name) => [name, 'tls'])),
-  ...Object.fromEntries(['ca', 'cert', 'pfx', 'rejectunauthorized', 'servername'].map((name) => [name, 'it inside tls'])),
-  ...Object.fromEntries(
-    ['hosts', 'servers', 'addresses', 'nodes', 'sentinels', 'rootnodes', 'startupnodes'].map((name) => [name, USE_NODE_LIST]),
-  ),
-  ...Object.fromEntries(
-    ['redis', 'connection', 'redisoptions', 'clientoptions', 'nodeclientoptions'].map((name) => [name, USE_PROPERTIES]),
-  ),
+  ...suggest('host', ['hostname', 'server', 'address', 'addr', 'endpoint', 'ip']),
+  ...suggest('url', ['connectionstring', 'redisurl']),
+  ...suggest('password', ['auth', 'pass', 'passwd', 'pwd']),
+  ...suggest('tls', ['secure', 'usetls', 'usessl']),
+  ...suggest('it inside tls', ['ca', 'cert', 'pfx', 'rejectunauthorized', 'servername']),
+  ...suggest(NODE_LIST_OPTIONS, ['hosts', 'servers', 'addresses', 'nodes', 'sentinels', 'rootnodes', 'startupnodes']),
+  ...suggest('its properties directly', ['redis', 'connection', 'redisoptions', 'clientoptions', 'nodeclientoptions']),
 }
 
 /** @throws LockOptionError if an option is a misspelling or another library's name of a known option */

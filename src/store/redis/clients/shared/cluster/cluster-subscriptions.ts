@@ -84,10 +84,9 @@ export class ClusterSubscriptions {
 
   /** Chooses the node for a channel. An unsharded channel stays on its current node as long as that is a reachable primary. */
   private chooseNode(channel: string, currentAddress: string | undefined): string | undefined {
-    const { nodes } = this
-    const { map } = nodes
+    const { map } = this.nodes
     if (this.isSharded) return map.getPrimary(slotOf(channel))?.address
-    const reachable = map.primaries().filter(({ address }) => !nodes.isUnreachable(address))
+    const reachable = map.primaries().filter(({ address }) => !this.nodes.isUnreachable(address))
     if (currentAddress !== undefined && reachable.some(({ address }) => address === currentAddress)) return currentAddress
     const connected = reachable.filter(({ isUp }) => isUp)
     return connected[Math.floor(Math.random() * connected.length)]?.address

@@ -88,10 +88,8 @@ export class ConnectionSubscriptions {
     this.pendingChecks += 1
     this.watchdog.recordRequest([])
     this.pingTimer?.cancel()
-    this.pingTimer = this.clock.after(
-      PING_DELAY_MS,
-      () => void transport.unsubscribe([PING_CHANNEL]).then(this.completeChecks, this.completeChecks),
-    )
+    const ping = () => void transport.unsubscribe([PING_CHANNEL]).then(this.completeChecks, this.completeChecks)
+    this.pingTimer = this.clock.after(PING_DELAY_MS, ping)
   }
 
   private readonly completeChecks = (): void => {

@@ -52,11 +52,6 @@ export function defaultRetryDelayMs(failures: number, error: ClientError): numbe
   return failures === 0 ? 0 : getBackoffMs(failures - 1)
 }
 
-interface ConnectWaiter<T> {
-  resolve(transport: T): void
-  reject(error: ClientError): void
-}
-
 /** If connecting takes longer than this, the network counts as slow. */
 const SLOW_CONNECT_MS = 1_000
 
@@ -79,7 +74,7 @@ export class RedisConnection<T extends Transport> {
   private lastError: ClientError | undefined
   private keepsAlive = false
   private readonly setKeepAlive = createKeepAliveToggle()
-  private readonly connectWaiters: ConnectWaiter<T>[] = []
+  private readonly connectWaiters: { resolve(transport: T): void; reject(error: ClientError): void }[] = []
   private readonly listeners = new Set<ConnectionListener>()
   private readonly subscriptions: ConnectionSubscriptions
 
@@ -95,8 +90,7 @@ export class RedisConnection<T extends Transport> {
 
   get downReason(): ClientError {
     if (this.state === 'closed') return new ClientError('CLOSED', `${this.options.label}: the client was closed`)
-    if (this.lastError === undefined) return new ClientError('CONNECTION', `${this.options.label}: not connected yet`)
-    return this.lastError
+    return this.lastError ?? new ClientError('CONNECTION', `${this.options.label}: not connected yet`)
   }
 
   /** Whether more than one consecutive attempt has failed. */
@@ -165,9 +159,8 @@ export class RedisConnection<T extends Transport> {
   scheduleReconnect(reason: string): void {
     if (this.transport === undefined || this.reconnectTimer !== undefined) return
     const delayMs = this.upSinceMs + MIN_RECONNECT_INTERVAL_MS - this.options.clock.now()
-    this.reconnectTimer = this.options.clock.after(delayMs, () =>
-      this.onLost(new ClientError('CONNECTION', `${this.options.label}: ${reason}`)),
-    )
+    const drop = () => this.onLost(new ClientError('CONNECTION', `${this.options.label}: ${reason}`))
+    this.reconnectTimer = this.options.clock.after(delayMs, drop)
   }
 
   /** Reconnects immediately because the address has changed. Abandons the open connection or the attempt in progress. */
@@ -189,7 +182,7 @@ export class RedisConnection<T extends Transport> {
     this.probe?.close()
     this.watchdog.close()
     transport?.destroy()
-    this.settleWaiters((waiter) => waiter.reject(this.downReason))
+    for (const waiter of this.connectWaiters.splice(0)) waiter.reject(this.downReason)
     this.listeners.clear()
     this.subscriptions.clear()
   }
@@ -209,13 +202,8 @@ export class RedisConnection<T extends Transport> {
   private async probeServer(hasRecovered: () => boolean): Promise<void> {
     const { transport } = this
     if (transport === undefined || this.probe !== undefined) return
-    const { createTransport, createProbeTransport = createTransport } = this.options
-    const probe = new RedisConnection({
-      ...this.options,
-      createTransport: createProbeTransport,
-      getRetryDelayMs: () => null,
-      recover: undefined,
-    })
+    const createTransport = this.options.createProbeTransport ?? this.options.createTransport
+    const probe = new RedisConnection({ ...this.options, createTransport, getRetryDelayMs: () => null, recover: undefined })
     this.probe = probe
     const isReachable = await probe.whenOpen().then(
       () => true,
@@ -271,7 +259,7 @@ export class RedisConnection<T extends Transport> {
     this.upSinceMs = this.options.clock.now()
     // Resubscribe first, so that no message caused by a later command is missed.
     this.subscriptions.attach(transport)
-    this.settleWaiters((waiter) => waiter.resolve(transport))
+    for (const waiter of this.connectWaiters.splice(0)) waiter.resolve(transport)
     for (const listener of this.listeners) listener.up()
   }
 
@@ -280,7 +268,7 @@ export class RedisConnection<T extends Transport> {
     this.lastError = error
     this.failures++
     this.scheduleRetry(error)
-    this.settleWaiters((waiter) => waiter.reject(error))
+    for (const waiter of this.connectWaiters.splice(0)) waiter.reject(error)
     for (const listener of this.listeners) listener.down(error)
   }
 
@@ -334,9 +322,5 @@ export class RedisConnection<T extends Transport> {
     }
     this.watchdog.recordReply()
     throw clientError
-  }
-
-  private settleWaiters(settle: (waiter: ConnectWaiter<T>) => void): void {
-    for (const waiter of this.connectWaiters.splice(0)) settle(waiter)
   }
 }

@@ -85,11 +85,8 @@ export abstract class ExternalClient implements RedisClient {
   protected get downReason(): ClientError {
     if (this.closed) return new ClientError('CLOSED', 'the client was closed')
     const cause = this.lastLibraryError === undefined ? undefined : toClientError(this.lastLibraryError)
-    if (this.hasEnded)
-      return new ClientError(
-        'CLOSED',
-        cause ? `the client stopped reconnecting: ${cause.message}` : 'the client was closed by the application',
-      )
+    const endReason = cause ? `the client stopped reconnecting: ${cause.message}` : 'the client was closed by the application'
+    if (this.hasEnded) return new ClientError('CLOSED', endReason)
     const advice = this.isOpen ? '' : '. This library does not connect automatically: call its connect() method'
     return cause ?? new ClientError('CONNECTION', `the client is not connected${advice}`)
   }

@@ -186,13 +186,8 @@ class FallbackNode implements ClusterNode {
       for (const reject of this.inFlight) reject(error)
       this.inFlight.clear()
     }
-    this.fallback = new FallbackConnection({
-      external,
-      translateError: toClientError,
-      createConnection,
-      listener: { up, down },
-      clock: systemClock,
-    })
+    const listener = { up, down }
+    this.fallback = new FallbackConnection({ external, translateError: toClientError, createConnection, listener, clock: systemClock })
   }
 
   get isUp(): boolean {
@@ -202,10 +197,8 @@ class FallbackNode implements ClusterNode {
   send(args: readonly string[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
       this.inFlight.add(reject)
-      this.fallback
-        .send(args)
-        .then(resolve, reject)
-        .finally(() => this.inFlight.delete(reject))
+      const reply = this.fallback.send(args)
+      void reply.then(resolve, reject).finally(() => this.inFlight.delete(reject))
     })
   }
 

@@ -4,7 +4,7 @@
  * until the script ends and does not affect the application.
  */
 
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { ClientError, NodeCommand } from '../../client.js'
 import { isCommandDenied, toClientError } from '../library-errors.js'
 
@@ -23,12 +23,6 @@ interface ConnectionInfo {
   /** The client id and address. On another server, the id alone could belong to a different client. */
   readonly id: string
   readonly database: number
-}
-
-interface PendingCommand {
-  readonly args: readonly string[]
-  resolve(reply: unknown): void
-  reject(error: unknown): void
 }
 
 /**
@@ -70,7 +64,7 @@ export class PinnedDatabase {
   private queriesInFlight = 0
   private disconnects = 0
   /** Commands that wait for the detection. */
-  private waiting: PendingCommand[] = []
+  private waiting: { readonly args: readonly string[]; resolve(reply: unknown): void; reject(error: unknown): void }[] = []
   /** Rewritten scripts by original source, and their SHA-1 hashes by original hash. */
   private readonly sources = new Map<string, string>()
   private readonly hashes = new Map<string, string>()
@@ -190,7 +184,7 @@ export class PinnedDatabase {
     // Insert no newline, so that line numbers in script errors stay correct.
     const rewritten = `redis.pcall('SELECT', '${this.database}') ${source}`
     this.sources.set(source, rewritten)
-    this.hashes.set(sha1(source), sha1(rewritten))
+    this.hashes.set(hash('sha1', source), hash('sha1', rewritten))
     return rewritten
   }
 }
@@ -219,8 +213,4 @@ async function findConnection(id: string, send: NodeCommand): Promise<Connection
 function parseConnectionInfo(line: unknown): ConnectionInfo | undefined {
   const [, id, database] = /\bid=(\d+ addr=\S+) .* db=(\d+)/.exec(String(line)) ?? []
   return id === undefined ? undefined : { id, database: Number(database) }
-}
-
-function sha1(text: string): string {
-  return createHash('sha1').update(text).digest('hex')
 }

@@ -33,10 +33,5 @@ export function addSharedListener(emitter: EventEmitterLike, event: string, list
 
 function createSharedListener(): SharedListener {
   const listeners = new Set<Listener>()
-  return {
-    listeners,
-    dispatch: (...args) => {
-      for (const listener of listeners) listener(...args)
-    },
-  }
+  return { listeners, dispatch: (...args) => listeners.forEach((listener) => listener(...args)) }
 }
