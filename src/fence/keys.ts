@@ -30,7 +30,6 @@ function hasHashTag(key: string): boolean {
   return open !== -1 && key.indexOf('}', open) > open + 1
 }
 
-/** Encodes a number as letters of 3 bits each. */
 function encodeSuffix(number: number, firstCharCode = FIRST_LETTER): string {
   const digits = Array.from({ length: SUFFIX_LENGTH }, (_, i) => (number >> (i * BITS_PER_LETTER)) & 7)
   return String.fromCharCode(...digits.map((digit) => firstCharCode + digit))

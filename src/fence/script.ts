@@ -45,11 +45,7 @@ export function hasNoWritesFlag(script: string): boolean {
   return NO_WRITES.test(SHEBANG.exec(script)?.[0] ?? '')
 }
 
-/**
- * Returns the source of the fenced script. A shebang line stays first, as the server requires.
- *
- * @param allowsOom whether the wrapped script allocates no memory
- */
+/** A shebang line stays first, as the server requires. @param allowsOom whether the wrapped script allocates no memory */
 export function wrapWithFence(script: string, allowsOom = false): string {
   const [shebang] = SHEBANG.exec(script) ?? []
   const body = shebang === undefined ? PROLOGUE + script : `${shebang}\n${PROLOGUE}${script.slice(shebang.length + 1)}`

@@ -9,7 +9,6 @@ export interface SqlStatement {
   readonly values: readonly string[]
 }
 
-/** A result row, keyed by column name. */
 export type SqlRow = Readonly<Record<string, unknown>>
 
 /** The object that the application passed as the transaction. */

@@ -21,7 +21,6 @@ export class ClaimId {
   }
 }
 
-/** Returns the session part of a claim id. */
 export function getSessionId(id: string): string {
   return id.slice(0, id.indexOf('.'))
 }

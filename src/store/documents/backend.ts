@@ -90,9 +90,5 @@ export interface DocumentBackend {
   close(): Promise<void>
 }
 
-/**
- * Called when the processes of these sessions have exited.
- *
- * @param isFirst no other process appears to have detected the exit, so this process releases their locks
- */
+/** Called when the processes of these sessions have exited. If `isFirst`, no other process seems to know, so release their locks. */
 export type SessionExitHandler = (sessions: readonly string[], isFirst: boolean) => Promise<void>

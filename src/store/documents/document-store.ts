@@ -276,10 +276,7 @@ export class DocumentStore implements LockStore {
     }
   }
 
-  /**
-   * Without notifications, every waiter must poll frequently. Without exit detection, a waiter polls three times per `waiterLifeMs` so
-   * that it is not considered dead.
-   */
+  /** Without notifications, all waiters poll often. Without exit detection, they poll three times per `waiterLifeMs` to stay queued. */
   private get maxPollMultiplier(): number {
     if (!this.backend.canNotify) return 1
     return this.detectsProcessExit

@@ -41,11 +41,7 @@ interface StoredResult {
 /** Occurs near the start of a document if the lock is held, and nowhere else: JSON escapes the quotes in user-supplied strings. */
 export const HELD_MARKER = '{"held"'
 
-/**
- * Serializes a state, prefixed with the time of the write.
- *
- * @param previous the document that the state was decoded from. It is returned if the state has not changed
- */
+/** Serializes a state, prefixed with the time of the write. If the state has not changed, returns the `previous` document instead. */
 export function encodeState(state: LockState, nowMs: number, previous?: string): string {
   const body = encodeBody(state)
   return previous !== undefined && previous.slice(previous.indexOf(' ') + 1) === body ? previous : `${nowMs} ${body}`

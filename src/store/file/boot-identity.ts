@@ -27,7 +27,6 @@ export function readBootIdentity(): BootIdentity {
   return { id, uptimeOrigin: id && id + shift, hasOwnOrigin, hasMachineClock: isKnown && !hasOwnOrigin }
 }
 
-/** Returns an empty string if the file is missing or unreadable. */
 function readProcFile(path: string): string {
   try {
     return readFileSync(`/proc/${path}`, 'utf8').trim()

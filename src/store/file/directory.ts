@@ -36,7 +36,6 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
   ],
 ]
 
-/** Creates a StoreFailure whose message names the lock directory. */
 export function createDirectoryFailure(kind: StoreFailureKind, dir: string, message: string, cause?: unknown): StoreFailure {
   return new StoreFailure(kind, `SQLite store at ${dir}: ${message}`, cause)
 }

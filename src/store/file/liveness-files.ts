@@ -63,7 +63,6 @@ export class LivenessFiles {
     return readdirSync(this.dir).flatMap((file) => (file.endsWith(SUFFIX) ? [file.slice(0, -SUFFIX.length)] : []))
   }
 
-  /** Deletes the file of a process that has exited. */
   remove(id: string): void {
     rmSync(this.getPath(id), { force: true })
   }

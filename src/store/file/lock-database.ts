@@ -19,7 +19,6 @@ const FORMAT = 1
 /** 'halo' in ASCII, stored as `application_id` to identify the database as ours. */
 const APPLICATION_ID = 0x68616c6f
 
-/** The suffix of SQLite's write-ahead log file. */
 const WAL_SUFFIX = '-wal'
 /** How long to busy-wait for another process's transaction, which takes tens of microseconds. SQLite's busy handler sleeps for 1 ms. */
 const SPIN_MS = 0.3

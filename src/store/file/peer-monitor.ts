@@ -52,15 +52,11 @@ export class PeerMonitor {
     this.sockets.send(process, line)
   }
 
-  /** Resolves when all messages have been written. */
   flush(): Promise<void> {
     return this.sockets.flush()
   }
 
-  /**
-   * Checks the liveness file, then the socket. A live process may have no locked file: the file was deleted, or the process itself read
-   * it, which drops the POSIX lock.
-   */
+  /** Also tries the socket: a live process has no locked file if the file was deleted, or if it read the file and so dropped its lock. */
   async isAlive(process: string): Promise<boolean> {
     return this.livenessFiles.getStatus(process) === 'alive' || this.sockets.isReachable(process)
   }

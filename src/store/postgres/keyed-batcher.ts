@@ -1,7 +1,4 @@
-/**
- * Collects the jobs that are submitted together into batches, to save round trips. A key is in at most one in-flight batch; later jobs for
- * that key wait for the next batch.
- */
+/** Batches jobs that are submitted together, to save round trips. A key is in at most one batch in flight; its later jobs wait. */
 
 /** How many batches may be in flight. Jobs that are submitted meanwhile accumulate into one larger batch. */
 const MAX_IN_FLIGHT = 2

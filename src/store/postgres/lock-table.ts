@@ -49,7 +49,6 @@ export interface RowWrite {
 export class LockTable {
   /** The quoted, schema-qualified table name. */
   readonly qualifiedName: string
-  /** Creates the table. */
   readonly createSql: string
   /** For an administrator: creates the schema and the table, and grants the required privileges. */
   readonly createAndGrantSql: string
@@ -62,7 +61,6 @@ export class LockTable {
   readonly listOneSql: string
   /** Returns the server's time and the next {@link LIST_PAGE_SIZE} names with a prefix, plus one more row if there is another page. */
   readonly listPageSql: string
-  /** Returns how many pages the table has. */
   readonly pageCountSql: string
 
   /** @param name `table` or `schema.table` */

@@ -23,7 +23,6 @@ export class NotificationListener {
   private reconnecting = false
   private closed = false
   private selfTest: Promise<void> | undefined
-  /** Called when the self-test notification arrives. */
   private onSelfTestNotification: (() => void) | undefined
   /** Whether notifications are delivered, or undefined until that is known. */
   receivesNotifications: boolean | undefined
@@ -31,7 +30,6 @@ export class NotificationListener {
   constructor(
     private readonly main: ReconnectingConnection,
     private readonly connect: ConnectFunction,
-    /** Whether `listenUrl` is set. */
     private readonly hasListenUrl: boolean,
     private readonly translateError: (error: unknown) => StoreFailure,
   ) {}
@@ -144,7 +142,7 @@ async function listenTo(connection: DriverConnection, sessions: readonly string[
 
 const CHANNEL_PREFIX = 'halocksmith_'
 
-/** Returns a session's channel name. It may contain the secret session, because PostgreSQL does not reveal other clients' channels. */
+/** The channel name may contain the secret session, because PostgreSQL does not reveal other clients' channels. */
 export function getChannelName(session: string): string {
   return CHANNEL_PREFIX + session
 }

@@ -27,11 +27,10 @@ import { Pruner } from './pruner.js'
 import { ReconnectingConnection } from './reconnecting-connection.js'
 import { ServerClock } from './server-clock.js'
 
-/** How often an update is attempted while it conflicts with other processes. */
+/** How many times an update is attempted while it conflicts with other processes. */
 const MAX_ATTEMPTS = 100
 /** After this long without a reply, {@link PostgresBackend.lastError} reports the server as unresponsive. */
 const UNRESPONSIVE_MS = 500
-/** How many rows are cached. */
 const CACHE_SIZE = 10_000
 
 export interface PostgresSettings {

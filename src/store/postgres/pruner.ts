@@ -19,7 +19,6 @@ export class Pruner {
     private readonly query: (sql: string) => Promise<readonly PostgresRow[]>,
   ) {}
 
-  /** Starts pruning, unless it has been started already. */
   start(): void {
     if (this.timer === undefined) this.schedule(INTERVAL_MS * Math.random())
   }

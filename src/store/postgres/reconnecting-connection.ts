@@ -20,7 +20,6 @@ export interface ReconnectingConnectionEvents {
   /** Called with each new connection, before anything else is sent on it. */
   onConnected(connection: DriverConnection): Promise<void>
   onNotification?(channel: string, payload: string): void
-  /** Called when an established connection is lost. */
   onConnectionLost(error: Error): void
 }
 

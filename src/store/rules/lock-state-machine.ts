@@ -178,11 +178,7 @@ export class LockStateMachine {
     return { status: holder ? 'released' : 'absent' }
   }
 
-  /**
-   * Invalidates the cached result for new claims; current waiters still receive it. Returns whether there was one.
-   *
-   * @param text invalidates the result only if it equals this string
-   */
+  /** Invalidates the cached result (if it equals the optional `text`) for new claims, but not waiters. Returns whether there was one. */
   forget(nowMs: number, text?: string): boolean {
     const { cachedResult } = this.state
     if (text !== undefined && cachedResult?.text !== text) return false

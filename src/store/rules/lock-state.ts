@@ -65,7 +65,6 @@ export interface CachedResultEntry {
   retainUntilMs: number
 }
 
-/** Creates the state of an unused lock. */
 export function createLockState(): LockState {
   return { holders: [], queue: [], tombstones: [], lastToken: 0, lastTicket: 0, lastHeldMs: 0 }
 }

@@ -23,7 +23,6 @@ class ContextResource extends AsyncResource {
 const emptyContext = clearContext(new ContextResource())
 const contextsByOwner = new WeakMap<object, AsyncResource>()
 
-/** Captures the current async context. */
 export function captureContext(): AsyncResource {
   return new ContextResource()
 }

@@ -14,7 +14,6 @@ export class DeadlineHeap<T extends HeapEntry> {
     return this.entries.length
   }
 
-  /** The entry that is due first. */
   get first(): T | undefined {
     return this.entries[0]
   }

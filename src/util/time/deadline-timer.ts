@@ -22,7 +22,6 @@ export class DeadlineTimer<T extends HeapEntry> {
     return this.heap.size
   }
 
-  /** The entry that is due first. */
   get first(): T | undefined {
     return this.heap.first
   }

@@ -10,7 +10,6 @@ const DRIFT = 0.01
 const BASE_MARGIN_MS = 10
 const MAX_MARGIN_MS = 1_000
 
-/** Returns the safety margin for a lease of the given duration. */
 export function safetyMarginMs(leaseMs: number): number {
   return Math.min(MAX_MARGIN_MS, BASE_MARGIN_MS + leaseMs * DRIFT)
 }

@@ -78,11 +78,7 @@ export async function assertClientError(promise: Promise<unknown>, code: string,
   return error
 }
 
-/**
- * Resolves when the client is connected and replies to `PING`.
- *
- * @param skipPing only wait for the connection. With a library that resends commands, `PING` would queue behind the blocking command
- */
+/** @param skipPing only wait for the connection. With a library that resends commands, `PING` would queue behind the blocking command */
 export async function waitUntilResponsive(client: RedisClient, skipPing = false): Promise<void> {
   await waitUntil('the client responds again', async () => {
     if (!client.isUp) return false

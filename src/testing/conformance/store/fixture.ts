@@ -15,7 +15,6 @@ const MAX_WAIT_TICKS = 50
 export class StoreFixture {
   /** Set by a case that closes its store. */
   closedByCase = false
-  /** The current offset of the server's wall clock. */
   private clockOffsetMs = 0
   /** Every lock name that the case has claimed. */
   readonly names = new Set<string>()
@@ -124,11 +123,7 @@ export class StoreFixture {
     return ms * this.leaseScale
   }
 
-  /**
-   * Runs `work`, which must finish before a lease expires at `deadlineMs`.
-   *
-   * @throws {TooSlowError} if `work` finished later, so that its result is inconclusive
-   */
+  /** Runs `work`, which must finish before a lease expires at `deadlineMs`. Otherwise it is inconclusive, and throws a TooSlowError. */
   async runBefore<T>(deadlineMs: number, work: () => Promise<T>): Promise<T> {
     const promise = work()
     await promise.catch(() => undefined)

@@ -29,7 +29,6 @@ export const leaseCases: StoreCase[] = [
       const startMs = fixture.now()
       const { id, reply } = await session.claimGranted('ends', { ttlMs: 100 })
       fixture.assertValidUntil(reply.validUntilMs, startMs + 90, 'the lease must last for ttlMs')
-      // The lease must also expire promptly.
       await fixture.assertHeldUntil('ends', reply.validUntilMs, fixture.now() + 2_000)
       assert.equal((await fixture.store.renew('ends', id, LONG_LEASE_MS)).status, 'lost')
     },
