@@ -46,6 +46,7 @@ const NO_SESSIONS: ReadonlySet<string> = new Set()
 
 /** An operation on the state of one lock. */
 type Operation<Result> = (lock: LockStateMachine, nowMs: number, state: LockState) => Result
+type DocumentEntry = DocumentPage['entries'][number]
 
 export class DocumentStore implements LockStore {
   readonly capabilities = ALL_CAPABILITIES
@@ -170,10 +171,9 @@ export class DocumentStore implements LockStore {
     const exited = new Set(sessions)
     if (isFirst) {
       const names: string[] = []
-      await this.forEachDocument(
-        {},
-        ({ name, document }) => void (sessions.some((session) => document.includes(session)) && names.push(name)),
-      )
+      await this.forEachDocument({}, ({ name, document }) => {
+        if (sessions.some((session) => document.includes(session))) names.push(name)
+      })
       await forEachYielding(names, (name) => this.update(name, (lock, nowMs) => lock.reapSessions(exited, nowMs)))
     }
     for (const [id, holders] of [...this.blockingSessions]) {
@@ -199,10 +199,7 @@ export class DocumentStore implements LockStore {
   }
 
   /** Visits the documents of all locks that have holders or waiters, yielding to the event loop in between. */
-  private async forEachDocument(
-    filter: StoreFilter,
-    visit: (entry: DocumentPage['entries'][number], page: DocumentPage) => void,
-  ): Promise<void> {
+  private async forEachDocument(filter: StoreFilter, visit: (entry: DocumentEntry, page: DocumentPage) => void): Promise<void> {
     let cursor: string | undefined
     do {
       this.assertOpen()
@@ -256,11 +253,7 @@ export class DocumentStore implements LockStore {
     if (!this.isClosed) this.update(name, (lock, nowMs) => lock.reapSessions(NO_SESSIONS, nowMs)).catch(() => undefined)
   }
 
-  private createContext(
-    messages: SessionMessage[],
-    isListening: DocumentSnapshot['isListening'] = () => true,
-    isGuarded = false,
-  ): RulesContext {
+  private createContext(messages: SessionMessage[], isListening = (_session: string) => true, isGuarded = false): RulesContext {
     return {
       isGuarded,
       maxPollMultiplier: this.maxPollMultiplier,
@@ -279,9 +272,8 @@ export class DocumentStore implements LockStore {
   /** Without notifications, all waiters poll often. Without exit detection, they poll three times per `waiterLifeMs` to stay queued. */
   private get maxPollMultiplier(): number {
     if (!this.backend.canNotify) return 1
-    return this.detectsProcessExit
-      ? MAX_POLL_MULTIPLIER
-      : Math.max(1, Math.floor(this.timings.waiterLifeMs / this.timings.checkEveryMs / 3))
+    if (this.detectsProcessExit) return MAX_POLL_MULTIPLIER
+    return Math.max(1, Math.floor(this.timings.waiterLifeMs / this.timings.checkEveryMs / 3))
   }
 
   private onNotification(notification: SessionNotification | undefined, listener: SessionListener): void {

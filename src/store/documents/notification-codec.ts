@@ -52,20 +52,10 @@ function toStoredNotification(notification: SessionNotification): StoredNotifica
   }
 }
 
-function toStoredGrant(grant: Grant): StoredGrant {
-  return {
-    fencingToken: grant.fencingToken,
-    validUntilMs: grant.validUntilMs,
-    othersWait: grant.othersWait,
-    canHandOn: grant.allowsHandoff,
-  }
+function toStoredGrant({ fencingToken, validUntilMs, othersWait, allowsHandoff }: Grant): StoredGrant {
+  return { fencingToken, validUntilMs, othersWait, canHandOn: allowsHandoff }
 }
 
-function fromStoredGrant(stored: StoredGrant): Grant {
-  return {
-    fencingToken: stored.fencingToken,
-    validUntilMs: stored.validUntilMs,
-    othersWait: stored.othersWait,
-    allowsHandoff: stored.canHandOn,
-  }
+function fromStoredGrant({ fencingToken, validUntilMs, othersWait, canHandOn }: StoredGrant): Grant {
+  return { fencingToken, validUntilMs, othersWait, allowsHandoff: canHandOn }
 }

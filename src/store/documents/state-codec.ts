@@ -11,21 +11,22 @@ import {
   type HolderEntry,
   type LockState,
   NEVER_MS,
-  type Tombstone,
   type WaiterEntry,
 } from '../rules/lock-state.js'
 
 /** Each process estimates the backend's time. The estimates differ by less than this. */
 const ROLLBACK_TOLERANCE_MS = 1_000
 
-type Value = string | number
-/** id, info, ttlMs, keepForMs, priority, permits (0: exclusive), limit, acceptCachedResult */
-type ClaimFields = [id: string, info: string, ttlMs: number, ...Value[]]
+/** The numbers are keepForMs, priority, permits (0: exclusive), limit and acceptCachedResult. Trailing zeros are omitted. */
+type ClaimFields = [id: string, info: string, ttlMs: number, ...number[]]
+/** `owner` is the session, 1 for the session of the claim's id, or 0 for none. */
+type HolderFields = [fencingToken: number, sinceMs: number, expiresAtMs: number, isRetained: 0 | 1, owner: string | 0 | 1, ...ClaimFields]
+/** `lastSeenMs` is 0 for `isMonitored`. */
+type WaiterFields = [ticket: number, sinceMs: number, lastSeenMs: number, ...ClaimFields]
 
 /** The first line. Its field names, and those of {@link StoredResult}, must not change: other versions read them. */
 interface StoredState {
-  /** fencingToken, sinceMs, expiresAtMs, isRetained, session (1: the session of its id, 0: none), and the claim fields */
-  readonly held?: readonly Value[][]
+  readonly held?: readonly HolderFields[]
   readonly withdrawn?: readonly [id: string, untilMs: number][]
   readonly outcome?: StoredResult
   readonly last: readonly [token: number, ticket: number, usedMs: number]
@@ -66,7 +67,7 @@ export function decodeState(document: string | undefined, nowMs: number): LockSt
   const [lastToken, lastTicket, lastHeldMs] = last
   const state: LockState = {
     holders: held.map(decodeHolder),
-    queue: (JSON.parse(queue) as Value[][]).map(decodeWaiter),
+    queue: (JSON.parse(queue) as WaiterFields[]).map(decodeWaiter),
     tombstones: withdrawn.map(([id, expiresAtMs]) => ({ id, expiresAtMs })),
     ...(outcome !== undefined && { cachedResult: fromStoredResult(outcome) }),
     lastToken,
@@ -82,20 +83,14 @@ function adjustForClockRollback(state: LockState, writtenMs: number, nowMs: numb
   const rollbackMs = writtenMs - nowMs
   if (rollbackMs < ROLLBACK_TOLERANCE_MS) return
   const shift = (atMs: number) => (atMs < NEVER_MS ? atMs - rollbackMs : atMs)
-  state.holders = state.holders.map(
-    (entry): HolderEntry => ({ ...entry, sinceMs: shift(entry.sinceMs), expiresAtMs: shift(entry.expiresAtMs) }),
-  )
-  state.queue = state.queue.map((entry): WaiterEntry => ({ ...entry, sinceMs: shift(entry.sinceMs), lastSeenMs: shift(entry.lastSeenMs) }))
-  state.tombstones = state.tombstones.map((entry): Tombstone => ({ ...entry, expiresAtMs: shift(entry.expiresAtMs) }))
+  state.holders = state.holders.map((entry) => ({ ...entry, sinceMs: shift(entry.sinceMs), expiresAtMs: shift(entry.expiresAtMs) }))
+  state.queue = state.queue.map((entry) => ({ ...entry, sinceMs: shift(entry.sinceMs), lastSeenMs: shift(entry.lastSeenMs) }))
+  state.tombstones = state.tombstones.map((entry) => ({ ...entry, expiresAtMs: shift(entry.expiresAtMs) }))
   state.lastHeldMs = shift(state.lastHeldMs)
   const { cachedResult } = state
-  if (cachedResult !== undefined) {
-    state.cachedResult = {
-      ...cachedResult,
-      freshUntilMs: shift(cachedResult.freshUntilMs),
-      retainUntilMs: shift(cachedResult.retainUntilMs),
-    }
-  }
+  if (cachedResult === undefined) return
+  cachedResult.freshUntilMs = shift(cachedResult.freshUntilMs)
+  cachedResult.retainUntilMs = shift(cachedResult.retainUntilMs)
 }
 
 function toStoredResult(result: CachedResultEntry): StoredResult {
@@ -106,64 +101,42 @@ function fromStoredResult(stored: StoredResult): CachedResultEntry {
   return { text: stored.text, maxTicket: stored.ticket, freshUntilMs: stored.untilMs, retainUntilMs: stored.keptUntilMs }
 }
 
-function encodeHolder({ claim, fencingToken, sinceMs, expiresAtMs, isRetained, session }: HolderEntry): Value[] {
+function encodeHolder({ claim, fencingToken, sinceMs, expiresAtMs, isRetained, session }: HolderEntry): HolderFields {
   const owner = session === undefined ? 0 : session === getSessionId(claim.id) ? 1 : session
   return [fencingToken, sinceMs, expiresAtMs, isRetained ? 1 : 0, owner, ...encodeClaim(claim)]
 }
 
-function decodeHolder([fencingToken, sinceMs, expiresAtMs, isRetained, owner, ...fields]: Value[]): HolderEntry {
-  const claim = decodeClaim(fields as ClaimFields)
-  const session = owner === 1 ? getSessionId(claim.id) : owner === 0 ? undefined : (owner as string)
-  return {
-    claim,
-    fencingToken: fencingToken as number,
-    sinceMs: sinceMs as number,
-    expiresAtMs: expiresAtMs as number,
-    session,
-    ...(isRetained === 1 && { isRetained: true }),
-  }
+function decodeHolder([fencingToken, sinceMs, expiresAtMs, isRetained, owner, ...fields]: HolderFields): HolderEntry {
+  const claim = decodeClaim(fields)
+  const session = owner === 1 ? getSessionId(claim.id) : owner === 0 ? undefined : owner
+  return { claim, fencingToken, sinceMs, expiresAtMs, session, ...(isRetained === 1 && { isRetained: true }) }
 }
 
-/** ticket, sinceMs, lastSeenMs (0: `isMonitored`), and the claim fields */
-function encodeWaiter({ claim, ticket, sinceMs, lastSeenMs, isMonitored }: WaiterEntry): Value[] {
+function encodeWaiter({ claim, ticket, sinceMs, lastSeenMs, isMonitored }: WaiterEntry): WaiterFields {
   return [ticket, sinceMs, isMonitored ? 0 : lastSeenMs, ...encodeClaim(claim)]
 }
 
-function decodeWaiter([ticket, sinceMs, lastSeenMs, ...fields]: Value[]): WaiterEntry {
-  return {
-    claim: decodeClaim(fields as ClaimFields),
-    ticket: ticket as number,
-    sinceMs: sinceMs as number,
-    lastSeenMs: (lastSeenMs || sinceMs) as number,
-    ...(lastSeenMs === 0 && { isMonitored: true }),
-  }
+function decodeWaiter([ticket, sinceMs, lastSeenMs, ...fields]: WaiterFields): WaiterEntry {
+  return { claim: decodeClaim(fields), ticket, sinceMs, lastSeenMs: lastSeenMs || sinceMs, ...(lastSeenMs === 0 && { isMonitored: true }) }
 }
 
-function encodeClaim({ id, info, ttlMs, keepForMs = 0, priority, mode, permits, limit, acceptCachedResult }: ClaimParams): Value[] {
-  const fields = [id, info, ttlMs, keepForMs, priority, mode === 'exclusive' ? 0 : permits, limit, acceptCachedResult ? 1 : 0]
+function encodeClaim({ id, info, ttlMs, keepForMs = 0, priority, mode, permits, limit, acceptCachedResult }: ClaimParams): ClaimFields {
+  const fields: ClaimFields = [id, info, ttlMs, keepForMs, priority, mode === 'exclusive' ? 0 : permits, limit, acceptCachedResult ? 1 : 0]
   while (fields.at(-1) === 0) fields.pop()
   return fields
 }
 
-function decodeClaim([
-  id,
-  info,
-  ttlMs,
-  keepForMs = 0,
-  priority = 0,
-  permits = 0,
-  limit = 0,
-  acceptCachedResult = 0,
-]: ClaimFields): ClaimParams {
+function decodeClaim(fields: ClaimFields): ClaimParams {
+  const [id, info, ttlMs, keepForMs = 0, priority = 0, permits = 0, limit = 0, acceptCachedResult = 0] = fields
   return {
     id,
     mode: permits === 0 ? 'exclusive' : 'counted',
-    permits: permits === 0 ? 1 : (permits as number),
-    limit: limit as number,
+    permits: permits === 0 ? 1 : permits,
+    limit,
     ttlMs,
-    priority: priority as number,
+    priority,
     info,
     ...(acceptCachedResult === 1 && { acceptCachedResult: true }),
-    ...(keepForMs !== 0 && { keepForMs: keepForMs as number }),
+    ...(keepForMs !== 0 && { keepForMs }),
   }
 }

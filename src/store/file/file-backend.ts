@@ -16,6 +16,7 @@ import type {
   SessionExitHandler,
   SessionMessage,
 } from '../documents/backend.js'
+import { fromKey, toKey } from '../documents/keys.js'
 import { closedFailure, StoreFailure, type StoreFilter } from '../store.js'
 import { BusyRetryQueue } from './busy-retry-queue.js'
 import { type DirectoryKind, prepareDirectory, translateFileError } from './directory.js'
@@ -101,14 +102,12 @@ export class FileBackend implements DocumentBackend {
     return this.transact((sql, { database }) => {
       const start = cursor ?? key
       const next = name === undefined ? (sql.nextPageStart.get(start) as { name: string } | undefined)?.name : undefined
-      const rows = (
-        name === undefined ? sql.listPage.all(start, next ?? null, marker) : [{ name: key, ...(sql.get.get(key) as object) }]
-      ) as Partial<Row>[]
-      const matches = rows.filter((row) => row.state !== undefined && (row.name as string).startsWith(key)) as Row[]
+      const rows = name === undefined ? sql.listPage.all(start, next ?? null, marker) : [{ name: key, ...(sql.get.get(key) as object) }]
+      const matches = (rows as Row[]).filter((row) => row.state !== undefined && row.name.startsWith(key))
       const sessions = new Set((sql.listSessions.all() as { session: string }[]).map(({ session }) => session))
       return {
         nowMs: database.clock.now(),
-        entries: matches.map((row) => ({ name: this.toName(row.name), document: row.state })),
+        entries: matches.map((row) => ({ name: fromKey(row.name).slice(this.prefix.length), document: row.state })),
         isListening: (session: string) => sessions.has(session),
         // Names are sorted, so all names with the prefix are contiguous.
         nextCursor: next?.startsWith(key) ? next : undefined,
@@ -248,10 +247,8 @@ export class FileBackend implements DocumentBackend {
     for (const session of this.listeners.keys()) {
       if (getProcess(sql, session) === peers.id) continue
       sql.insertSession.run(session, peers.id)
-      this.pendingLoss = new StoreFailure(
-        'unreachable',
-        `another process assumed this one had exited, and released its locks in ${this.dir}`,
-      )
+      const message = `another process assumed this one had exited, and released its locks in ${this.dir}`
+      this.pendingLoss = new StoreFailure('unreachable', message)
     }
   }
 
@@ -321,9 +318,7 @@ export class FileBackend implements DocumentBackend {
       const process = getProcess(sql, session)
       if (process === undefined || process === this.opened?.peers.id) continue
       processes.add(process)
-      const watched = this.sessionsByProcess.get(process)
-      if (watched === undefined) this.sessionsByProcess.set(process, new Set([session]))
-      else watched.add(session)
+      this.sessionsByProcess.set(process, (this.sessionsByProcess.get(process) ?? new Set<string>()).add(session))
     }
     return processes
   }
@@ -371,10 +366,6 @@ export class FileBackend implements DocumentBackend {
     peers.close(isDeregistered)
     database.close()
   }
-
-  private toName(key: string): string {
-    return JSON.parse(`"${key}"`).slice(this.prefix.length)
-  }
 }
 
 type Work<Result> = (sql: PreparedStatements, opened: OpenDirectory) => Result
@@ -382,11 +373,6 @@ type Work<Result> = (sql: PreparedStatements, opened: OpenDirectory) => Result
 interface Row {
   readonly name: string
   readonly state: string
-}
-
-/** Escapes a name as in JSON, because SQLite compares strings only up to the first NUL. */
-function toKey(name: string): string {
-  return JSON.stringify(name).slice(1, -1)
 }
 
 function getProcess(sql: PreparedStatements, session: string): string | undefined {

@@ -100,10 +100,8 @@ export class LockDatabase {
       if (context.isShared) rejectOtherSystem(db, dir, context)
       const clock = new SharedClock(db, context)
       db.exec('COMMIT')
-      const sql = Object.fromEntries(
-        Object.entries(STATEMENTS).map(([name, text]) => [name, db.prepare(text)]),
-      ) as unknown as PreparedStatements
-      return new LockDatabase(path, db, sql, clock)
+      const statements = Object.entries(STATEMENTS).map(([name, text]) => [name, db.prepare(text)])
+      return new LockDatabase(path, db, Object.fromEntries(statements) as PreparedStatements, clock)
     } catch (error) {
       // @photostructure/sqlite closes the connection only when its statements are garbage-collected, and would keep the write lock.
       rollBack(db)

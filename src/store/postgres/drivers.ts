@@ -71,9 +71,7 @@ export function createDriverForUrl(url: string, option: keyof typeof MISSING_PG 
 
 function isPgPool(client: unknown): client is PgPool {
   const candidate = client as Partial<PgPool> | null
-  return (
-    typeof candidate === 'object' && candidate !== null && typeof candidate.options === 'object' && typeof candidate.Client === 'function'
-  )
+  return typeof candidate === 'object' && typeof candidate?.options === 'object' && typeof candidate.Client === 'function'
 }
 
 /** @param getPool called for each connection, because applications rotate passwords by changing the pool's options */
@@ -93,16 +91,13 @@ function createPgDriver(getPool: () => PgPool): PostgresDriver {
 function createPgClient({ Client, options }: PgPool, address: string): PgClient {
   const getDescriptors = Object.getOwnPropertyDescriptors
   // Copies descriptors, because the pool makes its password non-enumerable.
-  const settings = Object.defineProperties(
-    {},
-    {
-      ...getDescriptors({ application_name: 'halocksmith' }),
-      ...getDescriptors(options),
-      ...getDescriptors({ connectionTimeoutMillis: CONNECT_TIMEOUT_MS, keepAlive: true }),
-    },
-  )
+  const descriptors = {
+    ...getDescriptors({ application_name: 'halocksmith' }),
+    ...getDescriptors(options),
+    ...getDescriptors({ connectionTimeoutMillis: CONNECT_TIMEOUT_MS, keepAlive: true }),
+  }
   try {
-    return new Client(settings)
+    return new Client(Object.defineProperties({}, descriptors))
   } catch (error) {
     throw toLoginFailure(error, address)
   }
@@ -241,14 +236,8 @@ interface PostgresJsAddress {
 /** Connects like postgres.js does, but with an unreferenced socket. Successive attempts rotate through the hosts. */
 function openSocket({ host, port, path }: PostgresJsAddress, attempt: number): Promise<unknown> {
   return new Promise((resolve, reject) => {
-    const socket = path
-      ? connectSocket(path)
-      : connectSocket({
-          host: host[attempt % host.length] as string,
-          port: port[attempt % port.length] as number,
-          keepAlive: true,
-          noDelay: true,
-        })
+    const target = { host: host[attempt % host.length] as string, port: port[attempt % port.length] as number }
+    const socket = path ? connectSocket(path) : connectSocket({ ...target, keepAlive: true, noDelay: true })
     socket.once('error', reject)
     socket.once('connect', () => {
       socket.removeListener('error', reject)

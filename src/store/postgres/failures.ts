@@ -57,10 +57,6 @@ export function translatePostgresError(error: unknown, address: string, { qualif
   const isSqlState = /^[0-9A-Z]{5}$/.test(code)
   const [kind, cause] = CAUSES[code] ?? (isSqlState ? CAUSES[code.slice(0, 2)] : undefined) ?? ['unreachable', '']
   const remedy = ['42P01', '42501', '3F000'].includes(code) ? `. Have the database owner run:\n${createAndGrantSql}\n` : ''
-  return new StoreFailure(
-    kind,
-    `PostgreSQL at ${address}, table ${qualifiedName}: ${cause === '' ? message : `${cause} (${message})`}${remedy}`,
-    error,
-    code,
-  )
+  const reason = cause === '' ? message : `${cause} (${message})`
+  return new StoreFailure(kind, `PostgreSQL at ${address}, table ${qualifiedName}: ${reason}${remedy}`, error, code)
 }

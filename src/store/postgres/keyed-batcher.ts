@@ -47,8 +47,6 @@ export class KeyedBatcher<Job> {
       if (batch.length === MAX_BATCH_KEYS) break
       if (this.busyKeys.has(key)) continue
       batch.push([key, jobs])
-    }
-    for (const [key] of batch) {
       this.waiting.delete(key)
       this.busyKeys.add(key)
     }

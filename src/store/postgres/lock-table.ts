@@ -83,10 +83,8 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON ${qualifiedName} TO role_that_locks`
     const guardRow = `SELECT name FROM ${qualifiedName} WHERE part = 1 AND name = $1::text`
     this.isGuardedSql = `${guardRow} AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED)`
     this.listOneSql = buildListSql(qualifiedName, 'name = $1::text::json->>1')
-    this.listPageSql = buildListSql(
-      qualifiedName,
-      `name >= $1::text::json->>2 AND starts_with(name, $1::text::json->>1) ORDER BY name LIMIT ${LIST_PAGE_SIZE + 1}`,
-    )
+    const pageCondition = `name >= $1::text::json->>2 AND starts_with(name, $1::text::json->>1) ORDER BY name LIMIT ${LIST_PAGE_SIZE + 1}`
+    this.listPageSql = buildListSql(qualifiedName, pageCondition)
     this.pageCountSql = `SELECT pg_relation_size('${qualifiedName.replaceAll("'", "''")}') / 8192 || '' AS pages`
   }
 
@@ -102,11 +100,10 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON ${qualifiedName} TO role_that_locks`
 
   /** Encodes the parameter of {@link writeSql}. @param versionStep the amount to add to each row version */
   encodeWriteParameter(writes: readonly RowWrite[], versionStep: number): string {
-    const rows = writes.map(
-      ({ key, expectedVersion, isNew, state, queue = QUEUE_UNCHANGED, expiresAtMs, writeDeadlineMs, newToken, messages }) => {
-        return [key, expectedVersion, state, encodeTime(expiresAtMs), encodeTime(writeDeadlineMs), newToken ?? null, messages, queue, isNew]
-      },
-    )
+    const rows = writes.map((write) => {
+      const { key, expectedVersion, isNew, state, queue = QUEUE_UNCHANGED, expiresAtMs, writeDeadlineMs, newToken, messages } = write
+      return [key, expectedVersion, state, encodeTime(expiresAtMs), encodeTime(writeDeadlineMs), newToken ?? null, messages, queue, isNew]
+    })
     return JSON.stringify([versionStep, rows])
   }
 }

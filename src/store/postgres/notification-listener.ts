@@ -120,11 +120,8 @@ export class NotificationListener {
   private async reconnect(): Promise<void> {
     this.reconnecting = true
     for (let attempt = 0; !this.closed && this.listeners.size > 0; attempt++) {
-      const isConnected = await (this.connection as ReconnectingConnection).open().then(
-        () => true,
-        () => false,
-      )
-      if (isConnected) {
+      const connecting = (this.connection as ReconnectingConnection).open()
+      if (await connecting.then(Boolean, () => false)) {
         for (const listener of [...this.listeners.values()]) listener.onRestored()
         break
       }

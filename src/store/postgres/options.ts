@@ -47,14 +47,11 @@ export function resolvePostgresOptions(
   rejectUnknownOptions(options, OPTION_NAMES, 'postgres')
   const { table = DEFAULT_TABLE, create = true, listenUrl } = options
   if (typeof create !== 'boolean') throw new LockOptionError('postgres.create', create, 'must be true or false')
+  const { url, client } = source
   const driver =
-    source.url === undefined
-      ? (createDriverForClient(source.client) as PostgresDriver)
-      : createDriverForUrl(normalizePostgresUrl('url', source.url))
+    url === undefined ? (createDriverForClient(client) as PostgresDriver) : createDriverForUrl(normalizePostgresUrl('url', url))
   const listenDriver =
-    listenUrl === undefined
-      ? undefined
-      : createDriverForUrl(normalizePostgresUrl('postgres.listenUrl', listenUrl), 'listenUrl', source.client)
+    listenUrl === undefined ? undefined : createDriverForUrl(normalizePostgresUrl('postgres.listenUrl', listenUrl), 'listenUrl', client)
   return { driver, listenDriver, table: new LockTable(checkTable(table)), create, prefix }
 }
 

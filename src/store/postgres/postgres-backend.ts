@@ -17,6 +17,7 @@ import type {
   DocumentUpdate,
   SessionMessage,
 } from '../documents/backend.js'
+import { fromKey, toKey } from '../documents/keys.js'
 import { closedFailure, StoreFailure, type StoreFilter } from '../store.js'
 import type { DriverConnection, PostgresDriver, PostgresRow } from './driver-connection.js'
 import { isTransactionConflict, translatePostgresError } from './failures.js'
@@ -151,13 +152,11 @@ export class PostgresBackend implements DocumentBackend {
   async list({ name, prefix = '' }: StoreFilter, marker: string, cursor?: string): Promise<DocumentPage> {
     const { table, prefix: storePrefix } = this.settings
     const key = toKey(storePrefix + (name ?? prefix))
-    const [timeRow, ...rows] = await this.query(
-      name === undefined ? table.listPageSql : table.listOneSql,
-      JSON.stringify([marker, key, cursor ?? key]),
-    )
+    const sql = name === undefined ? table.listPageSql : table.listOneSql
+    const [timeRow, ...rows] = await this.query(sql, JSON.stringify([marker, key, cursor ?? key]))
     const nextCursor = rows.length > LIST_PAGE_SIZE ? getColumn(rows.pop(), 'name') : undefined
     const entries = await mapYielding(rows, (row) => ({
-      name: toName(getColumn(row, 'name')).slice(storePrefix.length),
+      name: fromKey(getColumn(row, 'name')).slice(storePrefix.length),
       document: joinDocument(getColumn(row, 'state'), row.queue),
     }))
     return { nowMs: Number(getColumn(timeRow, 'state')), entries, isListening: () => true, nextCursor }
@@ -239,10 +238,8 @@ export class PostgresBackend implements DocumentBackend {
 
   private async read(entries: readonly BatchEntry[]): Promise<void> {
     const sentMs = systemClock.now()
-    const [timeRow, ...rows] = await this.query(
-      this.settings.table.readSql,
-      JSON.stringify(entries.map(({ key, firstLineOnly }) => [key, firstLineOnly ? '' : 'all'])),
-    )
+    const parameter = JSON.stringify(entries.map(({ key, firstLineOnly }) => [key, firstLineOnly ? '' : 'all']))
+    const [timeRow, ...rows] = await this.query(this.settings.table.readSql, parameter)
     this.serverClock.recordSample(Number(getColumn(timeRow, 'number')), sentMs)
     const rowsByKey = new Map(rows.map((row) => [getColumn(row, 'name'), row]))
     for (const { key, firstLineOnly } of entries) {
@@ -258,7 +255,7 @@ export class PostgresBackend implements DocumentBackend {
   private plan(entry: BatchEntry): (Omit<PlannedWrite, 'state'> & { readonly state: string | null | undefined }) | undefined {
     const cached = this.cache.get(entry.key) ?? UNCACHED_ROW
     const nowMs = this.serverClock.now()
-    const messages: SessionMessage[] = []
+    const sessionMessages: SessionMessage[] = []
     const results: unknown[] = []
     const original = cached.state === undefined ? undefined : joinDocument(cached.state, entry.firstLineOnly ? null : cached.queue)
     let document: string | null | undefined
@@ -270,7 +267,7 @@ export class PostgresBackend implements DocumentBackend {
         const current = document === undefined ? original : (document ?? undefined)
         const update = apply({ document: current, nowMs, isListening: () => true, isGuarded: entry.isGuarded })
         results.push(update.result)
-        messages.push(...update.messages)
+        sessionMessages.push(...update.messages)
         if (update.document !== undefined) document = update.document
         expiresAtMs = update.expiresAtMs
         writeDeadlineMs = Math.min(writeDeadlineMs, update.writeDeadlineMs)
@@ -280,23 +277,13 @@ export class PostgresBackend implements DocumentBackend {
       for (const { reject } of entry.jobs) reject(error)
       return undefined
     }
-    const notifications = messages.map((message) => [getChannelName(message.session), message.payload] as const)
+    const messages = sessionMessages.map((message) => [getChannelName(message.session), message.payload] as const)
+    const isNew = cached.version === 0
     // The initial version is random, so that a new row is never mistaken for a deleted one with the same name.
-    const version = cached.version === 0 ? -Math.ceil(Math.random() * 2 ** 48) : cached.version
+    const expectedVersion = isNew ? -Math.ceil(Math.random() * 2 ** 48) : cached.version
     const [firstLine, queue = null] = document?.split('\n') ?? []
     const columns = { state: document === null ? null : firstLine, queue: entry.firstLineOnly ? undefined : queue }
-    return {
-      entry,
-      key: entry.key,
-      expectedVersion: version,
-      isNew: cached.version === 0,
-      results,
-      ...columns,
-      expiresAtMs,
-      writeDeadlineMs,
-      newToken,
-      messages: notifications,
-    }
+    return { entry, key: entry.key, expectedVersion, isNew, results, ...columns, expiresAtMs, writeDeadlineMs, newToken, messages }
   }
 
   private async write(planned: readonly PlannedWrite[]): Promise<BatchEntry[]> {
@@ -362,13 +349,4 @@ function resolveJobs({ jobs }: BatchEntry, results: readonly unknown[]): void {
 
 function joinDocument(firstLine: string, queue: string | null | undefined): string {
   return queue ? `${firstLine}\n${queue}` : firstLine
-}
-
-/** Escapes a name as in JSON, because PostgreSQL rejects strings that contain NUL. */
-function toKey(name: string): string {
-  return JSON.stringify(name).slice(1, -1)
-}
-
-function toName(key: string): string {
-  return JSON.parse(`"${key}"`)
 }

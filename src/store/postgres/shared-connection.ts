@@ -36,10 +36,8 @@ export function createSharedConnection(sql: PostgresJsClient, events: DriverConn
   }
   /** Does not wait for the server, because the application may have ended the instance. */
   const unlisten = (channel: string): void => {
-    subscriptions
-      .get(channel)
-      ?.then((subscription) => subscription.unlisten())
-      .catch(() => undefined)
+    const unsubscribed = subscriptions.get(channel)?.then((subscription) => subscription.unlisten())
+    unsubscribed?.catch(() => undefined)
     subscriptions.delete(channel)
   }
 

@@ -76,12 +76,8 @@ export class LockStateMachine {
     const holder = this.findHolder(id)
     // A repeated request: its reply or its grant notification was lost.
     if (holder) {
-      const { ttlMs, keepForMs } = request
-      return {
-        status: 'granted',
-        ...this.toGrant(holder, nowMs),
-        validUntilMs: extendLease(holder, nowMs + getLeaseDurationMs({ ttlMs, keepForMs }, holder.session)),
-      }
+      const grant = this.toGrant(holder, nowMs)
+      return { status: 'granted', ...grant, validUntilMs: extendLease(holder, nowMs + getLeaseDurationMs(request, holder.session)) }
     }
     const claim = toClaimParams(request)
     if (request.steal === true && this.context.isGuarded)
@@ -119,10 +115,8 @@ export class LockStateMachine {
       this.recordToken(update.fencingToken)
     }
     if (binding !== undefined) this.rebind(holder, binding, nowMs + ttlMs)
-    return {
-      status: 'held',
-      validUntilMs: extendLease(holder, nowMs + getLeaseDurationMs({ ttlMs, keepForMs: holder.claim.keepForMs }, holder.session)),
-    }
+    const leaseMs = getLeaseDurationMs({ ttlMs, keepForMs: holder.claim.keepForMs }, holder.session)
+    return { status: 'held', validUntilMs: extendLease(holder, nowMs + leaseMs) }
   }
 
   /** Binds the grant to another session. Without a session whose exit the store detects, only the lease applies from now on. */
@@ -137,9 +131,7 @@ export class LockStateMachine {
   /** Removes the holders and waiters of sessions whose processes have exited. Entries retained by `keepMs` stay. */
   reapSessions(sessions: ReadonlySet<string>, nowMs: number): void {
     const { state } = this
-    const orphaned = state.holders.filter(
-      ({ session, isRetained }) => session !== undefined && sessions.has(session) && isRetained !== true,
-    )
+    const orphaned = state.holders.filter(({ session, isRetained }) => session !== undefined && sessions.has(session) && !isRetained)
     for (const holder of orphaned) this.removeHolder(holder, nowMs)
     state.queue = state.queue.filter(({ claim }) => !sessions.has(this.context.getSession(claim.id)))
     this.expire(nowMs)
@@ -181,12 +173,10 @@ export class LockStateMachine {
   /** Invalidates the cached result (if it equals the optional `text`) for new claims, but not waiters. Returns whether there was one. */
   forget(nowMs: number, text?: string): boolean {
     const { cachedResult } = this.state
-    if (text !== undefined && cachedResult?.text !== text) return false
-    const wasFresh = cachedResult !== undefined && nowMs < cachedResult.freshUntilMs
-    if (cachedResult !== undefined) {
-      cachedResult.freshUntilMs = nowMs
-      cachedResult.retainUntilMs = Math.min(cachedResult.retainUntilMs, nowMs + this.context.waiterTtlMs)
-    }
+    if (cachedResult === undefined || (text !== undefined && cachedResult.text !== text)) return false
+    const wasFresh = nowMs < cachedResult.freshUntilMs
+    cachedResult.freshUntilMs = nowMs
+    cachedResult.retainUntilMs = Math.min(cachedResult.retainUntilMs, nowMs + this.context.waiterTtlMs)
     return wasFresh
   }
 
@@ -254,9 +244,7 @@ export class LockStateMachine {
     }
     if (state.tombstones.length > 0) state.tombstones = state.tombstones.filter(({ expiresAtMs }) => expiresAtMs > nowMs)
     if (state.cachedResult !== undefined && nowMs >= state.cachedResult.retainUntilMs) state.cachedResult = undefined
-    state.queue = state.queue.filter(
-      ({ isMonitored, lastSeenMs }) => isMonitored === true || nowMs - lastSeenMs <= this.context.waiterTtlMs,
-    )
+    state.queue = state.queue.filter(({ isMonitored, lastSeenMs }) => isMonitored || nowMs - lastSeenMs <= this.context.waiterTtlMs)
   }
 
   /**
@@ -307,13 +295,8 @@ export class LockStateMachine {
 
   private grant(claim: ClaimParams, leaseMs: number, nowMs: number): Grant {
     const fencingToken = Math.max(this.state.lastToken + 1, this.context.toEpochUs(nowMs))
-    const holder: HolderEntry = {
-      claim,
-      fencingToken,
-      sinceMs: nowMs,
-      expiresAtMs: nowMs + leaseMs,
-      session: this.getMonitoredSession(claim),
-    }
+    const session = this.getMonitoredSession(claim)
+    const holder: HolderEntry = { claim, fencingToken, sinceMs: nowMs, expiresAtMs: nowMs + leaseMs, session }
     this.recordToken(claim.mode === 'counted' ? fencingToken + SPARE_TOKENS : fencingToken)
     this.state.holders.push(holder)
     return this.toGrant(holder, nowMs)
@@ -399,13 +382,8 @@ export class LockStateMachine {
     // The previous ticket restores the claim's position if the store has lost or skipped the claim.
     const ticket = previousTicket > 0 ? previousTicket : Math.max(state.lastTicket + 1, this.context.toEpochUs(nowMs))
     state.lastTicket = Math.max(state.lastTicket, ticket)
-    const waiter: WaiterEntry = {
-      claim,
-      ticket,
-      sinceMs: nowMs,
-      lastSeenMs: nowMs,
-      ...(this.getMonitoredSession(claim) !== undefined && { isMonitored: true }),
-    }
+    const isMonitored = this.getMonitoredSession(claim) !== undefined
+    const waiter: WaiterEntry = { claim, ticket, sinceMs: nowMs, lastSeenMs: nowMs, ...(isMonitored && { isMonitored }) }
     const [first, second] = state.queue
     const index = state.queue.findIndex((other) => goesBefore(waiter, other))
     state.queue.splice(index === -1 ? state.queue.length : index, 0, waiter)

@@ -69,17 +69,8 @@ export function createLockState(): LockState {
   return { holders: [], queue: [], tombstones: [], lastToken: 0, lastTicket: 0, lastHeldMs: 0 }
 }
 
-export function toClaimParams({
-  id,
-  mode,
-  permits,
-  limit,
-  ttlMs,
-  priority,
-  info,
-  acceptCachedResult,
-  keepForMs,
-}: ClaimRequest): ClaimParams {
+export function toClaimParams(request: ClaimRequest): ClaimParams {
+  const { id, mode, permits, limit, ttlMs, priority, info, acceptCachedResult, keepForMs } = request
   return {
     id,
     mode,

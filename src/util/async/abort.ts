@@ -8,7 +8,10 @@ const listenersBySignal = new WeakMap<AbortSignal, Set<() => void>>()
 export function addAbortListener(signal: AbortSignal, listener: () => void): () => void {
   const existing = listenersBySignal.get(signal)
   if (existing !== undefined) existing.add(listener)
-  else listen(signal, listener)
+  else {
+    listenersBySignal.set(signal, new Set([listener]))
+    signal.addEventListener('abort', onAbort, { once: true })
+  }
   return () => {
     const listeners = listenersBySignal.get(signal)
     if (!listeners?.delete(listener) || listeners.size > 0) return
@@ -23,11 +26,6 @@ export function getAbortReason(signal: AbortSignal): unknown {
   const controller = new AbortController()
   controller.abort()
   return controller.signal.reason
-}
-
-function listen(signal: AbortSignal, listener: () => void): void {
-  listenersBySignal.set(signal, new Set([listener]))
-  signal.addEventListener('abort', onAbort, { once: true })
 }
 
 function onAbort(this: AbortSignal): void {

@@ -99,10 +99,8 @@ export const sleep = (ms: number): Promise<void> => new Promise((resolve) => set
 export async function withDeadline<T>(description: string, promise: Promise<T>): Promise<T> {
   let timer: NodeJS.Timeout | undefined
   const timeout = new Promise<never>((_, reject) => {
-    timer = setTimeout(
-      () => reject(new assert.AssertionError({ message: `timed out after ${WAIT_TIMEOUT_MS} ms waiting for ${description}` })),
-      WAIT_TIMEOUT_MS,
-    )
+    const message = `timed out after ${WAIT_TIMEOUT_MS} ms waiting for ${description}`
+    timer = setTimeout(() => reject(new assert.AssertionError({ message })), WAIT_TIMEOUT_MS)
   })
   return Promise.race([promise, timeout]).finally(() => clearTimeout(timer))
 }

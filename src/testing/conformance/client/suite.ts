@@ -93,7 +93,7 @@ async function runCase(harness: ClientHarness, run: ClientCase): Promise<void> {
       getReceived: ({ received }) => (harness.isCluster ? [...new Set(received)] : received),
       command: (...args) => harness.command(...args),
       select: async (database) => harness.select?.(underTest, database),
-      killConnections: killConnections,
+      killConnections,
     })
   } finally {
     await underTest.client.close()

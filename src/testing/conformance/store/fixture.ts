@@ -167,6 +167,10 @@ export class StoreFixture {
     return (await this.getHolders(name)).map(({ id }) => id)
   }
 
+  async getHolderTokens(name: string): Promise<number[]> {
+    return (await this.getHolders(name)).map(({ fencingToken }) => fencingToken)
+  }
+
   async getWaiterIds(name: string): Promise<string[]> {
     return (await this.getWaiters(name)).map(({ id }) => id)
   }
@@ -204,18 +208,15 @@ export class StoreFixture {
       return { request, id, reply }
     }
     // Poll without pausing near the expiry, where an early grant would occur.
-    return this.pollUntil(
-      `the lease on ${JSON.stringify(name)} to expire`,
-      async () => {
-        const isNearExpiry = Math.abs(notBeforeMs - this.now()) < 6
-        for (let i = 0; isNearExpiry && i < 20; i++) {
-          const granted = await tryAcquire()
-          if (granted) return granted
-        }
-        return tryAcquire()
-      },
-      1,
-    )
+    const check = async () => {
+      const isNearExpiry = Math.abs(notBeforeMs - this.now()) < 6
+      for (let i = 0; isNearExpiry && i < 20; i++) {
+        const granted = await tryAcquire()
+        if (granted) return granted
+      }
+      return tryAcquire()
+    }
+    return this.pollUntil(`the lease on ${JSON.stringify(name)} to expire`, check, 1)
   }
 }
 

@@ -28,6 +28,8 @@ export const WAIT_TIMEOUT_MS = 5_000
 /** A lease that outlasts any case. */
 export const LONG_LEASE_MS = 60_000
 
+const DEFAULTS = { mode: 'exclusive', permits: 1, limit: 0, ttlMs: LONG_LEASE_MS, priority: 0, ticket: 0, queue: true, info: '' } as const
+
 /** A lease expired before the case had finished its checks, so the result is inconclusive. The case is retried with longer leases. */
 export class TooSlowError extends Error {}
 
@@ -86,17 +88,7 @@ export class TestSession implements SessionListener {
   createRequest(name: string, overrides: ClaimOverrides = {}): ClaimRequest {
     this.claimCount += 1
     const id = `${this.name}.${this.claimCount}`
-    const defaults = {
-      mode: 'exclusive',
-      permits: 1,
-      limit: 0,
-      ttlMs: LONG_LEASE_MS,
-      priority: 0,
-      ticket: 0,
-      queue: true,
-      info: '',
-    } as const
-    const request = { name, id, ...defaults, ...overrides }
+    const request = { name, id, ...DEFAULTS, ...overrides }
     this.fixture.names.add(name)
     this.requests.set(request.id, request)
     this.sentAtMs.set(request.id, this.fixture.now())

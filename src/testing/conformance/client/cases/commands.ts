@@ -14,10 +14,8 @@ const SCRIPT = {
 export const orderCases: ClientCases = {
   'executes commands in the order in which they were sent': async ({ client }) => {
     const replies = await Promise.all(Array.from({ length: 500 }, () => client.command(['INCR', 'counter'], 'counter')))
-    assert.deepEqual(
-      replies.map(Number),
-      [...replies.keys()].map((index) => index + 1),
-    )
+    const expected = replies.map((_, index) => index + 1)
+    assert.deepEqual(replies.map(Number), expected)
   },
 }
 

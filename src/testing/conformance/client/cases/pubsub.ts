@@ -43,10 +43,8 @@ export const pubsubCases: ClientCases = {
     const publish = "redis.call('PUBLISH', ARGV[1], ARGV[2]) return {ARGV[2], 'message', 'channel'}"
     const numbers = Array.from({ length: 300 }, (_, index) => String(index))
     const replies = await Promise.all(numbers.map((number) => client.command(['EVAL', publish, '0', channel, number], channel)))
-    assert.deepEqual(
-      replies,
-      numbers.map((number) => [number, 'message', 'channel']),
-    )
+    const expected = numbers.map((number) => [number, 'message', 'channel'])
+    assert.deepEqual(replies, expected)
     await waitUntil('all messages arrive', () => recorder.received.length >= numbers.length)
     if (!fixture.preservesOrder) recorder.received.sort((a, b) => Number(a) - Number(b))
     assert.deepEqual(recorder.received, numbers)
@@ -98,10 +96,8 @@ export const pubsubCases: ClientCases = {
   },
 
   'ends subscriptions and closes its own connections on close()': async (fixture) => {
-    const countConnections = async (): Promise<number> =>
-      String(await fixture.command('CLIENT', 'LIST'))
-        .trim()
-        .split('\n').length
+    const listConnections = async () => String(await fixture.command('CLIENT', 'LIST')).trim()
+    const countConnections = async () => (await listConnections()).split('\n').length
     const before = await countConnections()
     await fixture.client.subscribe(fixture.channel, noopListener)
     await fixture.client.close()

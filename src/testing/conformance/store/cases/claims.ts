@@ -47,10 +47,7 @@ export const claimCases: StoreCase[] = [
       // Expiry times are measured from the requests, so tolerate their duration.
       const toleranceMs = 1_000 + fixture.now() - sinceMs
       assert.ok(second.reply.nextEndMs <= reply.validUntilMs + toleranceMs, 'nextEndMs must not be long after the lease expires')
-      assert.deepEqual(
-        (await fixture.getHolders('taken')).map((record) => record.fencingToken),
-        [reply.fencingToken],
-      )
+      assert.deepEqual(await fixture.getHolderTokens('taken'), [reply.fencingToken])
       assert.deepEqual(await fixture.getWaiterIds('taken'), [second.id])
     },
   },

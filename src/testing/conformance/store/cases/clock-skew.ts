@@ -11,6 +11,10 @@ const YEAR_MS = 365 * 24 * HOUR_MS
  * battery; then an hour, years and centuries ahead.
  */
 const CLOCK_OFFSETS_MS = [-HOUR_MS, -10 * YEAR_MS, -56 * YEAR_MS, HOUR_MS, 4 * YEAR_MS, 300 * YEAR_MS].flatMap((aheadMs) => [aheadMs, 0])
+const SETBACKS = [
+  { beforeMs: 0, afterMs: -HOUR_MS },
+  { beforeMs: 24 * HOUR_MS, afterMs: 0 },
+]
 
 export const clockSkewCases = skipUnless('setClock', [
   {
@@ -40,10 +44,7 @@ export const clockSkewCases = skipUnless('setClock', [
     name: 'expires a lease on time when the clock is set back',
     async run(fixture) {
       const [local, remote] = await fixture.openSessionPair()
-      for (const [beforeMs, afterMs] of [
-        [0, -HOUR_MS],
-        [24 * HOUR_MS, 0],
-      ] as const) {
+      for (const { beforeMs, afterMs } of SETBACKS) {
         await fixture.setClock(beforeMs)
         await local.claimGranted('work', { ttlMs: 300 })
         await fixture.setClock(afterMs)
@@ -60,10 +61,7 @@ export const clockSkewCases = skipUnless('setClock', [
     skip: needs('cachesResults'),
     async run(fixture) {
       const [local, remote] = await fixture.openSessionPair()
-      for (const [beforeMs, afterMs] of [
-        [0, -HOUR_MS],
-        [24 * HOUR_MS, 0],
-      ] as const) {
+      for (const { beforeMs, afterMs } of SETBACKS) {
         await fixture.setClock(beforeMs)
         const { id } = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
         await fixture.store.release('work', id, { outcome: { text: 'done', keepMs: 300 } })

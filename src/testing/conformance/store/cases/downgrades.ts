@@ -70,10 +70,7 @@ export const downgradeCases = skipUnless('canDowngrade', [
       const writer = await local.claimGranted('page')
       const lastToken = writer.reply.fencingToken + 10_000_000
       await downgrade(fixture, writer.id, lastToken)
-      assert.deepEqual(
-        (await fixture.getHolders('page')).map((record) => record.fencingToken),
-        [lastToken],
-      )
+      assert.deepEqual(await fixture.getHolderTokens('page'), [lastToken])
       const reader = await remote.claimGranted('page', READER)
       assert.ok(reader.reply.fencingToken > lastToken, `token ${reader.reply.fencingToken} must be larger than ${lastToken}`)
     },
@@ -83,11 +80,8 @@ export const downgradeCases = skipUnless('canDowngrade', [
     async run(fixture) {
       const session = await fixture.openSession()
       const writer = await session.claimGranted('page')
-      const replies = await Promise.all([
-        downgrade(fixture, writer.id),
-        downgrade(fixture, writer.id, 0, fixture.peer),
-        downgrade(fixture, writer.id),
-      ])
+      const stores = [fixture.store, fixture.peer, fixture.store]
+      const replies = await Promise.all(stores.map((store) => downgrade(fixture, writer.id, 0, store)))
       assert.deepEqual(replies, [{ status: 'held' }, { status: 'held' }, { status: 'held' }])
       const reader = await session.claimGranted('page', READER)
       assert.deepEqual(await downgrade(fixture, reader.id), { status: 'held' })

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { type Grant, SPARE_TOKENS } from '../../../../memory.js'
 import { countedClaim, READER, type StoreCase, type StoreFixture } from '../fixture.js'
-import { type GrantedReply, LONG_LEASE_MS, type SentClaim, type TestSession } from '../session.js'
+import { type GrantedReply, LONG_LEASE_MS, type TestSession } from '../session.js'
 
 /** The minimum number of tokens reserved per millisecond: one per microsecond, on a clock that is 1% slow. */
 const TOKENS_PER_MS = 990
@@ -45,7 +45,7 @@ async function assertTokensSkipped(
 
 /** Acquires and releases the lock, and returns the token of that grant. */
 async function getNextToken(fixture: StoreFixture, session: TestSession, name: string): Promise<number> {
-  const next: SentClaim<GrantedReply> = await session.claimGranted(name)
+  const next = await session.claimGranted(name)
   await fixture.store.release(name, next.id)
   return next.reply.fencingToken
 }
@@ -162,11 +162,9 @@ export const handoffCases: StoreCase[] = [
       await fixture.store.release('report', first.id, { fencingToken: 1 })
       const second = await getNextToken(fixture, session, 'report')
       assert.ok(second > first.reply.fencingToken)
-      assert.equal((await fixture.store.release('report', first.id, { fencingToken: second + TOKEN_OFFSET })).status, 'absent')
-      assert.equal(
-        (await fixture.store.release('report', first.id, { fencingToken: second + TOKEN_OFFSET, withdraw: true })).status,
-        'absent',
-      )
+      const fencingToken = second + TOKEN_OFFSET
+      assert.equal((await fixture.store.release('report', first.id, { fencingToken })).status, 'absent')
+      assert.equal((await fixture.store.release('report', first.id, { fencingToken, withdraw: true })).status, 'absent')
       const third = await getNextToken(fixture, session, 'report')
       assert.ok(third > second && third < second + TOKEN_OFFSET)
     },
@@ -194,12 +192,9 @@ export const handoffCases: StoreCase[] = [
         assert.deepEqual((await readHolder()).rest, after.rest, 'a renewal without a holder must keep the token and info')
         await fixture.assertHeld(kind)
         if (other !== undefined) {
-          assert.deepEqual(
-            (await fixture.getHolders(kind))
-              .filter((record) => record.id === other.id)
-              .map(({ info, fencingToken }) => [info, fencingToken]),
-            [['other', other.reply.fencingToken]],
-          )
+          const records = (await fixture.getHolders(kind)).filter((record) => record.id === other.id)
+          const fields = records.map(({ info, fencingToken }) => [info, fencingToken])
+          assert.deepEqual(fields, [['other', other.reply.fencingToken]])
           await session.claimBusy(kind, countedClaim(3, 5), 'only 2 of 5 permits may be free')
           await fixture.store.release(kind, other.id)
         }
@@ -223,31 +218,18 @@ export const handoffCases: StoreCase[] = [
     name: 'gives the next grant a larger token than an exclusive holder could have used, even if it reported none',
     async run(fixture) {
       const [local, remote] = await fixture.openSessionPair()
+      const acquireRemotely = async () => (await remote.claimGranted('time')).reply
       const free = await local.claimGranted('time')
-      await assertTokensSkipped(
-        fixture,
-        free.reply,
-        () => fixture.store.release('time', free.id),
-        async () => (await remote.claimGranted('time')).reply,
-      )
+      await assertTokensSkipped(fixture, free.reply, () => fixture.store.release('time', free.id), acquireRemotely)
       const [held] = await fixture.getHolders('time')
       const waiters = [await local.claimQueued('time'), await remote.claimQueued('time')] as const
       await fixture.store.release('time', held!.id)
       const { grant } = await local.waitForGrant(waiters[0].id)
-      await assertTokensSkipped(
-        fixture,
-        grant,
-        () => fixture.store.release('time', waiters[0].id),
-        async () => (await remote.waitForGrant(waiters[1].id)).grant,
-      )
+      const waitForNextGrant = async () => (await remote.waitForGrant(waiters[1].id)).grant
+      await assertTokensSkipped(fixture, grant, () => fixture.store.release('time', waiters[0].id), waitForNextGrant)
       await fixture.store.forceRelease('time')
       const forced = await local.claimGranted('time')
-      await assertTokensSkipped(
-        fixture,
-        forced.reply,
-        () => fixture.store.forceRelease('time'),
-        async () => (await remote.claimGranted('time')).reply,
-      )
+      await assertTokensSkipped(fixture, forced.reply, () => fixture.store.forceRelease('time'), acquireRemotely)
     },
   },
   {
@@ -296,20 +278,16 @@ export const handoffCases: StoreCase[] = [
       const request = { ...first.request, ticket: first.reply.ticket, info: INFO }
       const { reply } = await session.send(request)
       assert.equal(reply.status, 'waiting')
-      assert.deepEqual(
-        (await fixture.getWaiters('again')).map(({ id, info, position }) => [id, info, position]),
-        [
-          [first.id, INFO, 1],
-          [last.id, 'last', 2],
-        ],
-      )
+      const waiters = (await fixture.getWaiters('again')).map(({ id, info, position }) => [id, info, position])
+      assert.deepEqual(waiters, [
+        [first.id, INFO, 1],
+        [last.id, 'last', 2],
+      ])
       await fixture.store.release('again', holder.id)
       const { grant } = await session.waitForGrant(first.id)
       const held = await fixture.runBefore(grant.validUntilMs, () => fixture.getHolders('again'))
-      assert.deepEqual(
-        held.map(({ id, info }) => [id, info]),
-        [[first.id, INFO]],
-      )
+      const holders = held.map(({ id, info }) => [id, info])
+      assert.deepEqual(holders, [[first.id, INFO]])
     },
   },
 ]

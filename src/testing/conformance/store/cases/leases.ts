@@ -7,7 +7,7 @@ import { LONG_LEASE_MS } from '../session.js'
 async function renew(fixture: StoreFixture, name: string, id: string, ttlMs: number): Promise<number> {
   const reply = await fixture.store.renew(name, id, ttlMs)
   assert.equal(reply.status, 'held')
-  return reply.status === 'held' ? reply.validUntilMs : Number.NaN
+  return reply.validUntilMs
 }
 
 export const leaseCases: StoreCase[] = [

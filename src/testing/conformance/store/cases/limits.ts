@@ -19,9 +19,7 @@ const cases: StoreCase[] = [
     async run(fixture) {
       const [older, newer] = await fixture.openSessionPair()
       const ids = [...(await acquirePermits(older, 2, OLD_LIMIT)), ...(await acquirePermits(newer, 2, NEW_LIMIT))]
-      for (const claim of [NEW_LIMIT, OLD_LIMIT, countedClaim(3, 4)]) {
-        await newer.claimBusy('deploy', claim)
-      }
+      for (const claim of [NEW_LIMIT, OLD_LIMIT, countedClaim(3, 4)]) await newer.claimBusy('deploy', claim)
       assert.equal((await fixture.getHolders('deploy')).length, 4)
       for (const id of ids) assert.deepEqual(await fixture.store.release('deploy', id), { status: 'released' })
       await fixture.assertFree('deploy')

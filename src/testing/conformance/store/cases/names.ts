@@ -5,83 +5,20 @@ import { READER, type StoreCase } from '../fixture.js'
 import { LONG_LEASE_MS } from '../session.js'
 
 const SPECIAL_NAMES = [
-  '',
-  ' ',
-  '  ',
-  'a',
-  'A',
-  'a ',
-  ' a',
-  'a b',
-  '\t',
-  '\n',
-  'a\nb',
-  '\r\n',
-  '\0',
-  'a\0',
-  'a\0b',
-  '{',
-  '}',
-  '{}',
-  '{a}',
-  'a}',
-  'a}b',
-  '}{',
-  '{{',
-  '%',
-  '%%',
-  '%7D',
-  'a%7D',
-  'a%257D',
-  '%25',
-  '%7B',
-  '%00',
-  'a%',
-  '*',
-  '?',
-  '[a]',
-  'a*',
-  '\\',
-  '\\n',
-  "'",
-  '"',
-  '`',
-  '$a',
-  '${a}',
-  ':',
-  'a:queue',
-  'a:waiters',
-  'inbox:a',
-  '-',
-  '0',
-  '-1',
-  '1e3',
-  '.',
-  '..',
-  'a/b',
-  '__proto__',
-  'constructor',
-  'hasOwnProperty',
-  'toString',
-  'undefined',
-  'null',
-  'NaN',
-  'token',
-  'used',
-  'é',
-  'e\u0301',
-  'ß',
-  'ss',
-  '😀',
-  '\u{1F469}\u200D\u{1F680}',
-  '日本語',
-  '\uFEFF',
-  '\u2028',
-  '\u202Eabc',
-  'x'.repeat(512),
-  `${'x'.repeat(511)}y`,
-  'é'.repeat(256),
-  '}'.repeat(512),
+  // Whitespace, case and control characters.
+  ...['', ' ', '  ', 'a', 'A', 'a ', ' a', 'a b', '\t', '\n', 'a\nb', '\r\n', '\0', 'a\0', 'a\0b'],
+  // Hash tags, and their percent-encoded forms.
+  ...['{', '}', '{}', '{a}', 'a}', 'a}b', '}{', '{{', '%', '%%', '%7D', 'a%7D', 'a%257D', '%25', '%7B', '%00', 'a%'],
+  // Glob patterns, escapes and quotes.
+  ...['*', '?', '[a]', 'a*', '\\', '\\n', "'", '"', '`', '$a', '${a}'],
+  // Parts of keys, numbers and paths.
+  ...[':', 'a:queue', 'a:waiters', 'inbox:a', '-', '0', '-1', '1e3', '.', '..', 'a/b'],
+  // Words that mean something to JavaScript or to a store.
+  ...['__proto__', 'constructor', 'hasOwnProperty', 'toString', 'undefined', 'null', 'NaN', 'token', 'used'],
+  // Unicode.
+  ...['é', 'e\u0301', 'ß', 'ss', '😀', '\u{1F469}\u200D\u{1F680}', '日本語', '\uFEFF', '\u2028', '\u202Eabc'],
+  // The maximum length.
+  ...['x'.repeat(512), `${'x'.repeat(511)}y`, 'é'.repeat(256), '}'.repeat(512)],
 ]
 
 export const nameCases: StoreCase[] = [
@@ -93,11 +30,8 @@ export const nameCases: StoreCase[] = [
       for (const name of SPECIAL_NAMES) claims.set(name, (await session.claimGranted(name)).id)
       assert.equal(claims.size, SPECIAL_NAMES.length)
       for (const [name, id] of claims) {
-        assert.deepEqual(
-          (await fixture.getHolders(name)).map((record) => [record.name, record.id]),
-          [[name, id]],
-          JSON.stringify(name),
-        )
+        const holders = (await fixture.getHolders(name)).map((record) => [record.name, record.id])
+        assert.deepEqual(holders, [[name, id]], JSON.stringify(name))
         assert.equal((await fixture.peer.renew(name, id, LONG_LEASE_MS)).status, 'held')
         await session.claimBusy(name)
       }
@@ -114,10 +48,8 @@ export const nameCases: StoreCase[] = [
       for (const name of SPECIAL_NAMES) {
         const first = await local.claimGranted(name)
         const next = await remote.claimQueued(name)
-        assert.deepEqual(
-          (await fixture.getWaiters(name)).map((record) => [record.name, record.id]),
-          [[name, next.id]],
-        )
+        const waiters = (await fixture.getWaiters(name)).map((record) => [record.name, record.id])
+        assert.deepEqual(waiters, [[name, next.id]])
         await fixture.store.release(name, first.id)
         await remote.acceptGrant(next)
         assert.equal(await fixture.peer.forceRelease(name), 1)
@@ -138,10 +70,8 @@ export const nameCases: StoreCase[] = [
           await session.claimQueued(name, { ...claim, info })
           await fixture.store.renew(name, id, 2 * LONG_LEASE_MS)
           const { held, pending } = await fixture.peer.query({ name })
-          assert.deepEqual(
-            [...held, ...pending].map((record) => record.info),
-            [info, info, info],
-          )
+          const storedInfos = [...held, ...pending].map((record) => record.info)
+          assert.deepEqual(storedInfos, [info, info, info])
         }
       }
     },

@@ -21,10 +21,8 @@ export const outOfMemoryCases = skipUnless('fillMemory', [
         return replies
       })
       assert.deepEqual(new Set(held.map(({ status }) => status)), new Set(['held']))
-      assert.deepEqual(
-        (await fixture.getHolders('work')).map(({ fencingToken, info }) => [fencingToken, info]),
-        [[reply.fencingToken + 1, 'successor']],
-      )
+      const holders = (await fixture.getHolders('work')).map(({ fencingToken, info }) => [fencingToken, info])
+      assert.deepEqual(holders, [[reply.fencingToken + 1, 'successor']])
     },
   },
   {
@@ -47,15 +45,12 @@ export const outOfMemoryCases = skipUnless('fillMemory', [
     async run(fixture) {
       const [local, remote] = await fixture.openSessionPair()
       const { id } = await local.claimGranted('work')
-      const waiters = [await remote.claimQueued('work'), await local.claimQueued('work')]
+      const [first, second] = [await remote.claimQueued('work'), await local.claimQueued('work')]
       await fixture.withFullMemory(async () => {
-        assert.equal((await remote.resend(waiters[0] as (typeof waiters)[0])).status, 'waiting')
-        assert.equal((await local.resend(waiters[1] as (typeof waiters)[0])).status, 'waiting')
+        assert.equal((await remote.resend(first)).status, 'waiting')
+        assert.equal((await local.resend(second)).status, 'waiting')
       })
-      assert.deepEqual(
-        await fixture.getWaiterIds('work'),
-        waiters.map((record) => record.id),
-      )
+      assert.deepEqual(await fixture.getWaiterIds('work'), [first.id, second.id])
       await fixture.store.release('work', id)
     },
   },
@@ -90,9 +85,8 @@ export const outOfMemoryCases = skipUnless('fillMemory', [
       const { id } = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
       const waiter = await remote.claimQueued('work', ACCEPT_CACHED_RESULT)
       await fixture.withFullMemory(async () => {
-        assert.deepEqual(await fixture.store.release('work', id, { outcome: { text: 'done', keepMs: LONG_LEASE_MS } }), {
-          status: 'released',
-        })
+        const outcome = { text: 'done', keepMs: LONG_LEASE_MS }
+        assert.deepEqual(await fixture.store.release('work', id, { outcome }), { status: 'released' })
         assert.equal(await waitForCachedResult(fixture, remote, waiter), 'done')
         assert.equal(await readCachedResult(remote, 'work'), 'done')
         assert.equal(await fixture.store.forget?.('work'), true)

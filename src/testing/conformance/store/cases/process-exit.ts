@@ -28,14 +28,10 @@ export const processExitCases = skipUnless('detectsProcessExit', [
       const { id, reply } = await holdPastTtl(fixture, await fixture.openSession(), UNTIL_EXIT)
       assert.equal(reply.validUntilMs, Number.POSITIVE_INFINITY)
       assert.equal(await isFree(fixture), false)
-      assert.deepEqual(
-        (await fixture.getHolders('ship')).map(({ expiresInMs }) => expiresInMs),
-        [Number.POSITIVE_INFINITY],
-      )
-      const renewed = await fixture.store.renew('ship', id, LONG_LEASE_MS, undefined, undefined, {
-        session: id.split('.')[0],
-        ...UNTIL_EXIT,
-      })
+      const expiries = (await fixture.getHolders('ship')).map(({ expiresInMs }) => expiresInMs)
+      assert.deepEqual(expiries, [Number.POSITIVE_INFINITY])
+      const binding = { session: id.split('.')[0], ...UNTIL_EXIT }
+      const renewed = await fixture.store.renew('ship', id, LONG_LEASE_MS, undefined, undefined, binding)
       assert.deepEqual(renewed, { status: 'held', validUntilMs: Number.POSITIVE_INFINITY })
       assert.deepEqual(await fixture.store.release('ship', id), { status: 'released' })
     },

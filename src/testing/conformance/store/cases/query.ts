@@ -33,10 +33,8 @@ export const queryCases: StoreCase[] = [
       const first = await session.claimQueued('seen', { priority: 3 })
       await fixture.advance(30)
       const { held, pending } = await fixture.peer.query({ name: 'seen' })
-      assert.deepEqual(
-        held.map((record) => [record.id, record.mode, record.permits, record.limit]),
-        [[holder.id, 'exclusive', 1, 1]],
-      )
+      const holders = held.map((record) => [record.id, record.mode, record.permits, record.limit])
+      assert.deepEqual(holders, [[holder.id, 'exclusive', 1, 1]])
       const waiters = pending.map(({ ageMs, ...rest }) => {
         assert.ok(ageMs >= 25 && ageMs < 10_000, `unexpected ageMs ${ageMs}`)
         return rest
@@ -64,16 +62,10 @@ export const queryCases: StoreCase[] = [
       }
       assert.deepEqual(await queryNames({}), [...names].sort())
       for (const value of [...names, 'app:', '', '{', 'app:[', 'nothing']) {
-        assert.deepEqual(
-          await queryNames({ name: value }),
-          names.filter((name) => name === value),
-          `wrong result for the name ${value}`,
-        )
-        assert.deepEqual(
-          await queryNames({ prefix: value }),
-          names.filter((name) => name.startsWith(value)).sort(),
-          `wrong result for the prefix ${value}`,
-        )
+        const byName = names.filter((name) => name === value)
+        assert.deepEqual(await queryNames({ name: value }), byName, `wrong result for the name ${value}`)
+        const byPrefix = names.filter((name) => name.startsWith(value)).sort()
+        assert.deepEqual(await queryNames({ prefix: value }), byPrefix, `wrong result for the prefix ${value}`)
       }
     },
   },

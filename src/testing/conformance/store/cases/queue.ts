@@ -128,19 +128,14 @@ export const queueCases: StoreCase[] = [
     async run(fixture) {
       const session = await fixture.openSession()
       const writer = await session.claimGranted('rw')
-      const readers = [
-        await session.claimQueued('rw', READER),
-        await session.claimQueued('rw', READER),
-        await session.claimQueued('rw', READER),
-      ]
+      const readers: SentClaim<WaitingReply>[] = []
+      for (let i = 0; i < 3; i++) readers.push(await session.claimQueued('rw', READER))
       const next = await session.claimQueued('rw')
       const last = await session.claimQueued('rw', READER)
       await fixture.store.release('rw', writer.id)
       for (const reader of readers) await session.acceptGrant(reader)
-      assert.deepEqual(
-        await session.getNotifiedIds([...readers, next, last]),
-        readers.map((reader) => reader.id),
-      )
+      const readerIds = readers.map((reader) => reader.id)
+      assert.deepEqual(await session.getNotifiedIds([...readers, next, last]), readerIds)
       for (const reader of readers) await fixture.store.release('rw', reader.id)
       await session.acceptGrant(next)
     },
@@ -165,9 +160,7 @@ export const queueCases: StoreCase[] = [
       let deadlineMs = fixture.now() + fixture.store.claimWindowMs
       const polling = fixture.pollUntil('the grant of the waiter', async () => {
         const sentMs = fixture.now()
-        await fixture.runBefore(deadlineMs, async () => {
-          await other.claimBusy('ended', {}, 'a new claim must not overtake the waiter')
-        })
+        await fixture.runBefore(deadlineMs, () => other.claimBusy('ended', {}, 'a new claim must not overtake the waiter'))
         deadlineMs = sentMs + fixture.store.claimWindowMs
         if (failure !== undefined) throw failure
         return granted

@@ -46,17 +46,10 @@ export const releaseCases: StoreCase[] = [
     needsLimits: true,
     async run(fixture) {
       const session = await fixture.openSession()
-      const claims = [
-        await session.claimGranted('both', countedClaim(1, 3)),
-        await session.claimGranted('both', countedClaim(1, 3)),
-        await session.claimGranted('both', countedClaim(1, 3)),
-      ]
-      const first = claims[0]!.id
-      const replies = await Promise.all([
-        fixture.store.release('both', first),
-        fixture.peer.release('both', first),
-        fixture.store.release('both', first),
-      ])
+      const { id } = await session.claimGranted('both', countedClaim(1, 3))
+      await session.claimGranted('both', countedClaim(1, 3))
+      await session.claimGranted('both', countedClaim(1, 3))
+      const replies = await Promise.all([fixture.store, fixture.peer, fixture.store].map((store) => store.release('both', id)))
       assert.deepEqual(replies.map((reply) => reply.status).sort(), ['absent', 'absent', 'released'])
       await session.claimGranted('both', countedClaim(1, 3))
       await session.claimBusy('both', countedClaim(1, 3), 'only one permit may be freed')
@@ -171,11 +164,8 @@ export const releaseCases: StoreCase[] = [
         const next = await session.claimQueued('abort')
         const released = fixture.store.release('abort', id)
         if (!isConcurrent) await released
-        const cancellations = [
-          fixture.store.release('abort', canceled.id, { withdraw: true }),
-          fixture.store.release('abort', canceled.id, { withdraw: true }),
-        ]
-        await Promise.all([released, ...cancellations])
+        const cancel = () => fixture.store.release('abort', canceled.id, { withdraw: true })
+        await Promise.all([released, cancel(), cancel()])
         await session.acceptGrant(next)
         assert.deepEqual(await fixture.getHolderIds('abort'), [next.id])
         await fixture.store.release('abort', next.id)

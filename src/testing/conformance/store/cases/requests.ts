@@ -78,10 +78,8 @@ export const requestCases: StoreCase[] = [
       const session = await fixture.openSession()
       const granted = session.createRequest('twice')
       const replies = await Promise.all([fixture.store.acquire(granted), fixture.store.acquire(granted)])
-      assert.deepEqual(
-        replies.map((reply) => reply.status),
-        ['granted', 'granted'],
-      )
+      const statuses = replies.map((reply) => reply.status)
+      assert.deepEqual(statuses, ['granted', 'granted'])
       assert.equal(new Set(replies.map((reply) => reply.status === 'granted' && reply.fencingToken)).size, 1)
       const waiting = session.createRequest('twice')
       await Promise.all([fixture.store.acquire(waiting), fixture.store.acquire(waiting)])

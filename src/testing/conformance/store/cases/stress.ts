@@ -3,7 +3,9 @@
 import assert from 'node:assert/strict'
 import { setImmediate } from '../../../../util/time/native-timers.js'
 import { countedClaim, READER, type StoreCase, type StoreFixture } from '../fixture.js'
-import { type ClaimOverrides, type SentClaim, type TestSession, TooSlowError, type WaitingReply } from '../session.js'
+import { type ClaimOverrides, type TestSession, TooSlowError } from '../session.js'
+
+type ClaimPicker = (random: () => number) => ClaimOverrides
 
 /** Creates a deterministic generator of random numbers in [0, 1) (mulberry32). */
 function createRandom(seed: number): () => number {
@@ -22,11 +24,9 @@ class UsageTracker {
   writers = 0
   permits = 0
   grants = 0
+  private readonly tokens = new Set<number>()
 
-  constructor(
-    private readonly maxPermits: number,
-    private readonly tokens = new Set<number>(),
-  ) {}
+  constructor(private readonly maxPermits: number) {}
 
   recordGrant(claim: ClaimOverrides, token: number): void {
     this.grants += 1
@@ -66,7 +66,7 @@ async function runCycle(
       return
     }
     try {
-      token = (await session.acceptGrant({ request, id, reply } as SentClaim<WaitingReply>)).fencingToken
+      token = (await session.acceptGrant({ request, id, reply })).fencingToken
     } catch (error) {
       if (!(error instanceof TooSlowError)) throw error
       // The grant expired before it could be confirmed. Under this load, treat that as another cancellation.
@@ -75,7 +75,7 @@ async function runCycle(
     }
   } else {
     assert.equal(reply.status, 'granted')
-    token = reply.status === 'granted' ? reply.fencingToken : Number.NaN
+    token = reply.fencingToken
   }
   usage.recordGrant(claim, token)
   for (let ticks = Math.floor(random() * 4); ticks > 0; ticks--) await new Promise((resolve) => setImmediate(resolve))
@@ -84,12 +84,7 @@ async function runCycle(
   assert.equal((await fixture.store.release(name, id)).status, 'released')
 }
 
-async function runTraffic(
-  fixture: StoreFixture,
-  seed: number,
-  maxPermits: number,
-  pickClaim: (random: () => number) => ClaimOverrides,
-): Promise<void> {
+async function runTraffic(fixture: StoreFixture, seed: number, maxPermits: number, pickClaim: ClaimPicker): Promise<void> {
   const random = createRandom(seed)
   const usage = new UsageTracker(maxPermits)
   const sessions = await Promise.all(Array.from({ length: 6 }, (_, i) => fixture.openSession(i % 2 === 0 ? fixture.store : fixture.peer)))

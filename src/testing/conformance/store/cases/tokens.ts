@@ -25,11 +25,8 @@ export const tokenCases: StoreCase[] = [
       const claims = await Promise.all(Array.from({ length: 20 }, () => session.claimGranted('shared', READER)))
       const tokens = claims.map((claim) => claim.reply.fencingToken)
       assert.equal(new Set(tokens).size, 20)
-      assert.deepEqual(
-        tokens,
-        [...tokens].sort((a, b) => a - b),
-        'tokens must increase in the order of the grants',
-      )
+      const ascending = tokens.toSorted((a, b) => a - b)
+      assert.deepEqual(tokens, ascending, 'tokens must increase in the order of the grants')
     },
   },
   {
@@ -43,10 +40,7 @@ export const tokenCases: StoreCase[] = [
       assert.ok(grant.fencingToken > first.reply.fencingToken)
       const reply = await fixture.runBefore(grant.validUntilMs, () => session.resend(next))
       assert.equal(reply.status === 'granted' && reply.fencingToken, grant.fencingToken)
-      assert.deepEqual(
-        (await fixture.getHolders('pushed')).map((record) => record.fencingToken),
-        [grant.fencingToken],
-      )
+      assert.deepEqual(await fixture.getHolderTokens('pushed'), [grant.fencingToken])
     },
   },
   {
@@ -67,10 +61,7 @@ export const tokenCases: StoreCase[] = [
       const session = await fixture.openSession()
       const { id, reply } = await session.claimGranted('renewed')
       await fixture.store.renew('renewed', id, 90_000)
-      assert.deepEqual(
-        (await fixture.getHolders('renewed')).map((record) => record.fencingToken),
-        [reply.fencingToken],
-      )
+      assert.deepEqual(await fixture.getHolderTokens('renewed'), [reply.fencingToken])
     },
   },
 ]
