@@ -358,7 +358,7 @@ export class QueueSlot {
 
   close(): void {
     if (this.isClosed) return
-    const isTryOutstanding = this.state === 'probing' || (!this.isIdle && !this.request.queue && this.sentAtMs !== undefined)
+    const isTryOutstanding = this.state === 'probing' || (this.state === 'inFlight' && !this.request.queue)
     this.state = isTryOutstanding ? 'closing' : 'closed'
   }
 }
