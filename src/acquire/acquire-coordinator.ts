@@ -95,6 +95,7 @@ export class AcquireCoordinator {
     const fencingToken = sharedGrant.handOff(nowMs, nextWaiter.priority, queue.contention, this.options.handoffLimits, claimWindowMs)
     if (fencingToken === undefined) return false
     nextWaiter.reportWaiting()
+    if (nextWaiter.settled) return false
     this.settle(nextWaiter, () => this.throttle.runOrDefer(nowMs, () => nextWaiter.grant(sharedGrant, fencingToken, nowMs)))
     if (nextWaiter.slot !== undefined) this.vacate(nextWaiter.slot, queue, true)
     this.advance(queue)

@@ -140,6 +140,7 @@ export class AcquireRequester {
   ): void {
     const { pending } = slot
     pending.reportWaiting()
+    if (slot.isClosed) return
     slot.request.ticket = ticket
     const queue = pending.queue as WaitQueue
     if (newTicket !== undefined) queue.ticketBaseline = { newTicket, atMs: slot.sentAtMs as number }
@@ -156,6 +157,7 @@ export class AcquireRequester {
     const { queue, claim } = pending
     if (slot.isParked) return this.coordinator.onResult(slot, { kind: 'unclaimed' })
     if (pushed) pending.reportWaiting()
+    if (slot.isClosed) return
     // A pushed grant may lack replica acknowledgment, a check for a cached result, or proof that this process is alive. Resending the
     // request provides all three, and renews the grant.
     if (pushed && (request.minReplicas || request.acceptCachedResult || this.context.store.detectsProcessExit)) return this.resend(slot)

@@ -214,7 +214,7 @@ export class PendingClaim implements PriorityQueueEntry<PendingClaim> {
     runInContext(this.context, () => publish('halocksmith:ungranted', message))
   }
 
-  /** Notifies the caller, once, that the claim is waiting. */
+  /** Notifies the caller, once, that the claim is waiting. A listener may abort the claim before this returns. */
   reportWaiting(): void {
     if (this.isWaitReported || this.settled) return
     this.isWaitReported = true
