@@ -32,7 +32,17 @@ describe('thousands of', () => {
     const worker = spawnWorker('growth.cjs', {}, { execArgv: ['--expose-gc'], env: { REDIS_URL: redis.url, SCENARIO: scenario } })
     const { bytesEach, inside, newListeners, active } = await worker.next('done', 50_000)
     expect(bytesEach).toBeLessThan(MAX_BYTES_EACH)
-    expect(inside).toEqual({ waiting: 0, names: 0, takingBack: 0, unwanted: 0, givenUp: true, leases: 0, due: 0, checks: 0, releasing: 0 })
+    expect(inside).toEqual({
+      slots: 0,
+      queues: 0,
+      cancellations: 0,
+      abandoned: 0,
+      areCanceledIdsBounded: true,
+      leases: 0,
+      renewals: 0,
+      polls: 0,
+      releases: 0,
+    })
     expect([newListeners, active]).toEqual([0, []])
     // Each of the three locksmiths has at most one connection and one subscription. The callback API's locksmith may be unused.
     const clients = await redis.clientList()

@@ -21,21 +21,21 @@ function getLockManager(locksmith) {
     session.post(method, params, (error, result) => (reply = error ?? result))
     return reply
   }
-  const inspected = { locksmith, claims: undefined }
+  const inspected = { locksmith, manager: undefined }
   Object.assign(globalThis, { inspected })
   const { objectId } = post('Runtime.evaluate', { expression: 'inspected.locksmith' }).result
   const { privateProperties } = post('Runtime.getProperties', { objectId, ownProperties: true })
-  const { value } = privateProperties.find((/** @type {{ name: string }} */ { name }) => name === '#claims')
-  post('Runtime.callFunctionOn', { objectId: value.objectId, functionDeclaration: 'function () { inspected.claims = this }' })
+  const { value } = privateProperties.find((/** @type {{ name: string }} */ { name }) => name === '#manager')
+  post('Runtime.callFunctionOn', { objectId: value.objectId, functionDeclaration: 'function () { inspected.manager = this }' })
   session.disconnect()
-  return inspected.claims
+  return inspected.manager
 }
 
 const { REDIS_URL: url = '', SCENARIO: scenario = '' } = process.env
 const locksmith = halocksmith.createLocksmith({ url })
 const holder = halocksmith.createLocksmith({ url })
 
-const { room, keeper, holding } = getLockManager(locksmith)
+const { coordinator, leaseManager, services } = getLockManager(locksmith)
 
 const WARM_UP_COUNT = 2_000
 
@@ -99,15 +99,15 @@ async function main() {
     type: 'done',
     bytesEach: (after - before) / count,
     inside: {
-      waiting: room.byId.size,
-      names: room.lines.byName.size,
-      takingBack: room.takingBack.size,
-      unwanted: room.takingBack.unwanted.size,
-      givenUp: room.takingBack.names.size <= 1_000,
-      leases: keeper.byId.size,
-      due: keeper.due.size,
-      checks: room.lines.checks.size,
-      releasing: holding.pendingReleases.size,
+      slots: coordinator.slotsById.size,
+      queues: coordinator.queues.byName.size,
+      cancellations: coordinator.canceller.size,
+      abandoned: coordinator.canceller.abandoned.size,
+      areCanceledIdsBounded: coordinator.canceller.namesById.size <= 1_000,
+      leases: leaseManager.byId.size,
+      renewals: leaseManager.timer.size,
+      polls: coordinator.queues.scheduler.size,
+      releases: services.releaser.releases.size,
     },
     newListeners: countListeners() - listenersBefore,
     active: process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout' || kind === 'Immediate'),
@@ -132,7 +132,7 @@ async function repeat(operation, count) {
 
 /** Returns the heap usage after in-flight cancellations have finished and finalizers have run. */
 async function settledHeap() {
-  while (room.takingBack.size > 0) await new Promise((resolve) => setTimeout(resolve, 5))
+  while (coordinator.canceller.size > 0) await new Promise((resolve) => setTimeout(resolve, 5))
   for (let i = 0; i < 3; i++) {
     await new Promise((resolve) => setTimeout(resolve, 10))
     globalThis.gc?.()
