@@ -41,7 +41,8 @@ const SECURITY_HEADERS = {
  *
  * @throws {LockOptionError} if an option is invalid or unknown, or `locksmith` is not a `Locksmith` instance
  * @example
- * createServer(createDashboard(locksmith, { token: process.env.DASHBOARD_TOKEN })).listen(7420)
+ * import { createServer } from 'node:http'
+ * createServer(createDashboard(locksmith, { token: process.env.DASHBOARD_TOKEN })).listen(7420, '127.0.0.1')
  */
 export function createDashboard(locksmith: Locksmith, options: DashboardOptions = {}): DashboardHandler {
   checkLocksmith(locksmith)

@@ -34,6 +34,7 @@ const lockStorage = new AsyncLocalStorage<HeldLock>()
  *
  * @throws {Error} if no `@Locked` method is running
  * @example
+ * import { currentLock } from 'halocksmith/nestjs'
  * await fetch(url, { signal: currentLock().signal })
  */
 export function currentLock(): HeldLock {

@@ -25,6 +25,7 @@ let moduleCount = 0
  * Provides a `Locksmith` instance to the application, and closes it when the application shuts down.
  *
  * @example
+ * import { HalocksmithModule } from 'halocksmith/nestjs'
  * const imports = [HalocksmithModule.forRoot({ url: process.env.REDIS_URL })]
  */
 // biome-ignore lint/complexity/noStaticOnlyClass: Nest's dynamic modules are classes with static methods
