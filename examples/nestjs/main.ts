@@ -5,7 +5,7 @@ import { currentLock, HalocksmithModule, Locked } from 'halocksmith/nestjs'
 
 @Injectable()
 class Invoices {
-  /** Of all processes, one at a time sends the same invoice. */
+  /** Only one process at a time can send a given invoice. */
   @Locked('invoice:{0}')
   async send(id: number): Promise<void> {
     for (const page of [1, 2, 3]) {
@@ -17,7 +17,7 @@ class Invoices {
 }
 
 @Module({
-  // When the application is closed, methods that run may finish for ten seconds.
+  // On shutdown, running methods have 10 seconds to finish.
   imports: [HalocksmithModule.forRoot({ url: process.env.REDIS_URL, drainMs: 10_000 })],
   providers: [Invoices],
 })
@@ -25,7 +25,7 @@ class AppModule {}
 
 async function main(): Promise<void> {
   const app = await NestFactory.createApplicationContext(AppModule)
-  app.enableShutdownHooks() // closes it on SIGTERM, too
+  app.enableShutdownHooks() // also shuts down on SIGTERM
   await app.get(Invoices).send(42)
   await app.close()
 }

@@ -1,7 +1,7 @@
 groups:
   - name: halocksmith
     rules:
-      # The longest hold that went well
+      # The longest hold that ended without an error
       - record: halocksmith:hold_duration:max
         expr: histogram_quantile(1, sum by (le, halocksmith_lock_name) (halocksmith_hold_duration_seconds_bucket{error_type=""}))
 
@@ -16,8 +16,8 @@ groups:
         annotations:
           summary: Lock {{ $labels.halocksmith_lock_name }} has been held for {{ humanizeDuration $value }}{{ with $labels.instance }} by {{ . }}{{ end }}
           description: >-
-            No hold of the last week took half as long. `npx halocksmith ls` shows the holder, and who waits. If it hangs, restart that process: the next one
-            enters when the lease ends. `maxHoldMs` limits such holds.
+            This is more than twice the longest hold of the past week. Run `npx halocksmith ls` to see the holder and its waiters. If the holder is
+            stuck, restart its process: the next waiter acquires the lock when the lease expires. Set `maxHoldMs` to limit the hold time.
 
       - alert: LockWaitersGrow
         expr: |
@@ -32,10 +32,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} claims wait for lock {{ $labels.halocksmith_lock_name }}"
+          summary: "{{ $value }} requests are waiting for lock {{ $labels.halocksmith_lock_name }}"
           description: >-
-            It would take more than a minute to serve them, and yesterday there were not half as many. Look at the time held. If it grew, find out why. If not,
-            more work comes than one holder can do: use more locks with less behind each.
+            The queue would take more than a minute to drain, and is more than twice as long as it was a day ago. If the hold time has increased,
+            find the cause. Otherwise the load exceeds what one holder can handle: use finer-grained locks.
 
       - alert: LockLost
         expr: |
@@ -45,9 +45,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Lock {{ $labels.halocksmith_lock_name }} was lost while it was held
+          summary: Lock {{ $labels.halocksmith_lock_name }} was lost while held
           description: >-
-            Two processes may have worked at once: check what they wrote. Look for a server that restarted or failed over, and for a blocked event loop.
+            Two processes may have been in the critical section concurrently, so check the data that they wrote. Look for a restart or failover of
+            the store, and for a blocked event loop.
 
       - alert: LockUnavailable
         expr: |
@@ -57,10 +58,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Programs get no locks, because the server of locks does not answer or refuses
+          summary: Lock requests are failing because the store is unreachable or rejects them
           description: >-
-            Check that it runs and can be reached: `npx halocksmith doctor` says what is wrong. The errors with the code LOCK_UNAVAILABLE in the programs' logs
-            have the cause.
+            Run `npx halocksmith doctor` to check connectivity and configuration. The LOCK_UNAVAILABLE errors in the application logs include the
+            cause.
 
       - alert: LockServerSlow
         expr: histogram_quantile(0.99, sum by (le) (rate(halocksmith_renewal_duration_seconds_bucket[5m]))) > 0.5
@@ -68,16 +69,16 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The server of locks takes {{ humanizeDuration $value }} to renew a lock
+          summary: The store takes {{ humanizeDuration $value }} to renew a lease
           description: >-
-            Check its load, in Redis with `SLOWLOG`, in PostgreSQL with `pg_stat_activity`; the network, and the event loop of the programs.
+            Check the load on the store (`SLOWLOG` in Redis, `pg_stat_activity` in PostgreSQL), the network, and the application's event loop delay.
 
       - alert: LockServerSilent
         expr: max(max_over_time(halocksmith_renewal_age_seconds[5m])) > 15
         labels:
           severity: critical
         annotations:
-          summary: A lock was not renewed for {{ humanizeDuration $value }}
+          summary: A lock has not been renewed for {{ humanizeDuration $value }}
           description: >-
-            Locks are lost when their lease ends, after 30 s if `ttlMs` is not set. Check that the server can be reached, and that no program blocks its event
-            loop.
+            A lock is lost when its lease expires, after 30 s unless `ttlMs` is set. Check that the store is reachable, and that the application is
+            not blocking its event loop.
