@@ -3,7 +3,21 @@
 import type { Attributes, Meter, ObservableGauge, ObservableResult } from '@opentelemetry/api'
 import { monotonicMs, queueMicrotask } from '../util/time/native-timers.js'
 import { ATTR_LOCK_NAME, type AttributeResolver, getErrorType, LOCK_LOST, type TelemetryRecorder, withErrorType } from './recorder.js'
-import { DURATION_HISTOGRAM_OPTIONS, HOLD_HISTOGRAM_OPTIONS, toSeconds } from './units.js'
+
+const BOUNDARIES = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300]
+
+/** The histogram options for waits and renewals. OpenTelemetry measures time in seconds. */
+export const DURATION_HISTOGRAM_OPTIONS = Object.freeze({ unit: 's', advice: { explicitBucketBoundaries: [...BOUNDARIES, 3_600] } })
+
+/** The histogram options for hold times. Jobs hold locks for hours and leaders for days, and alerts compare against the usual time. */
+export const HOLD_HISTOGRAM_OPTIONS = Object.freeze({
+  unit: 's',
+  advice: { explicitBucketBoundaries: [...BOUNDARIES, 1_800, 3_600, 21_600, 86_400, 604_800] },
+})
+
+function toSeconds(ms: number): number {
+  return ms / 1_000
+}
 
 /** The SDK's cardinality limit for one metric. */
 const MAX_NAMES = 2_000

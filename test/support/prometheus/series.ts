@@ -1,6 +1,6 @@
 /** Generates the series that Prometheus would scrape from applications with a given lock usage. */
 
-import { DURATION_HISTOGRAM_OPTIONS, HOLD_HISTOGRAM_OPTIONS } from '../../../src/opentelemetry/units.js'
+import { DURATION_HISTOGRAM_OPTIONS, HOLD_HISTOGRAM_OPTIONS } from '../../../src/opentelemetry/metrics.js'
 import type { Series } from './promtool.js'
 
 /** A simulated application. Times are in seconds from the start of the series. */

@@ -33,9 +33,9 @@ test.each([
   [
     ['dashboard'],
     { HALOCKSMITH_DASHBOARD_TOKEN: 'short' },
-    /^halocksmith: HALOCKSMITH_DASHBOARD_TOKEN must be a text of at least \d+ characters\n$/,
+    /^halocksmith: HALOCKSMITH_DASHBOARD_TOKEN must be a string of at least \d+ characters\n$/,
   ],
-  [['dashboard', '--allow-host', 'a/b'], {}, /^halocksmith: --allow-host must have names alone/],
+  [['dashboard', '--allow-host', 'a/b'], {}, /^halocksmith: --allow-host must contain only hostnames/],
   [['ls'], { HALOCKSMITH_URL: 'http://a' }, /^halocksmith: HALOCKSMITH_URL must start with /],
   [['ls'], { HALOCKSMITH_URL: '', REDIS_URL: 'http://a' }, /^halocksmith: REDIS_URL must start with /],
   [['ls', '--url', 'http://a'], {}, /^halocksmith: --url must start with /],
