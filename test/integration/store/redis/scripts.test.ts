@@ -29,6 +29,13 @@ test('issues a token that is not behind the clock, however long the previous hol
   expect(Number(await redis.command('HGET', STATE_KEY, 'token'))).toBeGreaterThanOrEqual(Number(seconds) * 1e6 + Number(us))
 })
 
+test('issues increasing tokens to successive holders in one call', async () => {
+  const replies = await call(acquireOperation('h.1'), 'L h.1 0 0 0', acquireOperation('h.2'), 'L h.2 0 0 0', acquireOperation('h.3'))
+  const getToken = (index: number): number => Number(String(replies[index]).split(' ')[1])
+  expect(getToken(2)).toBeGreaterThan(getToken(0))
+  expect(getToken(4)).toBeGreaterThan(getToken(2))
+})
+
 test('finds nothing to release after the lease has expired while others wait', async () => {
   const subscriber = await redis.connect()
   await subscriber.subscribe(`p:inbox:${sha1('w')}`, () => {})
@@ -115,6 +122,14 @@ describe('the state of a continuously used name keeps a TTL of an hour', () => {
     await grant('h.2')
     expect(await getTtlMs()).toBeGreaterThan(HOUR_MS)
   })
+
+  test('but not because of a release that finds nothing to release', async () => {
+    await grant('h.1')
+    await call('L h.1 0 0 0')
+    await shortenTtl()
+    expect(await firstReply('L h.1 0 0 0')).toBe('0')
+    expect(await getTtlMs()).toBeLessThanOrEqual(20_000)
+  })
 })
 
 describe('a token that is ahead of the clock after a rollback is kept until the clock catches up', () => {
@@ -155,6 +170,13 @@ describe('a token that is ahead of the clock after a rollback is kept until the 
     await call(`L h.1 0 0 ${lastToken}`)
     expect(await token()).toBe(lastToken)
     expect(Number(await redis.command('PTTL', STATE_KEY))).toBeGreaterThan(2 * DAY_MS)
+  })
+
+  test('with a margin of a minute', async () => {
+    const lastToken = await setFutureToken(2)
+    await call(acquireOperation('h.1'), 'R h.1 90000')
+    const expiresMs = Number(await redis.command('PTTL', STATE_KEY)) + Date.now()
+    expect(expiresMs - lastToken / 1_000).toBeGreaterThan(59_000)
   })
 })
 
@@ -201,6 +223,15 @@ test('sets the limit when a claim that returns with its ticket is granted immedi
   expect(await firstReply(acquireOperation('o.1', { mode: 'c', limit: 0, queue: '0' }))).toBe('3 2')
 })
 
+test('stores the smallest limit of the holders until more permits than that are in use', async () => {
+  const storedLimits: string[] = []
+  for (const [index, limit] of [4, 3, 5, 5].entries()) {
+    expect(await firstReply(acquireOperation(`h.${index}`, { mode: 'c', limit }))).toMatch(/^1 /)
+    storedLimits.push(await redis.command('HGET', STATE_KEY, 'limit'))
+  }
+  expect(storedLimits).toEqual(['4', '3', '3', '5'])
+})
+
 test('clears the limit when all leases have expired', async () => {
   await call(acquireOperation('h.1', { mode: 'c', limit: 2, ttlMs: 20 }))
   const endsMs = Number(await redis.command('HGET', STATE_KEY, 'ends'))
@@ -240,6 +271,22 @@ describe('the state outlives its longest lease by an hour', () => {
       return !(await isHeld('h.2'))
     })
     await call(acquireOperation('h.4', { ...reader, ttlMs: 1_000 }))
+    expect(await ttlHours()).toBeCloseTo(4, 1)
+  })
+
+  test('when a shorter lease was granted earlier in the same call', async () => {
+    await call(acquireOperation('h.1'), 'L h.1 0 0 0', acquireOperation('h.2', { ttlMs: 3 * HOUR_MS }))
+    expect(await ttlHours()).toBeCloseTo(4, 1)
+  })
+
+  test('when another reader releases before its minimum hold time', async () => {
+    await call(acquireOperation('h.1', { mode: 'c', ttlMs: 3 * HOUR_MS }), acquireOperation('h.2', { mode: 'c' }))
+    expect(await call('L h.2 1000 0 0')).toEqual(['1'])
+    expect(await ttlHours()).toBeCloseTo(4, 1)
+  })
+
+  test('when a tombstone is written', async () => {
+    await call(acquireOperation('h.1', { ttlMs: 3 * HOUR_MS }), 'L w.1 0 1 0')
     expect(await ttlHours()).toBeCloseTo(4, 1)
   })
 
@@ -311,6 +358,61 @@ test('skips a waiter whose record was lost', async () => {
   expect(await firstReply(acquireOperation('v.1'))).toMatch(/^0 /)
   expect(await call('L h.1 0 0 0')).toEqual(['1'])
   expect(await isHeld('v.1')).toBe(true)
+})
+
+test('rejects a foreign hash that differs from a lock state with an old token only in its mode', async () => {
+  const fields = ['token', '1000000000000000', 'mode', 'auto', 'used', '1', 'ends', '1', 'span', '1']
+  await redis.command('HSET', STATE_KEY, ...fields)
+  expect(await firstReply(acquireOperation('h.1'))).toContain(`FOREIGN hash ${STATE_KEY}`)
+  expect(await redis.command('HMGET', STATE_KEY, 'mode', 'h.1')).toEqual(['auto', null])
+})
+
+test('ignores foreign data at the queue key when it lists only the holders', async () => {
+  await call(acquireOperation('h.1'))
+  await redis.command('ZADD', `${STATE_KEY}:queue`, 0, 'foreign')
+  expect(await firstReply('Q')).toContain(`FOREIGN zset ${STATE_KEY}:queue`)
+  expect(await firstReply('Q h')).toMatch(/^0,.*,h\.1,/)
+})
+
+/** A fast path that falls back to the general operation gives the same reply, so only the commands show the difference. */
+describe('command counts', () => {
+  test('a new name is granted by the fast path', async () => {
+    const { calls, result } = await redis.countCommands(() => firstReply(acquireOperation('h.1')))
+    expect(result).toMatch(/^1 /)
+    expect(calls).toEqual({ time: 1, hmget: 1, exists: 1, hset: 1, pexpire: 1 })
+  })
+
+  test.each([
+    ['a minute', 60_000],
+    ['two years', 2 * 365 * 24 * HOUR_MS],
+  ])('a free name whose last token is %s old is granted by the fast path', async (_, ageMs) => {
+    await redis.command('HSET', STATE_KEY, 'token', (Date.now() - ageMs) * 1_000)
+    const { calls, result } = await redis.countCommands(() => firstReply(acquireOperation('h.1')))
+    expect(result).toMatch(/^1 /)
+    expect(calls).toEqual({ time: 1, hmget: 1, hset: 1, pexpire: 1 })
+  })
+
+  test('a used name that follows a new name in one call is granted by the fast path', async () => {
+    const { calls } = await redis.countCommands(() => call(acquireOperation('h.1'), 'L h.1 0 0 0', acquireOperation('h.2')))
+    expect(await isHeld('h.2')).toBe(true)
+    expect(calls).toMatchObject({ hmget: 3 })
+  })
+
+  test('a release reads the queue once for each reader that it admits', async () => {
+    const readers = ['w.1', 'w.2', 'w.3', 'w.4']
+    await call(acquireOperation('h.1'), ...readers.map((id) => acquireOperation(id, { mode: 'c' })))
+    const { calls } = await redis.countCommands(() => call('L h.1 0 0 0'))
+    expect(await isHeld('w.4')).toBe(true)
+    // The fast path reads the queue once, and the last read finds it empty.
+    expect(calls).toMatchObject({ zrange: readers.length + 2 })
+  })
+
+  test('a reader without a subscription is dropped after one PUBLISH on a single server', async () => {
+    await call(acquireOperation('h.1'), acquireOperation('w.1', { mode: 'c', wake: 'p' }))
+    const { calls } = await redis.countCommands(() => call('L h.1 0 0 0'))
+    expect([await isQueued('w.1'), await isHeld('w.1')]).toEqual([false, false])
+    expect(calls).toMatchObject({ publish: 1 })
+  })
 })
 
 test('publishes a heartbeat on its channel, also in a batch with other operations', async () => {

@@ -3,6 +3,7 @@ import type { Locksmith } from '../../../../src/index.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { LEASE_MS, RENEWAL_DUE_MS, skipAhead, useWaitsAfterReply } from '../../../support/real-clocks.js'
 import { isLastToken, useRedis } from '../../../support/servers/redis.js'
+import { acquireOperation, createScriptRunner, STATE_KEY } from '../../../support/store/scripts.js'
 import { until } from '../../../support/util/until.js'
 import { useLegacy } from '../../../support/v2/legacy.js'
 import { V2Lock } from '../../../support/v2/v2-lock.js'
@@ -202,6 +203,16 @@ describe('when halocksmith 2 changes the v2 key', () => {
     expect(await getV2Value()).toBe(v2Value)
   })
 
+  test('by acquiring a lost lock, the release reports the loss and leaves the key unchanged', async () => {
+    const v2Lock = await connectV2Lock()
+    const lock = await createSetnxLocksmith().acquire('a')
+    await redis.command('DEL', '__halocksmith:{a}', KEY)
+    await v2Lock.acquire()
+    const v2Value = await getV2Value()
+    expect(await lock.release()).toEqual({ released: false, reason: 'lost' })
+    expect(await getV2Value()).toBe(v2Value)
+  })
+
   test.each(['', '.', '.0', '.25', ' '])('honors a timestamp with the suffix %j', async (suffix) => {
     await redis.command('SET', KEY, `${Math.floor(Date.now() / 1_000) + 100}${suffix}`)
     expect(await createSetnxLocksmith().tryAcquire('a')).toBeNull()
@@ -260,6 +271,34 @@ describe('with processes that use the default protocol', () => {
     await redis.command('SET', KEY, `${Math.floor(Date.now() / 1_000) + 1}.${token}`)
     const lock = await makeLocksmith().acquire('a')
     await lock.release()
+  })
+})
+
+describe('the script', () => {
+  const V2_KEY = 'p:k'
+  const call = createScriptRunner(redis, { protocol: 'setnx', oldPrefix: 'p:' })
+
+  test('repeats the grant if the holder resends its request, and reports that there may be waiters', async () => {
+    const replies = await call(acquireOperation('h.1'))
+    expect(replies).toEqual([expect.stringMatching(/^1 \d+ 60000 1$/)])
+    expect(await call(acquireOperation('h.1'))).toEqual(replies)
+  })
+
+  test('grants an expired lock to a queued waiter, and writes the v2 key for it', async () => {
+    await createScriptRunner(redis)(acquireOperation('h.1'), acquireOperation('w.1'))
+    await redis.command('HSET', STATE_KEY, 'ends', Date.now() - 1_000)
+    expect(await call(acquireOperation('o.1', { queue: '0' }))).toEqual(['2'])
+    const [holder, token] = await redis.command('HMGET', STATE_KEY, 'w.1', 'token')
+    expect(holder).toBe('xinfo')
+    expect(await redis.command('GET', V2_KEY)).toMatch(new RegExp(`^\\d{10}\\.${token}$`))
+  })
+
+  test('deletes the v2 key when it force-releases the holder by its id', async () => {
+    await call(acquireOperation('h.1'))
+    expect(await call('F o.1')).toEqual(['0'])
+    expect(await redis.command('EXISTS', V2_KEY)).toBe(1)
+    expect(await call('F h.1')).toEqual(['1'])
+    expect(await redis.command('EXISTS', V2_KEY)).toBe(0)
   })
 })
 
