@@ -2,9 +2,12 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { afterAll, expect, inject, onTestFinished, test, vi } from 'vitest'
 import { freePort } from '../../scripts/redis-server.mjs'
+import { read } from '../tidy/project-files.js'
+import { createProject } from './project.js'
+import { Remote } from './remote.js'
 import { requirePostgres, requireRedis } from './required-servers.js'
 import { npm, userEnv } from './run.js'
 
@@ -26,6 +29,22 @@ export async function GET() {
   })
 }`
 
+/** The files that docs/nextjs.md shows. Each starts with a comment that contains its path. */
+const [REDIS_MODULE, POSTGRES_MODULE, HANDLER] = Array.from(
+  read('docs/nextjs.md').matchAll(/^```js\n\/\/ (\S+)\n([\s\S]*?)^```/gm),
+  ([, path = '', code = '']) => ({ path, code }),
+)
+
+/** Writes the documented application to `app/<store>/`, so that one build tests both stores. */
+function writeDocumentedApp(project: string, store: string, locksmithModule: typeof HANDLER): void {
+  const invoices = { path: 'lib/invoices.js', code: 'export const payInvoice = () => {}' }
+  for (const { path, code } of [locksmithModule!, HANDLER!, invoices]) {
+    const file = join(project, 'app', store, path)
+    mkdirSync(dirname(file), { recursive: true })
+    writeFileSync(file, code.replaceAll('globalThis.locksmith', `globalThis.${store}Locksmith`))
+  }
+}
+
 const redis = requireRedis()
 const postgres = requirePostgres()
 const dir = realpathSync(mkdtempSync(join(tmpdir(), 'halocksmith-next-')))
@@ -39,10 +58,14 @@ test('a standalone Next.js build has no warnings, and acquires Redis and Postgre
     cpSync(join(inject('app'), path), join(project, path), { recursive: true })
   mkdirSync(join(project, 'app'))
   writeFileSync(join(project, 'app/route.js'), ROUTE)
+  writeDocumentedApp(project, 'redis', REDIS_MODULE)
+  writeDocumentedApp(project, 'postgres', POSTGRES_MODULE)
   writeFileSync(join(project, 'next.config.js'), "module.exports = { output: 'standalone' }")
   process.env.NEXT_TELEMETRY_DISABLED = '1'
+  // The build evaluates the route modules.
+  const urls = { DATABASE_URL: postgres.url, REDIS_URL: redis.url }
   // Warnings go to stderr, which `run` does not return.
-  const build = spawn(process.execPath, ['node_modules/next/dist/bin/next', 'build'], { cwd: project, env: userEnv() })
+  const build = spawn(process.execPath, ['node_modules/next/dist/bin/next', 'build'], { cwd: project, env: { ...userEnv(), ...urls } })
   let output = ''
   for (const stream of [build.stdout, build.stderr]) stream.on('data', (chunk) => (output += chunk))
   expect((await once(build, 'close'))[0], output).toBe(0)
@@ -51,7 +74,7 @@ test('a standalone Next.js build has no warnings, and acquires Redis and Postgre
   cpSync(join(project, '.next/standalone'), deployed, { recursive: true, verbatimSymlinks: true })
   rmSync(project, { recursive: true })
   const port = await freePort()
-  const env = { ...userEnv(), HOSTNAME: '127.0.0.1', PORT: `${port}`, DATABASE_URL: postgres.url, REDIS_URL: redis.url }
+  const env = { ...userEnv(), HOSTNAME: '127.0.0.1', PORT: `${port}`, ...urls }
   const server = spawn(process.execPath, ['server.js'], { cwd: deployed, env, stdio: 'ignore' })
   onTestFinished(() => void server.kill('SIGKILL'))
   const response = await vi.waitFor(() => fetch(`http://127.0.0.1:${port}/`), { timeout: 60_000 })
@@ -61,4 +84,14 @@ test('a standalone Next.js build has no warnings, and acquires Redis and Postgre
     sql: 'done',
     url: expect.stringMatching(/^done$|^LOCK_UNAVAILABLE: .*bundle.*as client instead of url/),
   })
+
+  for (const [store, url] of Object.entries({ redis: redis.url, postgres: postgres.url })) {
+    const pay = async () => (await fetch(`http://127.0.0.1:${port}/${store}/app/invoices/42`, { method: 'POST' })).status
+    const holder = new Remote(await createProject(inject('app'), ['pg']), [process.execPath], { url })
+    onTestFinished(() => holder.kill())
+    await holder.call('acquire', 'invoice:42')
+    expect(await pay(), store).toBe(409)
+    await holder.call('release', 'invoice:42')
+    expect(await pay(), store).toBe(204)
+  }
 })

@@ -43,6 +43,10 @@ export class Remote {
     return { code: this.#child.exitCode, stderr: this.#stderr }
   }
 
+  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
+    this.#child.kill(signal)
+  }
+
   async kill(): Promise<void> {
     this.#child.kill('SIGKILL')
     await this.#closed
