@@ -29,7 +29,7 @@ interface Runner {
 }
 
 /** The guide to testing applications, and the guide to the conformance suites for stores and client adapters. */
-const [GUIDE, CONFORMANCE] = [read('docs/testing.md'), read('docs/internals/authors.md')]
+const [GUIDE, CONFORMANCE] = [read('docs/testing.md'), read('docs/internals/extending.md')]
 const getCodeBlocks = (text: string, fence: string): string[] =>
   [...text.matchAll(/^```(.*)\n([\s\S]*?)^```/gm)].filter(([, info]) => info === fence).map(([, , code]) => code as string)
 
