@@ -183,7 +183,7 @@ describe.each(STORES)('reentrant (%s)', (_, create) => {
         const innermost = await locksmith.acquire(name, REENTRANT)
         started.open()
         await waitForAbort(lock.signal)
-        expect(lock.signal.reason).toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('has ended') })
+        expect(lock.signal.reason).toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('has finished') })
         await freed.opened
         expect([lock.state, innermost.state]).toEqual(['released', 'released'])
         expect(await innermost.release()).toEqual({ released: false, reason: 'already released' })
@@ -244,7 +244,7 @@ describe.each(STORES)('reentrant (%s)', (_, create) => {
 
   test('rejects once() and lead() inside a callback that holds their name, instead of waiting', async () => {
     const [locksmith, name] = [create(), uniqueName()]
-    const expectedError = { code: 'LOCK_OPTION', message: expect.stringContaining(`share "${name}", which a section around it holds`) }
+    const expectedError = { code: 'LOCK_OPTION', message: expect.stringContaining(`share lock "${name}" with an enclosing callback`) }
     await locksmith.using(name, REENTRANT, async () => {
       const claims = [
         locksmith.once(name, REENTRANT, () => {}),

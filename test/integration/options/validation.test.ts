@@ -118,7 +118,7 @@ describe('other invalid arguments', () => {
       expectOptionError(await getRejection(untyped.semaphore('a', 2).using({ permits: 1 })), 'fn')
       expectOptionError(await getRejection(untyped.query({ names: 'a' })), 'names')
       expectOptionError(await getRejection(untyped.query(null)), 'filter')
-      expect((await getRejection(untyped.query({ names: 'a' }))).message).toContain('a query')
+      expect((await getRejection(untyped.query({ names: 'a' }))).message).toContain('query()')
       expectOptionError(await getRejection(untyped.restore('x')), 'serialized')
       expectOptionError(await getRejection(untyped.restore(undefined)), 'serialized')
     })
