@@ -72,7 +72,7 @@ export class AcquireCoordinator {
         pending.removeAbortListener = addAbortListener(signal, () => this.abort(pending, () => pending.reject(getAbortReason(signal))))
       if (waitMs > 0 && waitMs < Number.POSITIVE_INFINITY) this.timeouts.arm(pending, waitMs)
       if (waitMs === 0) return this.assignSlot(pending, false)
-      if (!this.context.store.hasResponded) this.outageReporter.watch()
+      if (!this.context.store.hasAnswered) this.outageReporter.watch()
       const queue = this.queues.add(pending)
       if (queue === undefined) return this.assignSlot(pending, true)
       this.admit(pending, queue)

@@ -25,7 +25,7 @@ export class OutageReporter {
   private closed = false
 
   constructor(
-    private readonly store: Pick<LockStore, 'hasResponded' | 'lastError' | 'load'>,
+    private readonly store: Pick<LockStore, 'hasAnswered' | 'lastError' | 'load'>,
     private readonly clock: Clock,
     /** Returns the wait queues of all lock names. */
     private readonly getQueues: () => readonly WaitQueue[],
@@ -49,9 +49,9 @@ export class OutageReporter {
 
   private check(stepMs: number): void {
     // If the store has replied to other claims, these will soon get a reply too, or their requests will fail.
-    const isSilent = !this.store.hasResponded
+    const isSilent = !this.store.hasAnswered
     const blockedQueues = this.getQueues().filter(
-      ({ waiters, hasResponded, lastError }) => waiters.first !== undefined && (lastError !== undefined || (isSilent && !hasResponded)),
+      ({ waiters, hasAnswered, lastError }) => waiters.first !== undefined && (lastError !== undefined || (isSilent && !hasAnswered)),
     )
     if (blockedQueues.length === 0) {
       this.outageMs = 0

@@ -22,7 +22,7 @@ export class WaitQueue {
   parkedSlot: QueueSlot | undefined
   private timer: PollTimer | undefined
   /** The store has replied to a request for this name. */
-  hasResponded = false
+  hasAnswered = false
   /** Why the last request failed. A reply clears it. */
   lastError: StoreFailure | undefined
   /** A request has failed and may not have been retried yet. */
@@ -121,7 +121,7 @@ export class WaitQueue {
   }
 
   recordReply(): void {
-    this.hasResponded = true
+    this.hasAnswered = true
     this.lastError = undefined
   }
 

@@ -17,7 +17,7 @@ export class WaitTimeouts {
   private firstReplyDeadlineMs: number | undefined
 
   constructor(
-    private readonly store: Pick<LockStore, 'hasResponded' | 'lastError'>,
+    private readonly store: Pick<LockStore, 'hasAnswered' | 'lastError'>,
     private readonly clock: Clock,
     /** `error` is set if the wait timed out because the store was unreachable, and not because the lock was busy. */
     private readonly onTimeout: (pending: PendingClaim, error: Error | undefined) => void,
@@ -28,18 +28,18 @@ export class WaitTimeouts {
     this.firstReplyDeadlineMs ??= this.clock.now() + FIRST_REPLY_GRACE_MS
     pending.timeoutTimer = this.clock.after(delayMs, () => {
       const nowMs = this.clock.now()
-      const { hasResponded, lastError } = pending.queue ?? {}
-      const graceMs = this.store.hasResponded || lastError !== undefined ? 0 : (this.firstReplyDeadlineMs as number) - nowMs
+      const { hasAnswered, lastError } = pending.queue ?? {}
+      const graceMs = this.store.hasAnswered || lastError !== undefined ? 0 : (this.firstReplyDeadlineMs as number) - nowMs
       if (graceMs > 0) this.arm(pending, Math.min(graceMs, Math.max(pending.waitOptions.waitMs, RECHECK_MS)))
       // The event loop was blocked, so the first reply may have arrived without being read yet. Wait one more tick.
-      else if (!isLast && hasResponded !== true && nowMs > dueMs + STALL_THRESHOLD_MS) this.arm(pending, 0, true)
+      else if (!isLast && hasAnswered !== true && nowMs > dueMs + STALL_THRESHOLD_MS) this.arm(pending, 0, true)
       else this.onTimeout(pending, this.getUnavailableError(pending))
     })
   }
 
   /** Returns undefined if the store reported the lock as busy and no request has failed since. */
   private getUnavailableError({ claim, queue }: PendingClaim): Error | undefined {
-    const { hasResponded, lastError } = queue ?? {}
-    return hasResponded === true && lastError === undefined ? undefined : createStoreError(claim.name, this.store.lastError ?? lastError)
+    const { hasAnswered, lastError } = queue ?? {}
+    return hasAnswered === true && lastError === undefined ? undefined : createStoreError(claim.name, this.store.lastError ?? lastError)
   }
 }

@@ -14,7 +14,7 @@ export async function queryLocks(
   coordinator: AcquireCoordinator,
 ): Promise<StoreSnapshot> {
   // Earlier claims must appear in the result. If the store has never responded, waiting for them would only delay the error.
-  const requestsSent = store.hasResponded && filter.holdersOnly !== true ? coordinator.whenRequestsSent(filter.name) : undefined
+  const requestsSent = store.hasAnswered && filter.holdersOnly !== true ? coordinator.whenRequestsSent(filter.name) : undefined
   if (requestsSent !== undefined) await requestsSent
   const { held, pending } = await store.query(filter)
   const nowMs = clock.now()

@@ -27,7 +27,7 @@ export type Successor = HolderUpdate
 
 /** Maps current member names to deprecated ones. The fields of requests and replies are converted by the last four functions of this file. */
 const RENAMED = {
-  store: { detectsProcessExit: 'knowsDeath', canAcquireBeforeSubscribe: 'listensLater', hasResponded: 'hasAnswered', lastError: 'problem' },
+  store: { detectsProcessExit: 'knowsDeath', canAcquireBeforeSubscribe: 'listensLater', lastError: 'problem' },
   harness: {
     detectsProcessExit: 'knowsDeath',
     detectsDeadWaiters: 'seesWhoIsGone',

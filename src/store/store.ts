@@ -254,12 +254,8 @@ export interface LockStore {
   readonly claimWindowMs: number
   /** The interval in milliseconds at which a waiter polls if it receives no notification. */
   readonly checkEveryMs: number
-  /** Whether the store has ever responded to a request. Every store must have this property, or the deprecated `hasAnswered`. */
-  readonly hasResponded?: boolean | undefined
-  // biome-ignore-start lint/suspicious/noExplicitAny: it must be optional, but existing code reads it as a boolean
-  /** @deprecated Use `hasResponded`. */
-  readonly hasAnswered?: any
-  // biome-ignore-end lint/suspicious/noExplicitAny: see above
+  /** Whether the store has ever responded to a request. */
+  readonly hasAnswered: boolean
   /** Why the store is currently unreachable, for error messages. Undefined if it is reachable or the cause is unknown. */
   readonly lastError?: StoreFailure | undefined
   /** @deprecated Use `lastError`. */

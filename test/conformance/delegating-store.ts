@@ -42,8 +42,8 @@ export class DelegatingStore implements LockStore {
     return this.inner.detectsProcessExit === true
   }
 
-  get hasResponded(): boolean {
-    return this.inner.hasResponded === true
+  get hasAnswered(): boolean {
+    return this.inner.hasAnswered
   }
 
   listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {

@@ -56,7 +56,7 @@ export function useWaitsAfterReply(): Set<number> {
     const spy = vi.spyOn(WaitTimeouts.prototype, 'arm').mockImplementation(function (this: WaitTimeouts, pending, delayMs, isLast) {
       waitsMs.add(pending.waitOptions.waitMs)
       const armAfterReply = (): void => {
-        if (pending.queue?.hasResponded === true || pending.queue?.lastError !== undefined) arm.call(this, pending, 0, isLast)
+        if (pending.queue?.hasAnswered === true || pending.queue?.lastError !== undefined) arm.call(this, pending, 0, isLast)
         else pending.timeoutTimer = systemClock.after(1, armAfterReply)
       }
       pending.timeoutTimer = systemClock.after(delayMs, armAfterReply)

@@ -53,7 +53,7 @@ export class DocumentStore implements LockStore {
   readonly claimWindowMs: number
   readonly detectsProcessExit: boolean
   readonly guardRow: LockStore['guardRow']
-  hasResponded = false
+  hasAnswered = false
   private readonly backend: DocumentBackend
   private readonly listeners = new Map<string, SessionListener>()
   private readonly tickBudget = new TickBudget()
@@ -204,7 +204,7 @@ export class DocumentStore implements LockStore {
     do {
       this.assertOpen()
       const page = await this.backend.list(filter, HELD_MARKER, cursor)
-      this.hasResponded = true
+      this.hasAnswered = true
       await forEachYielding(page.entries, (entry) => visit(entry, page))
       cursor = page.nextCursor
       if (cursor !== undefined) await yieldToEventLoop()
@@ -215,7 +215,7 @@ export class DocumentStore implements LockStore {
   private async update<Result>(name: string, operate: Operation<Result>, holdersOnly = false): Promise<Result> {
     this.assertOpen()
     const result = await this.backend.update(name, (snapshot) => this.applyOperation(name, snapshot, operate), holdersOnly)
-    this.hasResponded = true
+    this.hasAnswered = true
     return result
   }
 

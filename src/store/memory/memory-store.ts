@@ -68,9 +68,7 @@ export class MemoryStore implements LockStore {
   readonly clock: Clock
   readonly claimWindowMs: number
   readonly checkEveryMs: number
-  readonly hasResponded = true
-  /** @deprecated Use `hasResponded`. */
-  declare readonly hasAnswered: true
+  readonly hasAnswered = true
   private readonly context: RulesContext
   private readonly locks = new Map<string, LockStateMachine>()
   private readonly listeners = new Map<string, SessionListener>()

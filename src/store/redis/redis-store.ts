@@ -102,8 +102,8 @@ export class RedisStore implements LockStore {
     return this.voter === undefined && this.client.exitUsesSubscriber !== true
   }
 
-  get hasResponded(): boolean {
-    return this.pipeline.hasResponded
+  get hasAnswered(): boolean {
+    return this.pipeline.hasAnswered
   }
 
   get lastError(): StoreFailure | undefined {

@@ -25,7 +25,7 @@ function alternate(older: LockStore, newer: LockStore): LockStore {
   const get = (_: LockStore, member: string): unknown => {
     if (member === 'listen') return listen
     if (member === 'close') return close
-    if (member === 'hasResponded') return older.hasResponded || newer.hasResponded
+    if (member === 'hasAnswered') return older.hasAnswered || newer.hasAnswered
     const value = Reflect.get(newer, member)
     if (typeof value !== 'function') return value
     return (...args: unknown[]) => {

@@ -19,7 +19,7 @@ export function startWaitsAtFirstReply(): void {
   const { getHolders: recordsOf } = HolderLookup.prototype
   const spies = [
     vi.spyOn(WaitTimeouts.prototype, 'arm').mockImplementation(function (this: WaitTimeouts, pending, ...rest) {
-      if (pending.queue?.hasResponded === true || pending.queue?.lastError !== undefined) arm.call(this, pending, ...rest)
+      if (pending.queue?.hasAnswered === true || pending.queue?.lastError !== undefined) arm.call(this, pending, ...rest)
       else pending.timeoutTimer = systemClock.after(POLL_MS, () => this.arm(pending, ...rest))
     }),
     vi.spyOn(HolderLookup.prototype, 'getHolders').mockImplementation(function (this: HolderLookup, name) {

@@ -34,7 +34,7 @@ export interface PendingRequest<M extends Method = Method> {
 export class FakeStore implements LockStore {
   claimWindowMs = 5_000
   checkEveryMs = 2_000
-  hasResponded = true
+  hasAnswered = true
   listener: SessionListener | undefined
   session: string | undefined
   unsubscribeCount = 0

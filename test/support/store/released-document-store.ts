@@ -9,7 +9,7 @@ export type ReleasedDocumentStoreClass = new (
   open: (onExit: SessionExitHandler) => object,
   clock: Clock,
   timings: DocumentStoreTimings,
-) => LockStore & { readonly hasAnswered: boolean }
+) => LockStore
 
 interface ReleasedUpdate<Result> extends Pick<DocumentUpdate<Result>, 'result' | 'newToken'> {
   readonly text: string | null | undefined
@@ -39,7 +39,7 @@ export function openReleasedStore(
       disconnected: (error, elsewhere) => listener.disconnected(error, elsewhere),
       warning: (code, message) => listener.warning(code, message),
     })
-  return Object.defineProperty(store, 'hasResponded', { get: () => store.hasAnswered })
+  return store
 }
 
 function fromReleasedReply<Reply extends object>(reply: Reply): Reply {

@@ -65,14 +65,14 @@ function expectEmpty(): void {
 }
 
 test('does not warn of an outage when the store replies but some request is always in flight', async () => {
-  store.hasResponded = false
+  store.hasAnswered = false
   const warnings = await collectEvents('halocksmith:warning', async () => {
     for (let i = 0; i < 50; i++) {
       acquire(FOREVER, { name: `name-${i}` })
       await clock.advance(100)
       acquire(FOREVER, { name: `next-${i}` })
       await store.take('acquire').reply(granted())
-      store.hasResponded = true
+      store.hasAnswered = true
       const next = store.take('acquire')
       await clock.advance(100)
       await next.reply(granted())
@@ -302,7 +302,7 @@ describe('the waitMs timeout', () => {
   })
 
   test('is extended to 250 ms, once, for the initial connection', async () => {
-    store.hasResponded = false
+    store.hasAnswered = false
     const entry = acquire({ waitMs: 50 })
     await clock.advance(249)
     expect(entry.outcome).toBe('undecided')
@@ -317,10 +317,10 @@ describe('the waitMs timeout', () => {
     [5, 25],
     [50, 50],
   ])('of %d ms fires at most %d ms after the first reply from the store', async (waitMs, withinMs) => {
-    store.hasResponded = false
+    store.hasAnswered = false
     const entry = acquire({ waitMs })
     await clock.advance(150)
-    store.hasResponded = true
+    store.hasAnswered = true
     await store.take('acquire').reply(waiting())
     expect(entry.outcome).toBe('undecided')
     await clock.advance(withinMs)
@@ -328,7 +328,7 @@ describe('the waitMs timeout', () => {
   })
 
   test('is not extended if the initial connection has failed', async () => {
-    store.hasResponded = false
+    store.hasAnswered = false
     const entry = acquire({ waitMs: 50 })
     await store.take('acquire').fail(unreachableFailure())
     await clock.advance(50)

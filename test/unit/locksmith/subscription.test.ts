@@ -159,7 +159,7 @@ describe('the first claim', () => {
   })
 
   test('does not block a query if the store has never replied', async () => {
-    store.hasResponded = false
+    store.hasAnswered = false
     void locksmith.acquire('k')
     expect(await locksmith.query()).toEqual({ held: [], pending: [] })
   })

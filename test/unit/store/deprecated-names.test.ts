@@ -166,7 +166,7 @@ describe('capabilities', () => {
 describe('adaptStore', () => {
   const failure = new StoreFailure('unreachable', 'down')
   const deprecatedMembers = { knowsDeath: true, listensLater: true, hasAnswered: false, problem: failure }
-  const currentMembers = { detectsProcessExit: true, canAcquireBeforeSubscribe: true, hasResponded: false, lastError: failure }
+  const currentMembers = { detectsProcessExit: true, canAcquireBeforeSubscribe: true, hasAnswered: false, lastError: failure }
   const readMembers = (store: LockStore) => Object.fromEntries(Object.keys(currentMembers).map((key) => [key, Reflect.get(store, key)]))
   const override = (store: LockStore, members: object) =>
     new Proxy(store, { get: (target, key, receiver) => Reflect.get(key in members ? members : target, key, receiver) })

@@ -12,7 +12,7 @@ const MAX_TIMEOUT_MS = 15_000
 export class AdaptiveTimeout {
   private lastRoundTripMs: number | undefined
 
-  get hasResponded(): boolean {
+  get hasAnswered(): boolean {
     return this.lastRoundTripMs !== undefined
   }
 

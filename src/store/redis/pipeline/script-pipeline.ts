@@ -100,8 +100,8 @@ export class ScriptPipeline {
     return this.timeout.timeoutMs + this.ackQueue.inFlightTimeoutMs
   }
 
-  get hasResponded(): boolean {
-    return this.timeout.hasResponded
+  get hasAnswered(): boolean {
+    return this.timeout.hasAnswered
   }
 
   /**
@@ -260,7 +260,7 @@ export class ScriptPipeline {
     if (parsed === undefined) return this.failBatch(batch, unexpectedReplyFailure(reply))
     const { serverNowMs, replies } = parsed
     // A shorter timeout applies after the first reply.
-    if (!this.hasResponded) this.timer = void this.timer?.cancel()
+    if (!this.hasAnswered) this.timer = void this.timer?.cancel()
     if (batch.replicaAck === undefined) this.timeout.recordRoundTrip(receivedAtMs - batch.sentAtMs)
     else this.ackQueue.markScriptLoaded(operations)
     if (batch.connectionId === this.connectionId) {

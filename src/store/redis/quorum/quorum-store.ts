@@ -93,8 +93,8 @@ export class QuorumStore implements LockStore {
     this.unwatch = nodes.map(({ client }) => client.watch({ up: () => this.onUp(), down: (error) => this.onDown(error) }))
   }
 
-  get hasResponded(): boolean {
-    return this.nodes.filter(({ store }) => store.hasResponded).length >= this.majority
+  get hasAnswered(): boolean {
+    return this.nodes.filter(({ store }) => store.hasAnswered).length >= this.majority
   }
 
   async listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {

@@ -86,8 +86,8 @@ export class DiscoveringStore implements LockStore {
     return this.nodes.length === 1
   }
 
-  get hasResponded(): boolean {
-    return this.current?.store.hasResponded ?? false
+  get hasAnswered(): boolean {
+    return this.current?.store.hasAnswered ?? false
   }
 
   get lastError(): StoreFailure | undefined {

@@ -42,9 +42,9 @@ async function subscribe(session: string) {
 }
 
 test('sets hasAnswered only after the first reply', async () => {
-  expect(documents.store.hasResponded).toBe(false)
+  expect(documents.store.hasAnswered).toBe(false)
   await documents.store.acquire(claim('a.1'))
-  expect(documents.store.hasResponded).toBe(true)
+  expect(documents.store.hasAnswered).toBe(true)
 })
 
 test('grants a try-acquire when the holder has exited undetected', async () => {

@@ -178,5 +178,5 @@ test('uses the system clock by default', async () => {
   const reply = await store.acquire(request('a.1', { ttlMs: 1_000 }))
   expect(reply.status === 'granted' && reply.validUntilMs).toBeGreaterThanOrEqual(beforeMs + 1_000)
   expect(reply.status === 'granted' && reply.validUntilMs).toBeLessThanOrEqual(performance.now() + 1_000)
-  expect(store).toMatchObject({ claimWindowMs: 5_000, checkEveryMs: 2_000, hasResponded: true })
+  expect(store).toMatchObject({ claimWindowMs: 5_000, checkEveryMs: 2_000, hasAnswered: true })
 })

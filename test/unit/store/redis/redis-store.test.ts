@@ -232,9 +232,9 @@ describe('the connection', () => {
   })
 
   test('sets hasAnswered after the first reply', async () => {
-    expect(store.hasResponded).toBe(false)
+    expect(store.hasAnswered).toBe(false)
     void store.renew('k', 's.1', 500)
     await replyWith('1')
-    expect(store.hasResponded).toBe(true)
+    expect(store.hasAnswered).toBe(true)
   })
 })

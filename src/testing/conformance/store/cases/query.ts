@@ -165,12 +165,12 @@ export const queryCases: StoreCase[] = [
     },
   },
   {
-    name: 'exposes claimWindowMs, checkEveryMs and hasResponded',
+    name: 'exposes claimWindowMs, checkEveryMs and hasAnswered',
     async run(fixture) {
       const { store } = fixture
       const session = await fixture.openSession()
       await session.claimGranted('told')
-      assert.equal(store.hasResponded, true)
+      assert.equal(store.hasAnswered, true)
       assert.ok(store.claimWindowMs > 0 && Number.isFinite(store.claimWindowMs))
       assert.ok(store.checkEveryMs > 0 && Number.isFinite(store.checkEveryMs))
       assert.ok(store.checkEveryMs * 2 <= store.claimWindowMs, 'checkEveryMs must be at most half of claimWindowMs')

@@ -198,7 +198,7 @@ describe('the request timeout', () => {
     await clock.advance(REQUEST_TIMEOUT_MS)
     await call.reply('777000\n1')
     expect(sent.reply).toBeUndefined()
-    expect(pipeline.hasResponded).toBe(true)
+    expect(pipeline.hasAnswered).toBe(true)
   })
 
   test('waits one more event loop tick if the process was stalled', async () => {

@@ -174,14 +174,14 @@ describe('within one batch', () => {
 
 describe("the server's clock", () => {
   test('is bounded by the last round trip', async () => {
-    expect(pipeline.hasResponded).toBe(false)
+    expect(pipeline.hasAnswered).toBe(false)
     expect(pipeline.toLocalTimeLowerBound(5)).toBeNaN()
     send()
     await flushPromises()
     const sentAtMs = clock.now()
     await clock.advance(40)
     await client.take('EVALSHA').reply('50000000\n1')
-    expect(pipeline.hasResponded).toBe(true)
+    expect(pipeline.hasAnswered).toBe(true)
     expect(pipeline.toLocalTimeLowerBound(50_000)).toBe(sentAtMs)
     expect(pipeline.toLocalTimeLowerBound(49_000)).toBe(sentAtMs - 1_000)
   })
@@ -194,7 +194,7 @@ describe("the server's clock", () => {
     await flushPromises()
     const late = client.take('EVALSHA')
     for (const watcher of client.watchers) watcher.down(new ClientError('CONNECTION', 'gone'))
-    expect(pipeline.hasResponded).toBe(true)
+    expect(pipeline.hasAnswered).toBe(true)
     expect(pipeline.toLocalTimeLowerBound(50_000)).toBeNaN()
     // This reply belongs to the previous connection.
     await late.reply('50000000\n1')
