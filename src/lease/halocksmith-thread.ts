@@ -8,7 +8,7 @@ import type { WorkerStoreConfig } from '../options/renew-in-thread.js'
 import { openStore, resolveStoreOptions } from '../store/factory.js'
 import { systemClock } from '../util/time/clock.js'
 import { elapsedSinceMs, type Timestamp } from '../util/time/native-timers.js'
-import { LIBRARY } from '../version.js'
+import { WORKER_VERSION } from '../version.js'
 import { type RenewalReport, RenewalWorker, type TrackedLease } from './renewal-worker.js'
 
 export interface RenewalWorkerData {
@@ -19,13 +19,12 @@ export interface RenewalWorkerData {
   /** When the main thread started the worker: as a timestamp, and on the main thread's clock, which may have a different origin. */
   readonly startedAt: Timestamp
   readonly startedAtMs: number
-  /** The version of halocksmith. */
   readonly version: string
 }
 
 const { source, session, port, startedAt, startedAtMs, version } = workerData as RenewalWorkerData
 // A worker script from an earlier build may have been left next to a bundle.
-if (version !== LIBRARY.version) throw new Error(`its script has version ${LIBRARY.version} instead of ${version}. Rebuild the bundle`)
+if (version !== WORKER_VERSION) throw new Error(`its script has version ${WORKER_VERSION} instead of ${version}. Rebuild the bundle`)
 const { store } = openStore('servers' in source ? source : resolveStoreOptions(source))
 
 /** How far the worker's clock is behind the main thread's. The offset is constant, even if the machine is suspended. */

@@ -12,7 +12,7 @@ import { runOutsideContext } from '../util/async/context.js'
 import { CompactingMap, CompactingSet } from '../util/collections/compacting-map.js'
 import type { Clock, Timer } from '../util/time/clock.js'
 import { timestamp } from '../util/time/native-timers.js'
-import { LIBRARY } from '../version.js'
+import { LIBRARY, WORKER_VERSION } from '../version.js'
 import { warn } from '../warnings.js'
 import type { RenewalWorkerData } from './halocksmith-thread.js'
 import type { Lease } from './lease.js'
@@ -123,7 +123,7 @@ export class RenewalWorkerClient {
       port: port2,
       startedAt: timestamp(),
       startedAtMs: nowMs,
-      version: LIBRARY.version,
+      version: WORKER_VERSION,
     }
     const worker = new Worker(findWorkerScript(), { workerData, transferList: [port2], name: WORKER_NAME, ...getNodeOptions() })
     worker.unref()
