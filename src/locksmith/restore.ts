@@ -13,7 +13,7 @@ interface RestoreContext extends SessionContext {
   isClosed(): boolean
 }
 
-/** Returns the grants without tracking them: the caller could not release a partially restored lock, so it must not be kept renewed. */
+/** Renews each part of the lock once. Automatic renewal must start only when all have succeeded, because a partial lock cannot be released. */
 export async function restoreGrants(serialized: string, context: RestoreContext): Promise<[LeaseTerms, LeaseGrant][]> {
   const { store, clock, session, info, subscription } = context
   const parts = parseSerializedLocks(serialized)

@@ -222,6 +222,5 @@ test('the store pages describe the options for which docs/api.md links to them',
 })
 
 test('ERROR_CODES contains every error code used in the sources', () => {
-  // LOCK_MODES is a constant, not a code.
-  expect(sorted(captureInSources(/\b(LOCK_(?!MODES\b)[A-Z_]+)\b/g))).toEqual(sorted(ERROR_CODES))
+  expect(sorted(captureInSources(/\b(LOCK_[A-Z_]+)\b/g))).toEqual(sorted(ERROR_CODES))
 })

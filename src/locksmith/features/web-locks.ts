@@ -72,7 +72,7 @@ export interface WebLockManager {
   query(this: void): Promise<{ held: WebLockInfo[]; pending: WebLockInfo[] }>
 }
 
-const LOCK_MODES: Record<WebLockMode, LockMode> = {
+const MODES: Record<WebLockMode, LockMode> = {
   exclusive: Object.freeze({ ...EXCLUSIVE, strictOrder: true }),
   shared: Object.freeze({ ...READER, strictOrder: true }),
 }
@@ -198,7 +198,7 @@ async function acquire(manager: LockManager, request: Request, onWaiting: () => 
   // Reject lone surrogates, which the digest of a long name cannot distinguish.
   if (isLong) checkName(name, 'name', true)
   const options = { ...manager.sectionDefaults, signal, onWaiting, ...(isLong && { metadata: { name } }) }
-  const acquiring = manager.acquireWithMode(stored, steal ? STEAL : LOCK_MODES[mode], options, ifAvailable || steal)
+  const acquiring = manager.acquireWithMode(stored, steal ? STEAL : MODES[mode], options, ifAvailable || steal)
   const lock = await (isLong ? acquiring.catch((error) => rethrowWithName(name, error)) : acquiring)
   // A custom store may not support `steal`.
   if (lock === null && steal) throw new DOMException("This store does not support the 'steal' option", 'NotSupportedError')
