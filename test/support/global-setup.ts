@@ -1,5 +1,5 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { tmpdir, uptime } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { TestProject } from 'vitest/node'
@@ -17,6 +17,8 @@ declare module 'vitest' {
 
 /** How long a server may take to exit after its owner process has exited. */
 const EXIT_TIMEOUT_MS = 2_000
+/** `uptime()` may be rounded to whole seconds. */
+const CLOCK_TOLERANCE_MS = 2_000
 const CACHE = fileURLToPath(new URL('../../node_modules/.cache/halocksmith', import.meta.url))
 
 /**
@@ -71,12 +73,21 @@ export function findRunningProcesses(dir: string): { pid: number; file: string }
   return pidFiles.flatMap((file) => {
     try {
       const pid = Number.parseInt(readFileSync(join(dir, file), 'utf8'), 10)
-      return pid > 0 && processState(pid) !== 'gone' ? [{ pid, file }] : []
+      return pid > 0 && processState(pid) !== 'gone' && !isReusedPid(pid, join(dir, file)) ? [{ pid, file }] : []
     } catch {
       // The file was just removed with its directory.
       return []
     }
   })
+}
+
+/** Whether the process started after its PID file was written. In a long run, the ID of a process that has exited is assigned to another. */
+function isReusedPid(pid: number, pidFile: string): boolean {
+  if (process.platform !== 'linux') return false
+  // Field 22 of proc_pid_stat(5), in hundredths of a second since boot. Field 2, the command name, may contain spaces.
+  const startedTicks = Number(readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').at(-1)?.split(' ')[19])
+  const startedAtMs = Date.now() - uptime() * 1_000 + startedTicks * 10
+  return startedAtMs > statSync(pidFile).mtimeMs + CLOCK_TOLERANCE_MS
 }
 
 /** Returns no entries if `dir` is not a directory or a test has just removed it. */

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -16,6 +16,16 @@ describe('the check for leftover processes', () => {
     writeFileSync(join(dir, 'empty.pid'), '')
     expect(findRunningProcesses(dir)).toEqual([{ pid: worker.pid, file: 'here.pid' }])
     await worker.kill()
+    expect(findRunningProcesses(dir)).toEqual([])
+  })
+
+  test.runIf(process.platform === 'linux')('ignores a process that has reused the ID in an older PID file', () => {
+    const dir = mkdtempSync(join(tmpdir(), 'halocksmith-test-'))
+    onTestFinished(() => rmSync(dir, { recursive: true }))
+    const pidFile = join(dir, 'stale.pid')
+    writeFileSync(pidFile, `${spawnWorker('echo.mjs').pid}\n`)
+    const minuteAgo = new Date(Date.now() - 60_000)
+    utimesSync(pidFile, minuteAgo, minuteAgo)
     expect(findRunningProcesses(dir)).toEqual([])
   })
 
