@@ -27,7 +27,7 @@ interface GuardableLock extends HeldLock {
  * @param lock a lock that this process holds. The database detects a loss that the process has not noticed, for example after a pause
  * @param transaction a transaction of `pg`, postgres.js, Prisma, Drizzle, Knex or TypeORM. It must begin after the lock was acquired
  * @throws {LockLostError} if another holder has acquired the lock, or may have. Roll back the transaction
- * @throws {LockOptionError} if the lock is in another store or is a semaphore, or if `transaction` is not a transaction
+ * @throws {LockOptionError} if the lock is in another store or is a semaphore with a limit above 1, or if `transaction` is invalid
  * @throws {Error} the database library's own error, if the statement fails or the database does not respond
  * @example
  * await locksmith.using('stock:7', (lock) =>

@@ -20,7 +20,7 @@ export function readProcFile(pid: number | 'self', file: string, encoding: Buffe
 }
 
 /** Returns the fields of `/proc/PID/stat` after the name, which may contain any character: state, ppid, pgrp, session and so on. */
-export const readProcStat = (pid: number | 'self'): readonly string[] => (readProcFile(pid, 'stat').split(') ').pop() ?? '').split(' ')
+const readProcStat = (pid: number | 'self'): readonly string[] => (readProcFile(pid, 'stat').split(') ').pop() ?? '').split(' ')
 
 /** Returns the start time of a process, in clock ticks since boot. */
 export const getStartTime = (pid: number): string | undefined => readProcStat(pid)[19]

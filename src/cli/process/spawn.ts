@@ -28,7 +28,7 @@ export function prestartCommandThread(): Worker {
     Atomics.notify(exitCount, 0)
   }
   process.on('SIGCHLD', onChildExit)
-  thread = new Worker(join(__dirname, '../cli/process/command-thread.js'), {
+  thread = new Worker(join(__dirname, '..', 'cli/process/command-thread.js'), {
     workerData: { exitCount },
     // Omits NODE_OPTIONS, which may preload modules.
     env: {},

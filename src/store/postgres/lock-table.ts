@@ -5,7 +5,7 @@ import { type GuardRow, StoreFailure } from '../store.js'
 import type { DriverConnection, PostgresRow } from './driver-connection.js'
 
 /** The format version of the table's contents, stored in the table's comment. */
-export const TABLE_FORMAT = 1
+const TABLE_FORMAT = 1
 
 /** The server's time, in milliseconds since the Unix epoch. */
 const NOW = '(extract(epoch FROM clock_timestamp()) * 1000)::float8'
