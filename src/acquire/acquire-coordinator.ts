@@ -26,7 +26,6 @@ import { PendingClaim, QueueSlot, type WaitQueue } from './wait-queue.js'
 import { WaitQueueMap } from './wait-queue-map.js'
 import { WaitTimeouts } from './wait-timeouts.js'
 
-/** The capacity of {@link AcquireCoordinator.maybeRevoked}. An id matters only until the store has replied to one renewal. */
 const MAX_REVOKED_IDS = 1_000
 
 interface CoordinatorOptions extends RequesterOptions {
@@ -80,10 +79,7 @@ export class AcquireCoordinator {
     })
   }
 
-  /**
-   * Called when a holder releases its lock. Returns true if the next local waiter now holds it under the same shared grant, or false if it
-   * must be released in the store, because no local claim is eligible or other processes have waited long enough.
-   */
+  /** On release: passes the lock to the next local waiter. Returns false if none is eligible or other processes have waited long enough. */
   handOff(name: string, sharedGrant: SharedGrant, nowMs = this.context.clock.now()): boolean {
     const queue = this.queues.get(name)
     const nextWaiter = queue?.waiters.first
@@ -134,7 +130,6 @@ export class AcquireCoordinator {
     this.abort(pending, () => pending.reject(reason))
   }
 
-  /** Handles a grant pushed by the store. */
   onGranted(id: string, grant: Grant): void {
     const slot = this.slotsById.get(id)
     if (slot !== undefined) this.requester.handleGrant(slot, grant, true)

@@ -1,4 +1,4 @@
-/** Sends the acquire requests of queue slots to the store, and turns the replies into results for the `AcquireCoordinator`. */
+/** Sends acquire requests to the store, and turns the replies into results for the `AcquireCoordinator`. */
 
 import type { SessionContext } from '../lease/session-context.js'
 import { SharedGrant } from '../lease/shared-grant.js'
@@ -42,7 +42,6 @@ export interface RequesterOptions {
   readonly appendClaimCount?: (info: string, claimCount: number) => string
 }
 
-/** The parts of the coordinator that the requester uses. */
 interface CoordinatorParts {
   readonly queues: WaitQueueMap
   readonly canceller: ClaimCanceller

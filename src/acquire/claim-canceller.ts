@@ -1,3 +1,5 @@
+/** Cleans up after acquire calls that have stopped waiting: removes their queue entries from the store, and releases late grants. */
+
 import type { SessionContext } from '../lease/session-context.js'
 import type { ClaimReply } from '../store/store.js'
 import { BoundedMap } from '../util/collections/bounded-map.js'
@@ -13,7 +15,6 @@ export class ClaimCanceller {
 
   constructor(private readonly context: SessionContext) {}
 
-  /** The number of requests in flight. */
   get size(): number {
     return this.context.releaser.cancellations.size + this.abandoned.size
   }

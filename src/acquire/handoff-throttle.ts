@@ -1,6 +1,6 @@
 /**
- * Prevents local handoffs from starving the event loop. A lock could pass from claim to claim indefinitely within one tick, so that no
- * timer fires and no I/O is processed. After a few handoffs, the rest are deferred to the next tick.
+ * Keeps local handoffs (passing a lock to the next waiter in this process, without the store) from starving the event loop. They could
+ * continue indefinitely within one tick, blocking timers and I/O, so after a few handoffs the rest are deferred to the next tick.
  */
 
 import { setImmediate } from '../util/time/native-timers.js'
@@ -28,7 +28,6 @@ export class HandoffThrottle {
     else this.deferred.push(step)
   }
 
-  /** Runs all deferred steps now. */
   flush(): void {
     const steps = this.deferred
     this.deferred = []

@@ -1,7 +1,4 @@
-/**
- * Emits a warning when claims wait for an unreachable store. They may wait forever, and the application would otherwise hang without an
- * explanation. Each cause is reported once per outage.
- */
+/** Warns, once per cause and outage, when acquire calls wait for an unreachable store. The application could otherwise hang silently. */
 
 import type { LockStore } from '../store/store.js'
 import { type Clock, STALL_THRESHOLD_MS, type Timer } from '../util/time/clock.js'
@@ -10,10 +7,7 @@ import type { WaitQueue } from './wait-queue.js'
 
 /** Shorter outages, such as a server restart, are not reported. */
 const WARN_AFTER_MS = 2_000
-/**
- * The duration of an outage is counted in steps of this length. A step does not count if its timer fired late, because a reply may then
- * have arrived without being read yet.
- */
+/** Outages are timed in steps of this length. A step whose timer fired late does not count, because a reply may be waiting to be read. */
 const STEP_MS = 250
 /** Limits the warnings per outage, because some error messages differ on every attempt. */
 const MAX_CAUSES = 10
@@ -27,7 +21,6 @@ export class OutageReporter {
   constructor(
     private readonly store: Pick<LockStore, 'hasAnswered' | 'lastError' | 'load'>,
     private readonly clock: Clock,
-    /** Returns the wait queues of all lock names. */
     private readonly getQueues: () => readonly WaitQueue[],
   ) {}
 

@@ -1,4 +1,4 @@
-/** Schedules the polling of the store for pending claims: the fallback for lost notifications, and the retry after a failed request. */
+/** Schedules polls of the store for pending acquire calls: the fallback for lost notifications, and the retry after a failed request. */
 
 import { backoff } from '../util/async/backoff.js'
 import type { HeapEntry } from '../util/collections/deadline-heap.js'

@@ -1,6 +1,6 @@
 /**
- * The local wait queues of a locksmith, one per lock name. Most claims are uncontended and granted by their first request, so a sole waiter
- * is stored without a `WaitQueue`. The queue is created when a second claim arrives, or when the reply is anything but a grant.
+ * The in-process queues of pending acquire calls (claims), one per lock name. Most claims are granted by their first request, so a sole
+ * waiter is stored without a `WaitQueue`. The queue is created when a second claim arrives, or when the reply is anything but a grant.
  */
 
 import { CompactingMap } from '../util/collections/compacting-map.js'
@@ -17,7 +17,6 @@ export class WaitQueueMap {
 
   constructor(
     clock: Clock,
-    /** Whether compatible claims share one slot. */
     private readonly sharesSlots: boolean,
     private readonly send: (slot: QueueSlot) => void,
   ) {
@@ -42,7 +41,6 @@ export class WaitQueueMap {
     return undefined
   }
 
-  /** Returns undefined if no claim waits for the name. */
   get(name: string): WaitQueue | undefined {
     const entry = this.byName.get(name)
     return entry instanceof PendingClaim ? this.createQueue(entry) : entry

@@ -1,4 +1,4 @@
-/** The local wait queue of one lock name: this locksmith's pending claims, and their requests in the store's queue (queue slots). */
+/** The in-process queue for one lock name: the pending acquire calls (claims), and the requests sent to the store for them (slots). */
 
 import { hasSubscribers, type LockEvents, publish } from '../events.js'
 import type { Contention, SharedGrant } from '../lease/shared-grant.js'
@@ -137,7 +137,6 @@ export class WaitQueue {
     for (const slot of this.slots) if (slot.failureCount > 0) this.send(slot)
   }
 
-  /** Records whether, according to the store, other processes are waiting. */
   setContended(isContended: boolean): void {
     if (!isContended) this.contention = 'none'
     else if (typeof this.contention !== 'number') this.contention = this.scheduler.clock.now()
@@ -250,9 +249,9 @@ export class QueueSlot {
   private needsResend = false
   /** When the last request was sent. Undefined if no request can have left state in the store. */
   sentAtMs: number | undefined
-  /** The claim info in the last request. */
+  /** The claim info (JSON that describes the caller, see `lock-info.ts`) that the last request sent to the store. */
   sentInfo = ''
-  /** A request got no reply and may still reach the store. Not part of the state, because it outlives every state. */
+  /** The outcome of a request is unknown: it got no reply and may still reach the store. Outlives every `state`, so it is not one. */
   inDoubt = false
   /** A notification since the last request said that other processes wait. The reply may be older than that notification. */
   isContended = false

@@ -1,14 +1,11 @@
-/** Times out pending claims when their `waitMs` has elapsed. */
+/** Times out pending acquire calls (claims) when their `waitMs` has elapsed. */
 
 import type { LockStore } from '../store/store.js'
 import { type Clock, STALL_THRESHOLD_MS } from '../util/time/clock.js'
 import { createStoreError } from './acquire-errors.js'
 import type { PendingClaim } from './wait-queue.js'
 
-/**
- * The minimum time that claims wait for the store's very first reply. A shorter `waitMs` could elapse while the first connection is being
- * established, and the error would report a healthy store as unreachable.
- */
+/** The minimum wait for the store's first reply. A shorter `waitMs` could elapse while connecting, and report the store as unreachable. */
 const FIRST_REPLY_GRACE_MS = 250
 /** During that time, claims with a shorter `waitMs` are checked at this interval. */
 const RECHECK_MS = 25

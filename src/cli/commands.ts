@@ -13,7 +13,6 @@ export interface CommandSpec {
   readonly load: () => Promise<CommandHandler>
 }
 
-/** The implementation of a subcommand. */
 export interface CommandHandler {
   /** Validates the arguments before the store is contacted. @throws UsageError */
   validate(parsed: ParsedArgs): unknown

@@ -36,7 +36,6 @@ const MAX_EARLY_NOTIFICATIONS = 1_000
 interface LeaseManagerOptions {
   /** Renews overdue leases while the event loop is blocked. */
   readonly worker?: RenewalWorkerClient | undefined
-  /** See {@link RenewalSupport.stallHint}. */
   readonly stallHint?: string | undefined
 }
 

@@ -146,7 +146,6 @@ export class Lease implements HeapEntry {
     return this.stateAt(this.clock.now())
   }
 
-  /** @param nowMs the current time */
   stateAt(nowMs: number): LeaseState {
     this.checkDeadline(nowMs)
     return this.currentState
@@ -180,7 +179,6 @@ export class Lease implements HeapEntry {
     return nowMs + missedMs(this.clock, this.sharedGrant.validFromMs)
   }
 
-  /** Why the lock was lost, if it was. */
   get lossError(): LockLostError | undefined {
     this.checkDeadline()
     return this.loss
@@ -199,7 +197,6 @@ export class Lease implements HeapEntry {
     return this.sharedGrant.isProvisional ? this.sharedGrant.receivedAtMs : this.grantedAtMs
   }
 
-  /** Calls `register` with the handle at the first renewal. */
   deferFinalizer(handle: object, register: (handle: object) => void): void {
     this.handle = handle
     this.register = register
@@ -215,7 +212,6 @@ export class Lease implements HeapEntry {
     this.register = undefined
   }
 
-  /** Returns the TTL for the next renewal. */
   renewalTtlMs(): number {
     const { ttlMs } = this.terms
     if (this.sharedGrant.validUntilMs === Number.POSITIVE_INFINITY) return VERIFY_TTL_MS
@@ -241,7 +237,7 @@ export class Lease implements HeapEntry {
     this.holderUpdate = { fencingToken, info: this.terms.info }
   }
 
-  /** Applies a successful renewal. An older reply that arrives late changes nothing, because renewals never shorten a lease. */
+  /** See {@link SharedGrant.confirm}. */
   confirm(validUntilMs: number, leaseMs: number): void {
     this.sharedGrant.confirm(validUntilMs, leaseMs, (sinceMs) => missedMs(this.clock, sinceMs))
     if (!this.isActive) return
@@ -322,7 +318,6 @@ export class Lease implements HeapEntry {
     else this.emit('halocksmith:lost', { error: this.loss })
   }
 
-  /** Publishes an event about the lock. */
   emit<K extends LeaseEvent>(event: K, fields: Omit<LockEvents[K], 'name' | 'id' | 'fencingToken'>): void {
     if (!hasSubscribers(event)) return
     const { name, claimId } = this.terms

@@ -1,8 +1,9 @@
 /**
  * Sends all releases and cancellations of a locksmith to the store, with retries, and tracks those that `close()` waits for.
  *
- * An in-doubt acquire request may still reach the store, which must then reject it. A cancellation leaves a tombstone for that, but only if
- * it finds no queue entry or grant. So an in-doubt id is canceled twice. Either cancellation may be retried and thus arrive last.
+ * An acquire request that got no reply is in doubt: it may still reach the store, which must then reject it. A cancellation leaves a marker
+ * (tombstone) for that, but only if it finds no queue entry or grant. So an in-doubt id is canceled twice. Either cancellation may be
+ * retried and thus arrive last.
  */
 
 import { releaseWithRetry } from '../store/release-with-retry.js'

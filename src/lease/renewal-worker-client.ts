@@ -90,7 +90,6 @@ export class RenewalWorkerClient {
     }
   }
 
-  /** Terminates the worker and its connections. */
   async close(): Promise<void> {
     this.isDisabled = true
     await this.stop()
@@ -184,11 +183,7 @@ function isEqual(a: TrackedLease, b: TrackedLease): boolean {
   return a.validUntilMs === b.validUntilMs && a.endsMs === b.endsMs && a.ttlMs === b.ttlMs && a.minReplicas === b.minReplicas
 }
 
-/**
- * Finds the worker script: next to this file (in a bundle), in this package, next to the main script, or in the installed package.
- *
- * @throws Error if the script is in none of these directories
- */
+/** Finds the worker script next to this file (in a bundle), in this package, next to the main script, or in the installed package. */
 function findWorkerScript(): string {
   const mainScript = resolve(process.argv[1] ?? 'program.js')
   const dirs = [

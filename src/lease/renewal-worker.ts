@@ -10,7 +10,6 @@ import type { Clock } from '../util/time/clock.js'
 import { DeadlineTimer } from '../util/time/deadline-timer.js'
 import { deadlineMs, renewalOverdueMs, retryDelayMs } from '../util/time/lease-timing.js'
 
-/** A lock held by the main thread. */
 export interface TrackedLease {
   /** The lock's id in the store. */
   readonly id: string

@@ -1,4 +1,4 @@
-/** The dependencies that all components of one locksmith share. */
+/** The dependencies that all components of one `Locksmith` instance share. */
 
 import type { LockStore } from '../store/store.js'
 import type { Clock } from '../util/time/clock.js'

@@ -1,6 +1,6 @@
 /**
- * One grant from the store, which several local claims may hold in succession. Each hands the lock off to the next without a request, so
- * the store sees a single holder throughout. Every holder gets a larger fencing token than the previous one.
+ * A lock granted by the store, which several acquire calls (claims) in this process may hold in succession. Each hands it off to the next
+ * without a request, so the store sees a single holder throughout. Every holder gets a larger fencing token than the previous one.
  */
 
 import type { HandoffLimits } from '../options/locksmith.js'
@@ -17,7 +17,7 @@ const MIN_REMAINING_FRACTION = 2 / 3
 /** Whether other processes wait for a lock: `unknown`, `none`, or the time at which they started waiting. */
 export type Contention = 'unknown' | 'none' | number
 
-/** The request that a grant belongs to. */
+/** The request that a grant belongs to. `sentInfo` and `inDoubt` initialize {@link SharedGrant.info} and {@link SharedGrant.inDoubt}. */
 interface SentRequest {
   readonly request: Pick<
     ClaimRequest,
@@ -28,11 +28,10 @@ interface SentRequest {
 }
 
 export class SharedGrant {
-  /** The request that was granted. */
   request: SentRequest['request']
-  /** The claim info that the store has. */
+  /** The claim info (JSON that describes the caller, see `lock-info.ts`) that the store has. */
   readonly info: string
-  /** A request with this id got no reply and may still reach the store. The release cancels it. */
+  /** The outcome of a request with this id is unknown: it got no reply and may still reach the store. The release cancels it. */
   inDoubt: boolean
   /** Reserved tokens, used by semaphores, readers and quorum stores. */
   tokenRange: TokenRange | undefined
@@ -53,7 +52,6 @@ export class SharedGrant {
   /** When other processes started waiting, and the number of handoffs since then. */
   private contendedSinceMs = Number.POSITIVE_INFINITY
   private handoffCount = 0
-  /** The priority of the current holder. */
   private priority: number
   // Copied from the `Grant`, which is not retained because a process may hold very many locks.
   /** The maximum duration of the granted lease. */

@@ -100,7 +100,6 @@ export interface LockServices extends SessionContext {
   handOff(name: string, sharedGrant: SharedGrant, nowMs: number): boolean
 }
 
-/** A lock on one name. */
 export class SingleHeldLock implements ManagedLock {
   // Private fields, so that logging a lock does not reveal the client's password.
   readonly #lease: Lease
@@ -218,7 +217,6 @@ export class SingleHeldLock implements ManagedLock {
     return { released: false, reason: 'already released' }
   }
 
-  /** See {@link Lease.isReleaseUnconfirmed}. */
   get isReleaseUnconfirmed(): boolean {
     return this.#lease.isReleaseUnconfirmed
   }
@@ -275,7 +273,6 @@ export class SingleHeldLock implements ManagedLock {
     return prepareGuardTarget(this.#lease, this.#services.store)
   }
 
-  /** See {@link waitUntilUnguarded}. */
   waitUntilUnguarded(shouldWait: () => boolean): Promise<boolean> {
     const { store, clock } = this.#services
     return waitUntilUnguarded(store.guardRow?.(this.name), clock, shouldWait)

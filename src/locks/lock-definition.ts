@@ -11,7 +11,7 @@ import type { SkippedResult } from './lock-info.js'
 
 /** The kind of access that a claim requests. */
 export interface LockMode {
-  /** `exclusive` for sole access, `counted` for some of the lock's permits. */
+  /** `exclusive`: one holder (mutex, writer). `counted`: several holders, whose `permits` count toward `limit` (semaphore, readers). */
   readonly mode: 'exclusive' | 'counted'
   /** The number of permits; 1 if exclusive. */
   readonly permits: number
@@ -56,7 +56,7 @@ export interface LockDefinition<Options extends AcquireOptions = AcquireOptions>
   tryUsing<T>(this: void, options: Options, fn: CriticalSection<T>): Promise<TryResult<T>>
 }
 
-/** The locksmith operations that lock definitions delegate to. */
+/** Executes the acquire calls (claims) of a mutex, semaphore or read-write lock on its behalf. Implemented by `LockManager`. */
 export interface ClaimRunner {
   /** Like {@link Locksmith.acquire}, for any lock mode. */
   acquire(names: string | readonly string[], mode: LockMode, options: AcquireOptions | undefined, isTry?: false): Promise<HeldLock>
@@ -72,11 +72,7 @@ export interface ClaimRunner {
   ): Promise<TryResult<T>>
 }
 
-/**
- * Parses the arguments of `using(fn)` and `using(options, fn)`.
- *
- * @throws LockOptionError if options follow the callback, where they would be ignored
- */
+/** Parses `using(fn)` and `using(options, fn)`. @throws LockOptionError if options follow the callback, where they would be ignored */
 export function parseSectionArgs<Options, T>(
   first: Options | CriticalSection<T>,
   second: CriticalSection<T> | undefined,
@@ -86,10 +82,7 @@ export function parseSectionArgs<Options, T>(
   return [undefined, first as CriticalSection<T>]
 }
 
-/**
- * @param defaults options for all calls, which each call may override
- * @param toClaim derives the lock mode and the acquire options from the merged options
- */
+/** Each call may override `defaults`. `toClaim` derives the lock mode and the acquire options from the merged options. */
 export function createLockDefinition<Options extends AcquireOptions>(
   runner: ClaimRunner,
   name: string,

@@ -1,6 +1,6 @@
 /**
  * The `LockInfo` entries that `query` returns, and the claim info they are built from: a JSON string about the caller that the store keeps
- * with each claim. Any client of the store may have written that string, so it is validated when parsed.
+ * with each lock request (claim). Any client of the store may have written that string, so it is validated when parsed.
  */
 
 import type { ClaimRecord, HolderRecord, WaiterRecord } from '../store/store.js'

@@ -1,4 +1,4 @@
-/** Several locks held as one. All processes acquire them in the same order, so that claims on overlapping names cannot deadlock. */
+/** Several locks held as one. All processes acquire them in the same order, so that requests for overlapping names cannot deadlock. */
 
 import type { LeaseState } from '../lease/lease.js'
 import { AbortController } from '../util/time/native-timers.js'
@@ -26,7 +26,6 @@ export class MultiHeldLock implements ManagedLock {
     }
   }
 
-  /** All names, joined by `, `. */
   get name(): string {
     return this.names.join(', ')
   }

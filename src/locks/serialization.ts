@@ -30,7 +30,6 @@ export function serializeLock(terms: LeaseTerms, id: string, fencingToken: numbe
   return JSON.stringify({ version: VERSION, locks: [lock] })
 }
 
-/** Combines several serialized locks into one string. */
 export function mergeSerializedLocks(serializedLocks: readonly string[]): string {
   return JSON.stringify({ version: VERSION, locks: serializedLocks.flatMap(parseSerializedLocks) })
 }

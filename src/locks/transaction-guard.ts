@@ -1,4 +1,4 @@
-/** The lock's side of `guard()` in `halocksmith/fence`: identifies the database row that shows whether a lock is still held. */
+/** Supports `guard()` from `halocksmith/fence`, which ties a SQL transaction to a lock: finds the row that shows if the lock is held. */
 
 import { LockOptionError } from '../errors.js'
 import type { Lease } from '../lease/lease.js'

@@ -1,4 +1,4 @@
-/** Acquires several names as one lock, all or nothing. Used for claims on multiple names and for reentrant claims. */
+/** Acquires several names as one lock, all or nothing. Used for acquire calls with multiple names or with the `reentrant` option. */
 
 import { LockUnavailableError } from '../errors.js'
 import type { ManagedLock, ReleaseOutcome } from '../locks/held-lock.js'

@@ -1,4 +1,4 @@
-/** The core of a locksmith. Turns claims into held locks: {@link AcquireCoordinator} waits for them, and {@link LeaseManager} renews them. */
+/** Turns acquire calls (claims) into held locks: {@link AcquireCoordinator} waits for the locks, and {@link LeaseManager} renews them. */
 
 import { randomBytes } from 'node:crypto'
 import { AcquireCoordinator } from '../acquire/acquire-coordinator.js'
@@ -60,7 +60,6 @@ interface LockManagerOptions {
   readonly handoffLimits: HandoffLimits
   /** Whether claims know which locks their enclosing sections hold. */
   readonly detectDeadlocks: boolean
-  /** Creates the renewal worker. Absent if there is none. */
   readonly createWorker?: ((session: string) => RenewalWorkerClient) | undefined
   /** Appended to errors, to suggest enabling the worker. */
   readonly stallHint?: string | undefined
@@ -187,7 +186,6 @@ export class LockManager implements ClaimRunner {
     return withProcessAlive(() => shutDown(drainMs, this.services, this.coordinator, this.subscription))
   }
 
-  /** Whether the store can cache results of `once()`. */
   get cachesResults(): boolean {
     return this.store.forget !== undefined
   }

@@ -1,4 +1,4 @@
-/** Implements `query()`: merges the store's holders and waiters with the claims that only this process knows about. */
+/** Implements `query()`: merges the store's holders and waiters with the acquire calls (claims) that only this process knows about. */
 
 import type { AcquireCoordinator } from '../acquire/acquire-coordinator.js'
 import type { PendingClaim } from '../acquire/wait-queue.js'

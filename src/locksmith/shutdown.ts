@@ -1,4 +1,4 @@
-/** Implements `close()`: rejects pending claims, gives holders time to finish, aborts their signals, and only then releases their locks. */
+/** Implements `close()`: rejects pending acquire calls, gives holders time to finish, aborts their signals, then releases their locks. */
 
 import type { AcquireCoordinator } from '../acquire/acquire-coordinator.js'
 import { LockClosedError } from '../errors.js'

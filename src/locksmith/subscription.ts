@@ -1,4 +1,4 @@
-/** Subscribes to the store's notifications for one locksmith and routes them to its pending claims and held locks. */
+/** Subscribes to the store's notifications for one `Locksmith` instance, and routes them to its pending acquire calls and held locks. */
 
 import type { AcquireCoordinator } from '../acquire/acquire-coordinator.js'
 import type { NotificationSource } from '../acquire/subscription-gate.js'

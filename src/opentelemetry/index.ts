@@ -1,7 +1,4 @@
-/**
- * `halocksmith/opentelemetry`: metrics and spans for the time that an application waits for and holds locks. No other entry point loads
- * OpenTelemetry.
- */
+/** `halocksmith/opentelemetry`: metrics and spans for lock wait and hold times. No other entry point loads OpenTelemetry. */
 
 export { HalocksmithInstrumentation, instrumentLocks } from './instrumentation.js'
 export type { InstrumentLocksOptions } from './options.js'

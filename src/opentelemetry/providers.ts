@@ -45,11 +45,7 @@ export class ProviderRegistry<Provider extends object, Recorder extends Telemetr
     return Array.from(this.entries.values(), ({ recorder }) => recorder)
   }
 
-  /**
-   * Starts and stops recorders to match the registrations. If several use the same provider, the last `nameOf` wins.
-   *
-   * @returns whether a different `nameOf` was overridden
-   */
+  /** Starts and stops recorders to match the registrations. The last `nameOf` for a provider wins. Returns whether one was overridden. */
   reconcile(registrations: Iterable<InstrumentLocksOptions>): boolean {
     const wanted = new Map<Provider, NameOf>()
     let isOverridden = false

@@ -1,7 +1,4 @@
-/**
- * The interface and the attributes that the metric and span recorders share. Attributes must have low cardinality, because every
- * combination of values is a separate time series.
- */
+/** The interface and attributes of the metric and span recorders. Keep cardinality low: every combination of values is a time series. */
 
 import { type Attributes, diag } from '@opentelemetry/api'
 import { isLockError, type LockEventName, type LockEvents } from '../index.js'
@@ -19,7 +16,6 @@ export const LOCK_LOST = 'LOCK_LOST'
 export const ATTR_LOCK_NAME = 'halocksmith.lock.name'
 const ATTR_ERROR_TYPE = 'error.type'
 
-/** Returns the attributes for a lock name. */
 export type AttributeResolver = (name: string) => Attributes
 
 export function createAttributeResolver(nameOf: NonNullable<InstrumentLocksOptions['nameOf']>): AttributeResolver {
@@ -35,7 +31,6 @@ export function createAttributeResolver(nameOf: NonNullable<InstrumentLocksOptio
   }
 }
 
-/** Adds `error.type`, unless `type` is undefined. */
 export function withErrorType(attributes: Attributes, type: string | undefined): Attributes {
   return type === undefined ? attributes : { ...attributes, [ATTR_ERROR_TYPE]: type }
 }

@@ -17,7 +17,6 @@ export function checkName(name: unknown, option = 'name', allowLong = false): st
   return name
 }
 
-/** Whether a string exceeds the maximum length of a name. */
 export function isLongName(name: string): boolean {
   // A UTF-16 code unit needs at most three UTF-8 bytes, so short names skip the count.
   return name.length * 3 > MAX_NAME_BYTES && Buffer.byteLength(name) > MAX_NAME_BYTES
@@ -33,7 +32,6 @@ export function toStoredName(name: string): string {
   return `${prefix}…${createHash('sha256').update(name).digest('hex')}`
 }
 
-/** Validates a single name or a non-empty array of names. */
 export function checkNames(names: unknown, allowLong = false): string[] {
   return readOption('names', names, () => {
     if (!Array.isArray(names)) return [checkName(names, 'name', allowLong)]

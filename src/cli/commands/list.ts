@@ -35,7 +35,6 @@ export function validatePrefixArg({ positionals }: ParsedArgs): void {
 
 export const validateNameArg = ({ positionals }: ParsedArgs): string => requireSingleName('show', positionals)
 
-/** Returns the `query()` filter for the optional prefix argument. */
 export const toQueryFilter = ({ positionals: [prefix = ''] }: ParsedArgs): { prefix?: string } => (prefix === '' ? {} : { prefix })
 
 export async function listCommand(locksmith: Locksmith, parsed: ParsedArgs): Promise<CliResult> {

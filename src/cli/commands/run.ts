@@ -120,7 +120,6 @@ async function runAsLeader(locksmith: Locksmith, context: RunContext): Promise<C
   return result
 }
 
-/** The result of running the command once. */
 interface RunResult extends CliResult {
   /** The command was terminated, or not started, because the lock was lost or about to expire. */
   readonly wasStopped?: boolean

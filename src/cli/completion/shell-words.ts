@@ -23,10 +23,7 @@ export interface BashLine {
   readonly keptLength: number
 }
 
-/**
- * @param breaks the value of `COMP_WORDBREAKS`
- * @returns undefined if the last word contains an expansion, such as a variable
- */
+/** Returns undefined if the last word contains an expansion, such as a variable. @param breaks the value of `COMP_WORDBREAKS` */
 export function parseBashLine(text: string, breaks: string): BashLine | undefined {
   const words: string[] = []
   const initial = { word: undefined as string | undefined, quote: '' as BashLine['quote'], keptLength: 0, isLiteral: true }

@@ -114,10 +114,7 @@ async function superviseScript(lock: HeldLock, renewer: CommandLeaseRenewer, wat
   await watchdog.stop()
 }
 
-/**
- * Reopens stderr. While this process has the script's stderr open, a reader of that pipe never sees EOF. The new file gets descriptor 2,
- * because that is the lowest free one.
- */
+/** Reopens stderr, because a reader of the script's stderr pipe sees no EOF while it is open here. The file gets the lowest free fd, 2. */
 function redirectStderr(path: string): void {
   closeSync(2)
   try {

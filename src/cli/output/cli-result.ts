@@ -22,7 +22,6 @@ export const EXIT = {
   signalBase: 128,
 } as const
 
-/** The result of a subcommand: how to exit, and what to print. */
 export interface CliResult {
   readonly code: number
   /** If set, this process terminates by raising this signal. */

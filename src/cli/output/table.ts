@@ -5,18 +5,12 @@ export function escapeControls(text: string): string {
   return text.replace(UNSAFE_CHARACTERS, toUnicodeEscape)
 }
 
-/**
- * Escapes a string that may have several lines, such as an SQL statement. Continuation lines are indented, so that they cannot be mistaken
- * for separate messages.
- */
+/** Escapes a multiline string, such as an SQL statement. Indents continuation lines, so that they do not look like separate messages. */
 export function escapeMultiline(text: string, indent = '  '): string {
   return text.trimEnd().split('\n').map(escapeControls).join(`\n${indent}`)
 }
 
-/**
- * Returns JSON that is safe to print: `JSON.stringify` leaves some control characters unescaped. Properties whose value is Infinity are
- * omitted, because JSON cannot represent it.
- */
+/** Returns JSON that is safe to print: `JSON.stringify` leaves some control characters unescaped. Omits Infinity, which JSON lacks. */
 export function toSafeJson(value: unknown): string {
   return JSON.stringify(value, (_, property) => (property === Number.POSITIVE_INFINITY ? undefined : property), 2).replace(
     UNSAFE_CHARACTERS,

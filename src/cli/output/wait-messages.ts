@@ -21,10 +21,7 @@ export function createBusyResult(
   return { code: conflictExitCode, message: holders.length === 0 ? summary : `${summary}: ${describeHolders(holders)}` }
 }
 
-/**
- * Prints the holder that this process is waiting for, if stderr is a terminal. If the holder is an enclosing `halocksmith run`, the message
- * is always printed, because that is probably a deadlock.
- */
+/** Prints the lock's holder if stderr is a terminal, and always if the holder is an enclosing `halocksmith run`: a probable deadlock. */
 export async function reportWaiting(locksmith: Locksmith, name: string): Promise<void> {
   const { held } = await locksmith.query({ name }).catch(() => ({ held: [] }))
   // This process may have acquired the lock in the meantime.

@@ -11,5 +11,4 @@ export function printWarnings(): () => void {
   return onLockEvent('halocksmith:warning', ({ code, message }) => muted.has(code) || printMessage(message))
 }
 
-/** Stops printing warnings with this code. */
 export const muteWarning = (code: string): unknown => muted.add(code)

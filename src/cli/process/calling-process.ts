@@ -7,11 +7,7 @@ import { getCommandLine, getStartTime, ignoresSignal, isAlive, readProcFile } fr
 const DEV_NULL = '/dev/null'
 const REMEDY = 'Specify the process that owns the lock: halocksmith hold --pid $$'
 
-/**
- * Returns the id of the parent process.
- *
- * @throws UsageError if the parent is only a wrapper, whose exit would release the lock immediately
- */
+/** Returns the parent's pid. @throws UsageError if the parent is only a wrapper, whose exit would release the lock immediately */
 export function getCallerPid(args: readonly string[]): number {
   const pid = process.ppid
   const caller = getCommandLine(pid)

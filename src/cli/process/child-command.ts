@@ -26,7 +26,9 @@ const LATE_SIGNAL_MS = 500
 interface ChildCommandOptions {
   readonly env: Record<string, string>
   readonly graceMs: number
+  /** Called, possibly repeatedly, with the reason why the command or one of its descendants has not exited. */
   readonly onStuck: (reason: string) => void
+  /** The lock, if the store is SQLite: see `lock-transfer.ts`. */
   readonly transferred: TransferredLock | undefined
 }
 
@@ -47,10 +49,6 @@ export class ChildCommand {
   /** Whether the command belongs to another user and cannot be signaled. */
   belongsToOtherUser = false
 
-  /**
-   * @param onStuck called, possibly repeatedly, with the reason why the command or one of its descendants has not exited
-   * @param transferred the lock, if the store is SQLite: see `lock-transfer.ts`
-   */
   constructor(
     command: readonly string[],
     private readonly options: ChildCommandOptions,

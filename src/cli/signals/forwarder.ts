@@ -6,8 +6,8 @@
  * - systemd and pm2 signal every process individually.
  *
  * A signal is forwarded only if the command did not receive it. Two probes show who did: one in this process group, and the watchdog
- * outside it. A signal that both receive was sent to every process. One that only the first receives was sent to the group, which includes the
- * command unless it has changed groups.
+ * outside it. A signal that both receive was sent to every process. One that only the first receives was sent to the group, which includes
+ * the command unless it has changed groups.
  *
  * A separate process group for the command would not help, because systemd and pm2 would still reach it. That group would also have to
  * become the terminal's foreground group, which Node.js cannot do, and be suspended and resumed with this process.

@@ -1,6 +1,6 @@
 /**
- * Detects deadlocks and rejects one claim to resolve them. A claim that has waited for a while inside a section publishes the locks that
- * its enclosing sections hold, and then searches the wait-for graph for a cycle each time it polls the store.
+ * Detects deadlocks and resolves them by rejecting one acquire call (claim). A claim that has waited for a while inside locked callbacks
+ * (sections) publishes the locks that they hold, and then searches the wait-for graph for a cycle each time it polls the store.
  */
 
 import type { AcquireCoordinator } from '../../acquire/acquire-coordinator.js'
@@ -50,7 +50,6 @@ export class DeadlockDetector {
     private readonly holderLookup: Pick<HolderLookup, 'describeProcess'>,
   ) {}
 
-  /** Called periodically for a claim that has waited for a while. */
   onSlowWait(pending: PendingClaim): void {
     this.check(pending)
     const { waiters } = pending.queue ?? {}

@@ -1,4 +1,4 @@
-/** Warns about claims that have waited for a long time, and names the lock's holders. */
+/** Warns about acquire calls (claims) that have waited for a long time, and names the lock's holders. */
 
 import type { PendingClaim } from '../../acquire/wait-queue.js'
 import type { Lease } from '../../lease/lease.js'
@@ -26,11 +26,9 @@ export class SlowWaitReporter {
     private readonly holderLookup: Pick<HolderLookup, 'getHolders' | 'describeHolders'>,
     private readonly clock: Pick<Clock, 'now'>,
     private readonly query: (filter: StoreFilter) => Promise<StoreSnapshot>,
-    /** The locks that this locksmith holds. */
     private readonly getLeases: () => Iterable<Lease>,
   ) {}
 
-  /** Called periodically for a claim that has waited for a while. */
   onSlowWait(pending: PendingClaim): void {
     const { claim, startedAtMs, context } = pending
     if (this.clock.now() - startedAtMs <= SLOW_WAIT_MS) return

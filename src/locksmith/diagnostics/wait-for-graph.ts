@@ -1,7 +1,7 @@
 /**
- * Searches the wait-for graph for a deadlock cycle. A claim that waits inside a section publishes the locks that the section holds. The
- * search collects the claims that wait for those locks, then the claims that wait for their enclosing locks, and so on. It then repeatedly
- * removes every claim that can still be granted. The remaining claims are deadlocked.
+ * Searches the wait-for graph for a deadlock cycle. An acquire call (claim) that waits inside a locked callback (section) publishes the
+ * section's locks. The search collects the claims that wait for those locks, then the claims that wait for their enclosing locks, and so
+ * on. It then repeatedly removes every claim that can still be granted. The remaining claims are deadlocked.
  */
 
 import { type LockInfo, type NestedWait, parseNestedWait, toHolderInfo } from '../../locks/lock-info.js'

@@ -190,7 +190,6 @@ function validateRequest({ name, mode, ifAvailable, steal, signal }: Request): v
   if (signal?.aborted) throw getAbortReason(signal)
 }
 
-/** @param onWaiting called when the request has to wait */
 async function acquire(manager: LockManager, request: Request, onWaiting: () => void): Promise<SingleHeldLock | null> {
   const { name, mode, ifAvailable, steal, signal } = request
   const stored = toStoredName(name)

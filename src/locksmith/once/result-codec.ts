@@ -2,8 +2,8 @@
  * Encodes the result of `once()` for the store. The first character is a tag: `r` is followed by the result as JSON, `u` means undefined,
  * `x` is followed by the reason why the result has no JSON form, and `e` by an error message.
  *
- * Trailing whitespace, which b351d6e ignores, encodes the rest: type annotations for the JSON, the complete value (value-codec.ts), or the
- * error's name, code and status. The format cannot change: released versions read an unknown tag as an error, and `forget(name, seen)`
+ * Trailing whitespace, which commit b351d6e ignores, encodes the rest: type annotations for the JSON, the full value (value-codec.ts), or
+ * the error's name, code and status. The format cannot change: released versions read an unknown tag as an error, and `forget(name, seen)`
  * compares encoded results across versions. The wording of the reasons after `x` is therefore part of the format.
  */
 
@@ -42,7 +42,6 @@ const ZLIB_HEADER = 0x78
 /** Larger than any string that this library encodes. */
 const MAX_INFLATED_BYTES = 64 * 1_048_576
 
-/** The result of a run, as other callers see it. */
 export type DecodedResult =
   | { readonly value: unknown }
   | { readonly error: Error }
@@ -154,7 +153,7 @@ function describeOversizedTypes(bytes: number): string {
   return `it has ${bytes} bytes of data that JSON can't represent, and may have ${MAX_WHITESPACE_BYTES}`
 }
 
-/** Encodes data as whitespace, which JSON parsers and human readers skip. `text` must start with a bracket or a brace */
+/** Encodes data as whitespace, which JSON parsers and human readers skip. `text` must start with a bracket or a brace. */
 function encodeAsWhitespace(text: string, alphabet: string): string {
   const plain = Buffer.from(text)
   const bytes = plain.length < MIN_COMPRESSED_BYTES ? plain : deflateSync(plain)

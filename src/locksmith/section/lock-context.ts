@@ -1,6 +1,6 @@
 /**
- * Tracks the locks that enclose a claim, for deadlock detection and reentrancy: those of the critical sections in which the calling code
- * runs. The async context determines this, so sections of concurrent requests do not count. Neither do locks from `acquire()`.
+ * Tracks the locks that enclose an acquire call (claim), for deadlock detection and reentrancy: those of the locked callbacks (sections) in
+ * which it is made. The async context determines this, so sections of concurrent requests do not count. Nor do locks from `acquire()`.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks'

@@ -1,6 +1,6 @@
 /**
- * Mutual exclusion among the claims that share a reentrant lock (see reentrant.ts) and therefore never contact the store. Sibling claims in
- * one section queue here for a hold, and a claim nested in one of them runs within that hold.
+ * Mutual exclusion among the nested acquire calls (claims) that share a reentrant lock (see reentrant.ts) and never contact the store.
+ * Sibling claims in one locked callback (section) queue here for their turn, called a hold. A claim nested in one of them runs in its hold.
  */
 
 import type { WaitOptions } from '../../acquire/claim.js'
@@ -10,7 +10,6 @@ import { createKeepAliveToggle } from '../../util/process/keep-alive.js'
 import { nextSequenceNumber } from '../../util/sequence.js'
 import type { Clock } from '../../util/time/clock.js'
 
-/** A claim that requests a hold. */
 export interface NestedHoldRequest {
   readonly lockMode: LockMode
   /** True if a callback runs under the hold, false for `acquire()`. */
@@ -77,7 +76,6 @@ export class NestedHoldQueue {
     return ![...this.active].some(({ request }) => request.isSection)
   }
 
-  /** Whether `hold` is the only active hold. */
   hasOnly(hold: NestedHold): boolean {
     return this.active.size === 1 && this.active.has(hold)
   }

@@ -1,6 +1,6 @@
 /**
- * The `reentrant` option. A claim inside a section that holds the same lock would wait forever. With this option, such claims share the
- * section's lock, one at a time. The async context determines which section a claim is in.
+ * The `reentrant` option. An acquire call (claim) inside a callback (section) that holds the same lock would wait forever. With this
+ * option, such claims share the section's lock, one at a time. The async context determines which section a claim is in.
  */
 
 import { LockLostError, LockOptionError, LockUnavailableError } from '../../errors.js'

@@ -9,14 +9,9 @@ export function checkCallback(fn: unknown): void {
   if (typeof fn !== 'function') throw new LockOptionError('fn', fn, 'must be a function')
 }
 
-/** How a section finished: with a value or an error. */
 export type SectionCompletion = { readonly value: unknown } | { readonly error: unknown }
 
-/**
- * Runs `fn`, then releases the lock. A failed release never masks the result or error of `fn`.
- *
- * @param release by default, releases the lock unless `serialize()` has transferred it
- */
+/** Runs `fn`, then releases the lock, by default unless `serialize()` has transferred it. A failed release never masks `fn`'s outcome. */
 export async function runSection<L extends ManagedLock, T>(
   lock: L,
   fn: CriticalSection<T>,
@@ -52,7 +47,6 @@ async function getReleaseError(
   }
 }
 
-/** Attaches a release error to the callback's error, if possible. */
 function attachReleaseError(error: unknown, releaseError: Error | undefined): void {
   if (releaseError === undefined || typeof error !== 'object' || error === null) return
   try {

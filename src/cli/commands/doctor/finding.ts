@@ -15,10 +15,7 @@ export interface Finding {
 export const note = (what: string): Finding => ({ level: 'note', what })
 export const warning = (what: string, risk: string, remedy: string): Finding => ({ level: 'warning', what, risk, remedy })
 export const problem = (what: string, risk: string, remedy: string): Finding => ({ level: 'problem', what, risk, remedy })
-/**
- * Reports a skipped check, for example because a permission is missing. That is no evidence of a fault, so it does not affect the exit
- * code: managed servers deny many commands that locks do not need.
- */
+/** Reports a skipped check. It does not affect the exit code, because managed servers deny many commands that locks do not need. */
 export const unchecked = (what: string, risk: string, remedy: string): Finding => ({
   ...note(`could not check ${what}`),
   risk,

@@ -12,11 +12,7 @@ const MAX_WAKEUP_MS = 500
 const WAIT_MS = 10_000
 const MEASUREMENTS = ['lock latency', 'handoff latency']
 
-/**
- * Measures an uncontended acquire and release, and the handoff to a waiter. Returns one finding for each.
- *
- * @param slowWakeup the second finding if the handoff is slow
- */
+/** Returns two findings: the latency of an uncontended acquire and release, and that of a handoff, or `slowWakeup` if that is slow. */
 export async function measureLatency(locksmith: Locksmith, options: LocksmithOptions, slowWakeup: Finding): Promise<Finding[]> {
   const name = createTestLockName()
   const waiter = createLocksmith(options)

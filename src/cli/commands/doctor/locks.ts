@@ -26,12 +26,7 @@ const START_TOLERANCE_MS = 2_000
 /** Returns a random lock name that no other process uses. */
 export const createTestLockName = (): string => `doctor:${randomBytes(8).toString('hex')}`
 
-/**
- * Acquires and releases a lock. Library warnings that are emitted meanwhile become findings too.
- *
- * @param remedy the fix to suggest if the acquire fails
- * @param page the documentation page to suggest for warnings
- */
+/** Acquires and releases a lock. A failure suggests `remedy`. Library warnings become findings that refer to the documentation `page`. */
 export async function checkAcquire(locksmith: Locksmith, remedy: string, page: string): Promise<Finding[]> {
   const findings: Finding[] = []
   const unsubscribe = onLockEvent('halocksmith:warning', ({ code, message }) => {

@@ -96,7 +96,6 @@ export async function discoverServers({ servers, sentinelName }: RedisSettings):
   return { servers: await Promise.all(responding.map(withInfo)), findings, canLock: true }
 }
 
-/** Returns the finding for a server that denies `INFO`. */
 export function createInfoDeniedFinding(reason: string): Finding {
   return unchecked(`the server's settings: ${reason}`, 'The server may evict locks, or lose them on restart.', 'Grant the user +info.')
 }
